@@ -21,21 +21,22 @@ from kubedrill.config import versions
 from kubedrill.config.node_settings import ZONE
 from kubedrill.endpoints.causes import Harm
 from kubedrill.errors import CommandFailed, InvalidSpec, KubedrillError, MissingPrerequisite, NotFound
-from kubedrill.faults import certificates as certificate_faults
-from kubedrill.faults import config as config_faults
-from kubedrill.faults import etcd as etcd_faults
-from kubedrill.faults import perform, selfhosting_manifests, targets, user_data, whole_cluster
+from kubedrill.faults import perform, targets, user_data
 from kubedrill.faults import pods as pod_faults
-from kubedrill.faults.addons import ManageAddOns
-from kubedrill.faults.certificates import JoinToken, RenewCertificates, ShortKubeletCertificate
 from kubedrill.faults.changes import ChangeFile, ChangeObject, Objects, Script
-from kubedrill.faults.config import ChangeConfigMap, Reconfigure, Scale
+from kubedrill.faults.control_plane import certificates as certificate_faults
+from kubedrill.faults.control_plane import config as config_faults
+from kubedrill.faults.control_plane import etcd as etcd_faults
+from kubedrill.faults.control_plane import selfhosting_manifests
+from kubedrill.faults.control_plane.addons import ManageAddOns
+from kubedrill.faults.control_plane.certificates import JoinToken, RenewCertificates, ShortKubeletCertificate
+from kubedrill.faults.control_plane.config import ChangeConfigMap, Reconfigure, Scale
+from kubedrill.faults.control_plane.etcd import EtcdSnapshot, LoseMember, LoseQuorum, RestoreSnapshot
+from kubedrill.faults.control_plane.selfhosting import SelfHosted
+from kubedrill.faults.control_plane.slow_disk import SlowDisk
 from kubedrill.faults.delay import SlowNetwork, SlowService
 from kubedrill.faults.errors import BrokenJournal, FaultRefused, HealFailed
-from kubedrill.faults.etcd import EtcdSnapshot, LoseMember, LoseQuorum, RestoreSnapshot
-from kubedrill.faults.hollow_nodes import SilenceHollowNodes
 from kubedrill.faults.injection import heal, inject, require_no_clash
-from kubedrill.faults.memory import FillMemory
 from kubedrill.faults.model import (
     ANY_CONTROL_PLANE,
     Command,
@@ -51,25 +52,27 @@ from kubedrill.faults.model import (
     node_name,
 )
 from kubedrill.faults.network import Direction, DropForward, PacketLoss, Partition, SilenceConnections
-from kubedrill.faults.nodes import EngineOff, KillNode, PauseNode, PowerOff, StopNode
+from kubedrill.faults.node.hollow_nodes import SilenceHollowNodes
+from kubedrill.faults.node.memory import FillMemory
+from kubedrill.faults.node.nodes import EngineOff, KillNode, PauseNode, PowerOff, StopNode
+from kubedrill.faults.node.processes import DisableUnit, FreezeProcess, KillProcess, StopUnit
+from kubedrill.faults.node.scheduling import Cordon, Drain, Taint
+from kubedrill.faults.node.vms import FillDisk, KernelPanic, PowerCut, SkewClock
 from kubedrill.faults.pods import FreezePod, KillPod, RemoveStaticPod, StaticPod
-from kubedrill.faults.processes import DisableUnit, FreezeProcess, KillProcess, StopUnit
-from kubedrill.faults.scheduling import Cordon, Drain, Taint
-from kubedrill.faults.selfhosting import SelfHosted
 from kubedrill.faults.service_down import ServiceDown
-from kubedrill.faults.slow_disk import SlowDisk
 from kubedrill.faults.temporary import PutFolder, VisitingImage, VisitingRegistry
 from kubedrill.faults.temporary import listed as listed_image
-from kubedrill.faults.vms import FillDisk, KernelPanic, PowerCut, SkewClock
-from kubedrill.host import dockerd
+from kubedrill.faults.undo import whole_cluster
+from kubedrill.host.docker import dockerd
 from kubedrill.images import build
 from kubedrill.images.formats import oci, push
 from kubedrill.images.nodes.store import HELLO as HELLO_IMAGE
 from kubedrill.judge.verdict import Unmet
-from kubedrill.kube import checks, etcd, loadbalancer, metallb, network, retry, static_manifest
+from kubedrill.kube import checks, network, retry
+from kubedrill.kube.access.kubeconfig import pem_of
 from kubedrill.kube.client import HOLLOW as HOLLOW_LABEL
 from kubedrill.kube.client import ApiUnavailable, NodeSnapshot, PodSnapshot, WorkloadSnapshot
-from kubedrill.kube.kubeconfig import pem_of
+from kubedrill.kube.components import etcd, loadbalancer, metallb, static_manifest
 from kubedrill.kube.network import API_PORT, to_yaml
 from kubedrill.kube.timers import Timers
 from kubedrill.probes.write import ledger

@@ -11,7 +11,7 @@ import json
 import tempfile
 from pathlib import Path
 
-from kubedrill.host import go_toolchain
+from kubedrill.host.go import go_toolchain
 from kubedrill.system import paths, shell
 
 RELEASES = ("v1.32.0", "v1.33.4", "v1.34.3", "v1.35.4", "v1.36.5", "v1.37.2")

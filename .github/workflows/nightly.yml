@@ -215,7 +215,7 @@ jobs:
           python3 -m venv .venv
           .venv/bin/python -m pip install --quiet --editable .
           # Without KVM, VMs would be emulated for hours.
-          .venv/bin/python -m kubedrill.host.kvm_probe
+          .venv/bin/python -m kubedrill.host.vms.kvm_probe
           .venv/bin/invoke setup --provider vagrant
       # If Ubuntu's archive does not respond, kubedrill builds a Debian box. The drills get the box that is built here.
       - name: Build and boot an Ubuntu box

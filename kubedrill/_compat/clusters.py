@@ -14,9 +14,9 @@ from kubedrill.clusters.membership.balancer import without
 from kubedrill.config.node_kinds import KINDS
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError
-from kubedrill.host import docker_socket
-from kubedrill.host.engine_check import is_own_address
-from kubedrill.host.go_toolchain import Version, offered
+from kubedrill.host.docker import docker_socket
+from kubedrill.host.docker.docker_check import is_own_address
+from kubedrill.host.go.go_toolchain import Version, offered
 from kubedrill.images.nodes.bundle import Bundle
 from kubedrill.providers import record
 from kubedrill.providers.base import Node, Provider

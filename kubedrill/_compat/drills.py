@@ -8,8 +8,8 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 
 from kubedrill.application.workloads import Inventory, Workload, inventory
-from kubedrill.checkup import patch_file
 from kubedrill.checkup.findings import Finding
+from kubedrill.checkup.fixes import patch_file
 from kubedrill.checkup.rules import findings_of
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.course import steps

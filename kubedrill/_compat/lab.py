@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.faults.journal import Journal
+from kubedrill.faults.undo.journal import Journal
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.output.narrator import Narrator
 from kubedrill.scenario.sampling.monitor import Monitor

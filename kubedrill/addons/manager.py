@@ -7,7 +7,7 @@ from kubedrill.clusters.add_ons.addon_manager import Say, ask, render_files, sur
 from kubedrill.clusters.add_ons.addon_manager import bring_image as bring_image
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.errors import CommandFailed
-from kubedrill.faults.addons import ManageAddOns
+from kubedrill.faults.control_plane.addons import ManageAddOns
 from kubedrill.faults.model import Plan
 from kubedrill.faults.perform import mend, perform, verify
 from kubedrill.kube.network import to_yaml

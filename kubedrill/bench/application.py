@@ -11,7 +11,7 @@ from pathlib import Path
 
 from kubedrill.bench.figures import Figure, Reading, figure, worst
 from kubedrill.host import kubectl
-from kubedrill.kube import kubeconfig_yaml
+from kubedrill.kube.access import kubeconfig_yaml
 from kubedrill.probes import http
 from kubedrill.scenario import workload
 from kubedrill.system import shell

@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping
 from kubedrill.bootstrap import external_etcd, kubeadm_config, losses, reset_nodes
 from kubedrill.bootstrap.context import API, BringUpContext
 from kubedrill.bootstrap.first_control_plane import FirstControlPlane
-from kubedrill.kube.etcd import forget_member
+from kubedrill.kube.components.etcd import forget_member
 from kubedrill.providers.base import Node
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import CheckResult

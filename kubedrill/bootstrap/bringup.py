@@ -30,7 +30,7 @@ from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError
 from kubedrill.kube import checks, client, network
 from kubedrill.kube.client import Kube
-from kubedrill.kube.missing_pods import MissingPods
+from kubedrill.kube.diagnosis.missing_pods import MissingPods
 from kubedrill.providers import speed
 from kubedrill.providers.base import File, Node, Provider
 from kubedrill.providers.metadata import READY, has_file

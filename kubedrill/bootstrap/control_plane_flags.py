@@ -18,9 +18,9 @@ from kubedrill.bootstrap import init_phases, kubeadm_config, slow_nodes
 from kubedrill.bootstrap.init_phases import HELD, MANIFESTS
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import TimedOut
-from kubedrill.kube import static_manifest
+from kubedrill.kube.components import static_manifest
+from kubedrill.kube.components.static_manifest import Manifest
 from kubedrill.kube.network import POOL, Addresses, to_yaml
-from kubedrill.kube.static_manifest import Manifest
 from kubedrill.providers import speed
 from kubedrill.providers.base import File, Node
 from kubedrill.providers.nodes import until_api_serves

@@ -8,7 +8,7 @@ from kubedrill.bootstrap import kubeadm_config, losses, reset_nodes
 from kubedrill.config import versions
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec, NotFound
-from kubedrill.kube.etcd import forget_member
+from kubedrill.kube.components.etcd import forget_member
 from kubedrill.providers import record
 from kubedrill.providers.base import Node, Provider
 from kubedrill.providers.metadata import JOINED, has_file

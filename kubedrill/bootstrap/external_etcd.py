@@ -25,7 +25,7 @@ from kubedrill.bootstrap.kubeadm_config import (
 )
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError
-from kubedrill.kube.etcd import ETCDCTL, forget_member
+from kubedrill.kube.components.etcd import ETCDCTL, forget_member
 from kubedrill.kube.network import Addresses, etcd_peer, to_yaml
 from kubedrill.providers.base import File, Node
 from kubedrill.providers.metadata import JOINED, has_file

@@ -15,9 +15,11 @@ from kubedrill.bootstrap.context import API, BringUpContext
 from kubedrill.config.parts import VOLUMES, Parts, find
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.images.nodes import essentials
-from kubedrill.kube import client, kubeconfig, loadbalancer, network, retry
+from kubedrill.kube import client, network, retry
+from kubedrill.kube.access import kubeconfig
 from kubedrill.kube.client import Kube
-from kubedrill.kube.storage import volumes_manifest
+from kubedrill.kube.components import loadbalancer
+from kubedrill.kube.components.storage import volumes_manifest
 from kubedrill.providers import speed
 from kubedrill.providers.base import File, Node
 from kubedrill.providers.metadata import JOINED

@@ -9,7 +9,8 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from kubedrill.bootstrap import deleted_nodes, join_phases, kubeadm_config, node_specs, reset_nodes
 from kubedrill.bootstrap.context import API, KUBEADM, BringUpContext
 from kubedrill.errors import TimedOut
-from kubedrill.kube import etcd, network
+from kubedrill.kube import network
+from kubedrill.kube.components import etcd
 from kubedrill.providers.base import File, Node
 from kubedrill.providers.metadata import JOINED
 from kubedrill.system.shell import Result

@@ -8,7 +8,7 @@ from collections.abc import Collection, Mapping, Sequence
 from kubedrill.bootstrap import kubeadm_config
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError, NotFound, TimedOut
-from kubedrill.kube.etcd import ETCDCTL
+from kubedrill.kube.components.etcd import ETCDCTL
 from kubedrill.kube.network import FLANNEL_NAMESPACE
 from kubedrill.providers.base import KUBERNETES, CheckpointStore, DiskKeeper, File, Node, Provider
 from kubedrill.providers.metadata import READY, WAS_READY, has_file

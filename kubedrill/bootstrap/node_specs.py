@@ -13,13 +13,14 @@ from kubedrill.config.parts import Parts
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import MissingPrerequisite
 from kubedrill.host import facts, proxy
-from kubedrill.host.computer import Computer
+from kubedrill.host.docker.docker_host import Computer
 from kubedrill.images.build import Built
 from kubedrill.images.compiled import components
 from kubedrill.images.nodes import rootfs
 from kubedrill.images.nodes.bundle import Bundle
 from kubedrill.images.selection import sources
-from kubedrill.kube import loadbalancer, network
+from kubedrill.kube import network
+from kubedrill.kube.components import loadbalancer
 from kubedrill.providers.base import ROLES, File, Node, NodeSpec, Role
 from kubedrill.providers.docker.engine import Engine
 from kubedrill.providers.vagrant.virsh import Virsh

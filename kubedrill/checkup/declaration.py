@@ -1,6 +1,6 @@
 """How a rule is declared: `@rule` on a function that yields a `Problem` for each case. Pure.
 
-The function may stand in any module of this package whose name begins with `rules_of_`. Nothing
+The function may stand in any module of the package `rules`. Nothing
 else lists it: the formats, `--accept` and rehearsals all learn of a rule from its declaration.
 """
 
@@ -14,7 +14,6 @@ from dataclasses import dataclass, replace
 from kubedrill.application.metadata import named
 from kubedrill.application.objects import FieldPath
 from kubedrill.application.workloads import Inventory, Workload
-from kubedrill.checkup import owners
 from kubedrill.checkup.findings import (
     ACCEPT,
     ALLOW,
@@ -25,6 +24,7 @@ from kubedrill.checkup.findings import (
     Severity,
     listed_rules,
 )
+from kubedrill.checkup.fixes import owners
 from kubedrill.kube.objects import Object
 
 # `checkup --prove` plays a drain, and `measure` watches a rollout that the user starts.

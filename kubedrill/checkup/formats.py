@@ -13,8 +13,9 @@ import yaml
 from kubedrill.application.files import STDIN
 from kubedrill.application.objects import FieldPath, Located, dotted
 from kubedrill.application.workloads import Inventory
-from kubedrill.checkup import component, sarif, scope
+from kubedrill.checkup import sarif, scope
 from kubedrill.checkup.findings import SEVERITIES, Finding
+from kubedrill.checkup.fixes import component
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.objects import Object
 from kubedrill.terminal.console import several

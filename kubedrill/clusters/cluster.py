@@ -13,8 +13,9 @@ from kubedrill.clusters.health import logs
 from kubedrill.config.parts import KUBERNETES, OFFICIAL, Parts, fingerprint, origin
 from kubedrill.config.spec import ClusterSpec, valid_name
 from kubedrill.errors import KubedrillError, NotFound
-from kubedrill.host.capabilities import engine_missing_capabilities
-from kubedrill.kube import kubeconfig, kubeconfig_files, network
+from kubedrill.host.docker.capabilities import engine_missing_capabilities
+from kubedrill.kube import network
+from kubedrill.kube.access import kubeconfig, kubeconfig_files
 from kubedrill.providers import speed
 from kubedrill.providers.base import Node, Provider
 from kubedrill.providers.combined import AllProviders

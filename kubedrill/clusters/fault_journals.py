@@ -1,6 +1,6 @@
 """Find and remove the fault journals of clusters, and name the faults that killed drills left.
 
-This module is separate from faults/journal.py, because reading journals needs slow imports.
+This module is separate from faults/undo/journal.py, because reading journals needs slow imports.
 """
 
 from __future__ import annotations

@@ -21,9 +21,10 @@ from kubedrill.bootstrap import deleted_nodes
 from kubedrill.clusters import fault_journals
 from kubedrill.clusters.health import certificates, outage
 from kubedrill.errors import Hopeless, KubedrillError, NotFound, TimedOut
-from kubedrill.kube import checks, client, etcd, static_manifest
+from kubedrill.kube import checks, client
 from kubedrill.kube.client import ClusterSnapshot, Kube, PodSnapshot
-from kubedrill.kube.missing_pods import MissingPods
+from kubedrill.kube.components import etcd, static_manifest
+from kubedrill.kube.diagnosis.missing_pods import MissingPods
 from kubedrill.kube.network import FLANNEL_NAMESPACE
 from kubedrill.providers import node_clock
 from kubedrill.providers.base import KUBERNETES, Node, Role, State, names

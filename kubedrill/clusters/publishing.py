@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from kubedrill.errors import KubedrillError
-from kubedrill.kube import kubeconfig, kubeconfig_files
+from kubedrill.kube.access import kubeconfig, kubeconfig_files
 
 if TYPE_CHECKING:
     from kubedrill.clusters.cluster import Cluster

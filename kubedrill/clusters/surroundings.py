@@ -10,9 +10,11 @@ from kubedrill.config import parts
 from kubedrill.config.node_kinds import VMS
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import EngineUnavailable, KubedrillError, MissingPrerequisite
-from kubedrill.host import capacity, engine_check, vm_drivers
-from kubedrill.host.computer import Computer
+from kubedrill.host import capacity
+from kubedrill.host.docker import docker_check
+from kubedrill.host.docker.docker_host import Computer
 from kubedrill.host.finding import Finding
+from kubedrill.host.vms import vm_drivers
 from kubedrill.images import build
 from kubedrill.kube import subnets
 from kubedrill.providers import record, way
@@ -29,7 +31,7 @@ _ALLOW = "allow that in Docker's policy, or use another Docker daemon: export DO
 def require_usable_engine(engine: Engine, spec: ClusterSpec) -> None:
     """Raise if the nodes are containers, and Docker cannot run them, or runs them out of reach."""
     if spec.kind.shares_kernel:
-        engine_check.require_usable(engine.info(), (), engine_host.place(engine))
+        docker_check.require_usable(engine.info(), (), engine_host.place(engine))
 
 
 def require_willing_engine(engine: Engine, missing: frozenset[str]) -> None:
@@ -187,9 +189,9 @@ def findings(provider: Provider, engine: Engine, spec: ClusterSpec, missing: fro
     return [*rows, _addresses_row(provider, engine, spec)]
 
 
-def _api_row(place: engine_check.Place) -> Finding:
+def _api_row(place: docker_check.Place) -> Finding:
     if not place.host:
-        return Finding("API", place.why, "fail", "; ".join(engine_check.HERE))
+        return Finding("API", place.why, "fail", "; ".join(docker_check.HERE))
     if place.why:
         return Finding("API", f"{place.why}, and publishes ports at {place.host}", "ok", "nodes are reached by a proxy")
     return Finding("API", "can be reached on 127.0.0.1", "ok")

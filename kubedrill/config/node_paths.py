@@ -5,7 +5,7 @@ from __future__ import annotations
 import posixpath
 from pathlib import PurePosixPath
 
-# The directory with the data of PersistentVolumes (kube/storage.py).
+# The directory with the data of PersistentVolumes (kube/components/storage.py).
 VOLUMES = "/var/local-path"
 # The volume with the layers of loaded images, which the nodes of a cluster share
 # (clusters/container_images/shared_images.py).

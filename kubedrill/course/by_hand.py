@@ -15,11 +15,11 @@ from kubedrill.course import shop
 from kubedrill.course.catalogue import Question
 from kubedrill.course.questions import ask
 from kubedrill.faults.injection import inject
-from kubedrill.faults.journal import Journal
 from kubedrill.faults.model import ANY_CONTROL_PLANE, Command
 from kubedrill.faults.perform import on_a_control_plane
-from kubedrill.kube import etcd, loadbalancer
+from kubedrill.faults.undo.journal import Journal
 from kubedrill.kube.client import Kube
+from kubedrill.kube.components import etcd, loadbalancer
 from kubedrill.providers import record
 from kubedrill.providers.base import KUBERNETES, File
 from kubedrill.providers.metadata import JOINED

@@ -11,7 +11,8 @@ from collections.abc import Callable
 from pathlib import Path
 
 from kubedrill.errors import BuildFailed, CommandFailed
-from kubedrill.host import base_images, cache, proxy
+from kubedrill.host import cache, proxy
+from kubedrill.host.docker import base_images
 from kubedrill.images import digest
 from kubedrill.providers.base import Node
 from kubedrill.providers.files import save_file

@@ -21,12 +21,12 @@ from kubedrill.course.belongings import Directory, Reserved
 from kubedrill.course.catalogue import Question, Repair
 from kubedrill.course.questions import ask
 from kubedrill.errors import KubedrillError, TimedOut
-from kubedrill.faults import whole_cluster
 from kubedrill.faults.errors import FaultRefused
 from kubedrill.faults.injection import heal, inject
-from kubedrill.faults.journal import Journal
 from kubedrill.faults.model import Fault, Map, Plan, PutBack
-from kubedrill.faults.steps import KeepEdits
+from kubedrill.faults.undo import whole_cluster
+from kubedrill.faults.undo.journal import Journal
+from kubedrill.faults.undo.steps import KeepEdits
 from kubedrill.images.compiled import components
 from kubedrill.images.nodes.store import HELLO
 from kubedrill.images.saved import loaded

@@ -10,9 +10,9 @@ from pathlib import Path
 from typing import Any
 
 from kubedrill.errors import BuildFailed
-from kubedrill.host import go_toolchain
+from kubedrill.host.go import go_toolchain
 from kubedrill.images.nodes.store import HELLO
-from kubedrill.kube.rbac import identity, rule
+from kubedrill.kube.access.rbac import identity, rule
 from kubedrill.system import shell
 
 # On one node. An image would take the binary's 200 MB to that node three times: as an archive, a layer and a snapshot.

@@ -9,8 +9,8 @@ from urllib.parse import urlsplit
 
 from kubedrill.dashboard.state import UNKNOWN, Member
 from kubedrill.errors import KubedrillError
-from kubedrill.kube import etcd
-from kubedrill.kube.etcd import ETCDCTL
+from kubedrill.kube.components import etcd
+from kubedrill.kube.components.etcd import ETCDCTL
 from kubedrill.kube.network import etcd_client
 from kubedrill.providers.base import Node
 

@@ -16,7 +16,7 @@ from kubedrill.dashboard.follow import Follower
 from kubedrill.dashboard.hub import Hub
 from kubedrill.dashboard.state import SECTIONS, Computer, State
 from kubedrill.errors import KubedrillError, NotFound
-from kubedrill.faults.journal import Journal
+from kubedrill.faults.undo.journal import Journal
 from kubedrill.kube.objects import Object
 from kubedrill.kube.watch import Watches
 from kubedrill.probes.access import Access, access

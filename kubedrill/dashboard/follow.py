@@ -8,8 +8,8 @@ from pathlib import Path
 from typing import Any
 
 from kubedrill.dashboard.lanes import STEP, LaneTail
-from kubedrill.faults.journal import Entry, Journal
 from kubedrill.faults.model import Power
+from kubedrill.faults.undo.journal import Entry, Journal
 from kubedrill.judge.words import sentences
 from kubedrill.results import live, stored_words
 from kubedrill.results import run as history

@@ -17,9 +17,9 @@ from kubedrill.endpoints.syntax import KEEPALIVED, MAIN_FILES
 from kubedrill.errors import OF_CONTAINERS
 from kubedrill.faults.errors import FaultRefused
 from kubedrill.faults.model import Command, Map, Plan, StateIs, Together
-from kubedrill.faults.steps import FaultStep
+from kubedrill.faults.undo.steps import FaultStep
+from kubedrill.kube.components.static_manifest import FRESH
 from kubedrill.kube.network import API_PORT
-from kubedrill.kube.static_manifest import FRESH
 from kubedrill.providers.text_files import Runs
 
 # keepalived's check fails for any remark. Its own sample file has values that it calls invalid.

@@ -16,7 +16,7 @@ from kubedrill.endpoints.faults import CutLinks
 from kubedrill.endpoints.layout import BALANCER, PLANE, Host, Layout
 from kubedrill.endpoints.syntax import HAPROXY, KEEPALIVED, MAIN_FILES, ConfigSource
 from kubedrill.faults.network import Partition
-from kubedrill.kube import loadbalancer
+from kubedrill.kube.components import loadbalancer
 from kubedrill.kube.network import Addresses
 from kubedrill.probes.access import access
 from kubedrill.probes.http import Endpoint, Link, Unanswered

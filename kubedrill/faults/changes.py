@@ -20,10 +20,10 @@ from kubedrill.faults.model import (
     node_name,
     safe_name,
 )
-from kubedrill.faults.steps import KeepEdits
-from kubedrill.kube import static_manifest
-from kubedrill.kube.static_manifest import SettingsClash
-from kubedrill.kube.static_pods import STATIC_PODS, stop
+from kubedrill.faults.undo.steps import KeepEdits
+from kubedrill.kube.components import static_manifest
+from kubedrill.kube.components.static_manifest import SettingsClash
+from kubedrill.kube.components.static_pods import STATIC_PODS, stop
 
 _PATH = re.compile(r"(/[A-Za-z0-9][A-Za-z0-9._-]*)+")
 # The usual directory for copies of a system's files. Its name tells nobody what a fault changed.

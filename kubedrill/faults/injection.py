@@ -24,18 +24,19 @@ from types import FrameType
 from typing import TYPE_CHECKING, TypeVar
 
 from kubedrill.errors import KubedrillError, TimedOut
-from kubedrill.faults import needs, older_entries
+from kubedrill.faults import needs
 from kubedrill.faults.entering import must_be_entered
 from kubedrill.faults.errors import BrokenJournal, FaultRefused, HealFailed, Unsupported
 from kubedrill.faults.model import ANY_CONTROL_PLANE, Action, Check, ClusterUndo, Fault, Plan, plans_of
 from kubedrill.faults.perform import await_before, holds, mend, perform, verify
+from kubedrill.faults.undo import older_entries
 from kubedrill.kube import client
-from kubedrill.kube.static_manifest import FRESH, SettingsClash
+from kubedrill.kube.components.static_manifest import FRESH, SettingsClash
 from kubedrill.providers.base import Computers
 from kubedrill.system import endings
 
 if TYPE_CHECKING:  # callers pass the journal: this module needs only its types
-    from kubedrill.faults.journal import Entry, Journal
+    from kubedrill.faults.undo.journal import Entry, Journal
 
 Tell = Callable[[str], None]
 _Step = TypeVar("_Step")
@@ -136,7 +137,7 @@ def heal(
     """Undo everything in the journal, the last fault first. If one undo fails, the others still run.
 
     Args:
-        whole: runs undos of the whole cluster (see kubedrill.faults.whole_cluster); without it they fail.
+        whole: runs undos of the whole cluster (see kubedrill.faults.undo.whole_cluster); without it they fail.
         note: gets where a file was kept. By default, that is among the returned sentences.
 
     Returns:

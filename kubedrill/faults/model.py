@@ -10,7 +10,7 @@ from typing import Any, ClassVar, Literal, Protocol
 
 from pydantic import TypeAdapter
 
-from kubedrill.faults.steps import STEPS, FaultStep, RunsAsWritten
+from kubedrill.faults.undo.steps import STEPS, FaultStep, RunsAsWritten
 from kubedrill.providers.base import State
 from kubedrill.providers.text_files import Runs
 
@@ -114,7 +114,7 @@ class ShrinkBack:
         return f"grow the cluster beyond {self.control_planes}+{self.workers}"
 
 
-# Undos that need more than actions on nodes. kubedrill.faults.whole_cluster runs them.
+# Undos that need more than actions on nodes. kubedrill.faults.undo.whole_cluster runs them.
 ClusterUndo = PutBack | ShrinkBack
 
 

@@ -19,8 +19,8 @@ from kubedrill.faults.model import (
     StateIs,
     Together,
 )
-from kubedrill.faults.steps import FaultStep, NotYet, RunsAsWritten
-from kubedrill.kube import etcd
+from kubedrill.faults.undo.steps import FaultStep, NotYet, RunsAsWritten
+from kubedrill.kube.components import etcd
 from kubedrill.providers import speed
 from kubedrill.providers.base import Computers, Node
 from kubedrill.providers.control_planes import NoControlPlane as NoControlPlane

@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, Map, OnNode, Plan, StateIs, Text
-from kubedrill.faults.steps import KeepEdits
-from kubedrill.kube import static_manifest
-from kubedrill.kube.static_manifest import MANIFESTS as MANIFESTS
+from kubedrill.faults.undo.steps import KeepEdits
+from kubedrill.kube.components import static_manifest
+from kubedrill.kube.components.static_manifest import MANIFESTS as MANIFESTS
 
 REMOVED = "/etc/kubernetes/kubedrill-removed"
 # kubeadm creates the directory of manifests only on control planes. This file marks a directory that a fault created.

@@ -12,8 +12,8 @@ from kubedrill.config.node_settings import ZONE
 from kubedrill.errors import CommandFailed, KubedrillError, NotFound
 from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, Target
 from kubedrill.faults.perform import on_a_control_plane, running_members
-from kubedrill.kube import loadbalancer
-from kubedrill.kube.etcd import ETCDCTL
+from kubedrill.kube.components import loadbalancer
+from kubedrill.kube.components.etcd import ETCDCTL
 from kubedrill.providers.base import Computers
 
 _CSV = "http://127.0.0.1:8404/;csv"

@@ -15,16 +15,7 @@ from typing import Any
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.config.versions import OFFICIAL
 from kubedrill.errors import CommandFailed, EngineUnavailable
-from kubedrill.host import (
-    apparmor,
-    base_images,
-    docker_socket,
-    engine_check,
-    go_toolchain,
-    prerequisites,
-    setup_vms,
-    vm_drivers,
-)
+from kubedrill.host import apparmor, prerequisites
 from kubedrill.host import facts as host
 from kubedrill.host.capacity import (
     describe,
@@ -36,10 +27,13 @@ from kubedrill.host.capacity import (
     needs,
     preflight,
 )
-from kubedrill.host.computer import Computer
+from kubedrill.host.docker import base_images, docker_check, docker_socket
+from kubedrill.host.docker.docker_host import Computer
 from kubedrill.host.finding import Finding
 from kubedrill.host.finding import Level as Level
+from kubedrill.host.go import go_toolchain
 from kubedrill.host.kernel import Feature
+from kubedrill.host.vms import setup_vms, vm_drivers
 from kubedrill.system import shell, system_errors
 
 __all__ = [
@@ -131,7 +125,7 @@ def examine(
     """
     if nodes is None and (docker_socket.remote_host() or not host.is_linux()):
         found = ": ".join(["no Docker daemon responds", *docker_socket.failure()])
-        return [Finding("engine", found, "fail", "; ".join(engine_check.remedies()))]
+        return [Finding("engine", found, "fail", "; ".join(docker_check.remedies()))]
     seen = look(engine_info, network=network, unreachable=unreachable, nodes=nodes)
     return judge(spec or ClusterSpec(), seen, built=built)
 
@@ -212,15 +206,15 @@ def _docker_rows(facts: Facts) -> list[Finding]:
 def _docker_row(info: Mapping[str, Any] | None) -> Finding:
     if info is None:
         silent = ": ".join(["Docker does not respond", *docker_socket.failure()])
-        return Finding("engine", silent, "fail", "; ".join(engine_check.remedies()))
+        return Finding("engine", silent, "fail", "; ".join(docker_check.remedies()))
     found = f"Docker {info.get('ServerVersion', '?')} on {info.get('OperatingSystem', '?')}, {info.get('Driver', '?')}"
     if "BuildahVersion" in info:
         follows = "no cluster has run on Podman; to use Docker: unset DOCKER_HOST, then invoke setup"
         return Finding("engine", f"Podman {info.get('ServerVersion', '?')}", "warn", follows)
     if info.get("Driver") == "vfs":
         return Finding("engine", found, "warn", "vfs copies each image into each node: this is slow and uses much disk")
-    if why := engine_check.unsuitable(info):
-        return Finding("engine", f"{found}: {why}", "fail", "; ".join(engine_check.SETTINGS))
+    if why := docker_check.unsuitable(info):
+        return Finding("engine", f"{found}: {why}", "fail", "; ".join(docker_check.SETTINGS))
     if any("rootless" in str(option) for option in info.get("SecurityOptions") or ()):
         return Finding("engine", found + ", rootless", "fail", "nodes need a Docker daemon that runs as root")
     return Finding("engine", f"{found}, {info.get('Architecture', '?')}", "ok")

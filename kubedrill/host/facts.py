@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from kubedrill.errors import CommandFailed, MissingPrerequisite
-from kubedrill.host.capabilities import engine_missing_capabilities, missing_capabilities, pid_from, process_name
+from kubedrill.host.docker.capabilities import engine_missing_capabilities, missing_capabilities, pid_from, process_name
 from kubedrill.host.kernel import Feature, kernel_features
 from kubedrill.system import shell
 
@@ -277,13 +277,13 @@ def mtu(*, proc: Path = PROC, interfaces: Path = Path("/sys/class/net")) -> int:
 
 
 def kvm(*, device: Path = Path("/dev/kvm"), run: Callable[..., shell.Result] = shell.run) -> Kvm:
-    """Check whether KVM works for this user: a child process runs a tiny VM (host/kvm_probe.py).
+    """Check whether KVM works for this user: a child process runs a tiny VM (host/vms/kvm_probe.py).
 
     The check takes a few tens of milliseconds, and at most 10 s.
     """
     if not device.exists():
         return Kvm(False, f"there is no {device}")
-    argv: Sequence[str] = [sys.executable, "-m", "kubedrill.host.kvm_probe"]
+    argv: Sequence[str] = [sys.executable, "-m", "kubedrill.host.vms.kvm_probe"]
     try:
         result = run(argv, check=False, timeout=_KVM_PROBE_SECONDS)
     except CommandFailed:

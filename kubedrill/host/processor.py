@@ -5,7 +5,8 @@ from __future__ import annotations
 import functools
 
 from kubedrill.errors import EngineUnavailable
-from kubedrill.host import docker_socket, facts
+from kubedrill.host import facts
+from kubedrill.host.docker import docker_socket
 
 
 @functools.cache

@@ -13,11 +13,13 @@ from dataclasses import dataclass, replace
 from typing import Literal
 
 from kubedrill.errors import MissingPrerequisite
-from kubedrill.host import docker_socket, dockerd, facts, go_toolchain
+from kubedrill.host import facts
 from kubedrill.host.capacity import INOTIFY, lower
-from kubedrill.host.docker_socket import engine_answers
-from kubedrill.host.dockerd import ensure_engine
-from kubedrill.host.engine_check import CONTEXT, ELSEWHERE, START
+from kubedrill.host.docker import docker_socket, dockerd
+from kubedrill.host.docker.docker_check import CONTEXT, ELSEWHERE, START
+from kubedrill.host.docker.docker_socket import engine_answers
+from kubedrill.host.docker.dockerd import ensure_engine
+from kubedrill.host.go import go_toolchain
 from kubedrill.host.prerequisites import APT, CLIENT, ENGINE, INSTALL, Prerequisite, apt, path_exists, program_path
 from kubedrill.host.prerequisites import FOR_CONTAINERS as PREREQUISITES
 from kubedrill.system import shell

@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from typing import Protocol
 
 from kubedrill.config import versions
-from kubedrill.host import go_release, go_toolchain
+from kubedrill.host.go import go_release, go_toolchain
 from kubedrill.images import workshop
 from kubedrill.images.compiled import components
 from kubedrill.images.nodes import node_image, rootfs, store

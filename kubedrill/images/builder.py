@@ -11,7 +11,7 @@ from pathlib import Path
 from kubedrill.config import parts, versions
 from kubedrill.config.parts import COMPILED, DEBIAN, OFFICIAL, NodePart, Parts
 from kubedrill.errors import BuildFailed
-from kubedrill.host import go_toolchain
+from kubedrill.host.go import go_toolchain
 from kubedrill.images.compiled import components
 from kubedrill.images.formats import oci
 from kubedrill.images.nodes import bootstrap_objects, essentials, rootfs, store

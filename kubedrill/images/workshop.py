@@ -8,7 +8,8 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
 from kubedrill.errors import BuildFailed, CommandFailed, EngineUnavailable, KubedrillError
-from kubedrill.host import base_images, facts, processor
+from kubedrill.host import facts, processor
+from kubedrill.host.docker import base_images
 from kubedrill.images import digest
 from kubedrill.providers.docker import engine_host, isolation
 from kubedrill.providers.docker.engine import BUILDER, Engine

@@ -9,8 +9,8 @@ from typing import Any
 
 from kubedrill.errors import KubedrillError
 from kubedrill.kube import objects, snapshots
-from kubedrill.kube.certificate_login import CertificateLogin
-from kubedrill.kube.credentials import Credentials
+from kubedrill.kube.access.certificate_login import CertificateLogin
+from kubedrill.kube.access.credentials import Credentials
 from kubedrill.kube.snapshots import ClusterSnapshot as ClusterSnapshot
 from kubedrill.kube.snapshots import EventSnapshot as EventSnapshot
 from kubedrill.kube.snapshots import NodeSnapshot as NodeSnapshot

@@ -6,7 +6,7 @@ import ssl
 from dataclasses import dataclass, replace
 from urllib.parse import urlsplit
 
-from kubedrill.kube.credentials import Credentials
+from kubedrill.kube.access.credentials import Credentials
 from kubedrill.probes.http import Endpoint
 
 

@@ -51,7 +51,7 @@ class LoginRenewed(Exception):
 
 
 class Login(Protocol):
-    """What a user presents in each request. kubedrill.kube.credentials.Credentials is one."""
+    """What a user presents in each request. kubedrill.kube.access.credentials.Credentials is one."""
 
     def headers(self) -> Mapping[str, str]:
         """Return the headers of a request."""

@@ -36,7 +36,7 @@ def until_api_serves(node: Node, within: float) -> None:
 def as_written(component: str, manifest: str) -> str:
     """Return a shell script that fails unless a component runs with exactly the flags in its manifest.
 
-    Only for programs that import it. kubedrill itself reads a manifest as YAML: see kube/static_manifest.py.
+    Only for programs that import it. kubedrill itself reads a manifest as YAML: see kube/components/static_manifest.py.
     """
     return (
         f"wanted=$(sed -n 's/^    - \\(--.*\\)$/\\1/p' {manifest} | sort); "

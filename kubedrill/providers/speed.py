@@ -8,8 +8,8 @@ import os
 import time
 
 from kubedrill.errors import KubedrillError, TimedOut
-from kubedrill.host import computer
-from kubedrill.host.computer import Computer
+from kubedrill.host.docker import docker_host
+from kubedrill.host.docker.docker_host import Computer
 from kubedrill.providers.base import Node
 from kubedrill.system.wait import until
 
@@ -77,7 +77,7 @@ def of(host: Computer) -> float:
     """Return how many times slower than real hardware a node is; 1 if Kubernetes' defaults suffice."""
     if host.is_this_one:
         return this_machine()
-    return processor_factor((host.files / computer.SPEED).read_text(), "Docker's host")
+    return processor_factor((host.files / docker_host.SPEED).read_text(), "Docker's host")
 
 
 def machine_factor(seconds: float) -> float:

@@ -9,9 +9,9 @@ from typing import ClassVar
 import yaml
 
 from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, Fault, Map, OnNode, Plan, node_name, safe_name
-from kubedrill.faults.nodes import KillNode
+from kubedrill.faults.node.nodes import KillNode
+from kubedrill.faults.node.scheduling import Drain
 from kubedrill.faults.pods import StaticPod
-from kubedrill.faults.scheduling import Drain
 from kubedrill.kube.network import to_yaml
 from kubedrill.remote import hand, rights
 from kubedrill.remote.cluster import ForeignCluster

@@ -18,7 +18,7 @@ from kubedrill.config.spec import nearest
 from kubedrill.errors import BrokenKubeconfig, KubedrillError, NotFound
 from kubedrill.host import kubectl
 from kubedrill.host import proxy as proxies
-from kubedrill.kube import kubeconfig, kubeconfig_files, kubeconfig_yaml
+from kubedrill.kube.access import kubeconfig, kubeconfig_files, kubeconfig_yaml
 from kubedrill.system import shell
 from kubedrill.system.shell import Result
 

@@ -8,8 +8,8 @@ from __future__ import annotations
 import shlex
 from collections.abc import Sequence
 
-from kubedrill.faults.journal import Entry, Journal
 from kubedrill.faults.model import Action, Command
+from kubedrill.faults.undo.journal import Entry, Journal
 from kubedrill.providers.base import Computers
 
 # Seconds. AKS and Cluster API's usual MachineHealthCheck replace a node that is NotReady for five minutes.

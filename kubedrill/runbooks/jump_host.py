@@ -10,7 +10,7 @@ from pathlib import Path
 
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.health import logs
-from kubedrill.kube import etcd
+from kubedrill.kube.components import etcd
 from kubedrill.providers.base import File, Node, names
 from kubedrill.providers.docker import labels
 from kubedrill.providers.docker.engine import Engine

@@ -19,7 +19,7 @@ from kubedrill.config.spec import ClusterSpec
 from kubedrill.endpoints import guard, programs
 from kubedrill.errors import OF_CONTAINERS, KubedrillError
 from kubedrill.faults.errors import FaultRefused
-from kubedrill.kube.static_pods import STATIC_PODS
+from kubedrill.kube.components.static_pods import STATIC_PODS
 from kubedrill.providers.base import File, Node
 
 HOME = "/var/lib/kubedrill-runbook"

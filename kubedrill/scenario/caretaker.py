@@ -13,8 +13,8 @@ from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.health import logs, status
 from kubedrill.errors import CommandFailed, KubedrillError
 from kubedrill.host.cpu import Taken
+from kubedrill.kube.access.kubeconfig import PREFIX
 from kubedrill.kube.client import Kube
-from kubedrill.kube.kubeconfig import PREFIX
 from kubedrill.kube.network import PRIVILEGED, to_yaml
 from kubedrill.probes import in_pod, manifest
 from kubedrill.providers.base import Node

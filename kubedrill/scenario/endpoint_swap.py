@@ -15,7 +15,7 @@ from kubedrill.endpoints.directory import SetUp
 from kubedrill.endpoints.syntax import HAPROXY
 from kubedrill.errors import InvalidSpec, KubedrillError, TimedOut
 from kubedrill.faults.injection import inject
-from kubedrill.faults.journal import Journal
+from kubedrill.faults.undo.journal import Journal
 from kubedrill.judge.verdict import Inconclusive
 from kubedrill.providers.base import Node
 from kubedrill.scenario import Scenario

@@ -13,19 +13,21 @@ from kubedrill.endpoints.running import ApiEndpoint
 from kubedrill.errors import CommandFailed, Hopeless, KubedrillError, NotFound, TimedOut
 from kubedrill.faults.entering import must_be_entered
 from kubedrill.faults.injection import going_back, inject
-from kubedrill.faults.journal import Entry, Journal
 from kubedrill.faults.model import ClusterUndo, Fault, Target
 from kubedrill.faults.perform import NoControlPlane
 from kubedrill.faults.targets import NoTarget
+from kubedrill.faults.undo.journal import Entry, Journal
 from kubedrill.host.clock import Jump
 from kubedrill.judge import recoveries
 from kubedrill.judge import requirements as rules
 from kubedrill.judge.limits import DOWNTIME, FAILURES, IN_A_ROW, LATENCY, Doubt, RequestLimit
 from kubedrill.judge.load import Excuse, HostLoad
 from kubedrill.judge.verdict import Inconclusive, Unmet
-from kubedrill.kube import client, kubeconfig, refusals, retry
+from kubedrill.kube import client, retry
+from kubedrill.kube.access import kubeconfig
 from kubedrill.kube.client import Kube
-from kubedrill.kube.missing_pods import MissingPods
+from kubedrill.kube.diagnosis import refusals
+from kubedrill.kube.diagnosis.missing_pods import MissingPods
 from kubedrill.probes import own_service
 from kubedrill.providers import speed
 from kubedrill.providers.base import KUBERNETES, Computers, Node

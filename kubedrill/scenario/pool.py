@@ -13,7 +13,7 @@ from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.clusters.health import status
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import Busy, KubedrillError, MissingPrerequisite
-from kubedrill.faults.journal import Journal
+from kubedrill.faults.undo.journal import Journal
 from kubedrill.providers.base import File, Node
 from kubedrill.scenario import Scenario, support
 from kubedrill.system import locks

@@ -14,17 +14,18 @@ from typing import NamedTuple
 from kubedrill import report
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.errors import KubedrillError, TimedOut
-from kubedrill.faults import entering, whole_cluster
+from kubedrill.faults import entering
 from kubedrill.faults.errors import FaultRefused, HealFailed
 from kubedrill.faults.injection import heal
-from kubedrill.faults.journal import Journal
+from kubedrill.faults.undo import whole_cluster
+from kubedrill.faults.undo.journal import Journal
 from kubedrill.host import cpu
 from kubedrill.host.clock import RunClock
 from kubedrill.images.saved import loaded
 from kubedrill.judge.requirements import WHOLE
 from kubedrill.judge.verdict import Ending, Inconclusive, InterruptedWithResults, Unmet, judge
 from kubedrill.judge.words import notes
-from kubedrill.kube.static_manifest import SettingsClash
+from kubedrill.kube.components.static_manifest import SettingsClash
 from kubedrill.results import live
 from kubedrill.results import run as history
 from kubedrill.results.live import Live, Present

@@ -11,7 +11,8 @@ from kubedrill.config.spec import ClusterSpec
 from kubedrill.faults import needs
 from kubedrill.faults.errors import Unsupported
 from kubedrill.faults.needs import Lack
-from kubedrill.host import facts, setup_vms
+from kubedrill.host import facts
+from kubedrill.host.vms import setup_vms
 from kubedrill.providers.base import KUBERNETES
 from kubedrill.providers.docker import engine_host
 from kubedrill.scenario import Scenario

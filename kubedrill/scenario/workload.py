@@ -9,8 +9,9 @@ from typing import Any, Protocol
 
 from kubedrill.faults.model import Target
 from kubedrill.images.nodes.store import HELLO
-from kubedrill.kube import checks, metallb
+from kubedrill.kube import checks
 from kubedrill.kube.client import PodSnapshot
+from kubedrill.kube.components import metallb
 from kubedrill.kube.network import PRIVILEGED, to_yaml
 from kubedrill.probes.manifest import OWNER
 from kubedrill.remote.objects import own_pods

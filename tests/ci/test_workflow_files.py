@@ -12,7 +12,7 @@ import yaml
 from filelock import FileLock
 
 from kubedrill.cli import main
-from kubedrill.host import go_toolchain
+from kubedrill.host.go import go_toolchain
 from kubedrill.images.compiled import components
 from kubedrill.images.compiled.components import Component
 from kubedrill.system import paths, shell

@@ -17,7 +17,7 @@ from kubedrill.clusters.up import up
 from kubedrill.config import versions
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.host import facts
-from kubedrill.host.capabilities import engine_missing_capabilities
+from kubedrill.host.docker.capabilities import engine_missing_capabilities
 from kubedrill.images import build
 from kubedrill.images.compiled import components
 from kubedrill.images.nodes import pod_image, rootfs, vagrant_box

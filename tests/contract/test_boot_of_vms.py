@@ -11,7 +11,7 @@ import pytest
 from place import Place
 
 from kubedrill.errors import KubedrillError
-from kubedrill.host import libvirtd
+from kubedrill.host.vms import libvirtd
 from kubedrill.images.compiled import components
 from kubedrill.images.nodes import box_kernel, rootfs, vagrant_box
 from kubedrill.providers.vagrant.serial_console import BootStopped

@@ -12,7 +12,8 @@ import pytest
 
 from kubedrill.config import parts, versions
 from kubedrill.errors import BuildFailed, MissingPrerequisite
-from kubedrill.host import go_toolchain, processor
+from kubedrill.host import processor
+from kubedrill.host.go import go_toolchain
 from kubedrill.images import build
 from kubedrill.images.builder import Builder
 from kubedrill.images.compiled import components, kubernetes_modules

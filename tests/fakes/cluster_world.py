@@ -17,11 +17,12 @@ from kubedrill.clusters.cluster import Platform
 from kubedrill.clusters.data import lost_volumes
 from kubedrill.clusters.health import outage
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.host import capacity, facts, vm_drivers
+from kubedrill.host import capacity, facts
+from kubedrill.host.vms import vm_drivers
 from kubedrill.images import build
 from kubedrill.images.build import Built
 from kubedrill.images.nodes.store import Store
-from kubedrill.kube import kubeconfig
+from kubedrill.kube.access import kubeconfig
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Console

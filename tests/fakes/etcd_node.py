@@ -10,7 +10,7 @@ import kubeadm_manifests
 
 from kubedrill.errors import CommandFailed
 from kubedrill.faults.model import Command, Together
-from kubedrill.faults.steps import FaultStep, NotYet
+from kubedrill.faults.undo.steps import FaultStep, NotYet
 from kubedrill.providers import text_files
 from kubedrill.system import shell
 

@@ -15,7 +15,7 @@ from fake_node import FakeNode, Script, Stored, succeeds
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError, NotFound
-from kubedrill.kube.static_pods import STATIC_PODS
+from kubedrill.kube.components.static_pods import STATIC_PODS
 from kubedrill.providers.base import ROLES, Checkpoint, NetworkSpec, Node, NodeSpec, Role
 from kubedrill.providers.docker.engine import Engine
 from kubedrill.providers.docker.provider import STORES

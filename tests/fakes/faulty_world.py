@@ -13,7 +13,7 @@ from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
 from kubedrill.faults import DropForward, Fault, inject, perform
-from kubedrill.faults.journal import Journal
+from kubedrill.faults.undo.journal import Journal
 from kubedrill.system.locks import Owner
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import until

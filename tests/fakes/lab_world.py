@@ -17,7 +17,7 @@ from fake_provider import FakeProvider
 
 from kubedrill.errors import KubedrillError
 from kubedrill.faults import StopUnit
-from kubedrill.faults.journal import Journal
+from kubedrill.faults.undo.journal import Journal
 from kubedrill.judge import outages
 from kubedrill.judge.writes import WritesCheck
 from kubedrill.kube import retry

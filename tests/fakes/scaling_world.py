@@ -23,7 +23,7 @@ from kubedrill.host import facts
 from kubedrill.images import build
 from kubedrill.images.build import Built
 from kubedrill.images.nodes.store import Store
-from kubedrill.kube import loadbalancer
+from kubedrill.kube.components import loadbalancer
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Console

@@ -7,8 +7,9 @@ from typing import Any
 import yaml
 
 from kubedrill.application import workloads
-from kubedrill.checkup import patch_file, rules
+from kubedrill.checkup import rules
 from kubedrill.checkup.findings import Finding
+from kubedrill.checkup.fixes import patch_file
 
 APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 # The owner of the cart vouches for these changes. test_consent.py has carts without that.

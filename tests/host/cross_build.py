@@ -16,7 +16,8 @@ from host.disk import System
 from host.processors import Processor
 
 from kubedrill.config import versions
-from kubedrill.host import cache, capabilities
+from kubedrill.host import cache
+from kubedrill.host.docker import capabilities
 from kubedrill.images import build, digest
 from kubedrill.images.nodes import node_image, rootfs
 from kubedrill.providers.docker.engine import Engine

@@ -19,7 +19,8 @@ import official_sites
 from host import machine
 
 from kubedrill.config import parts
-from kubedrill.host import base_images, go_toolchain
+from kubedrill.host.docker import base_images
+from kubedrill.host.go import go_toolchain
 from kubedrill.images.compiled import components
 from kubedrill.images.nodes import rootfs
 from kubedrill.images.selection import sources

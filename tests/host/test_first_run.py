@@ -17,7 +17,7 @@ from host.disk import System
 from host.machine import Host
 
 from kubedrill.config import parts, versions
-from kubedrill.host import base_images
+from kubedrill.host.docker import base_images
 from kubedrill.images.nodes import rootfs
 from kubedrill.images.selection import sources
 from kubedrill.providers import speed

@@ -23,7 +23,8 @@ from kubedrill.host import facts
 from kubedrill.images import build
 from kubedrill.images.compiled import components
 from kubedrill.images.nodes import rootfs
-from kubedrill.kube import checks, client, kubeconfig, network
+from kubedrill.kube import checks, client, network
+from kubedrill.kube.access import kubeconfig
 from kubedrill.kube.client import Kube
 from kubedrill.providers.docker import isolation
 from kubedrill.providers.docker.engine import Engine

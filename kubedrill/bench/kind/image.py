@@ -13,7 +13,8 @@ from typing import IO
 from kubedrill.bench.kind import storage
 from kubedrill.config import versions
 from kubedrill.errors import BuildFailed
-from kubedrill.host import cache, go_toolchain, processor
+from kubedrill.host import cache, processor
+from kubedrill.host.go import go_toolchain
 from kubedrill.images import digest
 from kubedrill.images.compiled import components
 from kubedrill.images.formats import oci

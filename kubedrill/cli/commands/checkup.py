@@ -10,15 +10,16 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from kubedrill.application.workloads import Inventory, Workload
-from kubedrill.checkup import formats, live, patch_file, placement, proof, rules, scope, state
+from kubedrill.checkup import formats, live, placement, proof, rules, scope, state
 from kubedrill.checkup.findings import Disruption, Finding, describe_held_back
+from kubedrill.checkup.fixes import patch_file
 from kubedrill.checkup.gate import CheckupGate
 from kubedrill.cli.commands import checkup_files
 from kubedrill.cli.commands.remote import STATUS
 from kubedrill.config.spec import nearest
 from kubedrill.errors import CommandFailed, InvalidSpec, KubedrillError, NotFound
 from kubedrill.images.nodes.store import HELLO
-from kubedrill.kube.kubeconfig import PREFIX
+from kubedrill.kube.access.kubeconfig import PREFIX
 from kubedrill.remote import cluster as foreign
 from kubedrill.remote import obstacles, rights
 from kubedrill.remote.login import Login

@@ -10,9 +10,10 @@ from kubedrill.application import defaults, objects, rendering, versions
 from kubedrill.application.objects import Installation, Located
 from kubedrill.application.versions import Sources, Versions
 from kubedrill.application.workloads import Inventory
-from kubedrill.checkup import chart_values, component, formats, rules, scope
-from kubedrill.checkup.chart_values import ValueFixes
+from kubedrill.checkup import formats, rules, scope
 from kubedrill.checkup.findings import ACCEPT, Finding
+from kubedrill.checkup.fixes import chart_values, component
+from kubedrill.checkup.fixes.chart_values import ValueFixes
 from kubedrill.checkup.formats import Checked
 from kubedrill.checkup.gate import NEVER, CheckupGate
 from kubedrill.errors import InvalidSpec

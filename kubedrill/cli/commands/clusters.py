@@ -19,8 +19,8 @@ from kubedrill.config import spec
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec
 from kubedrill.host import kubectl
-from kubedrill.kube import kubeconfig as user_config
-from kubedrill.kube import kubeconfig_files
+from kubedrill.kube.access import kubeconfig as user_config
+from kubedrill.kube.access import kubeconfig_files
 from kubedrill.providers.base import Node, Provider
 from kubedrill.system import live_line, shell
 from kubedrill.terminal import program_name

@@ -17,10 +17,11 @@ from kubedrill.clusters import cluster, fault_journals
 from kubedrill.comparison import series
 from kubedrill.config import spec
 from kubedrill.errors import InvalidSpec, KubedrillError, NotFound
-from kubedrill.faults import injection, whole_cluster
-from kubedrill.faults.journal import Journal
+from kubedrill.faults import injection
 from kubedrill.faults.model import ANY_CONTROL_PLANE, ANY_MEMBER, CONTROL_PLANES, Power
 from kubedrill.faults.perform import NoControlPlane, running_control_planes, running_members
+from kubedrill.faults.undo import whole_cluster
+from kubedrill.faults.undo.journal import Journal
 from kubedrill.host.cpu import DISTURBED
 from kubedrill.judge.words import sentences
 from kubedrill.remote import cluster as foreign

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from kubedrill.clusters import fault_journals
 from kubedrill.errors import InvalidSpec, NotFound
 from kubedrill.faults.errors import DROP, BrokenJournal, HealFailed
-from kubedrill.faults.journal import Entry, Journal
+from kubedrill.faults.undo.journal import Entry, Journal
 from kubedrill.system import locks
 from kubedrill.terminal.console import Console
 from kubedrill.terminal.terminal_text import printable

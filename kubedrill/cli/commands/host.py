@@ -21,8 +21,8 @@ from kubedrill.config import spec
 from kubedrill.config.node_settings import CONTAINERS, PODS, VMS
 from kubedrill.errors import EngineUnavailable, InvalidSpec, KubedrillError, MissingPrerequisite
 from kubedrill.host import doctor as examination
-from kubedrill.host import libvirtd, setup_vms
 from kubedrill.host import setup as install
+from kubedrill.host.vms import libvirtd, setup_vms
 from kubedrill.images import build as building
 from kubedrill.images import prune as pruning
 from kubedrill.images.compiled import components

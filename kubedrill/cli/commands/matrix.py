@@ -11,7 +11,8 @@ from typing import Any
 from kubedrill.config import node_settings, versions
 from kubedrill.config.spec import nearest
 from kubedrill.errors import CommandFailed, InvalidSpec, MissingPrerequisite, NotFound
-from kubedrill.host import facts, setup_vms
+from kubedrill.host import facts
+from kubedrill.host.vms import setup_vms
 from kubedrill.images import digest
 from kubedrill.images.compiled import components
 from kubedrill.matrix import config, durations, last_runs

@@ -18,8 +18,8 @@ from kubedrill.clusters.data import volatile
 from kubedrill.clusters.membership import scaling
 from kubedrill.clusters.upgrades import upgrade as upgrades
 from kubedrill.errors import InvalidSpec, KubedrillError, NotFound
-from kubedrill.faults.journal import Journal
 from kubedrill.faults.model import ShrinkBack
+from kubedrill.faults.undo.journal import Journal
 from kubedrill.providers import record
 from kubedrill.system import locks
 from kubedrill.terminal.console import Console, several

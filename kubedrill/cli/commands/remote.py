@@ -12,7 +12,7 @@ from kubedrill.host import cache
 from kubedrill.images import build
 from kubedrill.images.formats import push
 from kubedrill.images.nodes.store import HELLO
-from kubedrill.kube.kubeconfig import PREFIX
+from kubedrill.kube.access.kubeconfig import PREFIX
 from kubedrill.remote import cluster as foreign
 from kubedrill.remote.login import Login
 from kubedrill.scenario import measure as measuring

@@ -19,7 +19,7 @@ from kubedrill.clusters.add_ons import metrics_server
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.container_images import spare_images
 from kubedrill.errors import KubedrillError, NotFound
-from kubedrill.kube import kubeconfig
+from kubedrill.kube.access import kubeconfig
 from kubedrill.kube.network import to_yaml
 from kubedrill.providers.base import File, Node
 from kubedrill.providers.control_planes import run_on_any, running_control_planes

@@ -16,13 +16,13 @@ from kubedrill.images import build
 from kubedrill.images.compiled import components
 from kubedrill.images.formats import oci
 from kubedrill.images.nodes import essentials, metallb, store
-from kubedrill.kube import storage
 from kubedrill.kube.client import ApiUnavailable, Kube
-from kubedrill.kube.metallb import NAMESPACE, metallb_manifest, pool_manifest
-from kubedrill.kube.missing_pods import MissingPods
+from kubedrill.kube.components import storage
+from kubedrill.kube.components.metallb import NAMESPACE, metallb_manifest, pool_manifest
+from kubedrill.kube.components.policies import policies_manifest
+from kubedrill.kube.components.storage import volumes_manifest
+from kubedrill.kube.diagnosis.missing_pods import MissingPods
 from kubedrill.kube.network import Addresses
-from kubedrill.kube.policies import policies_manifest
-from kubedrill.kube.storage import volumes_manifest
 from kubedrill.providers.base import KUBERNETES, File, Node, names
 from kubedrill.providers.docker.engine import Engine
 from kubedrill.providers.metadata import has_file

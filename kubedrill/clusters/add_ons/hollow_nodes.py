@@ -9,7 +9,7 @@ from kubedrill.clusters.add_ons import hollow_parts, services
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.host.cpu import Stopwatch, Taken
 from kubedrill.images.saved import loaded
-from kubedrill.kube import kubeconfig
+from kubedrill.kube.access import kubeconfig
 from kubedrill.kube.client import ApiUnavailable, Kube
 from kubedrill.providers.base import File, Node
 from kubedrill.system.wait import until

@@ -10,7 +10,8 @@ from pathlib import Path
 
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.container_images import load
-from kubedrill.host import cache, go_toolchain, processor
+from kubedrill.host import cache, processor
+from kubedrill.host.go import go_toolchain
 from kubedrill.images.compiled import kubernetes_modules
 from kubedrill.images.formats import oci
 from kubedrill.images.nodes import store

@@ -17,7 +17,8 @@ from kubedrill.clusters.data import node_data, node_files
 from kubedrill.clusters.data.node_data import Data, NoSurvey, Survey
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError
-from kubedrill.kube import kubeconfig, volumes
+from kubedrill.kube import volumes
+from kubedrill.kube.access import kubeconfig
 from kubedrill.kube.client import HOLLOW, Kube
 from kubedrill.kube.volumes import KEPT, LOST, Volume
 from kubedrill.providers.base import Node

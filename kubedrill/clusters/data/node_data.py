@@ -13,7 +13,8 @@ from kubedrill.clusters.data import node_files
 from kubedrill.clusters.data.node_files import EMPTY, FILES
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import CommandFailed, KubedrillError
-from kubedrill.kube import storage, volumes
+from kubedrill.kube import volumes
+from kubedrill.kube.components import storage
 from kubedrill.kube.volumes import Item, Volume, is_below
 from kubedrill.providers import speed
 from kubedrill.providers.base import KUBERNETES, Node

@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING
 from kubedrill.bootstrap import external_etcd, kubeadm_config
 from kubedrill.clusters import publishing
 from kubedrill.errors import KubedrillError
-from kubedrill.kube import static_pods
-from kubedrill.kube.kubeconfig import pem_of
+from kubedrill.kube.access.kubeconfig import pem_of
+from kubedrill.kube.components import static_pods
 from kubedrill.kube.network import etcd_client, to_yaml
 from kubedrill.providers.base import File, Node
 from kubedrill.providers.nodes import of_role

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 from kubedrill.bootstrap import crash_loops, reset_nodes
 from kubedrill.clusters.health import certificates
 from kubedrill.errors import Hopeless, KubedrillError
-from kubedrill.kube import etcd
 from kubedrill.kube.client import ApiUnavailable, Kube
+from kubedrill.kube.components import etcd
 from kubedrill.providers import speed
 from kubedrill.providers.base import Node
 from kubedrill.providers.metadata import has_file

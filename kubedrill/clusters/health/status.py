@@ -16,8 +16,9 @@ from kubedrill.clusters.health import node_checks, outage
 from kubedrill.clusters.health.node_checks import NodeProblems
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError, NotFound
-from kubedrill.kube import checks, client, etcd, metallb
+from kubedrill.kube import checks, client
 from kubedrill.kube.client import Kube, NodeSnapshot
+from kubedrill.kube.components import etcd, metallb
 from kubedrill.providers.base import KUBERNETES, Node
 from kubedrill.providers.metadata import half_restored
 from kubedrill.providers.record import describe, resume_command

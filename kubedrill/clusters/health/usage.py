@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from kubedrill.kube import static_manifest
-from kubedrill.kube.etcd import DataDirectory
+from kubedrill.kube.components import static_manifest
+from kubedrill.kube.components.etcd import DataDirectory
 from kubedrill.providers.base import Node
 
 # Prints the MiB that a node's cgroup is charged for, without file cache that the kernel can drop.

@@ -15,7 +15,7 @@ from kubedrill.clusters.membership import endpoint
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.host import facts
-from kubedrill.kube import loadbalancer
+from kubedrill.kube.components import loadbalancer
 from kubedrill.providers import record
 from kubedrill.providers.base import File, Node, Provider
 from kubedrill.providers.nodes import of_role

@@ -10,8 +10,8 @@ from typing import Any
 from kubedrill.application.budgets import Budget as Budget
 from kubedrill.application.metadata import named
 from kubedrill.errors import CommandFailed, KubedrillError
-from kubedrill.kube import refusals
 from kubedrill.kube.client import Kube
+from kubedrill.kube.diagnosis import refusals
 from kubedrill.providers.base import Node
 
 _DNS = "k8s-app=kube-dns"

@@ -21,7 +21,7 @@ from kubedrill.clusters.health import outage
 from kubedrill.clusters.membership import balancer, drain, endpoint
 from kubedrill.config.spec import MAX_WORKERS, ClusterSpec
 from kubedrill.errors import CommandFailed, InvalidSpec, KubedrillError, TimedOut
-from kubedrill.kube import etcd
+from kubedrill.kube.components import etcd
 from kubedrill.providers import record, speed
 from kubedrill.providers.base import Node, Provider, ProviderHooks
 from kubedrill.providers.nodes import of_role, until_api_serves

@@ -37,9 +37,10 @@ from kubedrill.images import build
 from kubedrill.images.nodes.bundle import Bundle
 from kubedrill.images.nodes.store import CONTROL_PLANE
 from kubedrill.images.prebuilt import official_packages
-from kubedrill.kube import checks, etcd, loadbalancer
+from kubedrill.kube import checks
 from kubedrill.kube.client import ApiUnavailable, Kube
-from kubedrill.kube.missing_pods import MissingPods
+from kubedrill.kube.components import etcd, loadbalancer
+from kubedrill.kube.diagnosis.missing_pods import MissingPods
 from kubedrill.providers import record
 from kubedrill.providers.base import File, Node, names
 from kubedrill.providers.metadata import has_file, require_no_unfinished_restore

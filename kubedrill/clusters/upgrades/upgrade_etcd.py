@@ -14,7 +14,7 @@ from dataclasses import dataclass
 
 from kubedrill.config import versions
 from kubedrill.errors import CommandFailed, KubedrillError, TimedOut
-from kubedrill.kube.etcd import ETCDCTL
+from kubedrill.kube.components.etcd import ETCDCTL
 from kubedrill.providers.base import File, Node
 from kubedrill.providers.metadata import has_file
 from kubedrill.system.shell import Result

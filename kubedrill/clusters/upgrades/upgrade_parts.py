@@ -9,8 +9,8 @@ from kubedrill.clusters.membership import endpoint
 from kubedrill.config import parts, versions
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.images.build import Built
-from kubedrill.kube import static_manifest
-from kubedrill.kube.etcd import DataDirectory
+from kubedrill.kube.components import static_manifest
+from kubedrill.kube.components.etcd import DataDirectory
 from kubedrill.providers.nodes import of_role
 
 

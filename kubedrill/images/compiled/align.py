@@ -13,7 +13,7 @@ import tomllib
 from pathlib import Path
 
 from kubedrill.config import versions
-from kubedrill.host import go_toolchain
+from kubedrill.host.go import go_toolchain
 from kubedrill.system import shell
 from kubedrill.terminal.console import Console
 

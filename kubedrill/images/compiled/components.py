@@ -11,7 +11,8 @@ from pathlib import Path
 from kubedrill.config import versions
 from kubedrill.config.versions import PREFIX
 from kubedrill.errors import BuildFailed, CommandFailed
-from kubedrill.host import cache, go_toolchain, processor
+from kubedrill.host import cache, processor
+from kubedrill.host.go import go_toolchain
 from kubedrill.images import digest
 from kubedrill.images.compiled import compiling, kubernetes_modules
 from kubedrill.system import paths, shell

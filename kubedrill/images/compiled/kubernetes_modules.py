@@ -9,7 +9,8 @@ from pathlib import Path
 
 from kubedrill.config import versions
 from kubedrill.errors import BuildFailed, CommandFailed
-from kubedrill.host import cache, go_toolchain
+from kubedrill.host import cache
+from kubedrill.host.go import go_toolchain
 from kubedrill.images import digest
 from kubedrill.system import paths, shell
 

@@ -8,7 +8,8 @@ import tempfile
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from kubedrill.host import go_toolchain, processor
+from kubedrill.host import processor
+from kubedrill.host.go import go_toolchain
 from kubedrill.images.compiled import components
 from kubedrill.images.formats import oci
 from kubedrill.images.saved import loaded

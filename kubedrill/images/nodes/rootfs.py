@@ -9,7 +9,8 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from kubedrill.errors import BuildFailed, CommandFailed, MissingPrerequisite
-from kubedrill.host import base_images, cache, processor
+from kubedrill.host import cache, processor
+from kubedrill.host.docker import base_images
 from kubedrill.images import digest, workshop
 from kubedrill.providers.docker.engine import Engine
 from kubedrill.system import paths, shell

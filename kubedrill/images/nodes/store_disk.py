@@ -10,7 +10,8 @@ from pathlib import Path
 from filelock import FileLock
 
 from kubedrill.errors import KubedrillError, MissingPrerequisite
-from kubedrill.host import facts, libvirtd, prerequisites
+from kubedrill.host import facts, prerequisites
+from kubedrill.host.vms import libvirtd
 from kubedrill.images.nodes.store import Store
 from kubedrill.system import paths, shell
 

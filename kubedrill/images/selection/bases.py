@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from kubedrill.errors import MissingPrerequisite
-from kubedrill.host import base_images
+from kubedrill.host.docker import base_images
 from kubedrill.images import workshop
 from kubedrill.images.nodes import rootfs
 from kubedrill.images.nodes.rootfs import Suite

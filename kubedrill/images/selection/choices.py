@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from kubedrill.config import versions
 from kubedrill.config.versions import DEFAULT, PREVIOUS
 from kubedrill.errors import KubedrillError
-from kubedrill.host import go_toolchain
+from kubedrill.host.go import go_toolchain
 from kubedrill.images.builder import Builder
 from kubedrill.images.nodes import rootfs, store
 from kubedrill.images.prebuilt import official_packages

@@ -19,7 +19,7 @@ from types import FrameType
 from typing import Any, TextIO
 
 from kubedrill.errors import EngineUnavailable, KubedrillError, TimedOut
-from kubedrill.host import docker_socket, engine_check
+from kubedrill.host.docker import docker_check, docker_socket
 from kubedrill.providers.docker.stream import KILLED, STDERR, STDOUT, frames
 from kubedrill.system import connection_errors
 from kubedrill.system.shell import may_read
@@ -182,7 +182,7 @@ def _made(docker: Path, container: str, settings: Mapping[str, Any]) -> str:
         status, answer = docker_socket.call(docker, "POST", f"/containers/{container}/exec", asked)
     except OSError as error:
         raise EngineUnavailable(
-            "Docker does not respond", evidence=[connection_errors.plain(error)], todo=engine_check.remedies()
+            "Docker does not respond", evidence=[connection_errors.plain(error)], todo=docker_check.remedies()
         ) from error
     if status != 201:
         raise KubedrillError("Docker refused the request", evidence=[str(answer.get("message", status))])

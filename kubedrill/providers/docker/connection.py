@@ -9,7 +9,7 @@ import docker
 import docker.errors
 import requests.exceptions
 
-from kubedrill.host import docker_socket
+from kubedrill.host.docker import docker_socket
 from kubedrill.providers.docker import logins
 from kubedrill.providers.docker.engine_errors import translated, unavailable
 

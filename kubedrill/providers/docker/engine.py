@@ -15,7 +15,7 @@ import docker.types
 import requests.exceptions
 
 from kubedrill.errors import KubedrillError
-from kubedrill.host import docker_socket
+from kubedrill.host.docker import docker_socket
 from kubedrill.providers.docker import bridges, isolation
 from kubedrill.providers.docker import stream as docker_stream
 from kubedrill.providers.docker.connection import CALL_TIMEOUT

@@ -12,7 +12,7 @@ import docker.errors
 import requests.exceptions
 
 from kubedrill.errors import EngineUnavailable, KubedrillError, NotFound
-from kubedrill.host import docker_socket, engine_check
+from kubedrill.host.docker import docker_check, docker_socket
 from kubedrill.system import connection_errors
 
 
@@ -58,5 +58,5 @@ def unavailable(error: Exception) -> EngineUnavailable:
     return EngineUnavailable(
         "Docker does not respond",
         evidence=[*(docker_socket.failure() or [text]), *([f"DOCKER_HOST={where}"] if where else [])],
-        todo=engine_check.remedies(),
+        todo=docker_check.remedies(),
     )

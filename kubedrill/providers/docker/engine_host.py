@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import Any
 
 from kubedrill.errors import KubedrillError
-from kubedrill.host import computer, engine_check
-from kubedrill.host.computer import Computer
+from kubedrill.host.docker import docker_check, docker_host
+from kubedrill.host.docker.docker_host import Computer
 from kubedrill.providers import files, speed
 from kubedrill.providers.docker import bridges, isolation
 from kubedrill.providers.docker.engine import BUILDER, Engine
@@ -38,15 +38,15 @@ done
 for path in /lib/modules /dev/mapper /dev/kmsg; do
     [ ! -e "/host$path" ] || copy /dev/null "$path"
 done
-df --output=avail --block-size=1M / | tail -n 1 >{_COPIES}/{computer.FREE}
-{{ {speed.TIMED}; }} 2>{_COPIES}/{computer.SPEED}
+df --output=avail --block-size=1M / | tail -n 1 >{_COPIES}/{docker_host.FREE}
+{{ {speed.TIMED}; }} 2>{_COPIES}/{docker_host.SPEED}
 """
 
 
 @functools.cache
-def place(engine: Engine) -> engine_check.Place:
+def place(engine: Engine) -> docker_check.Place:
     """Return where Docker runs."""
-    return engine_check.place(engine.info(), bridges.gateways(engine.bridges()))
+    return docker_check.place(engine.info(), bridges.gateways(engine.bridges()))
 
 
 def is_away(engine: Engine) -> bool:

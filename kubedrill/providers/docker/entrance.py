@@ -11,7 +11,7 @@ from urllib.parse import urlsplit
 
 from kubedrill.errors import KubedrillError
 from kubedrill.host import facts
-from kubedrill.host.engine_check import Place
+from kubedrill.host.docker.docker_check import Place
 from kubedrill.providers import way
 from kubedrill.providers.docker import labels as docker_labels
 from kubedrill.providers.docker import refusals

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from kubedrill.host import facts, proxy
-from kubedrill.host.capabilities import PROC, kernel_capabilities
+from kubedrill.host.docker.capabilities import PROC, kernel_capabilities
 
 # Capabilities since Linux 5.8, which SYS_ADMIN includes (capabilities(7)). Docker 20.10 does not know their names.
 _IN_SYS_ADMIN = ("PERFMON", "BPF", "CHECKPOINT_RESTORE")

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from kubedrill.config import node_paths
 from kubedrill.errors import CommandFailed, EngineUnavailable, KubedrillError, NotFound
-from kubedrill.host import docker_socket
+from kubedrill.host.docker import docker_socket
 from kubedrill.providers.base import File, NamedNode, Observer, Role, State
 from kubedrill.providers.docker import attached, mounts, refusals
 from kubedrill.providers.docker import labels as docker_labels

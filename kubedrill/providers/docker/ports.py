@@ -7,8 +7,8 @@ from urllib.parse import urlsplit
 
 from kubedrill.config.node_settings import PortMapping
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.host import ssh_ports
-from kubedrill.host.engine_check import Place
+from kubedrill.host.docker import ssh_ports
+from kubedrill.host.docker.docker_check import Place
 from kubedrill.providers.record import LOCALHOST, PROXY, SPEC
 
 # Metadata key: host ports that the user wants on the loopback address alone, such as '8080/tcp 53/udp'.

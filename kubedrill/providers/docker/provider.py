@@ -13,7 +13,7 @@ from typing import Any, cast
 from kubedrill.config import ipv6, node_paths
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import EngineUnavailable, KubedrillError, MissingPrerequisite
-from kubedrill.host import ssh_ports
+from kubedrill.host.docker import ssh_ports
 from kubedrill.providers import speed
 from kubedrill.providers.base import KUBERNETES, Checkpoint, NetworkSpec, Node, NodeSpec, Observer, Role
 from kubedrill.providers.docker import bridges, engine_host, entrance, guests, mounts, ports, refusals

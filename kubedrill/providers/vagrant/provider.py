@@ -12,7 +12,8 @@ from pathlib import Path
 from kubedrill.config.node_settings import SIZES
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError, NotFound
-from kubedrill.host import facts, libvirtd, vm_drivers
+from kubedrill.host import facts
+from kubedrill.host.vms import libvirtd, vm_drivers
 from kubedrill.providers import speed
 from kubedrill.providers.base import Checkpoint, NetworkSpec, Node, NodeSpec, Observer
 from kubedrill.providers.metadata import RESTORING, require_no_unfinished_restore

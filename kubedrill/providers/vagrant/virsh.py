@@ -9,7 +9,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from kubedrill.errors import KubedrillError, NotFound
-from kubedrill.host.libvirtd import POOL, URI
+from kubedrill.host.vms.libvirtd import POOL, URI
 from kubedrill.providers.base import State
 from kubedrill.providers.vagrant.hypervisor import Verb
 from kubedrill.system import shell

@@ -18,13 +18,14 @@ from kubedrill.bootstrap import init_phases, kubeadm_config
 from kubedrill.config.quantities import parse_quantity
 from kubedrill.faults.changes import Objects, Script
 from kubedrill.faults.injection import inject
-from kubedrill.faults.journal import Journal
 from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, Fault, Map, Plan
-from kubedrill.kube import rbac, unreachable
+from kubedrill.faults.undo.journal import Journal
+from kubedrill.kube.access import rbac
+from kubedrill.kube.components.storage import CLASSES
+from kubedrill.kube.diagnosis import unreachable
 from kubedrill.kube.network import to_yaml
 from kubedrill.kube.objects import Object
 from kubedrill.kube.selectors import Labels
-from kubedrill.kube.storage import CLASSES
 from kubedrill.kube.volumes import HOSTNAME
 from kubedrill.probes import manifest
 from kubedrill.probes.in_pod import ACCOUNT, ProbePodTuning

@@ -12,9 +12,10 @@ from typing import Any, NamedTuple
 
 from kubedrill.application.objects import Located
 from kubedrill.application.pods import find_containers
-from kubedrill.faults import api_server, perform
+from kubedrill.faults import perform
+from kubedrill.faults.control_plane import api_server
 from kubedrill.images.formats import archives
-from kubedrill.kube import storage
+from kubedrill.kube.components import storage
 from kubedrill.kube.objects import Object
 from kubedrill.probes import manifest
 from kubedrill.providers.base import names

@@ -8,7 +8,7 @@ from typing import NamedTuple
 from kubedrill.application import charts
 from kubedrill.application.metadata import annotations_of, key_of
 from kubedrill.application.objects import OF_KUBEDRILL, Located, list_hooks
-from kubedrill.checkup import component
+from kubedrill.checkup.fixes import component
 from kubedrill.judge.verdict import Unmet
 from kubedrill.rehearsal.install import adjustments, guards, refusals
 from kubedrill.rehearsal.install.helm import Helm

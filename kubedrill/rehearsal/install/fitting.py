@@ -15,7 +15,7 @@ from kubedrill.application.metadata import key_of
 from kubedrill.application.objects import Located
 from kubedrill.application.workloads import Inventory
 from kubedrill.config.quantities import is_quantity, parse_quantity
-from kubedrill.kube import storage
+from kubedrill.kube.components import storage
 from kubedrill.kube.objects import Object
 from kubedrill.kube.selectors import Labels
 

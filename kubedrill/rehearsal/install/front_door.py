@@ -12,7 +12,7 @@ from kubedrill.course import tools, traefik
 from kubedrill.errors import BuildFailed, TimedOut
 from kubedrill.images.nodes.store import HELLO
 from kubedrill.judge.verdict import Unmet
-from kubedrill.kube import rbac
+from kubedrill.kube.access import rbac
 from kubedrill.probes import manifest
 from kubedrill.rehearsal.install import adjustments
 from kubedrill.rehearsal.install.site import Site

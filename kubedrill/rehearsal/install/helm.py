@@ -20,7 +20,7 @@ from pathlib import Path
 
 from kubedrill.application import rendering
 from kubedrill.application.rendering import HelmChart
-from kubedrill.checkup import component
+from kubedrill.checkup.fixes import component
 from kubedrill.host import kubectl
 from kubedrill.kube.objects import Object
 from kubedrill.rehearsal.plan.manifests import stub

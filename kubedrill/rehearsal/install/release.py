@@ -10,7 +10,7 @@ from kubedrill.application.metadata import key_of
 from kubedrill.application.objects import Located
 from kubedrill.errors import TimedOut
 from kubedrill.judge.verdict import Inconclusive, Unmet
-from kubedrill.kube import unreachable
+from kubedrill.kube.diagnosis import unreachable
 from kubedrill.rehearsal.evidence import EventFailure, EventPart
 from kubedrill.rehearsal.install import (
     adjustments,

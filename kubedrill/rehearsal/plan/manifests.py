@@ -13,8 +13,9 @@ from kubedrill.application.objects import Located, list_hooks
 from kubedrill.application.pods import find_containers
 from kubedrill.application.rendering import HelmChart
 from kubedrill.application.workloads import Inventory
-from kubedrill.checkup import component, rules
+from kubedrill.checkup import rules
 from kubedrill.checkup.findings import Disruption, Finding
+from kubedrill.checkup.fixes import component
 from kubedrill.checkup.gate import CheckupGate
 from kubedrill.images.formats import archives
 from kubedrill.kube.objects import Object

@@ -9,7 +9,8 @@ from collections.abc import Iterator
 
 from kubedrill.application.objects import Located
 from kubedrill.application.workloads import Inventory, Workload
-from kubedrill.checkup import hazards, rules, teams
+from kubedrill.checkup import rules, teams
+from kubedrill.checkup.fixes import hazards
 from kubedrill.rehearsal.evidence import Advice
 
 

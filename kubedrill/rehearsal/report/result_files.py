@@ -9,8 +9,8 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from kubedrill import report
-from kubedrill.checkup import component
 from kubedrill.checkup.findings import describe_held_back
+from kubedrill.checkup.fixes import component
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.judge.words import notes
 from kubedrill.rehearsal import evidence as evidence_file

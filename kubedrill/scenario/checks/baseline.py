@@ -8,7 +8,8 @@ from kubedrill.clusters.cluster import Cluster
 from kubedrill.errors import TimedOut
 from kubedrill.judge.load import Excuse
 from kubedrill.judge.verdict import Inconclusive
-from kubedrill.kube import client, kubeconfig
+from kubedrill.kube import client
+from kubedrill.kube.access import kubeconfig
 from kubedrill.kube.client import Kube
 from kubedrill.kube.network import API_PORT
 from kubedrill.probes import manifest as probes

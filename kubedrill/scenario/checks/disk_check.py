@@ -10,11 +10,12 @@ from concurrent.futures import ThreadPoolExecutor
 from kubedrill.endpoints import causes
 from kubedrill.errors import TimedOut
 from kubedrill.faults import targets
+from kubedrill.faults.control_plane.slow_disk import SlowDisk
 from kubedrill.faults.model import Fault, LeftOut
-from kubedrill.faults.slow_disk import SlowDisk
-from kubedrill.kube import client, etcd, etcd_metrics
+from kubedrill.kube import client
 from kubedrill.kube.client import Kube
-from kubedrill.kube.etcd_metrics import EtcdMetrics
+from kubedrill.kube.components import etcd, etcd_metrics
+from kubedrill.kube.components.etcd_metrics import EtcdMetrics
 from kubedrill.kube.network import API_PORT
 from kubedrill.scenario.checks import baseline, disk_steps
 from kubedrill.scenario.checks.disk_steps import DiskStep

@@ -8,7 +8,7 @@ from itertools import groupby
 
 from kubedrill.judge import outages
 from kubedrill.judge.quorum import Explanation
-from kubedrill.kube.etcd_metrics import SYNCS, EtcdMetrics
+from kubedrill.kube.components.etcd_metrics import SYNCS, EtcdMetrics
 from kubedrill.results.run import DrillFigure, Sample
 
 # Seconds: Kubernetes' objective for a write (API call latency, in the SLOs of SIG Scalability).

@@ -13,9 +13,9 @@ from kubedrill.endpoints.causes import Harm, Observed
 from kubedrill.endpoints.faults import CutLinks, StopApiServer
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.faults.model import Fault
-from kubedrill.faults.nodes import KillNode
+from kubedrill.faults.node.nodes import KillNode
+from kubedrill.faults.node.processes import StopUnit
 from kubedrill.faults.pods import FreezePod
-from kubedrill.faults.processes import StopUnit
 from kubedrill.judge import failovers, recoveries
 from kubedrill.judge.failovers import PROBES
 from kubedrill.judge.limits import RECOVERY_TIME, Doubt, RequestLimit

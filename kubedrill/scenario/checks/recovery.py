@@ -11,7 +11,8 @@ from kubedrill.faults import targets
 from kubedrill.faults.model import Target
 from kubedrill.judge.quorum import Explanation, explain_api_outages
 from kubedrill.judge.recoveries import CALM
-from kubedrill.kube import checks, etcd, timers
+from kubedrill.kube import checks, timers
+from kubedrill.kube.components import etcd
 from kubedrill.kube.timers import Timers
 from kubedrill.results.run import Requirement
 from kubedrill.scenario.lab import Lab, names

@@ -7,7 +7,8 @@ from collections.abc import Mapping
 from datetime import datetime
 
 from kubedrill.clusters import lifecycle
-from kubedrill.kube import client, etcd
+from kubedrill.kube import client
+from kubedrill.kube.components import etcd
 from kubedrill.providers.base import Node
 from kubedrill.scenario.checks import baseline
 from kubedrill.scenario.lab import Lab, names

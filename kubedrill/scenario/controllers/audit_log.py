@@ -9,7 +9,7 @@ from dataclasses import replace
 
 from kubedrill.bootstrap import kubeadm_config
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.faults import api_server
+from kubedrill.faults.control_plane import api_server
 from kubedrill.kube import namespaces
 from kubedrill.providers.base import File
 from kubedrill.scenario.controllers.api_requests import STATIC_PODS, WRITES, ApiRequest, parse

@@ -11,9 +11,10 @@ from typing import NamedTuple
 
 from kubedrill.application.omissions import join_some
 from kubedrill.errors import TimedOut
-from kubedrill.faults import api_server, perform
+from kubedrill.faults import perform
+from kubedrill.faults.control_plane import api_server
 from kubedrill.faults.injection import inject, require_no_clash
-from kubedrill.faults.journal import Journal
+from kubedrill.faults.undo.journal import Journal
 from kubedrill.kube.network import API_PORT
 from kubedrill.providers.base import names
 from kubedrill.scenario.controllers import audit_log, workloads

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 
 from kubedrill.faults.changes import Script
 from kubedrill.faults.injection import inject
-from kubedrill.faults.journal import Journal
+from kubedrill.faults.undo.journal import Journal
 from kubedrill.kube.client import PodSnapshot
 from kubedrill.providers.base import names
 from kubedrill.scenario import pool

@@ -8,7 +8,7 @@ from kubedrill.clusters.cluster import Cluster
 from kubedrill.errors import KubedrillError
 from kubedrill.faults.model import Fault
 from kubedrill.judge.quorum import MemberStop
-from kubedrill.kube import etcd
+from kubedrill.kube.components import etcd
 from kubedrill.results.run import Window
 from kubedrill.scenario.sampling import fault_effects
 

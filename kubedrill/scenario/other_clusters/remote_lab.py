@@ -13,8 +13,8 @@ from kubedrill.faults.errors import FaultRefused
 from kubedrill.faults.model import Fault, OnNode
 from kubedrill.host.cpu import Taken
 from kubedrill.kube.client import Kube, PodSnapshot
+from kubedrill.kube.diagnosis.refusals import ReadOnlyHint
 from kubedrill.kube.network import to_yaml
-from kubedrill.kube.refusals import ReadOnlyHint
 from kubedrill.probes.manifest import NAMESPACE
 from kubedrill.providers.base import Node
 from kubedrill.remote import hand, objects, rights

@@ -11,7 +11,7 @@ from kubedrill.errors import CommandFailed, KubedrillError
 from kubedrill.host.cpu import CpuLog
 from kubedrill.kube import checks
 from kubedrill.kube.client import Kube
-from kubedrill.kube.missing_pods import MissingPods
+from kubedrill.kube.diagnosis.missing_pods import MissingPods
 from kubedrill.kube.namespaces import PROBE_LABEL
 from kubedrill.kube.network import to_yaml
 from kubedrill.probes import in_pod, manifest

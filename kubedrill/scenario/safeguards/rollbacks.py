@@ -8,10 +8,11 @@ from typing import NamedTuple, Protocol, TypeVar
 
 from kubedrill.clusters.data import node_files
 from kubedrill.errors import KubedrillError
-from kubedrill.faults.etcd import EtcdSnapshot, LoseQuorum
+from kubedrill.faults.control_plane.etcd import EtcdSnapshot, LoseQuorum
 from kubedrill.faults.model import ClusterUndo, Fault, LeftOut, PutBack
-from kubedrill.kube import inventory, storage
+from kubedrill.kube import inventory
 from kubedrill.kube.client import Kube
+from kubedrill.kube.components import storage
 from kubedrill.kube.inventory import CLAIM, Change, ClusterObjects, Identity
 from kubedrill.kube.volumes import is_below
 from kubedrill.providers.base import Node

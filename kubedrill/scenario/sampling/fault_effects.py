@@ -6,11 +6,11 @@ from kubedrill.clusters.cluster import Cluster
 from kubedrill.faults.delay import SlowNetwork, SlowService
 from kubedrill.faults.model import Fault, LeftOut
 from kubedrill.faults.network import DropForward, PacketLoss, Partition
-from kubedrill.faults.nodes import EngineOff, KillNode, PauseNode, PowerOff, StopNode, nodes_of
+from kubedrill.faults.node.nodes import EngineOff, KillNode, PauseNode, PowerOff, StopNode, nodes_of
+from kubedrill.faults.node.processes import FreezeProcess
+from kubedrill.faults.node.vms import KernelPanic, PowerCut
 from kubedrill.faults.pods import RemoveStaticPod
-from kubedrill.faults.processes import FreezeProcess
 from kubedrill.faults.service_down import ServiceDown
-from kubedrill.faults.vms import KernelPanic, PowerCut
 from kubedrill.scenario.sampling.monitor import Monitor
 from kubedrill.scenario.user_services.watched import Watched
 

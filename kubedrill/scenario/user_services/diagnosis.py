@@ -6,11 +6,11 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from kubedrill.judge.outages import REFUSED
-from kubedrill.kube import unreachable
 from kubedrill.kube.client import ApiForbidden, ApiUnavailable, Kube
+from kubedrill.kube.diagnosis import unreachable
+from kubedrill.kube.diagnosis.unreachable import Client
 from kubedrill.kube.namespaces import PROBE_LABEL
 from kubedrill.kube.objects import Object
-from kubedrill.kube.unreachable import Client
 from kubedrill.probes import manifest
 
 PROBES = Client(manifest.NAMESPACE, {"app": PROBE_LABEL})

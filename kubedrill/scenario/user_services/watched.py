@@ -10,8 +10,9 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
 from kubedrill.faults.model import Target
-from kubedrill.kube import objects, unreachable
+from kubedrill.kube import objects
 from kubedrill.kube.client import ApiUnavailable, Kube
+from kubedrill.kube.diagnosis import unreachable
 from kubedrill.kube.objects import Object
 from kubedrill.probes import own_service
 from kubedrill.probes.own_service import OwnService

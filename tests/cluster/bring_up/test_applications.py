@@ -17,7 +17,7 @@ from kubedrill.clusters.data import node_data
 from kubedrill.clusters.health import status
 from kubedrill.images.formats import oci
 from kubedrill.images.nodes.store import HELLO
-from kubedrill.kube import storage
+from kubedrill.kube.components import storage
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Console
 

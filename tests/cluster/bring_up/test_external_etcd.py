@@ -14,7 +14,7 @@ from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.clusters.health import status
 from kubedrill.clusters.membership import scaling
 from kubedrill.faults import targets
-from kubedrill.kube import etcd
+from kubedrill.kube.components import etcd
 from kubedrill.scenario import runner
 from kubedrill.terminal.console import Console
 

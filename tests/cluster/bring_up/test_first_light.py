@@ -28,7 +28,8 @@ from kubedrill.faults.temporary import listed
 from kubedrill.images.compiled import components
 from kubedrill.images.formats import oci, push
 from kubedrill.images.nodes import store
-from kubedrill.kube import checks, client, kubeconfig
+from kubedrill.kube import checks, client
+from kubedrill.kube.access import kubeconfig
 from kubedrill.kube.client import Kube
 from kubedrill.providers.files import tar_of
 from kubedrill.remote import cluster as foreign

@@ -18,7 +18,7 @@ from kubedrill.clusters.container_images import load
 from kubedrill.clusters.health import status
 from kubedrill.clusters.membership import scaling
 from kubedrill.errors import MissingPrerequisite
-from kubedrill.host import go_toolchain
+from kubedrill.host.go import go_toolchain
 from kubedrill.images.compiled import components
 from kubedrill.images.compiled.components import Component
 from kubedrill.images.formats import oci

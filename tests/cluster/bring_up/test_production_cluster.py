@@ -16,8 +16,8 @@ from kubedrill.clusters.user_manifests import UserManifests
 from kubedrill.errors import KubedrillError
 from kubedrill.faults.errors import FaultRefused
 from kubedrill.faults.injection import inject
-from kubedrill.faults.journal import Journal
-from kubedrill.faults.memory import FillMemory
+from kubedrill.faults.node.memory import FillMemory
+from kubedrill.faults.undo.journal import Journal
 from kubedrill.kube.client import Kube
 from kubedrill.kube.network import to_yaml
 from kubedrill.scenario import workload

@@ -11,8 +11,8 @@ from kubedrill.clusters import down, up
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.clusters.health import status
 from kubedrill.kube.client import Kube
-from kubedrill.kube.etcd import ETCDCTL, LIST, started
-from kubedrill.kube.loadbalancer import ANYWAY
+from kubedrill.kube.components.etcd import ETCDCTL, LIST, started
+from kubedrill.kube.components.loadbalancer import ANYWAY
 from kubedrill.providers.docker.labels import LOST
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Console

@@ -22,7 +22,7 @@ import pytest
 from kubedrill.clusters import down, up
 from kubedrill.clusters.cluster import Platform
 from kubedrill.config import spec
-from kubedrill.host import base_images
+from kubedrill.host.docker import base_images
 from kubedrill.images import build, workshop
 from kubedrill.images.formats import push
 from kubedrill.images.nodes import node_image, rootfs

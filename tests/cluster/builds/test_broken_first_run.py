@@ -22,7 +22,7 @@ from kubedrill.clusters import down, up
 from kubedrill.clusters.cluster import Platform
 from kubedrill.config import parts, spec, versions
 from kubedrill.errors import BuildFailed, KubedrillError
-from kubedrill.host import base_images
+from kubedrill.host.docker import base_images
 from kubedrill.images import build
 from kubedrill.images.formats import oci
 from kubedrill.images.nodes import node_image, rootfs, store

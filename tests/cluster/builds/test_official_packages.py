@@ -26,9 +26,10 @@ from kubedrill.images.compiled import components
 from kubedrill.images.formats import oci
 from kubedrill.images.nodes import rootfs
 from kubedrill.images.prebuilt import official_packages
-from kubedrill.kube import client, storage
+from kubedrill.kube import client
 from kubedrill.kube.client import Kube
-from kubedrill.kube.etcd import ETCDCTL, ETCDUTL
+from kubedrill.kube.components import storage
+from kubedrill.kube.components.etcd import ETCDCTL, ETCDUTL
 from kubedrill.system import paths, shell
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Console

@@ -9,7 +9,7 @@ import pytest
 
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.course import catalogue, exam, practice
-from kubedrill.faults.journal import Journal
+from kubedrill.faults.undo.journal import Journal
 from kubedrill.system import paths, shell
 from kubedrill.terminal.console import raw
 

@@ -18,7 +18,7 @@ from kubedrill.course import catalogue, exam, practice, steps
 from kubedrill.course.catalogue import Cheat, Question, Repair
 from kubedrill.errors import KubedrillError
 from kubedrill.faults.changes import Script
-from kubedrill.faults.journal import Journal
+from kubedrill.faults.undo.journal import Journal
 from kubedrill.system.wait import CheckResult, until
 from kubedrill.terminal.console import Console
 

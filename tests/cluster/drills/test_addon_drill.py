@@ -17,7 +17,7 @@ from kubedrill.addons import manager
 from kubedrill.clusters.add_ons import addon_manifests as manifests
 from kubedrill.clusters.add_ons import metrics_server
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.faults.journal import Journal
+from kubedrill.faults.undo.journal import Journal
 from kubedrill.kube.client import Kube
 from kubedrill.scenario import Scenario, discovery, runner
 from kubedrill.system import paths, shell

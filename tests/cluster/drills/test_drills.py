@@ -15,7 +15,7 @@ from verdicts import demand
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.faults import DropForward, LeftOut
 from kubedrill.judge.words import sentences
-from kubedrill.kube.loadbalancer import CONFIG_PATH
+from kubedrill.kube.components.loadbalancer import CONFIG_PATH
 from kubedrill.providers.nodes import of_role
 from kubedrill.results import linearizability
 from kubedrill.results import run as history

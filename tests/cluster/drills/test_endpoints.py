@@ -19,7 +19,7 @@ from kubedrill.api import Harm, KillNode, Lab, Node, recovery, status, until
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.endpoints import causes, layout
 from kubedrill.endpoints.directory import read as read_setup
-from kubedrill.faults.journal import Journal
+from kubedrill.faults.undo.journal import Journal
 from kubedrill.judge.words import sentences
 from kubedrill.results import run as history
 from kubedrill.results.run import Run, Verdict

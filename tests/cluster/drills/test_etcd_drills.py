@@ -9,7 +9,7 @@ from drilling import fails, function, passes
 from members import lose_and_replace
 
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.kube import etcd
+from kubedrill.kube.components import etcd
 from kubedrill.scenario.lab import Lab
 from kubedrill.terminal.console import Console
 

@@ -10,7 +10,7 @@ import pytest
 
 from kubedrill.api import HELLO_IMAGE, KubedrillError, Node, StopNode, inject, to_yaml, until
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.faults.journal import Journal
+from kubedrill.faults.undo.journal import Journal
 from kubedrill.kube.client import Kube
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]

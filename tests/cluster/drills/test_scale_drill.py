@@ -11,8 +11,8 @@ from kubedrill.clusters import cluster
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.clusters.health import status
 from kubedrill.clusters.membership import scaling
-from kubedrill.faults.journal import Journal
 from kubedrill.faults.model import ShrinkBack
+from kubedrill.faults.undo.journal import Journal
 from kubedrill.scenario import runner
 from kubedrill.system.locks import Owner
 from kubedrill.terminal.console import Console

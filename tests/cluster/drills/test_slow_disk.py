@@ -15,9 +15,9 @@ from drilling import fails, function, passes
 from kubedrill.api import Node, SlowDisk, until
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.faults.injection import inject
-from kubedrill.faults.journal import Journal
-from kubedrill.kube import etcd, etcd_metrics, loadbalancer
+from kubedrill.faults.undo.journal import Journal
 from kubedrill.kube.client import Kube
+from kubedrill.kube.components import etcd, etcd_metrics, loadbalancer
 from kubedrill.system import shell
 from kubedrill.terminal.console import Console
 

@@ -12,7 +12,7 @@ from kubedrill.clusters.cluster import Cluster
 from kubedrill.config import ipv6
 from kubedrill.faults.delay import SlowNetwork
 from kubedrill.faults.injection import inject
-from kubedrill.faults.journal import Journal
+from kubedrill.faults.undo.journal import Journal
 from kubedrill.kube.client import Kube
 from kubedrill.terminal.console import Console
 

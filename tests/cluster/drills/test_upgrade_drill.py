@@ -18,8 +18,8 @@ from kubedrill.clusters.membership import scaling
 from kubedrill.clusters.upgrades import feature_gates, upgrade
 from kubedrill.config import versions
 from kubedrill.errors import InvalidSpec
-from kubedrill.faults.journal import Journal
 from kubedrill.faults.model import PutBack
+from kubedrill.faults.undo.journal import Journal
 from kubedrill.kube.client import Kube
 from kubedrill.scenario import Scenario, discovery, runner
 from kubedrill.scenario import lab as labs

@@ -17,7 +17,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from kubedrill.host import engine_relay, kubectl
+from kubedrill.host import kubectl
+from kubedrill.host.docker import relay
 from kubedrill.system import shell
 from kubedrill.system.paths import repository
 from kubedrill.system.shell import Result
@@ -148,7 +149,7 @@ def _forwarded() -> Iterator[None]:
 
 
 def _join(client: socket.socket, port: int) -> None:
-    engine_relay.join(client, lambda: socket.create_connection(("127.0.0.1", port)))
+    relay.join(client, lambda: socket.create_connection(("127.0.0.1", port)))
 
 
 def _enter(network: int) -> None:

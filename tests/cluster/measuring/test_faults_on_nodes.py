@@ -33,8 +33,8 @@ from kubedrill.faults import (
     inject,
     targets,
 )
-from kubedrill.faults.journal import Journal
 from kubedrill.faults.perform import perform
+from kubedrill.faults.undo.journal import Journal
 from kubedrill.host.doctor import exit_code
 from kubedrill.images.nodes.store import HELLO
 from kubedrill.kube.client import Kube, PodSnapshot

@@ -15,8 +15,8 @@ from used_cluster import API, AUDITED, belongings
 from kubedrill.addons import manager
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.config import spec
-from kubedrill.faults.journal import Journal
-from kubedrill.kube import static_manifest
+from kubedrill.faults.undo.journal import Journal
+from kubedrill.kube.components import static_manifest
 from kubedrill.system import shell
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Console

@@ -11,7 +11,7 @@ import pytest
 
 from kubedrill.clusters import down
 from kubedrill.clusters.cluster import Platform
-from kubedrill.kube import kubeconfig
+from kubedrill.kube.access import kubeconfig
 from kubedrill.system import paths, shell
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Console

@@ -13,7 +13,7 @@ from kubedrill.clusters.cluster import attach as found
 from kubedrill.clusters.health import status
 from kubedrill.clusters.upgrades import upgrade, upgrade_etcd
 from kubedrill.config import versions
-from kubedrill.kube import etcd
+from kubedrill.kube.components import etcd
 from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]

@@ -12,7 +12,7 @@ from kubedrill.clusters.health import status
 from kubedrill.clusters.membership import scaling
 from kubedrill.errors import KubedrillError
 from kubedrill.faults import FaultRefused, LoseMember, inject
-from kubedrill.faults.journal import Journal
+from kubedrill.faults.undo.journal import Journal
 from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]

@@ -11,7 +11,7 @@ from verdicts import demand
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.health import status
 from kubedrill.faults import FillDisk, KernelPanic, PowerCut, SkewClock, inject
-from kubedrill.faults.journal import Journal
+from kubedrill.faults.undo.journal import Journal
 from kubedrill.kube.client import Kube
 from kubedrill.providers.base import Node
 from kubedrill.scenario import runner

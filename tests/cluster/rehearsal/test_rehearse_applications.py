@@ -21,7 +21,8 @@ from workload import kubectl
 
 from kubedrill.cli.commands import operations
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.host import cache, go_toolchain
+from kubedrill.host import cache
+from kubedrill.host.go import go_toolchain
 from kubedrill.images import digest
 from kubedrill.images.nodes import rootfs
 from kubedrill.rehearsal.install.site import TUNED

@@ -9,7 +9,7 @@ from verdicts import demand
 
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.health import status
-from kubedrill.faults.journal import Journal
+from kubedrill.faults.undo.journal import Journal
 from kubedrill.results.run import Run
 from kubedrill.scenario import Scenario, discovery, runner
 from kubedrill.scenario.lab import Lab

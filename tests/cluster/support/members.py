@@ -5,9 +5,9 @@ from __future__ import annotations
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.health import status
 from kubedrill.faults import LoseMember, inject
-from kubedrill.faults.journal import Journal
-from kubedrill.kube import etcd
-from kubedrill.kube.etcd import ETCDCTL
+from kubedrill.faults.undo.journal import Journal
+from kubedrill.kube.components import etcd
+from kubedrill.kube.components.etcd import ETCDCTL
 from kubedrill.providers.base import Node
 from kubedrill.system.wait import until
 

@@ -11,7 +11,7 @@ import yaml
 from workload import kubectl
 
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.kube import kubeconfig
+from kubedrill.kube.access import kubeconfig
 from kubedrill.kube.network import to_yaml
 from kubedrill.remote.login import Login
 from kubedrill.system import paths

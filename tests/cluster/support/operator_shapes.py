@@ -12,7 +12,7 @@ import shop
 from kubedrill.host import cache
 from kubedrill.images import digest
 from kubedrill.images.nodes import rootfs
-from kubedrill.kube import rbac
+from kubedrill.kube.access import rbac
 from kubedrill.system import paths
 
 DIRECTORY = paths.repository() / "tests" / "data" / "operators" / "shapes"

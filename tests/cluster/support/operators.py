@@ -9,7 +9,8 @@ from pathlib import Path
 import minimal_images
 import shop
 
-from kubedrill.host import cache, go_toolchain
+from kubedrill.host import cache
+from kubedrill.host.go import go_toolchain
 from kubedrill.images import digest
 from kubedrill.images.nodes import rootfs
 from kubedrill.system import paths, shell

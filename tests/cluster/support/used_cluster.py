@@ -8,9 +8,10 @@ import yaml
 
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.health import status
-from kubedrill.faults import config, perform
+from kubedrill.faults import perform
+from kubedrill.faults.control_plane import config
 from kubedrill.images.nodes.store import HELLO
-from kubedrill.kube.etcd import END_API_SERVER
+from kubedrill.kube.components.etcd import END_API_SERVER
 from kubedrill.providers.base import File, Node
 from kubedrill.system.wait import until
 

@@ -14,7 +14,7 @@ from fake_kubernetes import ADMIN
 from kubedrill.bench import application
 from kubedrill.bench.figures import Cores, Reading
 from kubedrill.errors import TimedOut
-from kubedrill.kube import kubeconfig
+from kubedrill.kube.access import kubeconfig
 from kubedrill.probes.http import Answer, Endpoint, Unanswered
 from kubedrill.system import shell
 from kubedrill.system.shell import Result

@@ -12,7 +12,8 @@ from fake_node import Call, FakeNode
 
 from kubedrill.bootstrap import init_phases, join_phases
 from kubedrill.bootstrap.init_phases import BEGIN
-from kubedrill.kube import client, loadbalancer
+from kubedrill.kube import client
+from kubedrill.kube.components import loadbalancer
 from kubedrill.providers.metadata import JOINED
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import until

@@ -16,7 +16,8 @@ from fake_node import Call, FakeNode
 
 from kubedrill.bootstrap import init_phases, join_phases, kubeadm_config
 from kubedrill.bootstrap.init_phases import BEGIN
-from kubedrill.kube import etcd, retry
+from kubedrill.kube import retry
+from kubedrill.kube.components import etcd
 from kubedrill.providers.base import NodeSpec
 from kubedrill.providers.metadata import JOINED
 from kubedrill.system import shell

@@ -21,12 +21,12 @@ from kubedrill.clusters import lifecycle
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.faults import LoseQuorum, perform, targets
-from kubedrill.faults.etcd import rejoin, restore
+from kubedrill.faults.control_plane.etcd import rejoin, restore
 from kubedrill.faults.model import ANY_MEMBER, CONTROL_PLANES, Command
 from kubedrill.inspect.known import KINDS, kinds
 from kubedrill.kube import client as kube
-from kubedrill.kube import etcd
-from kubedrill.kube.etcd import ETCDCTL
+from kubedrill.kube.components import etcd
+from kubedrill.kube.components.etcd import ETCDCTL
 from kubedrill.kube.network import Addresses
 from kubedrill.providers.base import NetworkSpec
 from kubedrill.providers.metadata import JOINED

@@ -16,7 +16,8 @@ from kubedrill.bootstrap import kubeadm_config
 from kubedrill.bootstrap.kubeadm_config import NodeFacts
 from kubedrill.config import versions
 from kubedrill.config.spec import ClusterSpec, load_mapping
-from kubedrill.kube import loadbalancer, network
+from kubedrill.kube import network
+from kubedrill.kube.components import loadbalancer
 from kubedrill.system import paths
 
 ALL = {

@@ -13,7 +13,7 @@ from sound_files import APP, POD, SERVICE, SINGLE, Item, edit, make
 
 from kubedrill.application import objects
 from kubedrill.application.files import ManifestFile
-from kubedrill.checkup import component
+from kubedrill.checkup.fixes import component
 from kubedrill.errors import CommandFailed
 from kubedrill.kube.network import to_yaml
 from kubedrill.rehearsal.plan.manifests import Manifests

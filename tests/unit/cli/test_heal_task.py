@@ -15,7 +15,7 @@ from kubedrill.cli.commands import drills
 from kubedrill.clusters import cluster
 from kubedrill.errors import KubedrillError
 from kubedrill.faults import Cordon, Fault
-from kubedrill.faults.journal import Journal
+from kubedrill.faults.undo.journal import Journal
 from kubedrill.probes import manifest
 from kubedrill.scenario import caretaker
 from kubedrill.scenario.sampling import service_lanes

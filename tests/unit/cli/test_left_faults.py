@@ -19,8 +19,8 @@ from kubedrill.clusters.health import outage, status
 from kubedrill.errors import Busy, Hopeless, NotFound, TimedOut
 from kubedrill.faults import perform
 from kubedrill.faults.errors import BrokenJournal, HealFailed
-from kubedrill.faults.journal import Journal
 from kubedrill.faults.model import Command
+from kubedrill.faults.undo.journal import Journal
 from kubedrill.system.locks import Owner
 from kubedrill.terminal.console import Console
 

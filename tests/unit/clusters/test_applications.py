@@ -15,8 +15,8 @@ from kubedrill.clusters.add_ons.applications import ALWAYS
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError
 from kubedrill.images.nodes import essentials
-from kubedrill.kube import storage
 from kubedrill.kube.client import ApiUnavailable
+from kubedrill.kube.components import storage
 from kubedrill.system.shell import Result
 
 

@@ -15,7 +15,7 @@ from kubedrill.cli.commands import drills, operations
 from kubedrill.clusters import checkpoints, down
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import Busy, InvalidSpec, KubedrillError, NotFound
-from kubedrill.faults.journal import Journal
+from kubedrill.faults.undo.journal import Journal
 from kubedrill.providers import metadata
 from kubedrill.providers.base import NetworkSpec, Provider
 from kubedrill.scenario import Scenario

@@ -13,7 +13,7 @@ from fake_kubernetes import ADMIN
 from kubedrill.clusters import cluster, down
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import Busy, InvalidSpec, KubedrillError, NotFound
-from kubedrill.kube import kubeconfig
+from kubedrill.kube.access import kubeconfig
 from kubedrill.providers.base import NetworkSpec, NodeSpec
 
 world = cluster_world.world  # a fixture

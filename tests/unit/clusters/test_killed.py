@@ -11,7 +11,7 @@ import scaling_world
 from scaling_world import World
 
 from kubedrill.errors import KubedrillError
-from kubedrill.kube import kubeconfig
+from kubedrill.kube.access import kubeconfig
 
 
 class Killed(BaseException):

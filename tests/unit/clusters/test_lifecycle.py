@@ -20,7 +20,7 @@ from kubedrill.clusters import lifecycle
 from kubedrill.clusters.container_images import load, registry
 from kubedrill.clusters.health import status
 from kubedrill.errors import Busy, KubedrillError, NotFound, TimedOut
-from kubedrill.faults.journal import Journal
+from kubedrill.faults.undo.journal import Journal
 from kubedrill.system.locks import Owner
 from kubedrill.system.shell import Result
 from kubedrill.terminal.console import Console

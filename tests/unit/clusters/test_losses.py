@@ -11,7 +11,7 @@ from kubedrill.bootstrap import losses
 from kubedrill.clusters import cluster
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import Busy, KubedrillError, NoAnswer, NotFound
-from kubedrill.kube import kubeconfig
+from kubedrill.kube.access import kubeconfig
 from kubedrill.providers import metadata
 from kubedrill.providers.metadata import JOINED, READY, has_file
 from kubedrill.system.shell import Result

@@ -23,10 +23,10 @@ from kubedrill.errors import KubedrillError
 from kubedrill.faults import user_data
 from kubedrill.faults.errors import FaultRefused
 from kubedrill.faults.injection import inject
-from kubedrill.faults.journal import Journal
 from kubedrill.faults.model import Fault, PutBack, ShrinkBack
-from kubedrill.faults.scheduling import Drain, Taint
-from kubedrill.faults.whole_cluster import cluster_undo
+from kubedrill.faults.node.scheduling import Drain, Taint
+from kubedrill.faults.undo.journal import Journal
+from kubedrill.faults.undo.whole_cluster import cluster_undo
 from kubedrill.kube.volumes import LOST
 from kubedrill.providers.base import File
 from kubedrill.providers.docker import salvage

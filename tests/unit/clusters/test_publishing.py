@@ -13,7 +13,7 @@ from kubeconfigs import SERVER, names, read
 from kubedrill.cli.commands import down as down_command
 from kubedrill.clusters import checkpoints, down, lifecycle, publishing
 from kubedrill.errors import Busy, KubedrillError
-from kubedrill.kube import kubeconfig, kubeconfig_lock
+from kubedrill.kube.access import kubeconfig, kubeconfig_lock
 
 world = cluster_world.world  # a fixture
 

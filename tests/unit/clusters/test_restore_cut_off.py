@@ -14,7 +14,7 @@ from kubedrill.cli.commands import clusters, operations
 from kubedrill.clusters import cluster, down, up
 from kubedrill.clusters.health import status
 from kubedrill.errors import KubedrillError
-from kubedrill.kube import kubeconfig
+from kubedrill.kube.access import kubeconfig
 from kubedrill.providers import metadata
 from kubedrill.providers.base import NodeSpec
 from kubedrill.providers.metadata import RESTORING

@@ -16,7 +16,8 @@ from kubedrill.clusters.membership import endpoint, scaling
 from kubedrill.config.node_kinds import Kind
 from kubedrill.config.spec import ClusterSpec, load
 from kubedrill.errors import InvalidSpec, KubedrillError
-from kubedrill.kube import kubeconfig, loadbalancer
+from kubedrill.kube.access import kubeconfig
+from kubedrill.kube.components import loadbalancer
 from kubedrill.system.shell import Result
 from kubedrill.terminal.console import Console
 

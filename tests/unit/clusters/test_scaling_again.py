@@ -19,7 +19,7 @@ from kubedrill.clusters.membership import scaling
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.images import build
 from kubedrill.images.build import Built
-from kubedrill.kube import kubeconfig
+from kubedrill.kube.access import kubeconfig
 from kubedrill.kube.client import ApiUnavailable
 from kubedrill.providers.base import File
 from kubedrill.terminal.console import Console

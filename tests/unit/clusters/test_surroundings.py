@@ -14,13 +14,14 @@ from kubedrill.clusters import cluster, lifecycle, surroundings
 from kubedrill.clusters.cluster import Platform
 from kubedrill.config.spec import ClusterSpec, load_mapping
 from kubedrill.errors import EngineUnavailable, MissingPrerequisite
-from kubedrill.host import engine_check, facts
+from kubedrill.host import facts
+from kubedrill.host.docker import docker_check
 from kubedrill.images.nodes import node_image, rootfs
 from kubedrill.providers.base import NetworkSpec
 from kubedrill.providers.docker import engine_host, trial
 from kubedrill.terminal.console import Console
 
-OUT_OF_REACH = engine_check.Place("in a container without a router", "")
+OUT_OF_REACH = docker_check.Place("in a container without a router", "")
 
 
 class Machine(FakeEngine):
@@ -45,7 +46,7 @@ class Machine(FakeEngine):
 @pytest.fixture
 def machine(monkeypatch: pytest.MonkeyPatch) -> Machine:
     monkeypatch.setattr(trial, "refusal", lambda *_: "")
-    monkeypatch.setattr(engine_check, "place", lambda *_: engine_check.Place())
+    monkeypatch.setattr(docker_check, "place", lambda *_: docker_check.Place())
     monkeypatch.setattr(facts, "host_networks", list)
     monkeypatch.setattr(facts, "upstream_nameservers", list)
     return Machine()
@@ -59,7 +60,7 @@ def test_a_good_one(machine: Machine) -> None:
 
 def test_an_engine_that_refuses_or_is_elsewhere(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(trial, "refusal", lambda *_: "403 Forbidden")
-    monkeypatch.setattr(engine_check, "place", lambda *_: OUT_OF_REACH)
+    monkeypatch.setattr(docker_check, "place", lambda *_: OUT_OF_REACH)
     rows = machine.rows()
     assert (rows["containers"][0], rows["API"][0]) == ("fail", "fail")
     assert "403 Forbidden" in rows["containers"][1]
@@ -94,7 +95,7 @@ def test_a_cluster_out_of_reach_is_not_started(machine: Machine, monkeypatch: py
     provider = FakeProvider()
     provider.create_network("lab", NetworkSpec("172.28.0.0/24", {"spec": ClusterSpec().to_json(), "api-port": "1"}))
     monkeypatch.setattr(cluster, "lab", lambda _: Platform(machine, provider, frozenset()))
-    monkeypatch.setattr(engine_check, "place", lambda *_: OUT_OF_REACH)
+    monkeypatch.setattr(docker_check, "place", lambda *_: OUT_OF_REACH)
     monkeypatch.setattr(lifecycle, "start_and_wait", lambda *_: pytest.fail("waited in vain"))
     with pytest.raises(MissingPrerequisite, match="could not be reached"):
         operations.start(Console(), "lab")
@@ -102,7 +103,7 @@ def test_a_cluster_out_of_reach_is_not_started(machine: Machine, monkeypatch: py
 
 def test_an_empty_engine_elsewhere_gets_the_rootfs(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
     made: list[str] = []
-    monkeypatch.setattr(engine_host, "place", lambda _: engine_check.Place("Docker runs in a VM", "127.0.0.1"))
+    monkeypatch.setattr(engine_host, "place", lambda _: docker_check.Place("Docker runs in a VM", "127.0.0.1"))
     monkeypatch.setattr(rootfs, "choose", lambda: rootfs.Suite("debian", "bookworm", "", ""))
     monkeypatch.setattr(node_image, "ensure_rootfs", lambda *_: made.append("rootfs"))
     surroundings.require_image(machine, ClusterSpec(), Console())

@@ -104,10 +104,10 @@ class TestUp:
     ) -> None:
         spec = ClusterSpec(provider="vagrant")
         monkeypatch.setattr(node_specs, "of_vms", lambda _docker, _built, _console, driver: driver)
-        monkeypatch.setattr("kubedrill.host.vm_drivers.choose", lambda _: first)
+        monkeypatch.setattr("kubedrill.host.vms.vm_drivers.choose", lambda _: first)
         assert bring_up.ensure_node_images(world.lab, spec, world.console) == first
         world.provider.create_network(spec.name, NetworkSpec("172.28.1.0/24", {"vm-driver": first}))
-        monkeypatch.setattr("kubedrill.host.vm_drivers.choose", lambda _: later)
+        monkeypatch.setattr("kubedrill.host.vms.vm_drivers.choose", lambda _: later)
         assert bring_up.ensure_node_images(world.lab, spec, world.console) == first
 
     @pytest.mark.parametrize("missing", [frozenset(), frozenset({"SYS_RESOURCE"}), frozenset({"SYS_TIME"})])

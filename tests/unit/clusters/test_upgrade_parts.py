@@ -14,7 +14,7 @@ from kubedrill.bootstrap import kubeadm_config
 from kubedrill.clusters.upgrades import upgrade
 from kubedrill.images.formats.oci import Image
 from kubedrill.images.nodes.bundle import Bundle
-from kubedrill.kube import loadbalancer
+from kubedrill.kube.components import loadbalancer
 
 
 @pytest.mark.parametrize(

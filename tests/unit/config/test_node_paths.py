@@ -9,7 +9,7 @@ import pytest
 
 from kubedrill.config import node_paths, spec
 from kubedrill.errors import InvalidSpec
-from kubedrill.kube import storage
+from kubedrill.kube.components import storage
 from kubedrill.providers.docker.provider import STORES
 from kubedrill.providers.metadata import JOINED
 

@@ -15,7 +15,7 @@ from fake_provider import FakeProvider
 from kubedrill.bootstrap.existing import find_existing
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.course import by_hand, questions
-from kubedrill.faults.journal import Journal
+from kubedrill.faults.undo.journal import Journal
 from kubedrill.providers.base import File
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import until

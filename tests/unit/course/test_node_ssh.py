@@ -11,7 +11,7 @@ from fake_provider import FakeProvider
 
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.course import node_packages, node_ssh, tools
-from kubedrill.host import base_images
+from kubedrill.host.docker import base_images
 from kubedrill.providers.base import File
 from kubedrill.system import shell
 from kubedrill.system.shell import Result

@@ -11,8 +11,8 @@ import pytest
 
 from kubedrill.dashboard.follow import Follower
 from kubedrill.dashboard.lanes import LaneTail, letters
-from kubedrill.faults.journal import Journal
 from kubedrill.faults.model import Command, Power
+from kubedrill.faults.undo.journal import Journal
 from kubedrill.results import live, run
 from kubedrill.results.live import Live, Present
 from kubedrill.results.run import Lane, Outcome, Run, Sample, Step

@@ -16,7 +16,7 @@ from fake_provider import FakeProvider
 
 from kubedrill.errors import MissingPrerequisite
 from kubedrill.faults import EngineOff, Fault
-from kubedrill.host import dockerd
+from kubedrill.host.docker import dockerd
 from kubedrill.judge.verdict import Inconclusive
 from kubedrill.kube.client import NodeSnapshot
 from kubedrill.providers.base import Node

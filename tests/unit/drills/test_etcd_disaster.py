@@ -12,7 +12,7 @@ from fake_provider import FakeProvider
 
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.faults import EtcdSnapshot, Fault, LoseMember, LoseQuorum
-from kubedrill.faults.etcd import rejoin, renewed, restore
+from kubedrill.faults.control_plane.etcd import rejoin, renewed, restore
 from kubedrill.faults.model import ANY_MEMBER, Plan, actions_of, from_data, to_data
 from kubedrill.system.paths import repository
 

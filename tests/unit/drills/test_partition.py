@@ -16,7 +16,7 @@ from fake_provider import FakeProvider
 
 from kubedrill.api import ControllerProbes
 from kubedrill.faults import Fault, LeftOut, Partition, Target, targets
-from kubedrill.kube import etcd
+from kubedrill.kube.components import etcd
 from kubedrill.system.shell import Result
 
 PLANES = [f"lab-control-plane-{number}" for number in (1, 2, 3)]

@@ -19,8 +19,8 @@ from kubedrill.errors import KubedrillError
 from kubedrill.faults import Partition
 from kubedrill.faults.model import ShrinkBack, Whole
 from kubedrill.judge.verdict import Inconclusive
-from kubedrill.kube import etcd
 from kubedrill.kube.client import NodeSnapshot, PodSnapshot
+from kubedrill.kube.components import etcd
 from kubedrill.providers.base import NetworkSpec, NodeSpec, Role
 from kubedrill.system.shell import Result
 

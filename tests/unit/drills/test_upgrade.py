@@ -12,8 +12,9 @@ from lab_world import World
 
 from kubedrill.clusters import checkpoints
 from kubedrill.errors import KubedrillError
-from kubedrill.faults import HealFailed, user_data, whole_cluster
+from kubedrill.faults import HealFailed, user_data
 from kubedrill.faults.model import PutBack
+from kubedrill.faults.undo import whole_cluster
 from kubedrill.judge.verdict import Inconclusive
 from kubedrill.providers.base import Checkpoint
 

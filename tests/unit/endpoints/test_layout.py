@@ -14,7 +14,7 @@ from kubedrill.endpoints import directory, install, layout, node_files, password
 from kubedrill.endpoints.layout import Layout
 from kubedrill.endpoints.syntax import ConfigSource
 from kubedrill.errors import InvalidSpec, KubedrillError
-from kubedrill.kube.loadbalancer import haproxy_config
+from kubedrill.kube.components.loadbalancer import haproxy_config
 from kubedrill.scenario import discovery, endpoint_swap
 from kubedrill.terminal.console import Console
 

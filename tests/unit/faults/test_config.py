@@ -13,7 +13,7 @@ from fake_provider import FakeProvider
 from kubedrill.bootstrap import kubeadm_config
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.faults import ChangeConfigMap, Fault, KillPod, Reconfigure, StaticPod, Taint
-from kubedrill.faults.config import as_written
+from kubedrill.faults.control_plane.config import as_written
 from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, Plan
 from kubedrill.system import shell
 

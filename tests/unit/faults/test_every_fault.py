@@ -12,9 +12,9 @@ from faulty_world import Killed, World
 
 from kubedrill import api
 from kubedrill.api import Fault, heal, inject
-from kubedrill.faults.journal import Entry
 from kubedrill.faults.model import Command
 from kubedrill.faults.needs import TRIALS
+from kubedrill.faults.undo.journal import Entry
 from kubedrill.providers import text_files
 
 world, no_heal = faulty_world.world, faulty_world.no_heal  # fixtures

@@ -28,7 +28,7 @@ from kubedrill.faults import (
     heal,
     inject,
 )
-from kubedrill.faults.journal import Journal
+from kubedrill.faults.undo.journal import Journal
 from kubedrill.providers.docker.engine import Engine
 from kubedrill.providers.docker.provider import DockerProvider
 from kubedrill.system.paths import repository

@@ -27,8 +27,8 @@ from kubedrill.faults import (
     perform,
 )
 from kubedrill.faults.changes import Script
-from kubedrill.faults.journal import Journal
 from kubedrill.faults.model import ANY_CONTROL_PLANE, Command
+from kubedrill.faults.undo.journal import Journal
 from kubedrill.system.shell import Result
 
 world = faulty_world.world  # a fixture

@@ -10,8 +10,8 @@ import pytest
 
 from kubedrill.clusters import fault_journals
 from kubedrill.errors import Busy
-from kubedrill.faults.journal import Entry, Journal
 from kubedrill.faults.model import Command, Power, StateIs
+from kubedrill.faults.undo.journal import Entry, Journal
 from kubedrill.system import paths
 from kubedrill.system.locks import Owner
 

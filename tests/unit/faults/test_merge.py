@@ -11,7 +11,7 @@ import pytest
 import yaml
 from seeds import seeds
 
-from kubedrill.faults.merge import Overlap, take_back
+from kubedrill.faults.undo.merge import Overlap, take_back
 
 BEFORE = """\
 # ours

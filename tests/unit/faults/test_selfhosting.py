@@ -11,8 +11,8 @@ import pytest
 import yaml
 from rendering import Golden
 
-from kubedrill.faults import selfhosting
-from kubedrill.faults.selfhosting_manifests import COMPONENTS, GATE, LABEL, SHARE, daemon_set, flags
+from kubedrill.faults.control_plane import selfhosting
+from kubedrill.faults.control_plane.selfhosting_manifests import COMPONENTS, GATE, LABEL, SHARE, daemon_set, flags
 from kubedrill.kube.network import to_yaml
 from kubedrill.system import paths, shell
 from kubedrill.system.paths import repository

@@ -13,11 +13,12 @@ from kubeadm_manifests import TEXTS
 
 from kubedrill import api
 from kubedrill.course.practice import Unnamed
-from kubedrill.faults import config, older_entries, selfhosting
-from kubedrill.faults.api_server import ApiServerFlags
+from kubedrill.faults.control_plane import config, selfhosting
+from kubedrill.faults.control_plane.api_server import ApiServerFlags
 from kubedrill.faults.model import Action, Command, Fault, Plan
-from kubedrill.faults.steps import KeepEdits, KeepObjects, RunsAsWritten
-from kubedrill.kube.static_manifest import Manifest, SettingsClash
+from kubedrill.faults.undo import older_entries
+from kubedrill.faults.undo.steps import KeepEdits, KeepObjects, RunsAsWritten
+from kubedrill.kube.components.static_manifest import Manifest, SettingsClash
 from kubedrill.system import paths
 
 API, MARK = "kube-apiserver", "0badcafe"

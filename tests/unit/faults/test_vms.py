@@ -8,8 +8,9 @@ import pytest
 from fake_node import Call, FakeNode
 from faulty_world import NO, World
 
-from kubedrill.faults import Fault, FaultRefused, FillDisk, KernelPanic, PowerCut, SkewClock, inject, needs, vms
+from kubedrill.faults import Fault, FaultRefused, FillDisk, KernelPanic, PowerCut, SkewClock, inject, needs
 from kubedrill.faults.model import Command, Power
+from kubedrill.faults.node import vms
 from kubedrill.system import shell
 from kubedrill.system.shell import Result
 

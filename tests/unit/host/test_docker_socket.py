@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill.host import docker_socket
+from kubedrill.host.docker import docker_socket
 
 
 def test_the_socket_that_docker_host_names() -> None:

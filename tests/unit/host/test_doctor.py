@@ -13,9 +13,10 @@ import pytest
 from kubedrill.cli.commands import host as machine_commands
 from kubedrill.config.spec import ClusterSpec, load_mapping
 from kubedrill.errors import MissingPrerequisite
-from kubedrill.host import capacity, doctor, engine_check
+from kubedrill.host import capacity, doctor
 from kubedrill.host import facts as host
-from kubedrill.host.go_toolchain import Choice, Toolchain
+from kubedrill.host.docker import docker_check
+from kubedrill.host.go.go_toolchain import Choice, Toolchain
 from kubedrill.host.kernel import FEATURES, Feature
 from kubedrill.images.prebuilt import official_packages
 from kubedrill.terminal.console import Console
@@ -202,7 +203,7 @@ def test_an_engine_elsewhere_is_started_there(
         monkeypatch.setattr(official_packages, "unreachable", lambda: ())
         assert machine_commands.doctor(Console(), None, None, None, as_json=True) == 1
     (row,) = (one for one in json.loads(capsys.readouterr().out) if one["verdict"] == "fail")
-    assert (row["name"], row["follows"]) == ("engine", engine_check.ELSEWHERE)
+    assert (row["name"], row["follows"]) == ("engine", docker_check.ELSEWHERE)
 
 
 def test_what_is_added_needs_room_for_itself_alone(tmp_path: Path) -> None:

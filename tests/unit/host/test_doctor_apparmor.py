@@ -7,9 +7,10 @@ from pathlib import Path
 import pytest
 
 from kubedrill.config.spec import load_mapping
-from kubedrill.host import apparmor, doctor, facts, setup_vms, vm_drivers
-from kubedrill.host.computer import Computer
+from kubedrill.host import apparmor, doctor, facts
+from kubedrill.host.docker.docker_host import Computer
 from kubedrill.host.finding import Finding
+from kubedrill.host.vms import setup_vms, vm_drivers
 from kubedrill.system import paths
 
 MYSQL = "/usr/sbin/mysqld"

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from kubedrill.errors import MissingPrerequisite
-from kubedrill.host import docker_socket, engine_check
-from kubedrill.host.engine_check import Place
+from kubedrill.host.docker import docker_check, docker_socket
+from kubedrill.host.docker.docker_check import Place
 
 GATEWAYS = ["172.17.0.1", "172.28.0.1"]
 
@@ -31,15 +31,15 @@ GATEWAYS = ["172.17.0.1", "172.28.0.1"]
 def test_where_the_api_is_published(
     info: dict[str, Any], gateways: list[str], own: list[str], host: str, away: str
 ) -> None:
-    why = engine_check.elsewhere(info, gateways, mine=own.__contains__, host=host)
+    why = docker_check.elsewhere(info, gateways, mine=own.__contains__, host=host)
     assert away in why
     assert bool(away) == bool(why)
 
 
 def test_own_addresses() -> None:
-    assert engine_check.is_own_address("127.0.0.1")
-    assert not engine_check.is_own_address("192.0.2.1")
-    assert not engine_check.is_own_address("no-such-host.invalid")
+    assert docker_check.is_own_address("127.0.0.1")
+    assert not docker_check.is_own_address("192.0.2.1")
+    assert not docker_check.is_own_address("no-such-host.invalid")
 
 
 @pytest.mark.parametrize(
@@ -53,7 +53,7 @@ def test_the_host_of_the_engine(where: str, host: str) -> None:
 @pytest.mark.parametrize("info", [{"SecurityOptions": ["name=seccomp", "name=userns"]}, {"OSType": "windows"}])
 def test_an_engine_that_cannot_run_nodes_is_refused(info: dict[str, Any]) -> None:
     with pytest.raises(MissingPrerequisite, match="cannot run nodes") as caught:
-        engine_check.require_usable(info, [])
+        docker_check.require_usable(info, [])
     assert "daemon.json" in caught.value.todo[0]
 
 
@@ -81,7 +81,7 @@ DESKTOP = {"OperatingSystem": "Docker Desktop"}
 def test_where_published_ports_are_reached(
     info: dict[str, Any], own: list[str], host: str, inside: bool, router: str, wanted: Place | tuple[str, str, str]
 ) -> None:
-    found = engine_check.place(
+    found = docker_check.place(
         info,
         GATEWAYS,
         mine=own.__contains__,
@@ -99,7 +99,7 @@ def test_where_published_ports_are_reached(
 
 def test_an_engine_that_knows_an_old_name_of_this_computer() -> None:
     """Laptops get another name with each network."""
-    found = engine_check.place(
+    found = docker_check.place(
         {"Name": "before"},
         GATEWAYS,
         mine=GATEWAYS.__contains__,
@@ -111,13 +111,13 @@ def test_an_engine_that_knows_an_old_name_of_this_computer() -> None:
 
 
 def test_an_engine_without_networks_is_taken_for_this_computers() -> None:
-    assert engine_check.place({}, [], host="") == Place()
+    assert docker_check.place({}, [], host="") == Place()
 
 
 def test_an_engine_whose_ports_are_out_of_reach_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("DOCKER_HOST", "unix:///var/run/docker.sock")
-    monkeypatch.setattr(engine_check.facts, "default_route", lambda: None)
-    monkeypatch.setattr(engine_check, "_is_contained", lambda: True)
+    monkeypatch.setattr(docker_check.facts, "default_route", lambda: None)
+    monkeypatch.setattr(docker_check, "_is_contained", lambda: True)
     with pytest.raises(MissingPrerequisite, match="could not be reached") as caught:
-        engine_check.require_usable({}, ["192.0.2.1"])
+        docker_check.require_usable({}, ["192.0.2.1"])
     assert any("--network host" in hint for hint in caught.value.todo)

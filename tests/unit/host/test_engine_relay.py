@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from kubedrill.errors import EngineUnavailable
-from kubedrill.host import docker_socket, engine_relay
+from kubedrill.host.docker import docker_socket, relay
 from kubedrill.system import shell
 
 
@@ -87,7 +87,7 @@ def test_much_at_once_in_both_directions_and_an_answer_after_the_end(certificate
 
         threading.Thread(target=echo, daemon=True).start()
         address = f"tcp://localhost:{listening.getsockname()[1]}"
-        way = engine_relay.opened(address, certificates if encrypted else None)
+        way = relay.opened(address, certificates if encrypted else None)
         with socket.socket(socket.AF_UNIX) as client:
             client.connect(str(way))
 
@@ -105,7 +105,7 @@ def test_much_at_once_in_both_directions_and_an_answer_after_the_end(certificate
 def test_an_engine_that_is_gone_ends_the_connection() -> None:
     """One whose computer was switched off closes nothing."""
     with socket.create_server(("127.0.0.1", 0)) as listening:
-        opened = engine_relay._connected(listening.getsockname(), None)
+        opened = relay._connected(listening.getsockname(), None)
         with opened:
             assert opened.getsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE)
             silent = opened.getsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPCNT) * opened.getsockopt(
@@ -124,7 +124,7 @@ def test_nobody_is_there(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.mark.parametrize("address", ["npipe:////./pipe/docker_engine", "fd://", "tcp://", "tcp://host:port"])
 def test_other_kinds_of_address(address: str) -> None:
     with pytest.raises(EngineUnavailable) as raised:
-        engine_relay.opened(address)
+        relay.opened(address)
     assert address in raised.value.evidence[0]
 
 
@@ -138,12 +138,12 @@ def test_ssh(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, works: bool) -> No
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
     address = f"ssh://me@far{'' if works else '2'}:2222"
     if works:
-        assert engine_relay.opened(address).exists()
+        assert relay.opened(address).exists()
         assert (tmp_path / "given").read_text().split()[-2:] == ["far", "cat"]
         assert "-l me -p 2222 -L" in (tmp_path / "given").read_text()
     else:
         with pytest.raises(EngineUnavailable) as raised:
-            engine_relay.opened(address)
+            relay.opened(address)
         assert raised.value.evidence == ("no route",)
 
 
@@ -158,7 +158,7 @@ def test_ssh_with_the_path_of_a_socket(
     program.chmod(0o755)
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
     with pytest.raises(EngineUnavailable) as raised:
-        engine_relay.opened(f"ssh://far{path}")
+        relay.opened(f"ssh://far{path}")
     assert raised.value.evidence == (f"forward {forwarded}",)
     with pytest.raises(EngineUnavailable, match="colon"):
-        engine_relay.opened("ssh://far/run:22")
+        relay.opened("ssh://far/run:22")

@@ -11,7 +11,9 @@ from typing import Any
 import pytest
 
 from kubedrill.errors import CommandFailed, MissingPrerequisite
-from kubedrill.host import capabilities, facts, kvm_probe
+from kubedrill.host import facts
+from kubedrill.host.docker import capabilities
+from kubedrill.host.vms import kvm_probe
 from kubedrill.system.shell import Result
 
 
@@ -194,7 +196,7 @@ def test_kvm_without_the_device(tmp_path: Path) -> None:
 )
 def test_kvm_is_what_the_probe_says(tmp_path: Path, result: Result | None, expected: facts.Kvm) -> None:
     def run(argv: Sequence[str], **_: Any) -> Result:
-        assert list(argv[1:]) == ["-m", "kubedrill.host.kvm_probe"]
+        assert list(argv[1:]) == ["-m", "kubedrill.host.vms.kvm_probe"]
         if result is None:
             raise CommandFailed("probe", None, "", "this machine")
         return result

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kubedrill.config import versions
-from kubedrill.host import go_toolchain
+from kubedrill.host.go import go_toolchain
 from kubedrill.system import shell
 from kubedrill.system.shell import Result
 

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from kubedrill.errors import BuildFailed, CommandFailed, MissingPrerequisite
-from kubedrill.host import go_release, go_toolchain
+from kubedrill.host.go import go_release, go_toolchain
 from kubedrill.system.shell import Result
 
 LISTED = [{"version": version, "url": f"u/{version}", "sha256": "00"} for version in ("1.9.7", "1.26.3", "1.26.1")]

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from kubedrill.errors import CommandFailed, MissingPrerequisite
-from kubedrill.host import go_toolchain
-from kubedrill.host.go_toolchain import Choice, Toolchain
+from kubedrill.host.go import go_toolchain
+from kubedrill.host.go.go_toolchain import Choice, Toolchain
 
 NEED = (1, 26, 6)
 

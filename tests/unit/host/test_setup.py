@@ -15,8 +15,9 @@ import pytest
 from lab_world import Clock
 
 from kubedrill.errors import EngineUnavailable, MissingPrerequisite, TimedOut
-from kubedrill.host import docker_socket, dockerd, facts, prerequisites, setup
-from kubedrill.host.go_toolchain import Choice, Toolchain
+from kubedrill.host import facts, prerequisites, setup
+from kubedrill.host.docker import docker_socket, dockerd
+from kubedrill.host.go.go_toolchain import Choice, Toolchain
 from kubedrill.host.setup import Machine
 from kubedrill.system import shell
 from kubedrill.system.shell import Result
@@ -406,7 +407,7 @@ class TestContext:
 
 def test_root_gets_mmdebstrap_even_if_a_base_image_is_available(monkeypatch: pytest.MonkeyPatch) -> None:
     """That image may fail, and mmdebstrap is the last base."""
-    from kubedrill.host import base_images
+    from kubedrill.host.docker import base_images
 
     monkeypatch.setattr(base_images, "usable", lambda: base_images.UBUNTU)
     monkeypatch.setattr(facts, "is_root", lambda: True)

@@ -11,7 +11,8 @@ import pytest
 
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import CommandFailed, EngineUnavailable, KubedrillError, MissingPrerequisite
-from kubedrill.host import facts, libvirtd, prerequisites, setup_vms, vm_drivers
+from kubedrill.host import facts, prerequisites
+from kubedrill.host.vms import libvirtd, setup_vms, vm_drivers
 from kubedrill.images.nodes import store_disk
 from kubedrill.images.nodes.store import Store
 from kubedrill.system import paths

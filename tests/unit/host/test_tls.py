@@ -17,9 +17,10 @@ import urllib3.connection
 import urllib3.exceptions
 
 from kubedrill.errors import EngineUnavailable, KubedrillError, MissingPrerequisite
-from kubedrill.host import docker_socket, doctor, engine_relay, setup
+from kubedrill.host import doctor, setup
+from kubedrill.host.docker import docker_socket, relay
 from kubedrill.images.prebuilt import official_packages
-from kubedrill.kube.credentials import Credentials
+from kubedrill.kube.access.credentials import Credentials
 from kubedrill.probes import own_service
 from kubedrill.providers.docker.engine import Engine
 from kubedrill.system import paths, shell
@@ -63,7 +64,7 @@ def strict(monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.setattr(module, name, stricter(getattr(module, name)))
     for name in ("https_proxy", "HTTPS_PROXY", "DOCKER_HOST", "DOCKER_CONTEXT"):
         monkeypatch.delenv(name, raising=False)
-    monkeypatch.setattr(engine_relay, "_failure", type(engine_relay._failure)(maxlen=1))
+    monkeypatch.setattr(relay, "_failure", type(relay._failure)(maxlen=1))
 
 
 @pytest.fixture

@@ -14,7 +14,8 @@ import vm_world
 from kubedrill.clusters import surroundings
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import CommandFailed, KubedrillError, MissingPrerequisite
-from kubedrill.host import facts, libvirtd, prerequisites, setup_vms, vm_drivers
+from kubedrill.host import facts, prerequisites
+from kubedrill.host.vms import libvirtd, setup_vms, vm_drivers
 from kubedrill.providers.base import NetworkSpec
 from kubedrill.system.shell import Result
 

@@ -14,8 +14,9 @@ from typing import Any
 import pytest
 
 from kubedrill.errors import BuildFailed, KubedrillError
-from kubedrill.host import base_images, docker_socket, processor
-from kubedrill.host.base_images import DEBIAN, UBUNTU
+from kubedrill.host import processor
+from kubedrill.host.docker import base_images, docker_socket
+from kubedrill.host.docker.base_images import DEBIAN, UBUNTU
 from kubedrill.images import workshop
 from kubedrill.images.nodes import node_image, rootfs, vagrant_box
 from kubedrill.images.selection import bases

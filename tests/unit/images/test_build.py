@@ -13,7 +13,7 @@ from kubedrill.cli.commands import host
 from kubedrill.config import versions
 from kubedrill.config.versions import DEFAULT, PREVIOUS
 from kubedrill.errors import BuildFailed, InvalidSpec, KubedrillError, MissingPrerequisite
-from kubedrill.host import go_toolchain
+from kubedrill.host.go import go_toolchain
 from kubedrill.images import build
 from kubedrill.images.builder import Builder
 from kubedrill.images.compiled import components

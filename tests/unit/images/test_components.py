@@ -9,7 +9,8 @@ import pytest
 
 from kubedrill.config import versions
 from kubedrill.errors import BuildFailed, CommandFailed
-from kubedrill.host import facts, go_toolchain
+from kubedrill.host import facts
+from kubedrill.host.go import go_toolchain
 from kubedrill.images.compiled import components
 from kubedrill.system import shell
 

@@ -20,7 +20,8 @@ from kubedrill.cli.commands import host
 from kubedrill.clusters.add_ons import upstream
 from kubedrill.config import versions
 from kubedrill.errors import InvalidSpec, KubedrillError
-from kubedrill.host import go_toolchain, processor
+from kubedrill.host import processor
+from kubedrill.host.go import go_toolchain
 from kubedrill.images import build
 from kubedrill.images.formats import archives, push
 from kubedrill.images.nodes import metallb, store

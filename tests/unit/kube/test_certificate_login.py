@@ -12,7 +12,7 @@ from probe_server import Server, kubeconfig
 from probe_server import keys as keys
 from probe_server import server as server
 
-from kubedrill.kube.certificate_login import CertificateLogin
+from kubedrill.kube.access.certificate_login import CertificateLogin
 from kubedrill.kube.client import ApiUnavailable, Kube
 
 

@@ -16,8 +16,8 @@ import pytest
 from kubeconfigs import login
 
 from kubedrill.errors import BrokenKubeconfig, KubedrillError
-from kubedrill.kube import credentials
-from kubedrill.kube.credentials import Credentials, LoginEnded
+from kubedrill.kube.access import credentials
+from kubedrill.kube.access.credentials import Credentials, LoginEnded
 
 PLENTY = 20.0
 

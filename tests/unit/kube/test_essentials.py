@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 import yaml
 
-from kubedrill.kube import metallb, policies, storage
+from kubedrill.kube.components import metallb, policies, storage
 
 METALLB = """
 apiVersion: apiextensions.k8s.io/v1

@@ -9,7 +9,7 @@ import pytest
 from etcd_node import ALONE, Node
 
 from kubedrill.errors import TimedOut
-from kubedrill.kube import etcd
+from kubedrill.kube.components import etcd
 from kubedrill.providers import base
 
 

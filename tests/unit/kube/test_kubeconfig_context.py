@@ -7,7 +7,7 @@ import random
 from kubeconfigs import ADMIN, FOREIGN, SERVER, read
 from seeds import seeds
 
-from kubedrill.kube import kubeconfig
+from kubedrill.kube.access import kubeconfig
 
 
 @seeds(60)

@@ -10,7 +10,7 @@ import pytest
 from kubeconfigs import ADMIN, FOREIGN, SERVER, files, mode
 
 from kubedrill.errors import BrokenKubeconfig, Busy, KubedrillError
-from kubedrill.kube import kubeconfig, kubeconfig_lock
+from kubedrill.kube.access import kubeconfig, kubeconfig_lock
 
 own_state, impatient, config = kubeconfigs.own_state, kubeconfigs.impatient, kubeconfigs.config  # fixtures
 

@@ -18,7 +18,7 @@ import yaml
 from kubeconfigs import ADMIN, FOREIGN, SERVER, files, names, read
 
 from kubedrill.errors import Busy, KubedrillError
-from kubedrill.kube import kubeconfig, kubeconfig_lock
+from kubedrill.kube.access import kubeconfig, kubeconfig_lock
 from kubedrill.system.wait import until
 
 own_state, impatient, config = kubeconfigs.own_state, kubeconfigs.impatient, kubeconfigs.config  # fixtures

@@ -13,7 +13,7 @@ from kubeconfigs import ADMIN, ODD, SERVER, random_config, read
 from seeds import seeds
 
 from kubedrill.errors import KubedrillError
-from kubedrill.kube import kubeconfig
+from kubedrill.kube.access import kubeconfig
 
 own_state = kubeconfigs.own_state  # a fixture
 OURS = "kubedrill-lab"

@@ -16,7 +16,7 @@ import pytest
 from kubeconfigs import ADMIN, FOREIGN, SERVER, files, mode, read
 
 from kubedrill.errors import BrokenKubeconfig, Busy, KubedrillError
-from kubedrill.kube import kubeconfig, kubeconfig_files
+from kubedrill.kube.access import kubeconfig, kubeconfig_files
 
 own_state, impatient, config = kubeconfigs.own_state, kubeconfigs.impatient, kubeconfigs.config  # fixtures
 

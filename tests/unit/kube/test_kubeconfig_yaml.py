@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kubedrill.errors import BrokenKubeconfig
-from kubedrill.kube import kubeconfig_yaml
+from kubedrill.kube.access import kubeconfig_yaml
 from kubedrill.kube.network import to_yaml
 
 PLAIN = "current-context: a\nclusters:\n- name: a\n  cluster: {server: https://one}\n"

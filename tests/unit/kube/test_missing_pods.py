@@ -12,9 +12,9 @@ from fake_provider import FakeProvider
 from lab_world import Clock
 
 from kubedrill.errors import Hopeless, KubedrillError
-from kubedrill.kube import missing_pods
 from kubedrill.kube.client import ApiUnavailable, EventSnapshot, Kube, NodeSnapshot, PodSnapshot
-from kubedrill.kube.missing_pods import MissingPods
+from kubedrill.kube.diagnosis import missing_pods
+from kubedrill.kube.diagnosis.missing_pods import MissingPods
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import until
 

@@ -10,9 +10,10 @@ import yaml
 from etcd_node import ALONE, Node
 from kubeadm_manifests import TEXTS
 
-from kubedrill.kube import static_manifest, yaml_text
-from kubedrill.kube.etcd import DataDirectory
-from kubedrill.kube.static_manifest import Manifest, SettingsClash
+from kubedrill.kube import yaml_text
+from kubedrill.kube.components import static_manifest
+from kubedrill.kube.components.etcd import DataDirectory
+from kubedrill.kube.components.static_manifest import Manifest, SettingsClash
 from kubedrill.providers import text_files
 
 API = "kube-apiserver"

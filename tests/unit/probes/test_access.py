@@ -16,7 +16,7 @@ from lab_world import Clock
 from probe_server import PLENTY, Handler, Server, kubeconfig, lane
 
 from kubedrill.judge.outages import REFUSED
-from kubedrill.kube import credentials
+from kubedrill.kube.access import credentials
 from kubedrill.probes import tunnel
 from kubedrill.probes.access import access
 from kubedrill.probes.read import ApiRead

@@ -12,7 +12,7 @@ from fake_provider import FakeProvider
 
 from kubedrill.config.spec import ClusterSpec, load
 from kubedrill.errors import KubedrillError
-from kubedrill.host import libvirtd, vm_drivers
+from kubedrill.host.vms import libvirtd, vm_drivers
 from kubedrill.providers.base import NetworkSpec, NodeSpec, Provider
 from kubedrill.providers.combined import KIND, AllProviders
 from kubedrill.providers.kubernetes.host_cluster import HostCluster

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kubedrill.host.capabilities import NAMES
+from kubedrill.host.docker.capabilities import NAMES
 from kubedrill.providers.docker import isolation
 
 

@@ -17,7 +17,7 @@ from urllib.parse import parse_qs, urlsplit
 import pytest
 
 from kubedrill.errors import EngineUnavailable, KubedrillError
-from kubedrill.host import docker_socket
+from kubedrill.host.docker import docker_socket
 from kubedrill.providers.docker import logins
 from kubedrill.providers.docker.engine import Engine
 

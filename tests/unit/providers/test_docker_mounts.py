@@ -11,7 +11,7 @@ import pytest
 
 from kubedrill.config import spec
 from kubedrill.errors import InvalidSpec, KubedrillError
-from kubedrill.host.engine_check import Place
+from kubedrill.host.docker.docker_check import Place
 from kubedrill.providers.base import File, NodeSpec
 from kubedrill.providers.combined import AllProviders
 from kubedrill.providers.docker import engine_host, mounts

@@ -7,7 +7,7 @@ from unittest.mock import Mock
 import pytest
 
 from kubedrill.errors import KubedrillError
-from kubedrill.host.engine_check import Place
+from kubedrill.host.docker.docker_check import Place
 from kubedrill.providers.docker import entrance
 from kubedrill.providers.docker.engine import Engine
 

@@ -12,8 +12,8 @@ import pytest
 
 from kubedrill.config import spec
 from kubedrill.errors import KubedrillError
-from kubedrill.host import engine_check, ssh_ports
-from kubedrill.host.engine_check import Place
+from kubedrill.host.docker import docker_check, ssh_ports
+from kubedrill.host.docker.docker_check import Place
 from kubedrill.providers import way
 from kubedrill.providers.base import NetworkSpec
 from kubedrill.providers.docker import entrance, ports
@@ -38,7 +38,7 @@ def asked(tmp_path: Path) -> spec.ClusterSpec:
 
 def created(address: str, asked: spec.ClusterSpec, monkeypatch: pytest.MonkeyPatch) -> tuple[Place, dict[str, str]]:
     monkeypatch.setenv("DOCKER_HOST", address)
-    place = engine_check.place({}, [], mine=lambda _: False, host="big")
+    place = docker_check.place({}, [], mine=lambda _: False, host="big")
     return place, {SPEC: asked.to_json(), PROXY: entrance.url(place), **ports.settings(asked, place)}
 
 

@@ -15,7 +15,8 @@ from kubedrill.cli.commands import host
 from kubedrill.clusters import surroundings
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError, MissingPrerequisite
-from kubedrill.host import facts, libvirtd, vm_drivers
+from kubedrill.host import facts
+from kubedrill.host.vms import libvirtd, vm_drivers
 from kubedrill.images.nodes import store_disk
 from kubedrill.providers.vagrant import virtualbox
 from kubedrill.system import paths

@@ -8,7 +8,7 @@ import pytest
 from kubedrill.application.routes import RouteRule
 from kubedrill.errors import BuildFailed, InvalidSpec
 from kubedrill.judge.verdict import Unmet
-from kubedrill.kube import rbac
+from kubedrill.kube.access import rbac
 from kubedrill.probes import own_service
 from kubedrill.rehearsal.install import front_door
 from kubedrill.rehearsal.install.front_door import Statuses

@@ -13,9 +13,9 @@ from remote_world import FakeLogin, foreign
 
 from kubedrill.faults.injection import inject
 from kubedrill.faults.model import Fault
-from kubedrill.faults.nodes import KillNode
+from kubedrill.faults.node.nodes import KillNode
+from kubedrill.faults.node.processes import StopUnit
 from kubedrill.faults.pods import StaticPod
-from kubedrill.faults.processes import StopUnit
 from kubedrill.kube.objects import Object
 from kubedrill.remote.cluster import ForeignCluster
 from kubedrill.remote.faults import SilenceNode, for_shared_cluster

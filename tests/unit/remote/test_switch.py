@@ -9,8 +9,8 @@ from faulty_world import World
 from kubedrill.errors import CommandFailed
 from kubedrill.faults.injection import inject
 from kubedrill.faults.model import Command
-from kubedrill.faults.processes import StopUnit
-from kubedrill.faults.scheduling import Cordon
+from kubedrill.faults.node.processes import StopUnit
+from kubedrill.faults.node.scheduling import Cordon
 from kubedrill.remote.switch import SelfHealing, arm, disarm, scripts
 
 world = faulty_world.world  # a fixture

@@ -28,7 +28,7 @@ from host import (
 from host.processors import AMD64
 
 from kubedrill.errors import InvalidSpec, MissingPrerequisite
-from kubedrill.host import base_images
+from kubedrill.host.docker import base_images
 from kubedrill.host.prerequisites import Prerequisite
 from kubedrill.system import paths, shell
 from kubedrill.system.shell import Result

@@ -172,7 +172,7 @@ def test_the_slice_goes_before_changed_paths_and_those_before_the_basics() -> No
 def test_no_turn_is_planned_twice() -> None:
     turns = make_turns(stock_kernel=3, containerd_store=2, faults_on_nodes=1)
     for number in range(3):
-        run = plan.make_plan(turns, number, ["images/base.sh", "kubedrill/faults/nodes.py"])
+        run = plan.make_plan(turns, number, ["images/base.sh", "kubedrill/faults/node/nodes.py"])
         assert names(run.turns[3:]) == ["stock_kernel", "containerd_store", "faults_on_nodes"]
 
 

@@ -12,7 +12,7 @@ import pytest
 from kubedrill.api import DiskCheck
 from kubedrill.endpoints import directory, layout
 from kubedrill.errors import TimedOut
-from kubedrill.kube.etcd_metrics import EtcdMetrics
+from kubedrill.kube.components.etcd_metrics import EtcdMetrics
 from kubedrill.results.run import Sample
 from kubedrill.scenario.checks import disk_check, disk_steps
 

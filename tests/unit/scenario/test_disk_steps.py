@@ -6,8 +6,8 @@ import pytest
 
 from kubedrill.api import SlowDisk
 from kubedrill.errors import NotFound
-from kubedrill.kube import etcd_metrics
-from kubedrill.kube.etcd_metrics import EtcdMetrics
+from kubedrill.kube.components import etcd_metrics
+from kubedrill.kube.components.etcd_metrics import EtcdMetrics
 from kubedrill.scenario.checks import disk_steps
 from kubedrill.scenario.checks.disk_steps import DiskStep
 

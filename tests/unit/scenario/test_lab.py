@@ -10,7 +10,7 @@ from lab_world import OTHER, WORKER, FakeKube, Make, World, at_least
 
 from kubedrill.errors import CommandFailed, KubedrillError, NotFound, TimedOut
 from kubedrill.faults import FaultRefused, HealFailed, KillNode, LeftOut
-from kubedrill.faults.nodes import PowerOff
+from kubedrill.faults.node.nodes import PowerOff
 from kubedrill.faults.perform import NoControlPlane
 from kubedrill.faults.targets import NoTarget
 from kubedrill.judge.verdict import Inconclusive, Unmet

@@ -10,7 +10,7 @@ from lab_world import Make, World
 
 from kubedrill.errors import CommandFailed, NotFound
 from kubedrill.faults import Target
-from kubedrill.kube import refusals
+from kubedrill.kube.diagnosis import refusals
 from kubedrill.scenario import workload
 from kubedrill.scenario.lab import names
 from kubedrill.system.shell import Result

@@ -14,7 +14,7 @@ from lab_world import FakeKube, FakeMonitor
 from remote_world import FakeLogin, foreign
 
 from kubedrill.errors import KubedrillError
-from kubedrill.faults.journal import Journal
+from kubedrill.faults.undo.journal import Journal
 from kubedrill.kube.objects import Object
 from kubedrill.remote.node import RemoteNode
 from kubedrill.remote.switch import SelfHealing

@@ -13,8 +13,8 @@ import pytest
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.config.spec import ClusterSpec, load, valid_name
 from kubedrill.errors import KubedrillError, MissingPrerequisite, NotFound
-from kubedrill.faults.journal import Journal
 from kubedrill.faults.model import ShrinkBack
+from kubedrill.faults.undo.journal import Journal
 from kubedrill.scenario import Scenario, discovery, pool, scenario
 from kubedrill.scenario.pool import Pool
 from kubedrill.system import paths

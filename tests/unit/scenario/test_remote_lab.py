@@ -16,9 +16,9 @@ from remote_world import FakeLogin, foreign
 
 from kubedrill.errors import Hopeless, KubedrillError
 from kubedrill.faults.errors import FaultRefused
-from kubedrill.faults.journal import Journal
 from kubedrill.faults.model import Command
-from kubedrill.faults.scheduling import Drain
+from kubedrill.faults.node.scheduling import Drain
+from kubedrill.faults.undo.journal import Journal
 from kubedrill.judge.verdict import Inconclusive
 from kubedrill.kube.client import ApiUnavailable, EventSnapshot, NodeSnapshot, PodSnapshot
 from kubedrill.scenario import lab, workload

@@ -12,7 +12,7 @@ from run_world import FIGURES, KUBELET, LANE, World, engine_gone, good
 
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import Busy
-from kubedrill.faults.journal import Journal
+from kubedrill.faults.undo.journal import Journal
 from kubedrill.host.clock import Reading, RunClock
 from kubedrill.host.cpu import CpuTime
 from kubedrill.judge.verdict import InterruptedWithResults

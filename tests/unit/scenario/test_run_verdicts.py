@@ -19,7 +19,7 @@ from kubedrill import report
 from kubedrill.api import ShrinkBack, inject
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.faults import LeftOut
-from kubedrill.faults.journal import Journal
+from kubedrill.faults.undo.journal import Journal
 from kubedrill.host.clock import Reading, RunClock
 from kubedrill.host.cpu import TOO_BUSY
 from kubedrill.judge.verdict import Ending, Unmet

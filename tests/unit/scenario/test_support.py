@@ -16,7 +16,7 @@ from kubedrill.clusters.cluster import Cluster
 from kubedrill.config.spec import ClusterSpec, load
 from kubedrill.errors import CommandFailed
 from kubedrill.faults.errors import Unsupported
-from kubedrill.host.computer import Computer
+from kubedrill.host.docker.docker_host import Computer
 from kubedrill.scenario import Scenario, pool, support
 from kubedrill.scenario.pool import Pool
 from kubedrill.system.shell import Result

@@ -11,7 +11,7 @@ import pytest
 
 from kubedrill.cli import invoke
 from kubedrill.errors import KubedrillError, MissingPrerequisite
-from kubedrill.kube import kubeconfig_files
+from kubedrill.kube.access import kubeconfig_files
 from kubedrill.system import paths, system_errors
 
 

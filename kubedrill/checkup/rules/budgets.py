@@ -1,0 +1,302 @@
+"""Rules about PodDisruptionBudgets: missing ones, and ones with which no drain can end. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from kubedrill.application import operators
+from kubedrill.application.budgets import Budget
+from kubedrill.application.label_index import selector_of
+from kubedrill.application.metadata import labels_of, named
+from kubedrill.application.workloads import Inventory, Workload
+from kubedrill.checkup import state
+from kubedrill.checkup.declaration import ANY_PROGRAM, ASK_NAMESPACE, Problem, rule
+from kubedrill.checkup.findings import Disruption
+from kubedrill.checkup.fixes import owners
+from kubedrill.checkup.fixes.changes import change_spec
+from kubedrill.checkup.rules.pods import gets_second_pod
+from kubedrill.checkup.teams import Team, speaks_for_team, team_of, with_clients
+from kubedrill.kube.objects import Object
+
+_DRAIN_WAITS = "each drain of its nodes waits for ever, and whoever forces it ends all pods at once"
+_ALL_END = "a drain may evict all of the workload's pods at once"
+# Fewer members of a store have no quorum without one of them.
+_QUORUM = 3
+# A name may have 253 characters. This leaves room for a number.
+_LONGEST_STEM = 240
+_LABELS = ("spec", "template", "metadata", "labels")
+
+
+@rule(
+    "two-budgets",
+    rank=60,
+    severity="error",
+    about="A pod has several PodDisruptionBudgets",
+    fix="",
+    explains={Disruption.BLOCKED_DRAIN},
+    provable=Disruption.DRAIN,
+)
+def two_budgets(inventory: Inventory) -> Iterator[Problem]:
+    """Find pods that several budgets select, which the API refuses to evict."""
+    hurts = "no drain of its nodes can end: the API refuses to evict a pod with more than one"
+    advice = "only you know which one is meant; delete the others, or narrow their selectors"
+    for workload in filter(_is_drained, inventory.workloads):
+        if len(workload.budgets) > 1:
+            what = f"its pods have several PodDisruptionBudgets: {_names(workload.budgets)}"
+            yield Problem(workload, what, hurts, hazard=advice, field=_LABELS)
+    budgets_of: dict[int, list[Budget]] = {}
+    for budget in inventory.budgets:
+        for pod in inventory.stray_index.selected_by(budget.item):
+            budgets_of.setdefault(id(pod), []).append(budget)
+    reported = set()
+    for pod in inventory.strays:
+        budgets = budgets_of.get(id(pod), [])
+        names = _names(budgets)
+        if len(budgets) > 1 and names not in reported:
+            reported.add(names)
+            what = f"the pod {pod['metadata']['name']} has several PodDisruptionBudgets: {names}"
+            yield Problem(budgets[0].item, what, hurts, hazard=advice)
+
+
+def _names(budgets: Sequence[Budget]) -> str:
+    return ", ".join(str(budget) for budget in budgets)
+
+
+def _is_drained(workload: Workload) -> bool:
+    """Return whether a drain evicts pods of a workload."""
+    return workload.replicas > 0 and workload.kind != "DaemonSet"
+
+
+@rule(
+    "never-evicted",
+    rank=70,
+    severity="error",
+    about="A PodDisruptionBudget allows no eviction",
+    fix="a budget that allows one eviction",
+    explains={Disruption.BLOCKED_DRAIN},
+    provable=Disruption.DRAIN,
+)
+def never_evicted(inventory: Inventory) -> Iterator[Problem]:
+    """Find budgets that allow no eviction even while all of their pods are healthy."""
+    for budget in inventory.budgets:
+        covered = list(filter(_is_drained, inventory.workload_index.selected_by(budget.item)))
+        strays = inventory.stray_index.selected_by(budget.item)
+        if covered:
+            yield from _blocked_workloads(budget, covered, inventory)
+        elif budget.hopeless and strays and all(map(operators.count_pods, strays)):
+            yield Problem(
+                budget.item,
+                what="this PodDisruptionBudget allows no eviction",
+                hurts=_DRAIN_WAITS,
+                field=("spec",),
+                hazard=(
+                    "its pods belong to no Deployment or StatefulSet, "
+                    "so it is unknown whether they would come back"
+                ),
+            )
+
+
+def _blocked_workloads(
+    budget: Budget,
+    covered: Sequence[Workload],
+    inventory: Inventory,
+) -> Iterator[Problem]:
+    if not budget.hopeless and not _blocks_when_scaled_down(budget, covered):
+        return
+    spec = budget.item["spec"]
+    doubled = len(covered) == 1 and gets_second_pod(covered[0], inventory)
+    if doubled and spec.get("minAvailable") == 1:
+        return  # the second pod fixes this, too
+    pods = 2 if doubled else _fewest_pods(budget, covered)
+    what = f"its PodDisruptionBudget {budget} allows no eviction"
+    if not budget.hopeless:
+        what += f" with {pods} pods"
+    fix = {"maxUnavailable": 1} if "maxUnavailable" in spec else {"minAvailable": pods - 1}
+    if fix.items() <= spec.items():
+        changes = []
+        hazard = "Kubernetes cannot count the pods that it selects; see its events"
+    else:
+        changes = [change_spec(budget.item, fix)]
+        hazard = _eviction_hazard(covered, pods)
+    yield Problem(
+        covered[0],
+        what,
+        _DRAIN_WAITS,
+        changes,
+        hazard,
+        touches=budget.item,
+        safe_if="it works with one pod fewer",
+        field=("spec", "replicas"),
+        culprit=(budget.item, ("spec", *fix)),
+    )
+
+
+def _blocks_when_scaled_down(budget: Budget, covered: Sequence[Workload]) -> bool:
+    wanted = budget.item["spec"].get("minAvailable")
+    return isinstance(wanted, int) and wanted >= _fewest_pods(budget, covered)
+
+
+def _fewest_pods(budget: Budget, covered: Sequence[Workload]) -> int:
+    """Return how many pods a budget selects when all autoscalers have scaled down."""
+    fewest = sum(workload.fewest for workload in covered)
+    if any(workload.autoscaler for workload in covered):
+        return fewest
+    # The budget may select pods of other controllers, too.
+    expected: int = budget.item.get("status", {}).get("expectedPods", 0)
+    return max(fewest, expected)
+
+
+def _eviction_hazard(covered: Sequence[Workload], pods: int) -> str:
+    """Return why a budget may be meant to allow no eviction."""
+    for workload in covered:
+        sign = state.volatile(workload)
+        if sign:
+            return f"the PodDisruptionBudget may be what protects its data: {sign}"
+    if pods == 1:
+        return (
+            "an eviction of its only pod means downtime, "
+            "which the PodDisruptionBudget may be meant to prevent"
+        )
+    for workload in covered:
+        sign = state.holds(workload)
+        if sign and pods < _QUORUM:
+            return f"{sign}, and it may need both pods"
+    return ""
+
+
+@rule(
+    "no-budget",
+    rank=80,
+    severity="warning",
+    about="There is no PodDisruptionBudget",
+    fix="a budget with maxUnavailable 1",
+    explains={Disruption.DRAIN},
+    provable=Disruption.DRAIN,
+)
+def no_budget(inventory: Inventory) -> Iterator[Problem]:
+    """Find Services whose pods a drain may end all at once."""
+    # A proposed budget counts for later workloads, so that no pod and no name gets two.
+    names = {str(budget) for budget in inventory.budgets}
+    covered = {id(workload) for workload in inventory.workloads if workload.budgets}
+    elsewhere = _find_budgets_elsewhere(inventory)
+    for workload in with_clients(inventory):
+        yield from _find_useless_budgets(workload)
+        if not _needs_budget(workload, inventory, covered):
+            continue
+        members = [id(member) for member in team_of(workload, inventory).members]
+        problem = _missing_budget(workload, inventory, names)
+        other = next(filter(None, map(elsewhere.get, members)), None)
+        if other:
+            hazard = f"the PodDisruptionBudget {other} would select its pods; {ASK_NAMESPACE}"
+            problem = replace(problem, changes=(), hazard=hazard, note=True)
+        if problem.changes and not no_budget.is_accepted_for(workload):
+            names.update(map(named, problem.changes))
+            covered.update(members)
+        yield problem
+
+
+def _find_useless_budgets(workload: Workload) -> Iterator[Problem]:
+    for budget in workload.budgets:
+        if budget.keeps_none and _is_drained(workload):
+            yield Problem(
+                workload,
+                what=f"its PodDisruptionBudget {budget} lets all of its pods be evicted",
+                hurts=_ALL_END,
+                hazard="unless that is meant, give the budget maxUnavailable 1",
+                field=("spec", "replicas"),
+                culprit=(budget.item, ("spec",)),
+            )
+
+
+def _find_budgets_elsewhere(inventory: Inventory) -> dict[int, Budget]:
+    """Return for each workload's id a budget that may be installed into its namespace."""
+    budgets = {}
+    for budget in inventory.budgets:
+        for namespace in inventory.other_homes(budget.item):
+            for workload in inventory.workload_index.select(namespace, selector_of(budget.item)):
+                budgets[id(workload)] = budget
+    return budgets
+
+
+def _needs_budget(workload: Workload, inventory: Inventory, covered: set[int]) -> bool:
+    if not speaks_for_team(workload, inventory):
+        return False
+    team = team_of(workload, inventory)
+    if any(id(member) in covered or not _is_drained(member) for member in team.members):
+        return False
+    return team.fewest > 1 or gets_second_pod(workload, inventory)
+
+
+def _missing_budget(workload: Workload, inventory: Inventory, taken: set[str]) -> Problem:
+    team = team_of(workload, inventory)
+    what = "it has no PodDisruptionBudget"
+    namesake = workload.item
+    selector = workload.selector
+    if team.is_shared:
+        what = f"the pods of the Service {named(team.service)} have no PodDisruptionBudget"
+        namesake = team.service
+        selector = {"matchLabels": team.service["spec"]["selector"]}
+    elif workload.canary:
+        what = "the pods that Flagger runs for it have no PodDisruptionBudget"
+        labels = labels_of(workload.serving_pod)
+        keys = labels.keys() & selector.get("matchLabels", labels)
+        selector = {"matchLabels": {key: labels[key] for key in sorted(keys)}}
+    problem = Problem(workload, what, _ALL_END, field=("spec", "replicas"))
+    namespaces = (workload.namespace, *inventory.other_homes(workload.item))
+    for namespace in namespaces:
+        stranger = _find_stranger(namespace, selector, team, inventory)
+        if stranger:
+            advice = "give its pods a label of their own first"
+            return replace(problem, hazard=f"its selector also covers the {stranger}; {advice}")
+    # The budget belongs to whoever owns the pods, or adds the second one.
+    sources: list[Object | None] = [member.item for member in team.members]
+    if workload.fewest == 1:
+        sources.append(workload.autoscaler)
+    name = _find_free_name(namesake["metadata"]["name"], namespaces, taken)
+    return replace(
+        problem,
+        changes=[_new_budget(name, workload.namespace, selector)],
+        hazard=owners.first_owner(sources),
+        safe_if=ANY_PROGRAM,
+    )
+
+
+def _find_stranger(namespace: str, selector: Object, team: Team, inventory: Inventory) -> str:
+    """Return the kind and name of something else whose pods a new budget would select; or ''.
+
+    Such pods could get two budgets, or keep Kubernetes from counting the pods of the new one.
+    """
+    members = {id(member) for member in team.members}
+    for workload in inventory.workload_index.select(namespace, selector):
+        if id(workload) not in members:
+            return f"{workload.kind} {workload.name}"
+    for pod in inventory.stray_index.select(namespace, selector):
+        return f"pod {pod['metadata']['name']}"
+    for cron_job in inventory.cron_job_index.select(namespace, selector):
+        return f"CronJob {cron_job['metadata']['name']}"
+    return ""
+
+
+def _find_free_name(name: str, namespaces: Sequence[str], taken: set[str]) -> str:
+    """Return a name, with a number if a budget in one of the namespaces has it."""
+    stem = name[:_LONGEST_STEM]
+    number = 1
+    while any(f"{namespace}/{name}" in taken for namespace in namespaces):
+        number += 1
+        name = f"{stem}-{number}"
+    return name
+
+
+def _new_budget(name: str, namespace: str, selector: Object) -> Object:
+    return {
+        "apiVersion": "policy/v1",
+        "kind": "PodDisruptionBudget",
+        "metadata": {"name": name, "namespace": namespace},
+        "spec": {
+            "maxUnavailable": 1,
+            # By default, pods that crash would block a drain.
+            "unhealthyPodEvictionPolicy": "AlwaysAllow",
+            "selector": selector,
+        },
+    }

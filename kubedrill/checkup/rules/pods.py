@@ -1,0 +1,263 @@
+"""Rules about the pods that serve clients: whether they are ready, and how many there are. Pure."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator
+
+from kubedrill.application import autoscalers, ports
+from kubedrill.application.metadata import named
+from kubedrill.application.workloads import Inventory, Workload
+from kubedrill.checkup import placement, state
+from kubedrill.checkup.declaration import ASK_NAMESPACE, POD_SPEC, Problem, rule
+from kubedrill.checkup.findings import Culprit, Disruption
+from kubedrill.checkup.fixes import hazards
+from kubedrill.checkup.fixes.changes import change_spec, in_template
+from kubedrill.checkup.placement import HOST
+from kubedrill.checkup.rules.updates import template_hazard
+from kubedrill.checkup.teams import has_clients, is_single, team_of, with_clients
+from kubedrill.kube import objects
+from kubedrill.kube.objects import Object
+
+# Seconds after which a pod that is not ready no longer counts as starting.
+_STARTING = 60
+# The type and status of conditions with which a controller reports that it cannot get its pods.
+_FAILING = (("Progressing", "False"), ("ReplicaFailure", "True"))
+_REPLICAS = ("spec", "replicas")
+
+
+@rule(
+    "not-ready",
+    rank=20,
+    severity="error",
+    about="Pods are not ready",
+    fix="",
+    explains=(),
+    provable=None,
+)
+def not_ready(inventory: Inventory) -> Iterator[Problem]:
+    """Find workloads without a ready pod, or with a pod that has long been unready."""
+    for workload in inventory.serving:
+        if inventory.of_files:
+            yield from _find_impossible_probes(workload)
+        elif not workload.ready() or _stuck_pods(workload) or _failures(workload):
+            yield _missing_pods(workload, inventory)
+        elif workload.item["spec"].get("paused") and _outdated_pods(workload) > 0:
+            yield _paused_rollout(workload)
+
+
+def _find_impossible_probes(workload: Workload) -> Iterator[Problem]:
+    """The kubelet looks for a probe's named port in that container alone."""
+    for index, container in enumerate(workload.template["containers"]):
+        declared = [port.get("name") for port in container.get("ports", ())]
+        for probe in ("startupProbe", "readinessProbe"):
+            port = ports.port_of(container.get(probe, {}))
+            if isinstance(port, str) and not port.isdecimal() and port not in declared:
+                yield Problem(
+                    workload,
+                    what=f"its {probe} names the port {port}, which that container does not have",
+                    hurts="no new pod ever gets ready",
+                    hazard="correct the name, or write the port's number",
+                    field=(*POD_SPEC, "containers", index, probe),
+                )
+
+
+def _unready_pods(workload: Workload) -> list[Object]:
+    staying = [pod for pod in workload.pods if "deletionTimestamp" not in pod["metadata"]]
+    return [pod for pod in staying if not objects.is_ready(pod)]
+
+
+def _stuck_pods(workload: Workload) -> list[Object]:
+    return [pod for pod in _unready_pods(workload) if _seconds_unready(pod) > _STARTING]
+
+
+def _seconds_unready(pod: Object) -> float:
+    since = objects.ready(pod).get("lastTransitionTime") or pod["metadata"].get("creationTimestamp")
+    return time.time() - objects.moment(since)
+
+
+def _failures(workload: Workload) -> list[str]:
+    """Return the message of each condition that says that the controller cannot get its pods."""
+    messages = []
+    for condition in workload.item.get("status", {}).get("conditions") or ():
+        if (condition["type"], condition["status"]) in _FAILING:
+            messages.append(condition.get("message", ""))
+    return messages
+
+
+def _outdated_pods(workload: Workload) -> int:
+    updated: int = workload.item.get("status", {}).get("updatedReplicas", 0)
+    return workload.replicas - updated
+
+
+def _missing_pods(workload: Workload, inventory: Inventory) -> Problem:
+    stuck = _stuck_pods(workload)
+    if not workload.ready():
+        what = "it has no ready pod"
+    elif stuck:
+        what = f"its pod {stuck[0]['metadata']['name']} is not ready"
+    else:
+        what = "it cannot get all of its pods"
+    hurts = "the Service is down now"
+    if team_of(workload, inventory).ready_pods():
+        hurts = "a rollout may hang, and fewer pods serve than should"
+    causes = [objects.why_waiting(pod) for pod in stuck or _unready_pods(workload)]
+    causes += _failures(workload)
+    cause = next(filter(None, causes), "see the events and logs of its pods")
+    return Problem(workload, what, hurts, hazard=cause)
+
+
+def _paused_rollout(workload: Workload) -> Problem:
+    outdated = _outdated_pods(workload)
+    return Problem(
+        workload,
+        what=f"its rollout is paused, and {outdated} of its pods have an older template",
+        hurts="the other rules have examined its pod template, but these pods serve",
+        hazard="resume the rollout, or undo it",
+    )
+
+
+@rule(
+    "split-store",
+    rank=30,
+    severity="error",
+    about="Pods of a database do not replicate",
+    fix="",
+    explains=(),
+    provable=None,
+)
+def split_store(inventory: Inventory) -> Iterator[Problem]:
+    """Find Deployments with several pods of a database that do not know of each other."""
+    for workload in with_clients(inventory):
+        count = max(workload.replicas, workload.fewest)
+        if workload.kind != "Deployment" or count < 2:
+            continue
+        database = state.unreplicated(workload)
+        if database:
+            pods = f"its {count} pods each run {database}"
+            yield Problem(
+                workload,
+                what=f"{pods}, and nothing shows that they replicate",
+                hurts="a client may write to one pod and read from another",
+                field=_REPLICAS,
+                hazard=(
+                    "removing a pod loses its data; move the data to one pod, or set up replication"
+                ),
+            )
+
+
+@rule(
+    "one-replica",
+    rank=40,
+    severity="error",
+    about="A single pod serves",
+    fix="two replicas on different nodes",
+    explains={
+        Disruption.ROLLOUT,
+        Disruption.DRAIN,
+        Disruption.NODE_LOSS,
+        Disruption.ZONE_LOSS,
+        Disruption.OTHER,
+    },
+    provable=Disruption.DRAIN,
+)
+def one_replica(inventory: Inventory) -> Iterator[Problem]:
+    """Find Services that depend on a single pod."""
+    for workload in inventory.serving:
+        if not is_single(workload, inventory):
+            continue
+        if has_clients(workload):
+            yield _single_server(workload, inventory)
+        else:
+            yield _single_worker(workload, inventory)
+
+
+def gets_second_pod(workload: Workload, inventory: Inventory) -> bool:
+    """Return whether the user allows a second pod, and nothing speaks against it."""
+    if not has_clients(workload) or not is_single(workload, inventory):
+        return False
+    if one_replica.is_accepted_for(workload) or not one_replica.is_allowed_for(workload.item):
+        return False
+    return bool(_single_server(workload, inventory).changes)
+
+
+def _single_server(workload: Workload, inventory: Inventory) -> Problem:
+    what = _describe_single_pod(workload)
+    hurts = "the Service is down at each drain or crash, until the pod runs on another node"
+    hazard = hazards.second_pod(workload, inventory) or _find_stray_autoscaler(workload, inventory)
+    culprit = _find_number_of_pods(workload)
+    guess = hazards.guess_against_second_pod(workload, inventory)
+    if hazard or (guess and not one_replica.is_allowed_for(workload.item)):
+        return Problem(
+            workload, what, hurts, hazard=hazard, field=_REPLICAS, culprit=culprit, guess=guess
+        )
+    return Problem(
+        workload,
+        what,
+        hurts,
+        changes=_add_second_pod(workload, inventory),
+        touches=workload.autoscaler or workload.rollout,
+        safe_if="it keeps no data in memory and needs no leader",
+        field=_REPLICAS,
+        culprit=culprit,
+        # If nothing speaks against a second pod, a rolling update starts the new one first.
+        harmless_if_patchable={Disruption.ROLLOUT},
+    )
+
+
+def _find_number_of_pods(workload: Workload) -> Culprit:
+    if workload.autoscaler:
+        minimum_field, _ = autoscalers.FIELDS[workload.autoscaler["kind"]]
+        return workload.autoscaler, ("spec", minimum_field)
+    return workload.scaled, _REPLICAS
+
+
+def _single_worker(workload: Workload, inventory: Inventory) -> Problem:
+    twice = "two pods of a controller or worker may do the same work twice"
+    hazard = hazards.second_pod(workload, inventory)
+    return Problem(
+        workload,
+        what=_describe_single_pod(workload),
+        hurts="its Services are for metrics or are placeholders, so no client notices a move",
+        hazard=hazard or hazards.guess_against_second_pod(workload, inventory) or twice,
+        note=True,
+        field=_REPLICAS,
+    )
+
+
+def _find_stray_autoscaler(workload: Workload, inventory: Inventory) -> str:
+    """Name an autoscaler that would scale a workload if both were in one namespace."""
+    for namespace in inventory.other_homes(workload.item):
+        autoscaler = inventory.autoscalers_by_target.get((workload.kind, namespace, workload.name))
+        if autoscaler:
+            return f"the autoscaler {named(autoscaler)} may be meant for it; {ASK_NAMESPACE}"
+    return ""
+
+
+def _describe_single_pod(workload: Workload) -> str:
+    if workload.autoscaler:
+        return autoscalers.describe_minimum(workload.autoscaler)
+    if workload.rollout:
+        return f"its Rollout {workload.rollout['metadata']['name']} has one pod"
+    return "it has one pod"
+
+
+def _add_second_pod(workload: Workload, inventory: Inventory) -> list[Object]:
+    """Return the changes for two pods, spread over nodes if a new pod template is safe."""
+    spread: Object = {}
+    if not placement.spreads(workload, HOST) and not template_hazard(workload, inventory):
+        spread = in_template(placement.spread_fields(workload, inventory, HOST))
+    autoscaler = workload.autoscaler
+    if autoscaler:
+        minimum_field, maximum_field = autoscalers.FIELDS[autoscaler["kind"]]
+        limits = {minimum_field: 2}
+        if autoscalers.allows_only_one(autoscaler):
+            limits[maximum_field] = 2
+        changes = [change_spec(autoscaler, limits)]
+    elif workload.rollout:
+        changes = [change_spec(workload.rollout, {"replicas": 2})]
+    else:
+        return [change_spec(workload.item, {"replicas": 2, **spread})]
+    if spread:
+        changes.append(change_spec(workload.item, spread))
+    return changes

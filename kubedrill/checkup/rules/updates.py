@@ -1,0 +1,340 @@
+"""Rules about how pods are replaced: the update strategy, and how a pod starts and ends. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from dataclasses import replace
+
+from kubedrill.application import pods, ports, settings
+from kubedrill.application.objects import FieldPath
+from kubedrill.application.workloads import Inventory, Workload
+from kubedrill.checkup import capacity, placement, state
+from kubedrill.checkup.declaration import ANY_PROGRAM, POD_SPEC, Problem, rule
+from kubedrill.checkup.findings import Disruption
+from kubedrill.checkup.fixes import hazards
+from kubedrill.checkup.fixes.changes import change_pods, change_spec
+from kubedrill.checkup.teams import is_single, team_of, with_clients
+from kubedrill.kube.objects import Object
+
+# Seconds for which a pod goes on serving after it is told to end. Until then, all nodes have
+# removed it from Services.
+_LINGER = 5
+_LOOPBACK = re.compile(r"(127\.0\.0\.1|localhost):(?P<port>\d+)")
+# The settings of CoreDNS, Traefik and Kubernetes' API servers that delay their end.
+_OWN_DELAY = re.compile(
+    r"(lameduck|requestAcceptGraceTimeout|shutdown-delay-duration)[ =:]+[1-9]",
+    re.IGNORECASE,
+)
+
+
+@rule(
+    "shared-volume",
+    rank=50,
+    severity="error",
+    about="Several pods use a volume that is for one",
+    fix="",
+    explains={Disruption.ROLLOUT},
+    provable=None,
+)
+def shared_volume(inventory: Inventory) -> Iterator[Problem]:
+    """Find pods that share a claim for one node, and updates that start a second writer."""
+    recreate = {"strategy": {"type": "Recreate", "rollingUpdate": None}}
+    for workload in inventory.workloads:
+        claim = state.find_claim_for_one_node(workload, inventory)
+        if claim and workload.fewest > 1 and not _stays_on_one_node(workload):
+            yield Problem(
+                workload,
+                what=f"its {workload.fewest} pods share {claim}",
+                hurts="a pod on another node than the first one waits for the volume for ever",
+                hazard="give each pod its own claim in a StatefulSet, or use ReadWriteMany",
+                field=("spec", "replicas"),
+            )
+        if workload.kind != "Deployment" or workload.fewest != 1 or hazards.never_two(workload):
+            continue
+        sign = state.kept(workload)
+        if sign and workload.replicas and (workload.services or claim):
+            yield Problem(
+                workload,
+                what=f"an update starts a second pod on the same volume: {sign}",
+                hurts=(
+                    "both pods write the same files, or the new one waits for the volume for ever"
+                ),
+                changes=[change_spec(workload.item, recreate)],
+                field=("spec", "strategy"),
+                hazard=(
+                    "with Recreate, the Service is down during an update; "
+                    "only you know whether two pods may write"
+                ),
+            )
+
+
+def _stays_on_one_node(workload: Workload) -> bool:
+    affinity = workload.template.get("affinity", {}).get("podAffinity", {})
+    terms = affinity.get("requiredDuringSchedulingIgnoredDuringExecution", ())
+    is_drawn = any(term.get("topologyKey") == placement.HOST for term in terms)
+    return is_drawn or placement.is_confined(workload, placement.HOST)
+
+
+@rule(
+    "all-at-once",
+    rank=90,
+    severity="error",
+    about="An update may end all pods at once",
+    fix="a rolling update",
+    explains={Disruption.ROLLOUT},
+    provable=Disruption.ROLLOUT,
+)
+def all_at_once(inventory: Inventory) -> Iterator[Problem]:
+    """Find workloads whose update may end all pods before new ones serve."""
+    for workload in with_clients(inventory):
+        problem = _strategy_problem(workload, inventory)
+        if problem:
+            yield problem
+
+
+def _strategy_problem(workload: Workload, inventory: Inventory) -> Problem | None:
+    if workload.kind == "StatefulSet" or workload.has_custom_updates:
+        return None
+    if not hazards.all_at_once(workload):
+        return None
+    if team_of(workload, inventory).is_shared:
+        return None
+    if workload.kind == "DaemonSet":
+        if workload.fewest == 1 and "%" not in str(workload.item["spec"].get("updateStrategy")):
+            return None
+        return _ends_all_pods(workload, {"updateStrategy": _rolling(unavailable=1, surge=0)})
+    sign = hazards.never_two(workload) or state.is_stateful(workload)
+    crowded = capacity.why_no_room(workload, inventory)
+    if workload.fewest == 1 and (sign or crowded):
+        return None  # the finding about its only pod says so
+    strategy = _rolling(unavailable=1, surge=0) if crowded else _rolling(unavailable=0, surge=1)
+    apart = "so perhaps an old and a new pod must never run together"
+    problem = _ends_all_pods(workload, {"strategy": strategy}, sign and f"{sign}, {apart}")
+    guess = state.holds(workload)
+    return replace(problem, guess=guess and f"{guess}, {apart}")
+
+
+def _ends_all_pods(workload: Workload, fix: Object, hazard: str = "") -> Problem:
+    return Problem(
+        workload,
+        what="an update may end all of its pods before new ones serve",
+        hurts="the Service is down during each update, until the first new pod is ready",
+        changes=[change_spec(workload.item, fix)],
+        hazard=hazard,
+        safe_if="a new pod gets ready while an old one runs, and both may serve",
+        field=("spec", *fix),
+    )
+
+
+def _rolling(*, unavailable: int, surge: int) -> Object:
+    limits = {"maxUnavailable": unavailable, "maxSurge": surge}
+    return {"type": "RollingUpdate", "rollingUpdate": limits}
+
+
+def template_hazard(workload: Workload, inventory: Inventory) -> str:
+    """Return why a new pod template might hurt, given the fix of the strategy that comes along."""
+    problem = _strategy_problem(workload, inventory)
+    wanted = all_at_once.is_allowed_for(workload.item) and not all_at_once.is_accepted_for(workload)
+    fixed = wanted and problem is not None and not problem.hazard
+    return hazards.new_template(workload, inventory, strategy_is_fixed=fixed)
+
+
+@rule(
+    "no-readiness",
+    rank=120,
+    severity="warning",
+    about="There is no readiness probe",
+    fix="a readiness probe on the container's port",
+    explains={Disruption.ROLLOUT, Disruption.DRAIN, Disruption.OTHER},
+    provable=Disruption.DRAIN,
+)
+def no_readiness(inventory: Inventory) -> Iterator[Problem]:
+    """Find workloads in which nothing tells Kubernetes when the serving container listens."""
+    for workload in with_clients(inventory):
+        specs = [service["spec"] for service in workload.services]
+        ignores_readiness = all(spec.get("publishNotReadyAddresses") for spec in specs)
+        if not ignores_readiness and not _is_probed(workload):
+            yield _missing_probe(workload, inventory)
+
+
+def _is_probed(workload: Workload) -> bool:
+    port = workload.ports[0]
+    # No container is ready before its startup probe has passed.
+    if port.probes("readinessProbe", "startupProbe"):
+        return True
+    if port.server:
+        return "readinessProbe" in port.server or "startupProbe" in port.server
+    # If the server is unknown, a command in any container may check it.
+    containers = workload.template["containers"]
+    return any("exec" in container.get("readinessProbe", {}) for container in containers)
+
+
+def _missing_probe(workload: Workload, inventory: Inventory) -> Problem:
+    port = workload.ports[0]
+    containers = [*workload.template["containers"], port.container]
+    if any("readinessProbe" in container for container in containers):
+        what = "its serving container has no readiness probe"
+    else:
+        what = "its pods have no readiness probe"
+    hurts = "a new pod gets requests before it listens, so some fail at each update, drain or crash"
+    field = _locate(workload, port.server, "readinessProbe")
+    doubt = ports.why_not_probed(workload.ports)
+    is_undeclared = not port.container and isinstance(port.target, int)
+    if not port.server or not (is_undeclared or port.container == port.server):
+        hazard = f"{doubt}; a wrong probe would hang the rollout"
+        return Problem(workload, what, hurts, hazard=hazard, field=field)
+    probe = {"tcpSocket": {"port": port.target}, "periodSeconds": 1}
+    server = {"name": port.server["name"], "readinessProbe": probe}
+    change = change_pods(workload, {"containers": [server]})
+    safe_if = f"it listens on port {port.target} as soon as it has started"
+    # Behind a headless Service, pods may open their port only once they have found each other.
+    has_peers = any(map(ports.is_headless, workload.services))
+    if not port.probed:
+        doubt = doubt or _find_loopback(workload, inventory)
+    if doubt:
+        safe_if += f" ({doubt})"
+    elif port.probed or (port.container and not has_peers):
+        safe_if = ANY_PROGRAM
+    return _replace_pods(
+        Problem(workload, what, hurts, [change], safe_if=safe_if, field=field), inventory
+    )
+
+
+def _replace_pods(problem: Problem, inventory: Inventory) -> Problem:
+    """Return a problem with what speaks against a new pod template."""
+    workload = problem.subject
+    assert isinstance(workload, Workload), "only a workload has a pod template"
+    guess = hazards.guess_against_restart(workload, inventory)
+    return replace(problem, hazard=template_hazard(workload, inventory), guess=guess)
+
+
+def _find_loopback(workload: Workload, inventory: Inventory) -> str:
+    """Name a setting with which a server may be out of the kubelet's reach; or return ''."""
+    names = [str(name) for name in workload.ports[0].names]
+    for setting in settings.list_settings(workload, inventory):
+        address = _LOOPBACK.search(setting)
+        if address and address["port"] in names:
+            return f"no probe reaches {address[0]}"
+    return ""
+
+
+def _locate(workload: Workload, container: Object, key: str) -> FieldPath:
+    """Return the path of a container's field; of all containers if that one is unknown."""
+    if not container:
+        return (*POD_SPEC, "containers")
+    return (*POD_SPEC, "containers", workload.template["containers"].index(container), key)
+
+
+@rule(
+    "abrupt-end",
+    rank=130,
+    severity="warning",
+    about="Pods stop serving too early",
+    fix="a preStop sleep of 5 s, and a longer grace period",
+    explains={Disruption.ROLLOUT, Disruption.DRAIN, Disruption.OTHER},
+    provable=Disruption.DRAIN,
+)
+def abrupt_end(inventory: Inventory) -> Iterator[Problem]:
+    """Find pods that stop serving before all nodes have removed them from Services."""
+    for workload in with_clients(inventory):
+        if _lingers(workload, inventory) or _stays_alone(workload, inventory):
+            continue
+        if not _has_pre_stop(workload) or pods.grace_period(workload.template) <= _LINGER:
+            yield _early_end(workload, inventory)
+
+
+def _lingers(workload: Workload, inventory: Inventory) -> bool:
+    """Return whether the program is set up to go on serving after SIGTERM."""
+    texts = list(settings.list_settings(workload, inventory))
+    texts += settings.list_mounted_files(workload, inventory)
+    has_time = pods.grace_period(workload.template) > _LINGER
+    return workload.is_dns or (has_time and any(_OWN_DELAY.search(text) for text in texts))
+
+
+def _stays_alone(workload: Workload, inventory: Inventory) -> bool:
+    """Return whether no second pod will ever take over the requests of one that ends."""
+    must_be_single = hazards.never_two(workload) or state.is_stateful(workload)
+    return bool(must_be_single) and is_single(workload, inventory)
+
+
+def _has_pre_stop(workload: Workload) -> bool:
+    server = workload.ports[0].server
+    containers = [server] if server else workload.template["containers"]
+    return any("preStop" in container.get("lifecycle", {}) for container in containers)
+
+
+def _early_end(workload: Workload, inventory: Inventory) -> Problem:
+    grace = pods.grace_period(workload.template)
+    what = "its pods have no preStop hook"
+    server = workload.ports[0].server
+    if server and len(workload.template["containers"]) > 1:
+        what = f"its container {server['name']} has no preStop hook"
+    field = _locate(workload, server, "lifecycle")
+    if grace <= _LINGER:
+        field = (*POD_SPEC, "terminationGracePeriodSeconds")
+        what = f"its pods have {grace} s to end"
+    hurts = (
+        "requests still arrive for a moment after SIGTERM; "
+        "they fail unless the server keeps accepting them"
+    )
+    # The hook's time is a part of the grace period, and the server keeps what it had.
+    fields: dict[str, object] = {"terminationGracePeriodSeconds": max(grace, 1) + _LINGER}
+    if not _has_pre_stop(workload):
+        if not server:
+            hazard = ports.why_not_probed(workload.ports)
+            return Problem(workload, what, hurts, hazard=hazard, field=field)
+        hook = {"preStop": {"sleep": {"seconds": _LINGER}}}
+        fields["containers"] = [{"name": server["name"], "lifecycle": hook}]
+    change = change_pods(workload, fields)
+    safe_if = ANY_PROGRAM
+    if workload.fewest == 1 and hazards.why_no_leader(workload, inventory):
+        safe_if = "an old pod may act beside a new one for 5 s longer"
+    return _replace_pods(
+        Problem(workload, what, hurts, [change], safe_if=safe_if, field=field), inventory
+    )
+
+
+@rule(
+    "same-probes",
+    rank=160,
+    severity="note",
+    about="Liveness and readiness probes are the same",
+    fix="",
+    explains=(),
+    provable=None,
+)
+def same_probes(inventory: Inventory) -> Iterator[Problem]:
+    """Find containers that are restarted when they should only get no requests."""
+    for workload in with_clients(inventory):
+        container = next(filter(_has_same_probes, workload.template["containers"]), None)
+        if container:
+            yield Problem(
+                workload,
+                what="its liveness and readiness probes are the same",
+                field=_locate(workload, container, "livenessProbe"),
+                hurts=(
+                    "if the check fails under load or with a dependency, "
+                    "all pods are restarted at once"
+                ),
+                hazard=(
+                    "only you know what the check does; "
+                    "the liveness probe should test the process alone"
+                ),
+            )
+
+
+def _has_same_probes(container: Object) -> bool:
+    readiness = _checked_by(container.get("readinessProbe", {}))
+    liveness = _checked_by(container.get("livenessProbe", {}))
+    return bool(readiness) and readiness == liveness
+
+
+def _checked_by(probe: Object) -> Object:
+    """Return what a probe checks, without its timing and headers."""
+    for handler in ("httpGet", "tcpSocket", "grpc", "exec"):
+        if handler in probe:
+            fields = dict(probe[handler])
+            fields.pop("httpHeaders", None)
+            return {handler: fields}
+    return {}

@@ -1,0 +1,1 @@
+"""Faults of single nodes: their power, processes, memory and scheduling."""

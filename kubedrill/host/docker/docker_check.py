@@ -1,0 +1,153 @@
+"""Find out whether a Docker daemon that answers can run a cluster, and how this process reaches containers."""
+
+from __future__ import annotations
+
+import os
+import platform
+import socket
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from kubedrill.errors import MissingPrerequisite
+from kubedrill.host import facts
+from kubedrill.host.docker import docker_socket
+
+HERE = (
+    "run kubedrill on Docker's host",
+    "or give this container the network of that machine: docker run --network host",
+)
+SETTINGS = (
+    "remove that setting from /etc/docker/daemon.json, then restart Docker",
+    "or use another Docker daemon: export DOCKER_HOST=ADDRESS",
+)
+ELSEWHERE = "start the Docker daemon that DOCKER_HOST names, or unset DOCKER_HOST"
+CONTEXT = (
+    "start the Docker daemon of the docker command's context",
+    "or use the local Docker: docker context use default; then run: invoke setup",
+)
+START = "start Docker Desktop, colima, OrbStack or another Docker daemon, or set DOCKER_HOST"
+_LOOPBACK, _ANY = "127.0.0.1", "0.0.0.0"
+
+
+@dataclass(frozen=True)
+class Place:
+    """Where Docker runs, as this process sees it.
+
+    Args:
+        why: why this process does not reach containers at their own addresses. Empty if it does.
+        host: where this process reaches ports that Docker publishes. Empty if it does not reach them.
+        publish: the address of Docker's host on which these ports are published.
+        ssh: the ssh:// address through which these ports must be forwarded to this machine. Empty if there is none.
+    """
+
+    why: str = ""
+    host: str = _LOOPBACK
+    publish: str = _LOOPBACK
+    ssh: str = ""
+
+
+def remedies() -> tuple[str, ...]:
+    """Return what helps if no Docker daemon answers: `invoke setup` starts only a Docker daemon of this Linux host."""
+    if docker_socket.remote_host():
+        return (ELSEWHERE,) if os.environ.get("DOCKER_HOST") else CONTEXT
+    return ("run: invoke setup",) if facts.is_linux() else (START,)
+
+
+def is_own_address(address: str) -> bool:
+    """Return whether an IP address or a host name belongs to this process's network."""
+    try:
+        with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
+            probe.bind((address, 0))
+    except OSError:
+        return False
+    return True
+
+
+def place(
+    info: Mapping[str, Any],
+    gateways: Iterable[str],
+    *,
+    mine: Callable[[str], bool] = is_own_address,
+    host: str | None = None,
+    router: Callable[[], str] | None = None,
+    contained: Callable[[], bool] | None = None,
+    served_here: Callable[[], bool] | None = None,
+) -> Place:
+    """Return where Docker runs.
+
+    Args:
+        host: the host in Docker's address; '' for a unix socket. None: find out.
+        router: returns the address of this process's default router; '' if there is none.
+        contained: returns whether this process runs in a container.
+        served_here: returns whether a process of this host is Docker. Its host name may be an old one.
+    """
+    host = docker_socket.real_host() if host is None else host
+    if host and not mine(host):
+        if (address := docker_socket.address()).startswith("ssh://"):
+            return Place(f"Docker is on {host}", ssh=address)
+        return Place(f"Docker is on {host}", host, _ANY)
+    known = list(gateways)
+    same = info.get("KernelVersion", platform.release()) == platform.release()
+    if (contained or _is_contained)():  # a CI job with Docker's socket, for example
+        if not known or (same and any(map(mine, known))):
+            return Place()
+        why = "this process is in a container or network of its own"
+        if "Docker Desktop" in str(info.get("OperatingSystem")):
+            # Docker Desktop publishes ports outside its VM, where the bridges' gateways do not exist.
+            return Place(why, "host.docker.internal")
+        via = (router or _router)()  # Docker's host
+        return Place(why, via, via or _LOOPBACK)
+    if same and "Docker Desktop" not in str(info.get("OperatingSystem")):
+        # Most Docker daemons have the same first gateway, so that alone does not tell a VM's daemon from this
+        # host's.
+        is_own = info.get("Name", platform.node()) == platform.node() or (served_here or _is_served_here)()
+        if not known or (is_own and any(map(mine, known))):
+            return Place()
+    # Docker Desktop, colima and others forward Docker's ports to this host.
+    return Place("Docker runs in a VM")
+
+
+def _is_served_here() -> bool:
+    path = docker_socket.socket_path()
+    pid = docker_socket.peer(path) if path else None
+    # Under socket activation, systemd has made the socket.
+    return pid is not None and facts.process_name(pid) in ("dockerd", "systemd")
+
+
+def _is_contained() -> bool:
+    marks = ("/.dockerenv", "/run/.containerenv", "/var/run/secrets/kubernetes.io")
+    return any(Path(mark).exists() for mark in marks)
+
+
+def _router() -> str:
+    route = facts.default_route()
+    return str(route.gateway) if route else ""
+
+
+def unsuitable(info: Mapping[str, Any]) -> str:
+    """Return why Docker cannot run nodes, although it answers. Empty if nothing speaks against it."""
+    options = [str(option) for option in info.get("SecurityOptions") or ()]
+    if any("userns" in option for option in options):
+        # Each file of a node would belong to another user than root, so that `mount` refuses to work.
+        return "its user namespaces map root to another user: userns-remap in daemon.json"
+    if info.get("OSType", "linux") != "linux":
+        return f"it runs containers of {info['OSType']}"
+    return ""
+
+
+def require_usable(info: Mapping[str, Any], gateways: Iterable[str], found: Place | None = None) -> None:
+    """Raise if Docker answers, but cannot run a cluster that this process can reach.
+
+    Args:
+        found: the result of `place`, if it is known.
+
+    Raises:
+        MissingPrerequisite: Docker cannot run nodes, or no port that it publishes can be reached.
+    """
+    if why := unsuitable(info):
+        raise MissingPrerequisite("this Docker daemon cannot run nodes", evidence=[why], todo=SETTINGS)
+    found = found or place(info, gateways)
+    if not found.host:
+        raise MissingPrerequisite("the cluster's API could not be reached from here", evidence=[found.why], todo=HERE)

@@ -1,0 +1,170 @@
+"""Start Docker, by systemd or directly."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import signal
+import time
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
+
+from kubedrill.errors import EngineUnavailable, MissingPrerequisite
+from kubedrill.host import daemon, facts
+from kubedrill.host.docker import docker_socket
+from kubedrill.system import paths, shell
+from kubedrill.system.wait import Clock, until
+
+SECONDS = 60.0
+# dockerd refuses to start while its pid file names a live process. If containerd's pid file names a live process that
+# is not containerd, dockerd waits for it forever. After a crash or a restored snapshot, any process may have that
+# number.
+PID_FILES = {
+    Path("/var/run/docker.pid"): "dockerd",
+    Path("/var/run/docker/containerd/containerd.pid"): "containerd",
+}
+
+Start = Callable[[list[str], Path], Callable[[], int | None]]
+
+
+def ensure_engine(
+    answers: Callable[[], bool] = docker_socket.engine_answers,
+    *,
+    within: float = SECONDS,
+    start: Start = shell.start_daemon,
+    run: Callable[[list[str]], object] = shell.run,
+    systemd: bool | None = None,
+    root: bool | None = None,
+    pid_files: dict[Path, str] | None = None,
+    log: Path | None = None,
+    clock: Clock = time,
+) -> str:
+    """Start Docker if it does not answer, and wait until it does. Return what was done.
+
+    Args:
+        within: seconds to wait until Docker answers.
+
+    Raises:
+        EngineUnavailable: Docker does not answer in time, it ended, or DOCKER_HOST names a remote Docker daemon, which
+            kubedrill cannot start.
+        MissingPrerequisite: this process is not root, or dockerd is not installed.
+    """
+    if answers():
+        return "Docker responds"
+    path = docker_socket.socket_path()
+    if path is None:
+        raise EngineUnavailable(
+            "the Docker daemon that DOCKER_HOST names does not respond",
+            todo=["start that daemon, or unset DOCKER_HOST to use one on this machine"],
+        )
+    systemd = facts.systemd_runs() if systemd is None else systemd
+    root = facts.is_root() if root is None else root
+    if not root:
+        raise _not_ours(path, systemd)
+    log = log or paths.state() / "dockerd.log"
+    wait = partial(daemon.wait_for, "Docker", "docker", answers, within=within, clock=clock)
+    if systemd:
+        run(["systemctl", "start", "docker"])
+        wait()
+        return "started Docker (systemctl start docker)"
+    if not shutil.which("dockerd") and start is shell.start_daemon:
+        raise MissingPrerequisite("there is no dockerd on this machine", todo=["run: invoke setup"])
+    files = PID_FILES if pid_files is None else pid_files
+    removed, alive = clear_pid_files(files)
+    if alive:  # dockerd is starting, stopping or stuck: a second one would refuse to start
+
+        def ended() -> int | None:
+            return None if clear_pid_files(files)[1] else 0
+
+        try:
+            wait(ended, log)
+        except EngineUnavailable:
+            if ended() is None:
+                raise
+        else:
+            return "Docker was starting, and responds now"
+    wait(start(["dockerd"], log), log)
+    after = f" after removing {', '.join(removed)}" if removed else ""
+    return f"started dockerd{after}; its log is {log}"
+
+
+def stop_engine(*, within: float = SECONDS, pid_file: Path | None = None, systemd: bool | None = None) -> None:
+    """Stop a dockerd that `ensure_engine` started, and with it all containers.
+
+    dockerd remembers which containers were running.
+
+    Args:
+        within: seconds to wait until dockerd has ended.
+
+    Raises:
+        MissingPrerequisite: kubedrill may not stop Docker: systemd started it, it is remote, or it is not running.
+        TimedOut: dockerd did not end in time.
+    """
+    pid = own_engine(pid_file=pid_file, systemd=systemd)
+    os.kill(pid, signal.SIGTERM)
+    until(
+        lambda: facts.process_name(pid),
+        lambda name: (name != "dockerd", f"process {pid} is {name}"),
+        within=within,
+        what="the end of Docker",
+    )
+
+
+def own_engine(*, pid_file: Path | None = None, systemd: bool | None = None) -> int:
+    """Return the process id of a dockerd that kubedrill may stop, because `ensure_engine` would start it the same way.
+
+    Raises:
+        MissingPrerequisite: kubedrill may not stop Docker: systemd started it, it is remote, or it is not running.
+    """
+    file = pid_file or next(path for path, program in PID_FILES.items() if program == "dockerd")
+    pid = facts.pid_from(file)
+    ours = not (facts.systemd_runs() if systemd is None else systemd) and docker_socket.socket_path() is not None
+    if not ours or pid is None or facts.process_name(pid) != "dockerd":
+        raise MissingPrerequisite(
+            "`invoke setup` did not start Docker, so kubedrill does not stop it",
+            evidence=[f"{file}: {pid or 'no process'}", f"DOCKER_HOST={os.environ.get('DOCKER_HOST', '')}"],
+            todo=["if this machine has no systemd: stop that daemon, unset DOCKER_HOST, and run: invoke setup"],
+        )
+    if not facts.is_root():
+        raise MissingPrerequisite("only root may stop Docker", todo=["run the command as root"])
+    return pid
+
+
+def clear_pid_files(files: dict[Path, str], *, proc: Path = facts.PROC) -> tuple[list[str], bool]:
+    """Remove pid files whose process is gone or is another program.
+
+    Args:
+        files: pid files, each with the name of its program.
+
+    Returns:
+        The removed files, and whether a dockerd that one of the files names is running.
+    """
+    removed, alive = [], False
+    for file, program in files.items():
+        if not file.exists():
+            continue
+        pid = facts.pid_from(file)
+        if pid is not None and facts.process_name(pid, proc=proc) == program:
+            alive = alive or program == "dockerd"
+        else:
+            file.unlink(missing_ok=True)
+            removed.append(str(file))
+    return removed, alive
+
+
+def _not_ours(path: Path, systemd: bool) -> MissingPrerequisite:
+    if docker_socket.ask(path) == "forbidden":
+        return MissingPrerequisite(
+            "this user may not use Docker",
+            evidence=[f"no permission to open {path}"],
+            todo=["sudo usermod -aG docker $USER    (then log in again)"],
+        )
+    return MissingPrerequisite(
+        "Docker is not running, and only root can start it", todo=[f"sudo {start_command(systemd)}"]
+    )
+
+
+def start_command(systemd: bool) -> str:
+    """Return the command that starts Docker. Only root can run it."""
+    return "systemctl start docker" if systemd else "sh -c 'setsid dockerd >/var/log/dockerd.log 2>&1 &'"

@@ -1,0 +1,1 @@
+"""Find or fetch a Go toolchain."""

@@ -1,0 +1,1 @@
+"""What VMs need of this host: KVM, libvirt, Vagrant or VirtualBox."""

@@ -1,0 +1,119 @@
+"""Decide what runs VMs on this host: libvirt with KVM, libvirt with emulation, or VirtualBox."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Callable
+from dataclasses import replace
+from pathlib import Path
+
+from kubedrill.errors import CommandFailed, EngineUnavailable, MissingPrerequisite
+from kubedrill.host import facts, prerequisites
+from kubedrill.host.vms import kvm_probe, libvirtd
+from kubedrill.system import shell
+
+VIRTUALBOX = "virtualbox"
+INSTALL_VIRTUALBOX = "install VirtualBox: https://www.virtualbox.org/wiki/Linux_Downloads"
+_SET_UP = "run: invoke setup --provider vagrant"
+_JOIN_KVM = "join the group kvm, and log in again: sudo usermod -aG kvm $USER"
+_ENABLE_KVM = "enable virtualization in the firmware, or nested virtualization if this host is a VM"
+_ALLOW_QEMU = "let QEMU's user open /dev/kvm (see: ls -l /dev/kvm), then restart libvirtd"
+# At the first request, libvirt starts QEMU to find out what it supports.
+_CAPABILITIES_SECONDS = 60
+
+
+def has_virtualbox() -> bool:
+    """Return whether VirtualBox is installed."""
+    return bool(prerequisites.program_path("VBoxManage"))
+
+
+def has_libvirt_plugin() -> bool:
+    """Return whether Vagrant's plugin for libvirt is installed."""
+    return prerequisites.LIBVIRT_PLUGIN.installed()
+
+
+def can_use_libvirt() -> bool:
+    """Return whether Vagrant can create VMs with libvirt for this user."""
+    return has_libvirt_plugin() and libvirtd.answers()
+
+
+def choose(driver: str) -> str:
+    """Return the `vm.driver` of a new cluster. If 'auto' remains, it means libvirt."""
+    if driver == "auto" and has_virtualbox() and not can_use_libvirt():
+        return VIRTUALBOX
+    return driver
+
+
+def require(driver: str) -> None:
+    """Raise if the hypervisor of a chosen driver is not available.
+
+    Raises:
+        MissingPrerequisite: VirtualBox is not installed.
+        EngineUnavailable: libvirt does not respond.
+    """
+    if driver == VIRTUALBOX:
+        if not has_virtualbox():
+            raise MissingPrerequisite(
+                "vm.driver is virtualbox, but VirtualBox is not installed",
+                evidence=["there is no command 'VBoxManage'"],
+                todo=[INSTALL_VIRTUALBOX, f"or set vm.driver to auto, and {_SET_UP}"],
+            )
+    elif not libvirtd.answers():
+        raise EngineUnavailable(
+            f"libvirt does not respond, and the cluster needs it (vm.driver: {driver})",
+            evidence=[f"tried {libvirtd.URI}"],
+            todo=_ways_to_a_hypervisor(),
+        )
+
+
+def _ways_to_a_hypervisor() -> list[str]:
+    if not has_virtualbox():
+        return [_SET_UP, f"or, for vm.driver auto or virtualbox, {INSTALL_VIRTUALBOX}"]
+    # Beside VirtualBox, `setup` starts libvirt, but does not install it.
+    missing = [item.package for item in prerequisites.FOR_LIBVIRT if not item.installed()]
+    ways = [f"install these packages (Debian's names): {' '.join(missing)}"] if missing else []
+    return [*ways, _SET_UP, "or create a cluster in VirtualBox: set vm.driver to virtualbox"]
+
+
+def kvm(
+    *,
+    device: Path = kvm_probe.DEVICE,
+    cpuinfo: Path = facts.PROC / "cpuinfo",
+    run: Callable[..., shell.Result] = shell.run,
+) -> facts.Kvm:
+    """Return whether libvirt's VMs can use KVM, and otherwise the reason and the remedy.
+
+    libvirt runs QEMU as a user of its own, so libvirt knows whether QEMU may open the device. Only
+    a test shows whether KVM then runs a kernel (kvm_probe.py). If this user may not run that test,
+    the processor's flags stand in for it.
+    """
+    may_test = not device.exists() or os.access(device, os.R_OK | os.W_OK)
+    if may_test:
+        tested = facts.kvm(device=device, run=run)
+        if not tested.works:
+            return replace(tested, remedy=_ENABLE_KVM)
+        if not (has_libvirt_plugin() and libvirtd.answers(run)):
+            return tested
+    elif not _has_virtualization_flag(cpuinfo):
+        reason = f"the processor has neither vmx nor svm, and this user may not test {device}"
+        return facts.Kvm(False, reason, f"{_ENABLE_KVM}; or {_JOIN_KVM}")
+    elif not libvirtd.answers(run):
+        reason = f"this user may not open {device}, and libvirt, which may, does not respond"
+        return facts.Kvm(False, reason, _SET_UP)
+    return _ask_libvirt_for_kvm(run)
+
+
+def _has_virtualization_flag(cpuinfo: Path) -> bool:
+    return bool(re.search(r"^flags\s*:.*\b(vmx|svm)\b", cpuinfo.read_text(), flags=re.MULTILINE))
+
+
+def _ask_libvirt_for_kvm(run: Callable[..., shell.Result]) -> facts.Kvm:
+    command = ["virsh", "--connect", libvirtd.URI, "domcapabilities", "--virttype", "kvm"]
+    try:
+        run(command, timeout=_CAPABILITIES_SECONDS)
+    except CommandFailed as error:
+        lines = error.output.strip().splitlines() or ["no response"]
+        reason = f"libvirt's QEMU cannot use KVM: {lines[-1].removeprefix('error: ')}"
+        return facts.Kvm(False, reason, _ALLOW_QEMU)
+    return facts.Kvm(True, "libvirt's QEMU can use KVM")

@@ -1,0 +1,1 @@
+"""Access to an API: kubeconfigs, logins and permissions."""

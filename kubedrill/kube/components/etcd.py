@@ -1,0 +1,275 @@
+"""Query and change the members of etcd, with commands on their nodes."""
+
+from __future__ import annotations
+
+import json
+import re
+import shlex
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
+from kubedrill.errors import NotFound
+from kubedrill.kube.components import static_manifest
+from kubedrill.kube.components.static_manifest import Manifest, SettingsClash
+from kubedrill.kube.network import etcd_peer
+from kubedrill.providers import text_files
+from kubedrill.providers.base import Computers, Node
+from kubedrill.system.wait import CheckResult, until
+
+# Seconds within which an etcd that has just started must have a leader again.
+_QUORUM = 60
+
+# Runs etcdctl in the etcd container of a node, with the certificates that kubeadm created.
+ETCDCTL = (
+    "crictl exec $(crictl ps --quiet --label io.kubernetes.container.name=etcd) etcdctl "
+    "--cacert /etc/kubernetes/pki/etcd/ca.crt "
+    "--cert /etc/kubernetes/pki/etcd/peer.crt --key /etc/kubernetes/pki/etcd/peer.key"
+)
+# Runs etcdutl of the node, or of the etcd container if the node has none. Nodes from official packages have their own,
+# because the official etcd image lacks it. `DataDirectory.for_etcdutl` gives a path to either.
+ETCDUTL = "$(command -v etcdutl || echo crictl exec $(crictl ps --quiet --name '^etcd$') etcdutl)"
+
+# Prints the log lines that show how far the new etcd member of a control plane has come. `*` stands for the pod's UID.
+LOG = (
+    """grep -h '"promote member"' """
+    "/var/log/pods/kube-system_etcd-*/etcd/*.log"
+)
+# Lists the members that the member on the same node knows.
+LIST = f"{ETCDCTL} member list"
+# Stops the API server of a node, which would take a minute to end by itself after it has lost its etcd.
+END_API_SERVER = "for i in $(crictl ps --quiet --name '^kube-apiserver$'); do crictl stop --timeout 2 $i; done"
+_FOLLOWS = "kubedrill-follows-etcd"
+# systemd replaces $$ by $, and other names by variables of its own.
+_SCRIPT = f"tail --pid=$(pidof -s etcd) -f /dev/null && {END_API_SERVER}".replace("'", '"').replace("$", "$$")
+# Ends the wait of FOLLOW.
+UNFOLLOW = ("sh", "-c", f"systemctl stop {_FOLLOWS} 2>/dev/null || true")
+# Waits in the background until etcd ends on a node, and stops the API server then. Without etcd, the API server answers
+# nothing for a minute, and the kubelet waits for its answer before it starts the next etcd.
+FOLLOW = ("sh", "-c", f"{UNFOLLOW[2]}; systemd-run --quiet --collect --unit={_FOLLOWS} sh -c '{_SCRIPT}'")
+_FORCED = "--force-new-cluster"
+# Succeeds if a member serves and was not started to form a new cluster.
+_SERVES = (
+    f"if pgrep -ax etcd | grep -q -- {_FORCED}; "
+    f"then echo 'started with {_FORCED}'; exit 1; fi; {ETCDCTL} endpoint health --command-timeout=3s"
+)
+# Asks a peer with the certificate of this node, as another member of etcd does. The peer's port supports HTTP/2 only
+# for gRPC.
+_PKI = "/etc/kubernetes/pki/etcd"
+ASK_PEER = (
+    *("curl", "--silent", "--show-error", "--fail", "--http1.1", "--max-time", "5"),
+    *("--cacert", f"{_PKI}/ca.crt", "--cert", f"{_PKI}/peer.crt", "--key", f"{_PKI}/peer.key"),
+)
+# Seconds for the kubelet to restart etcd; a limit, not an expectation.
+_RESTARTED = 120
+
+
+@dataclass(frozen=True)
+class DataDirectory:
+    """Directory with the data of a member of etcd, as its node and as its container see it."""
+
+    on_node: str
+    in_container: str
+
+    @classmethod
+    def of(cls, manifest: Manifest) -> DataDirectory:
+        """Return the directory that a manifest names.
+
+        Raises:
+            SettingsClash: the member's data is not in one directory of the node.
+        """
+        in_container = manifest.flag("data-dir").rstrip("/")
+        if not in_container.startswith("/") or "$(" in in_container:
+            raise SettingsClash(f"{manifest} has no --data-dir with an absolute path")
+        manifest.require_flag("wal-dir", "", "kubedrill needs all data of a member in --data-dir")
+        on_node = manifest.find_on_node(in_container)
+        if manifest.find_on_node(f"{in_container}/member") != f"{on_node}/member":
+            raise SettingsClash(f"{manifest} has a volume of its own at {in_container}/member")
+        return cls(on_node, in_container)
+
+    def quote(self, name: str) -> str:
+        """Return the path of a file in this directory, for the node's shell."""
+        return shlex.quote(f"{self.on_node}/{name}")
+
+    def for_etcdutl(self, name: str) -> str:
+        """Return the same for ETCDUTL, which may run on the node or in the container."""
+        on_node, in_container = self.quote(name), shlex.quote(f"{self.in_container}/{name}")
+        if on_node == in_container:
+            return on_node
+        return f'"$(command -v etcdutl >/dev/null && echo {on_node} || echo {in_container})"'
+
+
+def votes(log: str) -> bool:
+    """Return whether a new member of etcd has been promoted from a learner to a voting member.
+
+    Args:
+        log: the output of LOG.
+    """
+    return any(
+        re.search(rf'"promoted-member-id":"{found[1]}"', line) is not None
+        for line in log.splitlines()
+        if '"promote member"' in line and (found := re.search(r'"local-member-id":"(\w+)"', line))
+    )
+
+
+def started(members: str, name: str) -> bool:
+    """Return whether etcd lists the member of a node as started.
+
+    Args:
+        members: the output of LIST.
+    """
+    return any(line.split(", ")[1:3] == ["started", name] for line in members.splitlines())
+
+
+def etcd_nodes(nodes: Sequence[Node]) -> list[Node]:
+    """Return the nodes that have a member of etcd: the nodes for etcd alone, or else the control planes."""
+    own = [node for node in nodes if node.role == "etcd"]
+    return own or [node for node in nodes if node.role == "control-plane"]
+
+
+def alone(name: str) -> bool:
+    """Return whether the node of that host name is for etcd alone."""
+    return re.search(r"-etcd-\d+$", name) is not None
+
+
+def forget_member(leader: Node, address: str) -> None:
+    """Remove the etcd member at an address, if there is one.
+
+    The address identifies the member, because a member that never started has no name yet. If etcd is still starting or
+    electing a leader, the call waits.
+
+    Raises:
+        TimedOut: etcd does not answer, or has no quorum.
+    """
+    its = f"grep -F ' {etcd_peer(address)},' | cut -d, -f1"
+    script = f"""set -e
+members=$({LIST})
+for id in $(echo "$members" | {its}); do {ETCDCTL} member remove $id; done"""
+    until(
+        lambda: leader.run(["sh", "-c", script], check=False, timeout=60),
+        lambda did: (did.status == 0, did.output.strip()[-300:]),
+        within=_QUORUM,
+        every=1,
+        what=f"removal of etcd's member at {address}",
+    )
+
+
+def wait_until_serving(node: Node, within: float) -> None:
+    """Wait until the etcd member on a node serves reads and writes, which needs a majority.
+
+    Args:
+        within: seconds to wait at most.
+
+    Raises:
+        TimedOut: the member does not serve, or was started to form a new cluster.
+    """
+
+    def serves() -> CheckResult:
+        manifest = static_manifest.find(node, "etcd")
+        if manifest and manifest.flag(_FORCED.lstrip("-"), "false") != "false":
+            return False, f"started with {_FORCED}"
+        result = node.run(["sh", "-c", _SERVES], check=False, show=False, timeout=60)
+        return result.status == 0, result.output.strip()[-300:]
+
+    until(serves, lambda verdict: verdict, within=within, every=1, what=f"etcd on {node.name}")
+
+
+def form_new_cluster(node: Node, patience: float = 1.0) -> None:
+    """Turn the last member of etcd into a new cluster with all its data, after the majority is lost for good.
+
+    etcd is started once with --force-new-cluster, and then the API server on the same node is restarted. The node
+    itself removes the flag from the manifest, even if this process is killed. After a power cut in between, another
+    call removes the flag.
+
+    A lost member may have acknowledged a write in its last tenth of a second that the last member does not count as
+    committed yet. Such a write is lost.
+
+    Args:
+        patience: factor for all limits, for slow nodes.
+
+    Raises:
+        CommandFailed: the manifest could not be changed, or the kubelet could not be restarted.
+        TimedOut: etcd does not serve afterwards.
+    """
+    limit = round(_RESTARTED * patience)
+    normal = static_manifest.read(node, "etcd").with_flags([], without=[_FORCED.lstrip("-")])
+    copies = "/etc/kubernetes/kubedrill-etcd"
+    text_files.write(node, f"{copies}.normal", normal.text)
+    text_files.write(node, f"{copies}.forced", normal.with_flags([_FORCED]).text)
+    script = f"""change() {{
+    cmp -s {copies}.$1 {normal.path} && rm {copies}.$1 && return
+    mv {copies}.$1 {normal.path} || exit 1
+    for i in $(crictl ps --quiet --name '^etcd$'); do crictl stop --timeout 2 $i; done
+}}
+change forced
+timeout {limit} sh -c 'until {ETCDCTL} endpoint health --command-timeout=3s; do sleep 1; done' 2>&1 | tail -n 3
+change normal
+# The API server ended again and again, or hangs: the kubelet that runs now might wait for minutes with the next start.
+{END_API_SERVER}
+systemctl restart kubelet"""
+    node.run(["sh", "-c", script], timeout=limit + 30)
+    wait_until_serving(node, limit)
+
+
+def healthy(cluster: Computers) -> list[str]:
+    """Return the client URLs of the etcd members that can take part in a decision now.
+
+    Raises:
+        NotFound: no node with a member is running.
+    """
+    node = next((node for node in etcd_nodes(cluster.nodes) if node.state() == "running"), None)
+    if node is None:
+        raise NotFound("no node with an etcd member is running", todo=["see the nodes: invoke status"])
+    # etcdctl exits with 1 as soon as one member is unhealthy; its output tells which.
+    answer = node.run(
+        ["sh", "-c", f"{ETCDCTL} endpoint health --cluster --command-timeout=2s -w json"],
+        check=False,
+        timeout=20,
+        show=False,
+    )
+    try:
+        members = json.loads(answer.stdout)
+    except ValueError:
+        return []
+    return sorted(member["endpoint"] for member in members if member["health"])
+
+
+def leads(node: Node) -> bool:
+    """Return whether the etcd member on a node says that it leads; False if the member cannot be asked.
+
+    No other member is asked.
+    """
+    answer = node.run(
+        ["sh", "-c", f"{ETCDCTL} endpoint status --command-timeout=2s -w json"], check=False, timeout=20, show=False
+    )
+    try:
+        status = json.loads(answer.stdout)[0]["Status"]
+        # The key is missing while there is no leader.
+        return bool(status["leader"] == status["header"]["member_id"])
+    except (ValueError, LookupError, TypeError):
+        return False
+
+
+def move_leader(cluster: Computers, leader: str, to: str) -> None:
+    """Move etcd's leadership to another member, without an election.
+
+    Raises:
+        CommandFailed: etcd refuses.
+        NotFound: etcd has no member on the node `to`.
+    """
+    node = cluster.node(leader)
+    listed = json.loads(node.run(["sh", "-c", f"{ETCDCTL} member list -w json"], timeout=20).stdout)
+    identity = next((member["ID"] for member in listed["members"] if member["name"] == to), None)
+    if identity is None:
+        raise NotFound(f"etcd has no member {to}")
+    # Only the leader can hand over leadership, so the command runs on the leader's node.
+    node.run(["sh", "-c", f"{ETCDCTL} move-leader {identity:x}"], timeout=20)
+
+
+def add(addresses: Mapping[str, str]) -> str:
+    """Return the command that adds members to etcd before they join. They have no vote until they are promoted.
+
+    Args:
+        addresses: {host name: address} of the members' nodes.
+    """
+    added = [f"member add {name} --learner --peer-urls={etcd_peer(at)}" for name, at in addresses.items()]
+    return f'etcdctl() {{ {ETCDCTL} "$@"; }}; ' + " && ".join(f"etcdctl {each}" for each in added)

@@ -1,0 +1,150 @@
+"""Volumes for applications: local-path-provisioner creates a directory on a node for each claim."""
+
+from __future__ import annotations
+
+import json
+
+from kubedrill.kube.access.rbac import identity, rule
+from kubedrill.kube.network import PRIVILEGED, to_yaml
+
+# As in kind and minikube.
+STORAGE_CLASS = "standard"
+# Manifests for k3s, k3d and Rancher name this class.
+_K3S_CLASS = "local-path"
+CLASSES = (STORAGE_CLASS, _K3S_CLASS)
+PROVISIONER = "rancher.io/local-path"
+NAMESPACE = "local-path-storage"
+# /var is a volume of the node, so directories outlive its container.
+FOLDER = "/var/local-path"
+_NAME = "local-path-provisioner"
+_CONFIG = "local-path-config"
+# What the helper pod runs with /bin/sh. Applications run as any user.
+_SCRIPTS = {"setup": 'mkdir -p "$VOL_DIR" && chmod 777 "$VOL_DIR"\n', "teardown": 'rm -rf "$VOL_DIR"\n'}
+
+
+def volumes_manifest(image: str, helper_image: str = "") -> str:
+    """Return the manifest of local-path-provisioner and its storage classes.
+
+    Args:
+        helper_image: an image with a shell, if `image` is upstream's. kubedrill's own image has the binary /volume.
+    """
+    config: dict[str, object] = {"nodePathMap": [{"node": "DEFAULT_PATH_FOR_NON_LISTED_NODES", "paths": [FOLDER]}]}
+    if not helper_image:
+        config |= {"setupCommand": "/volume", "teardownCommand": "/volume"}
+    helper = {
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": {"name": "volume"},
+        "spec": {
+            "priorityClassName": "system-node-critical",
+            "tolerations": [{"operator": "Exists"}],
+            # The provisioner reads the logs of a container with this name.
+            "containers": [{"name": "helper-pod", "image": helper_image or image, "imagePullPolicy": "IfNotPresent"}],
+        },
+    }
+    rules = [
+        rule("", "nodes persistentvolumeclaims configmaps pods pods/log", "get list watch"),
+        rule("", "persistentvolumes", "get list watch create patch update delete"),
+        rule("", "events", "create patch"),
+        rule("storage.k8s.io", "storageclasses", "get list watch"),
+    ]
+    rbac = "rbac.authorization.k8s.io"
+    named = {"name": _NAME, "namespace": NAMESPACE}
+    return to_yaml(
+        [
+            # The helper pod mounts a directory of its node.
+            {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE, "labels": PRIVILEGED}},
+            *identity(_NAME, NAMESPACE, rules),
+            {
+                "apiVersion": f"{rbac}/v1",
+                "kind": "Role",
+                "metadata": named,
+                "rules": [rule("", "pods", "create delete")],
+            },
+            {
+                "apiVersion": f"{rbac}/v1",
+                "kind": "RoleBinding",
+                "metadata": named,
+                "roleRef": {"apiGroup": rbac, "kind": "Role", "name": _NAME},
+                "subjects": [{"kind": "ServiceAccount", **named}],
+            },
+            {
+                "apiVersion": "v1",
+                "kind": "ConfigMap",
+                "metadata": {"name": _CONFIG, "namespace": NAMESPACE},
+                "data": {"config.json": json.dumps(config, indent=2) + "\n", "helperPod.yaml": to_yaml([helper])}
+                | (_SCRIPTS if helper_image else {}),
+            },
+            _deployment(image, upstream=bool(helper_image)),
+            storage_class(STORAGE_CLASS, default=True),
+            storage_class(_K3S_CLASS, default=False),
+        ]
+    )
+
+
+def storage_class(name: str, *, default: bool) -> dict[str, object]:
+    """Return a StorageClass whose volumes are directories of nodes."""
+    return {
+        "apiVersion": "storage.k8s.io/v1",
+        "kind": "StorageClass",
+        "metadata": {
+            "name": name,
+            "annotations": {
+                "storageclass.kubernetes.io/is-default-class": str(default).lower(),
+                # If a node lost its disk, a volume of the type hostPath would be a new, empty directory.
+                # The pod of a local volume does not start, and its events name the missing directory.
+                "defaultVolumeType": "local",
+            },
+        },
+        "provisioner": PROVISIONER,
+        "volumeBindingMode": "WaitForFirstConsumer",
+        "reclaimPolicy": "Delete",
+        # A directory has no size, so nothing needs to grow. Without this, the API would refuse a larger claim.
+        "allowVolumeExpansion": True,
+    }
+
+
+def _deployment(image: str, *, upstream: bool) -> dict[str, object]:
+    config = "/etc/config"
+    container = {
+        "name": _NAME,
+        "image": image,
+        "imagePullPolicy": "IfNotPresent",
+        **({"command": [_NAME]} if upstream else {}),  # that image has no entrypoint
+        # Both files are given, so that the start needs no answer of the API.
+        "args": [
+            "start",
+            f"--config={config}/config.json",
+            f"--helper-pod-file={config}/helperPod.yaml",
+            f"--service-account-name={_NAME}",
+        ],
+        "env": [
+            {"name": "POD_NAMESPACE", "value": NAMESPACE},
+            {"name": "CONFIG_MOUNT_PATH", "value": f"{config}/"},
+        ],
+        "volumeMounts": [{"name": "config", "mountPath": config}],
+    }
+    lost = {"operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 30}
+    pod = {
+        "serviceAccountName": _NAME,
+        "priorityClassName": "system-cluster-critical",
+        "tolerations": [
+            {"key": "node-role.kubernetes.io/control-plane", "operator": "Exists", "effect": "NoSchedule"},
+            # New claims wait until the pod has moved. The default is 300 s.
+            {"key": "node.kubernetes.io/not-ready", **lost},
+            {"key": "node.kubernetes.io/unreachable", **lost},
+        ],
+        "containers": [container],
+        "volumes": [{"name": "config", "configMap": {"name": _CONFIG}}],
+    }
+    labels = {"app": _NAME}
+    return {
+        "apiVersion": "apps/v1",
+        "kind": "Deployment",
+        "metadata": {"name": _NAME, "namespace": NAMESPACE},
+        "spec": {
+            "replicas": 1,
+            "selector": {"matchLabels": labels},
+            "template": {"metadata": {"labels": labels}, "spec": pod},
+        },
+    }
