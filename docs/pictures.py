@@ -42,7 +42,7 @@ def main() -> None:
         with browser() as chrome:
             photograph_report(chrome, Path(sys.argv[1]))
         return
-    if NAME in cluster.lab(Console()).provider.clusters():
+    if NAME in cluster.local_platform(Console()).provider.clusters():
         sys.exit(f"a cluster '{NAME}' exists, which this script would break and delete")
     with browser() as chrome:
         try:
@@ -61,7 +61,7 @@ def main() -> None:
 def run_failover(chrome: Chrome) -> Path:
     """Run ha-failover, and photograph the dashboard while etcd has no quorum."""
     hub = Hub()
-    feed = Feed(cluster.lab(Console()).provider, NAME, paths.state() / "runs", hub)
+    feed = Feed(cluster.local_platform(Console()).provider, NAME, paths.state() / "runs", hub)
     with Server(hub, 0) as server, ThreadPoolExecutor(2) as pool:
         feed.start()
         pool.submit(server.serve_forever, 0.1)
@@ -94,7 +94,7 @@ def shows_lost_quorum(text: str) -> bool:
 
 def run_drain() -> Path:
     """Run the failing drill of the quick start."""
-    node = cluster.attach(cluster.lab(Console()).provider, NAME).node("control-plane-1")
+    node = cluster.attach(cluster.local_platform(Console()).provider, NAME).node("control-plane-1")
     container = ["--image=kubedrill.local/hello:1", "--port=8080"]
     for words in (
         ["create", "deployment", "web", *container, "--", "sh", "-c", "sleep 5; exec hello"],

@@ -6,6 +6,7 @@ The names of `__all__` are stable. Of the modules among them, the members that a
 from __future__ import annotations
 
 from kubedrill import inspect
+from kubedrill._compat.api_names import Engine, EngineOff, LeftOut, Map
 from kubedrill.addons import manager as addon_manager
 from kubedrill.bootstrap import kubeadm_config
 from kubedrill.bootstrap.slow_nodes import NODE_GRACE
@@ -39,10 +40,10 @@ from kubedrill.faults.errors import BrokenJournal, FaultRefused, HealFailed
 from kubedrill.faults.injection import heal, inject, require_no_clash
 from kubedrill.faults.model import (
     ANY_CONTROL_PLANE,
+    ClusterView,
     Command,
     Fault,
-    LeftOut,
-    Map,
+    NotUndone,
     OnNode,
     Plan,
     PutBack,
@@ -54,7 +55,7 @@ from kubedrill.faults.model import (
 from kubedrill.faults.network import Direction, DropForward, PacketLoss, Partition, SilenceConnections
 from kubedrill.faults.node.hollow_nodes import SilenceHollowNodes
 from kubedrill.faults.node.memory import FillMemory
-from kubedrill.faults.node.nodes import EngineOff, KillNode, PauseNode, PowerOff, StopNode
+from kubedrill.faults.node.nodes import KillNode, PauseNode, PowerOff, StopDocker, StopNode
 from kubedrill.faults.node.processes import DisableUnit, FreezeProcess, KillProcess, StopUnit
 from kubedrill.faults.node.scheduling import Cordon, Drain, Taint
 from kubedrill.faults.node.vms import FillDisk, KernelPanic, PowerCut, SkewClock
@@ -77,7 +78,7 @@ from kubedrill.kube.network import API_PORT, to_yaml
 from kubedrill.kube.timers import Timers
 from kubedrill.probes.write import ledger
 from kubedrill.providers.base import File, Node
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.results.run import Restored
 from kubedrill.runbooks.runbook import EXAMPLE as EXAMPLE_RUNBOOK
 from kubedrill.runbooks.runbook import Runbook
@@ -115,6 +116,7 @@ __all__ = [
     "ChangeObject",
     "CheckResult",
     "Cluster",
+    "ClusterView",
     "Command",
     "CommandFailed",
     "Console",
@@ -125,6 +127,7 @@ __all__ = [
     "Direction",
     "DisableUnit",
     "DiskCheck",
+    "Docker",
     "Drain",
     "DropForward",
     "Engine",
@@ -160,6 +163,7 @@ __all__ = [
     "Node",
     "NodeSnapshot",
     "NotFound",
+    "NotUndone",
     "Objects",
     "OnNode",
     "PacketLoss",
@@ -194,6 +198,7 @@ __all__ = [
     "SlowNetwork",
     "SlowService",
     "StaticPod",
+    "StopDocker",
     "StopNode",
     "StopUnit",
     "Taint",

@@ -73,7 +73,7 @@ class Hopeless(KubedrillError):
     """Wait that ended early, because its reason does not go away by waiting."""
 
 
-class EngineUnavailable(KubedrillError):
+class DaemonUnavailable(KubedrillError):
     """Docker or libvirt that does not answer, or that this user may not use."""
 
 

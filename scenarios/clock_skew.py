@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kubedrill.api import Fault, Lab, LeftOut, SkewClock, recovery, scenario, workload
+from kubedrill.api import Fault, Lab, NotUndone, SkewClock, recovery, scenario, workload
 
 # Seconds, longer than kubeadm's certificates are valid (365 days). Its CA is valid for ten years.
 AHEAD = 400 * 24 * 3600
@@ -21,7 +21,7 @@ def clock_skew(lab: Lab, *, healed: bool = True) -> None:
     workload.run_hello(lab, 1)
     lab.baseline(4)
     skew: Fault = SkewClock(leader.name, AHEAD)
-    with lab.fault(skew if healed else LeftOut(skew)):
+    with lab.fault(skew if healed else NotUndone(skew)):
         lab.require_seen(
             "reads are refused while the clock is wrong",
             lambda: lab.monitor.works("api-read"),

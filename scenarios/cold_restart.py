@@ -13,11 +13,11 @@ from typing import Any
 from kubedrill.api import (
     Cluster,
     DisableUnit,
-    Engine,
-    EngineOff,
+    Docker,
     Lab,
     MissingPrerequisite,
     PowerOff,
+    StopDocker,
     checks,
     dockerd,
     lifecycle,
@@ -55,18 +55,18 @@ def cold_restart(lab: Lab) -> None:
 @scenario(control_planes=1, workers=1, slow=True)
 def cold_restart_engine(lab: Lab) -> None:
     """Like cold-restart, then stop and start Docker, too; refused if other containers are running."""
-    run(lab, engine=True)
+    run(lab, docker=True)
 
 
-def run(lab: Lab, *, enabled: bool = True, engine: bool = False) -> None:
+def run(lab: Lab, *, enabled: bool = True, docker: bool = False) -> None:
     """Run the drill.
 
     Args:
         enabled: whether the kubelets of the control planes start at boot; False is the negative control.
-        engine: stop and start Docker, too. That stops every container of your machine for a while. So it is
+        docker: stop and start Docker, too. That stops every container of your machine for a while. So it is
             refused if other containers are running, or if kubedrill did not start Docker.
     """
-    if engine:
+    if docker:
         _may_stop_docker(lab)
     word = secrets.token_hex(8)
     hello = workload.deployment("hello", 2, spread=False)
@@ -83,7 +83,7 @@ def run(lab: Lab, *, enabled: bool = True, engine: bool = False) -> None:
         tiers = [tuple(node.name for node in lab.cluster.nodes if node.role == role) for role in lifecycle.DOWNWARDS]
         _off_and_on(lab, "orderly shutdown", PowerOff(tuple(tier for tier in tiers if tier)))
     _off_and_on(lab, "power cut", PowerOff((tuple(names(lab.cluster.nodes)),), orderly=False))
-    if engine:
+    if docker:
         _docker_off_and_on(lab)
     lab.hold(3)
     lab.verify()
@@ -119,15 +119,15 @@ def _docker_off_and_on(lab: Lab) -> None:
     """Stop and start Docker, which stops all nodes and starts them again."""
     _may_stop_docker(lab)  # check again: a minute has passed since the first check
     off, nodes = lab.now(), tuple(names(lab.cluster.nodes))
-    with lab.fault(EngineOff(nodes), role="all nodes"), contextlib.ExitStack() as stack:
-        stack.callback(dockerd.ensure_engine)  # runs in any case, before the undo; harmless if Docker is running
+    with lab.fault(StopDocker(nodes), role="all nodes"), contextlib.ExitStack() as stack:
+        stack.callback(dockerd.ensure_docker)  # runs in any case, before the undo; harmless if Docker is running
         lab.say("stop Docker, and every container with it")
-        dockerd.stop_engine()
+        dockerd.stop_docker()
         lab.fact("Docker: off after", f"{lab.now() - off:.1f} s")
         lab.hold(2)
         lab.say("start Docker (invoke setup): it restarts the containers that ran before")
         with _timed(lab) as (began, since):
-            dockerd.ensure_engine()
+            dockerd.ensure_docker()
             _back(lab, "Docker stopped and started", began, since)
 
 
@@ -140,13 +140,13 @@ def why_not(cluster: Cluster) -> str:
     """Return why Docker may not be stopped under a cluster; empty if it may.
 
     Raises:
-        EngineUnavailable: Docker does not respond.
+        DaemonUnavailable: Docker does not respond.
     """
     try:
-        dockerd.own_engine()
+        dockerd.find_own_docker()
     except MissingPrerequisite as error:
         return "; ".join([error.what, *error.evidence])
-    alive = {container["Names"][0].lstrip("/") for container in Engine().containers() if container["State"] in ALIVE}
+    alive = {container["Names"][0].lstrip("/") for container in Docker().containers() if container["State"] in ALIVE}
     others = sorted(alive - set(names(cluster.nodes)))
     return f"other containers are running, and would stop with it: {', '.join(others)}" if others else ""
 

@@ -11,7 +11,7 @@ from kubedrill.api import (
     Fault,
     KillPod,
     Lab,
-    LeftOut,
+    NotUndone,
     PodSnapshot,
     Scale,
     checks,
@@ -66,7 +66,7 @@ def dns(lab: Lab, *, alone: bool = False, mended: bool = True) -> None:
         _judge_crash(lab, crash)
         return
     if not mended:
-        _names_vanish(lab, asking, found, LeftOut)
+        _names_vanish(lab, asking, found, NotUndone)
         return
     scaled = _scaled(lab, replicas)
     deleted = _one_is_deleted(lab)

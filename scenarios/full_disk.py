@@ -9,7 +9,7 @@ from kubedrill.api import (
     Fault,
     FillDisk,
     Lab,
-    LeftOut,
+    NotUndone,
     PodSnapshot,
     checks,
     etcd,
@@ -40,7 +40,7 @@ def full_disk(lab: Lab, *, healed: bool = True) -> None:
     if manifest := static_manifest.find(leader, "etcd"):  # an external etcd has its file on another node
         file = f"{etcd.DataDirectory.of(manifest).on_node}/member/snap/db"
         leader.run(["sh", "-c", ALLOCATE, "sh", file], timeout=60)
-    with lab.fault(fill if healed else LeftOut(fill)):
+    with lab.fault(fill if healed else NotUndone(fill)):
         left = leader.run(["df", "--output=avail", "/var/lib"], timeout=60).stdout.split()[-1]
         lab.require("the disk is full", left == "0", f"{left} KiB available")
         told = leader.run(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kubedrill.api import Fault, KernelPanic, Lab, LeftOut, recovery, scenario, workload
+from kubedrill.api import Fault, KernelPanic, Lab, NotUndone, recovery, scenario, workload
 
 
 @scenario(workers=0, provider="vagrant")
@@ -15,7 +15,7 @@ def kernel_panic(lab: Lab, *, healed: bool = True) -> None:
     workload.run_hello(lab, 1)
     lab.baseline(4)
     panic: Fault = KernelPanic(leader.name)
-    with lab.fault(panic if healed else LeftOut(panic)):
+    with lab.fault(panic if healed else NotUndone(panic)):
         lab.require_seen(
             "the API is silent", lambda: lab.monitor.silent_for("api-read"), recovery.silent(lab), within=60
         )

@@ -136,7 +136,7 @@ def _sum_up(lab: Lab, took: float, replaced: float) -> str:
     recovered = f"recovered after {took:.1f} s" if took else "lost no request"
     summary = f"the dead node's pods were replaced after {replaced:.0f} s, and the drill's Service {recovered}"
     # This probe calls each worker in turn, the dead one too, as a client without health checks does.
-    ports = lab.figures("service").recoveries[0] if lab.has_lane("service") else None
+    ports = lab.figures("service").recoveries[0] if lab.has_probe("service") else None
     if ports and ports.seconds is None:
         summary += f", but its node ports failed until the undo ({ports.failed} of {ports.samples} requests)"
     return summary

@@ -13,8 +13,8 @@ from kubedrill.api import (
     Direction,
     Fault,
     Lab,
-    LeftOut,
     Node,
+    NotUndone,
     Partition,
     Target,
     Timers,
@@ -95,7 +95,7 @@ def partition(lab: Lab, *, healed: bool = True, minority: bool = True) -> None:
         uncut.append(_try(lab, asked, f"{UNCUT}{direction}"))
         fault: Fault = lab.endpoint.seal(Partition(leader, tuple(others), direction))
         lab.say(f"cut {leader.node}, which leads etcd, off from {', '.join(others)}: {words}")
-        with lab.fault(fault if healed else LeftOut(fault), role=leader.role):
+        with lab.fault(fault if healed else NotUndone(fault), role=leader.role):
             began = lab.now()
             tried += _while_cut(lab, leader, others, asked, direction, timers)
             # One long cut is enough to see watches resume without the help of a repair. The others must stay

@@ -61,7 +61,7 @@ def scale(lab: Lab, *, drained: bool = True, balanced: bool = True) -> None:
     hello = workload.deployment("hello", 2 * MOST, spread=False)
     lab.apply(hello, workload.service("hello", workload.NODE_PORT))
     workload.await_hello(lab, 2 * MOST)
-    place, console = cluster.lab(Console()), Console()
+    platform, console = cluster.local_platform(Console()), Console()
     before, had = {node.name: node.address for node in lab.cluster.nodes}, etcd.healthy(lab.cluster)
     lab.baseline(5, every=EVERY)
     began = lab.now()
@@ -75,7 +75,7 @@ def scale(lab: Lab, *, drained: bool = True, balanced: bool = True) -> None:
         first = plane and len(lab.control_planes()) == 1
         lab.command(f"invoke add-node{' --control-plane' if plane else ''} --name {spec.name}")
         lab.from_now()
-        lab.cluster = scaling.add(place, lab.cluster, console, control_plane=plane)
+        lab.cluster = scaling.add(platform, lab.cluster, console, control_plane=plane)
         if first:
             title = "API read through the load balancer while there is one, each on a new connection"
             lab.monitor.add(THROUGH_BALANCER, title, lab.cluster.server)
@@ -98,7 +98,7 @@ def scale(lab: Lab, *, drained: bool = True, balanced: bool = True) -> None:
                 lab.hold(CUT_OFF)
             lab.from_now()
             lab.cluster = scaling.remove(
-                place.provider, lab.cluster, old, console, drained=drained, unbalanced=unbalanced
+                platform.provider, lab.cluster, old, console, drained=drained, unbalanced=unbalanced
             )
         lab.expect(f"{old} is gone", lab.api.nodes, partial(_has_not, old), within=60, predicted=LEAVES)
 
@@ -111,11 +111,11 @@ def scale(lab: Lab, *, drained: bool = True, balanced: bool = True) -> None:
 
         The provider knows which nodes exist; `lab.cluster` may be out of date.
         """
-        lab.cluster = cluster.attach(place.provider, spec.name)
+        lab.cluster = cluster.attach(platform.provider, spec.name)
         while key := whole_cluster.surplus(lab.cluster.spec, *size):
             shrink(key)
-        whole_cluster.shrink(place, spec.name, *size, console)  # a load balancer whose control plane never joined
-        lab.cluster = cluster.attach(place.provider, spec.name)
+        whole_cluster.shrink(platform, spec.name, *size, console)  # a load balancer whose control plane never joined
+        lab.cluster = cluster.attach(platform.provider, spec.name)
 
     with lab.way_back(ShrinkBack(*size), back):
         while len(lab.workers()) < MOST:

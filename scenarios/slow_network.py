@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from kubedrill.api import (
     Fault,
     Lab,
-    LeftOut,
+    NotUndone,
     SlowNetwork,
     SlowService,
     etcd,
@@ -91,7 +91,7 @@ def _between_nodes(lab: Lab, *, healed: bool) -> None:
     worker, plane = lab.workers()[0].name, lab.control_planes()[0].name
     before = _round_trip(lab, worker, plane)
     fault: Fault = SlowNetwork((worker,), (plane,), DELAY, JITTER)
-    with lab.fault(fault if healed else LeftOut(fault), role="a worker"):
+    with lab.fault(fault if healed else NotUndone(fault), role="a worker"):
         added = _round_trip(lab, worker, plane) - before
     lab.require(
         f"a round trip takes {DELAY} ms longer, within 10 %", abs(added - DELAY) <= DELAY / 10, f"{added:.1f} ms"

@@ -84,11 +84,11 @@ def upgrade(lab: Lab, *, replicas: int = 2, linger: str = "5s") -> None:
 
     In its negative control, the Service has a single pod that terminates at once, and no disruption budget.
     """
-    place, console, name = cluster.lab(Console()), Console(), lab.cluster.spec.name
+    platform, console, name = cluster.local_platform(Console()), Console(), lab.cluster.spec.name
     provider = lab.cluster.spec.provider
     lab.assume_true("nodes are not pods, which have no checkpoints", lab.cluster.spec.kind.checkpoints, provider)
     # Check this before the undo exists, because the undo would restore that old checkpoint.
-    left = CHECKPOINT in [checkpoint.name for checkpoint in checkpoints.listed(place.provider, name)]
+    left = CHECKPOINT in [checkpoint.name for checkpoint in checkpoints.listed(platform.provider, name)]
     lab.assume_true(
         "no checkpoint of an earlier drill is left",
         not left,
@@ -100,11 +100,11 @@ def upgrade(lab: Lab, *, replicas: int = 2, linger: str = "5s") -> None:
     )
     stored = user_data.stored(lab.cluster)
     lab.assume_true("no other pods store data: the drill restores a checkpoint", not stored, user_data.summary(stored))
-    with lab.way_back(PutBack(CHECKPOINT), lambda: _put_back(lab, place, console)):
+    with lab.way_back(PutBack(CHECKPOINT), lambda: _put_back(lab, platform, console)):
         lab.command(f"invoke checkpoint {CHECKPOINT} --name {name}")
-        checkpoints.create(place.provider, lab.cluster, CHECKPOINT, console)
+        checkpoints.create(platform.provider, lab.cluster, CHECKPOINT, console)
         try:
-            _run(lab, place, console, replicas, linger)
+            _run(lab, platform, console, replicas, linger)
         finally:
             if not all(requirement.ok for requirement in lab.requirements) or not lab.requirements:
                 directory = cluster.log_folder(name)
@@ -112,24 +112,24 @@ def upgrade(lab: Lab, *, replicas: int = 2, linger: str = "5s") -> None:
                 lab.fact("the logs of the nodes, before they were put back", directory)
 
 
-def _run(lab: Lab, place: cluster.Platform, console: Console, replicas: int, linger: str) -> None:
+def _run(lab: Lab, platform: cluster.Platform, console: Console, replicas: int, linger: str) -> None:
     several = len(lab.control_planes()) > 1
     old = versions.minor_of(lab.cluster.spec.version())
-    version = build.ensure(place.engine, versions.next_minor(old), place.missing, console.say).store.kubernetes
+    version = build.ensure(platform.docker, versions.next_minor(old), platform.missing, console.say).store.kubernetes
     hello = workload.deployment("hello", replicas, spread=False, everywhere=True, linger=linger)
     lab.apply(hello, workload.service("hello", workload.NODE_PORT))
     if replicas > 1:
         lab.apply(workload.budget("hello", replicas - 1))
     workload.await_hello(lab, replicas)
     lab.baseline(5)
-    _refused(lab, place, old)
+    _refused(lab, platform, old)
     order = [*lab.control_planes(), *lab.workers()]
     second = order[1]
     lab.say(f"the first attempt is interrupted after the drain of {second.name}, before this node gets its new kubelet")
     began = lab.from_now()
     with contextlib.suppress(CutOff):
-        _upgrade(lab, place, Cutting(f"{second.name}: kubelet {version}"), version)
-    half = status.cluster_status(cluster.attach(place.provider, lab.cluster.spec.name))
+        _upgrade(lab, platform, Cutting(f"{second.name}: kubelet {version}"), version)
+    half = status.cluster_status(cluster.attach(platform.provider, lab.cluster.spec.name))
     seen = {node.name: node.kubernetes for node in half.nodes}
     told = f"{half.kubernetes}; {', '.join(f'{name}: {seen[name]}' for name in names(order))}"
     lab.require(
@@ -140,7 +140,7 @@ def _run(lab: Lab, place: cluster.Platform, console: Console, replicas: int, lin
     lab.hold(3)
     lab.say("resume the upgrade: finished steps are not repeated")
     lab.from_now()
-    there = _upgrade(lab, place, console, version)
+    there = _upgrade(lab, platform, console, version)
     lab.fact(f"from {lab.cluster.spec.version()} to {version} in", f"{lab.now() - began:.0f} s")
     lab.hold(3)
     lab.verify()
@@ -154,7 +154,7 @@ def _run(lab: Lab, place: cluster.Platform, console: Console, replicas: int, lin
     lab.require_writes()
 
 
-def _upgrade(lab: Lab, place: cluster.Platform, console: Console, version: str) -> Cluster:
+def _upgrade(lab: Lab, platform: cluster.Platform, console: Console, version: str) -> Cluster:
     name, new = lab.cluster.spec.name, versions.parse(version)
     lab.command(f"invoke upgrade --to {new} --name {name}")
 
@@ -169,11 +169,11 @@ def _upgrade(lab: Lab, place: cluster.Platform, console: Console, version: str) 
         lab.from_now()
 
     # Leave the probe's pod alone: no controller owns it, so it would not be replaced after a drain.
-    now = cluster.attach(place.provider, name)
-    return upgrades.upgrade(place, now, new, console, stay="app!=kubedrill-probe", done=done)
+    now = cluster.attach(platform.provider, name)
+    return upgrades.upgrade(platform, now, new, console, stay="app!=kubedrill-probe", done=done)
 
 
-def _refused(lab: Lab, place: cluster.Platform, old: str) -> None:
+def _refused(lab: Lab, platform: cluster.Platform, old: str) -> None:
     """Check that `invoke upgrade` and kubeadm refuse to skip a minor version, before anything changes."""
     first = lab.control_planes()[0]
     before = _found(lab)
@@ -181,7 +181,7 @@ def _refused(lab: Lab, place: cluster.Platform, old: str) -> None:
     lab.command(f"invoke upgrade --to {far} --name {lab.cluster.spec.name}")
     said = "the upgrade was not refused"
     try:
-        upgrades.upgrade(place, lab.cluster, far, Console())
+        upgrades.upgrade(platform, lab.cluster, far, Console())
     except InvalidSpec as error:
         said = error.what
     lab.require(f"`invoke upgrade` refuses to go from {old} to {far}", "more than one minor version" in said, said)
@@ -221,12 +221,12 @@ def _complete(lab: Lab, there: Cluster, version: str) -> None:
     )
 
 
-def _put_back(lab: Lab, place: cluster.Platform, console: Console) -> None:
+def _put_back(lab: Lab, platform: cluster.Platform, console: Console) -> None:
     """Restore the version that the cluster had before, whatever happened."""
     name = lab.cluster.spec.name
     lab.monitor.stop()
     lab.command(f"invoke restore {CHECKPOINT} --name {name}; invoke checkpoint --remove {CHECKPOINT} --name {name}")
-    whole_cluster.put_back(place.provider, name, CHECKPOINT, console)
+    whole_cluster.put_back(platform.provider, name, CHECKPOINT, console)
 
 
 def _found(lab: Lab) -> list[str]:

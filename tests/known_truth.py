@@ -19,7 +19,7 @@ from dataclasses import dataclass, replace
 from kubedrill.judge import limits
 from kubedrill.judge.limits import DOWNTIME, FAILURES, LATENCY, RECOVERY_TIME, RequestLimit
 from kubedrill.judge.load import HostLoad, LoadLog
-from kubedrill.results.run import Lane, Sample, Window
+from kubedrill.results.run import ProbeInfo, Sample, Window
 
 REQUESTS, TIMEOUT, ROUNDING = 110, 1.0, 1e-6
 # The fault begins, and its undo begins, just before these requests.
@@ -154,7 +154,7 @@ def check_history(seed: int) -> Counter[str]:
         RequestLimit(FAILURES, dice.choice((1, 5, 30)), window): find_share(history),
         RequestLimit(LATENCY, dice.choice((0.1, 0.5)), window): find_p99(history),
     }
-    probe = Lane("own-shop", "shop", history.interval, "service", "new")
+    probe = ProbeInfo("own-shop", "shop", history.interval, "service", "new")
     load = HostLoad(LoadLog(waits=history.waits))
     sampling = limits.Sampling(probe, history.until, window[0], load=load)
     states: Counter[str] = Counter()

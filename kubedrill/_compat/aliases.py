@@ -13,9 +13,7 @@ from types import FunctionType, ModuleType
 from typing import Any
 
 from kubedrill._compat.modules import MOVED
-from kubedrill._compat.names import ALSO_IN, MEMBERS, RENAMED
-
-_OLD_MEMBERS = {new: old for old, new in MEMBERS.items()}
+from kubedrill._compat.names import ALSO_IN, OLD_MEMBERS, RENAMED
 
 
 def fill_old_module(module: ModuleType) -> None:
@@ -36,11 +34,11 @@ def add_old_names(module: ModuleType) -> None:
     if module.__name__ in RENAMED or module.__name__ in ALSO_IN:
         vars(module)["__getattr__"] = partial(_find_old_name, module)
     for name, value in list(vars(module).items()):
-        if name.startswith("_") or not isinstance(value, type | FunctionType) or value.__module__ != module.__name__:
+        if name.startswith("_") or not callable(value) or getattr(value, "__module__", "") != module.__name__:
             continue
         if isinstance(value, type):
             _add_old_members(value)
-        else:
+        elif isinstance(value, FunctionType) or hasattr(value, "cache_clear"):
             setattr(module, name, _accept_old_keywords(value))
 
 
@@ -63,18 +61,20 @@ def _add_old_members(cls: type) -> None:
     for name, method in list(vars(cls).items()):
         if isinstance(method, FunctionType) and (name == "__init__" or not name.startswith("_")):
             if name == "__init__":
-                members.update(_list_parameters(method))
+                members.update(method.__code__.co_names)  # with the attributes that it assigns
             if (adapted := _accept_old_keywords(method)) is not method:
                 setattr(cls, name, adapted)
-    for new in members & _OLD_MEMBERS.keys():
-        if _OLD_MEMBERS[new] not in members:
-            setattr(cls, _OLD_MEMBERS[new], _Alias(new))
+    # Longer names first: a sampler's `lane` is its `probe_info`, not its `probe`.
+    for new, old in reversed(OLD_MEMBERS.items()):
+        if new in members and old not in members:
+            setattr(cls, old, _Alias(new))
+            members.add(old)
 
 
-def _accept_old_keywords(function: FunctionType) -> Callable[..., Any]:
+def _accept_old_keywords(function: Callable[..., Any]) -> Callable[..., Any]:
     """Return a function that also takes its renamed parameters under their old names."""
     parameters = _list_parameters(function)
-    keywords = {_OLD_MEMBERS[new]: new for new in parameters & _OLD_MEMBERS.keys()}
+    keywords = {OLD_MEMBERS[new]: new for new in parameters & OLD_MEMBERS.keys()}
     if not keywords or keywords.keys() & parameters:
         return function
 
@@ -84,7 +84,7 @@ def _accept_old_keywords(function: FunctionType) -> Callable[..., Any]:
         renamed = {new: named.pop(old) for old, new in keywords.items() if old in named}
         return function(*values, **(named | renamed))
 
-    vars(call)["old_keywords"] = keywords
+    vars(call).update(old_keywords=keywords, cache_clear=getattr(function, "cache_clear", None))
     return call
 
 

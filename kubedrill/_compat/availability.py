@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
-from kubedrill.results.run import Lane, LaneFigures
+from kubedrill.results.run import ProbeFigures, ProbeInfo
 
 Verdict = tuple[bool, str]
 
 
-def error_share(figures: LaneFigures) -> float:
+def error_share(figures: ProbeFigures) -> float:
     """Return the share of samples that failed or have an unknown outcome, 0 to 1."""
     return (figures.failed + figures.unknown) / figures.samples if figures.samples else 0.0
 
 
-def judgeable(figures: LaneFigures, lane: Lane, minimum_samples: int, max_stall: float, max_overhead: float) -> Verdict:
+def judgeable(
+    figures: ProbeFigures, lane: ProbeInfo, minimum_samples: int, max_stall: float, max_overhead: float
+) -> Verdict:
     """Return whether a probe has enough samples, and its sampler used little enough of a core."""
     is_enough = figures.samples >= minimum_samples and figures.overhead <= max_overhead
     overhead = f"the sampler used {figures.overhead:.0%} of a core"

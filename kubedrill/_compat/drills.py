@@ -19,10 +19,10 @@ from kubedrill.faults.targets import NoTarget, _known, _kubectl
 from kubedrill.kube.objects import Object
 from kubedrill.probes.in_pod import process_logs
 from kubedrill.probes.manifest import NAMESPACE
-from kubedrill.providers.base import Computers, Node
+from kubedrill.providers.base import ClusterNodes, Node
 from kubedrill.report.figures import STATES, titles
 from kubedrill.report.formatting import seconds
-from kubedrill.results.run import LaneFigures, Run, Sample
+from kubedrill.results.run import ProbeFigures, Run, Sample
 from kubedrill.scenario.pytest_plugin import DrillInconclusive
 from kubedrill.terminal.program_name import DEFAULT_CLUSTER
 
@@ -84,7 +84,7 @@ def lacking(find: Callable[[str], Node], needs: Sequence[tuple[str, str]]) -> li
     return [lack.reason for lack in lacks_of_plan(find, needs)]
 
 
-def node_of_pod(cluster: Computers, selector: str, namespace: str = "default") -> Target:
+def node_of_pod(cluster: ClusterNodes, selector: str, namespace: str = "default") -> Target:
     """Return the node of a ready pod. If several pods are ready, the first one by name counts.
 
     Args:
@@ -129,7 +129,7 @@ def while_off(
     return tuple(samples)
 
 
-def worst(run: Run) -> LaneFigures | None:
+def worst(run: Run) -> ProbeFigures | None:
     """Return the figures of the probe with the longest downtime in total; None if nothing was sampled."""
     return max((item for item in run.figures if item.samples), key=lambda item: item.downtime, default=None)
 

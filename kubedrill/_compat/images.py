@@ -17,13 +17,13 @@ from kubedrill.images.nodes.store import Store
 from kubedrill.images.prebuilt import conda_forge, pinned
 from kubedrill.images.prebuilt.debian_programs import PROGRAMS, binaries, key
 from kubedrill.images.selection import sources
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.docker.provider import stores_of
 from kubedrill.system import paths
 
 
 def ensure_store(
-    docker: Engine,
+    docker: Docker,
     kubernetes: str,
     suite: rootfs.Suite,
     compiler: str,
@@ -35,13 +35,13 @@ def ensure_store(
 
 
 def contents(
-    engine: Engine, kubernetes: str, suite: rootfs.Suite, compiler: str, say: Callable[[str], None]
+    docker: Docker, kubernetes: str, suite: rootfs.Suite, compiler: str, say: Callable[[str], None]
 ) -> tuple[Store, list[oci.Image], dict[str, Path]]:
     """Build the contents of a store of the source 'modules': its images, and kubeadm, kubelet and kubectl."""
-    return OfSource(engine, kubernetes, suite, compiler, frozenset(), say).contents()
+    return OfSource(docker, kubernetes, suite, compiler, frozenset(), say).contents()
 
 
-def ensure_node_image(docker: Engine, suite: rootfs.Suite, compiler: str, say: Callable[[str], None]) -> str:
+def ensure_node_image(docker: Docker, suite: rootfs.Suite, compiler: str, say: Callable[[str], None]) -> str:
     """Return the name of the node image of the source 'modules'. Build the image if it is missing."""
     minor = versions.newest_minor()
     # A builder gets all parts of its list, and Kubernetes would take 18 minutes to compile.
@@ -56,7 +56,7 @@ class OfSource(Builder):
 
     def __init__(
         self,
-        docker: Engine,
+        docker: Docker,
         kubernetes: str,
         suite: rootfs.Suite,
         compiler: str | None,
@@ -114,9 +114,9 @@ def etcd_version(folder: Path) -> str:
     return pinned.of(parts.DEBIAN)[parts.ETCD].version
 
 
-def for_more_nodes(engine: Engine, made: NodeImages, node: str, version: str) -> NodeImages:
+def for_more_nodes(docker: Docker, made: NodeImages, node: str, version: str) -> NodeImages:
     """Return the images for further nodes of a cluster of containers, with the image store of an existing one."""
-    return with_store(made, stores_of(engine, node), version)
+    return with_store(made, stores_of(docker, node), version)
 
 
 class ReadyMade(OfSource):

@@ -13,7 +13,7 @@ from kubedrill.judge.verdict import Ending, Inconclusive, judge
 from kubedrill.judge.writes import WritesCheck
 from kubedrill.results import run
 from kubedrill.results.linearizability import Judgement
-from kubedrill.results.run import Lane, LaneFigures, Requirement, Restored, Window
+from kubedrill.results.run import ProbeFigures, ProbeInfo, Requirement, Restored, Window
 from kubedrill.scenario.judging import rejudge
 
 Untrustworthy = Inconclusive
@@ -26,7 +26,7 @@ def busy(reason: str) -> Excuse | None:
     return Excuse(reason, "busy") if reason else None
 
 
-def gaps(figures: LaneFigures, between: Window | None, longer: float = 0) -> tuple[Window, ...]:
+def gaps(figures: ProbeFigures, between: Window | None, longer: float = 0) -> tuple[Window, ...]:
     """Return the outages of more than `longer` seconds that count for a part of the run."""
     found = counted(figures, between)
     return tuple((item.start, item.end) for item in found if item.bad and item.measured > longer)
@@ -34,7 +34,7 @@ def gaps(figures: LaneFigures, between: Window | None, longer: float = 0) -> tup
 
 def gap(
     title: str,
-    figures: LaneFigures,
+    figures: ProbeFigures,
     at_most: float,
     between: Window | None,
     when: str = "",
@@ -42,7 +42,7 @@ def gap(
     in_a_row: int = 0,
 ) -> Requirement:
     """Return the requirement that a probe had no longer outage, from its figures alone."""
-    probe = Lane(figures.lane, title, figures.interval or requirements.USUAL, "service", "new")
+    probe = ProbeInfo(figures.lane, title, figures.interval or requirements.USUAL, "service", "new")
     sampling = requirements.describe_sampling(probe, figures, unseen=unseen, in_a_row=in_a_row)
     window = between or (0, sampling.until)
     found = counted(figures, between) if window[0] < sampling.until else ()
@@ -54,7 +54,7 @@ def gap(
     return requirements.of_result(result, figures, sampling, when)
 
 
-def no_failure(title: str, figures: LaneFigures, unseen: float = UNSEEN) -> Requirement:
+def no_failure(title: str, figures: ProbeFigures, unseen: float = UNSEEN) -> Requirement:
     """Return the requirement that every request of a probe succeeded, from its figures alone."""
     return requirements.as_no_failure(gap(title, figures, 0, None, unseen=unseen), title, figures)
 
@@ -62,7 +62,7 @@ def no_failure(title: str, figures: LaneFigures, unseen: float = UNSEEN) -> Requ
 def again(
     one: Requirement,
     titles: Mapping[str, str],
-    figures: Mapping[str, LaneFigures],
+    figures: Mapping[str, ProbeFigures],
     check: Callable[[Restored | None], WritesCheck],
     judge: Callable[[Restored | None], Judgement],
 ) -> Requirement:

@@ -54,7 +54,7 @@ def start(kubeconfig: Path, *, applied: bool = False) -> None:
     if not applied:
         shell.run([*command, "apply", "--filename=-"], stdin=manifest())
     address = shell.run([*command, "get", "nodes", f"--output={_ADDRESS}"]).stdout
-    endpoint = http.Endpoint(address, workload.NODE_PORT, proxy=_proxy(kubeconfig))
+    endpoint = http.SocketAddress(address, workload.NODE_PORT, proxy=_proxy(kubeconfig))
     until(
         lambda: http.ask_once(endpoint, "GET", "/", _REQUEST).status,
         lambda status: (status == 200, f"HTTP status {status}"),

@@ -26,7 +26,7 @@ def take(fresh: Fresh, runs: int, left_out: Callable[[str], None]) -> list[Figur
     """
     takes, begins, ends = [], [], []
     with fresh.cluster(1, 1):
-        there = cluster.attach(fresh.place.provider, NAME)
+        there = cluster.attach(fresh.platform.provider, NAME)
         for _ in range(runs):
             at: list[float] = []
             drill = Scenario("looking-on", "Observe a cluster, and break nothing.", "", _looking_on(at), {})

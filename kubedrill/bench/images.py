@@ -16,7 +16,7 @@ from kubedrill.bench.figures import Figure, Reading, figure, timed, worst
 from kubedrill.host import cache, kubectl
 from kubedrill.images.compiled import components
 from kubedrill.images.formats import oci
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.scenario import workload
 from kubedrill.system import paths, shell
 
@@ -30,15 +30,15 @@ _READY = "300s"
 
 
 @contextlib.contextmanager
-def provide(engine: Engine, say: Callable[[str], None]) -> Iterator[None]:
+def provide(docker: Docker, say: Callable[[str], None]) -> Iterator[None]:
     """Give Docker the images for the time of a block."""
     hello = components.build("kubedrill", components.go_version(), say) / "hello"
     with contextlib.ExitStack() as removals:
         for part, (megabytes, count) in _CONTENTS.items():
             with cache.workplace(paths.cache()) as directory:
                 _write_files(directory / "files.tar", hello, megabytes * 10**6 // count, count)
-                removals.callback(engine.remove_image, NAMES[part])
-                engine.import_configured(directory / "files.tar", NAMES[part], ['CMD ["/hello"]'])
+                removals.callback(docker.remove_image, NAMES[part])
+                docker.import_configured(directory / "files.tar", NAMES[part], ['CMD ["/hello"]'])
         yield
 
 

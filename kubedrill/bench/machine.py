@@ -15,11 +15,11 @@ from kubedrill.host import facts
 from kubedrill.system import paths, shell
 
 
-def describe(engine: Mapping[str, Any], kubernetes: str, *, proc: Path = facts.PROC) -> dict[str, str]:
+def describe(docker: Mapping[str, Any], kubernetes: str, *, proc: Path = facts.PROC) -> dict[str, str]:
     """Return the properties of the machine as text, by name.
 
     Args:
-        engine: the content of `docker info`.
+        docker: the content of `docker info`.
     """
     distribution = facts.distribution()
     return {
@@ -29,7 +29,7 @@ def describe(engine: Mapping[str, Any], kubernetes: str, *, proc: Path = facts.P
         "system": f"{distribution.id} {distribution.codename}".strip(),
         "linux": platform.release(),
         "cgroup": f"v{facts.cgroup_version()}",
-        "engine": f"Docker {engine.get('ServerVersion', '?')}, {engine.get('Driver', '?')}",
+        "engine": f"Docker {docker.get('ServerVersion', '?')}, {docker.get('Driver', '?')}",
         "python": platform.python_version(),
         "load": f"{os.getloadavg()[0]:.1f}",
         "kubernetes": kubernetes,

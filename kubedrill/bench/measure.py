@@ -59,9 +59,9 @@ def groups(only: str) -> tuple[str, ...]:
     return (only,) if only else USUAL
 
 
-def prepare(place: Platform, console: Console, wanted: Sequence[str]) -> str:
+def prepare(platform: Platform, console: Console, wanted: Sequence[str]) -> str:
     """Build everything that the groups need before the measurements. Return the exact Kubernetes version."""
-    built = build.ensure(place.engine, DEFAULT, place.missing, console.say)
+    built = build.ensure(platform.docker, DEFAULT, platform.missing, console.say)
     if "tasks" in wanted and build.compiler_or_none() is not None:
         porcupine.ensure(console.say)
     if "hollow" in wanted:

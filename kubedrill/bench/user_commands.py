@@ -31,7 +31,7 @@ _WITHIN = 3600
 class Fresh:
     """Runner of kubedrill commands, which also removes the cluster that they create."""
 
-    place: Platform
+    platform: Platform
     console: Console
     kubeconfig: Path
 
@@ -58,7 +58,7 @@ class Fresh:
         Raises:
             KubedrillError: a cluster of that name already exists, and is left as it is; or `up` failed.
         """
-        require_no_other_cluster(self.place.provider)
+        require_no_other_cluster(self.platform.provider)
         sizes = ("--control-planes", str(control_planes), "--workers", str(workers))
         try:
             self.run("up", "--name", NAME, *sizes, *flags)
@@ -81,11 +81,11 @@ class Fresh:
 
     def remove(self) -> None:
         """Remove whatever exists of the cluster."""
-        down.down(self.place.provider, NAME, self.console)
+        down.down(self.platform.provider, NAME, self.console)
 
     def nodes(self) -> list[Node]:
         """Return the cluster's nodes."""
-        return list(self.place.provider.nodes(NAME))
+        return list(self.platform.provider.nodes(NAME))
 
     @contextlib.contextmanager
     def cluster(self, control_planes: int, workers: int, *flags: str) -> Iterator[Reading]:
@@ -102,17 +102,17 @@ class Fresh:
 
 
 @contextlib.contextmanager
-def alone(place: Platform, console: Console) -> Iterator[Fresh]:
+def alone(platform: Platform, console: Console) -> Iterator[Fresh]:
     """Provide a runner of kubedrill commands to one benchmark at a time.
 
     Raises:
         Busy: another benchmark is running.
         KubedrillError: a cluster with the name that the benchmark needs already exists.
     """
-    place.provider.check()
+    platform.provider.check()
     with in_turn("bench"), tempfile.TemporaryDirectory(prefix="kubedrill-bench-") as directory:
-        require_no_other_cluster(place.provider)
-        yield Fresh(place, console, Path(directory) / "kubeconfig")
+        require_no_other_cluster(platform.provider)
+        yield Fresh(platform, console, Path(directory) / "kubeconfig")
 
 
 def argv(*words: str) -> list[str]:

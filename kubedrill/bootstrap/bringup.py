@@ -21,7 +21,7 @@ from kubedrill.bootstrap import (
     user_settings,
 )
 from kubedrill.bootstrap.context import KUBEADM, BringUpContext
-from kubedrill.bootstrap.first_control_plane import FirstControlPlane, Start, prefer_init_error
+from kubedrill.bootstrap.first_control_plane import FirstControlPlane, StartingCluster, prefer_init_error
 from kubedrill.bootstrap.flannel_restarts import FlannelRestarts
 from kubedrill.bootstrap.host_name import HostName
 from kubedrill.bootstrap.joins import Joins
@@ -56,7 +56,7 @@ class _Run:
     workers: list[str]
     nodes: dict[str, Future[Node]] = field(default_factory=dict)
     init_begun: threading.Event = field(default_factory=threading.Event)
-    start: Start | None = None
+    start: StartingCluster | None = None
     discovery: str = ""
     host_name: Future[HostName] = field(init=False)
     api: Kube = field(init=False)
@@ -454,7 +454,7 @@ class BringUp:
             host_name.early(api, phase.done)
             phase.result()
 
-    def _controllers_work(self, leader: Node, start: Start) -> None:
+    def _controllers_work(self, leader: Node, start: StartingCluster) -> None:
         """Wait until the controllers run that give joining kubelets their certificates.
 
         A kubelet that joins earlier backs off while it waits for its certificate, and is Ready 10 to 20 s later.

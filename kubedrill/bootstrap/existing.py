@@ -47,7 +47,7 @@ def find_existing(
     reset = find_reset(nodes, ready)
     # A new node could match neither version. A load balancer that is only half built is no part of the settings yet.
     may: dict[Task, bool] = {
-        "upgrade": len(ready) == known.spec.computers(),
+        "upgrade": len(ready) == known.spec.count_nodes(),
         "add-node": known.unfinished.get("add-node") in known.spec.node_keys(),
     }
     require_finished(spec.name, known.unfinished, [task for task, allowed in may.items() if allowed])

@@ -32,7 +32,7 @@ _CLOSER = 10
 
 
 @dataclass(frozen=True)
-class Start:
+class StartingCluster:
     """A new cluster whose API answers, while `kubeadm init` may still run its last phases."""
 
     init: Future[None]
@@ -94,7 +94,7 @@ class FirstControlPlane:
     proxy: str = ""
     parts: Parts = ()
 
-    def begin(self, leader: Node, begun: threading.Event, balancer: Node | None) -> Start:
+    def begin(self, leader: Node, begun: threading.Event, balancer: Node | None) -> StartingCluster:
         """Start `kubeadm init`. Return once the API server answers and flannel is applied.
 
         Args:
@@ -118,7 +118,7 @@ class FirstControlPlane:
             api, ca = answers.result()
             if self.up.spec.network == "flannel":
                 self._flannel(leader)
-            return Start(init, api, ca)
+            return StartingCluster(init, api, ca)
 
     def api_answers(self, leader: Node, path: str, *without: str) -> tuple[Kube, str]:
         """Wait until the API is ready. Return a client for it, and the cluster's CA."""

@@ -13,7 +13,7 @@ from kubedrill.config.parts import Parts
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import MissingPrerequisite
 from kubedrill.host import facts, proxy
-from kubedrill.host.docker.docker_host import Computer
+from kubedrill.host.docker.docker_host import DockerHost
 from kubedrill.images.build import Built
 from kubedrill.images.compiled import components
 from kubedrill.images.nodes import rootfs
@@ -22,7 +22,7 @@ from kubedrill.images.selection import sources
 from kubedrill.kube import network
 from kubedrill.kube.components import loadbalancer
 from kubedrill.providers.base import ROLES, File, Node, NodeSpec, Role
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.vagrant.virsh import Virsh
 from kubedrill.terminal.console import Reporter
 
@@ -103,19 +103,19 @@ def haproxy(spec: ClusterSpec, addresses: network.Addresses) -> File:
 
 
 def containerd_proxy(
-    spec: ClusterSpec, addresses: network.Addresses, engine: Mapping[str, str] | None = None
+    spec: ClusterSpec, addresses: network.Addresses, docker: Mapping[str, str] | None = None
 ) -> File | None:
     """Return the systemd settings that make containerd pull images through this host's HTTP proxy.
 
     Args:
-        engine: the proxy of Docker, which counts if this process's environment names none.
+        docker: the proxy of Docker, which counts if this process's environment names none.
 
     Returns:
         The file. None if there is no proxy, or if nodes cannot reach it: it listens on a loopback address, or nodes are
         pods in another cluster, whose network is not this host's.
     """
-    settings = proxy.variables((str(addresses.subnet), *spec.pod_subnets(), *spec.service_subnets()), engine)
-    if not settings or proxy.is_local(engine) or spec.kind.elsewhere:
+    settings = proxy.variables((str(addresses.subnet), *spec.pod_subnets(), *spec.service_subnets()), docker)
+    if not settings or proxy.is_local(docker) or spec.kind.elsewhere:
         return None
     # systemd reads quoted strings as JSON writes them, and expands %.
     lines = [f"Environment={json.dumps(f'{name}={value}')}\n".replace("%", "%%") for name, value in settings.items()]
@@ -154,14 +154,14 @@ def require_ipv6(node: Node) -> None:
             )
 
 
-def of_containers(built: Built, missing: Collection[str], host: Computer | None = None) -> NodeImages:
+def of_containers(built: Built, missing: Collection[str], host: DockerHost | None = None) -> NodeImages:
     """Return the images for nodes that are containers: the node image, and the image store as a volume.
 
     Args:
         missing: capabilities that Docker lacks, without the prefix CAP_.
         host: the machine on which the containers will run. None: this one.
     """
-    host = host or Computer()
+    host = host or DockerHost()
     store = built.store
     can_lower_oom_score = "SYS_RESOURCE" not in {*missing, *host.lacking()}
     return NodeImages(
@@ -186,7 +186,7 @@ def with_store(made: NodeImages, stores: Mapping[str, str], version: str) -> Nod
     return replace(made, stores={version: stores[version]}) if version in stores else made
 
 
-def of_vms(engine: Engine, built: Built, console: Reporter, driver: str = "auto") -> NodeImages:
+def of_vms(docker: Docker, built: Built, console: Reporter, driver: str = "auto") -> NodeImages:
     """Return the images for nodes that are VMs: the Vagrant box, and the image store as a disk. Build missing ones."""
     from kubedrill.images.nodes import store_disk, vagrant_box
 
@@ -196,7 +196,7 @@ def of_vms(engine: Engine, built: Built, console: Reporter, driver: str = "auto"
     box = vagrant_box.ensure(suite, components.go_version(), console.say, kind)
     store = built.store
     refresh = (lambda: None) if virtualbox else Virsh().refresh
-    disk = store_disk.ensure(store, engine.volume_folder, refresh, console.say, virtualbox)
+    disk = store_disk.ensure(store, docker.volume_folder, refresh, console.say, virtualbox)
     if virtualbox:
         store_disk.for_virtualbox(disk)
     return NodeImages(

@@ -1,7 +1,7 @@
 """How a rule is declared: `@rule` on a function that yields a `Problem` for each case. Pure.
 
-The function may stand in any module of the package `rules`. Nothing
-else lists it: the formats, `--accept` and rehearsals all learn of a rule from its declaration.
+The function may stand in any module of the package `rules`. Nothing else lists it: the formats,
+`--accept` and rehearsals all learn of a rule from its declaration.
 """
 
 from __future__ import annotations

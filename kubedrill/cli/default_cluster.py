@@ -32,5 +32,5 @@ def existing() -> list[str]:
     from kubedrill.terminal.console import Console
 
     with contextlib.suppress(KubedrillError):
-        return list(cluster.lab(Console()).provider.clusters())
+        return list(cluster.local_platform(Console()).provider.clusters())
     return []

@@ -13,13 +13,13 @@ from kubedrill.clusters.health import logs
 from kubedrill.config.parts import KUBERNETES, OFFICIAL, Parts, fingerprint, origin
 from kubedrill.config.spec import ClusterSpec, valid_name
 from kubedrill.errors import KubedrillError, NotFound
-from kubedrill.host.docker.capabilities import engine_missing_capabilities
+from kubedrill.host.docker.capabilities import missing_docker_capabilities
 from kubedrill.kube import network
 from kubedrill.kube.access import kubeconfig, kubeconfig_files
 from kubedrill.providers import speed
 from kubedrill.providers.base import Node, Provider
 from kubedrill.providers.combined import AllProviders
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.docker.provider import DockerProvider
 from kubedrill.providers.kubernetes.provider import KubernetesProvider
 from kubedrill.providers.record import Task, describe, read, require_finished, resume_command
@@ -33,7 +33,7 @@ from kubedrill.terminal.program_name import CLUSTER_VARIABLE
 class Platform:
     """Where this machine runs clusters: Docker, the providers, and Docker's missing Linux capabilities."""
 
-    engine: Engine
+    docker: Docker
     provider: Provider
     missing: frozenset[str]
 
@@ -148,16 +148,16 @@ class Cluster:
         raise NotFound(f"no control plane of {self.spec.name} has a kubeconfig", todo=[f"run: {way}"])
 
 
-def lab(console: Reporter) -> Platform:
+def local_platform(console: Reporter) -> Platform:
     """Return the platform of this machine: Docker and the providers of nodes."""
-    missing = frozenset(engine_missing_capabilities() or ())
-    docker = Engine()
-    places = AllProviders(
+    missing = frozenset(missing_docker_capabilities() or ())
+    docker = Docker()
+    providers = AllProviders(
         DockerProvider(docker, missing, console.command),
         VagrantProvider(console.command),
         KubernetesProvider(console.command, files=kubeconfig_files.listed),
     )
-    return Platform(docker, places, missing)
+    return Platform(docker, providers, missing)
 
 
 def attach(provider: Provider, name: str) -> Cluster:

@@ -106,7 +106,7 @@ def start(cluster: Cluster, console: Steps) -> bool:
         KubedrillError: a node could not be started, or the last restore did not finish.
     """
     require_no_unfinished_restore(cluster.spec.name, cluster.restoring)
-    wanted = cluster.spec.computers()
+    wanted = cluster.spec.count_nodes()
     if len(cluster.nodes) < wanted and not cluster.removing:
         there = ", ".join(node.name for node in cluster.nodes) or "none"
         raise NotFound(

@@ -9,18 +9,18 @@ from urllib.parse import urlsplit
 from kubedrill.config import parts
 from kubedrill.config.node_kinds import VMS
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.errors import EngineUnavailable, KubedrillError, MissingPrerequisite
+from kubedrill.errors import DaemonUnavailable, KubedrillError, MissingPrerequisite
 from kubedrill.host import capacity
 from kubedrill.host.docker import docker_check
-from kubedrill.host.docker.docker_host import Computer
-from kubedrill.host.finding import Finding
+from kubedrill.host.docker.docker_host import DockerHost
+from kubedrill.host.finding import DoctorFinding
 from kubedrill.host.vms import vm_drivers
 from kubedrill.images import build
 from kubedrill.kube import subnets
 from kubedrill.providers import record, way
 from kubedrill.providers.base import Provider
-from kubedrill.providers.docker import engine_host, ports, trial
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker import daemon_host, ports, trial
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.docker.limits import Limits
 from kubedrill.providers.vagrant import virtualbox
 from kubedrill.terminal.console import Reporter
@@ -28,32 +28,32 @@ from kubedrill.terminal.console import Reporter
 _ALLOW = "allow that in Docker's policy, or use another Docker daemon: export DOCKER_HOST=ADDRESS"
 
 
-def require_usable_engine(engine: Engine, spec: ClusterSpec) -> None:
+def require_usable_docker(docker: Docker, spec: ClusterSpec) -> None:
     """Raise if the nodes are containers, and Docker cannot run them, or runs them out of reach."""
     if spec.kind.shares_kernel:
-        docker_check.require_usable(engine.info(), (), engine_host.place(engine))
+        docker_check.require_usable(docker.info(), (), daemon_host.locate(docker))
 
 
-def require_willing_engine(engine: Engine, missing: frozenset[str]) -> None:
+def require_willing_docker(docker: Docker, missing: frozenset[str]) -> None:
     """Raise if Docker refuses to start containers with the rights of a node. This takes a second."""
-    if why := trial.refusal(engine, missing):
+    if why := trial.refusal(docker, missing):
         raise MissingPrerequisite("Docker refuses privileged containers", evidence=[why], todo=[_ALLOW])
 
 
-def require_image(engine: Engine, spec: ClusterSpec, console: Reporter) -> None:
+def require_image(docker: Docker, spec: ClusterSpec, console: Reporter) -> None:
     """Make an image from which to look at Docker's host, if that is another one and there is none yet."""
-    if spec.kind.shares_kernel and engine_host.is_away(engine) and not engine_host.has_image(engine):
-        console.say(f"{engine_host.place(engine).why}: nodes are reached through a proxy in their network")
+    if spec.kind.shares_kernel and daemon_host.is_away(docker) and not daemon_host.has_image(docker):
+        console.say(f"{daemon_host.locate(docker).why}: nodes are reached through a proxy in their network")
         # The build needs the same image next.
-        build.ensure_base(engine, console.say)
+        build.ensure_base(docker, console.say)
 
 
-def require_proxy(docker: Engine, spec: ClusterSpec, listed: parts.Parts) -> None:
+def require_proxy(docker: Docker, spec: ClusterSpec, listed: parts.Parts) -> None:
     """Raise if this machine reaches nodes only through a proxy, and the node image lacks it."""
-    if listed and not parts.find(listed, parts.PROXY) and spec.kind.shares_kernel and engine_host.is_away(docker):
+    if listed and not parts.find(listed, parts.PROXY) and spec.kind.shares_kernel and daemon_host.is_away(docker):
         raise MissingPrerequisite(
             "nodes are only reachable through a proxy here, and it could not be compiled; nothing was created",
-            evidence=[engine_host.place(docker).why],
+            evidence=[daemon_host.locate(docker).why],
             todo=[
                 "let this machine reach Go's module proxy, and install Go or let it reach conda-forge",
                 "or take the build of another machine: invoke build --load FILE",
@@ -61,11 +61,11 @@ def require_proxy(docker: Engine, spec: ClusterSpec, listed: parts.Parts) -> Non
         )
 
 
-def tell_open_ports(provider: Provider, docker: Engine, spec: ClusterSpec, console: Reporter) -> None:
+def tell_open_ports(provider: Provider, docker: Docker, spec: ClusterSpec, console: Reporter) -> None:
     """Say at which addresses an existing cluster's ports are published, and who else reaches them."""
     metadata = record.stored(provider, spec.name)
     if spec.kind.shares_kernel:
-        for line in ports.told(engine_host.place(docker), metadata, spec):
+        for line in ports.told(daemon_host.locate(docker), metadata, spec):
             console.say(line)
     elif record.PROXY in metadata and way.is_open_to_all(metadata[record.PROXY]):
         console.say(
@@ -88,26 +88,26 @@ def tell_vm_driver(spec: ClusterSpec, console: Reporter) -> None:
         console.say(f"for KVM, {kvm.remedy}")
 
 
-def computer(engine: Engine, spec: ClusterSpec) -> Computer:
+def read_docker_host(docker: Docker, spec: ClusterSpec) -> DockerHost:
     """Return the host on which the nodes of a cluster run, or this one for nodes that are no containers."""
-    return engine_host.of(engine) if spec.kind.shares_kernel else Computer()
+    return daemon_host.of(docker) if spec.kind.shares_kernel else DockerHost()
 
 
-def require_room(engine: Engine, spec: ClusterSpec, *, built: bool, beside: ClusterSpec | None = None) -> None:
+def require_room(docker: Docker, spec: ClusterSpec, *, built: bool, beside: ClusterSpec | None = None) -> None:
     """Raise if the host of the nodes has no room for a cluster. Arguments as for capacity.preflight."""
-    host = computer(engine, spec)
+    host = read_docker_host(docker, spec)
     capacity.preflight(
         spec,
         built=built,
         beside=beside,
-        docker_root=capacity.docker_root(engine.info()),
+        docker_root=capacity.docker_root(docker.info()),
         memory=host.memory,
         free_disk=host.free_disk(),
         root=None if host.is_this_one else False,
     )
 
 
-def require_limits(docker: Engine, spec: ClusterSpec, console: Reporter) -> None:
+def require_limits(docker: Docker, spec: ClusterSpec, console: Reporter) -> None:
     """Raise if Docker cannot enforce the sizes of nodes. Say which of them are larger than its host."""
     for key, settings in spec.nodes.items():
         if not spec.kind.shares_kernel or not (settings.memory or settings.cpus):
@@ -126,7 +126,7 @@ def require_limits(docker: Engine, spec: ClusterSpec, console: Reporter) -> None
             console.say(f"{key} gets {given.memory}Mi of memory instead of {wanted.memory}Mi: the host has no more")
 
 
-def with_free_subnets(spec: ClusterSpec, console: Reporter, host: Computer | None = None) -> ClusterSpec:
+def with_free_subnets(spec: ClusterSpec, console: Reporter, host: DockerHost | None = None) -> ClusterSpec:
     """Return the spec of a new cluster, with other subnets for pods and Services if its host uses the usual ones.
 
     Args:
@@ -135,16 +135,16 @@ def with_free_subnets(spec: ClusterSpec, console: Reporter, host: Computer | Non
     Raises:
         InvalidSpec: the user chose a subnet that has a name server of this host.
     """
-    changes = _changes(spec, host or Computer())
+    changes = _changes(spec, host or DockerHost())
     settled = subnets.settled(spec, changes)
     for change in changes:
         console.say(str(change))
     return settled
 
 
-def node_subnet(provider: Provider, engine: Engine, spec: ClusterSpec) -> IPv4Network:
+def node_subnet(provider: Provider, docker: Docker, spec: ClusterSpec) -> IPv4Network:
     """Return a free /24 for the nodes of a new cluster."""
-    host = computer(engine, spec)
+    host = read_docker_host(docker, spec)
     taken = [
         *(IPv4Network(subnet) for subnet in provider.used_subnets()),
         IPv4Network(spec.pod_subnet),
@@ -153,7 +153,7 @@ def node_subnet(provider: Provider, engine: Engine, spec: ClusterSpec) -> IPv4Ne
     ]
     if spec.provider == VMS and vm_drivers.choose(spec.vm.driver) == vm_drivers.VIRTUALBOX:
         return _virtualbox_subnet(taken, host.networks())
-    pools = subnets.engine_pools(engine.info()) if spec.kind.shares_kernel else ()
+    pools = subnets.docker_pools(docker.info()) if spec.kind.shares_kernel else ()
     return subnets.free_subnet(taken, host.networks(), pools)
 
 
@@ -171,44 +171,46 @@ def _virtualbox_subnet(taken: Sequence[IPv4Network], routes: Sequence[IPv4Networ
     )
 
 
-def findings(provider: Provider, engine: Engine, spec: ClusterSpec, missing: frozenset[str]) -> list[Finding]:
+def findings(provider: Provider, docker: Docker, spec: ClusterSpec, missing: frozenset[str]) -> list[DoctorFinding]:
     """Return the rows of `invoke doctor` on what Docker does for a cluster, and on the cluster's addresses."""
     try:
-        place = engine_host.place(engine)
-        refused = trial.refusal(engine, missing)
-    except EngineUnavailable:
+        place = daemon_host.locate(docker)
+        refused = trial.refusal(docker, missing)
+    except DaemonUnavailable:
         return []  # another row says so
     rows = [
-        Finding("containers", f"Docker refuses privileged containers: {refused}", "fail", _ALLOW)
+        DoctorFinding("containers", f"Docker refuses privileged containers: {refused}", "fail", _ALLOW)
         if refused
-        else Finding("containers", "Docker starts them with the privileges of a node", "ok"),
+        else DoctorFinding("containers", "Docker starts them with the privileges of a node", "ok"),
         _api_row(place),
     ]
-    if place.why and not engine_host.has_image(engine):
+    if place.why and not daemon_host.has_image(docker):
         return rows  # `invoke up` makes the image from which to look at that host
-    return [*rows, _addresses_row(provider, engine, spec)]
+    return [*rows, _addresses_row(provider, docker, spec)]
 
 
-def _api_row(place: docker_check.Place) -> Finding:
+def _api_row(place: docker_check.DockerLocation) -> DoctorFinding:
     if not place.host:
-        return Finding("API", place.why, "fail", "; ".join(docker_check.HERE))
+        return DoctorFinding("API", place.why, "fail", "; ".join(docker_check.HERE))
     if place.why:
-        return Finding("API", f"{place.why}, and publishes ports at {place.host}", "ok", "nodes are reached by a proxy")
-    return Finding("API", "can be reached on 127.0.0.1", "ok")
+        return DoctorFinding(
+            "API", f"{place.why}, and publishes ports at {place.host}", "ok", "nodes are reached by a proxy"
+        )
+    return DoctorFinding("API", "can be reached on 127.0.0.1", "ok")
 
 
-def _addresses_row(provider: Provider, docker: Engine, spec: ClusterSpec) -> Finding:
-    changes = _changes(spec, computer(docker, spec))
+def _addresses_row(provider: Provider, docker: Docker, spec: ClusterSpec) -> DoctorFinding:
+    changes = _changes(spec, read_docker_host(docker, spec))
     try:
         settled = subnets.settled(spec, changes)
         nodes = node_subnet(provider, docker, settled)
     except KubedrillError as error:
-        return Finding("addresses", "; ".join([error.what, *error.evidence]), "fail", "; ".join(error.todo))
+        return DoctorFinding("addresses", "; ".join([error.what, *error.evidence]), "fail", "; ".join(error.todo))
     found = f"nodes {nodes}, pods {settled.pod_subnet}, Services {settled.service_subnet}"
-    return Finding("addresses", found, "ok", "; ".join(map(str, changes)))
+    return DoctorFinding("addresses", found, "ok", "; ".join(map(str, changes)))
 
 
-def _changes(spec: ClusterSpec, host: Computer) -> Sequence[subnets.Change]:
+def _changes(spec: ClusterSpec, host: DockerHost) -> Sequence[subnets.SubnetClash]:
     if spec.kind.elsewhere:  # the network of another cluster
         return ()
     return subnets.changes(spec, host.networks(), host.nameservers())

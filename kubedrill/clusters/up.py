@@ -42,7 +42,7 @@ _SUSPECTED = 60
 
 
 def up(
-    place: Platform,
+    platform: Platform,
     spec: ClusterSpec,
     console: Reporter,
     *,
@@ -72,18 +72,18 @@ def up(
         Busy: another process is changing the cluster.
         KubedrillError: a step failed.
     """
-    place.provider.check()
-    if isinstance(place.provider, ProviderHooks):
-        place.provider.check_for(spec)
+    platform.provider.check()
+    if isinstance(platform.provider, ProviderHooks):
+        platform.provider.check_for(spec)
     system_errors.require_writable(paths.state())
     with only_one(spec.name):
         if bare:
-            _require_new(place.provider, spec)
+            _require_new(platform.provider, spec)
         left = None
-        if fault_journals.find_left(spec.name) and spec.name in place.provider.clusters():
+        if fault_journals.find_left(spec.name) and spec.name in platform.provider.clusters():
             left = fault_journals.announce_left(spec.name, console.say)
         return finish(
-            place,
+            platform,
             spec,
             console,
             source=source,
@@ -110,7 +110,7 @@ def _require_new(provider: Provider, spec: ClusterSpec) -> None:
 
 
 def finish(
-    place: Platform,
+    platform: Platform,
     spec: ClusterSpec,
     console: Reporter,
     *,
@@ -131,23 +131,23 @@ def finish(
     """
     if merge:
         publishing.require_writable(spec.name)
-    surroundings.require_usable_engine(place.engine, spec)
-    guard = functools.partial(_require_no_data, place.provider, spec, console, delete_data)
-    fresh, existing = find_existing(place.provider, spec, console, guard)
-    asked = spec = _as_recorded(place, spec) if existing else _checked(place, spec, console)
-    reset = find_reset(place.provider.nodes(spec.name), existing) if existing else {}
-    images = _node_images(place, spec, console, source, {**existing, **reset})
+    surroundings.require_usable_docker(platform.docker, spec)
+    guard = functools.partial(_require_no_data, platform.provider, spec, console, delete_data)
+    fresh, existing = find_existing(platform.provider, spec, console, guard)
+    asked = spec = _as_recorded(platform, spec) if existing else _checked(platform, spec, console)
+    reset = find_reset(platform.provider.nodes(spec.name), existing) if existing else {}
+    images = _node_images(platform, spec, console, source, {**existing, **reset})
     watch = cpu.Stopwatch()
     unwritten: list[KubedrillError] = []
     theirs = UserManifests(manifests, console)
     try:
         if fresh:
             spec = spec.with_version(next(iter(images.stores)))
-            _make_network(place, spec, images, {"install": "by hand"} if bare else {})
-        cluster = attach(place.provider, spec.name)
-        then_restore = _wake(place, cluster, existing, reset, console, left) if existing else None
+            _make_network(platform, spec, images, {"install": "by hand"} if bare else {})
+        cluster = attach(platform.provider, spec.name)
+        then_restore = _wake(platform, cluster, existing, reset, console, left) if existing else None
         with_lines = replace(cluster, spec=user_settings.add_lines(cluster.spec, spec))
-        steps = bring_up(place, with_lines, images, console, existing)
+        steps = bring_up(platform, with_lines, images, console, existing)
         steps.reset = reset
         steps.plane_files = [*user_settings.list_files(spec, existing), *(plane_files(spec) if plane_files else ())]
         steps.suspect = fault_journals.suspect(left, cluster.limit(_SUSPECTED))
@@ -155,47 +155,47 @@ def finish(
             steps.once_serving = once_serving or theirs.apply_early
         if bare:
             steps.bare()
-            surroundings.tell_open_ports(place.provider, place.engine, spec, console)
-            return attach(place.provider, spec.name)
+            surroundings.tell_open_ports(platform.provider, platform.docker, spec, console)
+            return attach(platform.provider, spec.name)
         with unproven_builds.on_trial(images.built if fresh else None, asked, keep=keep):
             steps.run(publishing.publisher(cluster, merge, unwritten))
     except BaseException as error:
-        _clean_up(place.provider, spec.name, console, error, keep=keep or bool(existing))
+        _clean_up(platform.provider, spec.name, console, error, keep=keep or bool(existing))
         raise
-    taken, cluster = watch.taken(), attach(place.provider, spec.name)
+    taken, cluster = watch.taken(), attach(platform.provider, spec.name)
     if then_restore is None:
-        _record(place, spec, cluster, taken)
+        _record(platform, spec, cluster, taken)
     else:
         then_restore(cluster)
-        cluster = _equip(place.provider, cluster, existing, console, unwritten)
-    _install_add_ons(place, spec, cluster, existing, console)
+        cluster = _equip(platform.provider, cluster, existing, console, unwritten)
+    _install_add_ons(platform, spec, cluster, existing, console)
     if cluster.upgrading:
         console.say(f"{spec.name} has an {record.describe(spec.name, 'upgrade', cluster.upgrading)}")
-    surroundings.tell_open_ports(place.provider, place.engine, spec, console)
+    surroundings.tell_open_ports(platform.provider, platform.docker, spec, console)
     if unwritten:
         raise publishing.not_updated(spec.name, unwritten[0])
     theirs.finish(cluster)
     return cluster
 
 
-def _as_recorded(place: Platform, spec: ClusterSpec) -> ClusterSpec:
+def _as_recorded(platform: Platform, spec: ClusterSpec) -> ClusterSpec:
     """Return the spec with the Kubernetes version that the existing cluster has."""
-    return spec.with_version(record.load(place.provider, spec.name).spec.version())
+    return spec.with_version(record.load(platform.provider, spec.name).spec.version())
 
 
-def _checked(place: Platform, spec: ClusterSpec, console: Reporter) -> ClusterSpec:
+def _checked(platform: Platform, spec: ClusterSpec, console: Reporter) -> ClusterSpec:
     """Raise if the host cannot run a new cluster. Return its spec with subnets that are free."""
     spec = _with_suitable_default(spec)
-    surroundings.require_limits(place.engine, spec, console)
-    surroundings.require_image(place.engine, spec, console)
+    surroundings.require_limits(platform.docker, spec, console)
+    surroundings.require_image(platform.docker, spec, console)
     surroundings.tell_vm_driver(spec, console)
-    built = build.is_built(place.engine, spec.wanted_kubernetes())
+    built = build.is_built(platform.docker, spec.wanted_kubernetes())
     if not built:
         system_errors.require_writable(paths.cache())
-        surroundings.require_willing_engine(place.engine, place.missing)
+        surroundings.require_willing_docker(platform.docker, platform.missing)
         console.say("nodes must be built first. If you have a saved build, press Ctrl-C: invoke build --load FILE")
-    surroundings.require_room(place.engine, spec, built=built)
-    return surroundings.with_free_subnets(spec, console, surroundings.computer(place.engine, spec))
+    surroundings.require_room(platform.docker, spec, built=built)
+    return surroundings.with_free_subnets(spec, console, surroundings.read_docker_host(platform.docker, spec))
 
 
 def _with_suitable_default(spec: ClusterSpec) -> ClusterSpec:
@@ -224,32 +224,32 @@ def require_supported_skew(spec: ClusterSpec, kubernetes: str) -> None:
         )
 
 
-def own_kubelet(place: Platform, key: str, kubernetes: str, console: Reporter, *, prefer: str) -> Bundle:
+def own_kubelet(platform: Platform, key: str, kubernetes: str, console: Reporter, *, prefer: str) -> Bundle:
     """Return the binaries for a worker that has its own version. Build or fetch them if they are missing."""
-    bundle = build.binaries(place.engine, kubernetes, place.missing, console.say, prefer=prefer)
+    bundle = build.binaries(platform.docker, kubernetes, platform.missing, console.say, prefer=prefer)
     console.say(f"{key} gets the kubelet {bundle.version}")
     return bundle
 
 
 def _node_images(
-    place: Platform, spec: ClusterSpec, console: Reporter, source: str, existing: Mapping[str, Node]
+    platform: Platform, spec: ClusterSpec, console: Reporter, source: str, existing: Mapping[str, Node]
 ) -> NodeImages:
     """Return the images for new nodes. Those of an existing cluster get the image store of its other nodes."""
-    images = ensure_node_images(place, spec, console, source=source)
+    images = ensure_node_images(platform, spec, console, source=source)
     version = next(iter(images.stores))
     kubelets = {}
     for key, settings in spec.nodes.items():
         if settings.kubernetes and f"{spec.name}-{key}" not in existing:
             wanted = versions.of_worker(settings.kubernetes, version)
-            kubelets[key] = own_kubelet(place, key, wanted, console, prefer=images.source)
+            kubelets[key] = own_kubelet(platform, key, wanted, console, prefer=images.source)
     images = replace(images, kubelets=kubelets)
-    if existing and isinstance(place.provider, ProviderHooks):
-        return node_specs.with_store(images, place.provider.stores(spec.name), spec.version())
+    if existing and isinstance(platform.provider, ProviderHooks):
+        return node_specs.with_store(images, platform.provider.stores(spec.name), spec.version())
     return images
 
 
 def _wake(
-    place: Platform,
+    platform: Platform,
     cluster: Cluster,
     existing: dict[str, Node],
     reset: dict[str, Node],
@@ -263,7 +263,7 @@ def _wake(
 
     kept = {**existing, **reset}
     running = len(cluster.running()) == len(kept)
-    if len(existing) == cluster.spec.computers() and not (running and outage.answers(cluster)):
+    if len(existing) == cluster.spec.count_nodes() and not (running and outage.answers(cluster)):
         # The cluster was stopped, or needs repair. At first its API still reports the nodes as they were before, so
         # wait for new reports.
         lifecycle.start_and_wait(cluster, console, left=left)
@@ -273,32 +273,34 @@ def _wake(
         # A reset takes a member out of etcd. `find_existing` has asked etcd for its quorum then.
         outage.require_api(cluster)
     before = lost_volumes.before_replacement(cluster, kept)
-    return lambda repaired: lost_volumes.after_replacement(place.engine, repaired, kept, before, console)
+    return lambda repaired: lost_volumes.after_replacement(platform.docker, repaired, kept, before, console)
 
 
-def _record(place: Platform, spec: ClusterSpec, cluster: Cluster, taken: cpu.Taken) -> None:
+def _record(platform: Platform, spec: ClusterSpec, cluster: Cluster, taken: cpu.Taken) -> None:
     """Add the bring-up of a new cluster to the history, and note that the cluster was ready."""
     from kubedrill.results import history
 
-    machine = surroundings.computer(place.engine, spec).words()
+    machine = surroundings.read_docker_host(platform.docker, spec).words()
     history.append(history.of_bring_up(spec, taken, machine, made=cluster.made))
     if spec.kind.elsewhere:
-        known = record.load(place.provider, spec.name)
-        record.save(place.provider, known, replace(known, was_ready=True))
+        known = record.load(platform.provider, spec.name)
+        record.save(platform.provider, known, replace(known, was_ready=True))
 
 
 def _install_add_ons(
-    place: Platform, spec: ClusterSpec, cluster: Cluster, existing: Mapping[str, Node], console: Reporter
+    platform: Platform, spec: ClusterSpec, cluster: Cluster, existing: Mapping[str, Node], console: Reporter
 ) -> None:
     """Install volumes and network policies, and if the spec asks for them, MetalLB and hollow nodes."""
     from kubedrill.clusters.add_ons import applications
 
-    applications.provide(cluster, place.engine, [node for node in cluster.nodes if node.name not in existing], console)
+    applications.provide(
+        cluster, platform.docker, [node for node in cluster.nodes if node.name not in existing], console
+    )
     # On an older cluster with flags, the user may have removed these pods.
     if spec.imported.is_kubeadms or (user_settings.has_any(spec) and not existing):
         applications.await_running(cluster, console)
     if spec.load_balancer:
-        applications.provide_addresses(cluster, addresses(place.provider, spec.name), console)
+        applications.provide_addresses(cluster, addresses(platform.provider, spec.name), console)
     if spec.hollow:
         from kubedrill.clusters.add_ons import hollow_nodes, upstream
         from kubedrill.results import history
@@ -308,7 +310,7 @@ def _install_add_ons(
             spec, cluster.nodes, Kube(cluster.admin_conf(), timeout=cluster.limit(5)), console, kwok
         )
         if not existing:
-            machine = surroundings.computer(place.engine, spec).words()
+            machine = surroundings.read_docker_host(platform.docker, spec).words()
             history.append(history.of_bring_up(spec, taken, machine, made=cluster.made, name=history.HOLLOW))
 
 
@@ -358,34 +360,36 @@ def _equip(
     return replace(cluster, adding="")
 
 
-def ensure_node_images(place: Platform, spec: ClusterSpec, console: Reporter, *, source: str = "auto") -> NodeImages:
+def ensure_node_images(platform: Platform, spec: ClusterSpec, console: Reporter, *, source: str = "auto") -> NodeImages:
     """Return what the nodes of a cluster are made of. Build the parts that are missing."""
-    there = place.provider.network(spec.name)
+    there = platform.provider.network(spec.name)
     own = there.metadata.get(record.SOURCE, "") if there else ""
     wanted = versions.exact(spec.kubernetes) if there else spec.wanted_kubernetes()
     settings = unproven_builds.settings(spec)
-    built = build.ensure(place.engine, wanted, place.missing, console.say, source=source, prefer=own, settings=settings)
-    surroundings.require_proxy(place.engine, spec, built.store.parts)
+    built = build.ensure(
+        platform.docker, wanted, platform.missing, console.say, source=source, prefer=own, settings=settings
+    )
+    surroundings.require_proxy(platform.docker, spec, built.store.parts)
     make: Mapping[str, Callable[[], NodeImages]] = {
         CONTAINERS: lambda: replace(
-            node_specs.of_containers(built, place.missing, surroundings.computer(place.engine, spec)),
-            proxy=proxy.of_engine(place.engine.info()),
+            node_specs.of_containers(built, platform.missing, surroundings.read_docker_host(platform.docker, spec)),
+            proxy=proxy.of_docker(platform.docker.info()),
             built=built,
         ),
-        VMS: lambda: node_specs.of_vms(place.engine, built, console, driver_of(spec, there)),
+        VMS: lambda: node_specs.of_vms(platform.docker, built, console, driver_of(spec, there)),
         PODS: lambda: node_specs.of_pods(built, spec.host_cluster.image),
     }
     return make[spec.provider]()
 
 
 def bring_up(
-    place: Platform, cluster: Cluster, made: NodeImages, console: Reporter, existing: dict[str, Node]
+    platform: Platform, cluster: Cluster, made: NodeImages, console: Reporter, existing: dict[str, Node]
 ) -> BringUp:
     """Prepare the steps that make a cluster match its spec. The caller runs them."""
     return BringUp(
         spec=cluster.spec,
-        addresses=addresses(place.provider, cluster.spec.name),
-        provider=place.provider,
+        addresses=addresses(platform.provider, cluster.spec.name),
+        provider=platform.provider,
         made=made,
         api_port=cluster.api_port,
         api_host=cluster.api_host,
@@ -395,12 +399,12 @@ def bring_up(
     )
 
 
-def _make_network(place: Platform, spec: ClusterSpec, made: NodeImages, unfinished: Mapping[Task, str]) -> None:
-    provider = place.provider
+def _make_network(platform: Platform, spec: ClusterSpec, made: NodeImages, unfinished: Mapping[Task, str]) -> None:
+    provider = platform.provider
     own = provider.settings(spec, made.image) if isinstance(provider, ProviderHooks) else {}
     # Hold the lock until the network exists: two processes at once would choose the same subnet.
     with in_turn("networks"):
-        subnet = surroundings.node_subnet(provider, place.engine, spec)
+        subnet = surroundings.node_subnet(provider, platform.docker, spec)
         api = (
             Endpoint(facts.free_port())
             if spec.kind.publishes_ports and record.PROXY not in own

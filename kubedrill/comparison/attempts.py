@@ -10,7 +10,7 @@ from kubedrill.judge import failovers, outages, recoveries
 from kubedrill.judge.measurement import Measurement
 from kubedrill.judge.ranking import Quantity
 from kubedrill.judge.words import requirement_sentences as words
-from kubedrill.results.run import LaneFigures, Run, Window
+from kubedrill.results.run import ProbeFigures, Run, Window
 
 
 def list_figures(run: Run) -> dict[Quantity, Measurement]:
@@ -35,7 +35,7 @@ def list_figures(run: Run) -> dict[Quantity, Measurement]:
     return found
 
 
-def _measure_probe(figures: LaneFigures) -> Iterator[tuple[str, Measurement]]:
+def _measure_probe(figures: ProbeFigures) -> Iterator[tuple[str, Measurement]]:
     """Yield the recovery from each fault, and the longest outage from its start to the next."""
     faults = [recovery for recovery in figures.recoveries if recovery.after == "fault"]
     if not faults:
@@ -47,7 +47,7 @@ def _measure_probe(figures: LaneFigures) -> Iterator[tuple[str, Measurement]]:
             yield f"longest outage after fault {recovery.fault}", outage
 
 
-def _measure_outage(figures: LaneFigures, window: Window | None, fault: int) -> Measurement:
+def _measure_outage(figures: ProbeFigures, window: Window | None, fault: int) -> Measurement:
     gaps = outages.counted(figures, window)
     longest = outages.measure_longest(gaps, fault)
     if any(gap.bad and figures.is_unfinished(gap.end) for gap in gaps):

@@ -10,7 +10,7 @@ CONTAINERS, VMS, PODS = "docker", "vagrant", "kubernetes"
 
 
 @dataclass(frozen=True)
-class Kind:
+class NodeKind:
     """Nodes of one provider.
 
     Args:
@@ -37,8 +37,8 @@ class Kind:
     ipv6: bool = False
 
 
-KINDS: Mapping[str, Kind] = {
-    CONTAINERS: Kind(
+KINDS: Mapping[str, NodeKind] = {
+    CONTAINERS: NodeKind(
         "containers",
         publishes_ports=True,
         shares_kernel=True,
@@ -48,6 +48,6 @@ KINDS: Mapping[str, Kind] = {
         sizes=True,
         ipv6=True,
     ),
-    VMS: Kind("VMs", virtual=True, upgrades=True, checkpoints=True, sizes=True),
-    PODS: Kind("pods", elsewhere=True, external_etcd=True),
+    VMS: NodeKind("VMs", virtual=True, upgrades=True, checkpoints=True, sizes=True),
+    PODS: NodeKind("pods", elsewhere=True, external_etcd=True),
 }

@@ -22,7 +22,7 @@ from pydantic import (
 from kubedrill.config import config_file, foreign, ipv6, versions
 from kubedrill.config.component_settings import ExtraVolume, ExtraVolumes, Imported
 from kubedrill.config.differences import describe_differences
-from kubedrill.config.node_kinds import CONTAINERS, KINDS, Kind
+from kubedrill.config.node_kinds import CONTAINERS, KINDS, NodeKind
 from kubedrill.config.node_kinds import PODS as IN_PODS
 from kubedrill.config.node_settings import (
     REGION,
@@ -278,7 +278,7 @@ class ClusterSpec(Frozen):
         return nodes
 
     @property
-    def kind(self) -> Kind:
+    def kind(self) -> NodeKind:
         """What the nodes are, and what they can."""
         return KINDS[self.provider]
 
@@ -303,7 +303,7 @@ class ClusterSpec(Frozen):
         """Return the names of machines with external etcd: etcd-1, etcd-2, etcd-3. Empty if etcd is stacked."""
         return tuple(f"etcd-{number + 1}" for number in range(ETCD_MEMBERS if self.etcd == "external" else 0))
 
-    def computers(self) -> int:
+    def count_nodes(self) -> int:
         """Return the number of nodes, machines of etcd, and the load balancer of several control planes."""
         return len(self.node_keys()) + len(self.etcd_keys()) + (self.control_planes > 1)
 

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, Described, Map, OnNode, Plan
+from kubedrill.faults.model import ANY_CONTROL_PLANE, ClusterView, Command, Described, OnNode, Plan
 from kubedrill.kube.network import to_yaml
 
 
@@ -37,7 +37,7 @@ class Reserved(Described):
         ]
         return cls(("--filename=-",), to_yaml(named), manifest)
 
-    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         names = f"--ignore-not-found {shlex.join(self.names)}"
         found = f'found=$(kubectl --request-timeout=10s get --output name {names}) && echo $found && [ -z "$found" ]'
         gone = Command.shell(ANY_CONTROL_PLANE, found, stdin=self.listed)

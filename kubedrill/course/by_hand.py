@@ -96,7 +96,7 @@ def _addresses(cluster: Cluster) -> str:
     return " ".join(f"http://{address}:{workload.PORT}" for address in found)
 
 
-def take_in(place: Platform, cluster: Cluster, console: Reporter) -> Cluster:
+def take_in(platform: Platform, cluster: Cluster, console: Reporter) -> Cluster:
     """Give a cluster that works what `up` gives to others, and allow all tasks. Return its new handle."""
     spec = cluster.spec
     planes = of_role(cluster.nodes, "control-plane")
@@ -110,10 +110,10 @@ def take_in(place: Platform, cluster: Cluster, console: Reporter) -> Cluster:
     for node in of_role(cluster.nodes, *KUBERNETES):
         node.write([File(JOINED, "")])
     losses.mark_cluster({node.name: node for node in planes})
-    host = host_name.address(planes[0], addresses(place.provider, spec.name).gateway, away=bool(cluster.proxy))
+    host = host_name.address(planes[0], addresses(platform.provider, spec.name).gateway, away=bool(cluster.proxy))
     host_name.add_to_coredns(Kube(cluster.admin_conf(), timeout=cluster.limit(5)), host)
-    known = record.load(place.provider, spec.name)
-    record.save(place.provider, known, known.ended("install"))
+    known = record.load(platform.provider, spec.name)
+    record.save(platform.provider, known, known.ended("install"))
     publishing.add(spec.name, cluster.admin_conf(), cluster.server, cluster.proxy)
-    applications.provide(cluster, place.engine, cluster.nodes, console)
-    return attach(place.provider, spec.name)
+    applications.provide(cluster, platform.docker, cluster.nodes, console)
+    return attach(platform.provider, spec.name)

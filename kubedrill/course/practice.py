@@ -23,7 +23,7 @@ from kubedrill.course.questions import ask
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.faults.errors import FaultRefused
 from kubedrill.faults.injection import heal, inject
-from kubedrill.faults.model import Fault, Map, Plan, PutBack
+from kubedrill.faults.model import ClusterView, Fault, Plan, PutBack
 from kubedrill.faults.undo import whole_cluster
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.faults.undo.steps import KeepEdits
@@ -62,7 +62,7 @@ class Unnamed:
     def __str__(self) -> str:
         return f"the lab {self.lab}"
 
-    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         """Return the plans of the fault, without their undo at the end of the block.
 
         The undo also takes back the learner's attempts at a fix, and keeps a copy of them.
@@ -267,7 +267,7 @@ def _uncompiled(cluster: Cluster, labs: Sequence[Repair]) -> list[str]:
 def _save(cluster: Cluster, lab: str, console: Reporter) -> None:
     journal, mark = Journal.of(cluster.spec.name), secrets.token_hex(4)
     journal.write(journal.entry(mark, f"the lab {lab}", "", (), (), PutBack(f"lab-{mark}")))
-    checkpoints.create(clusters.lab(console).provider, cluster, f"lab-{mark}", console)
+    checkpoints.create(clusters.local_platform(console).provider, cluster, f"lab-{mark}", console)
 
 
 def _await_symptom(cluster: Cluster, repair: Repair) -> None:

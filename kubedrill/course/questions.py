@@ -21,7 +21,7 @@ from kubedrill.faults.model import ANY_CONTROL_PLANE, Command
 from kubedrill.images.nodes.store import HELLO
 from kubedrill.kube.network import to_yaml
 from kubedrill.providers import speed
-from kubedrill.providers.base import Computers
+from kubedrill.providers.base import ClusterNodes
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import CheckResult, until
 from kubedrill.terminal import terminal_text
@@ -46,7 +46,7 @@ _NO_RESPONSE = re.compile(
 _REASON = re.compile(r"^Error from server \(\w+\): ")
 
 
-def ask(cluster: Computers, name: str, question: Question, *, within: float = WITHIN) -> CheckResult:
+def ask(cluster: ClusterNodes, name: str, question: Question, *, within: float = WITHIN) -> CheckResult:
     """Return whether a user's wish is fulfilled, and what was seen.
 
     Args:
@@ -133,7 +133,7 @@ def _relapse(run: Callable[[], Result], seconds: float) -> str:
 class _NewPods:
     """The pods of one question: one on each of its nodes."""
 
-    def __init__(self, cluster: Computers, name: str, question: Question) -> None:
+    def __init__(self, cluster: ClusterNodes, name: str, question: Question) -> None:
         self._cluster, self._question, self._mark = cluster, question, secrets.token_hex(4)
         nodes = [on_cluster(f"{{{node}}}", name) for node in question.pods]
         self._nodes = {f"ask-{self._mark}-{number}": node for number, node in enumerate(nodes, 1)}

@@ -30,7 +30,7 @@ def await_health(cluster: Cluster, console: Reporter) -> Cluster:
         TimedOut: the cluster stays unhealthy.
     """
     name = cluster.spec.name
-    there = clusters.attach(clusters.lab(console).provider, name)  # a restore replaces the nodes
+    there = clusters.attach(clusters.local_platform(console).provider, name)  # a restore replaces the nodes
     until(
         lambda: practice.unhealthy(there),
         lambda wrong: (not wrong, "; ".join(wrong)),

@@ -10,19 +10,19 @@ from typing import Any
 
 from kubedrill.course.tools import IN_IMAGES
 from kubedrill.faults.changes import Objects, Script
-from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, Map, Plan
+from kubedrill.faults.model import ANY_CONTROL_PLANE, ClusterView, Command, Plan
 from kubedrill.faults.perform import on_a_control_plane
 from kubedrill.judge import outages
 from kubedrill.kube.network import to_yaml
 from kubedrill.probes import in_pod
-from kubedrill.providers.base import Computers
-from kubedrill.results.run import Gap, Lane, Sample
+from kubedrill.providers.base import ClusterNodes
+from kubedrill.results.run import Gap, ProbeInfo, Sample
 from kubedrill.scenario import workload
 from kubedrill.system.wait import until
 
 NAMESPACE, WEB, CUSTOMER = "shop", "web", "customer"
 _INTERVAL = 0.2
-_PROBE = Lane("web", "the shop", _INTERVAL, "service", "new")
+_PROBE = ProbeInfo("web", "the shop", _INTERVAL, "service", "new")
 # Seconds in which a request may still be open, whose line is not in the log yet.
 _OPEN = 1.0
 # Fewer late responses within some seconds, without a refused request, say more about the host than about a repair.
@@ -54,7 +54,7 @@ deleted=$(date --date "$(printf %s "$space" | jq -r .metadata.deletionTimestamp)
 
 @dataclass(frozen=True)
 class _Shop(Objects):
-    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         undo = (Command.shell(ANY_CONTROL_PLANE, _REMOVE, timeout=90),)
         return tuple(replace(plan, undo=undo) for plan in super().plans(cluster, mark))
 
@@ -67,7 +67,7 @@ def application() -> Objects:
     return _Shop(to_yaml([space, *there]))
 
 
-def open_for_business(cluster: Computers) -> str:
+def open_for_business(cluster: ClusterNodes) -> str:
     """Wait until the shop serves, and return the address of its Service."""
     where = f"kubectl --namespace {NAMESPACE}"
     script = (
@@ -83,7 +83,7 @@ def customer(node: str, address: str) -> Script:
     It is no pod, so it needs neither the API nor a kubelet, and no learner takes it for the cause.
     """
     host = f"[{address}]" if ":" in address else address
-    arguments = shlex.join(in_pod.arguments([in_pod.PodLane(_PROBE, f"http://{host}/")], _OPEN))
+    arguments = shlex.join(in_pod.arguments([in_pod.PodProbe(_PROBE, f"http://{host}/")], _OPEN))
     end = f"! systemctl is-active --quiet {_UNIT} || systemctl stop {_UNIT}; rm -f {_LOG}"
     start = (
         f"systemd-run --quiet --collect --unit={_UNIT} --description='Measures downtime for kubedrill course' "
@@ -93,7 +93,7 @@ def customer(node: str, address: str) -> Script:
     return Script(node, f"{end}; touch {_LOG}; {start}", end)
 
 
-def await_customer(cluster: Computers, node: str) -> None:
+def await_customer(cluster: ClusterNodes, node: str) -> None:
     """Wait until the customer's last three requests have succeeded."""
     until(
         lambda: _samples(cluster, node, 0.0)[-3:],
@@ -104,7 +104,7 @@ def await_customer(cluster: Computers, node: str) -> None:
     )
 
 
-def missed(cluster: Computers, node: str, since: float, end: float) -> tuple[Gap, ...]:
+def missed(cluster: ClusterNodes, node: str, since: float, end: float) -> tuple[Gap, ...]:
     """Return when the shop did not respond to its customer between two moments, in seconds since the first.
 
     Args:
@@ -127,11 +127,11 @@ def missed(cluster: Computers, node: str, since: float, end: float) -> tuple[Gap
     return tuple(gap for gap in outages.gaps(asked, _INTERVAL, last, 0.0) if gap.bad and counts(gap))
 
 
-def _samples(cluster: Computers, node: str, since: float) -> Sequence[Sample]:
+def _samples(cluster: ClusterNodes, node: str, since: float) -> Sequence[Sample]:
     """Return the customer's requests. In a lab that an older kubedrill began, the customer is a static pod."""
     script = (
         f"if [ -e {_LOG} ]; then systemctl is-active --quiet {_UNIT} && sed 's/^/- stdout F /' {_LOG}; "
         f"else cat {in_pod.LOGS}/{NAMESPACE}_{CUSTOMER}-*/*/*.log; fi"
     )
     lines = cluster.node(node).run(["sh", "-c", script], show=False, timeout=60).stdout.splitlines(keepends=True)
-    return in_pod.parse(lines, since).lanes.get(_PROBE.name, ())
+    return in_pod.parse(lines, since).probes.get(_PROBE.name, ())

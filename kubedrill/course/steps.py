@@ -9,7 +9,7 @@ from pathlib import Path
 from kubedrill.course.catalogue import on_cluster
 from kubedrill.faults.model import ANY_CONTROL_PLANE, Command
 from kubedrill.faults.perform import on_a_control_plane
-from kubedrill.providers.base import Computers
+from kubedrill.providers.base import ClusterNodes
 from kubedrill.system.shell import Result
 
 # Seconds. `kubeadm upgrade` restarts each static pod.
@@ -45,7 +45,7 @@ def changes(step: str) -> list[tuple[str, str]]:
 
 
 def run(
-    cluster: Computers, name: str, step: str, *, first: str = "", check: bool = True, limit: float = _LONGEST
+    cluster: ClusterNodes, name: str, step: str, *, first: str = "", check: bool = True, limit: float = _LONGEST
 ) -> Result:
     """Run a step on the node that it names, else on a control plane.
 

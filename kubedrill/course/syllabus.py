@@ -44,7 +44,7 @@ _WORDS = {
 
 
 @dataclass(frozen=True)
-class Command:
+class LessonCommand:
     """Command of a lesson.
 
     Args:
@@ -76,7 +76,7 @@ class Lesson:
     title: Mapping[str, str]
     question: Mapping[str, str]
     answer: Mapping[str, str]
-    commands: Sequence[Command]
+    commands: Sequence[LessonCommand]
     minutes: float
     labs: Sequence[str] = ()
 
@@ -147,7 +147,7 @@ def for_cluster(lesson: Lesson, name: str) -> Lesson:
 def _lesson(data: Mapping[str, Any], part: Mapping[str, str]) -> Lesson:
     name = data["name"]
     commands = tuple(
-        Command(
+        LessonCommand(
             entry["run"],
             _spoken(entry, "see", f"{name}: {entry['run']}"),
             entry["expect"],

@@ -114,8 +114,8 @@ def _metallb(cluster: Cluster, console: Reporter) -> Sequence[Fault]:
 
 def _packages(cluster: Cluster, console: Reporter) -> Sequence[Fault]:
     """Offer the next Kubernetes version to apt, and load its images. Only the lab's checkpoint takes them away."""
-    place, wanted = clusters.lab(console), versions.next_minor(versions.minor_of(cluster.spec.version()))
-    _, bundle = build.upgrade_bundle(place.engine, wanted, place.missing, console.say, prefer=cluster.source)
+    platform, wanted = clusters.local_platform(console), versions.next_minor(versions.minor_of(cluster.spec.version()))
+    _, bundle = build.upgrade_bundle(platform.docker, wanted, platform.missing, console.say, prefer=cluster.source)
     with cache.workplace(paths.cache()) as directory:
         for node in of_role(cluster.nodes, *KUBERNETES):
             upgrade.carry_images(node, bundle, directory)

@@ -14,7 +14,7 @@ from kubedrill.clusters.cluster import Cluster
 from kubedrill.dashboard import etcd
 from kubedrill.dashboard.follow import Follower
 from kubedrill.dashboard.hub import Hub
-from kubedrill.dashboard.state import SECTIONS, Computer, State
+from kubedrill.dashboard.state import SECTIONS, NodeState, State
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.kube.objects import Object
@@ -108,7 +108,7 @@ class Feed:
         try:
             found = cluster.attach(self._provider, self._name)
             nodes = tuple(
-                Computer(node.name, node.role, node.address, _state(node), found.spec.zone_of(node.name))
+                NodeState(node.name, node.role, node.address, _state(node), found.spec.zone_of(node.name))
                 for node in found.nodes
             )
         except NotFound:
@@ -122,7 +122,7 @@ class Feed:
             self._disconnect()  # the API endpoint has moved: a load balancer was added or removed
         self._cluster = found
         self._about()
-        self._next(lambda state: state.with_computers(nodes, began), "nodes")
+        self._next(lambda state: state.with_machines(nodes, began), "nodes")
         if self._access is None:
             self._connect(found)
         if self._access is not None:
@@ -156,7 +156,7 @@ class Feed:
             about["kubernetes"] = self._cluster.spec.version()
         self._hub.publish("cluster", about)
 
-    def _ask(self, found: Cluster, way: Access, nodes: tuple[Computer, ...]) -> None:
+    def _ask(self, found: Cluster, way: Access, nodes: tuple[NodeState, ...]) -> None:
         planes = [node for node in found.nodes if node.role == "control-plane"]
         urls = ["", *(f"https://{node.address}:6443" for node in planes)]
         said = list(self._asking.map(lambda url: _ready(way, url), urls))

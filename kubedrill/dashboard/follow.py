@@ -7,7 +7,7 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
-from kubedrill.dashboard.lanes import STEP, LaneTail
+from kubedrill.dashboard.probes import STEP, ProbeTail
 from kubedrill.faults.model import Power
 from kubedrill.faults.undo.journal import Entry, Journal
 from kubedrill.judge.words import sentences
@@ -23,7 +23,7 @@ class Follower:
         self._cluster, self._runs, self._journal = cluster, runs, journal
         self._directory: Path | None = None
         self._live: Live | None = None
-        self._tails: dict[str, tuple[LaneTail, int]] = {}
+        self._tails: dict[str, tuple[ProbeTail, int]] = {}
 
     def look(self, now: float) -> dict[str, Any]:
         """Return the state of the drill and the active faults, as data for the page.
@@ -62,7 +62,7 @@ class Follower:
 
     def _shown(self, told: Live, directory: Path, status: str, reason: str, now: float) -> dict[str, Any]:
         for probe in told.lanes:
-            tail, at = self._tails.get(probe.name, (LaneTail(), 0))
+            tail, at = self._tails.get(probe.name, (ProbeTail(), 0))
             with contextlib.suppress(OSError), (directory / "samples" / f"{probe.name}.jsonl").open("rb") as file:
                 file.seek(at)
                 data = file.read()

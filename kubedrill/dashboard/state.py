@@ -25,7 +25,7 @@ _VIEWS: Mapping[str, Callable[[Object], Any]] = {
 
 
 @dataclass(frozen=True)
-class Computer:
+class NodeState:
     """A node as its provider sees it. `state` is running, stopped, paused or gone."""
 
     name: str
@@ -72,14 +72,14 @@ class State:
         api: the state of the API endpoint; None before the first poll.
         servers: {node name: state} of each control plane's own API server.
         etcd: why etcd could not be asked; empty if it was.
-        polled_at: when the poll of `computers` began, in seconds since 1970.
+        polled_at: when the poll of `machines` began, in seconds since 1970.
         members_read: when the poll of `members` began.
         struck: {node name: when a fault began to kill, stop or pause it}.
     """
 
     objects: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
     lost: Mapping[str, str] = field(default_factory=dict)
-    computers: tuple[Computer, ...] = ()
+    machines: tuple[NodeState, ...] = ()
     api: Answering | None = None
     servers: Mapping[str, Answering] = field(default_factory=dict)
     members: tuple[Member, ...] = ()
@@ -105,14 +105,14 @@ class State:
         """Note that the watch of a kind does not reach the API. Its known objects stay."""
         return replace(self, lost={**self.lost, kind: why})
 
-    def with_computers(self, computers: tuple[Computer, ...], read: float = math.inf) -> State:
+    def with_machines(self, machines: tuple[NodeState, ...], read: float = math.inf) -> State:
         """Replace the nodes that the provider sees. No API server responds on a node that is off."""
         servers = dict(self.servers)
-        for node in computers:
+        for node in machines:
             server = servers.get(node.name)
             if server and server.answers and node.state != "running":
                 servers[node.name] = Answering(False, read, f"its node is {node.state}")
-        return replace(self, computers=computers, polled_at=read, servers=servers)
+        return replace(self, machines=machines, polled_at=read, servers=servers)
 
     def with_etcd(self, members: tuple[Member, ...], why: str, read: float = math.inf) -> State:
         """Replace the members of etcd, or the reason why etcd could not be asked."""
@@ -139,7 +139,7 @@ def nodes(state: State) -> list[dict[str, Any]]:
     """Return the nodes as rows: first the provider's, each with its Node object, then those that only the API knows."""
     known: dict[str, NodeView] = {node.name: node for node in state.objects.get("nodes", {}).values()}
     rows = []
-    for machine in state.computers:
+    for machine in state.machines:
         node = known.pop(machine.name, None)
         row = {**asdict(machine), "node": asdict(node) if node else None}
         is_outdated = _last_failure(state, machine.name) > state.polled_at
@@ -164,7 +164,7 @@ def _last_failure(state: State, node: str) -> float:
 
 def _members(state: State) -> list[Member]:
     """Return the members of etcd. The loss of one member can change the role of every other."""
-    off = {node.name for node in state.computers if node.state != "running"}
+    off = {node.name for node in state.machines if node.state != "running"}
     is_outdated = False
     for member in state.members:
         died_since = member.node in off and member.role != "no response"

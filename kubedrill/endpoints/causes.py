@@ -42,7 +42,7 @@ FAULTS = dict(zip(("power", "api-stop", "api-hang", "proxy-down", "cut-off"), Ha
 
 
 @dataclass(frozen=True)
-class Observed:
+class SlowFailover:
     """A failover that took too long. Times are seconds from the fault.
 
     Args:
@@ -94,7 +94,7 @@ def predict(layout: Layout, harm: Harm) -> list[FailoverTime]:
     return times or [FailoverTime(math.inf)]
 
 
-def explain(layout: Layout, seen: Observed) -> list[str]:
+def explain(layout: Layout, seen: SlowFailover) -> list[str]:
     """Return the causes whose predictions agree with a slow failover, or UNKNOWN."""
     times = []
     is_late = seen.moved is None or seen.moved >= _SHARE * seen.failing

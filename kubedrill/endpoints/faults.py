@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from kubedrill.endpoints.layout import CARD
-from kubedrill.faults.model import Command, Computer, Map, Plan, Text, node_name
+from kubedrill.faults.model import ClusterView, Command, NodeView, Plan, Text, node_name
 from kubedrill.faults.network import Partition, drop_arriving, join_plans
 from kubedrill.faults.pods import RemoveStaticPod
 
@@ -31,7 +31,7 @@ class CutLinks(Partition):
     The receiver knows a packet by the sender's network card, whatever its addresses are.
     """
 
-    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         node = cluster.node(node_name(cluster, self.node))
         others = [cluster.node(node_name(cluster, other)) for other in self.others]
         plans = []
@@ -43,7 +43,7 @@ class CutLinks(Partition):
         return (join_plans(plans),)
 
 
-def _match_senders(nodes: list[Computer]) -> list[str]:
+def _match_senders(nodes: list[NodeView]) -> list[str]:
     matches = []
     for node in nodes:
         card = node.run(["cat", f"/sys/class/net/{CARD}/address"], show=False).stdout.strip()

@@ -16,7 +16,7 @@ from kubedrill.endpoints.node_files import ARCHIVE, ENVIRONMENT, FILES, HOME
 from kubedrill.endpoints.syntax import KEEPALIVED, MAIN_FILES
 from kubedrill.errors import OF_CONTAINERS
 from kubedrill.faults.errors import FaultRefused
-from kubedrill.faults.model import Command, Map, Plan, StateIs, Together
+from kubedrill.faults.model import ClusterView, Command, Plan, StateIs, Together
 from kubedrill.faults.undo.steps import FaultStep
 from kubedrill.kube.components.static_manifest import FRESH
 from kubedrill.kube.network import API_PORT
@@ -84,7 +84,7 @@ class SwapEndpoint:
     def __str__(self) -> str:
         return f"swap the load balancer for {self.subject}"
 
-    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         """Return the only plan. Nothing stops before all files have passed their checks."""
         hosts = {cluster.node(host.node).name: host for host in self.layout.hosts}
         balancer = cluster.node(BALANCER).name

@@ -9,7 +9,7 @@ from kubedrill.errors import BuildFailed, CommandFailed
 from kubedrill.host import cache
 from kubedrill.images import digest, workshop
 from kubedrill.providers.base import Node
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.system import paths
 
 # Checks commonly call killall, nc, netstat and wget. apt verifies all packages.
@@ -45,7 +45,7 @@ def fetch_tar(node: Node, say: Callable[[str], None], name: str, script: str, wh
     Raises:
         BuildFailed: the distribution's archive does not respond.
     """
-    image = Engine().inspect_container(node.name)["Image"]
+    image = Docker().inspect_container(node.name)["Image"]
     target = paths.cache() / "packages" / f"{name}-{digest.content_address(image, script)}.tar"
     report = cache.timed(say, f"fetching {what}", f"fetched {what}")
 

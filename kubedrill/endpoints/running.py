@@ -19,7 +19,7 @@ from kubedrill.faults.network import Partition
 from kubedrill.kube.components import loadbalancer
 from kubedrill.kube.network import Addresses
 from kubedrill.probes.access import access
-from kubedrill.probes.http import Endpoint, Link, Unanswered
+from kubedrill.probes.http import Link, SocketAddress, Unanswered
 from kubedrill.results.run import Failover, FaultSpan, Holder
 
 # So many connections meet each API server in use, although probes connect in between.
@@ -65,7 +65,7 @@ class ApiEndpoint:
         return Layout(DEFAULT, self.addresses, hosts, proxies.find(files), planes=planes)
 
     @cached_property
-    def _api(self) -> Endpoint:
+    def _api(self) -> SocketAddress:
         return access(self._cluster.admin_conf()).endpoint()
 
     def list_nodes(self) -> list[str]:

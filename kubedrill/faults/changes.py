@@ -9,10 +9,10 @@ from dataclasses import dataclass
 
 from kubedrill.faults.model import (
     ANY_CONTROL_PLANE,
+    ClusterView,
     Command,
-    Computer,
     Described,
-    Map,
+    NodeView,
     OnNode,
     Plan,
     StateIs,
@@ -58,7 +58,7 @@ class ChangeFile(OnNode):
         if [bool(self.sed), bool(self.text), self.gone].count(True) != 1:
             raise ValueError("give one of: an expression of sed, a text, gone")
 
-    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         node = node_name(cluster, self.node)
         saved, missing = f"{_COPIES}/{mark}", f"{_COPIES}/{mark}.none"
         # Hidden, so that the kubelet does not take the new file for another manifest.
@@ -93,7 +93,7 @@ class ChangeFile(OnNode):
             ),
         )
 
-    def _repaired(self, node: Computer, saved: str) -> str:
+    def _repaired(self, node: NodeView, saved: str) -> str:
         """Return the command that succeeds if a static pod runs as before: each restart delays the next one.
 
         The kubelet may have missed that its manifest was repaired, so the process must have all of its flags.
@@ -149,7 +149,7 @@ class ChangeObject(OnNode):
             safe_name(kind, "kind")
             safe_name(name, "object")
 
-    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         node, saved = node_name(cluster, self.node), f"{_COPIES}/{mark}"
         kubectl = f"kubectl --request-timeout=10s --namespace {self.namespace}"
         # The API gives these anew.
@@ -224,7 +224,7 @@ class Objects(Described):
     sentence = "apply objects to the cluster"
     manifest: str
 
-    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         there = "found=$(kubectl --request-timeout=10s get --ignore-not-found -o name -f -)"
         gone = Command.shell(ANY_CONTROL_PLANE, f'{there} && test -z "$found"', stdin=self.manifest)
         delete = ("kubectl", "delete", "--ignore-not-found", "--timeout=50s", "-f", "-")

@@ -13,8 +13,8 @@ from ipaddress import ip_address
 
 from kubedrill.config import ipv6
 from kubedrill.faults import targets
-from kubedrill.faults.model import Command, Described, Map, OnNodes, Place, Plan, StateIs, Together, node_name
-from kubedrill.providers.base import KUBERNETES, Computers
+from kubedrill.faults.model import ClusterView, Command, Described, NodeRef, OnNodes, Plan, StateIs, Together, node_name
+from kubedrill.providers.base import KUBERNETES, ClusterNodes
 
 # Milliseconds. With more, TCP gives up, and a partition is the same.
 MAX_DELAY = 10_000
@@ -36,7 +36,7 @@ class SlowNetwork(OnNodes):
     """
 
     name = "slow network"
-    others: tuple[Place, ...]
+    others: tuple[NodeRef, ...]
     milliseconds: float
     jitter: float = 0
 
@@ -49,7 +49,7 @@ class SlowNetwork(OnNodes):
         ends = (", ".join(map(str, side)) for side in (self.nodes, self.others))
         return f"delay packets from {' to '.join(ends)} by {_told(self.milliseconds, self.jitter)}"
 
-    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         near = list(dict.fromkeys(node_name(cluster, node) for node in self.nodes))
         far = [cluster.node(node_name(cluster, other)) for other in self.others]
         addresses = sorted({other.address for other in far if other.name not in near})
@@ -82,13 +82,13 @@ class SlowService(Described):
     service: str
     milliseconds: float
     jitter: float = 0
-    nodes: tuple[Place, ...] = ()
+    nodes: tuple[NodeRef, ...] = ()
     addresses: tuple[str, ...] = ()
     node_ports: tuple[tuple[int, str], ...] = ()
     pods: tuple[str, ...] = ()
 
     @classmethod
-    def of(cls, cluster: Computers, service: str, milliseconds: float, jitter: float = 0) -> SlowService:
+    def of(cls, cluster: ClusterNodes, service: str, milliseconds: float, jitter: float = 0) -> SlowService:
         """Return the fault for the Service NAMESPACE/NAME, as the API has it now.
 
         Raises:
@@ -111,7 +111,7 @@ class SlowService(Described):
     def __str__(self) -> str:
         return f"delay packets to the Service {self.service} by {_told(self.milliseconds, self.jitter)}"
 
-    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         rules = [f"delay {match}" for match in service_matches(self.addresses, self.node_ports, self.pods)]
         nodes = [node_name(cluster, node) for node in self.nodes]
         return (_plan(nodes, rules, self.milliseconds, self.jitter, mark),)

@@ -32,7 +32,7 @@ from kubedrill.faults.perform import await_before, holds, mend, perform, verify
 from kubedrill.faults.undo import older_entries
 from kubedrill.kube import client
 from kubedrill.kube.components.static_manifest import FRESH, SettingsClash
-from kubedrill.providers.base import Computers
+from kubedrill.providers.base import ClusterNodes
 from kubedrill.system import endings
 
 if TYPE_CHECKING:  # callers pass the journal: this module needs only its types
@@ -44,7 +44,7 @@ _Step = TypeVar("_Step")
 
 @must_be_entered
 def inject(
-    fault: Fault, cluster: Computers, journal: Journal, tell: Tell = lambda _: None, *, note: Tell | None = None
+    fault: Fault, cluster: ClusterNodes, journal: Journal, tell: Tell = lambda _: None, *, note: Tell | None = None
 ) -> Iterator[Entry]:
     """Inject a fault for as long as the block runs, then undo it.
 
@@ -127,7 +127,7 @@ def going_back(whole: ClusterUndo, journal: Journal, back: Callable[[], None]) -
 
 
 def heal(
-    cluster: Computers,
+    cluster: ClusterNodes,
     journal: Journal,
     tell: Tell = lambda _: None,
     whole: Callable[[ClusterUndo], None] | None = None,
@@ -178,7 +178,7 @@ def _only_mine(journal: Journal) -> None:
         )
 
 
-def require_no_clash(cluster: Computers, *faults: Fault) -> None:
+def require_no_clash(cluster: ClusterNodes, *faults: Fault) -> None:
     """Raise FaultRefused if a setting of the user's is in the way of one of these faults. Nothing is changed.
 
     A drill with several faults calls this first, so that it does not stop half-way.
@@ -187,14 +187,14 @@ def require_no_clash(cluster: Computers, *faults: Fault) -> None:
         _list_plans(fault, cluster, secrets.token_hex(4))
 
 
-def _list_plans(fault: Fault, cluster: Computers, mark: str) -> tuple[Plan, ...]:
+def _list_plans(fault: Fault, cluster: ClusterNodes, mark: str) -> tuple[Plan, ...]:
     try:
         return plans_of(fault, cluster, mark)
     except SettingsClash as clash:
         raise FaultRefused(clash.what, evidence=clash.evidence, todo=clash.todo) from clash
 
 
-def _require_healable(fault: Fault, cluster: Computers, plan: Plan, *, is_nested: bool) -> None:
+def _require_healable(fault: Fault, cluster: ClusterNodes, plan: Plan, *, is_nested: bool) -> None:
     """Raise FaultRefused if a check that must hold after the undo does not hold now.
 
     Args:
@@ -219,7 +219,7 @@ def _lacks_api(check: Check, seen: str) -> bool:
     return uses_api and (client.unanswered(seen) or "was refused" in seen)
 
 
-def _choose(fault: Fault, cluster: Computers, mark: str, *, is_nested: bool) -> Plan:
+def _choose(fault: Fault, cluster: ClusterNodes, mark: str, *, is_nested: bool) -> Plan:
     """Return the first plan of a fault that is possible here.
 
     Raises:
@@ -259,7 +259,7 @@ def _choose(fault: Fault, cluster: Computers, mark: str, *, is_nested: bool) -> 
 
 def _heal_own(
     entry: Entry,
-    cluster: Computers,
+    cluster: ClusterNodes,
     journal: Journal,
     tell: Tell,
     note: Tell,
@@ -283,7 +283,7 @@ def _not_healed(entry: Entry, why: Exception, ended_by: BaseException | None) ->
 
 def _undo(
     entry: Entry,
-    cluster: Computers,
+    cluster: ClusterNodes,
     journal: Journal,
     note: Tell,
     whole: Callable[[ClusterUndo], None] | None = None,

@@ -165,10 +165,10 @@ class Target:
         return f"{self.node} ({self.role}{': ' + self.why if self.why else ''})"
 
 
-Place = str | Target
+NodeRef = str | Target
 
 
-class Computer(Runs, Protocol):
+class NodeView(Runs, Protocol):
     """View of a node, for plans. A plan may run commands that change nothing."""
 
     @property
@@ -177,10 +177,10 @@ class Computer(Runs, Protocol):
         ...
 
 
-class Map(Protocol):
+class ClusterView(Protocol):
     """Read-only view of a cluster, for plans. kubedrill.clusters.cluster.Cluster is one."""
 
-    def node(self, name: str) -> Computer:
+    def node(self, name: str) -> NodeView:
         """Return a node by its full name, or by its name without the cluster's name.
 
         Raises:
@@ -224,7 +224,7 @@ class OnNode(Described):
     """
 
     sentence = Text("{self.name} on {self.node}")
-    node: Place
+    node: NodeRef
 
     @property
     def subject(self) -> str:
@@ -235,7 +235,7 @@ class OnNode(Described):
         """Return what to do to the node with this host name. The call changes nothing."""
         raise NotImplementedError(f"{type(self).__name__} has neither plan() nor plans()")
 
-    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         """Return the plan for the node (see `Fault`)."""
         return (self.plan(node_name(cluster, self.node)),)
 
@@ -244,7 +244,7 @@ class OnNode(Described):
 class OnNodes(Described):
     """Base of faults that affect several nodes."""
 
-    nodes: tuple[Place, ...]
+    nodes: tuple[NodeRef, ...]
 
     @property
     def subject(self) -> str:
@@ -268,7 +268,7 @@ class Fault(Protocol):
         """Names of the affected nodes or objects."""
         ...
 
-    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         """Return plans with the same effect, the best one first. The call changes nothing.
 
         Args:
@@ -281,24 +281,24 @@ class Fault(Protocol):
         ...
 
 
-def plans_of(fault: Fault, cluster: Map, mark: str) -> tuple[Plan, ...]:
+def plans_of(fault: Fault, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
     """Return the plans of a fault. Users' faults may define or override them under the released name `ways`."""
     found: tuple[Plan, ...] = (getattr(fault, "ways", None) or fault.plans)(cluster, mark)
     return found
 
 
-def node_name(cluster: Map, place: Place) -> str:
+def node_name(cluster: ClusterView, node_ref: NodeRef) -> str:
     """Return the full host name of a node that is given by a short name or as a target.
 
     Raises:
         NotFound: the cluster has no such node.
     """
-    return cluster.node(place.node if isinstance(place, Target) else place).name
+    return cluster.node(node_ref.node if isinstance(node_ref, Target) else node_ref).name
 
 
-def named(*places: Place) -> str:
+def named(*nodes: NodeRef) -> str:
     """Join the names of nodes with commas, without the roles."""
-    return ", ".join(place.node if isinstance(place, Target) else place for place in places)
+    return ", ".join(node.node if isinstance(node, Target) else node for node in nodes)
 
 
 def to_data(action: Action | Check | ClusterUndo) -> dict[str, Any]:
@@ -362,7 +362,7 @@ def _listed(data: Any) -> list[Any]:
 
 
 @dataclass(frozen=True)
-class LeftOut:
+class NotUndone:
     """A fault that is not undone at the end of its block, for a negative control.
 
     The fault stays in the journal until `invoke heal`. If the injection fails half-way, the undo runs at once, as for
@@ -384,7 +384,7 @@ class LeftOut:
     def __str__(self) -> str:
         return f"{self.fault} (not healed, on purpose)"
 
-    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         """Return the plans of the fault, without their undo at the end of the block."""
         return tuple(replace(plan, left_out=True) for plan in plans_of(self.fault, cluster, mark))
 

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import Literal
 
 from kubedrill.config import ipv6
-from kubedrill.faults.model import Command, Map, OnNode, OnNodes, Place, Plan, StateIs, Text, node_name
+from kubedrill.faults.model import ClusterView, Command, NodeRef, OnNode, OnNodes, Plan, StateIs, Text, node_name
 from kubedrill.kube.network import API_PORT
 
 Direction = Literal["both", "in", "out"]
@@ -38,7 +38,7 @@ class Partition(OnNode):
     """
 
     name = "partition"
-    others: tuple[Place, ...]
+    others: tuple[NodeRef, ...]
     direction: Direction = "both"
 
     def __post_init__(self) -> None:
@@ -49,7 +49,7 @@ class Partition(OnNode):
         way = {"both": "", "in": " (incoming packets only)", "out": " (outgoing packets only)"}[self.direction]
         return f"cut {self.node} off from {', '.join(map(str, self.others))}{way}"
 
-    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         node = node_name(cluster, self.node)
         others = [cluster.node(node_name(cluster, other)) for other in self.others]
         addresses = sorted({other.address for other in others if other.name != node})
@@ -87,7 +87,7 @@ class PacketLoss(OnNode):
         if not 0 < self.percent <= 100:
             raise ValueError(f"packet loss must be more than 0 % and at most 100 %, not {self.percent}")
 
-    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         """Return two plans: netem, or an nftables rule that draws a random number for each packet."""
         node = node_name(cluster, self.node)
         rule = f"iifname {_CARDS} numgen random mod 10000 < {round(self.percent * 100)} drop"
@@ -147,7 +147,7 @@ class DropForward(OnNodes):
     def __str__(self) -> str:
         return f"drop all packets that {', '.join(map(str, self.nodes))} should forward"
 
-    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         nodes = [node_name(cluster, node) for node in self.nodes]
         rule = f"FORWARD -m comment --comment {self.comment}-{mark} -j DROP"
         gone = f'rules=$(iptables -w -S FORWARD) && ! echo "$rules" | grep -q -- -{mark}'
@@ -176,7 +176,7 @@ class SilenceConnections(OnNodes):
     name = "silence connections"
     sentence = Text("silence the open connections to the API on {self.subject}")
 
-    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         # A connection that begins under these rules gets a mark, which is another for each injection.
         new = f"0x{mark}"
         spared = ("ip saddr 127.0.0.1 accept", "ip6 saddr ::1 accept")

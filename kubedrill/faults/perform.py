@@ -22,7 +22,7 @@ from kubedrill.faults.model import (
 from kubedrill.faults.undo.steps import FaultStep, NotYet, RunsAsWritten
 from kubedrill.kube.components import etcd
 from kubedrill.providers import speed
-from kubedrill.providers.base import Computers, Node
+from kubedrill.providers.base import ClusterNodes, Node
 from kubedrill.providers.control_planes import NoControlPlane as NoControlPlane
 from kubedrill.providers.control_planes import is_running, run_on_any
 from kubedrill.providers.control_planes import running_control_planes as running_control_planes
@@ -41,7 +41,7 @@ _BEFORE = 30
 _DONE = {"kill": "stopped", "stop": "stopped", "start": "running", "pause": "paused", "resume": "running"}
 
 
-def perform(cluster: Computers, action: Action | Together) -> str:
+def perform(cluster: ClusterNodes, action: Action | Together) -> str:
     """Run an action once. A node that is in the wanted state already is left alone.
 
     Returns:
@@ -66,7 +66,7 @@ def perform(cluster: Computers, action: Action | Together) -> str:
     return ""
 
 
-def _perform_step(cluster: Computers, step: FaultStep) -> str:
+def _perform_step(cluster: ClusterNodes, step: FaultStep) -> str:
     if step.node != ANY_CONTROL_PLANE:
         return step.perform(cluster.node(step.node))
     *others, last = running_control_planes(cluster)
@@ -76,7 +76,7 @@ def _perform_step(cluster: Computers, step: FaultStep) -> str:
     return step.perform(last)
 
 
-def _switch(cluster: Computers, action: Power) -> None:
+def _switch(cluster: ClusterNodes, action: Power) -> None:
     node = cluster.node(action.node)
     state = node.state()
     if state == _DONE[action.do]:
@@ -88,7 +88,7 @@ def _switch(cluster: Computers, action: Power) -> None:
     do[action.do]()
 
 
-def mend(cluster: Computers, action: Action) -> str:
+def mend(cluster: ClusterNodes, action: Action) -> str:
     """Run an action of an undo, repeat it until it works, and return what `perform` returns.
 
     Nothing happens if the node is missing, or if the node is stopped and the damage ended with that.
@@ -109,7 +109,7 @@ def mend(cluster: Computers, action: Action) -> str:
     )
 
 
-def verify(cluster: Computers, check: Check) -> None:
+def verify(cluster: ClusterNodes, check: Check) -> None:
     """Wait until a check holds.
 
     Nothing is checked if the node is missing, or if the node is stopped and the damage ended with that.
@@ -130,7 +130,7 @@ def verify(cluster: Computers, check: Check) -> None:
     )
 
 
-def await_before(cluster: Computers, check: Check) -> CheckResult:
+def await_before(cluster: ClusterNodes, check: Check) -> CheckResult:
     """Return whether a check holds before a fault. A component may just be starting, so it gets some seconds."""
     try:
         return until(
@@ -145,7 +145,7 @@ def await_before(cluster: Computers, check: Check) -> CheckResult:
         return False, "; ".join(error.evidence).removeprefix("last seen: ")
 
 
-def holds(cluster: Computers, check: Check) -> CheckResult:
+def holds(cluster: ClusterNodes, check: Check) -> CheckResult:
     """Return whether a check holds right now, and what was seen.
 
     Raises:
@@ -166,7 +166,7 @@ def holds(cluster: Computers, check: Check) -> CheckResult:
     return result.status == 0, f"{check}: exit status {result.status} {' '.join(result.output.split())[-200:]}".strip()
 
 
-def running_members(cluster: Computers) -> list[Node]:
+def running_members(cluster: ClusterNodes) -> list[Node]:
     """Return the running nodes that have a member of etcd.
 
     Raises:
@@ -178,7 +178,7 @@ def running_members(cluster: Computers) -> list[Node]:
     return found
 
 
-def on_a_control_plane(cluster: Computers, command: Command, *, check: bool = True) -> Result:
+def on_a_control_plane(cluster: ClusterNodes, command: Command, *, check: bool = True) -> Result:
     """Run a command on the first control plane on which it works. If there is none, the result is the last one's.
 
     Raises:
@@ -192,7 +192,7 @@ def _on_any(nodes: Sequence[Node], command: Command, check: bool) -> Result:
     return run_on_any(nodes, command.argv, stdin=command.stdin, timeout=command.timeout, check=check)
 
 
-def _run(cluster: Computers, command: Command, check: bool = True) -> Result:
+def _run(cluster: ClusterNodes, command: Command, check: bool = True) -> Result:
     command = replace(command, timeout=speed.limit(command.timeout, cluster.slow))
     if command.node == CONTROL_PLANES:
         return [_on(node, command, check) for node in running_control_planes(cluster)][-1]
@@ -206,7 +206,7 @@ def _on(node: Node, command: Command, check: bool) -> Result:
     return node.run(list(command.argv), stdin=command.stdin or None, check=check, timeout=command.timeout)
 
 
-def _needless(cluster: Computers, action: Action | Check) -> bool:
+def _needless(cluster: ClusterNodes, action: Action | Check) -> bool:
     """Return whether a node needs no undo: it is missing, or it is stopped and the damage ended with that."""
     if action.node in (ANY_CONTROL_PLANE, ANY_MEMBER, CONTROL_PLANES):
         return False

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, Map, OnNode, Plan, StateIs, Text
+from kubedrill.faults.model import ANY_CONTROL_PLANE, ClusterView, Command, OnNode, Plan, StateIs, Text
 from kubedrill.faults.undo.steps import KeepEdits
 from kubedrill.kube.components import static_manifest
 from kubedrill.kube.components.static_manifest import MANIFESTS as MANIFESTS
@@ -29,7 +29,7 @@ class RemoveStaticPod(OnNode):
     safe_fields = ("component",)
     component: str
 
-    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         (plan,) = super().plans(cluster, mark)
         node = cluster.node(self.subject)
         static_manifest.find(node, self.component)  # with a copy beside the manifest, the pod would go on

@@ -8,9 +8,9 @@ from ipaddress import ip_address
 
 from kubedrill.faults import targets
 from kubedrill.faults.delay import EACH_FAMILY, service_matches
-from kubedrill.faults.model import Command, Described, Map, Place, Plan, StateIs, Text, Together, node_name
+from kubedrill.faults.model import ClusterView, Command, Described, NodeRef, Plan, StateIs, Text, Together, node_name
 from kubedrill.faults.targets import ServiceAddresses
-from kubedrill.providers.base import KUBERNETES, Computers
+from kubedrill.providers.base import KUBERNETES, ClusterNodes
 
 
 @dataclass(frozen=True)
@@ -27,11 +27,11 @@ class ServiceDown(Described):
     name = "Service down"
     sentence = Text("close and refuse connections to the Service {self.service}")
     service: str
-    nodes: tuple[Place, ...]
+    nodes: tuple[NodeRef, ...]
     at: ServiceAddresses
 
     @classmethod
-    def of(cls, cluster: Computers, service: str) -> ServiceDown:
+    def of(cls, cluster: ClusterNodes, service: str) -> ServiceDown:
         """Return the fault for the Service NAMESPACE/NAME, as the API has it now.
 
         Raises:
@@ -45,7 +45,7 @@ class ServiceDown(Described):
         """Name of the Service."""
         return self.service
 
-    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         nodes, chain = [node_name(cluster, node) for node in self.nodes], f"KUBEDRILL-DOWN-{mark}"
         nat = "$ipt -w -t nat"
         inject = [

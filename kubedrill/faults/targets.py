@@ -14,7 +14,7 @@ from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, Target
 from kubedrill.faults.perform import on_a_control_plane, running_members
 from kubedrill.kube.components import loadbalancer
 from kubedrill.kube.components.etcd import ETCDCTL
-from kubedrill.providers.base import Computers
+from kubedrill.providers.base import ClusterNodes
 
 _CSV = "http://127.0.0.1:8404/;csv"
 
@@ -23,7 +23,7 @@ class NoTarget(KubedrillError):
     """No node has the role right now, or no node could be asked."""
 
 
-def etcd_leader(cluster: Computers) -> Target:
+def etcd_leader(cluster: ClusterNodes) -> Target:
     """Return the node whose member of etcd is the leader. Any member that answers may name the leader.
 
     Raises:
@@ -65,7 +65,7 @@ def leader_address(status: str) -> str:
     return (addresses.get(newest["Status"].get("leader")) or "") if newest else ""
 
 
-def lease_holder(cluster: Computers, lease: str) -> Target:
+def lease_holder(cluster: ClusterNodes, lease: str) -> Target:
     """Return the node whose component holds a lease in kube-system.
 
     Args:
@@ -80,7 +80,7 @@ def lease_holder(cluster: Computers, lease: str) -> Target:
     return _known(cluster, node, f"holder of the lease {lease}", f"the lease says {holder or 'nothing'}")
 
 
-def labelled(cluster: Computers, selector: str) -> tuple[Target, ...]:
+def labelled(cluster: ClusterNodes, selector: str) -> tuple[Target, ...]:
     """Return the nodes that have some labels, in the order of the cluster.
 
     Args:
@@ -96,7 +96,7 @@ def labelled(cluster: Computers, selector: str) -> tuple[Target, ...]:
     return tuple(Target(node, f"has the label {selector}") for node in nodes)
 
 
-def in_zone(cluster: Computers, zone: str) -> tuple[Target, ...]:
+def in_zone(cluster: ClusterNodes, zone: str) -> tuple[Target, ...]:
     """Return the Kubernetes nodes of a zone. Errors are those of `labelled`."""
     return tuple(Target(node.node, f"is in {zone}") for node in labelled(cluster, f"{ZONE}={zone}"))
 
@@ -116,7 +116,7 @@ class ServiceAddresses:
     listeners: tuple[tuple[str, int], ...] = ()
 
 
-def service(cluster: Computers, name: str) -> ServiceAddresses:
+def service(cluster: ClusterNodes, name: str) -> ServiceAddresses:
     """Return where clients reach the Service NAMESPACE/NAME.
 
     Raises:
@@ -152,7 +152,7 @@ def _endpoints(slices: Sequence[Mapping[str, Any]]) -> Iterator[tuple[str, list[
                 yield endpoint["addresses"][0], ports
 
 
-def behind_balancer(cluster: Computers) -> tuple[Target, ...]:
+def behind_balancer(cluster: ClusterNodes) -> tuple[Target, ...]:
     """Return the control planes to which the load balancer sends connections, in the order of its configuration.
 
     Raises:
@@ -188,7 +188,7 @@ def backends(csv: str) -> dict[str, str]:
     return {name: "SPARED" if (word, weight) == ("UP", "0") else word for name, (word, weight) in words.items()}
 
 
-def _kubectl(cluster: Computers, *arguments: str) -> str:
+def _kubectl(cluster: ClusterNodes, *arguments: str) -> str:
     command = Command(ANY_CONTROL_PLANE, ("kubectl", "--request-timeout=10s", *arguments), timeout=30)
     try:
         return on_a_control_plane(cluster, command).stdout
@@ -196,7 +196,7 @@ def _kubectl(cluster: Computers, *arguments: str) -> str:
         raise NoTarget("the API could not be read", evidence=[str(error)]) from error
 
 
-def _known(cluster: Computers, node: str, role: str, why: str) -> Target:
+def _known(cluster: ClusterNodes, node: str, role: str, why: str) -> Target:
     try:
         return Target(cluster.node(node).name, role, why)
     except NotFound as error:

@@ -7,7 +7,18 @@ from dataclasses import dataclass
 
 from kubedrill.clusters.add_ons import services
 from kubedrill.clusters.container_images import registry as registries
-from kubedrill.faults.model import Command, Map, OnNode, OnNodes, Place, Plan, StateIs, Text, node_name, safe_name
+from kubedrill.faults.model import (
+    ClusterView,
+    Command,
+    NodeRef,
+    OnNode,
+    OnNodes,
+    Plan,
+    StateIs,
+    Text,
+    node_name,
+    safe_name,
+)
 
 _DIRECTORY = re.compile(r"/etc/kubernetes/kubedrill-[a-z]+")
 # The part of the grammar of image names that drills need: https://pkg.go.dev/github.com/distribution/reference
@@ -72,7 +83,7 @@ class VisitingImage(OnNodes):
         if not _IMAGE.fullmatch(self.image):
             raise ValueError(f"{self.image!r} is not a full image name with a tag")
 
-    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         nodes = [node_name(cluster, node) for node in self.nodes]
         there = f"found=$({listed(self.image)})"
         lacks = tuple(Command.shell(node, f'{there} && test -z "$found"') for node in nodes)
@@ -110,7 +121,7 @@ class VisitingRegistry(OnNode):
 
     name = "visiting registry"
     registries: tuple[str, ...]
-    asking: tuple[Place, ...]
+    asking: tuple[NodeRef, ...]
     source: str
 
     def __post_init__(self) -> None:
@@ -120,7 +131,7 @@ class VisitingRegistry(OnNode):
     def __str__(self) -> str:
         return f"let {self.subject} run the registries {', '.join(self.registries)} for a while"
 
-    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         node = node_name(cluster, self.node)
         nodes = [node_name(cluster, node) for node in self.asking]
         units = " ".join(f"kubedrill-registry@{name}.service" for name in self.registries)

@@ -9,14 +9,14 @@ from kubedrill.clusters.data import node_data
 from kubedrill.clusters.data.node_data import NoSurvey, Survey
 from kubedrill.faults.errors import FaultRefused
 from kubedrill.kube import namespaces
-from kubedrill.providers.base import Computers
+from kubedrill.providers.base import ClusterNodes
 
 # The namespaces of drills and of their probes.
 OWN = (namespaces.DRILLS, namespaces.PROBES)
 _FRESH = "run the drill on a new cluster: invoke scenario NAME --fresh"
 
 
-def evicted(cluster: Computers, node: str, pods: Collection[str] | None = None) -> list[str]:
+def evicted(cluster: ClusterNodes, node: str, pods: Collection[str] | None = None) -> list[str]:
     """Return what users lose if all pods of a node are evicted: files in emptyDir volumes, pods without a controller.
 
     Args:
@@ -50,7 +50,7 @@ def summary(found: Sequence[str]) -> str:
     return f"{'; '.join(found)}; {_FRESH}" if found else "none"
 
 
-def require_evictable(cluster: Computers, node: str, fault: str) -> None:
+def require_evictable(cluster: ClusterNodes, node: str, fault: str) -> None:
     """Raise if users lose something when all pods of a node are evicted.
 
     Raises:

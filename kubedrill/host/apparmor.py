@@ -11,7 +11,7 @@ import shlex
 from collections.abc import Sequence
 from pathlib import Path, PurePosixPath
 
-from kubedrill.host.finding import Finding
+from kubedrill.host.finding import DoctorFinding
 
 # One directory for each loaded profile. Every user can read these, unlike the list in
 # apparmor/profiles. The files in /etc/apparmor.d would mislead: they may be empty or disabled.
@@ -42,7 +42,7 @@ def confined_servers() -> tuple[str, ...]:
     return tuple(sorted(names))
 
 
-def findings(profiles: Sequence[str]) -> list[Finding]:
+def findings(profiles: Sequence[str]) -> list[DoctorFinding]:
     """Return the doctor's warning about these profiles; no row if there are none."""
     if not profiles:
         return []
@@ -53,7 +53,7 @@ def findings(profiles: Sequence[str]) -> list[Finding]:
         "such pods may fail with 'Permission denied'; to unload until the next boot, "
         f"which leaves your machine's own {servers} unconfined: {commands}"
     )
-    return [Finding("AppArmor", found, "warn", follows)]
+    return [DoctorFinding("AppArmor", found, "warn", follows)]
 
 
 def _server(profile: str) -> str:

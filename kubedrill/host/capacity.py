@@ -56,7 +56,7 @@ def needs(spec: ClusterSpec, *, built: bool = False) -> tuple[int, int]:
         )
     memory = spec.control_planes * CONTROL_PLANE_MIB + spec.workers * WORKER_MIB + balancers * BALANCER_MIB + HOST_MIB
     memory += len(spec.etcd_keys()) * ETCD_MIB + math.ceil(spec.hollow * HOLLOW_MIB)
-    nodes = spec.computers()
+    nodes = spec.count_nodes()
     return memory, nodes * NODE_DISK_MIB + (0 if built else BUILD_DISK_MIB)
 
 

@@ -19,7 +19,7 @@ _TRIES = 5
 _LATE = 1.0
 
 
-class Reading(NamedTuple):
+class ClockReading(NamedTuple):
     """This host's clocks at one moment, in seconds.
 
     Args:
@@ -33,9 +33,9 @@ class Reading(NamedTuple):
     wall: float
 
 
-def read() -> Reading:
+def read() -> ClockReading:
     """Read all clocks."""
-    return Reading(time.clock_gettime(_SINCE_BOOT), time.monotonic(), time.time())
+    return ClockReading(time.clock_gettime(_SINCE_BOOT), time.monotonic(), time.time())
 
 
 @dataclass(frozen=True)
@@ -72,7 +72,7 @@ class Jump(NamedTuple):
 class RunClock:
     """The clock of a run. It begins when it is created, and runs on while the host sleeps."""
 
-    def __init__(self, read: Callable[[], Reading] = read) -> None:
+    def __init__(self, read: Callable[[], ClockReading] = read) -> None:
         self._read, self._lock = read, threading.Lock()
         self._first = read()
         self._stretches = [Stretch(0.0, 0.0, 0.0, self._first.wall)]

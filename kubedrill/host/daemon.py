@@ -6,7 +6,7 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from kubedrill.errors import EngineUnavailable, TimedOut
+from kubedrill.errors import DaemonUnavailable, TimedOut
 from kubedrill.system.wait import Clock, until
 
 
@@ -28,13 +28,13 @@ def wait_for(
         within: seconds to wait at most.
 
     Raises:
-        EngineUnavailable: the service does not answer in time, or its process ended.
+        DaemonUnavailable: the service does not answer in time, or its process ended.
     """
 
-    def unavailable(what: str) -> EngineUnavailable:
+    def unavailable(what: str) -> DaemonUnavailable:
         lines = log.read_text(errors="replace").splitlines()[-15:] if log and log.exists() else []
         see = f"see the whole log: {log}" if log else f"see: journalctl -u {unit}"
-        return EngineUnavailable(what, evidence=lines, todo=[see])
+        return DaemonUnavailable(what, evidence=lines, todo=[see])
 
     def read() -> bool:
         answered, status = answers(), ended()

@@ -14,7 +14,7 @@ from typing import Any
 
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.config.versions import OFFICIAL
-from kubedrill.errors import CommandFailed, EngineUnavailable
+from kubedrill.errors import CommandFailed, DaemonUnavailable
 from kubedrill.host import apparmor, prerequisites
 from kubedrill.host import facts as host
 from kubedrill.host.capacity import (
@@ -28,8 +28,8 @@ from kubedrill.host.capacity import (
     preflight,
 )
 from kubedrill.host.docker import base_images, docker_check, docker_socket
-from kubedrill.host.docker.docker_host import Computer
-from kubedrill.host.finding import Finding
+from kubedrill.host.docker.docker_host import DockerHost
+from kubedrill.host.finding import DoctorFinding
 from kubedrill.host.finding import Level as Level
 from kubedrill.host.go import go_toolchain
 from kubedrill.host.kernel import Feature
@@ -38,9 +38,9 @@ from kubedrill.system import shell, system_errors
 
 __all__ = [
     "OFFICIAL",
-    "EngineInfo",
+    "DockerInfo",
+    "DoctorFinding",
     "Facts",
-    "Finding",
     "examine",
     "exit_code",
     "inotify_needs",
@@ -55,7 +55,7 @@ NODE_CAPABILITIES = frozenset({"SYS_ADMIN", "NET_ADMIN", "NET_RAW", "MKNOD", "SE
 TINY_MODULE = "golang.org/x/text"
 NEED_LINUX = "VMs need a machine that runs Linux"
 
-EngineInfo = Callable[[], Mapping[str, Any] | None]
+DockerInfo = Callable[[], Mapping[str, Any] | None]
 Unreachable = Callable[[], tuple[str, ...]]
 
 
@@ -64,7 +64,7 @@ class Facts:
     """Facts about this host from which `judge` decides. All sizes are in MiB.
 
     Args:
-        engine: the answer of `docker info`. None if Docker does not answer.
+        docker: the answer of `docker info`. None if Docker does not answer.
         missing_capabilities: capabilities that Docker lacks. None if unknown.
         no_vms: why this host can have no nodes in VMs. Empty if everything that they need is installed or can be
             installed.
@@ -77,7 +77,7 @@ class Facts:
         uses_virtualbox: whether `vm.driver: auto` takes VirtualBox.
     """
 
-    engine: Mapping[str, Any] | None
+    docker: Mapping[str, Any] | None
     kernel: str
     cgroup: int
     missing_capabilities: tuple[str, ...] | None
@@ -100,7 +100,7 @@ class Facts:
     uses_virtualbox: bool = False
 
 
-def exit_code(findings: Sequence[Finding]) -> int:
+def exit_code(findings: Sequence[DoctorFinding]) -> int:
     """Return 1 if a finding says that `invoke up` cannot work, else 0."""
     return int(any(finding.verdict == "fail" for finding in findings))
 
@@ -108,49 +108,49 @@ def exit_code(findings: Sequence[Finding]) -> int:
 def examine(
     spec: ClusterSpec | None,
     *,
-    engine_info: EngineInfo,
+    engine_info: DockerInfo,
     built: bool = False,
     network: bool = True,
     unreachable: Unreachable | None = None,
-    nodes: Computer | None = None,
-) -> list[Finding]:
+    nodes: DockerHost | None = None,
+) -> list[DoctorFinding]:
     """Examine this host and judge it. This takes a few seconds and changes nothing.
 
     Args:
         nodes: the host on which nodes will run. None: this one, as far as it runs Linux.
         engine_info: returns the answer of `docker info`. If Docker does not answer, returns None or raises
-            EngineUnavailable.
+            DaemonUnavailable.
         network: whether to check that the sources of builds answer.
         unreachable: returns the sites of official packages that do not answer. None: do not check them.
     """
     if nodes is None and (docker_socket.remote_host() or not host.is_linux()):
         found = ": ".join(["no Docker daemon responds", *docker_socket.failure()])
-        return [Finding("engine", found, "fail", "; ".join(docker_check.remedies()))]
+        return [DoctorFinding("engine", found, "fail", "; ".join(docker_check.remedies()))]
     seen = look(engine_info, network=network, unreachable=unreachable, nodes=nodes)
     return judge(spec or ClusterSpec(), seen, built=built)
 
 
 def look(
-    engine_info: EngineInfo,
+    engine_info: DockerInfo,
     *,
     network: bool = True,
     unreachable: Unreachable | None = None,
-    nodes: Computer | None = None,
+    nodes: DockerHost | None = None,
 ) -> Facts:
     """Collect all facts that `judge` needs, from this host and the one on which nodes will run."""
-    nodes = nodes or Computer()
+    nodes = nodes or DockerHost()
     try:
         info = engine_info()
-    except EngineUnavailable:
+    except DaemonUnavailable:
         info = None
     required = go_toolchain.required_version()
     go = go_toolchain.choose(required, go_toolchain.installed(), {}, may_install=False)
     base = base_images.usable() if network and info else None
     return Facts(
-        engine=info,
+        docker=info,
         kernel=platform.release(),
         cgroup=nodes.cgroup_version(),
-        missing_capabilities=host.engine_missing_capabilities() if nodes.is_this_one else tuple(nodes.lacking()),
+        missing_capabilities=host.missing_docker_capabilities() if nodes.is_this_one else tuple(nodes.lacking()),
         inotify=host.inotify_limits(proc=nodes.proc),
         memory=nodes.memory(),
         disk=free_for_cluster(docker_root(info), nodes.free_disk()),
@@ -177,7 +177,7 @@ def why_no_vms() -> str:
     return setup_vms.unavailable() if host.is_linux() else NEED_LINUX
 
 
-def judge(spec: ClusterSpec, facts: Facts, *, built: bool = False) -> list[Finding]:
+def judge(spec: ClusterSpec, facts: Facts, *, built: bool = False) -> list[DoctorFinding]:
     """Judge the facts for the requested cluster. This function is pure."""
     findings = [*_docker_rows(facts), _inotify_row(spec, facts), *_room_rows(spec, facts, built)]
     findings += [_directories_row(facts.unwritable)]
@@ -187,46 +187,48 @@ def judge(spec: ClusterSpec, facts: Facts, *, built: bool = False) -> list[Findi
     return findings + _build_rows(facts) + _source_rows(facts)
 
 
-def _docker_rows(facts: Facts) -> list[Finding]:
-    cgroup = str((facts.engine or {}).get("CgroupVersion") or facts.cgroup)
+def _docker_rows(facts: Facts) -> list[DoctorFinding]:
+    cgroup = str((facts.docker or {}).get("CgroupVersion") or facts.cgroup)
     follows = "nodes are told to accept cgroup v1" if cgroup == "1" else ""
-    rows = [_docker_row(facts.engine), Finding("cgroup", f"version {cgroup}", "ok", follows)]
+    rows = [_docker_row(facts.docker), DoctorFinding("cgroup", f"version {cgroup}", "ok", follows)]
     missing = facts.missing_capabilities
     if missing is None:
-        return [*rows, Finding("capabilities", "Docker's capabilities cannot be read", "ok")]
+        return [*rows, DoctorFinding("capabilities", "Docker's capabilities cannot be read", "ok")]
     if not missing:
-        return [*rows, Finding("capabilities", "Docker has all, and can run privileged containers", "ok")]
+        return [*rows, DoctorFinding("capabilities", "Docker has all, and can run privileged containers", "ok")]
     found = f"Docker lacks {', '.join(missing)}"
     if needed := sorted(NODE_CAPABILITIES & set(missing)):
         follows = f"systemd in a node needs {', '.join(needed)}: run Docker with them"
-        return [*rows, Finding("capabilities", found, "fail", follows)]
-    return [*rows, Finding("capabilities", found, "ok", "nodes are unprivileged containers without these")]
+        return [*rows, DoctorFinding("capabilities", found, "fail", follows)]
+    return [*rows, DoctorFinding("capabilities", found, "ok", "nodes are unprivileged containers without these")]
 
 
-def _docker_row(info: Mapping[str, Any] | None) -> Finding:
+def _docker_row(info: Mapping[str, Any] | None) -> DoctorFinding:
     if info is None:
         silent = ": ".join(["Docker does not respond", *docker_socket.failure()])
-        return Finding("engine", silent, "fail", "; ".join(docker_check.remedies()))
+        return DoctorFinding("engine", silent, "fail", "; ".join(docker_check.remedies()))
     found = f"Docker {info.get('ServerVersion', '?')} on {info.get('OperatingSystem', '?')}, {info.get('Driver', '?')}"
     if "BuildahVersion" in info:
         follows = "no cluster has run on Podman; to use Docker: unset DOCKER_HOST, then invoke setup"
-        return Finding("engine", f"Podman {info.get('ServerVersion', '?')}", "warn", follows)
+        return DoctorFinding("engine", f"Podman {info.get('ServerVersion', '?')}", "warn", follows)
     if info.get("Driver") == "vfs":
-        return Finding("engine", found, "warn", "vfs copies each image into each node: this is slow and uses much disk")
+        return DoctorFinding(
+            "engine", found, "warn", "vfs copies each image into each node: this is slow and uses much disk"
+        )
     if why := docker_check.unsuitable(info):
-        return Finding("engine", f"{found}: {why}", "fail", "; ".join(docker_check.SETTINGS))
+        return DoctorFinding("engine", f"{found}: {why}", "fail", "; ".join(docker_check.SETTINGS))
     if any("rootless" in str(option) for option in info.get("SecurityOptions") or ()):
-        return Finding("engine", found + ", rootless", "fail", "nodes need a Docker daemon that runs as root")
-    return Finding("engine", f"{found}, {info.get('Architecture', '?')}", "ok")
+        return DoctorFinding("engine", found + ", rootless", "fail", "nodes need a Docker daemon that runs as root")
+    return DoctorFinding("engine", f"{found}, {info.get('Architecture', '?')}", "ok")
 
 
-def _inotify_row(spec: ClusterSpec, facts: Facts) -> Finding:
+def _inotify_row(spec: ClusterSpec, facts: Facts) -> DoctorFinding:
     need = inotify_needs(spec.control_planes + spec.workers)
     found = f"{limits(facts.inotify)}; {describe(spec)} needs {limits(need)}"
-    return Finding("inotify", found, "ok", "nodes raise these limits" if lower(facts.inotify, need) else "")
+    return DoctorFinding("inotify", found, "ok", "nodes raise these limits" if lower(facts.inotify, need) else "")
 
 
-def _room_rows(spec: ClusterSpec, facts: Facts, built: bool) -> list[Finding]:
+def _room_rows(spec: ClusterSpec, facts: Facts, built: bool) -> list[DoctorFinding]:
     memory, disk = needs(spec, built=built)
     have = facts.memory
     rows = (
@@ -234,20 +236,20 @@ def _room_rows(spec: ClusterSpec, facts: Facts, built: bool) -> list[Finding]:
         ("disk", disk, facts.disk, f"{facts.disk} MiB are free"),
     )
     return [
-        Finding(name, f"{found}; {describe(spec)} needs {need}", "ok")
+        DoctorFinding(name, f"{found}; {describe(spec)} needs {need}", "ok")
         if there >= need
-        else Finding(name, f"{found}; {describe(spec)} needs {need}", "fail", "use fewer nodes, or make room")
+        else DoctorFinding(name, f"{found}; {describe(spec)} needs {need}", "fail", "use fewer nodes, or make room")
         for name, need, there, found in rows
     ]
 
 
-def _directories_row(unwritable: Sequence[str]) -> Finding:
+def _directories_row(unwritable: Sequence[str]) -> DoctorFinding:
     if not unwritable:
-        return Finding("folders", "builds, runs and locks can be written", "ok")
-    return Finding("folders", f"cannot be written: {'; '.join(unwritable)}", "fail", system_errors.OTHER_FOLDERS)
+        return DoctorFinding("folders", "builds, runs and locks can be written", "ok")
+    return DoctorFinding("folders", f"cannot be written: {'; '.join(unwritable)}", "fail", system_errors.OTHER_FOLDERS)
 
 
-def _kernel_rows(spec: ClusterSpec, features: Sequence[Feature]) -> list[Finding]:
+def _kernel_rows(spec: ClusterSpec, features: Sequence[Feature]) -> list[DoctorFinding]:
     needed = {"vxlan"} if (spec.network, spec.flannel_backend) == ("flannel", "vxlan") else set()
     needed |= {"nftables"} if spec.proxy_mode == "nftables" else set()
     by_state = {
@@ -258,68 +260,70 @@ def _kernel_rows(spec: ClusterSpec, features: Sequence[Feature]) -> list[Finding
     lacking = sorted(needed & set(by_state["absent"]))
     if lacking:
         follows = f"this cluster needs {', '.join(lacking)}: use flannelBackend host-gw and proxyMode iptables instead"
-        return [Finding("kernel", found, "fail", follows)]
+        return [DoctorFinding("kernel", found, "fail", follows)]
     if by_state["absent"]:
         follows = "faults that need an absent feature are refused"
         if "nfqueue" in by_state["absent"]:
             follows += ", and network policies are not enforced"
-        return [Finding("kernel", found, "warn", follows)]
-    return [Finding("kernel", found, "ok")]
+        return [DoctorFinding("kernel", found, "warn", follows)]
+    return [DoctorFinding("kernel", found, "ok")]
 
 
-def _kvm_row(facts: Facts) -> Finding:
+def _kvm_row(facts: Facts) -> DoctorFinding:
     kvm = facts.kvm
     if facts.uses_virtualbox:
-        return Finding("KVM", "not needed: vm.driver auto takes VirtualBox", "ok")
+        return DoctorFinding("KVM", "not needed: vm.driver auto takes VirtualBox", "ok")
     if kvm.works:
-        return Finding("KVM", kvm.reason, "ok")
+        return DoctorFinding("KVM", kvm.reason, "ok")
     follows = "VMs are emulated, 9 to 30 times slower; containers need no KVM"
     if kvm.remedy:
         follows += f"; for KVM, {kvm.remedy}"
-    return Finding("KVM", kvm.reason, "warn", follows)
+    return DoctorFinding("KVM", kvm.reason, "warn", follows)
 
 
-def _vms_row(facts: Facts) -> Finding:
+def _vms_row(facts: Facts) -> DoctorFinding:
     no_vms = facts.no_vms
     if not no_vms:
-        return Finding("VMs", "possible; to install what VMs need: invoke setup --provider vagrant", "ok")
+        return DoctorFinding("VMs", "possible; to install what VMs need: invoke setup --provider vagrant", "ok")
     if no_vms == NEED_LINUX:
-        return Finding("VMs", no_vms, "warn", "nodes are containers")
+        return DoctorFinding("VMs", no_vms, "warn", "nodes are containers")
     follows = f"nodes are containers; for VMs {setup_vms.OF_ITS_MAKER[0]}"
     if not facts.uses_virtualbox:
         follows += ", and its plugin or VirtualBox"
-    return Finding("VMs", no_vms, "warn", follows)
+    return DoctorFinding("VMs", no_vms, "warn", follows)
 
 
-def _build_rows(facts: Facts) -> list[Finding]:
+def _build_rows(facts: Facts) -> list[DoctorFinding]:
     name, found = go_toolchain.name(facts.go_required), facts.go.found
     if found and facts.go.kind in ("enough", "fetches"):
         more = "" if facts.go.kind == "enough" else f"it fetches {name} as a module when it builds"
-        go = Finding("Go", f"{go_toolchain.name(found.version)} at {found.path}", "ok", more)
+        go = DoctorFinding("Go", f"{go_toolchain.name(found.version)} at {found.path}", "ok", more)
     else:
-        go = Finding("Go", f"{name} is needed, and missing", "ok", "the first build fetches it into the cache")
+        go = DoctorFinding("Go", f"{name} is needed, and missing", "ok", "the first build fetches it into the cache")
     if facts.mmdebstrap:
-        return [go, Finding("mmdebstrap", "installed", "ok")]
+        return [go, DoctorFinding("mmdebstrap", "installed", "ok")]
     if facts.base_image == "":
         follows = "a build needs ubuntu:24.04 or debian:bookworm with its archive; else install mmdebstrap and uidmap"
-        return [go, Finding("mmdebstrap", "missing, and no base image is usable", "warn", follows)]
-    return [go, Finding("mmdebstrap", "missing", "ok", f"not needed with {facts.base_image or 'a base image'}")]
+        return [go, DoctorFinding("mmdebstrap", "missing, and no base image is usable", "warn", follows)]
+    return [go, DoctorFinding("mmdebstrap", "missing", "ok", f"not needed with {facts.base_image or 'a base image'}")]
 
 
-def _source_rows(facts: Facts) -> list[Finding]:
+def _source_rows(facts: Facts) -> list[DoctorFinding]:
     rows = []
     if facts.go_proxy is not None:
         follows = "only modules in Go's cache can be built; see: go env GOPROXY"
-        unreachable = Finding("Go modules", facts.go_proxy, "warn", follows)
-        rows.append(unreachable if facts.go_proxy else Finding("Go modules", "can be fetched", "ok"))
+        unreachable = DoctorFinding("Go modules", facts.go_proxy, "warn", follows)
+        rows.append(unreachable if facts.go_proxy else DoctorFinding("Go modules", "can be fetched", "ok"))
     if facts.apt is not None:
-        no = Finding("apt", "the archive offers no systemd", "warn", "run: apt-get update; a node's files come from it")
-        rows.append(Finding("apt", "the archive offers systemd", "ok") if facts.apt else no)
+        no = DoctorFinding(
+            "apt", "the archive offers no systemd", "warn", "run: apt-get update; a node's files come from it"
+        )
+        rows.append(DoctorFinding("apt", "the archive offers systemd", "ok") if facts.apt else no)
     if facts.official:
         found = f"cannot be reached: {', '.join(facts.official)}"
-        rows.append(Finding("Kubernetes sites", found, "warn", "nodes are made of prebuilt or compiled binaries"))
+        rows.append(DoctorFinding("Kubernetes sites", found, "warn", "nodes are made of prebuilt or compiled binaries"))
     elif facts.official is not None:
-        rows.append(Finding("Kubernetes sites", "can be reached", "ok"))
+        rows.append(DoctorFinding("Kubernetes sites", "can be reached", "ok"))
     return rows
 
 

@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from kubedrill.errors import CommandFailed, MissingPrerequisite
-from kubedrill.host.docker.capabilities import engine_missing_capabilities, missing_capabilities, pid_from, process_name
+from kubedrill.host.docker.capabilities import missing_capabilities, missing_docker_capabilities, pid_from, process_name
 from kubedrill.host.kernel import Feature, kernel_features
 from kubedrill.system import shell
 
@@ -35,7 +35,6 @@ __all__ = [
     "cores",
     "default_route",
     "distribution",
-    "engine_missing_capabilities",
     "free_disk",
     "free_port",
     "host_networks",
@@ -48,6 +47,7 @@ __all__ = [
     "machine",
     "memory",
     "missing_capabilities",
+    "missing_docker_capabilities",
     "mtu",
     "pid_from",
     "process_name",

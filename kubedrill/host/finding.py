@@ -9,7 +9,7 @@ Level = Literal["ok", "warn", "fail"]
 
 
 @dataclass(frozen=True)
-class Finding:
+class DoctorFinding:
     """One row of the doctor's table: the subject, the finding, the verdict, and its consequence."""
 
     name: str

@@ -60,9 +60,9 @@ class Prerequisite:
 
 
 CLIENT = "docker-cli"
-ENGINE = "docker.io"
+DOCKER = "docker.io"
 FOR_CONTAINERS = (
-    Prerequisite(ENGINE, "runs the nodes, which are containers", programs=("dockerd",)),
+    Prerequisite(DOCKER, "runs the nodes, which are containers", programs=("dockerd",)),
     # In Debian 13, Docker's client is not in the package of its daemon.
     Prerequisite(CLIENT, "the commands shown to learners use it", programs=("docker",)),
     Prerequisite("mmdebstrap", "creates the files of a node if no base image works", programs=("mmdebstrap",)),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import functools
 
-from kubedrill.errors import EngineUnavailable
+from kubedrill.errors import DaemonUnavailable
 from kubedrill.host import facts
 from kubedrill.host.docker import docker_socket
 
@@ -17,7 +17,7 @@ def of_nodes() -> str:
     """
     try:
         status, told = docker_socket.call(docker_socket.local_socket(), "GET", "/version")
-    except (OSError, EngineUnavailable):
+    except (OSError, DaemonUnavailable):
         return facts.architecture()
     return str(told["Arch"]) if status == 200 and "Arch" in told else facts.architecture()
 

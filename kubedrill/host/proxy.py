@@ -13,7 +13,7 @@ _USELESS = re.compile(r"xxxxx:xxxxx@|\bdocker\.internal\b")
 _SCHEMES = ("http", "https")
 
 
-def of_engine(info: Mapping[str, Any]) -> dict[str, str]:
+def of_docker(info: Mapping[str, Any]) -> dict[str, str]:
     """Return the proxy through which Docker pulls images, in the form of `getproxies`.
 
     Args:
@@ -24,14 +24,14 @@ def of_engine(info: Mapping[str, Any]) -> dict[str, str]:
     return {key: str(value) for key, value in told.items() if value and not _USELESS.search(str(value))}
 
 
-def variables(direct: Sequence[str] = (), engine: Mapping[str, str] | None = None) -> dict[str, str]:
+def variables(direct: Sequence[str] = (), docker: Mapping[str, str] | None = None) -> dict[str, str]:
     """Return the environment variables that make other programs use the proxy. Empty if this host uses none.
 
     Args:
         direct: subnets that are reached without the proxy, in addition to those in NO_PROXY.
-        engine: the result of `of_engine`, which counts if this process's environment names no proxy.
+        docker: the result of `of_docker`, which counts if this process's environment names no proxy.
     """
-    return as_variables(_found(engine), direct)
+    return as_variables(_found(docker), direct)
 
 
 def as_variables(found: Mapping[str, str], direct: Sequence[str] = ()) -> dict[str, str]:
@@ -65,9 +65,9 @@ def login(url: str) -> dict[str, str]:
     return dict(make_headers(proxy_basic_auth=unquote(who))) if who else {}
 
 
-def is_local(engine: Mapping[str, str] | None = None) -> bool:
+def is_local(docker: Mapping[str, str] | None = None) -> bool:
     """Return whether the proxy listens on a loopback address, which containers and VMs cannot reach."""
-    return is_loopback(_found(engine))
+    return is_loopback(_found(docker))
 
 
 def is_loopback(found: Mapping[str, str]) -> bool:

@@ -17,10 +17,10 @@ from kubedrill.host import facts
 from kubedrill.host.capacity import INOTIFY, lower
 from kubedrill.host.docker import docker_socket, dockerd
 from kubedrill.host.docker.docker_check import CONTEXT, ELSEWHERE, START
-from kubedrill.host.docker.docker_socket import engine_answers
-from kubedrill.host.docker.dockerd import ensure_engine
+from kubedrill.host.docker.docker_socket import docker_responds
+from kubedrill.host.docker.dockerd import ensure_docker
 from kubedrill.host.go import go_toolchain
-from kubedrill.host.prerequisites import APT, CLIENT, ENGINE, INSTALL, Prerequisite, apt, path_exists, program_path
+from kubedrill.host.prerequisites import APT, CLIENT, DOCKER, INSTALL, Prerequisite, apt, path_exists, program_path
 from kubedrill.host.prerequisites import FOR_CONTAINERS as PREREQUISITES
 from kubedrill.system import shell
 
@@ -29,16 +29,16 @@ __all__ = [
     "PREREQUISITES",
     "Machine",
     "Prerequisite",
-    "Step",
-    "engine_answers",
-    "ensure_engine",
+    "SetupStep",
+    "docker_responds",
+    "ensure_docker",
     "lacking",
     "look",
     "plan",
     "setup",
 ]
 
-Engine = Literal["answers", "forbidden", "silent", "remote", "elsewhere"]
+DockerState = Literal["answers", "forbidden", "silent", "remote", "elsewhere"]
 
 
 @dataclass(frozen=True)
@@ -46,7 +46,7 @@ class Machine:
     """Facts about this host from which `plan` decides.
 
     Args:
-        engine: whether Docker daemon answers, is forbidden to this user, is silent, is remote and silent, or is
+        docker: whether Docker daemon answers, is forbidden to this user, is silent, is remote and silent, or is
             silent while the docker command uses another one.
         load_bridge_filter: whether br_netfilter is available but not loaded.
         in_group: whether this user is in the group that may use Docker daemon.
@@ -56,7 +56,7 @@ class Machine:
     root: bool
     systemd: bool
     packages: tuple[str, ...]
-    engine: Engine
+    docker: DockerState
     go: go_toolchain.Choice
     inotify: facts.Inotify
     load_bridge_filter: bool = False
@@ -65,7 +65,7 @@ class Machine:
 
 
 @dataclass(frozen=True)
-class Step:
+class SetupStep:
     """One step of the setup: its kind, the reason, and the command that a person would type as root."""
 
     kind: Literal["update", "install", "inotify", "bridge", "engine", "group"]
@@ -79,7 +79,7 @@ class Step:
 
 def lacking(
     *,
-    engine: Engine,
+    docker: DockerState,
     unprivileged: bool,
     which: Callable[[str], object] = program_path,
     exists: Callable[[str], bool] = path_exists,
@@ -91,27 +91,27 @@ def lacking(
         unprivileged: whether a user other than root will use kubedrill.
     """
     offers = offers or _offers
-    needed = {ENGINE: engine == "silent", "uidmap": unprivileged}
+    needed = {DOCKER: docker == "silent", "uidmap": unprivileged}
     missing = [
         item.package for item in PREREQUISITES if needed.get(item.package, True) and not item.installed(which, exists)
     ]
     return tuple(package for package in missing if package != CLIENT or offers(package))
 
 
-def look(answers: Callable[[], bool] = engine_answers) -> Machine:
+def look(answers: Callable[[], bool] = docker_responds) -> Machine:
     """Find out what this host has and lacks."""
     root, distribution, docker = facts.is_root(), facts.distribution(), _docker(answers)
     installs = root and distribution.has_apt
-    packages = lacking(engine=docker, unprivileged="SUDO_UID" in os.environ)
+    packages = lacking(docker=docker, unprivileged="SUDO_UID" in os.environ)
     if not installs:
-        packages = tuple(package for package in packages if package == ENGINE)
+        packages = tuple(package for package in packages if package == DOCKER)
     required = go_toolchain.required_version()
     return Machine(
         distribution=distribution,
         root=root,
         systemd=facts.systemd_runs(),
         packages=packages,
-        engine=docker,
+        docker=docker,
         go=go_toolchain.choose(required, go_toolchain.installed(), {}, may_install=False),
         inotify=facts.inotify_limits(),
         load_bridge_filter=facts.is_linux() and _bridge_filter_waits(),
@@ -119,7 +119,7 @@ def look(answers: Callable[[], bool] = engine_answers) -> Machine:
     )
 
 
-def plan(machine: Machine, required: go_toolchain.Version | None = None) -> tuple[Step, ...]:
+def plan(machine: Machine, required: go_toolchain.Version | None = None) -> tuple[SetupStep, ...]:
     """Return the steps that install and start what this host lacks, in their order. Empty if it lacks nothing.
 
     Args:
@@ -128,39 +128,41 @@ def plan(machine: Machine, required: go_toolchain.Version | None = None) -> tupl
     steps = []
     if machine.packages:
         if not machine.lists_fresh:
-            steps.append(Step("update", "apt needs the archive's current package lists", (*APT, "update")))
+            steps.append(SetupStep("update", "apt needs the archive's current package lists", (*APT, "update")))
         reasons = {item.package: item.why for item in PREREQUISITES}
         why = "; ".join(f"{package}: {reasons[package]}" for package in machine.packages)
-        steps.append(Step("install", why, (*INSTALL, *machine.packages)))
+        steps.append(SetupStep("install", why, (*INSTALL, *machine.packages)))
     # Nodes raise these limits, too, but Docker may start other containers first.
     if machine.root and lower(machine.inotify, INOTIFY):
         wanted = facts.Inotify(*map(max, machine.inotify, INOTIFY))
-        steps.append(Step("inotify", "all nodes share these limits", (facts.sysctl_command(wanted),)))
+        steps.append(SetupStep("inotify", "all nodes share these limits", (facts.sysctl_command(wanted),)))
     if machine.load_bridge_filter:
-        steps.append(Step("bridge", "kube-proxy must see packets that cross a bridge", ("modprobe", "br_netfilter")))
-    if machine.engine == "silent":
+        steps.append(
+            SetupStep("bridge", "kube-proxy must see packets that cross a bridge", ("modprobe", "br_netfilter"))
+        )
+    if machine.docker == "silent":
         start = tuple(dockerd.start_command(machine.systemd).split())
-        steps.append(Step("engine", "nodes are containers of this Docker daemon", start))
+        steps.append(SetupStep("engine", "nodes are containers of this Docker daemon", start))
     # A user whose Docker daemon is silent is told everything at once, and not asked again when Docker runs.
-    if machine.engine == "forbidden" or (machine.engine == "silent" and not machine.root and not machine.in_group):
+    if machine.docker == "forbidden" or (machine.docker == "silent" and not machine.root and not machine.in_group):
         why = "this user may not use Docker; its group is as powerful as root (log in again afterwards)"
-        steps.append(Step("group", why, ("usermod", "-aG", "docker", "$USER")))
+        steps.append(SetupStep("group", why, ("usermod", "-aG", "docker", "$USER")))
     return tuple(steps)
 
 
 def setup(
-    answers: Callable[[], bool] = engine_answers,
+    answers: Callable[[], bool] = docker_responds,
     *,
     look: Callable[[Callable[[], bool]], Machine] = look,
     run: Callable[..., shell.Result] = shell.run,
-    start_engine: Callable[[Callable[[], bool]], str] = ensure_engine,
+    start_engine: Callable[[Callable[[], bool]], str] = ensure_docker,
 ) -> list[str]:
     """Install and start what this host lacks. Return a line for each thing that was done or was right already.
 
     Raises:
         MissingPrerequisite: this process may not install what is missing (it is not root, or there is no apt), or the
             Docker daemon of another host does not answer.
-        EngineUnavailable: Docker does not start.
+        DaemonUnavailable: Docker does not start.
         CommandFailed: apt failed.
     """
     machine = look(answers)
@@ -177,25 +179,25 @@ def setup(
     return done + _right_already(machine, steps)
 
 
-def _refuse(machine: Machine, steps: Sequence[Step]) -> None:
+def _refuse(machine: Machine, steps: Sequence[SetupStep]) -> None:
     """Raise if this process may not do the steps."""
     foreign = [step for step in steps if step.kind in ("update", "install")] if not machine.distribution.has_apt else []
-    if machine.engine == "remote":
+    if machine.docker == "remote":
         raise MissingPrerequisite(
             "the Docker daemon that DOCKER_HOST names does not respond",
             evidence=docker_socket.failure(),
             todo=[ELSEWHERE],
         )
-    if machine.engine == "silent" and not facts.is_linux():
+    if machine.docker == "silent" and not facts.is_linux():
         raise MissingPrerequisite("no Docker daemon responds", todo=[START])
-    if machine.engine == "elsewhere" and (found := docker_socket.context()):
+    if machine.docker == "elsewhere" and (found := docker_socket.context()):
         name, address = found
         raise MissingPrerequisite(
             f"the Docker daemon of the docker command's context '{name}' does not respond",
             evidence=[f"its address is {address}", *docker_socket.failure()],
             todo=CONTEXT,
         )
-    if not steps or (machine.root and not foreign and machine.engine != "forbidden"):
+    if not steps or (machine.root and not foreign and machine.docker != "forbidden"):
         return
     # One line to paste, for everything that needs root.
     lines = [" && ".join(step.line(root=machine.root) for step in steps if step not in foreign)]
@@ -214,7 +216,7 @@ def _refuse(machine: Machine, steps: Sequence[Step]) -> None:
 
 
 def _perform(
-    step: Step,
+    step: SetupStep,
     answers: Callable[[], bool],
     run: Callable[..., shell.Result],
     start_docker: Callable[[Callable[[], bool]], str],
@@ -232,7 +234,7 @@ def _perform(
     return f"installed {', '.join(step.argv[len(INSTALL) :])}"
 
 
-def _right_already(machine: Machine, steps: Sequence[Step]) -> list[str]:
+def _right_already(machine: Machine, steps: Sequence[SetupStep]) -> list[str]:
     kinds = {step.kind for step in steps}
     found = machine.go.found
     lines = []
@@ -250,7 +252,7 @@ def _right_already(machine: Machine, steps: Sequence[Step]) -> list[str]:
     return lines
 
 
-def _docker(answers: Callable[[], bool]) -> Engine:
+def _docker(answers: Callable[[], bool]) -> DockerState:
     if answers():
         return "answers"
     path = docker_socket.socket_path()
@@ -272,7 +274,7 @@ def _bridge_filter_waits() -> bool:
     active = (facts.PROC / "sys/net/bridge/bridge-nf-call-iptables").exists()
     if active or not program_path("modprobe"):
         return False
-    if facts.engine_missing_capabilities() == ():  # privileged nodes load the module themselves
+    if facts.missing_docker_capabilities() == ():  # privileged nodes load the module themselves
         return False
     found = next(feature for feature in facts.kernel_features() if feature.name == "br_netfilter")
     return found.state == "present"

@@ -22,12 +22,12 @@ from kubedrill.images.selection.choices import AUTO as AUTO
 from kubedrill.images.selection.choices import SOURCES as SOURCES
 from kubedrill.images.selection.choices import AvailableSources
 from kubedrill.images.selection.choices import SourceChoice as Choice
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 
 MODULES, PACKAGES, CONDA_FORGE = sources.MODULES, sources.PACKAGES, sources.CONDA_FORGE
 
 
-class Source(Protocol):
+class ImageSource(Protocol):
     """What a `Builder` offers.
 
     What cannot be fetched or built raises BuildFailed, whose evidence is the end of the output.
@@ -54,15 +54,15 @@ class Source(Protocol):
         ...
 
 
-def is_built(engine: Engine, kubernetes: str, source: str = AUTO) -> bool:
+def is_built(docker: Docker, kubernetes: str, source: str = AUTO) -> bool:
     """Return whether `ensure` would find everything already built."""
-    if loaded.find(engine, kubernetes, source):
+    if loaded.find(docker, kubernetes, source):
         return True
-    return AvailableSources(engine).built(kubernetes, source) is not None
+    return AvailableSources(docker).built(kubernetes, source) is not None
 
 
 def ensure(
-    engine: Engine,
+    docker: Docker,
     kubernetes: str,
     missing: frozenset[str],
     say: Callable[[str], None],
@@ -92,8 +92,8 @@ def ensure(
     suspects = first_clusters.Suspects() if prefer else first_clusters.suspects(settings)
     if source != AUTO:  # the user may want to try the same build again
         suspects = first_clusters.Suspects(bases=suspects.bases)
-    here = AvailableSources(engine, missing, say, reachable, suspects)
-    built = loaded.find(engine, kubernetes, source)
+    here = AvailableSources(docker, missing, say, reachable, suspects)
+    built = loaded.find(docker, kubernetes, source)
     if built and (prefer in ("", built.source) or not here.built(kubernetes, prefer)):
         say(f"the nodes' software comes from a loaded build: Kubernetes {built.store.kubernetes}, from {built.source}")
     else:
@@ -107,7 +107,7 @@ def ensure(
     return built
 
 
-def ensure_base(docker: Engine, say: Callable[[str], None]) -> str:
+def ensure_base(docker: Docker, say: Callable[[str], None]) -> str:
     """Return the name of an image that holds only a rootfs. If a base fails, build the next one.
 
     Raises:
@@ -138,7 +138,7 @@ def next_source(built: Built, wanted: str) -> str | None:
 
 
 def upgrade_bundle(
-    engine: Engine,
+    docker: Docker,
     kubernetes: str,
     missing: frozenset[str],
     say: Callable[[str], None],
@@ -159,23 +159,23 @@ def upgrade_bundle(
         InvalidSpec: no source has the version.
         BuildFailed: a build failed. The evidence is the end of its output.
     """
-    attempts = Attempts(AvailableSources(engine, missing, say, reachable))
+    attempts = Attempts(AvailableSources(docker, missing, say, reachable))
     return attempts.make(kubernetes, source, prefer, lambda name, made: (_built(name, made), made.upgrade_bundle()))
 
 
 def binaries(
-    docker: Engine, kubernetes: str, missing: frozenset[str], say: Callable[[str], None], *, prefer: str = ""
+    docker: Docker, kubernetes: str, missing: frozenset[str], say: Callable[[str], None], *, prefer: str = ""
 ) -> Bundle:
     """Build or fetch the binaries of a Kubernetes version, without filling an image store. Errors as for `ensure`."""
     attempts = Attempts(AvailableSources(docker, missing, say))
     return attempts.make(kubernetes, AUTO, prefer, lambda _, made: made.upgrade_bundle())
 
 
-def _built(name: str, source: Source) -> Built:
+def _built(name: str, source: ImageSource) -> Built:
     return Built(source.node_image(), source.image_store(), name)
 
 
-def wanted(engine: Engine, compiler: str | None) -> list[str]:
+def wanted(docker: Docker, compiler: str | None) -> list[str]:
     """Return the names of everything that this checkout makes or would make on this host.
 
     Each name contains a content address.
@@ -183,7 +183,7 @@ def wanted(engine: Engine, compiler: str | None) -> list[str]:
     Raises:
         MissingPrerequisite: nodes cannot be made here, because no distribution is available for them.
     """
-    found, suites = AvailableSources(engine), bases.at_hand()
+    found, suites = AvailableSources(docker), bases.at_hand()
     names = [workshop.name(), *go_release.names()]
     for kubernetes in {*versions.kubernetes_minors(), *map(versions.parse, found.at_hand())}:
         for source, suite in itertools.product(sources.NAMES, suites):

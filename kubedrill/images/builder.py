@@ -20,7 +20,7 @@ from kubedrill.images.nodes.bundle import Bundle
 from kubedrill.images.prebuilt import conda_forge, debian_programs, official_downloads
 from kubedrill.images.selection import sources
 from kubedrill.images.selection.failures import FAILURES
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.system import background
 
 # Binary in a store of official parts, because official images of etcd before 3.6.5 lack it.
@@ -39,7 +39,7 @@ class Builder:
 
     def __init__(
         self,
-        docker: Engine,
+        docker: Docker,
         kubernetes: str,
         suite: rootfs.Suite,
         listed: Parts,

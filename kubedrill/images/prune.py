@@ -20,8 +20,8 @@ from kubedrill.errors import KubedrillError
 from kubedrill.host import cache, facts
 from kubedrill.images import workshop
 from kubedrill.images.nodes import pod_image, store
-from kubedrill.providers.docker import engine_host
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker import daemon_host
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.docker.labels import CHECKPOINT
 from kubedrill.system import paths
 
@@ -80,7 +80,7 @@ def superseded(builds: Iterable[Build], kept: Collection[str]) -> list[Build]:
     return sorted(gone, key=lambda build: (build.kind, build.name))
 
 
-def in_use(engine: Engine, vms: Path) -> frozenset[str]:
+def in_use(docker: Docker, vms: Path) -> frozenset[str]:
     """Return the content addresses that existing containers, checkpoints and VMs refer to.
 
     Args:
@@ -88,10 +88,10 @@ def in_use(engine: Engine, vms: Path) -> frozenset[str]:
     """
     texts = [
         f"{container['Image']} {[mount.get('Name', '') for mount in container['Mounts']]}"
-        for container in engine.containers()
+        for container in docker.containers()
     ]
     # A checkpoint's index says what its nodes are made of. The nodes themselves may be gone.
-    texts += [str(volume["Labels"]) for volume in engine.volumes(CHECKPOINT)]
+    texts += [str(volume["Labels"]) for volume in docker.volumes(CHECKPOINT)]
     texts += [file.read_text() for file in vms.glob("*/*.json")]
     return frozenset().union(*map(addresses, texts))
 
@@ -100,45 +100,45 @@ def in_use(engine: Engine, vms: Path) -> frozenset[str]:
 class Images:
     """Images in Docker."""
 
-    engine: Engine
+    docker: Docker
 
     def builds(self) -> Sequence[Build]:
         """Return the images that kubedrill built."""
         return [
             Build("image", tag, image["Size"] // MIB)
-            for image in self.engine.images()
+            for image in self.docker.images()
             for tag in image["RepoTags"] or []
             if tag.partition(":")[0] in _IMAGES
         ]
 
     def remove(self, build: Build) -> None:
         """Remove an image. Layers that other images share stay."""
-        self.engine.remove_image(build.name)
+        self.docker.remove_image(build.name)
 
 
 @dataclass(frozen=True)
 class Stores:
     """Image stores, which are volumes in Docker."""
 
-    engine: Engine
+    docker: Docker
 
     def builds(self) -> Sequence[Build]:
         """Return the image stores of all Kubernetes versions."""
-        names = [str(volume["Name"]) for volume in self.engine.volumes(store.LABEL)]
+        names = [str(volume["Name"]) for volume in self.docker.volumes(store.LABEL)]
         sizes = self._measure(names)
         return [Build("image store", name, sizes[name]) for name in names]
 
     def _measure(self, names: Sequence[str]) -> Mapping[str, int]:
         """Return the MiB of volumes. Docker measures slowly, but only root may enter its directory."""
-        directories = {name: self.engine.volume_folder(name) for name in names}
+        directories = {name: self.docker.volume_folder(name) for name in names}
         are_visible = all(os.access(directory, os.R_OK) for directory in directories.values())
-        if engine_host.is_away(self.engine) or not are_visible:
-            return self.engine.volume_sizes()
+        if daemon_host.is_away(self.docker) or not are_visible:
+            return self.docker.volume_sizes()
         return {name: facts.mebibytes(directory) for name, directory in directories.items()}
 
     def remove(self, build: Build) -> None:
         """Remove an image store."""
-        self.engine.remove_volume(build.name)
+        self.docker.remove_volume(build.name)
 
 
 @dataclass(frozen=True)
@@ -185,7 +185,7 @@ def _written(directory: Path) -> float:
         return time.time()
 
 
-def shelves(engine: Engine, *, vagrant: Path, disks: Path, refresh: Callable[[], None]) -> list[Shelf]:
+def shelves(docker: Docker, *, vagrant: Path, disks: Path, refresh: Callable[[], None]) -> list[Shelf]:
     """Return all places on this host where builds are stored.
 
     Args:
@@ -193,7 +193,7 @@ def shelves(engine: Engine, *, vagrant: Path, disks: Path, refresh: Callable[[],
         disks: the directory of libvirt's pool.
         refresh: lets libvirt see changes in that directory.
     """
-    found: list[Shelf] = [Images(engine), Stores(engine)]
+    found: list[Shelf] = [Images(docker), Stores(docker)]
     found += [Files(paths.cache() / directory, f"{directory} in the cache") for directory in _DIRECTORIES]
     found += [Unfinished(paths.cache() / directory, "left by a killed build") for directory in (*_DIRECTORIES, ".")]
     if disks.is_dir():

@@ -7,12 +7,12 @@ import shutil
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
-from kubedrill.errors import BuildFailed, CommandFailed, EngineUnavailable, KubedrillError
+from kubedrill.errors import BuildFailed, CommandFailed, DaemonUnavailable, KubedrillError
 from kubedrill.host import facts, processor
 from kubedrill.host.docker import base_images
 from kubedrill.images import digest
-from kubedrill.providers.docker import engine_host, isolation
-from kubedrill.providers.docker.engine import BUILDER, Engine
+from kubedrill.providers.docker import daemon_host, isolation
+from kubedrill.providers.docker.docker_client import BUILDER, Docker
 from kubedrill.providers.files import tar_of
 from kubedrill.system import shell
 
@@ -40,7 +40,7 @@ def name() -> str:
     return f"{IMAGE}:{digest.content_address(BASE, *processor.mark())}"
 
 
-def image(engine: Engine, say: Callable[[str], None], wanted: str = BASE) -> str:
+def image(docker: Docker, say: Callable[[str], None], wanted: str = BASE) -> str:
     """Return the name under which Docker has a distribution's image for its processor. Pull the image if it is missing.
 
     The pull goes by digest, so that no tag of the user moves.
@@ -60,8 +60,8 @@ def image(engine: Engine, say: Callable[[str], None], wanted: str = BASE) -> str
         return reference
     say(f"pulling {wanted}")
     try:
-        engine.pull(reference)
-    except EngineUnavailable:
+        docker.pull(reference)
+    except DaemonUnavailable:
         raise
     except KubedrillError as error:
         raise _missing(wanted, error.evidence or [error.what]) from error
@@ -107,10 +107,10 @@ def run(
     Raises:
         CommandFailed: the command failed.
     """
-    docker = Engine()
+    docker = Docker()
     settings, network = base_images.apt_settings(), isolation.ONLINE
     if local := base_images.on_loopback(settings):
-        if engine_host.is_away(docker):  # no network of Docker has this host's loopback address
+        if daemon_host.is_away(docker):  # no network of Docker has this host's loopback address
             settings = {key: value for key, value in settings.items() if key not in local}
         else:
             network = isolation.OF_HOST
@@ -133,7 +133,7 @@ def run(
 def reaches_archive(wanted: str) -> bool:
     """Return whether apt in a distribution's image reaches its archive. Pull the image if it is missing."""
     try:
-        run(["sh", "-c", _ASK_ARCHIVE], {}, print, fetch="/tmp/release", base=image(Engine(), lambda _: None, wanted))
+        run(["sh", "-c", _ASK_ARCHIVE], {}, print, fetch="/tmp/release", base=image(Docker(), lambda _: None, wanted))
     except (BuildFailed, CommandFailed):
         return False
     return True
@@ -151,7 +151,7 @@ def output(program: Path, *arguments: str) -> str:
     """
     if processor.is_the_same():
         return shell.run([str(program), *arguments]).stdout
-    docker = Engine()
+    docker = Docker()
     tags = [tag for image in docker.images() for tag in image.get("RepoTags") or ()]
     result, _ = docker.run_once(
         next((tag for tag in tags if tag.startswith("kubedrill/rootfs:")), "") or image(docker, lambda _: None),

@@ -9,14 +9,14 @@ from kubedrill.clusters.cluster import Cluster
 from kubedrill.errors import NotFound
 from kubedrill.inspect import describe, find, gather
 from kubedrill.inspect.known import NAMES, kinds
-from kubedrill.inspect.model import Check, Component, File, Flag, Gate, Source, Start
+from kubedrill.inspect.model import Check, Component, ComponentFile, Flag, Gate, Source, Start
 from kubedrill.inspect.table import as_data, blocks
 
 __all__ = [
     "NAMES",
     "Check",
     "Component",
-    "File",
+    "ComponentFile",
     "Flag",
     "Gate",
     "Source",

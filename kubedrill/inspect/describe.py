@@ -6,7 +6,7 @@ import tomllib
 from typing import Any
 
 from kubedrill.inspect import files, parse, redact
-from kubedrill.inspect.facts import ApiFacts, NodeFacts
+from kubedrill.inspect.facts import ApiFacts, InspectedNode
 from kubedrill.inspect.find import Found
 from kubedrill.inspect.model import Check, Component, Flag, Gate, Source
 
@@ -15,7 +15,7 @@ _BY_FLAG = "flags only, without the configuration file; configz has the values i
 _CERTIFICATE = " with the client certificate of admin.conf"
 
 
-def component(found: Found, node: NodeFacts, api: ApiFacts) -> Component:
+def component(found: Found, node: InspectedNode, api: ApiFacts) -> Component:
     """Return the full description of a component."""
     kind, process, pod = found.kind, found.process, found.pod
     flags, flags_from = _flags(found)
@@ -61,7 +61,7 @@ def _flags(found: Found) -> tuple[tuple[Flag, ...], str]:
 class _Parts:
     """Reader of one component's properties in the output of node.sh and api.sh."""
 
-    def __init__(self, found: Found, node: NodeFacts, api: ApiFacts) -> None:
+    def __init__(self, found: Found, node: InspectedNode, api: ApiFacts) -> None:
         self._found, self._node, self._api = found, node, api
         self._kubelet = found.kind.name == "kubelet"
         self._pid = found.process.pid if found.process else 0

@@ -36,7 +36,7 @@ class Pod:
 
 
 @dataclass(frozen=True)
-class NodeFacts:
+class InspectedNode:
     """The facts from one node.
 
     Args:

@@ -6,9 +6,9 @@ from collections.abc import Iterator
 from typing import Any
 
 from kubedrill.inspect import parse
-from kubedrill.inspect.facts import ApiFacts, NodeFacts
+from kubedrill.inspect.facts import ApiFacts, InspectedNode
 from kubedrill.inspect.find import Found
-from kubedrill.inspect.model import File, Flag, Source
+from kubedrill.inspect.model import ComponentFile, Flag, Source
 
 # Files that no flag names.
 _FIXED = {
@@ -47,8 +47,8 @@ _CONFIG_MAPS = {
 
 
 def files_of(
-    found: Found, node: NodeFacts, api: ApiFacts, flags: tuple[Flag, ...], sources: tuple[Source, ...]
-) -> tuple[File, ...]:
+    found: Found, node: InspectedNode, api: ApiFacts, flags: tuple[Flag, ...], sources: tuple[Source, ...]
+) -> tuple[ComponentFile, ...]:
     """Return the files of a component, each once, and whether they exist."""
     if node.silent or found.state == "absent":
         return ()
@@ -64,17 +64,17 @@ def files_of(
         section, name = _CONFIG_MAPS[found.kind.name]
         answer = parse.answer(api.sections.get(section))
         there = None if answer is None or answer.status not in (200, 404) else answer.ok
-        result.append(File(f"ConfigMap {name}", "configuration", "API", there))
+        result.append(ComponentFile(f"ConfigMap {name}", "configuration", "API", there))
     return (*result, *_logs(found, node))
 
 
-def _file(path: str, purpose: str, on_node: dict[str, str], inside: dict[str, str], *, in_pod: bool) -> File:
+def _file(path: str, purpose: str, on_node: dict[str, str], inside: dict[str, str], *, in_pod: bool) -> ComponentFile:
     if in_pod and path in inside and inside[path] != on_node.get(path):
-        return File(path, purpose, "container", True)
-    return File(path, purpose, "node", path in on_node)
+        return ComponentFile(path, purpose, "container", True)
+    return ComponentFile(path, purpose, "node", path in on_node)
 
 
-def _of_start(found: Found, node: NodeFacts) -> Iterator[tuple[str, str]]:
+def _of_start(found: Found, node: InspectedNode) -> Iterator[tuple[str, str]]:
     if found.started.path:
         yield found.started.path, "unit" if found.kind.unit else "manifest"
     properties = parse.unit(node.sections.get(f"unit {found.kind.unit}", "")) if found.kind.unit else {}
@@ -117,9 +117,9 @@ def _of_config(found: Found, sources: tuple[Source, ...]) -> Iterator[tuple[str,
                 yield value, purpose
 
 
-def _logs(found: Found, node: NodeFacts) -> Iterator[File]:
+def _logs(found: Found, node: InspectedNode) -> Iterator[ComponentFile]:
     if found.kind.unit:
-        yield File(f"journalctl -u {found.kind.unit}", "log", "node", bool(node.files.get("/var/log/journal")))
+        yield ComponentFile(f"journalctl -u {found.kind.unit}", "log", "node", bool(node.files.get("/var/log/journal")))
     elif found.pod:
         directory = f"/var/log/pods/{found.pod.namespace}_{found.pod.name}_{found.pod.uid}/{found.kind.container}"
-        yield File(directory, "log", "node", directory in node.files)
+        yield ComponentFile(directory, "log", "node", directory in node.files)

@@ -6,8 +6,8 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from kubedrill.inspect import parse
-from kubedrill.inspect.facts import ApiFacts, NodeFacts, Pod
-from kubedrill.inspect.known import SYSTEM_NAMESPACES, Kind
+from kubedrill.inspect.facts import ApiFacts, InspectedNode, Pod
+from kubedrill.inspect.known import SYSTEM_NAMESPACES, ComponentKind
 from kubedrill.inspect.model import Start, State
 from kubedrill.inspect.parse import Process
 
@@ -16,7 +16,7 @@ from kubedrill.inspect.parse import Process
 class Found:
     """One component on a node, whether it is running or not."""
 
-    kind: Kind
+    kind: ComponentKind
     state: State
     started: Start
     why: str = ""
@@ -26,7 +26,7 @@ class Found:
     image: str = ""
 
 
-def on_node(kind: Kind, node: NodeFacts, api: ApiFacts) -> list[Found]:
+def on_node(kind: ComponentKind, node: InspectedNode, api: ApiFacts) -> list[Found]:
     """Return all instances of a component on a node. If there is none, the only entry says why."""
     if node.silent:
         state: State = "unknown" if kind.expected_on(node.role) else "absent"
@@ -48,7 +48,7 @@ def on_node(kind: Kind, node: NodeFacts, api: ApiFacts) -> list[Found]:
     return running + down or [_missing(kind, node, api)]
 
 
-def _service(kind: Kind, node: NodeFacts) -> Found:
+def _service(kind: ComponentKind, node: InspectedNode) -> Found:
     properties = parse.unit(node.sections.get(f"unit {kind.unit}", ""))
     process = next((each for each in node.processes if each.program == kind.program and not each.pod), None)
     unit = process.unit if process and process.unit else kind.unit
@@ -64,7 +64,7 @@ def _service(kind: Kind, node: NodeFacts) -> Found:
     return Found(kind, "down", started, f"its unit is {words}{ended}")
 
 
-def _pods(node: NodeFacts, api: ApiFacts) -> dict[str, Pod]:
+def _pods(node: InspectedNode, api: ApiFacts) -> dict[str, Pod]:
     """Return {uid: pod} from the container runtime and the API. The API knows more, except about static pods.
 
     If a pod of a ReplicaSet is being deleted, it is left out: its replacement exists already, here or on another node.
@@ -76,7 +76,7 @@ def _pods(node: NodeFacts, api: ApiFacts) -> dict[str, Pod]:
     return {uid: pod for uid, pod in known.items() if not (pod.ending and pod.owner.startswith("ReplicaSet/"))}
 
 
-def _running(kind: Kind, node: NodeFacts, pods: dict[str, Pod], api: ApiFacts) -> list[Found]:
+def _running(kind: ComponentKind, node: InspectedNode, pods: dict[str, Pod], api: ApiFacts) -> list[Found]:
     found = []
     taken = set()
     for process in node.processes:
@@ -116,7 +116,7 @@ def _start(pod: Pod, path: str, api: ApiFacts) -> Start:
     return Start(owner, name, "", pod.told_by)
 
 
-def _down(kind: Kind, pod: Pod, node: NodeFacts, api: ApiFacts) -> Found:
+def _down(kind: ComponentKind, pod: Pod, node: InspectedNode, api: ApiFacts) -> Found:
     path, manifest = _manifest_of(pod, node)
     containers = [each for each in node.containers if each.get("pod") == pod.uid and each["name"] == kind.container]
     last = max(containers, key=lambda each: int(each.get("created") or 0), default=None)
@@ -129,7 +129,7 @@ def _down(kind: Kind, pod: Pod, node: NodeFacts, api: ApiFacts) -> Found:
     return Found(kind, "down", _start(pod, path, api), why, pod=pod, manifest=manifest, image=image)
 
 
-def _missing(kind: Kind, node: NodeFacts, api: ApiFacts) -> Found:
+def _missing(kind: ComponentKind, node: InspectedNode, api: ApiFacts) -> Found:
     """Describe a component that a node lacks: what should start it there, and why it may be missing."""
     for path, manifest in node.manifests.items():
         if kind.container in _containers(manifest):
@@ -152,7 +152,7 @@ def _missing(kind: Kind, node: NodeFacts, api: ApiFacts) -> Found:
     return Found(kind, "down", Start("", ""), "no process, no manifest, no DaemonSet")
 
 
-def _manifest_of(pod: Pod, node: NodeFacts) -> tuple[str, dict[str, Any] | None]:
+def _manifest_of(pod: Pod, node: InspectedNode) -> tuple[str, dict[str, Any] | None]:
     for path, manifest in node.manifests.items():
         if pod.static and pod.name == f"{_name(manifest)}-{node.name}":
             return path, manifest

@@ -9,7 +9,7 @@ from importlib import resources
 
 from kubedrill.errors import CommandFailed, KubedrillError
 from kubedrill.inspect import parse
-from kubedrill.inspect.facts import ApiFacts, NodeFacts
+from kubedrill.inspect.facts import ApiFacts, InspectedNode
 from kubedrill.providers.base import Node
 
 # Seconds for a whole script. Each request in it has its own limit of a few seconds, and an overloaded node may need
@@ -17,7 +17,7 @@ from kubedrill.providers.base import Node
 _LIMIT = 120
 
 
-def gather(nodes: Sequence[Node], control_planes: Sequence[Node]) -> tuple[list[NodeFacts], ApiFacts]:
+def gather(nodes: Sequence[Node], control_planes: Sequence[Node]) -> tuple[list[InspectedNode], ApiFacts]:
     """Return the facts from nodes and the API. If one does not answer, its facts say why; nothing is raised.
 
     Args:
@@ -29,14 +29,14 @@ def gather(nodes: Sequence[Node], control_planes: Sequence[Node]) -> tuple[list[
         return facts, api.result()
 
 
-def _node(node: Node) -> NodeFacts:
+def _node(node: Node) -> InspectedNode:
     try:
         state = node.state()
         if state != "running":
-            return NodeFacts(node.name, node.role, silent=f"the node is {state}")
-        return NodeFacts(node.name, node.role, _run(node, "node.sh"))
+            return InspectedNode(node.name, node.role, silent=f"the node is {state}")
+        return InspectedNode(node.name, node.role, _run(node, "node.sh"))
     except KubedrillError as error:
-        return NodeFacts(node.name, node.role, silent=_words(error))
+        return InspectedNode(node.name, node.role, silent=_words(error))
 
 
 def _api(nodes: Sequence[Node], control_planes: Sequence[Node]) -> ApiFacts:

@@ -5,12 +5,12 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import Literal
 
-Place = Literal["every node", "control planes", "etcd nodes", "some node"]
+Placement = Literal["every node", "control planes", "etcd nodes", "some node"]
 SYSTEM_NAMESPACES = ("kube-system", "kube-flannel")
 
 
 @dataclass(frozen=True)
-class Kind:
+class ComponentKind:
     """A kind of component, and how to recognize it.
 
     Args:
@@ -22,7 +22,7 @@ class Kind:
 
     name: str
     program: str
-    place: Place
+    place: Placement
     container: str = ""
     unit: str = ""
     health: tuple[str, ...] = ()
@@ -35,27 +35,27 @@ class Kind:
         return self.place == "every node" or (self.place == "control planes" and role == "control-plane")
 
 
-def _pod(name: str, place: Place, health: tuple[str, ...], pages: tuple[str, ...] = ()) -> Kind:
+def _pod(name: str, place: Placement, health: tuple[str, ...], pages: tuple[str, ...] = ()) -> ComponentKind:
     """Return a component that runs in a pod, with its own name for program and container."""
-    return Kind(name, name, place, name, health=health, pages=pages)
+    return ComponentKind(name, name, place, name, health=health, pages=pages)
 
 
 KINDS = (
-    Kind(
+    ComponentKind(
         "kubelet", "kubelet", "every node", unit="kubelet", health=("healthz",), pages=("configz", "flagz", "statusz")
     ),
-    Kind("containerd", "containerd", "every node", unit="containerd"),
+    ComponentKind("containerd", "containerd", "every node", unit="containerd"),
     _pod("kube-apiserver", "control planes", ("livez", "readyz"), ("flagz", "statusz")),
     _pod("kube-controller-manager", "control planes", ("healthz",), ("flagz", "configz", "statusz")),
     _pod("kube-scheduler", "control planes", ("livez", "readyz"), ("flagz", "configz", "statusz")),
     _pod("etcd", "control planes", ("health", "readyz")),
     _pod("kube-proxy", "every node", ("healthz",), ("configz", "flagz", "statusz")),
-    Kind("flannel", "flanneld", "every node", "kube-flannel"),
+    ComponentKind("flannel", "flanneld", "every node", "kube-flannel"),
     _pod("coredns", "some node", ("health", "ready")),
 )
 
 
-def kinds(*, external: bool) -> tuple[Kind, ...]:
+def kinds(*, external: bool) -> tuple[ComponentKind, ...]:
     """Return the components of a cluster. An external etcd runs on nodes of its own."""
     return tuple(replace(kind, place="etcd nodes") if external and kind.name == "etcd" else kind for kind in KINDS)
 

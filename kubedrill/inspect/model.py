@@ -35,7 +35,7 @@ class Flag:
 
 
 @dataclass(frozen=True)
-class File:
+class ComponentFile:
     """A file or directory that the component uses.
 
     Args:
@@ -128,7 +128,7 @@ class Component:
     image: str = ""
     flags: tuple[Flag, ...] = ()
     flags_from: str = ""
-    files: tuple[File, ...] = ()
+    files: tuple[ComponentFile, ...] = ()
     gates: tuple[Gate, ...] = ()
     gates_from: str = ""
     checks: tuple[Check, ...] = ()

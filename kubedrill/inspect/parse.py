@@ -35,7 +35,7 @@ class Process:
 
 
 @dataclass(frozen=True)
-class Answer:
+class UrlResponse:
     """The answer from a URL. Status 0 means that there was no answer."""
 
     status: int
@@ -77,15 +77,15 @@ def sections(text: str, mark: str) -> dict[str, str]:
     return found
 
 
-def answer(section: str | None) -> Answer | None:
+def answer(section: str | None) -> UrlResponse | None:
     """Parse the output of curl, whose last line holds the status; None if the section is missing."""
     if section is None:
         return None
     body, _, last = section.strip("\n").rpartition("\n")
     found = _STATUS.match(last)
     if not found:
-        return Answer(0, "", "", "no response")
-    return Answer(int(found.group(1)), found.group(2), body.strip("\n"), found.group(3).strip())
+        return UrlResponse(0, "", "", "no response")
+    return UrlResponse(int(found.group(1)), found.group(2), body.strip("\n"), found.group(3).strip())
 
 
 def data(section: str | None) -> Any:

@@ -9,7 +9,7 @@ from itertools import combinations, zip_longest
 from kubedrill.judge import outages, recoveries
 from kubedrill.judge.limits import RECOVERY_TIME
 from kubedrill.judge.measurement import Measurement, from_stored, to_stored
-from kubedrill.results.run import Failover, Holder, Lane, Requirement, Run, Sample, Window
+from kubedrill.results.run import Failover, Holder, ProbeInfo, Requirement, Run, Sample, Window
 
 # The probes that use the endpoint, with the titles of their columns.
 PROBES = {"api-read": "new connections", "api-read-kept": "kept connections", "watch": "watches"}
@@ -30,7 +30,7 @@ def list_tables(run: Run) -> list[tuple[tuple[str, ...], list[tuple[str, ...]]]]
     return [(("fault", *PROBES.values(), "verdict"), rows)] if rows else []
 
 
-def measure_return(probe: Lane, samples: Sequence[Sample], window: Window) -> Measurement:
+def measure_return(probe: ProbeInfo, samples: Sequence[Sample], window: Window) -> Measurement:
     """Return the longest recovery in the time after an undo. Each counts from a failed request."""
     start, end = window
     skipped = outages.list_skipped(samples, window, probe.interval, end)

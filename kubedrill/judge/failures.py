@@ -10,7 +10,7 @@ import re
 from collections.abc import Mapping
 
 from kubedrill.results import stored_words
-from kubedrill.results.run import Lane, Sample
+from kubedrill.results.run import ProbeInfo, Sample
 
 REFUSED, UNREACHABLE, TIMEOUT, CUT_OFF = "refused", "unreachable", "timeout", "cut-off"
 NOT_SERVING, WRONG = "not-serving", "wrong"
@@ -54,12 +54,12 @@ def kind_of(sample: Sample) -> str:
     return CUT_OFF if sample.outcome == "unknown" else WRONG
 
 
-def is_of_control_plane(probe: Lane) -> bool:
+def is_of_control_plane(probe: ProbeInfo) -> bool:
     """Return whether a probe calls the Kubernetes API."""
     return probe.kind in ("read", "write", "watch")
 
 
-def is_timeout(probe: Lane, sample: Sample) -> bool:
+def is_timeout(probe: ProbeInfo, sample: Sample) -> bool:
     """Return whether a failed request failed because something took too long.
 
     The control plane has timeouts of its own: a load balancer closes the connections to a server
@@ -71,7 +71,7 @@ def is_timeout(probe: Lane, sample: Sample) -> bool:
     return kind == TIMEOUT or (is_of_control_plane(probe) and kind in (CUT_OFF, "504"))
 
 
-def is_misrouted(probe: Lane, sample: Sample) -> bool:
+def is_misrouted(probe: ProbeInfo, sample: Sample) -> bool:
     """Return whether kube-proxy may have sent a request to a pod or a server that had ended."""
     passes_kube_proxy = probe.kind == "service" or probe.name.startswith("pod-")
     return passes_kube_proxy and kind_of(sample) in (REFUSED, UNREACHABLE, TIMEOUT)

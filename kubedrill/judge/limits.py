@@ -18,7 +18,7 @@ from kubedrill.judge.measurement import Measurement, State
 from kubedrill.judge.outages import UNSEEN, count_failed, is_within
 from kubedrill.judge.quorum import Explanation
 from kubedrill.judge.recoveries import CALM, Period
-from kubedrill.results.run import Cause, Gap, Lane, Sample, Window
+from kubedrill.results.run import Cause, Gap, ProbeInfo, Sample, Window
 
 # The kinds of limits: the longest outage in seconds, the percentage of failed requests, the p99
 # of latency in seconds, and the seconds from a fault until requests stop failing.
@@ -37,7 +37,7 @@ _LAST = 1.0
 # After a stall of the API, kube-proxy may send requests to ended pods for so many seconds on free
 # cores, plus a multiple of the stall: clients back off, and a controller manager loses its lease.
 _CATCHING_UP, _BACK_OFF = 5.0, 2
-_API_READS = Lane("api-read", "", 0, "read", "new")
+_API_READS = ProbeInfo("api-read", "", 0, "read", "new")
 
 
 class Doubt(StrEnum):
@@ -93,7 +93,7 @@ class Sampling:
         is_secondary: whether `others` are the main requests, and count toward a recovery.
     """
 
-    probe: Lane
+    probe: ProbeInfo
     until: float
     first_fault: float = math.inf
     unseen: float = UNSEEN

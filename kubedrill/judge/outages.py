@@ -20,7 +20,7 @@ from collections.abc import Callable, Iterable, Sequence
 from itertools import accumulate, groupby, pairwise
 
 from kubedrill.judge.measurement import Measurement, find_largest
-from kubedrill.results.run import Gap, Lane, LaneFigures, Sample, Window
+from kubedrill.results.run import Gap, ProbeFigures, ProbeInfo, Sample, Window
 
 # The end of a sample's `detail` if the connection was refused (probes/http.py).
 REFUSED = "connection refused"
@@ -73,16 +73,16 @@ def percentile(values: Sequence[float], percent: float) -> float:
 
 
 def figures(
-    lane: Lane, samples: Iterable[Sample], faults: Sequence[Window], run_end: float, *, overhead: float = 0.0
-) -> LaneFigures:
+    probe_info: ProbeInfo, samples: Iterable[Sample], faults: Sequence[Window], run_end: float, *, overhead: float = 0.0
+) -> ProbeFigures:
     """Compute the figures of a probe. Sampling ended at `run_end`, unless the probe has its own end."""
-    run_end = run_end if lane.ended is None else lane.ended
+    run_end = run_end if probe_info.ended is None else probe_info.ended
     ordered = in_order(samples)
     windows, failed = downtime(ordered, run_end), select_failed(ordered)
     first_fault = min((start for start, _ in faults), default=math.inf)
     pauses = pairwise([*(sample.start for sample in ordered), run_end])
-    return LaneFigures(
-        lane=lane.name,
+    return ProbeFigures(
+        lane=probe_info.name,
         samples=len(ordered),
         failed=sum(sample.outcome == "failed" for sample in failed),
         unknown=sum(sample.outcome == "unknown" for sample in failed),
@@ -90,12 +90,12 @@ def figures(
         longest=max((end - start for start, end in windows), default=0.0),
         windows=windows,
         latency=_measure_latency(ordered, faults, first_fault),
-        stalled=max([0.0, *(later - earlier - lane.interval for earlier, later in pauses)]),
+        stalled=max([0.0, *(later - earlier - probe_info.interval for earlier, later in pauses)]),
         overhead=overhead,
         refused=refused(ordered),
-        gaps=gaps(ordered, lane.interval, run_end, first_fault),
+        gaps=gaps(ordered, probe_info.interval, run_end, first_fault),
         until=run_end,
-        interval=lane.interval,
+        interval=probe_info.interval,
         first_bad=f"{failed[0].start:.1f} s: {failed[0].detail}"[:_TOLD].rstrip(": ") if failed else "",
     )
 
@@ -196,7 +196,7 @@ def gaps(samples: Iterable[Sample], interval: float, run_end: float, began: floa
     return tuple(sorted([*found, *unseen], key=lambda gap: gap.since))
 
 
-def counted(figures: LaneFigures, between: Window | None) -> tuple[Gap, ...]:
+def counted(figures: ProbeFigures, between: Window | None) -> tuple[Gap, ...]:
     """Return `in_part` of a probe's gaps. Reports of older versions have only windows."""
     windows = [Gap(start, start, start, end, end - start, bad=1) for start, end in figures.windows]
     return in_part(figures.gaps or windows, between)

@@ -25,7 +25,7 @@ from typing import Literal
 
 from kubedrill.judge import failures, outages
 from kubedrill.judge.measurement import Measurement, find_largest, from_stored, to_stored
-from kubedrill.results.run import FaultSpan, Lane, LaneFigures, Phase, Recovery, Run, Sample, Step, Window
+from kubedrill.results.run import FaultSpan, Phase, ProbeFigures, ProbeInfo, Recovery, Run, Sample, Step, Window
 
 # Good requests in a row that show a recovery. If a third still failed, this would be 1 in 3000.
 CALM = 20
@@ -96,19 +96,21 @@ def _list_histories(samples: Sequence[Sample], skipped: Sequence[float]) -> Iter
         yield [*samples, *(Sample(moment, moment, "failed", failure=failures.REFUSED) for moment in skipped)]
 
 
-def measure(probe: Lane, samples: Sequence[Sample], period: Period, skipped: Sequence[float] = ()) -> Recovery:
+def measure(probe: ProbeInfo, samples: Sequence[Sample], period: Period, skipped: Sequence[float] = ()) -> Recovery:
     """Return the recovery of a probe in a finite period, given the moments of its skipped requests."""
     seen, *bounds = (_measure_history(probe, history, period) for history in _list_histories(samples, skipped))
     return replace(seen, at_least=bounds[0].at_least, at_most=bounds[1].at_most) if bounds else seen
 
 
-def list_recoveries(probe: Lane, samples: Sequence[Sample], period: Period) -> list[Recovery]:
+def list_recoveries(probe: ProbeInfo, samples: Sequence[Sample], period: Period) -> list[Recovery]:
     """Return the recovery from a period's fault; if it has none, that of each episode in it."""
     parts = _list_episodes(samples, (period.start, period.end)) if period.after == "failure" else [period]
     return [_measure_history(probe, samples, replace(part, is_settled=period.is_settled)) for part in parts]
 
 
-def measure_longest(probe: Lane, samples: Sequence[Sample], period: Period, skipped: Sequence[float]) -> Measurement:
+def measure_longest(
+    probe: ProbeInfo, samples: Sequence[Sample], period: Period, skipped: Sequence[float]
+) -> Measurement:
     """Return the longest of `list_recoveries`. Skipped requests may hide or join episodes."""
     histories = [list_recoveries(probe, history, period) for history in _list_histories(samples, skipped)]
     seen, *bounds = (find_largest(map(as_measurement, found), period.fault) for found in histories)
@@ -126,8 +128,8 @@ def find_longest(recoveries: Iterable[Recovery]) -> Recovery | None:
 
 
 def add_to_figures(
-    figures: LaneFigures, probe: Lane, samples: Sequence[Sample], periods: Sequence[Period]
-) -> LaneFigures:
+    figures: ProbeFigures, probe: ProbeInfo, samples: Sequence[Sample], periods: Sequence[Period]
+) -> ProbeFigures:
     """Return the figures of a probe with its recovery in each period in which it was sampled."""
     if not samples:
         return figures
@@ -148,7 +150,7 @@ def add_to_run(run: Run, samples: Mapping[str, Sequence[Sample]]) -> Run:
     return replace(run, figures=tuple(figures.values()))
 
 
-def _measure_history(probe: Lane, samples: Sequence[Sample], period: Period) -> Recovery:
+def _measure_history(probe: ProbeInfo, samples: Sequence[Sample], period: Period) -> Recovery:
     """Return the recovery in a history that lacks no request. Its bounds are an interval apart."""
     sent = outages.select(samples, (period.start, period.end))
     failed = [index for index, sample in enumerate(sent) if sample.outcome != "ok"]
@@ -175,7 +177,7 @@ def _measure_history(probe: Lane, samples: Sequence[Sample], period: Period) -> 
     )
 
 
-def _ends_with_lone_timeout(probe: Lane, sent: Sequence[Sample], failed: Sequence[int], period: Period) -> bool:
+def _ends_with_lone_timeout(probe: ProbeInfo, sent: Sequence[Sample], failed: Sequence[int], period: Period) -> bool:
     if not failed or failed[-1] == len(sent) - 1:
         return False
     last, previous = failed[-1], failed[-2] if failed[1:] else -1

@@ -24,7 +24,7 @@ from kubedrill.judge.measurement import Measurement, from_stored
 from kubedrill.judge.words import limit_words
 from kubedrill.judge.writes import WritesCheck
 from kubedrill.results.linearizability import Judgement
-from kubedrill.results.run import Cause, Lane, LaneFigures, Requirement, Restored, Sample, Window
+from kubedrill.results.run import Cause, ProbeFigures, ProbeInfo, Requirement, Restored, Sample, Window
 from kubedrill.terminal.console import several
 
 # Kinds of requirements on the requests of one probe.
@@ -39,20 +39,20 @@ USUAL = 0.1
 NOT_HIT = "the drill hit none of its pods"
 
 
-def describe_sampling(probe: Lane, figures: LaneFigures, **conditions: Any) -> Sampling:
+def describe_sampling(probe: ProbeInfo, figures: ProbeFigures, **conditions: Any) -> Sampling:
     """Return the conditions of a drill's probe. `conditions` are further fields of `Sampling`."""
     until, conditions = from_stored(figures.until), {"in_a_row": 0, **conditions}
     return Sampling(probe, until, by_chance=[(-math.inf, math.inf)], is_seldom=figures.interval > USUAL, **conditions)
 
 
 def of_requests(
-    limit: RequestLimit, figures: LaneFigures, samples: Sequence[Sample], sampling: Sampling, when: str = ""
+    limit: RequestLimit, figures: ProbeFigures, samples: Sequence[Sample], sampling: Sampling, when: str = ""
 ) -> Requirement:
     """Return the requirement that the requests of a probe kept a limit. `when` names its window."""
     return of_result(limits.judge_limit(limit, samples, sampling), figures, sampling, when)
 
 
-def of_result(result: LimitResult, figures: LaneFigures, sampling: Sampling, when: str) -> Requirement:
+def of_result(result: LimitResult, figures: ProbeFigures, sampling: Sampling, when: str) -> Requirement:
     """Return the result of a limit as a requirement, with all that `read_limit` needs."""
     limit = result.limit
     more: dict[str, Any] = {"unseen": sampling.unseen}
@@ -77,7 +77,7 @@ def read_limit(requirement: Requirement) -> RequestLimit:
     return replace(limit, ignores_refusals=rule.get("ignores_refusals", True))
 
 
-def _describe_failures(figures: LaneFigures, between: Window | None) -> str:
+def _describe_failures(figures: ProbeFigures, between: Window | None) -> str:
     """Return what the length of a gap does not tell: failed requests, and a longer gap in another part of the run."""
     failed, gaps = figures.bad, outages.counted(figures, between)
     # Reports of older versions do not say in which gap a request failed.
@@ -90,7 +90,7 @@ def _describe_failures(figures: LaneFigures, between: Window | None) -> str:
     return text
 
 
-def as_no_failure(requirement: Requirement, title: str, figures: LaneFigures) -> Requirement:
+def as_no_failure(requirement: Requirement, title: str, figures: ProbeFigures) -> Requirement:
     """Return the requirement that a probe was never down, worded as a number of failed requests."""
     measured = f"{figures.bad} of {figures.samples} ({figures.bad / max(figures.samples, 1):.2%})"
     measured += f", the first at {figures.first_bad}" if figures.first_bad else ""
@@ -123,19 +123,19 @@ def within(text: str, took: float, at_most: float, every: float = 0.0) -> Requir
     return excused(replace(requirement, measured=f"{took:.2f} s"), f"the state was read only every {every:g} s")
 
 
-def never_together(what: str, lanes: Sequence[LaneFigures]) -> Requirement:
+def never_together(what: str, probes: Sequence[ProbeFigures]) -> Requirement:
     """Return the requirement that no two probes were refused a connection at once. `what` names their targets."""
     length, pair = 0.0, ("", "")
-    for probe, other in combinations(lanes, 2):
+    for probe, other in combinations(probes, 2):
         if overlap := outages.together(probe.refused, other.refused):
             length, pair = max((length, pair), (overlap, (probe.lane, other.lane)))
-    silent = [probe.lane for probe in lanes if not probe.samples]
+    silent = [probe.lane for probe in probes if not probe.samples]
     measured = f"{pair[0]} and {pair[1]} for {length:.2f} s" if length else "never two"
     measured += f"; no requests on {', '.join(silent)}" if silent else ""
-    rule = {"kind": "together", "what": what, "lanes": [probe.lane for probe in lanes]}
+    rule = {"kind": "together", "what": what, "lanes": [probe.lane for probe in probes]}
     ok, found = not length and not silent, {"lanes": list(pair), "measured": length}
     requirement = Requirement(f"{what}: never two down at a time", measured, ok, rule, proven=length > 0, found=found)
-    return requirement if lanes[1:] else excused(replace(requirement, measured=f"only {len(lanes)} to compare"), "")
+    return requirement if probes[1:] else excused(replace(requirement, measured=f"only {len(probes)} to compare"), "")
 
 
 def writes(check: WritesCheck, restored: Restored | None = None) -> Requirement:
@@ -176,9 +176,9 @@ def awake(sleeps: Sequence[tuple[float, float]]) -> Requirement | None:
     return Requirement("the host stays awake", told, False, {"kind": AWAKE}, "other", found={"sleeps": each})
 
 
-def answered(lanes: Mapping[str, LaneFigures]) -> Requirement | None:
+def answered(probes: Mapping[str, ProbeFigures]) -> Requirement | None:
     """Return an undecided requirement if a probe never got a good response. The keys are titles of probes."""
-    dead = [title for title, probe in lanes.items() if FEWEST <= probe.samples == probe.bad]
+    dead = [title for title, probe in probes.items() if FEWEST <= probe.samples == probe.bad]
     told, rule = f"never, from beginning to end: {', '.join(dead)}", {"kind": ANSWERED}
     requirement = Requirement("every probe gets a response", told, False, rule, "other", found={"titles": dead})
     return requirement if dead else None

@@ -20,7 +20,7 @@ _KINDS = {"podSubnet": "pods", "serviceSubnet": "Services"}
 
 
 @dataclass(frozen=True)
-class Change:
+class SubnetClash:
     """A subnet that this host uses, and what follows.
 
     Args:
@@ -42,7 +42,7 @@ class Change:
         return f"pods cannot reach all hosts in {self.subnet} ({self.key}): {self.why}"
 
 
-def changes(spec: ClusterSpec, routes: Sequence[IPv4Network], servers: Iterable[str]) -> list[Change]:
+def changes(spec: ClusterSpec, routes: Sequence[IPv4Network], servers: Iterable[str]) -> list[SubnetClash]:
     """Return the subnets of pods and Services that overlap routes or name servers of this host.
 
     Args:
@@ -60,11 +60,11 @@ def changes(spec: ClusterSpec, routes: Sequence[IPv4Network], servers: Iterable[
         taken = [*near, POOL, *map(IPv4Network, names), *(other for each, other in wanted.items() if each != key)]
         free = _last_free(subnet.prefixlen, taken) if key in spec.open_subnets() else None
         wanted[key] = free or subnet
-        found.append(Change(key, subnet, ", ".join([*inside, *crossing][:3]), free, bool(inside)))
+        found.append(SubnetClash(key, subnet, ", ".join([*inside, *crossing][:3]), free, bool(inside)))
     return found
 
 
-def settled(spec: ClusterSpec, found: Iterable[Change]) -> ClusterSpec:
+def settled(spec: ClusterSpec, found: Iterable[SubnetClash]) -> ClusterSpec:
     """Return the spec with other subnets in place of those that this host uses.
 
     Raises:
@@ -82,7 +82,7 @@ def settled(spec: ClusterSpec, found: Iterable[Change]) -> ClusterSpec:
     return spec.model_copy(update={fields[key]: subnet for key, subnet in instead.items()})
 
 
-def engine_pools(info: Mapping[str, Any]) -> list[IPv4Network]:
+def docker_pools(info: Mapping[str, Any]) -> list[IPv4Network]:
     """Return the subnets from which Docker was told to take its networks (default-address-pools in daemon.json)."""
     bases = [str(pool.get("Base", "")) for pool in info.get("DefaultAddressPools") or []]
     return [IPv4Network(base, strict=False) for base in bases if base and ":" not in base]

@@ -63,7 +63,7 @@ class Job:
 
 
 @dataclass(frozen=True)
-class Plan:
+class MatrixPlan:
     """All jobs, and all drills that do not run."""
 
     jobs: tuple[Job, ...]
@@ -85,7 +85,7 @@ def plan(
     drills: Sequence[Scenario],
     measured: Measured = unmeasured,
     cannot: Mapping[str, str] = MappingProxyType({}),
-) -> Plan:
+) -> MatrixPlan:
     """Divide the matrix into jobs.
 
     Args:
@@ -107,7 +107,7 @@ def plan(
             else:
                 runs.append((drill, minutes))
         jobs += _jobs(table, cell, runs)
-    return Plan(tuple(jobs), tuple(skipped))
+    return MatrixPlan(tuple(jobs), tuple(skipped))
 
 
 def divide(table: Table, cell: Cell, drills: Sequence[Scenario], measured: Measured) -> list[Job]:

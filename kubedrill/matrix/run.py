@@ -15,9 +15,9 @@ from kubedrill.config.node_kinds import CONTAINERS, KINDS
 from kubedrill.matrix.plan import Group, Job
 from kubedrill.scenario import settings
 from kubedrill.system import endings, paths, shell
-from kubedrill.system.shell import Ending
+from kubedrill.system.shell import TerminalExit
 
-Run = Callable[[Sequence[str]], Ending]
+Run = Callable[[Sequence[str]], TerminalExit]
 Outcome = Literal["passed", "failed", "inconclusive"]
 # Exit statuses of interrupted commands: those of kubedrill after these signals or a closed pipe, and those of programs
 # that do not handle them. pytest's status 2 is not included: it means Ctrl-C, but also that a file of drills cannot be
@@ -26,7 +26,7 @@ ENDED = tuple(status for number in (*endings.SIGNALS, signal.SIGPIPE) for status
 
 
 @dataclass(frozen=True)
-class Result:
+class DrillResult:
     """Result of one drill: its job, its outcome, how many seconds it took, and the reason."""
 
     job: str
@@ -36,9 +36,9 @@ class Result:
     reason: str = ""
 
 
-def run(jobs: Sequence[Job], say: Callable[[str], None], attended: Run = shell.attended) -> list[Result]:
+def run(jobs: Sequence[Job], say: Callable[[str], None], attended: Run = shell.attended) -> list[DrillResult]:
     """Run jobs in order. If one fails or crashes, the others still run; Ctrl-C ends all of them."""
-    results: list[Result] = []
+    results: list[DrillResult] = []
     for number, job in enumerate(jobs, 1):
         say(f"job {number} of {len(jobs)}: {job.name}, about {job.minutes:.0f} minutes: {', '.join(job.drills)}")
         ending = attended([sys.executable, "-m", "kubedrill", "setup", *_provider(job)])
@@ -46,7 +46,7 @@ def run(jobs: Sequence[Job], say: Callable[[str], None], attended: Run = shell.a
             return results + _left(jobs, results)
         if ending.status:
             # These drills count as failed, not as inconclusive. Otherwise nobody would notice drills that never run.
-            results += [Result(job.name, drill, "failed", 0, "invoke setup failed") for drill in job.drills]
+            results += [DrillResult(job.name, drill, "failed", 0, "invoke setup failed") for drill in job.drills]
             continue
         for group in job.groups:
             ending, found = _group(job, group, attended)
@@ -56,7 +56,7 @@ def run(jobs: Sequence[Job], say: Callable[[str], None], attended: Run = shell.a
     return results
 
 
-def exit_status(results: Sequence[Result]) -> int:
+def exit_status(results: Sequence[DrillResult]) -> int:
     """Return 1 if a drill failed, 3 if none failed and one is inconclusive, else 0."""
     outcomes = {result.outcome for result in results}
     return 1 if "failed" in outcomes else 3 if "inconclusive" in outcomes else 0
@@ -73,7 +73,7 @@ def command(group: Group, junit: Path) -> list[str]:
     ]
 
 
-def read(job: str, drills: Sequence[str], junit: Path, ending: Ending) -> list[Result]:
+def read(job: str, drills: Sequence[str], junit: Path, ending: TerminalExit) -> list[DrillResult]:
     """Return the results of drills from a JUnit file.
 
     A drill that is missing in the file did not run. It counts as failed, or as inconclusive if pytest was interrupted.
@@ -81,31 +81,31 @@ def read(job: str, drills: Sequence[str], junit: Path, ending: Ending) -> list[R
     Args:
         junit: the file, which may be missing.
     """
-    cases: dict[str, Result] = {}
+    cases: dict[str, DrillResult] = {}
     try:
         found = list(ElementTree.parse(junit).iter("testcase"))
     except (OSError, ElementTree.ParseError):
         found = []
     for case in found:
         name, seconds = case.get("name", ""), float(case.get("time", "0"))
-        cases[name] = Result(job, name, _outcome(case), seconds, _reason(case))
+        cases[name] = DrillResult(job, name, _outcome(case), seconds, _reason(case))
     outcome: Outcome = "inconclusive" if _interrupted(ending) else "failed"
     why = "interrupted" if _interrupted(ending) else f"did not run: pytest ended with status {ending.status}"
-    return [cases.get(name, Result(job, name, outcome, 0, why)) for name in drills]
+    return [cases.get(name, DrillResult(job, name, outcome, 0, why)) for name in drills]
 
 
-def _left(jobs: Sequence[Job], results: Sequence[Result]) -> list[Result]:
+def _left(jobs: Sequence[Job], results: Sequence[DrillResult]) -> list[DrillResult]:
     """Return a result for each drill that did not run because of the interruption."""
     done = {(result.job, result.drill) for result in results}
     left = [(job.name, drill) for job in jobs for drill in job.drills if (job.name, drill) not in done]
-    return [Result(name, drill, "inconclusive", 0, "interrupted") for name, drill in left]
+    return [DrillResult(name, drill, "inconclusive", 0, "interrupted") for name, drill in left]
 
 
-def _interrupted(ending: Ending) -> bool:
+def _interrupted(ending: TerminalExit) -> bool:
     return ending.interrupted or ending.status in ENDED
 
 
-def _group(job: Job, group: Group, attended: Run) -> tuple[Ending, list[Result]]:
+def _group(job: Job, group: Group, attended: Run) -> tuple[TerminalExit, list[DrillResult]]:
     with tempfile.TemporaryDirectory(prefix="kubedrill-matrix-") as directory:
         junit = Path(directory) / "junit.xml"
         ending = attended(command(group, junit))

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from urllib.parse import urlsplit
 
 from kubedrill.kube.access.credentials import Credentials
-from kubedrill.probes.http import Endpoint
+from kubedrill.probes.http import SocketAddress
 
 
 @dataclass(frozen=True)
@@ -22,14 +22,14 @@ class Access:
     tls: ssl.SSLContext | None
     login: Credentials | None = None
 
-    def endpoint(self, url: str = "") -> Endpoint:
+    def endpoint(self, url: str = "") -> SocketAddress:
         """Return the endpoint to connect to.
 
         Args:
             url: another server than the kubeconfig's, such as one control plane: 'https://172.20.0.3:6443'. Its address
                 must be in the server's certificate.
         """
-        found = Endpoint.of(url or self.server, self.tls)
+        found = SocketAddress.of(url or self.server, self.tls)
         if self.login is None:
             return found
         return replace(

@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from typing import Any
 from urllib.parse import quote
 
-from kubedrill.probes.in_pod import ACCOUNT, PodLane
+from kubedrill.probes.in_pod import ACCOUNT, PodProbe
 from kubedrill.probes.manifest import CONFIG_MAPS, NAMESPACE, READ, RUN_LABEL
-from kubedrill.results.run import Lane
+from kubedrill.results.run import ProbeInfo
 
 READS, PINGING, PLAIN = "pod-api", "pod-watch", "pod-watch-plain"
 # Seconds of silence after which client-go sends an HTTP/2 ping, and seconds that it waits for the
@@ -17,7 +17,7 @@ READS, PINGING, PLAIN = "pod-api", "pod-watch", "pod-watch-plain"
 PING_AFTER, PING_TIMEOUT = 30, 15
 
 
-def probes(servers: Sequence[str], run: str, interval: float) -> list[PodLane]:
+def probes(servers: Sequence[str], run: str, interval: float) -> list[PodProbe]:
     """Return a probe of new connections, and two that keep a watch on each API server.
 
     Args:
@@ -27,13 +27,13 @@ def probes(servers: Sequence[str], run: str, interval: float) -> list[PodLane]:
     selector = quote(f"{RUN_LABEL}={run}")
     plain = {"path": f"{CONFIG_MAPS}?labelSelector={selector}", "servers": servers}
     pinging = {**plain, "pingAfter": PING_AFTER, "pingTimeout": PING_TIMEOUT}
-    reads = Lane(READS, "API read from a pod", interval, "read", "new")
-    with_pings = Lane(PINGING, "API watches from a pod, with pings", interval, "watch", "kept")
-    without = Lane(PLAIN, "API watches from a pod, without pings", interval, "watch", "kept")
+    reads = ProbeInfo(READS, "API read from a pod", interval, "read", "new")
+    with_pings = ProbeInfo(PINGING, "API watches from a pod, with pings", interval, "watch", "kept")
+    without = ProbeInfo(PLAIN, "API watches from a pod, without pings", interval, "watch", "kept")
     return [
-        PodLane(reads, f"{CONFIG_MAPS}/{READ}"),
-        PodLane(with_pings, json.dumps(pinging)),
-        PodLane(without, json.dumps(plain)),
+        PodProbe(reads, f"{CONFIG_MAPS}/{READ}"),
+        PodProbe(with_pings, json.dumps(pinging)),
+        PodProbe(without, json.dumps(plain)),
     ]
 
 

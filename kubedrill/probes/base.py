@@ -7,7 +7,7 @@ from functools import wraps
 from typing import Protocol, TypeVar
 
 from kubedrill.probes.http import LoginRenewed, Unanswered, WrongAnswer
-from kubedrill.results.run import Lane, Outcome
+from kubedrill.results.run import Outcome, ProbeInfo
 
 Answered = tuple[Outcome, str]
 P = TypeVar("P")
@@ -16,7 +16,7 @@ P = TypeVar("P")
 class Probe(Protocol):
     """One kind of request to the cluster. The sampler calls `ask` from several threads at once."""
 
-    lane: Lane
+    probe_info: ProbeInfo
 
     def ask(self, timeout: float) -> Answered:
         """Send one request.

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from kubedrill.host.cpu import CpuLog
 from kubedrill.probes.base import Answered, Probe
-from kubedrill.results.run import Lane
+from kubedrill.results.run import ProbeInfo
 
 
-class Cores(Probe):
+class CpuProbe(Probe):
     """A probe that notes what this host's cores do. The sampler calls it each second."""
 
-    lane = Lane("cores", "the host's CPU", 1.0, "read", "kept")
+    probe_info = ProbeInfo("cores", "the host's CPU", 1.0, "read", "kept")
 
     def __init__(self, diary: CpuLog) -> None:
         self._diary = diary

@@ -50,7 +50,7 @@ class LoginRenewed(Exception):
     """The server refused a login that had ended. A new login is there, so the request makes sense again."""
 
 
-class Login(Protocol):
+class Authenticator(Protocol):
     """What a user presents in each request. kubedrill.kube.access.credentials.Credentials is one."""
 
     def headers(self) -> Mapping[str, str]:
@@ -63,7 +63,7 @@ class Login(Protocol):
 
 
 @dataclass(frozen=True)
-class Endpoint:
+class SocketAddress:
     """An address to connect to.
 
     Args:
@@ -77,7 +77,7 @@ class Endpoint:
     host: str
     port: int
     tls: ssl.SSLContext | None = None
-    login: Login | None = None
+    login: Authenticator | None = None
     server_name: str = ""
     proxy: str = ""
     prefix: str = ""
@@ -85,7 +85,7 @@ class Endpoint:
     is_service: bool = False
 
     @classmethod
-    def of(cls, url: str, tls: ssl.SSLContext | None = None) -> Endpoint:
+    def of(cls, url: str, tls: ssl.SSLContext | None = None) -> SocketAddress:
         """Return the endpoint of a URL.
 
         Raises:
@@ -109,7 +109,7 @@ class Link:
         Unanswered: the connection could not be opened. Nothing was sent.
     """
 
-    def __init__(self, endpoint: Endpoint, deadline: float) -> None:
+    def __init__(self, endpoint: SocketAddress, deadline: float) -> None:
         host = f"[{endpoint.host}]" if ":" in endpoint.host else endpoint.host
         self._host = endpoint.authority or f"{host}:{endpoint.port}"
         self._login, self._prefix = endpoint.login, endpoint.prefix
@@ -133,7 +133,7 @@ class Link:
 
     def ask(
         self, method: str, path: str, deadline: float, body: bytes = b"", headers: Mapping[str, str] | None = None
-    ) -> Answer:
+    ) -> HttpResponse:
         """Send a request and read its whole answer.
 
         Args:
@@ -213,7 +213,7 @@ class Link:
         self.usable = False
         self._socket.close()
 
-    def _read(self, method: str, deadline: float) -> Answer:
+    def _read(self, method: str, deadline: float) -> HttpResponse:
         """Read the final response to a request. Close the connection unless it can carry another request."""
         parser, status, body = _Parser(method), 0, list[bytes]()
         while not isinstance(event := parser.next(), h11.EndOfMessage):
@@ -228,7 +228,7 @@ class Link:
                 parser.feed(received)
         if not parser.reusable():
             self.close()
-        return Answer(status, b"".join(body))
+        return HttpResponse(status, b"".join(body))
 
 
 class _Parser:
@@ -287,8 +287,8 @@ def _request(method: str) -> h11.Request:
 
 
 def ask_once(
-    endpoint: Endpoint, method: str, path: str, timeout: float, headers: Mapping[str, str] | None = None
-) -> Answer:
+    endpoint: SocketAddress, method: str, path: str, timeout: float, headers: Mapping[str, str] | None = None
+) -> HttpResponse:
     """Send one request on a connection of its own.
 
     Raises:
@@ -312,7 +312,7 @@ def _reason(error: OSError) -> str:
     return (error.strerror or str(error) or type(error).__name__).lower()
 
 
-class Answer(NamedTuple):
+class HttpResponse(NamedTuple):
     """A complete HTTP answer."""
 
     status: int

@@ -25,7 +25,7 @@ from kubedrill.kube.network import to_yaml
 from kubedrill.probes.manifest import NAMESPACE, OWNER
 from kubedrill.probes.url_secrets import without_url
 from kubedrill.results import stored_words
-from kubedrill.results.run import Lane, Sample
+from kubedrill.results.run import ProbeInfo, Sample
 
 LOGS = "/var/log/pods"
 # Name of the Secret with the requests that may hold a token.
@@ -38,11 +38,11 @@ _QUOTED = re.compile(r'^"(own,|\{)(?:[^"\\]|\\.)*": ')
 
 
 @dataclass(frozen=True)
-class PodLane:
+class PodProbe:
     """A probe that a pod samples.
 
     Args:
-        lane: its kind selects the protocol: 'service' for HTTP, 'dns' for a DNS query, any other for the API.
+        probe_info: its kind selects the protocol: 'service' for HTTP, 'dns' for a DNS query, any other for the API.
         target: a URL such as http://hello.default/, or a DNS name. End the name with a dot: the search list of the pod
             would turn any other name into several queries.
         own: whether the target is a service of the user's, as `OwnService.question` returns it.
@@ -50,7 +50,7 @@ class PodLane:
         reads_endpoints: whether the pod watches the EndpointSlices of the target.
     """
 
-    lane: Lane
+    probe_info: ProbeInfo
     target: str
     own: bool = False
     confidential: bool = False
@@ -58,20 +58,20 @@ class PodLane:
 
     def argument(self) -> str:
         """Return the probe as an argument of the program `probe`."""
-        kind = "own" if self.own else {**_OF_API, "dns": "dns"}.get(self.lane.kind, "http")
+        kind = "own" if self.own else {**_OF_API, "dns": "dns"}.get(self.probe_info.kind, "http")
         # The kubelet expands $(NAME) in a command, and turns $$ into $.
         target = f"$({self.variable})" if self.confidential else self.target.replace("$", "$$")
-        return f"{kind},{self.lane.name},{self.lane.interval:g}s,{target}"
+        return f"{kind},{self.probe_info.name},{self.probe_info.interval:g}s,{target}"
 
     @property
     def uses_api(self) -> bool:
         """Whether the pod needs its service account for this probe."""
-        return self.lane.kind in _OF_API
+        return self.probe_info.kind in _OF_API
 
     @property
     def variable(self) -> str:
         """Name of the environment variable, and of the key in the Secret, that holds a confidential target."""
-        return self.lane.name.upper().replace("-", "_")
+        return self.probe_info.name.upper().replace("-", "_")
 
 
 @dataclass(frozen=True)
@@ -98,29 +98,29 @@ class PodSamples:
         version: of the program, which comes with the nodes. 1 has modes, and 2 sends methods and bodies.
     """
 
-    lanes: dict[str, tuple[Sample, ...]]
+    probes: dict[str, tuple[Sample, ...]]
     overhead: float
     noise: tuple[str, ...]
     version: int = 0
 
 
-def arguments(lanes: Sequence[PodLane], timeout: float) -> list[str]:
+def arguments(probes: Sequence[PodProbe], timeout: float) -> list[str]:
     """Return the arguments with which the program `probe` samples probes.
 
     Args:
         timeout: seconds for each request.
     """
-    return ["-timeout", f"{timeout:g}s", *(probe.argument() for probe in lanes if not probe.uses_api)]
+    return ["-timeout", f"{timeout:g}s", *(probe.argument() for probe in probes if not probe.uses_api)]
 
 
-def secret(probes: Sequence[PodLane]) -> dict[str, Any] | None:
+def secret(probes: Sequence[PodProbe]) -> dict[str, Any] | None:
     """Return the Secret with the targets of confidential probes; None if there are none."""
     data = {probe.variable: base64.b64encode(probe.target.encode()).decode() for probe in probes if probe.confidential}
     about = {"name": SECRET, "namespace": NAMESPACE}
     return {"apiVersion": "v1", "kind": "Secret", "metadata": about, "data": data} if data else None
 
 
-def environment(probes: Sequence[PodLane]) -> dict[str, Any]:
+def environment(probes: Sequence[PodProbe]) -> dict[str, Any]:
     """Return the fields by which a container gets the Secret of `secret`, and the probes that use the API.
 
     The program of an older cluster ignores these probes. As arguments, they would end it.
@@ -134,7 +134,7 @@ def environment(probes: Sequence[PodLane]) -> dict[str, Any]:
 def pod_manifest(
     name: str,
     node: str,
-    lanes: Sequence[PodLane],
+    probes: Sequence[PodProbe],
     *,
     timeout: float = 1.0,
     image: str = HELLO,
@@ -152,7 +152,7 @@ def pod_manifest(
     """
     comfort = comfort or ProbePodTuning()
     aliases = [{"ip": address, "hostnames": [host]} for host, address in comfort.addresses.items()]
-    uses_api = any(probe.uses_api or probe.reads_endpoints for probe in lanes)
+    uses_api = any(probe.uses_api or probe.reads_endpoints for probe in probes)
     return to_yaml(
         [
             {
@@ -172,8 +172,8 @@ def pod_manifest(
                             "name": "probe",
                             "image": image,
                             "imagePullPolicy": "Never",
-                            "command": ["/usr/local/bin/probe", *arguments(lanes, timeout)],
-                            **environment(lanes),
+                            "command": ["/usr/local/bin/probe", *arguments(probes, timeout)],
+                            **environment(probes),
                             # Without a CPU request, the pod would be the last on its node to get CPU, and its samples
                             # would be late.
                             "resources": {"requests": {"cpu": f"{comfort.millicores}m"}},
@@ -265,7 +265,7 @@ def parse(lines: Iterable[str], started_wall: float) -> PodSamples:
     # The probe quotes an argument that it cannot use.
     noise = [_QUOTED.sub("", without_url(text)) for text in noise]
     return PodSamples(
-        lanes={name: tuple(sorted(samples, key=lambda sample: sample.start)) for name, samples in probes.items()},
+        probes={name: tuple(sorted(samples, key=lambda sample: sample.start)) for name, samples in probes.items()},
         overhead=max(costs.values(), default=0.0),
         noise=tuple(noise),
         version=version,
@@ -290,8 +290,8 @@ def placed(samples: PodSamples, place: Callable[[float], float]) -> PodSamples:
     """
     return replace(
         samples,
-        lanes={
+        probes={
             name: tuple(replace(sample, start=place(sample.start), end=place(sample.end)) for sample in probe)
-            for name, probe in samples.lanes.items()
+            for name, probe in samples.probes.items()
         },
     )

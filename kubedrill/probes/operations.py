@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from kubedrill.probes.base import brief
-from kubedrill.probes.http import Answer, WrongAnswer
+from kubedrill.probes.http import HttpResponse, WrongAnswer
 from kubedrill.results.linearizability import Operation, value
 from kubedrill.results.run import Outcome
 
@@ -87,7 +87,7 @@ def numbers_of(config_map: Mapping[str, Any]) -> tuple[int, ...]:
     return tuple(int(number) for number in (config_map.get("data") or {}).get("numbers", "").split())
 
 
-def content(answer: Answer) -> Content:
+def content(answer: HttpResponse) -> Content:
     """Return the content of an answer with status 200, 201 or 404.
 
     Raises:

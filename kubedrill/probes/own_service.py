@@ -17,9 +17,9 @@ from kubedrill.errors import InvalidSpec, KubedrillError, TimedOut
 from kubedrill.host import proxy, tls
 from kubedrill.probes import url_secrets
 from kubedrill.probes.base import Answered, Probe, unanswered_read
-from kubedrill.probes.http import Endpoint, Head, Link, Unanswered, ask_once, parse_head
+from kubedrill.probes.http import Head, Link, SocketAddress, Unanswered, ask_once, parse_head
 from kubedrill.probes.url_secrets import shown as shown
-from kubedrill.results.run import OWN, Lane
+from kubedrill.results.run import OWN, ProbeInfo
 from kubedrill.system.wait import until
 
 _SERVICE = re.compile(
@@ -88,7 +88,7 @@ class OwnService:
         return url_secrets.secrets(self.text, headers) | url_secrets.of_body(self.body)
 
     @property
-    def lane(self) -> str:
+    def probe_name(self) -> str:
         """Name of the probe with its samples."""
         name = OWN + re.sub(r"[^a-z0-9]+", "-", self.name.lower()).strip("-")
         return name if len(name) <= _LONGEST else f"{name[:_LONGEST]}-{hashlib.sha256(name.encode()).hexdigest()[:8]}"
@@ -124,8 +124,8 @@ class OwnService:
 
 def beside(service: OwnService, others: Iterable[OwnService]) -> OwnService:
     """Return a service with a number by which its probe differs from those of others."""
-    taken = {other.lane for other in others}
-    while service.lane in taken:
+    taken = {other.probe_name for other in others}
+    while service.probe_name in taken:
         service = replace(service, number=service.number + 1)
     return service
 
@@ -245,8 +245,8 @@ def located(service: OwnService, found: Mapping[str, Any] | None) -> OwnService:
 class OwnUrl(Probe):
     """A probe that asks a URL from this host, over a new connection each time."""
 
-    def __init__(self, lane: Lane, service: OwnService) -> None:
-        self.lane, self._service = lane, service
+    def __init__(self, probe_info: ProbeInfo, service: OwnService) -> None:
+        self.probe_info, self._service = probe_info, service
         self._endpoint, self._path = _endpoint(service)
 
     def ask(self, timeout: float) -> Answered:
@@ -284,10 +284,10 @@ def require_good(service: OwnService) -> None:
         raise last[-1] from None
 
 
-def _endpoint(service: OwnService) -> tuple[Endpoint, str]:
+def _endpoint(service: OwnService) -> tuple[SocketAddress, str]:
     parts = urlsplit(service.url)
     endpoint = replace(
-        Endpoint.of(service.url, tls.client() if parts.scheme == "https" else None),
+        SocketAddress.of(service.url, tls.client() if parts.scheme == "https" else None),
         server_name=service.host,
         authority=service.host or parts.netloc,
         proxy=proxy.of_url(service.url),

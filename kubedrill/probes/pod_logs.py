@@ -91,10 +91,10 @@ class PodLogs:
                 found.append(in_pod.placed(parsed, place) if place else parsed)
             return found
 
-    def silent_for(self, lane: str) -> float:
+    def silent_for(self, probe: str) -> float:
         """Return the seconds from the last good answer on a probe to its last sample. Both are known a little late."""
         with self._turn:
-            last, good = self._newest.get(lane, (0.0, 0.0))
+            last, good = self._newest.get(probe, (0.0, 0.0))
         return last - good
 
     def _run(self) -> None:
@@ -105,7 +105,7 @@ class PodLogs:
                 continue  # the next read takes all lines since the last one
 
     def _note(self, lines: Sequence[str]) -> None:
-        for name, samples in in_pod.parse(lines, 0).lanes.items():
+        for name, samples in in_pod.parse(lines, 0).probes.items():
             last, good = self._newest.get(name, (0.0, samples[0].start))
             ends = [sample.end for sample in samples if sample.outcome == "ok"]
             self._newest[name] = max(last, samples[-1].end), max(good, *ends) if ends else good

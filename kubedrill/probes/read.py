@@ -10,10 +10,10 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from kubedrill.probes.base import Answered, Probe, brief, repeated_after_login, unanswered_read
-from kubedrill.probes.http import Answer, Endpoint, Link, Unanswered, ask_once
+from kubedrill.probes.http import HttpResponse, Link, SocketAddress, Unanswered, ask_once
 from kubedrill.probes.manifest import CONFIG_MAPS, READ
 from kubedrill.probes.operations import Operations, content
-from kubedrill.results.run import Lane
+from kubedrill.results.run import ProbeInfo
 
 
 class ApiRead(Probe):
@@ -31,9 +31,13 @@ class ApiRead(Probe):
     """
 
     def __init__(
-        self, lane: Lane, endpoint: Endpoint, names: Sequence[str] = (READ,), history: Operations | None = None
+        self,
+        probe_info: ProbeInfo,
+        endpoint: SocketAddress,
+        names: Sequence[str] = (READ,),
+        history: Operations | None = None,
     ) -> None:
-        self.lane = lane
+        self.probe_info = probe_info
         self._endpoint = endpoint
         self._names = itertools.cycle(names)
         self._history = history
@@ -48,7 +52,7 @@ class ApiRead(Probe):
             name = next(self._names)
         start = self._history.now() if self._history else 0.0
         try:
-            if self.lane.connection == "kept":
+            if self.probe_info.connection == "kept":
                 answer = self._over_the_kept(f"{CONFIG_MAPS}/{name}", time.monotonic() + timeout)
             else:
                 answer = ask_once(self._endpoint, "GET", f"{CONFIG_MAPS}/{name}", timeout)
@@ -58,7 +62,7 @@ class ApiRead(Probe):
         except Unanswered as error:
             return unanswered_read(error)
         if self._history:
-            self._history.read(name, self.lane.name, start, seen)
+            self._history.read(name, self.probe_info.name, start, seen)
         return "ok", ""
 
     def close(self) -> None:
@@ -74,7 +78,7 @@ class ApiRead(Probe):
                 self._link.close()
             self._link = link
 
-    def _over_the_kept(self, path: str, deadline: float) -> Answer:
+    def _over_the_kept(self, path: str, deadline: float) -> HttpResponse:
         if not self._turn.acquire(timeout=max(deadline - time.monotonic(), 0)):
             raise Unanswered("the connection was busy with the previous request", sent=False)
         try:
@@ -88,8 +92,8 @@ class ApiRead(Probe):
 class ApiPing(Probe):
     """A probe whose request needs an API server, but not etcd. It connects to each endpoint in turn."""
 
-    def __init__(self, lane: Lane, endpoints: Sequence[Endpoint]) -> None:
-        self.lane, self._endpoints = lane, itertools.cycle(endpoints)
+    def __init__(self, probe_info: ProbeInfo, endpoints: Sequence[SocketAddress]) -> None:
+        self.probe_info, self._endpoints = probe_info, itertools.cycle(endpoints)
 
     def ask(self, timeout: float) -> Answered:
         """Any response shows that the request has reached a server. See `Probe.ask`."""
@@ -114,9 +118,9 @@ class HttpService(Probe):
         ValueError: one of the URLs is not http.
     """
 
-    def __init__(self, lane: Lane, urls: Sequence[str], proxy: str = "") -> None:
-        self.lane = lane
-        endpoints = [replace(Endpoint.of(url), proxy=proxy, is_service=True) for url in urls]
+    def __init__(self, probe_info: ProbeInfo, urls: Sequence[str], proxy: str = "") -> None:
+        self.probe_info = probe_info
+        endpoints = [replace(SocketAddress.of(url), proxy=proxy, is_service=True) for url in urls]
         self._targets = itertools.cycle(list(zip(endpoints, map(_path, urls), strict=True)))
         self._several = len(urls) > 1
         self._turn = threading.Lock()
@@ -129,7 +133,7 @@ class HttpService(Probe):
         return outcome, detail if outcome == "ok" or not self._several else f"{endpoint.host}: {detail}"
 
 
-def _hello(endpoint: Endpoint, path: str, timeout: float) -> Answered:
+def _hello(endpoint: SocketAddress, path: str, timeout: float) -> Answered:
     try:
         answer = ask_once(endpoint, "GET", path, timeout)
     except Unanswered as error:

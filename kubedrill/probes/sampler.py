@@ -98,15 +98,15 @@ class Sampler:
     def __init__(
         self, probe: Probe, pace: Pace, file: Path | None = None, *, timeout: float = 1.0, asker: Asker | None = None
     ) -> None:
-        self.lane = probe.lane
+        self.probe_info = probe.probe_info
         self.probe = probe
         self._pace = pace
         self._file = file
         self._timeout = timeout
-        self._room = math.ceil(timeout / self.lane.interval) + 2
-        self._asker = asker or ThreadPoolExecutor(self._room, thread_name_prefix=f"probe-{self.lane.name}")
+        self._room = math.ceil(timeout / self.probe_info.interval) + 2
+        self._asker = asker or ThreadPoolExecutor(self._room, thread_name_prefix=f"probe-{self.probe_info.name}")
         # A daemon thread, so that a program can end even if it forgets to stop the sampler.
-        self._thread = threading.Thread(target=self._run, name=f"sampler-{self.lane.name}", daemon=True)
+        self._thread = threading.Thread(target=self._run, name=f"sampler-{self.probe_info.name}", daemon=True)
         self._stop = threading.Event()
         self._lock = threading.Lock()
         self._samples: list[Sample] = []
@@ -150,7 +150,7 @@ class Sampler:
             KubedrillError: the sampler was never started.
         """
         if self._thread.ident is None:
-            raise KubedrillError(f"the sampler of {self.lane.name} was never started")
+            raise KubedrillError(f"the sampler of {self.probe_info.name} was never started")
         self.halt()
         self._thread.join(self._timeout + _GRACE)
         _, late = concurrent.futures.wait(tuple(self._open), timeout=self._timeout + _GRACE)
@@ -183,14 +183,14 @@ class Sampler:
         origin = flushed + self._after
         used = time.thread_time()
         number = 0
-        while not self._pace.wait(self._stop, origin + number * self.lane.interval - self._pace.now()):
+        while not self._pace.wait(self._stop, origin + number * self.probe_info.interval - self._pace.now()):
             # After a late wake-up, send only the newest request that is due.
-            due = next_number(origin, self.lane.interval, self._pace.now(), number - 1)
+            due = next_number(origin, self.probe_info.interval, self._pace.now(), number - 1)
             self._begin()
             if self._pace.now() - flushed >= FLUSH_EVERY:
                 self._write()
                 flushed = self._pace.now()
-            number = next_number(origin, self.lane.interval, self._pace.now(), due)
+            number = next_number(origin, self.probe_info.interval, self._pace.now(), due)
             with self._lock:
                 self._cpu += time.thread_time() - used
             used = time.thread_time()
@@ -244,4 +244,4 @@ def stop_all(samplers: Sequence[Sampler]) -> dict[str, Recording]:
     """
     for sampler in samplers:
         sampler.halt()
-    return {sampler.lane.name: sampler.stop() for sampler in samplers}
+    return {sampler.probe_info.name: sampler.stop() for sampler in samplers}

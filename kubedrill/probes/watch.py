@@ -21,11 +21,11 @@ from urllib.parse import quote
 
 from kubedrill.errors import KubedrillError
 from kubedrill.probes.base import Answered, Probe, brief
-from kubedrill.probes.http import Endpoint, Link, LoginRenewed, Unanswered, dechunk, parse_head
+from kubedrill.probes.http import Link, LoginRenewed, SocketAddress, Unanswered, dechunk, parse_head
 from kubedrill.probes.manifest import CONFIG_MAPS, RUN_LABEL
 from kubedrill.probes.operations import numbers_of
 from kubedrill.probes.write import Ack
-from kubedrill.results.run import Lane
+from kubedrill.results.run import ProbeInfo
 
 _PAUSE = 0.1
 _CONNECT = 1.0
@@ -43,20 +43,20 @@ class Watch(Probe):
 
     def __init__(
         self,
-        lane: Lane,
-        endpoint: Endpoint,
+        probe_info: ProbeInfo,
+        endpoint: SocketAddress,
         run: str,
         newest: Callable[[], Ack | None],
         *,
         silence: float = 5.0,
         recent: float | None = None,
     ) -> None:
-        self.lane = lane
+        self.probe_info = probe_info
         self._endpoint = endpoint
         self._path = f"{CONFIG_MAPS}?watch=1&timeoutSeconds=3600&labelSelector={quote(f'{RUN_LABEL}={run}')}"
         self._newest = newest
         self._silence = silence
-        self._recent = 5 * lane.interval if recent is None else recent
+        self._recent = 5 * probe_info.interval if recent is None else recent
         self._news = threading.Condition()
         self._seen: dict[int, float] = {}
         self._state = "not connected yet"
@@ -65,7 +65,7 @@ class Watch(Probe):
         self._ending = threading.Event()
         self._link: Link | None = None
         self._given: list[Link] = []
-        self._reader = threading.Thread(target=self._read_on, name=f"watch-{lane.name}", daemon=True)
+        self._reader = threading.Thread(target=self._read_on, name=f"watch-{probe_info.name}", daemon=True)
         self._reader.start()
 
     def ask(self, timeout: float) -> Answered:

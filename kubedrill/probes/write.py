@@ -31,10 +31,10 @@ from typing import Any
 from kubedrill.errors import KubedrillError
 from kubedrill.judge.writes import Write
 from kubedrill.probes.base import Answered, Probe, brief, repeated_after_login
-from kubedrill.probes.http import Answer, Endpoint, Link, Unanswered
+from kubedrill.probes.http import HttpResponse, Link, SocketAddress, Unanswered
 from kubedrill.probes.manifest import CONFIG_MAPS, NAMESPACE, RUN_LABEL
 from kubedrill.probes.operations import Content, Operations, content
-from kubedrill.results.run import Lane, Outcome, Sample
+from kubedrill.results.run import Outcome, ProbeInfo, Sample
 
 # After this many conflicts in a row, another client must be writing, too.
 _TRIES = 3
@@ -78,16 +78,22 @@ class ApiWrite(Probe):
     """
 
     def __init__(
-        self, lane: Lane, endpoint: Endpoint, run: str, *, timeout: float = 1.0, history: Operations | None = None
+        self,
+        probe_info: ProbeInfo,
+        endpoint: SocketAddress,
+        run: str,
+        *,
+        timeout: float = 1.0,
+        history: Operations | None = None,
     ) -> None:
-        self.lane = lane
+        self.probe_info = probe_info
         self._endpoint = endpoint
         self._run = run
         self._history = history or Operations(time.monotonic)
         self._lock = threading.Lock()
         self._last = 0
         self._newest: Ack | None = None
-        self._slots = [_Slot(f"probe-{run}-{n:02d}") for n in range(math.ceil(timeout / lane.interval) + 3)]
+        self._slots = [_Slot(f"probe-{run}-{n:02d}") for n in range(math.ceil(timeout / probe_info.interval) + 3)]
 
     @repeated_after_login
     def ask(self, timeout: float) -> Answered:
@@ -125,7 +131,7 @@ class ApiWrite(Probe):
         with self._lock:
             return self._newest
 
-    def read_back(self, timeout: float = 10.0, endpoint: Endpoint | None = None) -> dict[str, tuple[int, ...]]:
+    def read_back(self, timeout: float = 10.0, endpoint: SocketAddress | None = None) -> dict[str, tuple[int, ...]]:
         """Return the numbers of each list in the store.
 
         Each list is read by name, so the answer comes from a quorum of etcd.
@@ -205,7 +211,7 @@ class ApiWrite(Probe):
             return f"reading the list before the write: {error.what}"
         return ""
 
-    def _get(self, link: Link, slot: _Slot, deadline: float) -> tuple[Answer, Content | None]:
+    def _get(self, link: Link, slot: _Slot, deadline: float) -> tuple[HttpResponse, Content | None]:
         """Return the answer to a read, and its content.
 
         The content is None if the answer says neither what the list holds nor that there is none.
@@ -215,10 +221,10 @@ class ApiWrite(Probe):
         if answer.status not in (200, 404):
             return answer, None
         seen = content(answer)
-        self._history.read(slot.name, self.lane.name, start, seen)
+        self._history.read(slot.name, self.probe_info.name, start, seen)
         return answer, seen
 
-    def _put(self, link: Link, slot: _Slot, number: int, deadline: float) -> Answer:
+    def _put(self, link: Link, slot: _Slot, number: int, deadline: float) -> HttpResponse:
         """Try to write, and record the outcome. If the write succeeded, update the slot."""
         start, before = self._history.now(), slot.numbers
         outcome: Outcome = "unknown"
@@ -233,10 +239,10 @@ class ApiWrite(Probe):
             outcome = "unknown" if error.sent else "failed"
             raise
         finally:
-            self._history.write(slot.name, self.lane.name, start, outcome, before, number, version)
+            self._history.write(slot.name, self.probe_info.name, start, outcome, before, number, version)
         return answer
 
-    def _send(self, link: Link, slot: _Slot, number: int, deadline: float) -> Answer:
+    def _send(self, link: Link, slot: _Slot, number: int, deadline: float) -> HttpResponse:
         metadata: dict[str, Any] = {"name": slot.name, "namespace": NAMESPACE, "labels": {RUN_LABEL: self._run}}
         if slot.version:
             metadata["resourceVersion"] = slot.version

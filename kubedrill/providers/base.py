@@ -220,7 +220,7 @@ class Provider(Protocol):
         """Raise if this provider cannot be used.
 
         Raises:
-            EngineUnavailable: Docker does not answer. The error suggests what to do.
+            DaemonUnavailable: Docker does not answer. The error suggests what to do.
         """
         ...
 
@@ -378,7 +378,7 @@ class DiskKeeper(Protocol):
         ...
 
 
-class Computers(Protocol):
+class ClusterNodes(Protocol):
     """Nodes of a cluster, for code that works on them. `Cluster` in clusters/cluster.py implements this protocol."""
 
     @property

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from kubedrill.errors import CommandFailed, KubedrillError, NotFound
-from kubedrill.providers.base import Computers, Node
+from kubedrill.providers.base import ClusterNodes, Node
 from kubedrill.providers.nodes import of_role
 from kubedrill.system.shell import Result
 
@@ -14,7 +14,7 @@ class NoControlPlane(KubedrillError):
     """No control plane, or no node with a member of etcd, is running that could run a command."""
 
 
-def running_control_planes(cluster: Computers) -> list[Node]:
+def running_control_planes(cluster: ClusterNodes) -> list[Node]:
     """Return the running control planes.
 
     Raises:

@@ -9,7 +9,7 @@ import time
 
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.host.docker import docker_host
-from kubedrill.host.docker.docker_host import Computer
+from kubedrill.host.docker.docker_host import DockerHost
 from kubedrill.providers.base import Node
 from kubedrill.system.wait import until
 
@@ -73,7 +73,7 @@ def this_machine() -> float:
     return machine_factor(min(fastest))
 
 
-def of(host: Computer) -> float:
+def of(host: DockerHost) -> float:
     """Return how many times slower than real hardware a node is; 1 if Kubernetes' defaults suffice."""
     if host.is_this_one:
         return this_machine()

@@ -6,7 +6,7 @@ import json
 from collections import Counter
 from collections.abc import Mapping, Sequence
 
-from kubedrill.host.doctor import Finding
+from kubedrill.host.doctor import DoctorFinding
 from kubedrill.kube import objects, snapshots
 from kubedrill.kube.objects import Object
 from kubedrill.remote import obstacles, rights
@@ -20,7 +20,7 @@ _NAMED = 3
 _LIST_NODES = Right("list", "", "nodes")
 
 
-def examine(kubectl: Kubectl, where: str, *, on_nodes: bool) -> list[Finding]:
+def examine(kubectl: Kubectl, where: str, *, on_nodes: bool) -> list[DoctorFinding]:
     """Return what is possible in a cluster, and why the rest is not. This changes nothing.
 
     Args:
@@ -50,7 +50,7 @@ def list_nodes(kubectl: Kubectl) -> list[Object]:
 
 def judge(
     nodes: Sequence[Object], lacking: Sequence[Right], hindered: Mapping[str, str], where: str, *, on_nodes: bool
-) -> list[Finding]:
+) -> list[DoctorFinding]:
     """Return the rows of the dry run. This function is pure.
 
     Args:
@@ -59,7 +59,7 @@ def judge(
     """
     rbac = f"invoke doctor {where}{' --allow nodes' if on_nodes else ''} --rbac"
     ask = f"print the permissions for an administrator: {rbac}"
-    rows = _about(nodes) if nodes else [Finding("platform", "unknown: you may not list nodes", "fail", ask)]
+    rows = _about(nodes) if nodes else [DoctorFinding("platform", "unknown: you may not list nodes", "fail", ask)]
     rows += [_drill(name, rules, lacking, hindered, ask) for name, rules in rights.BY_API.items()]
     if on_nodes:
         victims = _victims(nodes)
@@ -67,23 +67,23 @@ def judge(
         rows += [
             _drill(name, rules, lacking, hindered, ask)
             if able
-            else Finding(name, "not possible", "fail", "see: faults on nodes")
+            else DoctorFinding(name, "not possible", "fail", "see: faults on nodes")
             for name, rules in rights.ON_NODES.items()
         ]
     else:
-        victims = Finding(
+        victims = DoctorFinding(
             "faults on nodes", "not allowed", "warn", f"for {' and '.join(rights.ON_NODES)}: --allow nodes"
         )
     return [
         *rows,
         _by_api(lacking),
         victims,
-        Finding("other faults", "not possible: kill, pause, power off", "warn", "they need the provider's API"),
-        Finding("lanes", "API: reads, writes, watch; inside: Service, DNS", "ok", "no Service from outside"),
+        DoctorFinding("other faults", "not possible: kill, pause, power off", "warn", "they need the provider's API"),
+        DoctorFinding("lanes", "API: reads, writes, watch; inside: Service, DNS", "ok", "no Service from outside"),
     ]
 
 
-def _about(nodes: Sequence[Object]) -> list[Finding]:
+def _about(nodes: Sequence[Object]) -> list[DoctorFinding]:
     found = platforms(nodes).values()
     count = Counter(kind.name for kind in found)
     planes = sum(map(is_control_plane, nodes))
@@ -96,21 +96,21 @@ def _about(nodes: Sequence[Object]) -> list[Finding]:
     besides = "; ".join(dict.fromkeys(kind.besides for kind in found if kind.besides))
     broken = unready([snapshots.node(node) for node in nodes])
     return [
-        Finding("platform", f"{kinds}; {size}; Kubernetes {versions}", "ok", besides),
-        Finding("nodes", f"not Ready: {', '.join(broken)}", "fail", "drills begin on healthy clusters")
+        DoctorFinding("platform", f"{kinds}; {size}; Kubernetes {versions}", "ok", besides),
+        DoctorFinding("nodes", f"not Ready: {', '.join(broken)}", "fail", "drills begin on healthy clusters")
         if broken
-        else Finding("nodes", "all Ready", "ok"),
+        else DoctorFinding("nodes", "all Ready", "ok"),
     ]
 
 
 def _drill(
     name: str, rules: Sequence[Rule], lacking: Sequence[Right], hindered: Mapping[str, str], ask: str
-) -> Finding:
+) -> DoctorFinding:
     if wanting := _wanting(rules, lacking):
-        return Finding(name, f"you may not {rights.described(wanting)}", "fail", ask)
+        return DoctorFinding(name, f"you may not {rights.described(wanting)}", "fail", ask)
     if why := hindered.get(name):
-        return Finding(name, f"not possible: {why}", "fail")
-    return Finding(name, "possible", "ok")
+        return DoctorFinding(name, f"not possible: {why}", "fail")
+    return DoctorFinding(name, "possible", "ok")
 
 
 def _wanting(rules: Sequence[Rule], lacking: Sequence[Right]) -> list[Right]:
@@ -119,12 +119,12 @@ def _wanting(rules: Sequence[Rule], lacking: Sequence[Right]) -> list[Right]:
     return [right for right in lacking if right in needed]
 
 
-def _by_api(lacking: Sequence[Right]) -> Finding:
+def _by_api(lacking: Sequence[Right]) -> DoctorFinding:
     """Return which faults the API allows."""
     faults = {name: {right for rule in rules for right in rule.rights()} for name, rules in rights.FAULTS.items()}
     possible = [name for name, needed in faults.items() if not needed & set(lacking)]
     rest = [name for name in faults if name not in possible]
-    return Finding(
+    return DoctorFinding(
         "faults by the API",
         ", ".join(possible) or "none",
         "warn" if rest else "ok",
@@ -132,13 +132,13 @@ def _by_api(lacking: Sequence[Right]) -> Finding:
     )
 
 
-def _victims(nodes: Sequence[Object]) -> Finding:
+def _victims(nodes: Sequence[Object]) -> DoctorFinding:
     """Return on which nodes a fault is possible. If there are none, return why."""
     reasons = refusals(nodes)
     possible = [name for name, why in reasons.items() if not why]
     if possible:
         more = f" and {len(possible) - _NAMED} more" if len(possible) > _NAMED else ""
         where = ", ".join(possible[:_NAMED]) + more
-        return Finding("faults on nodes", f"stop the kubelet, add a static pod: on {where}", "ok")
+        return DoctorFinding("faults on nodes", f"stop the kubelet, add a static pod: on {where}", "ok")
     why = "; ".join(dict.fromkeys(reasons.values())) or "you may not list nodes"
-    return Finding("faults on nodes", f"not possible: {why}", "fail")
+    return DoctorFinding("faults on nodes", f"not possible: {why}", "fail")

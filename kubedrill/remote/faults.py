@@ -8,7 +8,7 @@ from typing import ClassVar
 
 import yaml
 
-from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, Fault, Map, OnNode, Plan, node_name, safe_name
+from kubedrill.faults.model import ANY_CONTROL_PLANE, ClusterView, Command, Fault, OnNode, Plan, node_name, safe_name
 from kubedrill.faults.node.nodes import KillNode
 from kubedrill.faults.node.scheduling import Drain
 from kubedrill.faults.pods import StaticPod
@@ -40,7 +40,7 @@ class SilenceNode(OnNode):
     def __str__(self) -> str:
         return f"stop the kubelet of {self.node}"
 
-    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         """Return a plan that stops the kubelet; the undo starts it."""
         node = node_name(cluster, self.node)
         active = Command(node, ("systemctl", "is-active", self.unit))

@@ -6,7 +6,7 @@ import json
 from collections.abc import Sequence
 
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.host.doctor import Finding
+from kubedrill.host.doctor import DoctorFinding
 from kubedrill.host.kubectl import has_constraints
 from kubedrill.kube import snapshots
 from kubedrill.kube.objects import Object
@@ -41,7 +41,7 @@ def rules(kubectl: Kubectl) -> tuple[Rule, ...]:
     return (*RULES, _CONSTRAINT) if has_constraints(kubectl) else RULES
 
 
-def examine(kubectl: Kubectl, spec: ClusterSpec) -> list[Finding]:
+def examine(kubectl: Kubectl, spec: ClusterSpec) -> list[DoctorFinding]:
     """Return whether a lab fits, and what an administrator must allow. This changes nothing.
 
     Raises:
@@ -61,7 +61,7 @@ def examine(kubectl: Kubectl, spec: ClusterSpec) -> list[Finding]:
 
 def judge(
     spec: ClusterSpec, nodes: Sequence[Object], lacking: Sequence[Right], answering: Sequence[str], refusal: str
-) -> list[Finding]:
+) -> list[DoctorFinding]:
     """Return the rows of the dry run. This function is pure.
 
     Args:
@@ -71,33 +71,33 @@ def judge(
     """
     ask = "print them for an administrator: the same command with --rbac"
     return [
-        Finding("rights", f"you may not {rights.described(lacking)}", "fail", ask)
+        DoctorFinding("rights", f"you may not {rights.described(lacking)}", "fail", ask)
         if lacking
-        else Finding("rights", "all that a cluster of pods needs", "ok"),
-        Finding("namespace", refusal.splitlines()[-1], "fail", "it needs the Pod Security level 'privileged'")
+        else DoctorFinding("rights", "all that a cluster of pods needs", "ok"),
+        DoctorFinding("namespace", refusal.splitlines()[-1], "fail", "it needs the Pod Security level 'privileged'")
         if refusal
-        else Finding("namespace", "can be created, with the Pod Security level 'privileged'", "ok"),
+        else DoctorFinding("namespace", "can be created, with the Pod Security level 'privileged'", "ok"),
         *(_about(spec, nodes) if nodes else []),
-        Finding("way to the nodes", f"your machine reaches {answering[0]}", "ok", "node ports must be open, too")
+        DoctorFinding("way to the nodes", f"your machine reaches {answering[0]}", "ok", "node ports must be open, too")
         if answering
-        else Finding(
+        else DoctorFinding(
             "way to the nodes", "no kubelet responds", "warn", "their node ports must be open to your machine"
         ),
     ]
 
 
-def _about(spec: ClusterSpec, nodes: Sequence[Object]) -> list[Finding]:
+def _about(spec: ClusterSpec, nodes: Sequence[Object]) -> list[DoctorFinding]:
     kinds, there = platforms(nodes), {node.name for node in hosts(list(map(snapshots.node, nodes)))}
     able = [node for node in nodes if name_of(node) in there and kinds[name_of(node)].name not in _UNABLE]
     names = ", ".join(sorted({kind.name for kind in kinds.values()}))
     if not able:
-        return [Finding("hosts", f"{names}: no node takes privileged pods", "fail", "use another cluster")]
+        return [DoctorFinding("hosts", f"{names}: no node takes privileged pods", "fail", "use another cluster")]
     needed, room = objects.requests(spec), [objects.allocatable(node) for node in able]
     cores, memory = (sum(amount[index] for amount in room) for index in (0, 1))
     fits = needed[0] <= cores and needed[1] <= memory
     return [
-        Finding("hosts", f"{names}; {several(len(able), 'node')} take pods", "ok"),
-        Finding(
+        DoctorFinding("hosts", f"{names}; {several(len(able), 'node')} take pods", "ok"),
+        DoctorFinding(
             "room",
             f"{cores:g} cores and {memory:.0f} GiB, of which other pods use a part",
             "ok" if fits else "fail",

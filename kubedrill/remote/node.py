@@ -119,8 +119,8 @@ class SparedNode(ForeignNode):
 
 
 @dataclass(frozen=True)
-class RemoteComputers:
-    """The nodes of a foreign cluster for faults. See `kubedrill.providers.base.Computers`.
+class RemoteNodes:
+    """The nodes of a foreign cluster for faults. See `kubedrill.providers.base.ClusterNodes`.
 
     Faults that call the API do so on a control plane. Here that is this host alone, so all nodes are workers.
     """
@@ -129,7 +129,7 @@ class RemoteComputers:
     slow: float = 1.0
 
     @classmethod
-    def of(cls, cluster: ForeignCluster, spared: Mapping[str, str] | None = None) -> RemoteComputers:
+    def of(cls, cluster: ForeignCluster, spared: Mapping[str, str] | None = None) -> RemoteNodes:
         """Return the nodes of a cluster. No pod is created before a command runs on a node.
 
         Args:

@@ -13,7 +13,7 @@ from kubedrill.kube.snapshots import CONTROL_PLANE as CONTROL_PLANE
 
 
 @dataclass(frozen=True)
-class Platform:
+class NodePlatform:
     """What a node runs on.
 
     Args:
@@ -54,15 +54,17 @@ class _Signs:
         )
 
 
-UNKNOWN = Platform("unknown", "kubedrill does not know this platform, nor whether its nodes would come back")
-KUBEADM = Platform("kubeadm", static_pods=True)
-KUBEDRILL = Platform("kubedrill", besides="with --name instead of --context, all drills are possible", static_pods=True)
+UNKNOWN = NodePlatform("unknown", "kubedrill does not know this platform, nor whether its nodes would come back")
+KUBEADM = NodePlatform("kubeadm", static_pods=True)
+KUBEDRILL = NodePlatform(
+    "kubedrill", besides="with --name instead of --context, all drills are possible", static_pods=True
+)
 _NO_SYSTEMD = "its nodes have no systemd, which would heal them"
 # The first match counts: special kinds of a platform come before the platform itself.
-_PLATFORMS: tuple[tuple[Platform, Callable[[_Signs], bool]], ...] = (
-    (Platform("Windows", _NO_SYSTEMD), lambda node: node.labels.get("kubernetes.io/os") == "windows"),
+_PLATFORMS: tuple[tuple[NodePlatform, Callable[[_Signs], bool]], ...] = (
+    (NodePlatform("Windows", _NO_SYSTEMD), lambda node: node.labels.get("kubernetes.io/os") == "windows"),
     (
-        Platform("virtual node", "there is no machine behind this node"),
+        NodePlatform("virtual node", "there is no machine behind this node"),
         lambda node: (
             node.labels.get("type") == "virtual-kubelet"
             or HOLLOW in node.labels
@@ -70,46 +72,46 @@ _PLATFORMS: tuple[tuple[Platform, Callable[[_Signs], bool]], ...] = (
         ),
     ),
     (
-        Platform("EKS Fargate", "Fargate admits no privileged pods"),
+        NodePlatform("EKS Fargate", "Fargate admits no privileged pods"),
         lambda node: node.labels.get("eks.amazonaws.com/compute-type") == "fargate",
     ),
     (
-        Platform("Talos", "Talos has neither a shell nor systemd; only its own API changes a node"),
+        NodePlatform("Talos", "Talos has neither a shell nor systemd; only its own API changes a node"),
         lambda node: node.os.startswith("Talos"),
     ),
     (
-        Platform("Bottlerocket", "Bottlerocket has no shell, which the undo needs"),
+        NodePlatform("Bottlerocket", "Bottlerocket has no shell, which the undo needs"),
         lambda node: node.os.startswith("Bottlerocket"),
     ),
     (
-        Platform("OpenShift", besides="the pod on the node also needs the SecurityContextConstraints 'privileged'"),
+        NodePlatform("OpenShift", besides="the pod on the node also needs the SecurityContextConstraints 'privileged'"),
         lambda node: "node.openshift.io/os_id" in node.labels,
     ),
     (
-        Platform("GKE Autopilot", "Autopilot admits privileged pods of Google's partners only"),
+        NodePlatform("GKE Autopilot", "Autopilot admits privileged pods of Google's partners only"),
         lambda node: node.name.startswith("gk3-"),
     ),
     (
-        Platform("GKE", besides="GKE replaces a node that is NotReady for about 10 minutes"),
+        NodePlatform("GKE", besides="GKE replaces a node that is NotReady for about 10 minutes"),
         lambda node: "cloud.google.com/gke-nodepool" in node.labels,
     ),
     (
-        Platform("EKS", besides="EKS can replace a node that is NotReady for 30 minutes"),
+        NodePlatform("EKS", besides="EKS can replace a node that is NotReady for 30 minutes"),
         lambda node: "-eks-" in node.kubelet,
     ),
     (
-        Platform("AKS", besides="AKS reboots or replaces a node that is NotReady for 5 minutes"),
+        NodePlatform("AKS", besides="AKS reboots or replaces a node that is NotReady for 5 minutes"),
         lambda node: "kubernetes.azure.com/cluster" in node.labels,
     ),
-    (Platform("kops"), lambda node: "kops.k8s.io/instancegroup" in node.labels),
-    (Platform("minikube", static_pods=True), lambda node: "minikube.k8s.io/name" in node.labels),
-    (Platform("kind", static_pods=True), lambda node: node.provider.startswith("kind://")),
-    (Platform("k3d", _NO_SYSTEMD), lambda node: node.os.startswith("K3s")),
+    (NodePlatform("kops"), lambda node: "kops.k8s.io/instancegroup" in node.labels),
+    (NodePlatform("minikube", static_pods=True), lambda node: "minikube.k8s.io/name" in node.labels),
+    (NodePlatform("kind", static_pods=True), lambda node: node.provider.startswith("kind://")),
+    (NodePlatform("k3d", _NO_SYSTEMD), lambda node: node.os.startswith("K3s")),
     (
-        Platform("k3s server", "one systemd unit runs its kubelet and its API server"),
+        NodePlatform("k3s server", "one systemd unit runs its kubelet and its API server"),
         lambda node: "+k3s" in node.kubelet and CONTROL_PLANE in node.labels,
     ),
-    (Platform("k3s agent", kubelet="k3s-agent"), lambda node: "+k3s" in node.kubelet),
+    (NodePlatform("k3s agent", kubelet="k3s-agent"), lambda node: "+k3s" in node.kubelet),
     (KUBEDRILL, lambda node: _by_kubeadm(node) and re.search(r"-control-plane-\d+$", node.name) is not None),
     (KUBEADM, lambda node: _by_kubeadm(node)),
 )
@@ -123,7 +125,7 @@ def _by_kubeadm(node: _Signs) -> bool:
     return {CONTROL_PLANE, "node.kubernetes.io/exclude-from-external-load-balancers"} <= set(node.labels)
 
 
-def platforms(nodes: Sequence[Object]) -> Mapping[str, Platform]:
+def platforms(nodes: Sequence[Object]) -> Mapping[str, NodePlatform]:
     """Return the platform of each node, by the node's name.
 
     Workers of kubeadm carry no sign of their own. They are recognised by the control planes of their cluster.
@@ -134,7 +136,7 @@ def platforms(nodes: Sequence[Object]) -> Mapping[str, Platform]:
         node["metadata"]["name"] for node in nodes if _MACHINES & (node["metadata"].get("annotations") or {}).keys()
     }
 
-    def known(name: str, platform: Platform) -> Platform:
+    def known(name: str, platform: NodePlatform) -> NodePlatform:
         if platform == UNKNOWN:
             platform = rest
         hints = [platform.besides, _HEALTH_CHECK] if name in machines else [platform.besides]
@@ -143,5 +145,5 @@ def platforms(nodes: Sequence[Object]) -> Mapping[str, Platform]:
     return {name: known(name, platform) for name, platform in found.items()}
 
 
-def _platform(node: _Signs) -> Platform:
+def _platform(node: _Signs) -> NodePlatform:
     return next((platform for platform, matches in _PLATFORMS if matches(node)), UNKNOWN)

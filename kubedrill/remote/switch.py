@@ -10,7 +10,7 @@ from collections.abc import Sequence
 
 from kubedrill.faults.model import Action, Command
 from kubedrill.faults.undo.journal import Entry, Journal
-from kubedrill.providers.base import Computers
+from kubedrill.providers.base import ClusterNodes
 
 # Seconds. AKS and Cluster API's usual MachineHealthCheck replace a node that is NotReady for five minutes.
 LIMIT = 240
@@ -29,7 +29,7 @@ class SelfHealing(Journal):
         limit: seconds after which a node heals itself.
     """
 
-    def __init__(self, journal: Journal, cluster: Computers, limit: int = LIMIT) -> None:
+    def __init__(self, journal: Journal, cluster: ClusterNodes, limit: int = LIMIT) -> None:
         super().__init__(journal.folder, journal.owner)
         self._cluster, self._limit = cluster, limit
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from kubedrill.judge.words.requirement_sentences import describe_recovery
 from kubedrill.report.formatting import NOTHING, bounded, milliseconds, moment, percent, seconds
-from kubedrill.results.run import Lane, LaneFigures, Recovery, Run
+from kubedrill.results.run import ProbeFigures, ProbeInfo, Recovery, Run
 
 STATES = ("not met", "undecided", "met")
 PERIODS = ("before", "during", "after")
@@ -48,7 +48,7 @@ def table(run: Run) -> tuple[Row, ...]:
     return tuple(_row(name, probe, figures) for name, probe, figures in paired(run))
 
 
-def paired(run: Run) -> Iterator[tuple[str, Lane | None, LaneFigures | None]]:
+def paired(run: Run) -> Iterator[tuple[str, ProbeInfo | None, ProbeFigures | None]]:
     """Yield each probe's name, description and figures, in the order of the run's probes."""
     probes = {probe.name: probe for probe in run.lanes}
     figures = {item.lane: item for item in run.figures}
@@ -61,7 +61,7 @@ def titles(run: Run) -> dict[str, str]:
     return {probe.name: probe.title for probe in run.lanes}
 
 
-def _row(name: str, probe: Lane | None, figures: LaneFigures | None) -> Row:
+def _row(name: str, probe: ProbeInfo | None, figures: ProbeFigures | None) -> Row:
     note = f"every {seconds(probe.interval)}, {probe.connection} connection" if probe else ""
     title = probe.title if probe else name
     if figures is None:
@@ -80,7 +80,7 @@ def _row(name: str, probe: Lane | None, figures: LaneFigures | None) -> Row:
     return Row(name, title, note, cells, tuple(_windows(figures)), bool(figures.downtime), recoveries)
 
 
-def _longest(figures: LaneFigures) -> str:
+def _longest(figures: ProbeFigures) -> str:
     start, end = max(figures.windows, key=lambda window: window[1] - window[0], default=(0, 0))
     if end > start and figures.is_unfinished(end):
         return f"over {seconds(figures.longest)}"
@@ -99,7 +99,7 @@ def _recovery(recovery: Recovery) -> str:
     return f"After {since[recovery.after]} at {moment(recovery.start)}: {took}; {failed}"
 
 
-def _windows(figures: LaneFigures) -> Iterator[tuple[str, str, str]]:
+def _windows(figures: ProbeFigures) -> Iterator[tuple[str, str, str]]:
     if not figures.gaps:  # reports of older versions have no bounds
         yield from ((moment(start), moment(end), seconds(end - start)) for start, end in figures.windows)
     for gap in figures.gaps:
@@ -115,7 +115,7 @@ def _windows(figures: LaneFigures) -> Iterator[tuple[str, str, str]]:
             )
 
 
-def _latency(figures: LaneFigures, period: str) -> str:
+def _latency(figures: ProbeFigures, period: str) -> str:
     measured = figures.latency.get(period)
     if not measured:
         return NOTHING

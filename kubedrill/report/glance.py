@@ -12,7 +12,7 @@ from kubedrill.judge.words.requirement_sentences import allowed, outage, seconds
 from kubedrill.report import figures
 from kubedrill.report.formatting import count, milliseconds
 from kubedrill.results.old_requirements import read_found
-from kubedrill.results.run import OWN, Cell, Gap, LaneFigures, Requirement, Run
+from kubedrill.results.run import OWN, Cell, Gap, ProbeFigures, Requirement, Run
 
 MOST = 4
 _TONES = {"met": "passed", "not met": "failed", "undecided": "inconclusive"}
@@ -121,7 +121,7 @@ def _limits(run: Run) -> list[KeyFigure]:
     return [_limit(run, probe, limit) for probe, limit in deciding]
 
 
-def _limits_of(run: Run, probe: LaneFigures) -> list[Requirement]:
+def _limits_of(run: Run, probe: ProbeFigures) -> list[Requirement]:
     of_probes = [limit for limit in run.requirements if limit.kind in _LIMITS]
     return [limit for limit in of_probes if limit.rule.get("lane") == probe.lane]
 
@@ -137,7 +137,7 @@ def _rank(limit: Requirement) -> int:
     return figures.STATES.index(limit.state)
 
 
-def _limit(run: Run, probe: LaneFigures, limit: Requirement) -> KeyFigure:
+def _limit(run: Run, probe: ProbeFigures, limit: Requirement) -> KeyFigure:
     title = subject(run, probe.lane)
     tone = _TONES[limit.state]
     if limit.kind == "no-failure":
@@ -171,7 +171,7 @@ def _outages_without_limit(run: Run) -> list[KeyFigure]:
     return [_longest_outage(run, probe) for probe in chosen]
 
 
-def _longest_outage(run: Run, probe: LaneFigures) -> KeyFigure:
+def _longest_outage(run: Run, probe: ProbeFigures) -> KeyFigure:
     longest = max(probe.gaps, key=lambda gap: gap.measured, default=None)
     faults = _faults_at_start(run, longest) if longest and longest.bad else ()
     title = subject(run, probe.lane)

@@ -18,7 +18,7 @@ from kubedrill.results import run as history
 
 
 @dataclass(frozen=True)
-class Entry:
+class IndexEntry:
     """Run in the index. If its report is broken, only the directory and the problem are known.
 
     Args:
@@ -67,7 +67,7 @@ def index(folder: Path) -> Path:
     return page
 
 
-def entry(file: Path, folder: Path) -> Entry:
+def entry(file: Path, folder: Path) -> IndexEntry:
     """Return the entry of a report.json. If the report is broken, the entry names the problem."""
     place = file.parent.relative_to(folder).as_posix()
     target = file.parent / "index.html"
@@ -76,13 +76,15 @@ def entry(file: Path, folder: Path) -> Entry:
         return _read(history.load(file.parent), place, link)
     except (OSError, ValueError, TypeError, KeyError, AttributeError) as error:
         written = datetime.fromtimestamp(file.lstat().st_mtime, UTC)
-        return Entry(written, place, link, problem=f"{type(error).__name__}: {formatting.shortened(str(error), 200)}")
+        return IndexEntry(
+            written, place, link, problem=f"{type(error).__name__}: {formatting.shortened(str(error), 200)}"
+        )
 
 
-def _read(run: history.Run, place: str, link: str) -> Entry:
+def _read(run: history.Run, place: str, link: str) -> IndexEntry:
     if run.verdict not in formatting.VERDICTS:
         raise ValueError(f"unknown verdict {run.verdict!r}")
-    return Entry(
+    return IndexEntry(
         when=formatting.parsed(run.started) or datetime.min.replace(tzinfo=UTC),
         folder=place,
         link=link,

@@ -10,7 +10,7 @@ from kubedrill.judge import controllers
 from kubedrill.report import cells
 from kubedrill.report.figures import PERIODS
 from kubedrill.report.formatting import parsed, plain
-from kubedrill.results.run import CellState, LaneFigures, Run, Step
+from kubedrill.results.run import CellState, ProbeFigures, Run, Step
 from kubedrill.terminal.program_name import hinted
 
 # Characters that XML 1.0 cannot hold, not even escaped. A container's log can contain them.
@@ -113,7 +113,7 @@ def _properties(run: Run) -> Iterator[tuple[str, str]]:
             yield f"{prefix}.{key}", text
 
 
-def _recoveries(figures: LaneFigures) -> Iterator[tuple[str, str]]:
+def _recoveries(figures: ProbeFigures) -> Iterator[tuple[str, str]]:
     """Yield the recoveries of a probe, such as `api-read.recovery.fault.1`, with their bounds."""
     for number, recovery in enumerate(figures.recoveries, 1):
         name = f"{figures.lane}.recovery.{recovery.after}.{recovery.fault or number}"

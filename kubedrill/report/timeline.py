@@ -18,7 +18,7 @@ from kubedrill.report.formatting import milliseconds, moment, seconds, shortened
 from kubedrill.report.glance import Intended, intended_outages
 from kubedrill.report.segments import WORST, Segment, segments
 from kubedrill.results import stored_words
-from kubedrill.results.run import OWN, FaultSpan, Lane, LaneFigures, Outcome, Phase, Run, Sample
+from kubedrill.results.run import OWN, FaultSpan, Outcome, Phase, ProbeFigures, ProbeInfo, Run, Sample
 
 # Pixels. A wide screen has the labels of a row beside its bars, and a narrow one above them.
 ROW, NARROW_ROW = 30, 46
@@ -187,7 +187,7 @@ def _lasted(fault: FaultSpan) -> str:
     return "NOT HEALED" if fault.healed is None else seconds(fault.healed - fault.injected)
 
 
-def _probe(title: str, probe: Lane | None, stretches: Sequence[Segment], outcome: Outcome, row: int) -> Part:
+def _probe(title: str, probe: ProbeInfo | None, stretches: Sequence[Segment], outcome: Outcome, row: int) -> Part:
     mine = [stretch for stretch in stretches if stretch.outcome == outcome]
     spans = [(stretch.start, stretch.end) for stretch in mine]
     name = f"{probe.name if probe else title} {outcome}"
@@ -200,7 +200,7 @@ def _probe(title: str, probe: Lane | None, stretches: Sequence[Segment], outcome
     return part
 
 
-def _said(stretches: Sequence[Segment], figures: LaneFigures | None) -> str:
+def _said(stretches: Sequence[Segment], figures: ProbeFigures | None) -> str:
     if not stretches:
         return "no samples"
     if figures is None:

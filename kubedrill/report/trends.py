@@ -24,7 +24,7 @@ STYLES = 4
 
 
 @dataclass(frozen=True)
-class Line:
+class ChartLine:
     """Line of a chart: one Kubernetes minor.
 
     Args:
@@ -56,11 +56,11 @@ class Chart:
     top: str
     first: str
     last: str
-    lines: tuple[Line, ...]
+    lines: tuple[ChartLine, ...]
 
 
 @dataclass(frozen=True)
-class Block:
+class ChartGroup:
     """All charts of a drill (or of bring-ups) on one kind of cluster and machine."""
 
     title: str
@@ -87,7 +87,7 @@ def write(records: Sequence[Record], file: Path) -> list[Change]:
     return found
 
 
-def blocks(records: Sequence[Record], changes: Sequence[Change] = ()) -> list[Block]:
+def blocks(records: Sequence[Record], changes: Sequence[Change] = ()) -> list[ChartGroup]:
     """Return the content of the page. For each machine, bring-ups come first, then drills by name."""
     named = {change.key: change for change in changes}
     grouped: dict[tuple[str, str, str], dict[str, list[Series]]] = {}
@@ -96,7 +96,7 @@ def blocks(records: Sequence[Record], changes: Sequence[Change] = ()) -> list[Bl
         grouped.setdefault(where, {}).setdefault(series.key.figure, []).append(series)
     order = sorted(grouped, key=lambda where: (where[0], where[1] != "bring-up", where[1], where[2]))
     return [
-        Block(
+        ChartGroup(
             f"{name}, {cluster} ({machine})",
             tuple(_chart(figure, series, named) for figure, series in grouped[machine, name, cluster].items()),
         )
@@ -121,7 +121,7 @@ def _chart(figure: str, series: Sequence[Series], named: Mapping[Key, Change]) -
     )
 
 
-def _line(series: Series, style: int, first: float, last: float, top: float, beyond: Change | None) -> Line:
+def _line(series: Series, style: int, first: float, last: float, top: float, beyond: Change | None) -> ChartLine:
     def place(point: Point) -> tuple[float, float]:
         across = (_moment(point) - first) / (last - first) if last > first else 0.5
         up = point.value / top if top else 0.0
@@ -143,7 +143,7 @@ def _line(series: Series, style: int, first: float, last: float, top: float, bey
     change = "disturbed" if series.disturbed else ""
     if beyond is not None:
         change = "slower" if beyond.now > beyond.median else "faster"
-    return Line(
+    return ChartLine(
         minor=series.key.minor,
         style=style,
         path=" ".join(f"{x},{y}" for x, y, _, _ in dots),

@@ -16,7 +16,7 @@ from pydantic import Field, TypeAdapter
 
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.host.cpu import Taken
-from kubedrill.results.run import LaneFigures, Run, Step
+from kubedrill.results.run import ProbeFigures, Run, Step
 from kubedrill.system import paths
 
 SCHEMA = 1
@@ -138,7 +138,7 @@ def of_run(run: Run, made: Sequence[str] = (), taken: Taken | None = None) -> Re
     )
 
 
-def _of_probe(figures: LaneFigures) -> Iterator[tuple[str, float]]:
+def _of_probe(figures: ProbeFigures) -> Iterator[tuple[str, float]]:
     """Yield the figures of a probe, each with the beginning of its name. One that had not ended is infinite."""
     _, end = max(figures.windows, key=lambda window: window[1] - window[0], default=(0, 0))
     yield "longest gap: ", math.inf if figures.windows and figures.is_unfinished(end) else figures.longest

@@ -14,7 +14,7 @@ from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import NamedTuple, cast
 
-from kubedrill.results.run import Lane, Step, from_json
+from kubedrill.results.run import ProbeInfo, Step, from_json
 from kubedrill.system.locks import Owner
 
 FILE = "live.json"
@@ -40,7 +40,7 @@ class Live:
     phase: str
     steps: tuple[Step, ...] = ()
     waiting: str = ""
-    lanes: tuple[Lane, ...] = ()
+    lanes: tuple[ProbeInfo, ...] = ()
 
 
 class Present(NamedTuple):
@@ -49,7 +49,7 @@ class Present(NamedTuple):
     phase: str
     steps: Sequence[Step]
     waiting: str
-    lanes: Sequence[Lane]
+    lanes: Sequence[ProbeInfo]
     started: float | None = None
 
 

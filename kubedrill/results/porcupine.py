@@ -67,10 +67,10 @@ def check(
 def _in_container(image: str, program: Path, history: str, directory: Path) -> shell.Result:
     """Run the checker of a loaded build, which is for Linux. Otherwise a Mac would need Go for it."""
     from kubedrill.providers import files
-    from kubedrill.providers.docker.engine import BUILDER, Engine
+    from kubedrill.providers.docker.docker_client import BUILDER, Docker
 
     given = files.tar_of({PROGRAM: (program.read_bytes(), 0o755), "history": (history.encode(), 0o644)})
-    result, _ = Engine().run_once(
+    result, _ = Docker().run_once(
         image,
         ["sh", "-c", f"touch /{PICTURE} && /{PROGRAM} -picture /{PICTURE} </history"],
         host={},

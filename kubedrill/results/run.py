@@ -61,7 +61,7 @@ class Sample:
 
 
 @dataclass(frozen=True)
-class Lane:
+class ProbeInfo:
     """A request that is repeated throughout the run. Its samples belong together.
 
     Args:
@@ -236,7 +236,7 @@ class Recovery:
 
 
 @dataclass(frozen=True)
-class LaneFigures:
+class ProbeFigures:
     """Figures that follow from the samples of a probe. Older reports lack those from `gaps` on, and the p99.
 
     Args:
@@ -420,8 +420,8 @@ class Run:
     steps: tuple[Step, ...] = ()
     faults: tuple[FaultSpan, ...] = ()
     events: tuple[ClusterEvent, ...] = ()
-    lanes: tuple[Lane, ...] = ()
-    figures: tuple[LaneFigures, ...] = ()
+    lanes: tuple[ProbeInfo, ...] = ()
+    figures: tuple[ProbeFigures, ...] = ()
     requirements: tuple[Requirement, ...] = ()
     ended: str = ""
     targets: Mapping[str, str] = field(default_factory=dict)
@@ -521,23 +521,23 @@ def _migrate_sentences(run: dict[str, Any]) -> None:
     run["failed_requests"] = next((note for note in notes if note.startswith("failed requests in the whole run")), "")
 
 
-def write_samples(samples: Iterable[Sample], folder: Path, lane: str) -> Path:
+def write_samples(samples: Iterable[Sample], folder: Path, probe: str) -> Path:
     """Write the samples of a probe to samples/PROBE.jsonl, one JSON line each, and return that file's path."""
-    file = samples_file(folder, lane)
+    file = samples_file(folder, probe)
     file.parent.mkdir(parents=True, exist_ok=True)
     file.write_text("".join(sample.to_line() for sample in samples))
     return file
 
 
-def samples_file(folder: Path, lane: str) -> Path:
+def samples_file(folder: Path, probe: str) -> Path:
     """Return the path of a probe's samples in the directory of a run."""
-    return folder / "samples" / f"{lane}.jsonl"
+    return folder / "samples" / f"{probe}.jsonl"
 
 
-def read_samples(folder: Path, lane: str) -> tuple[Sample, ...]:
+def read_samples(folder: Path, probe: str) -> tuple[Sample, ...]:
     """Return the samples of a probe that `write_samples` wrote, up to the first line that was cut off."""
     samples = []
-    for line in samples_file(folder, lane).read_text().splitlines():
+    for line in samples_file(folder, probe).read_text().splitlines():
         try:
             samples.append(Sample(**json.loads(line)))
         except json.JSONDecodeError:

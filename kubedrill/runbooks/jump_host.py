@@ -13,7 +13,7 @@ from kubedrill.clusters.health import logs
 from kubedrill.kube.components import etcd
 from kubedrill.providers.base import File, Node, names
 from kubedrill.providers.docker import labels
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.docker.node import DockerNode
 from kubedrill.providers.docker.provider import STORES, stores_of
 from kubedrill.providers.docker.shells import Shells
@@ -62,7 +62,7 @@ class JumpHost:
     """Runs one runbook. It has Docker's usual isolation, and nothing of the host."""
 
     def __init__(self, cluster: Cluster) -> None:
-        self._cluster, self._docker = cluster, Engine()
+        self._cluster, self._docker = cluster, Docker()
         self._planes = of_role(cluster.nodes, "control-plane")
         address = IPv4Network(f"{cluster.nodes[0].address}/24", strict=False)[_NUMBER]
         name, shells = f"{cluster.spec.name}-jump-host", Shells(lambda *_: None)

@@ -30,9 +30,9 @@ from kubedrill.kube.diagnosis import refusals
 from kubedrill.kube.diagnosis.missing_pods import MissingPods
 from kubedrill.probes import own_service
 from kubedrill.providers import speed
-from kubedrill.providers.base import KUBERNETES, Computers, Node
+from kubedrill.providers.base import KUBERNETES, ClusterNodes, Node
 from kubedrill.providers.base import names as names
-from kubedrill.results.run import DrillFigure, FaultSpan, LaneFigures, Phase, Requirement, Restored
+from kubedrill.results.run import DrillFigure, FaultSpan, Phase, ProbeFigures, Requirement, Restored
 from kubedrill.scenario import workload
 from kubedrill.scenario.checks import baseline
 from kubedrill.scenario.checks import dns as resolving
@@ -88,7 +88,7 @@ class Lab:
         self.cluster, self.monitor, self.now, self.slow = cluster, monitor, now, slow
         self._journal, self._narrator = journal, narrator
         self.api = Kube(cluster.admin_conf(), timeout=cluster.limit(2))
-        self.computers: Computers = cluster
+        self.cluster_nodes: ClusterNodes = cluster
         self.patience = speed.patience(cluster.slow)
         self.services = Services(self)
         self.probe_limits = ProbeLimits(self, self._periods)
@@ -282,7 +282,7 @@ class Lab:
                     self.probe_limits.prepare(fault)
                     start = self.now()
                     with live_line.running(f"the fault to take effect: {fault.name} {fault.subject}"):
-                        entry = stack.enter_context(inject(fault, self.computers, self._journal, note=self.note))
+                        entry = stack.enter_context(inject(fault, self.cluster_nodes, self._journal, note=self.note))
                     began.append((fault, entry, start))
                     self._narrator.step(f"{entry.fault}{f' (by {entry.means})' if entry.means else ''}", "fault")
                 self._reference = self.now()
@@ -467,15 +467,15 @@ class Lab:
         holds, seen = check_results.describe(ok, measured)
         self.add_requirement(Requirement(text, seen, holds))
 
-    def has_lane(self, name: str) -> bool:
+    def has_probe(self, name: str) -> bool:
         """Return whether a probe is sampled on this kind of cluster. If not, nothing can be required of it."""
         return True
 
-    def figures(self, lane: str) -> LaneFigures:
+    def figures(self, probe: str) -> ProbeFigures:
         """Return the figures of a probe. They are available once sampling has ended."""
-        figures = self.monitor.figures(lane, self.windows())
-        samples = self.monitor.samples()[lane]
-        return recoveries.add_to_figures(figures, self.monitor.lane(lane), samples, self._periods())
+        figures = self.monitor.figures(probe, self.windows())
+        samples = self.monitor.samples()[probe]
+        return recoveries.add_to_figures(figures, self.monitor.find_probe(probe), samples, self._periods())
 
     def _periods(self) -> list[recoveries.Period]:
         return recoveries.list_periods(self.spans, self._narrator.steps, self._narrator.phases)
@@ -489,7 +489,7 @@ class Lab:
         return [(span.injected, span.healed if span.healed is not None else self.now()) for span in self.spans]
 
     def require_downtime(
-        self, lane: str, at_most: float, *, between: _Part = None, when: str = "", by_chance: bool = False
+        self, probe: str, at_most: float, *, between: _Part = None, when: str = "", by_chance: bool = False
     ) -> None:
         """Require that a probe had no gap longer than a limit.
 
@@ -501,26 +501,26 @@ class Lab:
                 host requests are rare, and many in a row may fail without an outage.
         """
         limit = RequestLimit(DOWNTIME, at_most, between)
-        self.probe_limits.require(lane, limit, when, in_a_row=IN_A_ROW if by_chance else 0)
+        self.probe_limits.require(probe, limit, when, in_a_row=IN_A_ROW if by_chance else 0)
 
-    def require_recovery(self, lane: str, at_most: float, *, between: _Part = None, when: str = "") -> float:
+    def require_recovery(self, probe: str, at_most: float, *, between: _Part = None, when: str = "") -> float:
         """Require that a probe's requests stop failing within `at_most` seconds of each fault, and before its undo.
 
         `between` chooses the faults. Return the longest recovery in seconds; infinite if one never came.
         """
-        return self.probe_limits.require_recovery(lane, at_most, between, when)
+        return self.probe_limits.require_recovery(probe, at_most, between, when)
 
-    def require_no_failure(self, lane: str) -> None:
+    def require_no_failure(self, probe: str) -> None:
         """Require that every request of a probe succeeded."""
-        self.probe_limits.require(lane, RequestLimit(DOWNTIME, 0), counts_failures=True)
+        self.probe_limits.require(probe, RequestLimit(DOWNTIME, 0), counts_failures=True)
 
-    def require_failures(self, lane: str, percent: float, *, between: _Part = None, when: str = "") -> None:
+    def require_failures(self, probe: str, percent: float, *, between: _Part = None, when: str = "") -> None:
         """Require that at most so many percent of a probe's requests failed. `between` limits when they were sent."""
-        self.probe_limits.require(lane, RequestLimit(FAILURES, percent, between), when)
+        self.probe_limits.require(probe, RequestLimit(FAILURES, percent, between), when)
 
-    def require_latency(self, lane: str, p99: float, *, between: _Part = None, when: str = "") -> None:
+    def require_latency(self, probe: str, p99: float, *, between: _Part = None, when: str = "") -> None:
         """Require that 99 % of a probe's requests took at most `p99` seconds. Refused ones do not count."""
-        self.probe_limits.require(lane, RequestLimit(LATENCY, p99, between, ignores_refusals=True), when)
+        self.probe_limits.require(probe, RequestLimit(LATENCY, p99, between, ignores_refusals=True), when)
 
     def require_within(self, text: str, began: float, ended: float, at_most: float, every: float = LOOKS) -> None:
         """Require that something, such as 'the API is back', took no longer than `at_most` seconds.
@@ -529,12 +529,12 @@ class Lab:
         """
         self.add_requirement(rules.within(text, ended - began, at_most, every), [(began, ended)], at_most)
 
-    def require_never_together(self, lanes: Sequence[str], what: str) -> None:
+    def require_never_together(self, probes: Sequence[str], what: str) -> None:
         """Require that no two of these probes were refused a connection at once. `what` names their targets.
 
         Only the order of events matters here, so a slow host is no excuse.
         """
-        self.add_requirement(rules.never_together(what, [self.figures(probe) for probe in lanes]))
+        self.add_requirement(rules.never_together(what, [self.figures(probe) for probe in probes]))
 
     def require_writes(self, restored: Restored | None = None) -> None:
         """Require that every acknowledged write is stored, in order, but for those after a restored snapshot."""
@@ -563,7 +563,7 @@ class Lab:
             self.say(f"the wall clock was set {'; '.join(steps)}: the run has a clock of its own")
         lacks = [rules.awake([(jump.at, jump.slept) for jump in jumps if jump.slept])]
         figures = [self.figures(name) for name in self.monitor.samples()]
-        lacks.append(rules.answered({self.monitor.lane(of_probe.lane).title: of_probe for of_probe in figures}))
+        lacks.append(rules.answered({self.monitor.find_probe(of_probe.lane).title: of_probe for of_probe in figures}))
         for lack in lacks:
             if lack is not None:
                 self.add_requirement(lack)

@@ -61,7 +61,9 @@ def _tell_outages(lab: Lab) -> None:
     for name in lab.monitor.samples():
         if (figures := lab.figures(name)).windows:
             began, _ = max(figures.windows, key=lambda window: window[1] - window[0])
-            lab.say(f"{lab.monitor.lane(name).title}: failed requests: {notes.failed(figures)}, from {began:.0f} s on")
+            lab.say(
+                f"{lab.monitor.find_probe(name).title}: failed requests: {notes.failed(figures)}, from {began:.0f} s on"
+            )
 
 
 def _wait(lab: Lab, seconds: float) -> None:
@@ -73,9 +75,11 @@ def _wait(lab: Lab, seconds: float) -> None:
             since = lab.monitor.silent_for(name)
             if name not in silent and since > _SILENT:
                 silent[name] = lab.now() - since
-                lab.say(f"{lab.monitor.lane(name).title}: no response")
+                lab.say(f"{lab.monitor.find_probe(name).title}: no response")
             elif name in silent and since <= _SILENT:
-                lab.say(f"{lab.monitor.lane(name).title}: responds again after {lab.now() - silent.pop(name):.1f} s")
+                lab.say(
+                    f"{lab.monitor.find_probe(name).title}: responds again after {lab.now() - silent.pop(name):.1f} s"
+                )
         return lab.now() - began
 
     until(look, _over(seconds), within=seconds + 60, every=0.2, what="the end of the measurement")

@@ -59,7 +59,7 @@ class Pool:
         self._plane_files = plane_files
         self._name, self._fresh, self._keep, self._checkpoint = name, fresh, keep, checkpoint
         self._merge = merge and keep
-        self._place: Platform | None = None
+        self._platform: Platform | None = None
         self._made: list[str] = []
 
     def cluster(self, drill: Scenario) -> Cluster:
@@ -70,18 +70,18 @@ class Pool:
             Unsupported: the kernel lacks a need of the drill. If the host shows that, no cluster is created.
             KubedrillError: no cluster can be created, or the checkpoint cannot be restored.
         """
-        if self._place is None:
-            self._place = cluster.lab(self.console)
+        if self._platform is None:
+            self._platform = cluster.local_platform(self.console)
         if self._checkpoint:
-            self._put_back(self._place)
-        for name in self._candidates(self._place, drill):
-            found = self._attach(self._place, name)
+            self._put_back(self._platform)
+        for name in self._candidates(self._platform, drill):
+            found = self._attach(self._platform, name)
             against = self._against(drill, found) if found else ["`invoke up` did not create it"]
             if found and not against:
                 lacks = support.lacks_of_cluster(found, drill.kernel)
                 if lacks and not self._name and name not in self._made:
                     continue  # a new cluster may have other nodes
-                support.require(self._place, drill, found.spec, lacks)
+                support.require(self._platform, drill, found.spec, lacks)
                 program_name.about(name)
                 self.console.say(f"drill {drill.name} runs on the cluster {name}")
                 return found
@@ -94,30 +94,30 @@ class Pool:
                         "see all clusters: invoke status",
                     ],
                 )
-        if not (drill.reuse or self._fresh or self._made) and self._place.provider.clusters():
+        if not (drill.reuse or self._fresh or self._made) and self._platform.provider.clusters():
             self.console.say(f"drill {drill.name} gets a new cluster; to use one of yours: --name")
-        name = self._new_name(self._place)
+        name = self._new_name(self._platform)
         spec = drill.spec(name)
-        lacks = support.lacks_of_host(self._place, spec, drill.kernel, self.console)
-        support.require(self._place, drill, spec, lacks)
+        lacks = support.lacks_of_host(self._platform, spec, drill.kernel, self.console)
+        support.require(self._platform, drill, spec, lacks)
         self._made.append(name)
         program_name.about(name)
         with self.console.folded_step(f"the cluster {name} is up"):
             new = up.up(
-                self._place,
+                self._platform,
                 spec,
                 self.console,
                 merge=self._merge,
                 once_serving=self._once_serving,
                 plane_files=self._plane_files,
             )
-        support.require(self._place, drill, spec, support.lacks_of_cluster(new, drill.kernel))
+        support.require(self._platform, drill, spec, support.lacks_of_cluster(new, drill.kernel))
         return new
 
     def kept_open(self) -> AbstractContextManager[None]:
         """Make commands in the nodes of `cluster` cheaper for the time of a block."""
-        assert self._place, "call `cluster` first"
-        return self._place.provider.kept_open()
+        assert self._platform, "call `cluster` first"
+        return self._platform.provider.kept_open()
 
     def will_remove(self, used: Cluster) -> bool:
         """Return whether `close` removes a cluster."""
@@ -125,31 +125,31 @@ class Pool:
 
     def close(self) -> None:
         """Remove the created clusters, unless they are to be kept."""
-        if self._place is None or self._keep:
+        if self._platform is None or self._keep:
             return
         for name in list(self._made):
             try:
                 with self.console.step(f"the cluster {name} is removed"):
-                    down.down(self._place.provider, name, self.console, quiet=True)
+                    down.down(self._platform.provider, name, self.console, quiet=True)
                 self._made.remove(name)
             except KubedrillError as error:
                 self.console.say(f"{name} could not be removed (later: invoke down --name {name}): {error}")
 
-    def _new_name(self, place: Platform) -> str:
+    def _new_name(self, platform: Platform) -> str:
         """Return a name that no cluster has. Sessions in two containers can have the same process id."""
-        taken = {*self._made, *place.provider.clusters()}
+        taken = {*self._made, *platform.provider.clusters()}
         names = (f"{_OURS}-{os.getpid()}-{number}" for number in itertools.count(1))
         return next(name for name in names if name not in taken)
 
-    def _candidates(self, place: Platform, drill: Scenario) -> list[str]:
+    def _candidates(self, platform: Platform, drill: Scenario) -> list[str]:
         if self._name:
             return [self._name]
         if self._fresh or not drill.reuse:
             return list(self._made)
-        there = [name for name in place.provider.clusters() if name in self._made or not _of_another(name)]
+        there = [name for name in platform.provider.clusters() if name in self._made or not _of_another(name)]
         return sorted(there, key=lambda name: name not in self._made)
 
-    def _put_back(self, place: Platform) -> None:
+    def _put_back(self, platform: Platform) -> None:
         """Restore the named cluster to the checkpoint, whatever the last drill left of it.
 
         The restore comes before the check whether the cluster fits a drill, because the cluster may have grown since
@@ -158,14 +158,14 @@ class Pool:
         Raises:
             KubedrillError: the restore failed, or another process is working on the cluster.
         """
-        checkpoints.need(place.provider, self._name, self._checkpoint)  # refuse an unknown name before locking it
+        checkpoints.need(platform.provider, self._name, self._checkpoint)  # refuse an unknown name before locking it
         with only_one(self._name):
             Journal.of(self._name).claim()
-            checkpoints.restore(place.provider, self._name, self._checkpoint, self.console)
+            checkpoints.restore(platform.provider, self._name, self._checkpoint, self.console)
 
-    def _attach(self, place: Platform, name: str) -> Cluster | None:
+    def _attach(self, platform: Platform, name: str) -> Cluster | None:
         try:
-            return cluster.attach(place.provider, name)
+            return cluster.attach(platform.provider, name)
         except KubedrillError:
             if self._name:
                 raise

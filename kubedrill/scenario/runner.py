@@ -37,7 +37,7 @@ from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.output import mistakes, result_screen
 from kubedrill.scenario.output.narrator import Narrator
 from kubedrill.scenario.safeguards import kept_secrets
-from kubedrill.scenario.sampling import engine_cores, probe_pod
+from kubedrill.scenario.sampling import docker_cores, probe_pod
 from kubedrill.scenario.sampling.monitor import Monitor
 from kubedrill.scenario.user_services.watching import Watching
 from kubedrill.system import live_line, paths, system_errors
@@ -239,13 +239,13 @@ def _sample_and_judge(
         duration=round(lab.now(), 1),
         cluster=caretaker.settings(),
         kubernetes=cluster.spec.version(),
-        machine=engine_cores.machine_of(cluster),
+        machine=docker_cores.machine_of(cluster),
         parts=cluster.parts,
         phases=tuple(narrator.phases),
         steps=tuple(narrator.steps),
         faults=tuple(lab.spans),
         events=kept_secrets.without(_events(lab, clock), monitor.own),
-        lanes=tuple(monitor.lanes()) if monitor.names() else (),
+        lanes=tuple(monitor.list_probes()) if monitor.names() else (),
         figures=tuple(map(lab.figures, monitor.samples())),
         requirements=tuple(lab.requirements),
         ended=ending.error,
@@ -322,7 +322,7 @@ def _judge_flags(lab: Lab, watching: Watching, *, sampled: bool, finished: bool)
 
 
 def _present(narrator: Narrator, monitor: Monitor, clock: RunClock) -> Present:
-    probes = monitor.lanes() if monitor.names() else ()
+    probes = monitor.list_probes() if monitor.names() else ()
     return Present(narrator.phase, narrator.steps, narrator.awaited, probes, clock.zero())
 
 
@@ -341,7 +341,7 @@ def _check_faults_began(drill: Scenario, lab: Lab, calls: Sequence[entering.Faul
 def _call_drill(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
     """Call a drill's function, and return how it ended."""
     lab.services.target = watching.target
-    lab.probe_limits.of_user = [(limit.lane, limit.kind, limit.seconds) for limit in watching.judged()]
+    lab.probe_limits.of_user = [(limit.probe_name, limit.kind, limit.seconds) for limit in watching.judged()]
     try:
         for service in watching.services:
             lab.add_service(service)
@@ -381,7 +381,7 @@ def _healed(lab: Lab, journal: Journal, console: Console) -> list[str]:
     """
     whole = whole_cluster.cluster_undo(lab.cluster.spec.name, console)
     try:
-        for line in [] if journal.is_empty() else heal(lab.computers, journal, console.say, whole):
+        for line in [] if journal.is_empty() else heal(lab.cluster_nodes, journal, console.say, whole):
             console.say(line)
     except KubedrillError as error:
         return [f"not all faults could be undone: {error.what}"]

@@ -14,7 +14,7 @@ from kubedrill.faults.needs import Lack
 from kubedrill.host import facts
 from kubedrill.host.vms import setup_vms
 from kubedrill.providers.base import KUBERNETES
-from kubedrill.providers.docker import engine_host
+from kubedrill.providers.docker import daemon_host
 from kubedrill.scenario import Scenario
 from kubedrill.terminal.console import Reporter
 
@@ -22,14 +22,14 @@ _OTHER_DOCKER = "use Docker on a host with Debian or Ubuntu: export DOCKER_HOST=
 _IN_VMS = f"or use VMs, which have their own kernel: invoke up --provider {VMS} --name vms, then add --name vms"
 
 
-def lacks_of_host(place: Platform, spec: ClusterSpec, wanted: Sequence[str], console: Reporter) -> list[Lack]:
+def lacks_of_host(platform: Platform, spec: ClusterSpec, wanted: Sequence[str], console: Reporter) -> list[Lack]:
     """Return the needs that a new cluster is known to lack. Only containers get Docker's kernel."""
     if not wanted or not spec.kind.shares_kernel:
         return []
-    place.provider.check()
-    surroundings.require_usable_engine(place.engine, spec)
-    surroundings.require_image(place.engine, spec, console)
-    features = surroundings.computer(place.engine, spec).kernel_features()
+    platform.provider.check()
+    surroundings.require_usable_docker(platform.docker, spec)
+    surroundings.require_image(platform.docker, spec, console)
+    features = surroundings.read_docker_host(platform.docker, spec).kernel_features()
     return needs.lacks_of_kernel(features, wanted)
 
 
@@ -39,20 +39,20 @@ def lacks_of_cluster(cluster: Cluster, wanted: Sequence[str]) -> list[Lack]:
     return needs.lacks_of_nodes(nodes, wanted, one_kernel=cluster.shares_kernel)
 
 
-def require(place: Platform, drill: Scenario, spec: ClusterSpec, lacks: Sequence[Lack]) -> None:
+def require(platform: Platform, drill: Scenario, spec: ClusterSpec, lacks: Sequence[Lack]) -> None:
     """Raise Unsupported if there are lacks."""
     if lacks:
-        raise Unsupported(f"{drill.name} cannot run on this host", lacks, todo=advise(place, spec))
+        raise Unsupported(f"{drill.name} cannot run on this host", lacks, todo=advise(platform, spec))
 
 
-def advise(place: Platform, spec: ClusterSpec) -> list[str]:
+def advise(platform: Platform, spec: ClusterSpec) -> list[str]:
     """Return the ways to nodes with another kernel that are open on this machine."""
     if spec.kind.virtual:  # their kernel lacks nothing, so their box is old
         return [f"create a new cluster: invoke up --provider {VMS} --name OTHER"]
     if spec.kind.elsewhere:
         return ["use a host cluster whose nodes run Debian or Ubuntu"]
     # Whoever has Docker in a VM, as with Docker Desktop, may be in a VM or a container, too.
-    has_vms = facts.is_linux() and not engine_host.is_away(place.engine)
+    has_vms = facts.is_linux() and not daemon_host.is_away(platform.docker)
     if has_vms and not setup_vms.unavailable():
         return [_OTHER_DOCKER, _IN_VMS]
     return [_OTHER_DOCKER]

@@ -174,7 +174,7 @@ def interactive(argv: Sequence[str]) -> int:
 
 
 @dataclass(frozen=True)
-class Ending:
+class TerminalExit:
     """Exit status of a command on the user's terminal, and whether the user interrupted it.
 
     Args:
@@ -187,12 +187,12 @@ class Ending:
     interrupted: bool = False
 
 
-def attended(argv: Sequence[str]) -> Ending:
+def attended(argv: Sequence[str]) -> TerminalExit:
     """Run a command as `interactive` does, and also return whether the user interrupted it."""
     return _attended(argv)
 
 
-def _attended(argv: Sequence[str], stdin: int | None = None, stderr: int | None = None) -> Ending:
+def _attended(argv: Sequence[str], stdin: int | None = None, stderr: int | None = None) -> TerminalExit:
     process: subprocess.Popen[bytes] | None = None
     interrupted = passed_on = False
 
@@ -223,7 +223,7 @@ def _attended(argv: Sequence[str], stdin: int | None = None, stderr: int | None 
     finally:
         for number, handler in before.items():
             signal.signal(number, handler)
-    return Ending(status, interrupted)
+    return TerminalExit(status, interrupted)
 
 
 def attached(argv: Sequence[str], *, added: str = "") -> int:

@@ -205,7 +205,9 @@ def test_details_are_shown_where_the_mouse_is(browser: Chrome, show: Show) -> No
 def test_hostile_text_does_nothing(browser: Chrome, show: Show) -> None:
     run, samples = report_demo.failover()
     hostile = "</script><img src=x onerror='document.title=\"owned\"'><a href=x>"
-    lanes = tuple(history.Lane(lane.name, hostile, lane.interval, lane.kind, lane.connection) for lane in run.lanes)
+    lanes = tuple(
+        history.ProbeInfo(lane.name, hostile, lane.interval, lane.kind, lane.connection) for lane in run.lanes
+    )
     events = (history.ClusterEvent(3, hostile, hostile, hostile),)
     show(history.Run(**{**vars(run), "reason": hostile, "lanes": lanes, "events": events}), samples)
     assert script(browser, "return document.querySelectorAll('main img, main a').length") == 0

@@ -14,7 +14,7 @@ from filelock import FileLock
 from kubedrill.cli import main
 from kubedrill.host.go import go_toolchain
 from kubedrill.images.compiled import components
-from kubedrill.images.compiled.components import Component
+from kubedrill.images.compiled.components import GoComponent
 from kubedrill.system import paths, shell
 
 ROOT = paths.repository()
@@ -33,7 +33,7 @@ PERMISSIONS = {
 def actionlint() -> Path:
     """The program, built from its Go module as its go.sum says, into the cache of builds."""
     folder = Path(__file__).parent / "actionlint"
-    tool = Component("actionlint", folder, ("github.com/rhysd/actionlint/cmd/actionlint",), "", "", (), False, ())
+    tool = GoComponent("actionlint", folder, ("github.com/rhysd/actionlint/cmd/actionlint",), "", "", (), False, ())
     target = paths.cache() / "tools" / f"actionlint-{components.key(tool, components.go_version())}"
     target.mkdir(parents=True, exist_ok=True)
     with FileLock(f"{target}.lock"):

@@ -24,7 +24,7 @@ def console() -> Console:
 
 @pytest.fixture(scope="session")
 def place(console: Console) -> Platform:
-    return cluster.lab(console)
+    return cluster.local_platform(console)
 
 
 @pytest.fixture(scope="session")

@@ -9,7 +9,7 @@ import pytest
 from place import HOST, Place, docker, fake, pods, vagrant
 
 from kubedrill.cli.commands import host
-from kubedrill.clusters.cluster import lab
+from kubedrill.clusters.cluster import local_platform
 from kubedrill.clusters.down import down
 from kubedrill.config.node_settings import VMS
 from kubedrill.images.build import AUTO
@@ -52,7 +52,7 @@ def place(request: pytest.FixtureRequest) -> Iterator[Place]:
         provider.remove_cluster(cluster)
     assert not set(made.made) & set(provider.clusters()), "the tests left something behind"
     if kind == "kubernetes":
-        down(lab(Console()).provider, HOST, Console())
+        down(local_platform(Console()).provider, HOST, Console())
 
 
 @pytest.fixture(scope="module")

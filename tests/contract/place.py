@@ -17,14 +17,14 @@ from kubedrill.clusters.up import up
 from kubedrill.config import versions
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.host import facts
-from kubedrill.host.docker.capabilities import engine_missing_capabilities
+from kubedrill.host.docker.capabilities import missing_docker_capabilities
 from kubedrill.images import build
 from kubedrill.images.compiled import components
 from kubedrill.images.nodes import pod_image, rootfs, vagrant_box
 from kubedrill.kube import network
 from kubedrill.providers.base import NetworkSpec, Node, NodeSpec, Provider, Role
 from kubedrill.providers.docker import labels
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.docker.provider import DockerProvider
 from kubedrill.providers.kubernetes.host_cluster import HostCluster
 from kubedrill.providers.kubernetes.provider import KubernetesProvider
@@ -88,7 +88,7 @@ class Place:
             if not names:
                 self.provider.drop_network(cluster)
         elif isinstance(self.provider, DockerProvider):
-            engine = Engine()
+            engine = Docker()
             for name in names or [one.name for one in self.provider.nodes(cluster)]:
                 engine.remove_container(name)
             if not names:
@@ -100,7 +100,7 @@ class Place:
             return self.provider.aside[node][path].text
         look = ["cat", path.replace("/var", "/disk", 1)]
         binds = {"binds": [f"{where.split()[-1]}:/disk:ro"]}
-        return Engine().run_once(self.image, look, host=binds, labels={})[0].stdout
+        return Docker().run_once(self.image, look, host=binds, labels={})[0].stdout
 
     def node(self, cluster: str, number: int) -> Node:
         """A balancer (the lightest node there is) that has booted."""
@@ -122,8 +122,8 @@ def booted(made: Node) -> None:
 
 def docker() -> tuple[Provider, str]:
     """Docker's engine, and a node image for it."""
-    engine = Engine()
-    missing = frozenset(engine_missing_capabilities() or ())
+    engine = Docker()
+    missing = frozenset(missing_docker_capabilities() or ())
     return DockerProvider(engine, missing), build.ensure(engine, versions.DEFAULT, missing, lambda _: None).node_image
 
 
@@ -136,7 +136,7 @@ def vagrant() -> tuple[Provider, str]:
 
 def pods() -> tuple[Provider, str]:
     """Pods of a cluster of containers, which stays for the whole run of the tests."""
-    place = cluster.lab(Console())
+    place = cluster.local_platform(Console())
     host = up(place, ClusterSpec(name=HOST, workers=1), Console(), merge=False)
     built = build.ensure(place.engine, host.spec.kubernetes, place.missing, lambda _: None)
     image = pod_image.ensure(place.engine, built, components.go_version(), lambda _: None)

@@ -22,7 +22,7 @@ from kubedrill.images.nodes.bundle import Bundle
 from kubedrill.images.prebuilt import conda_forge, debian_programs, official_downloads, official_packages
 from kubedrill.images.saved import loaded
 from kubedrill.images.selection import bases
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 
 SUITE = rootfs.Suite("debian", "bookworm", "deb x", "a test")
 UBUNTU = rootfs.Suite("ubuntu", "noble", "", "a test", "ubuntu:24.04")
@@ -37,7 +37,7 @@ class Machine:
     """Has Go and nothing built. `got` lists what the last `ensure` asked for, and what is in `fails` fails."""
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
-        self.engine = cast("Engine", self)
+        self.engine = cast("Docker", self)
         self.go, self.architecture = True, "amd64"
         # Releases in conda-forge's index. None: nobody may ask.
         self.conda: list[str] | None = []

@@ -8,10 +8,12 @@ from typing import Any
 from kubedrill.judge import outages
 from kubedrill.judge import requirements as rules
 from kubedrill.judge.limits import RequestLimit
-from kubedrill.results.run import Lane, Requirement, Sample
+from kubedrill.results.run import ProbeInfo, Requirement, Sample
 
 
-def require(lane: Lane, limit: RequestLimit, samples: Sequence[Sample], when: str = "", **more: Any) -> Requirement:
+def require(
+    lane: ProbeInfo, limit: RequestLimit, samples: Sequence[Sample], when: str = "", **more: Any
+) -> Requirement:
     """Return the requirement. Sampling ends with the last request, unless `until` is given."""
     until = more.pop("until", None) or max(sample.start for sample in samples) + lane.interval
     figures = outages.figures(lane, samples, [], until)

@@ -17,7 +17,7 @@ FAULTS: tuple[Fault, ...] = (
     api.DisableUnit("worker-1", "kubelet"),
     api.Drain("worker-1"),
     api.DropForward(("worker-1", "worker-2")),
-    api.EngineOff(("worker-1", "worker-2")),
+    api.StopDocker(("worker-1", "worker-2")),
     api.EtcdSnapshot("control-plane-1"),
     api.FillDisk("worker-1"),
     api.FillMemory("worker-1"),

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kubedrill.host.clock import Reading
+from kubedrill.host.clock import ClockReading
 
 
 class Computer:
@@ -11,8 +11,8 @@ class Computer:
     def __init__(self) -> None:
         self.boot, self.awake, self.wall = 500.0, 400.0, 1_800_000_000.0
 
-    def read(self) -> Reading:
-        return Reading(self.boot, self.awake, self.wall)
+    def read(self) -> ClockReading:
+        return ClockReading(self.boot, self.awake, self.wall)
 
     def work(self, seconds: float) -> None:
         self.awake += seconds

@@ -17,7 +17,7 @@ from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.kube.components.static_pods import STATIC_PODS
 from kubedrill.providers.base import ROLES, Checkpoint, NetworkSpec, Node, NodeSpec, Role
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.docker.provider import STORES
 from kubedrill.providers.metadata import JOINED, RESTORING
 
@@ -270,7 +270,7 @@ def _number(name: str) -> int:
     return int(found.group(1)) if found else 0
 
 
-class FakeEngine(Engine):
+class FakeEngine(Docker):
     """What Docker's engine says of the nodes of a FakeProvider."""
 
     def __init__(self, provider: FakeProvider) -> None:

@@ -11,7 +11,7 @@ from kubedrill.errors import NotFound
 from kubedrill.kube.client import ClusterSnapshot, NodeSnapshot, WorkloadSnapshot
 from kubedrill.system.shell import Result
 
-IMAGE = config.Image("kubedrill/kind-node:1", "3.7.3", "v1.15.0", "flannel:1")
+IMAGE = config.KindImage("kubedrill/kind-node:1", "3.7.3", "v1.15.0", "flannel:1")
 MISSING = frozenset({"SYS_RESOURCE"})
 # What kind v0.33 has in pkg/build/nodeimage/const_storage.go, shortened.
 GO = """

@@ -23,7 +23,7 @@ from kubedrill.judge.writes import WritesCheck
 from kubedrill.kube import retry
 from kubedrill.kube.client import ApiUnavailable, EventSnapshot, PodSnapshot
 from kubedrill.results.linearizability import Judgement
-from kubedrill.results.run import Lane, LaneFigures, Restored, Sample
+from kubedrill.results.run import ProbeFigures, ProbeInfo, Restored, Sample
 from kubedrill.scenario import lab
 from kubedrill.scenario.checks import baseline
 from kubedrill.scenario.lab import Lab
@@ -122,10 +122,10 @@ class FakeMonitor:
     def has_worked(self, name: str) -> bool:
         return name not in self.dead
 
-    def lane(self, name: str) -> Lane:
-        return Lane(name, f"The {name}", 0.1, "read" if name == "api-read" else "service", "new")
+    def lane(self, name: str) -> ProbeInfo:
+        return ProbeInfo(name, f"The {name}", 0.1, "read" if name == "api-read" else "service", "new")
 
-    def figures(self, name: str, faults: Sequence[tuple[float, float]]) -> LaneFigures:
+    def figures(self, name: str, faults: Sequence[tuple[float, float]]) -> ProbeFigures:
         self.faults = faults
         found = outages.figures(self.lane(name), self.samples()[name], faults, self.count / 10)
         return replace(found, overhead=self.overhead, refused=self.refused.get(name, ()))

@@ -21,7 +21,7 @@ from kubedrill.probes.access import Access, access
 from kubedrill.probes.base import Probe
 from kubedrill.probes.manifest import READ
 from kubedrill.probes.sampler import RunPace, Sampler
-from kubedrill.results.run import Lane, Outcome
+from kubedrill.results.run import Outcome, ProbeInfo
 from kubedrill.system import shell
 
 # Seconds for what must come, however busy the machine is; and for what must not.
@@ -29,8 +29,8 @@ PLENTY = 20.0
 SHORT = 0.4
 
 
-def lane(kind: str = "read", connection: str = "new", interval: float = 0.1) -> Lane:
-    return Lane(kind, kind, interval, kind, connection)  # type: ignore[arg-type]
+def lane(kind: str = "read", connection: str = "new", interval: float = 0.1) -> ProbeInfo:
+    return ProbeInfo(kind, kind, interval, kind, connection)  # type: ignore[arg-type]
 
 
 @pytest.fixture(scope="module")

@@ -30,7 +30,7 @@ from kubedrill.rehearsal.plan import given_limits
 from kubedrill.rehearsal.plan.manifests import Manifests
 from kubedrill.rehearsal.plan.rows import Rows
 from kubedrill.rehearsal.play.events import EVENTS
-from kubedrill.results.run import Cell, Lane, Run, Sample
+from kubedrill.results.run import Cell, ProbeInfo, Run, Sample
 
 CART = "shop/cart"
 DB = "shop/db"
@@ -87,7 +87,7 @@ def measured(samples: Mapping[str, Samples], **more: Any) -> Run:
     lanes = []
     figures = []
     for row, of_row in samples.items():
-        lane = Lane(PROBES[row].lane, row, 0.1, "service", "new")
+        lane = ProbeInfo(PROBES[row].lane, row, 0.1, "service", "new")
         lanes.append(lane)
         figures.append(outages.figures(lane, of_row, [(10, 50)], 60))
     about = ("rehearse", "", "inconclusive", "not judged", "2026-01-01T00:00:00+00:00", 60)

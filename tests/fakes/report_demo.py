@@ -16,10 +16,10 @@ from kubedrill.results.run import (
     Cell,
     ClusterEvent,
     FaultSpan,
-    Lane,
-    LaneFigures,
     Outcome,
     Phase,
+    ProbeFigures,
+    ProbeInfo,
     Requirement,
     Run,
     Sample,
@@ -32,16 +32,16 @@ KILLED, BACK, CUT, JOINED, END = 42.3, 91.0, 108.5, 112.6, 150.0
 OUTAGE = (KILLED + 0.1, KILLED + 2.5)
 
 LANES = (
-    Lane("api-read", "API read through the load balancer", 0.1, "read", "new"),
-    Lane("api-read-kept", "API read, connection kept", 0.1, "read", "kept"),
-    Lane("api-write", "API write (ConfigMap), then read back", 0.2, "write", "new"),
-    Lane("cp-1", "API server of control plane 1", 0.1, "read", "new"),
-    Lane("cp-2", "API server of control plane 2", 0.1, "read", "new"),
-    Lane("cp-3", "API server of control plane 3", 0.1, "read", "new"),
-    Lane("nodeport", "Service at a NodePort, from outside", 0.1, "service", "new"),
-    Lane("dns", "DNS: kubernetes.default from a pod", 0.1, "dns", "new"),
+    ProbeInfo("api-read", "API read through the load balancer", 0.1, "read", "new"),
+    ProbeInfo("api-read-kept", "API read, connection kept", 0.1, "read", "kept"),
+    ProbeInfo("api-write", "API write (ConfigMap), then read back", 0.2, "write", "new"),
+    ProbeInfo("cp-1", "API server of control plane 1", 0.1, "read", "new"),
+    ProbeInfo("cp-2", "API server of control plane 2", 0.1, "read", "new"),
+    ProbeInfo("cp-3", "API server of control plane 3", 0.1, "read", "new"),
+    ProbeInfo("nodeport", "Service at a NodePort, from outside", 0.1, "service", "new"),
+    ProbeInfo("dns", "DNS: kubernetes.default from a pod", 0.1, "dns", "new"),
 )
-WEB = Lane("own-default-web-8080", "default/web:8080/ from pods", 0.1, "service", "new")
+WEB = ProbeInfo("own-default-web-8080", "default/web:8080/ from pods", 0.1, "service", "new")
 # When a lane does not answer, and how: (from, to, outcome, what is said).
 TROUBLE: Mapping[str, Sequence[tuple[float, float, Outcome, str]]] = {
     "api-read": [(*OUTAGE, "failed", "dial tcp 127.0.0.1:16443: connect: connection refused")],
@@ -168,7 +168,7 @@ def undecided() -> tuple[Run, Samples]:
     return replace(run, verdict="inconclusive", reason=reason, cause="busy", requirements=requirements), samples
 
 
-def measured(lanes: Mapping[Lane, Sequence[tuple[float, float]]], **fields: Any) -> tuple[Run, Samples]:
+def measured(lanes: Mapping[ProbeInfo, Sequence[tuple[float, float]]], **fields: Any) -> tuple[Run, Samples]:
     """A run of 60 s that passed. Each lane fails in its (start, end), and has the product's own figures."""
     samples = {}
     for lane, outages in lanes.items():
@@ -222,7 +222,7 @@ def rehearsed() -> tuple[Run, Samples]:
     return replace(run, verdict="failed", reason=reason, requirements=tuple(limits), cells=cells), samples
 
 
-def _sampled(lane: Lane, random: Random) -> tuple[Sample, ...]:
+def _sampled(lane: ProbeInfo, random: Random) -> tuple[Sample, ...]:
     samples = []
     for number in range(int((END - 3 - 12) / lane.interval)):
         start = 12 + number * lane.interval + random.random() * 0.004
@@ -238,14 +238,14 @@ def _sampled(lane: Lane, random: Random) -> tuple[Sample, ...]:
     return tuple(samples)
 
 
-def _figures(lane: Lane, samples: Sequence[Sample]) -> LaneFigures:
+def _figures(lane: ProbeInfo, samples: Sequence[Sample]) -> ProbeFigures:
     windows = tuple((start, end) for start, end, *_ in TROUBLE.get(lane.name, ()))
     latency = {}
     for period, start, end in (("before", 0.0, KILLED), ("during", KILLED, BACK), ("after", BACK, END)):
         took = sorted(s.end - s.start for s in samples if s.outcome == "ok" and start <= s.start < end)
         if took:
             latency[period] = {"p50": took[len(took) // 2], "p95": took[len(took) * 95 // 100], "max": took[-1]}
-    return LaneFigures(
+    return ProbeFigures(
         lane=lane.name,
         samples=len(samples),
         failed=sum(sample.outcome == "failed" for sample in samples),

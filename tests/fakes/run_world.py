@@ -18,7 +18,7 @@ from kubedrill.clusters.cluster import Cluster
 from kubedrill.errors import KubedrillError
 from kubedrill.faults import StopUnit
 from kubedrill.kube.client import ApiUnavailable, EventSnapshot
-from kubedrill.results.run import Lane, LaneFigures, Run, Sample
+from kubedrill.results.run import ProbeFigures, ProbeInfo, Run, Sample
 from kubedrill.scenario import Scenario, caretaker, runner, workload
 from kubedrill.scenario import lab as lab_module
 from kubedrill.scenario.checks import baseline
@@ -30,9 +30,9 @@ from kubedrill.terminal.console import Console
 
 OK = Result(0, "", "")
 KUBELET = StopUnit("worker-1", "kubelet")
-LANE = Lane("api-read", "API read", 0.1, "read", "new")
+LANE = ProbeInfo("api-read", "API read", 0.1, "read", "new")
 SAMPLES = (Sample(0.0, 0.1, "ok"), Sample(0.1, 0.2, "failed", "refused"), Sample(0.2, 0.3, "ok"))
-FIGURES = LaneFigures("api-read", 3, 1, 0, 0.2, 0.2, ((0.1, 0.3),), {"before": {"p50": 0.1, "p95": 0.1, "max": 0.1}})
+FIGURES = ProbeFigures("api-read", 3, 1, 0, 0.2, 0.2, ((0.1, 0.3),), {"before": {"p50": 0.1, "p95": 0.1, "max": 0.1}})
 
 
 class World:
@@ -127,7 +127,7 @@ def monitor_of(world: World) -> type:
         def names(self) -> list[str]:
             return [LANE.name] if self.sampling else []
 
-        def lane(self, name: str) -> Lane:
+        def lane(self, name: str) -> ProbeInfo:
             return LANE
 
         def unasked(self, name: str) -> str:
@@ -137,7 +137,7 @@ def monitor_of(world: World) -> type:
         def inside_names(self) -> list[str]:
             return []
 
-        def lanes(self) -> list[Lane]:
+        def lanes(self) -> list[ProbeInfo]:
             return [LANE]
 
         def works(self, name: str) -> bool:
@@ -149,7 +149,7 @@ def monitor_of(world: World) -> type:
         def samples(self) -> dict[str, Sequence[Sample]]:
             return {LANE.name: SAMPLES} if self.stopped else {}
 
-        def figures(self, name: str, faults: object) -> LaneFigures:
+        def figures(self, name: str, faults: object) -> ProbeFigures:
             return FIGURES
 
         def doubts(self) -> list[str]:

@@ -30,7 +30,7 @@ from kubedrill.rehearsal.plan.settings import Settings
 from kubedrill.rehearsal.play import events, node_loss, pod_history
 from kubedrill.rehearsal.report.result_files import RehearsalResult
 from kubedrill.results import run as runs
-from kubedrill.results.run import Lane, Requirement, Run, Sample
+from kubedrill.results.run import ProbeInfo, Requirement, Run, Sample
 from kubedrill.scenario import Scenario, runner
 from kubedrill.scenario.controllers.demands import ControllerDemands
 from kubedrill.system import shell
@@ -205,7 +205,7 @@ class ScriptedCluster:
             ending = Ending.of(error)
         folder = runner.runs() / f"{next(self._numbers)}-{drill.name}"
         folder.mkdir(parents=True)
-        lanes = tuple(Lane(lane, lane, 0.1, "service", "new") for lane in self._samples)
+        lanes = tuple(ProbeInfo(lane, lane, 0.1, "service", "new") for lane in self._samples)
         run = Run(
             *(drill.name, drill.title, "inconclusive", "", "", self.now(), {}, "", ""),
             lanes=lanes,
@@ -396,7 +396,7 @@ class ScriptedCluster:
         self.hold(seconds)
 
     def figures(self, lane: str) -> Any:
-        about = Lane(lane, lane, 0.1, "service", "new")
+        about = ProbeInfo(lane, lane, 0.1, "service", "new")
         return outages.figures(about, self._samples[lane], [(3, self.now())], self.now())
 
     def _watch(self, probe: Any, service: Item) -> None:

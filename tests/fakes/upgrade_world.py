@@ -27,7 +27,7 @@ from kubedrill.images.nodes.store import Store
 from kubedrill.kube.client import NodeSnapshot, PodSnapshot
 from kubedrill.providers import metadata as kept
 from kubedrill.providers.base import File, NetworkSpec, NodeSpec, Role
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Console
@@ -185,7 +185,7 @@ class World:
             programs[name].write_text(f"{name} {AFTER}")
         images = {name: Image(name, {"/program": programs["kubeadm"]}) for name in (PROXY, SERVER)}
         self.cargo = Bundle(AFTER, programs, images)
-        self.place = Platform(cast(Engine, Asked(self.refuses)), self.provider, frozenset())
+        self.place = Platform(cast(Docker, Asked(self.refuses)), self.provider, frozenset())
         self.objects: list[stored_data.Item] = []
         self.provider.events.clear()
 

@@ -111,7 +111,7 @@ def world(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> World:
     monkeypatch.setattr(lifecycle, "look", lambda _: made.told())
     monkeypatch.setattr(lifecycle, "until", lambda *args, **named: until(*args, **{**named, "every": 0.005}))
     monkeypatch.setattr(
-        "kubedrill.clusters.cluster.lab",
+        "kubedrill.clusters.cluster.local_platform",
         lambda _: Platform(FakeEngine(made.provider), made.provider, frozenset()),
     )
     return made

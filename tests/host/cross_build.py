@@ -20,7 +20,7 @@ from kubedrill.host import cache
 from kubedrill.host.docker import capabilities
 from kubedrill.images import build, digest
 from kubedrill.images.nodes import node_image, rootfs
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.system import paths, shell
 from kubedrill.system.wait import until
 
@@ -66,9 +66,9 @@ def _base(processor: Processor, say: Callable[[str], None]) -> Path:
 
 def main(base: Path) -> None:
     """Give Docker the base under the name that kubedrill looks for, and build the rest."""
-    engine = Engine()
+    engine = Docker()
     engine.import_image(base, node_image.rootfs_image(_SUITE))
-    missing = frozenset(capabilities.engine_missing_capabilities() or ())
+    missing = frozenset(capabilities.missing_docker_capabilities() or ())
     build.ensure(engine, KUBERNETES, missing, print, build.MODULES)
 
 

@@ -24,7 +24,7 @@ from kubedrill.host.go import go_toolchain
 from kubedrill.images.compiled import components
 from kubedrill.images.nodes import rootfs
 from kubedrill.images.selection import sources
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.system import shell
 
 # The ports as the host sees them. They are fixed, because its disk has them in its settings.
@@ -40,7 +40,7 @@ def url(port: int) -> str:
 
 def make_sites(root: Path, kubernetes: str, base: Path) -> None:
     """Write the fake of the official sites, whose Docker Hub has `base` as Ubuntu's image."""
-    official_sites.make(root, Engine(), kubernetes, source=sources.MODULES)
+    official_sites.make(root, Docker(), kubernetes, source=sources.MODULES)
     official_sites.publish_rootfs(root, f"docker.io/library/{_UBUNTU.image}", base)
 
 

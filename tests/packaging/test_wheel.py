@@ -185,7 +185,7 @@ def test_with_its_dependencies_alone_it_works(alone: Path) -> None:
         "        importlib.import_module(one.name)\n"
         "        print(one.name)\n"
     )
-    assert "kubedrill.providers.docker.engine" in run(alone, "-c", modules, program="python").split()
+    assert "kubedrill.providers.docker.docker_client" in run(alone, "-c", modules, program="python").split()
 
 
 def test_what_nodes_are_made_of_is_the_same(shipped: Path) -> None:

@@ -27,7 +27,7 @@ from kubedrill.kube import checks, client, network
 from kubedrill.kube.access import kubeconfig
 from kubedrill.kube.client import Kube
 from kubedrill.providers.docker import isolation
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.files import tar_of
 from kubedrill.system import paths, shell
 from kubedrill.system.locks import only_one
@@ -56,10 +56,10 @@ class Kind:
         folder: holds kind's kubeconfig and configuration and, if kind needs one, its `docker` script.
     """
 
-    engine: Engine
+    docker: Docker
     program: Path
     folder: Path
-    image: config.Image
+    image: config.KindImage
     missing: frozenset[str]
     envoy: bool
     kubernetes: str = ""
@@ -139,10 +139,10 @@ class Kind:
     def remove(self) -> None:
         """Remove the cluster's containers and their volumes, whatever state they are in."""
         for container in self._containers():
-            self.engine.remove_container(container["Id"])
+            self.docker.remove_container(container["Id"])
 
     def _containers(self) -> Sequence[Mapping[str, Any]]:
-        return self.engine.containers(f"{config.LABEL}={NAME}")
+        return self.docker.containers(f"{config.LABEL}={NAME}")
 
     def _run(self, *words: str, within: float) -> Result:
         environment = {
@@ -164,7 +164,7 @@ class Kind:
         def read() -> Result:
             if creating.done():
                 creating.result()
-            return self.engine.execute(first, ["cat", _RIGHTS])
+            return self.docker.execute(first, ["cat", _RIGHTS])
 
         admin = until(
             read,
@@ -174,7 +174,7 @@ class Kind:
             what=f"kubeadm on {first}",
             transient=(NotFound,),
         ).stdout
-        ports = self.engine.inspect_container(config.entrance(asked))["NetworkSettings"]["Ports"]
+        ports = self.docker.inspect_container(config.entrance(asked))["NetworkSettings"]["Ports"]
         port = ports[f"{network.API_PORT}/tcp"][0]["HostPort"]
         api = Kube(kubeconfig.standalone(NAME, admin, f"https://127.0.0.1:{port}"))
 
@@ -192,15 +192,15 @@ class Kind:
             transient=(client.ApiUnavailable,),
         )
         manifest = network.flannel_manifest(asked, self.image.flannel, config.entrance(asked))
-        self.engine.put_archive(first, "/", tar_of({_MANIFEST: (manifest.encode(), 0o644)}))
+        self.docker.put_archive(first, "/", tar_of({_MANIFEST: (manifest.encode(), 0o644)}))
         argv = ["kubectl", "--kubeconfig", _RIGHTS, "apply", "-f", _MANIFEST]
-        applied = self.engine.execute(first, argv)
+        applied = self.docker.execute(first, argv)
         if applied.status != 0:
             raise CommandFailed(shell.pasteable(argv), applied.status, applied.output, first)
         return api
 
     def _number(self, name: str, argv: tuple[str, ...]) -> float:
-        found = self.engine.execute(name, list(argv))
+        found = self.docker.execute(name, list(argv))
         if found.status != 0:
             raise CommandFailed(shell.pasteable(argv), found.status, found.output, name)
         return float(found.stdout)
@@ -213,7 +213,7 @@ class Kind:
 
 
 @contextlib.contextmanager
-def here(place: Platform, kubernetes: str, console: Console, *, several: bool) -> Iterator[Kind]:
+def here(platform: Platform, kubernetes: str, console: Console, *, several: bool) -> Iterator[Kind]:
     """Provide kind on this machine. At the end, nothing but its images is left.
 
     Args:
@@ -232,20 +232,20 @@ def here(place: Platform, kubernetes: str, console: Console, *, several: bool) -
             evidence=[f"PATH={os.environ.get('PATH', '')}"],
             todo=["install it: apt-get install docker-cli (on Debian 12: docker.io)"],
         )
-    docker, suite, compiler = place.engine, rootfs.choose(), components.go_version()
-    built, cargo = build.upgrade_bundle(docker, kubernetes, place.missing, console.say, SOURCE)
+    docker, suite, compiler = platform.docker, rootfs.choose(), components.go_version()
+    built, cargo = build.upgrade_bundle(docker, kubernetes, platform.missing, console.say, SOURCE)
     store = built.store
     program = components.build(image.COMPONENT, compiler, console.say) / "kind"
     name = image.ensure(docker, store, cargo, suite, compiler, console.say)
-    made = config.Image(name, store.etcd_tag, store.dns_tag, store.flannel_image)
+    made = config.KindImage(name, store.etcd_tag, store.dns_tag, store.flannel_image)
     with only_one(NAME), tempfile.TemporaryDirectory(prefix="kubedrill-kind-") as temporary:
         directory = Path(temporary)
-        if place.missing:
+        if platform.missing:
             wrapper = directory / "docker"
-            wrapper.write_text(config.wrapper(docker_cli, config.flags(isolation.isolation(place.missing))))
+            wrapper.write_text(config.wrapper(docker_cli, config.flags(isolation.isolation(platform.missing))))
             wrapper.chmod(0o755)
         envoy = not several or has_envoy(docker, docker_cli)
-        kind = Kind(docker, program, directory, made, place.missing, envoy, store.kubernetes)
+        kind = Kind(docker, program, directory, made, platform.missing, envoy, store.kubernetes)
         kind.remove()  # a killed run may have left a cluster
         try:
             if not envoy:
@@ -258,19 +258,19 @@ def here(place: Platform, kubernetes: str, console: Console, *, several: bool) -
                 docker.remove_image(config.ENVOY)
 
 
-def has_envoy(engine: Engine, docker: str) -> bool:
+def has_envoy(docker: Docker, program: str) -> bool:
     """Return whether Envoy's own image exists here or can be pulled."""
-    if engine.has_image(config.ENVOY) and not is_stand_in(engine):
+    if docker.has_image(config.ENVOY) and not is_stand_in(docker):
         return True
     try:
-        return shell.run([docker, "pull", "--quiet", config.ENVOY], check=False, timeout=_PULL).status == 0
+        return shell.run([program, "pull", "--quiet", config.ENVOY], check=False, timeout=_PULL).status == 0
     except CommandFailed:  # the time limit was reached
         return False
 
 
-def is_stand_in(engine: Engine) -> bool:
+def is_stand_in(docker: Docker) -> bool:
     """Return whether the image with the name of Envoy's is our stand-in for it."""
-    return engine.has_image(config.ENVOY) and image.STAND_IN in engine.image_labels(config.ENVOY)
+    return docker.has_image(config.ENVOY) and image.STAND_IN in docker.image_labels(config.ENVOY)
 
 
 def _spec(control_planes: int, workers: int) -> ClusterSpec:

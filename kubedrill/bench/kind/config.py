@@ -20,7 +20,7 @@ ENVOY = "docker.io/envoyproxy/envoy:v1.36.2"
 
 
 @dataclass(frozen=True)
-class Image:
+class KindImage:
     """kind's node image, and what kind must know of its content.
 
     Args:
@@ -34,7 +34,7 @@ class Image:
     flannel: str
 
 
-def cluster_config(spec: ClusterSpec, image: Image, cgroup: int) -> str:
+def cluster_config(spec: ClusterSpec, image: KindImage, cgroup: int) -> str:
     """Return kind's configuration of a cluster (https://kind.sigs.k8s.io/docs/user/configuration/)."""
     roles = ["control-plane"] * spec.control_planes + ["worker"] * spec.workers
     tags: dict[str, Any] = {"kind": "ClusterConfiguration"}

@@ -20,7 +20,7 @@ from kubedrill.images.compiled import components
 from kubedrill.images.formats import oci
 from kubedrill.images.nodes import essentials, node_image, rootfs, store
 from kubedrill.images.nodes.bundle import Bundle
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.system import paths, shell
 
 COMPONENT, MODULE = "kind", "sigs.k8s.io/kind"
@@ -65,7 +65,7 @@ def name(volume: str, suite: rootfs.Suite, compiler: str) -> str:
 
 
 def ensure(
-    engine: Engine,
+    docker: Docker,
     planned: store.Store,
     cargo: Bundle,
     suite: rootfs.Suite,
@@ -82,18 +82,18 @@ def ensure(
         BuildFailed: a build failed; the evidence is the end of its output.
     """
     tag = name(planned.volume, suite, compiler)
-    if engine.has_image(tag):
+    if docker.has_image(tag):
         return tag
     began = time.monotonic()
     say("building kind's node image")
     programs = [components.build(part, compiler, say) for part in node_image.RUNTIME]
     plugins = components.build(node_image.CNI, compiler, say)
-    base = node_image.ensure_rootfs(engine, suite, say)
+    base = node_image.ensure_rootfs(docker, suite, say)
     driver = storage.read((_module() / storage.SOURCE).read_text())
     volumes = components.build(essentials.VOLUMES, compiler, say)
     chosen = [
         *(image for image in cargo.images.values() if wanted(image.name)),
-        *storage.images(driver, volumes, store.collect(engine, base, storage.SCRIPTED)),
+        *storage.images(driver, volumes, store.collect(docker, base, storage.SCRIPTED)),
     ]
     with cache.workplace(paths.cache()) as directory:
         context = directory / "context.tar"
@@ -102,9 +102,9 @@ def ensure(
             _add_text(tar, f"own/{storage.MANIFEST}", driver.manifest)
             _add_images(tar, chosen, planned.sandbox_image, directory)
         with context.open("rb") as opened:
-            engine.build_image(opened, tag, {"ROOTFS": base})
-    for left in engine.images(_STAGE):
-        engine.remove_image(left["Id"])
+            docker.build_image(opened, tag, {"ROOTFS": base})
+    for left in docker.images(_STAGE):
+        docker.remove_image(left["Id"])
     say(f"built kind's node image in {time.monotonic() - began:.0f} s")
     return tag
 
@@ -126,20 +126,20 @@ def balancer_name(suite: rootfs.Suite) -> str:
     )
 
 
-def ensure_balancer(engine: Engine, suite: rootfs.Suite, say: Callable[[str], None]) -> str:
+def ensure_balancer(docker: Docker, suite: rootfs.Suite, say: Callable[[str], None]) -> str:
     """Build the image that stands in for Envoy unless it exists, and return its name.
 
     Raises:
         BuildFailed: the build failed; the evidence is the end of its output.
     """
     directory, tag = _directory() / "balancer", balancer_name(suite)
-    if not engine.has_image(tag):
+    if not docker.has_image(tag):
         say("building the replacement for Envoy")
         buffer = io.BytesIO()
         with tarfile.open(fileobj=buffer, mode="w") as tar:
             for file in sorted(directory.iterdir()):
                 _add(tar, file.name, file, 0o755)
-        engine.build_image(buffer.getvalue(), tag, {"ROOTFS": node_image.ensure_rootfs(engine, suite, say)})
+        docker.build_image(buffer.getvalue(), tag, {"ROOTFS": node_image.ensure_rootfs(docker, suite, say)})
     return tag
 
 

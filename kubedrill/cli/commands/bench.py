@@ -55,16 +55,16 @@ def bench(console: Console, *, runs: int, only: str, json_file: str, against: Se
         raise compare.unwritable(Path(json_file), "its directory cannot be written to")
     if json_file and Path(json_file).is_dir():
         raise compare.unwritable(Path(json_file), "it is a directory")
-    place = cluster.lab(console)
-    described = machine.describe(place.engine.info(), versions.kubernetes_version(versions.FIXED[versions.DEFAULT]))
+    platform = cluster.local_platform(console)
+    described = machine.describe(platform.docker.info(), versions.kubernetes_version(versions.FIXED[versions.DEFAULT]))
     sheet = Sheet(described, wanted, Path(json_file) if json_file else None)
-    with user_commands.alone(place, console) as commands, contextlib.ExitStack() as provided:
+    with user_commands.alone(platform, console) as commands, contextlib.ExitStack() as provided:
         if images.GROUP in wanted:
-            provided.enter_context(images.provide(place.engine, console.say))
+            provided.enter_context(images.provide(platform.docker, console.say))
         if beside:
-            _beside_kind(place, console, commands, sheet, wanted, runs)
+            _beside_kind(platform, console, commands, sheet, wanted, runs)
         else:
-            sheet.machine["kubernetes"] = measure.prepare(place, console, wanted)
+            sheet.machine["kubernetes"] = measure.prepare(platform, console, wanted)
             for group in wanted:
                 sheet.add(group, lambda group=group: measure.take(group, commands, runs, sheet.left_out))  # type: ignore[misc]
             _table(console, sheet.bench())
@@ -114,12 +114,12 @@ class Sheet:
 
 
 def _beside_kind(
-    place: Platform, console: Console, commands: user_commands.Fresh, sheet: Sheet, wanted: Sequence[str], runs: int
+    platform: Platform, console: Console, commands: user_commands.Fresh, sheet: Sheet, wanted: Sequence[str], runs: int
 ) -> None:
     several = max(measure.SIZES[group][0] for group in wanted)
     ours: list[Figure] = []
     theirs: list[Figure] = []
-    with clusters.here(place, versions.DEFAULT, console, several=several > 1) as kind:
+    with clusters.here(platform, versions.DEFAULT, console, several=several > 1) as kind:
         helps = kind.helps(several)
         told = {"kubernetes": kind.kubernetes, "peer": f"kind {image.version()}", "help": "; ".join(helps) or "none"}
         sheet.machine |= told

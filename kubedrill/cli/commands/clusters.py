@@ -57,12 +57,12 @@ def up(
         from kubedrill.remote.login import Login
 
         Login.of(asked.host_cluster.context).begin()  # fails early if the context is unknown
-    place = cluster.lab(console)
+    platform = cluster.local_platform(console)
     if not config:
-        asked = _as_recorded(place.provider, asked)
+        asked = _as_recorded(platform.provider, asked)
     fault_journals.require_no_lab(asked.name)
     there = bring_up(
-        place, asked, console, source=source, keep=keep, bare=bare, delete_data=delete_data, manifests=manifests
+        platform, asked, console, source=source, keep=keep, bare=bare, delete_data=delete_data, manifests=manifests
     )
     nodes = several(len(there.nodes), "node")
     if bare:
@@ -115,24 +115,24 @@ def execute(console: Console, name: str, node: str, command: str) -> int:
 
     The command gets a terminal only if this process has nothing but a terminal: a terminal changes the bytes that pass.
     """
-    place = cluster.lab(console)
+    platform = cluster.local_platform(console)
     terminal = all(shell.on_terminal(stream) for stream in (sys.stdin, sys.stdout, sys.stderr))
     with live_line.suspended():
-        return _running(place, name, node).attach(["bash", "-c", command], terminal=terminal)
+        return _running(platform, name, node).attach(["bash", "-c", command], terminal=terminal)
 
 
 def open_shell(console: Console, name: str, node: str) -> int:
     """Open a shell in a node, and return the shell's exit status. Without a terminal, it reads commands from a pipe."""
-    place = cluster.lab(console)
+    platform = cluster.local_platform(console)
     with live_line.suspended():
         login = ["env", "--chdir=/root", "bash", "--login"]
-        return _running(place, name, node).attach(login, terminal=shell.on_terminal(sys.stdin))
+        return _running(platform, name, node).attach(login, terminal=shell.on_terminal(sys.stdin))
 
 
-def _running(place: cluster.Platform, name: str, node: str) -> Node:
+def _running(platform: cluster.Platform, name: str, node: str) -> Node:
     from kubedrill.clusters import lifecycle
 
-    there = cluster.attach(place.provider, name)
+    there = cluster.attach(platform.provider, name)
     found = there.node(node)
     lifecycle.require_running(there, [found])
     return found
@@ -140,8 +140,8 @@ def _running(place: cluster.Platform, name: str, node: str) -> Node:
 
 def kubeconfig(console: Console, name: str, *, merge: bool) -> None:
     """Print the cluster's kubeconfig, or merge it into the user's."""
-    place = cluster.lab(console)
-    there = cluster.attach(place.provider, name)
+    platform = cluster.local_platform(console)
+    there = cluster.attach(platform.provider, name)
     if merge:
         path = publishing.add(name, there.admin_conf(), there.server, there.proxy)
         console.say(f"{path}: {user_config.PREFIX}{name} is the current context")
@@ -153,9 +153,9 @@ def kubeconfig(console: Console, name: str, *, merge: bool) -> None:
 
 def logs(console: Console, name: str, out: str | None) -> None:
     """Collect the logs of all nodes in a directory."""
-    place = cluster.lab(console)
+    platform = cluster.local_platform(console)
     directory = Path(out) if out else cluster.log_folder(name)
-    problems = collecting.collect(cluster.attach(place.provider, name).nodes, directory)
+    problems = collecting.collect(cluster.attach(platform.provider, name).nodes, directory)
     for problem in problems:
         console.say(f"missing: {problem}")
     console.say(f"the logs are in {directory}")

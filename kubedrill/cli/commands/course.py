@@ -118,10 +118,10 @@ def cleared(
     Args:
         flags: of the command that asks for this, if that is not --break.
     """
-    place = cluster.lab(console)
-    place.provider.check()
-    if name not in place.provider.clusters():
-        up.up(place, practice.spec_of(first, name), console)
+    platform = cluster.local_platform(console)
+    platform.provider.check()
+    if name not in platform.provider.clusters():
+        up.up(platform, practice.spec_of(first, name), console)
         kubectl.offer()
     with alone(console, name) as (_, there):
         _require_no_exam(name)
@@ -194,9 +194,9 @@ def check(console: Console, name: str, language: str, *, wait: bool = False) -> 
     """
     spoken = syllabus.language(language)
     _require_cluster_or_lab(console, name)
-    with alone(console, name) as (place, there):
+    with alone(console, name) as (platform, there):
         if there.installing:
-            return _check_installation(console, place, there, spoken)
+            return _check_installation(console, platform, there, spoken)
         repair, now = _current(name)
         if wait:
             with live_line.running(f"the checks to pass, up to {pages.duration(practice.patience(repair))}"):
@@ -221,13 +221,13 @@ def check(console: Console, name: str, language: str, *, wait: bool = False) -> 
 
 def _require_cluster_or_lab(console: Console, name: str) -> None:
     """Advise --break if there is no cluster at all. The usual advice, `up`, would open no lab."""
-    provider = cluster.lab(console).provider
+    provider = cluster.local_platform(console).provider
     provider.check()
     if not provider.clusters():
         _open(name)
 
 
-def _check_installation(console: Console, place: Platform, there: Cluster, spoken: str) -> int:
+def _check_installation(console: Console, platform: Platform, there: Cluster, spoken: str) -> int:
     require_healed(there.spec.name)
 
     def tell(question: Question, found: CheckResult) -> None:
@@ -235,7 +235,7 @@ def _check_installation(console: Console, place: Platform, there: Cluster, spoke
 
     works = by_hand.check(there, tell)
     if works:
-        by_hand.take_in(place, there, console)
+        by_hand.take_in(platform, there, console)
     console.line(pages.installed(there.spec.name, spoken) if works else pages.unfinished(spoken))
     return 0 if works else 1
 

@@ -13,18 +13,18 @@ from kubedrill.terminal.console import Console
 
 def down(console: Console, name: str | None) -> None:
     """Remove a cluster. Without a name, remove all clusters and whatever killed runs left."""
-    place = cluster.lab(console)
-    place.provider.check()
+    platform = cluster.local_platform(console)
+    platform.provider.check()
     if name is None:
         # Remove builders first. One that copied disks for a killed run still uses them, and Docker would refuse to
         # remove these disks.
-        place.engine.remove_builders()
-        _all_down(console, place)
+        platform.docker.remove_builders()
+        _all_down(console, platform)
         console.say("all clusters are removed")
-    elif remove(place.provider, name, console):
+    elif remove(platform.provider, name, console):
         console.say(f"{name} is gone")
     else:
-        others = place.provider.clusters()
+        others = platform.provider.clusters()
         meant = len(others) == 1 and name == program_name.DEFAULT_CLUSTER
         raise NotFound(
             f"there is no cluster '{name}'",
@@ -33,10 +33,10 @@ def down(console: Console, name: str | None) -> None:
         )
 
 
-def _all_down(console: Console, place: cluster.Platform) -> None:
+def _all_down(console: Console, platform: cluster.Platform) -> None:
     for_each(
-        everything(place.provider),
-        lambda name: remove(place.provider, name, console),
+        everything(platform.provider),
+        lambda name: remove(platform.provider, name, console),
         "some clusters could not be removed completely",
         lambda _: "when no other process uses them, run: invoke down --all",
     )

@@ -26,7 +26,7 @@ from kubedrill.host.cpu import DISTURBED
 from kubedrill.judge.words import sentences
 from kubedrill.remote import cluster as foreign
 from kubedrill.remote import hand
-from kubedrill.remote.node import RemoteComputers
+from kubedrill.remote.node import RemoteNodes
 from kubedrill.remote.switch import SelfHealing
 from kubedrill.report import changes, formatting, trends
 from kubedrill.results import history
@@ -70,30 +70,30 @@ def _heal(console: Console, name: str) -> None:
     if known := foreign.recall(name):
         with locks.only_one(name), dropping.naming_entries(name):
             there = foreign.attach(*known)
-            nodes = RemoteComputers.of(there, {})
+            nodes = RemoteNodes.of(there, {})
             for line in injection.heal(nodes, SelfHealing(notes, nodes)) or [f"nothing to undo in {name}"]:
                 console.say(line)
             hand.remove(there.login.kubectl)
         return
-    place = cluster.lab(console)
+    platform = cluster.local_platform(console)
     if notes.is_empty():
         # Raise if the cluster does not exist: a mistyped name must not look like a healthy cluster.
-        healthy = cluster.attach(place.provider, name)
+        healthy = cluster.attach(platform.provider, name)
         console.say(f"nothing to undo in {name}")
         caretaker.tell_of_probes(healthy, console)
         return
-    place.provider.check()
+    platform.provider.check()
     with locks.only_one(name), dropping.naming_entries(name):
-        if name not in place.provider.clusters():
+        if name not in platform.provider.clusters():
             fault_journals.forget(name)
             console.say(f"{name} no longer exists: nothing to undo")
             return
-        lab = cluster.attach(place.provider, name)
+        lab = cluster.attach(platform.provider, name)
         _require_control_plane(lab, notes)
         for line in injection.heal(lab, notes, whole=whole_cluster.cluster_undo(name, console)):
             console.say(line)
         fault_journals.lab_file(name).unlink(missing_ok=True)
-        caretaker.tell_of_probes(cluster.attach(place.provider, name), console)  # a restore replaces the nodes
+        caretaker.tell_of_probes(cluster.attach(platform.provider, name), console)  # a restore replaces the nodes
 
 
 def _require_control_plane(there: cluster.Cluster, notes: Journal) -> None:

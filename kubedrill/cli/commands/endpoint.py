@@ -45,7 +45,7 @@ def show(console: Console, name: str, cluster_name: str = "") -> None:
     setup = directory.read(name)
     arranged = layout.arrange(setup)
     if cluster_name:
-        _require_nodes(cluster.attach(cluster.lab(console).provider, cluster_name).spec, arranged)
+        _require_nodes(cluster.attach(cluster.local_platform(console).provider, cluster_name).spec, arranged)
     lines = [f"the files in {setup.directory}, as they would be in a new cluster in {arranged.addresses.subnet}:"]
     nodes: dict[tuple[str, str], list[str]] = {}
     for host in arranged.hosts:

@@ -19,7 +19,7 @@ from kubedrill.clusters import cluster, surroundings
 from kubedrill.clusters.add_ons import hollow_nodes
 from kubedrill.config import spec
 from kubedrill.config.node_settings import CONTAINERS, PODS, VMS
-from kubedrill.errors import EngineUnavailable, InvalidSpec, KubedrillError, MissingPrerequisite
+from kubedrill.errors import DaemonUnavailable, InvalidSpec, KubedrillError, MissingPrerequisite
 from kubedrill.host import doctor as examination
 from kubedrill.host import setup as install
 from kubedrill.host.vms import libvirtd, setup_vms
@@ -32,7 +32,7 @@ from kubedrill.images.nodes import rootfs
 from kubedrill.images.prebuilt import official_packages
 from kubedrill.images.saved import loaded, saving
 from kubedrill.images.selection import available
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.vagrant.virsh import Virsh
 from kubedrill.results import porcupine
 from kubedrill.system import paths
@@ -44,26 +44,26 @@ def doctor(
 ) -> int:
     """Print what this host can do and what follows from that; return 0 if `up` can work."""
     asked = spec.load(None, typed({"control_planes": control_planes, "workers": workers, "kubernetes": kubernetes}))
-    place = cluster.lab(console)
+    platform = cluster.local_platform(console)
     try:
-        built = building.is_built(place.engine, asked.wanted_kubernetes())
-    except (EngineUnavailable, MissingPrerequisite):
+        built = building.is_built(platform.docker, asked.wanted_kubernetes())
+    except (DaemonUnavailable, MissingPrerequisite):
         built = False  # the table says what is missing
     try:
-        surroundings.require_image(place.engine, asked, console)
-        nodes = surroundings.computer(place.engine, asked)
-    except EngineUnavailable:
+        surroundings.require_image(platform.docker, asked, console)
+        nodes = surroundings.read_docker_host(platform.docker, asked)
+    except DaemonUnavailable:
         nodes = None
     findings = examination.examine(
-        asked, engine_info=place.engine.info, built=built, unreachable=official_packages.unreachable, nodes=nodes
+        asked, engine_info=platform.docker.info, built=built, unreachable=official_packages.unreachable, nodes=nodes
     )
-    findings += surroundings.findings(place.provider, place.engine, asked, place.missing)
+    findings += surroundings.findings(platform.provider, platform.docker, asked, platform.missing)
     if nodes is not None:
         # Imported late: these need all of the rehearsal, which `setup` and `build` do not.
         from kubedrill.cli.commands import playable
         from kubedrill.scenario import support
 
-        advice = support.advise(place, asked)
+        advice = support.advise(platform, asked)
         findings += playable.findings(nodes.kernel_features(), examination.why_no_vms(), advice)
     return show_findings(console, findings, as_json)
 
@@ -102,16 +102,18 @@ def build(console: Console, kubernetes: str | None, source: str, *, box: bool, e
     built = ensure_built(console, kubernetes, source, extras=extras)
     for driver in setup_vms.drivers() if box else ():
         with console.step("box and disk for VirtualBox" if driver == "virtualbox" else "box and disk for VMs"):
-            made = node_specs.of_vms(cluster.lab(console).engine, built, console, driver)
+            made = node_specs.of_vms(cluster.local_platform(console).docker, built, console, driver)
         console.say(f"box {made.image}, disk {', '.join(made.stores.values())}")
 
 
 def ensure_built(console: Console, kubernetes: str | None, source: str, *, extras: bool) -> building.Built:
     """Build the node image, the store, and the programs of drills. With `extras`, also those of add-ons."""
     asked = spec.load(None, {"kubernetes": kubernetes})
-    place = cluster.lab(console)
+    platform = cluster.local_platform(console)
     with console.step("node image and image store"):
-        built = building.ensure(place.engine, asked.wanted_kubernetes(), place.missing, console.say, source=source)
+        built = building.ensure(
+            platform.docker, asked.wanted_kubernetes(), platform.missing, console.say, source=source
+        )
     console.say(f"node image {built.node_image}, image store {built.store.volume}")
     if extras or building.compiler_or_none() is not None:
         with console.step("binaries that drills use"):
@@ -124,8 +126,8 @@ def ensure_built(console: Console, kubernetes: str | None, source: str, *, extra
 
 def list_versions(console: Console) -> None:
     """Print which Kubernetes versions this host can have, from where, and what is built already."""
-    place = cluster.lab(console)
-    console.table(("kubernetes", "source", "versions", "what it takes"), available.rows(place.engine))
+    platform = cluster.local_platform(console)
+    console.table(("kubernetes", "source", "versions", "what it takes"), available.rows(platform.docker))
     console.line("create a cluster with one of them: invoke up --kubernetes VERSION")
 
 
@@ -142,11 +144,13 @@ def pod_image(console: Console, kubernetes: str | None, source: str, target: str
     asked = spec.load(None, {"kubernetes": kubernetes})
 
     def write(file: Path) -> None:
-        place = cluster.lab(console)
-        built = building.ensure(place.engine, asked.wanted_kubernetes(), place.missing, console.say, source=source)
-        made = pods.ensure(place.engine, built, components.go_version(), console.say)
+        platform = cluster.local_platform(console)
+        built = building.ensure(
+            platform.docker, asked.wanted_kubernetes(), platform.missing, console.say, source=source
+        )
+        made = pods.ensure(platform.docker, built, components.go_version(), console.say)
         with file.open("wb") as sink:
-            sink.writelines(place.engine.export_image(made))
+            sink.writelines(platform.docker.export_image(made))
 
     if name := push.deliver(target, write, console.say):
         console.say(f"pushed {name}; use it with: invoke up --provider {PODS} --context CTX --image {name}")
@@ -160,7 +164,7 @@ def prune(console: Console, *, dry: bool, everything: bool = False) -> int:
     Args:
         everything: also remove what the next `invoke up` would use.
     """
-    docker = cluster.lab(console).engine
+    docker = cluster.local_platform(console).docker
     kept = pruning.in_use(docker, paths.state() / "vagrant")
     # Without its loaded build, a cluster could be repaired or grow only by building.
     kept |= pruning.addresses(" ".join(loaded.needed_by(kept)))
@@ -183,7 +187,7 @@ def _refresh() -> None:
         Virsh().refresh()
 
 
-def _wanted(docker: Engine) -> list[str]:
+def _wanted(docker: Docker) -> list[str]:
     """Return the names of all builds that this checkout would use."""
     compiler = building.compiler_or_none()
     wanted = [*building.wanted(docker, compiler), *loaded.names()]

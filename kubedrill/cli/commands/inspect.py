@@ -26,10 +26,10 @@ def dashboard(console: Console, name: str, port: str, *, browser: bool) -> None:
     """
     if not port.isdecimal() or int(port) > 65535:
         raise InvalidSpec(f"'{port}' is not a port", todo=["use a number up to 65535; 0 takes any free port"])
-    place = cluster.lab(console)
-    place.provider.check()
+    platform = cluster.local_platform(console)
+    platform.provider.check()
     with live_line.suspended():
-        board.show(place.provider, name, int(port), console.line, browser=browser)
+        board.show(platform.provider, name, int(port), console.line, browser=browser)
 
 
 def components(console: Console, name: str, node: str | None, component: str, *, as_json: bool, explained: bool) -> int:
@@ -44,8 +44,8 @@ def components(console: Console, name: str, node: str | None, component: str, *,
             f"there is no component '{component}'{spec.nearest(component, inspect.NAMES)}",
             todo=["see all components: invoke components"],
         )
-    place = cluster.lab(console)
-    there = cluster.attach(place.provider, name)
+    platform = cluster.local_platform(console)
+    there = cluster.attach(platform.provider, name)
     found = inspect.components_of(there, node)
     shown = [item for item in found if component in ("", item.name)]
     if as_json:

@@ -20,7 +20,7 @@ from kubedrill.matrix import plan as planning
 from kubedrill.matrix import run as running
 from kubedrill.matrix.config import Table
 from kubedrill.matrix.night import Night, Rota
-from kubedrill.matrix.plan import SCHEMA, Job, Measured, Plan, Skipped
+from kubedrill.matrix.plan import SCHEMA, Job, MatrixPlan, Measured, Skipped
 from kubedrill.report import combinations
 from kubedrill.results import history
 from kubedrill.scenario import Scenario, discovery
@@ -236,7 +236,7 @@ def _measured() -> Measured:
     return durations.measured(history.read(), history.kind_of_machine(facts.machine()))
 
 
-def _plan(table: Table, drills: Sequence[Scenario]) -> Plan:
+def _plan(table: Table, drills: Sequence[Scenario]) -> MatrixPlan:
     """Return the plan of all jobs that this host can run."""
     cannot = setup_vms.unavailable()
     return planning.plan(table, drills, _measured(), {node_settings.VMS: cannot} if cannot else {})

@@ -35,8 +35,8 @@ def stop(console: Console, name: str) -> None:
 
 def start(console: Console, name: str) -> None:
     """Start a stopped cluster, and wait until it is healthy."""
-    with alone(console, name) as (place, there):
-        surroundings.require_usable_engine(place.engine, there.spec)
+    with alone(console, name) as (platform, there):
+        surroundings.require_usable_docker(platform.docker, there.spec)
         left = fault_journals.announce_left(name, console.say)
         did = lifecycle.start_and_wait(there, console, left=left)
         addon_manager.renew(there, console.say)
@@ -93,10 +93,12 @@ def checkpoint(console: Console, checkpoint: str | None, name: str, *, listing: 
     if listing:
         _list(console, name)
     elif remove:
-        with alone(console, name) as (place, _):
+        with alone(console, name) as (platform, _):
             require_healed(name)  # `invoke heal` may need this checkpoint to undo a drill
-            if not checkpoints.keeper_of(place.provider).forget(name, checkpoints.valid_name(remove)):
-                known = ", ".join(checkpoint.name for checkpoint in checkpoints.listed(place.provider, name)) or "none"
+            if not checkpoints.keeper_of(platform.provider).forget(name, checkpoints.valid_name(remove)):
+                known = (
+                    ", ".join(checkpoint.name for checkpoint in checkpoints.listed(platform.provider, name)) or "none"
+                )
                 raise NotFound(
                     f"there is no checkpoint '{remove}' of {name}",
                     evidence=[f"checkpoints: {known}"],
@@ -104,20 +106,20 @@ def checkpoint(console: Console, checkpoint: str | None, name: str, *, listing: 
                 )
         console.say(f"removed checkpoint {remove} of {name}")
     elif checkpoint:
-        with alone(console, name) as (place, there):
+        with alone(console, name) as (platform, there):
             require_healed(name)
-            kept = checkpoints.create(place.provider, there, checkpoint, console)
+            kept = checkpoints.create(platform.provider, there, checkpoint, console)
         console.say(f"checkpoint {kept.name}: {several(len(kept.nodes), 'node')}, {kept.mebibytes} MiB")
         console.line(f"invoke restore {kept.name} --name {name}    # undoes all changes from now on")
 
 
 def restore(console: Console, checkpoint: str, name: str) -> None:
     """Restore a cluster to a checkpoint."""
-    provider = cluster.lab(console).provider
+    provider = cluster.local_platform(console).provider
     provider.check()
     checkpoints.restore_network(provider, name, checkpoint)
-    with alone(console, name) as (place, _):
-        there = checkpoints.restore(place.provider, name, checkpoint, console)
+    with alone(console, name) as (platform, _):
+        there = checkpoints.restore(platform.provider, name, checkpoint, console)
     nodes = several(len(there.nodes), "node")
     console.say(f"{name} is restored to checkpoint {checkpoint}: {nodes}, API at {there.server}")
 
@@ -130,16 +132,16 @@ def require_checkpoint(console: Console, checkpoint: str, name: str) -> None:
         NotFound: the cluster or the checkpoint does not exist.
         KubedrillError: the nodes are pods, which have no checkpoints.
     """
-    place = cluster.lab(console)
-    place.provider.check()
-    checkpoints.need(place.provider, name, checkpoint)
+    platform = cluster.local_platform(console)
+    platform.provider.check()
+    checkpoints.need(platform.provider, name, checkpoint)
 
 
 def add_node(console: Console, name: str, *, control_plane: bool) -> None:
     """Add a worker or a control plane to a cluster."""
-    with alone(console, name) as (place, there):
+    with alone(console, name) as (platform, there):
         require_healed(name)
-        more = scaling.add(place, there, console, control_plane=control_plane)
+        more = scaling.add(platform, there, console, control_plane=control_plane)
     new = ", ".join(sorted({node.name for node in more.nodes} - {node.name for node in there.nodes}))
     size = f"{more.spec.control_planes} control planes, {more.spec.workers} workers"
     console.say(f"{name} now has {new or 'all its nodes'}: {size}")
@@ -149,12 +151,12 @@ def add_node(console: Console, name: str, *, control_plane: bool) -> None:
 
 def remove_node(console: Console, node: str, name: str, *, delete_data: bool = False) -> None:
     """Remove a node from a cluster."""
-    with alone(console, name) as (place, there):
+    with alone(console, name) as (platform, there):
         # `invoke heal` stops at a node that a drill added, if users have data on it. Only this command can go on.
         faults, unread = Journal.of(name).read()
         if unread or not faults or not all(isinstance(fault.whole, ShrinkBack) for fault in faults):
             require_healed(name)
-        left = scaling.remove(place.provider, there, node, console, delete_data=delete_data)
+        left = scaling.remove(platform.provider, there, node, console, delete_data=delete_data)
         if left.server != there.server:
             addon_manager.renew(left, console.say)  # it reached the API through the load balancer
     console.say(f"removed {node}: {name} has {left.spec.control_planes} control planes and {left.spec.workers} workers")
@@ -164,9 +166,9 @@ def remove_node(console: Console, node: str, name: str, *, delete_data: bool = F
 
 def upgrade(console: Console, to: str, name: str, *, delete_data: bool = False) -> None:
     """Upgrade a cluster to another Kubernetes version."""
-    with alone(console, name) as (place, there):
+    with alone(console, name) as (platform, there):
         require_healed(name)
-        now = upgrades.upgrade(place, there, to, console, delete_data=delete_data)
+        now = upgrades.upgrade(platform, there, to, console, delete_data=delete_data)
     if now is not there:
         nodes = several(len(now.spec.node_keys()), "node")
         etcd = f", {len(now.spec.etcd_keys())} etcd nodes" if now.spec.etcd_keys() else ""
@@ -175,14 +177,14 @@ def upgrade(console: Console, to: str, name: str, *, delete_data: bool = False) 
 
 def load(console: Console, name: str, image: str, *, registry: bool, new_name: str = "") -> None:
     """Load an image into every node, or push it to the lab's registry, from which nodes pull it when they need it."""
-    with alone(console, name) as (place, there):
+    with alone(console, name) as (platform, there):
         lifecycle.require_running(there)
         file: contextlib.AbstractContextManager[object] = contextlib.nullcontext(image)
-        if spare := spare_images.named(image, there.spec.kubernetes, place.engine):
+        if spare := spare_images.named(image, there.spec.kubernetes, platform.docker):
             file = spare_images.built(spare, there.spec.kubernetes, console.say)
         into = partial(registries.bring, say=console.say, proxy=there.proxy) if registry else None
         where = f"the registry of {name}, which its nodes try first" if registry else f"every node of {name}"
-        with file as source, loading.found(place.engine, str(source), new_name) as archive:
+        with file as source, loading.found(platform.docker, str(source), new_name) as archive:
             with console.step(f"loaded {', '.join(archive.names)} into {where}"):
                 fallback = loading.distribute(archive, there.nodes, into)
             if fallback:
@@ -190,7 +192,7 @@ def load(console: Console, name: str, image: str, *, registry: bool, new_name: s
             for unproven in archive.unproven_names():
                 console.line(f"{image} does not have the digest of {unproven}; pods get it under that name anyway")
             if not registry:
-                loaded_images.remove_replaced(place.provider, there, console)
+                loaded_images.remove_replaced(platform.provider, there, console)
             if not registry and any(name.endswith(":latest") for name in archive.names):
                 console.line("pods need imagePullPolicy: IfNotPresent, since Kubernetes pulls :latest each time")
 
@@ -221,9 +223,9 @@ def require_healed(name: str) -> None:
 
 
 def _list(console: Console, name: str) -> None:
-    place = cluster.lab(console)
-    place.provider.check()
-    cluster.attach(place.provider, name)
+    platform = cluster.local_platform(console)
+    platform.provider.check()
+    cluster.attach(platform.provider, name)
     rows = [
         (
             checkpoint.name,
@@ -231,7 +233,7 @@ def _list(console: Console, name: str) -> None:
             str(len(checkpoint.nodes)),
             f"{checkpoint.mebibytes} MiB",
         )
-        for checkpoint in checkpoints.listed(place.provider, name)
+        for checkpoint in checkpoints.listed(platform.provider, name)
     ]
     if rows:
         console.table(("checkpoint", "taken", "nodes", "size"), rows)
@@ -247,10 +249,10 @@ def alone(console: Console, name: str) -> Iterator[tuple[Platform, Cluster]]:
         NotFound: the cluster does not exist.
         Busy: another process is working on the cluster.
     """
-    place = cluster.lab(console)
-    place.provider.check()
-    cluster.attach(place.provider, name)
+    platform = cluster.local_platform(console)
+    platform.provider.check()
+    cluster.attach(platform.provider, name)
     with locks.only_one(name):
         Journal.of(name).claim()
         # Read the cluster again: another process may have changed it just before the lock was taken.
-        yield place, cluster.attach(place.provider, name)
+        yield platform, cluster.attach(platform.provider, name)

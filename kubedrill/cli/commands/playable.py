@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 
 from kubedrill.config.node_kinds import CONTAINERS, KINDS
 from kubedrill.faults import needs
-from kubedrill.host.finding import Finding
+from kubedrill.host.finding import DoctorFinding
 from kubedrill.host.kernel import Feature
 from kubedrill.rehearsal.play.events import EVENTS
 from kubedrill.scenario import discovery
@@ -15,7 +15,7 @@ _EVENTS = "rehearse leaves them out, and refuses them in --event"
 _DRILLS = "scenario --all skips them, and they are refused by name"
 
 
-def findings(features: Sequence[Feature], no_vms: str, advice: Sequence[str]) -> list[Finding]:
+def findings(features: Sequence[Feature], no_vms: str, advice: Sequence[str]) -> list[DoctorFinding]:
     """Return a row on the events, and one on kubedrill's own drills.
 
     Args:
@@ -44,7 +44,7 @@ def _row(
     impossible: Mapping[str, str],
     follows: str,
     advice: Sequence[str],
-) -> Finding:
+) -> DoctorFinding:
     """Judge events or drills by their needs. `impossible` has further ones, with their reasons."""
     refused = {}
     unknown = []
@@ -61,8 +61,8 @@ def _row(
     if unknown:
         found.append(f"unknown until nodes run: {', '.join(unknown)}")
     if not names_by_reason:
-        return Finding(title, "; ".join(found) or "the kernel has all that they need", "ok")
-    return Finding(title, "; ".join(found), "warn", "; ".join([follows, *advice]) if refused else "")
+        return DoctorFinding(title, "; ".join(found) or "the kernel has all that they need", "ok")
+    return DoctorFinding(title, "; ".join(found), "warn", "; ".join([follows, *advice]) if refused else "")
 
 
 def _is_unknown(need: str, features: Sequence[Feature]) -> bool:

@@ -38,8 +38,8 @@ def image(console: Console, target: str) -> None:
     """
 
     def write(file: Path) -> None:
-        place = cluster.lab(console)
-        _, bundle = build.upgrade_bundle(place.engine, versions.DEFAULT, place.missing, console.say)
+        platform = cluster.local_platform(console)
+        _, bundle = build.upgrade_bundle(platform.docker, versions.DEFAULT, platform.missing, console.say)
         with cache.workplace(paths.cache()) as directory:
             shutil.copyfile(bundle.archive(HELLO, directory), file)
 

@@ -10,7 +10,7 @@ from dataclasses import asdict
 from kubedrill.cli.commands.clusters import typed
 from kubedrill.config.spec import load
 from kubedrill.errors import NotFound
-from kubedrill.host.doctor import Finding, exit_code
+from kubedrill.host.doctor import DoctorFinding, exit_code
 from kubedrill.remote import doctor, hosting, rights
 from kubedrill.remote.login import Login
 from kubedrill.results import stored_words
@@ -39,7 +39,7 @@ def examine_host(
     )
 
 
-def show_findings(console: Console, findings: Sequence[Finding], as_json: bool) -> int:
+def show_findings(console: Console, findings: Sequence[DoctorFinding], as_json: bool) -> int:
     """Print findings as a table or as JSON; return 1 if one of them is a failure, else 0."""
     if as_json:
         raw(hinted(json.dumps([asdict(finding) for finding in findings], indent=1)) + "\n")

@@ -27,7 +27,7 @@ def save(console: Console, kubernetes: str | None, source: str, target: str, *, 
         extras: first compile everything that is otherwise compiled at first use.
     """
     location = saved_location.to_save(target, _wanted(kubernetes))
-    docker = cluster.lab(console).engine
+    docker = cluster.local_platform(console).docker
     saving.require_free(docker, location, overwrite=overwrite)
     built = host.ensure_built(console, kubernetes, source, extras=extras)
     with console.step(f"saving to {location}"):
@@ -40,7 +40,7 @@ def load(console: Console, kubernetes: str | None, origin: str) -> None:
     """Install a saved build, and print the command that creates a cluster from it."""
     location = saved_location.to_load(origin, _wanted(kubernetes))
     with console.step(f"loading {location}"):
-        description = loading.load(cluster.lab(console).engine, location, _wanted(kubernetes), console.say)
+        description = loading.load(cluster.local_platform(console).docker, location, _wanted(kubernetes), console.say)
     _say_contents(console, "loaded", description)
     plain = loaded.is_wanted(versions.DEFAULT, description.kubernetes)
     flag = "" if plain else f" --kubernetes {description.kubernetes.removeprefix('v')}"

@@ -19,12 +19,12 @@ def status(console: Console, name: str | None, *, as_json: bool) -> int:
     """Print clusters and their nodes; return 0 if all are healthy, else 1."""
     # pydantic would read the metadata of every installed package to look for plugins.
     os.environ.setdefault("PYDANTIC_DISABLE_PLUGINS", "__all__")
-    place = cluster.lab(console)
-    place.provider.check()
+    platform = cluster.local_platform(console)
+    platform.provider.check()
     found, broken = [], False
-    for each in [name] if name else place.provider.clusters():
+    for each in [name] if name else platform.provider.clusters():
         try:
-            found.append(_read(cluster.attach(place.provider, each)))
+            found.append(_read(cluster.attach(platform.provider, each)))
         except KubedrillError as error:
             if name:
                 raise

@@ -24,7 +24,7 @@ from kubedrill.kube.components.storage import volumes_manifest
 from kubedrill.kube.diagnosis.missing_pods import MissingPods
 from kubedrill.kube.network import Addresses
 from kubedrill.providers.base import KUBERNETES, File, Node, names
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.metadata import has_file
 from kubedrill.providers.nodes import of_role
 from kubedrill.system import paths
@@ -36,7 +36,7 @@ ALWAYS, BALANCER = "/var/lib/kubedrill/applications", "/var/lib/kubedrill/load-b
 _HAVE_RUN = "/var/lib/kubedrill/applications-have-run"
 
 
-def provide(cluster: Cluster, engine: Engine, new: Sequence[Node], console: Reporter) -> None:
+def provide(cluster: Cluster, docker: Docker, new: Sequence[Node], console: Reporter) -> None:
     """Give a cluster volumes and network policies, unless it got them before. Their pods start later.
 
     Network policies are left to the user's network plugin if there is no flannel.
@@ -74,9 +74,9 @@ def provide(cluster: Cluster, engine: Engine, new: Sequence[Node], console: Repo
     if holder := _holder(cluster, ALWAYS):
         # Nodes of a cluster that an older kubedrill equipped may run older images, which nobody can build any more.
         image = next(iter(manifests))
-        sent = _send_essentials(engine, joined, compiled, console)
+        sent = _send_essentials(docker, joined, compiled, console)
         if sent and image not in holder.run(["cat", f"{ALWAYS}/0.yaml"]).stdout:
-            _send_essentials(engine, nodes, compiled, console)
+            _send_essentials(docker, nodes, compiled, console)
             # If volumes were left to the user's storage class, their manifest is missing.
             had = [
                 text for number, text in enumerate(manifests.values()) if has_file(holder, f"{ALWAYS}/{number}.yaml")
@@ -85,7 +85,7 @@ def provide(cluster: Cluster, engine: Engine, new: Sequence[Node], console: Repo
         else:
             deferred_manifests.finish(holder, ALWAYS, "volumes and network policies", console)
         return
-    _send_essentials(engine, nodes, compiled, console)
+    _send_essentials(docker, nodes, compiled, console)
     if _lacking([first], *compiled):
         return
     if classes := first.run(["kubectl", "get", "storageclass", "-o", "name"]).stdout.split():
@@ -177,7 +177,7 @@ def _send_metallb(nodes: Sequence[Node], console: Reporter) -> None:
             load.archive(archive, lacking)
 
 
-def _send_essentials(docker: Engine, nodes: Sequence[Node], images: Sequence[str], console: Reporter) -> bool:
+def _send_essentials(docker: Docker, nodes: Sequence[Node], images: Sequence[str], console: Reporter) -> bool:
     """Import the images into nodes whose image store is older. Return whether some needed them and got them."""
     lacking = _lacking(nodes, *images)
     if not lacking:

@@ -15,7 +15,7 @@ from kubedrill.errors import CommandFailed, InvalidSpec, KubedrillError, NotFoun
 from kubedrill.host import cache, processor
 from kubedrill.images.formats import archives
 from kubedrill.providers.base import KUBERNETES, Node
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.nodes import of_role
 from kubedrill.system import paths
 from kubedrill.system.wait import until
@@ -34,7 +34,7 @@ def platform() -> str:
 
 
 def load(
-    engine: Engine, image: str, nodes: Sequence[Node], into: Callable[[Sequence[Node], Path], object] | None = None
+    docker: Docker, image: str, nodes: Sequence[Node], into: Callable[[Sequence[Node], Path], object] | None = None
 ) -> None:
     """Import an image into the container runtime of nodes.
 
@@ -47,7 +47,7 @@ def load(
         InvalidSpec: the file is not an image archive, or the image has no name.
         KubedrillError: a node refused the image.
     """
-    with found(engine, image) as archive:
+    with found(docker, image) as archive:
         distribute(archive, nodes, into)
 
 
@@ -79,7 +79,7 @@ class Archive:
 
 
 @contextlib.contextmanager
-def found(engine: Engine, image: str, name: str = "") -> Iterator[Archive]:
+def found(docker: Docker, image: str, name: str = "") -> Iterator[Archive]:
     """Find an image, and yield it as an archive that is removed at the end of the `with` block.
 
     Args:
@@ -93,7 +93,7 @@ def found(engine: Engine, image: str, name: str = "") -> Iterator[Archive]:
         return
     if "/" in image and file.suffix in (".tar", ".oci", ".gz", ".tgz", ".zst"):
         raise NotFound(f"there is no file {image}", todo=[f"create it with: docker save IMAGE --output {image}"])
-    if not engine.has_image(image):
+    if not docker.has_image(image):
         evidence = ["searched the directory for a file, and Docker for an image"]
         if file.is_dir():
             evidence.append(f"the directory {image} is no OCI layout: it has no index.json")
@@ -102,8 +102,8 @@ def found(engine: Engine, image: str, name: str = "") -> Iterator[Archive]:
             evidence=evidence,
             todo=["see all images: docker images; a name without a tag means :latest"],
         )
-    pinned = list(filter(None, map(archives.full_name, engine.image_digests(image))))
-    names = [*filter(None, map(archives.full_name, engine.image_names(image))), *pinned]
+    pinned = list(filter(None, map(archives.full_name, docker.image_digests(image))))
+    names = [*filter(None, map(archives.full_name, docker.image_names(image))), *pinned]
     if not name and not names:
         raise InvalidSpec(f"the image {image} has no name", todo=[f"name it: invoke load {image} --as NAME"])
     # Whoever types an ID gets the image's first name.
@@ -111,7 +111,7 @@ def found(engine: Engine, image: str, name: str = "") -> Iterator[Archive]:
     with cache.workplace(paths.cache()) as directory:
         saved = directory / "image.tar"
         with saved.open("wb") as sink:
-            for piece in engine.export_image(image):
+            for piece in docker.export_image(image):
                 sink.write(piece)
         with _converted(saved, name or (typed if typed in names else names[0]), trusted=True) as archive:
             saved.unlink()  # before the kernel writes it to the disk, on which etcd waits

@@ -17,7 +17,7 @@ from kubedrill.images.formats import oci
 from kubedrill.images.nodes import store
 from kubedrill.images.saved import loaded
 from kubedrill.providers.base import KUBERNETES, Node
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.nodes import of_role
 from kubedrill.system import paths, shell
 
@@ -25,14 +25,14 @@ METRICS_SERVER = "metrics-server"
 AGNHOST = "agnhost"
 
 
-def named(image: str, kubernetes: str, engine: Engine) -> str | None:
+def named(image: str, kubernetes: str, docker: Docker) -> str | None:
     """Return the spare image that a user means; None if there is none, or if a file or an image has that name.
 
     Args:
-        engine: images in Docker take precedence.
+        docker: images in Docker take precedence.
     """
     spare = next((item for item in (METRICS_SERVER, AGNHOST) if image == item or f"/{item}:" in image), None)
-    if spare is None or Path(image).exists() or engine.has_image(image):
+    if spare is None or Path(image).exists() or docker.has_image(image):
         return None
     return spare if image == spare or image == full_name(spare, kubernetes) else None
 

@@ -23,7 +23,7 @@ from kubedrill.kube.client import HOLLOW, Kube
 from kubedrill.kube.volumes import KEPT, LOST, Volume
 from kubedrill.providers.base import Node
 from kubedrill.providers.docker import salvage
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.nodes import of_role
 from kubedrill.terminal.console import Reporter
 from kubedrill.terminal.terminal_text import printable
@@ -149,7 +149,7 @@ def before_replacement(cluster: Cluster, joined: Mapping[str, Node]) -> Survey |
 
 
 def after_replacement(
-    docker: Engine, cluster: Cluster, joined: Mapping[str, Node], before: Survey | None, console: Reporter
+    docker: Docker, cluster: Cluster, joined: Mapping[str, Node], before: Survey | None, console: Reporter
 ) -> None:
     """Give new nodes the volumes that kept disks of their predecessors have, and name the data that is lost.
 
@@ -179,7 +179,7 @@ def after_replacement(
         tell(cluster, console)
 
 
-def _copy_back(docker: Engine, cluster: str, node: Node, kept: str, data: Sequence[Data]) -> list[Data]:
+def _copy_back(docker: Docker, cluster: str, node: Node, kept: str, data: Sequence[Data]) -> list[Data]:
     """Copy `local` volumes alone. No pod starts without their directories, so none has new data."""
     able = [item for item in data if item.volume and item.volume.local and volumes.is_below(item.path, "/var")]
     contents = node_files.contents(node, [item.path for item in able])

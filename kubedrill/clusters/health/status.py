@@ -189,7 +189,7 @@ def _ask_api(
         )
         for node in cluster.nodes
     )
-    wanted, waits = cluster.spec.computers(), plugin_missing(cluster.spec, known.values())
+    wanted, waits = cluster.spec.count_nodes(), plugin_missing(cluster.spec, known.values())
     healthy = (
         api == ANSWERS
         and not cluster.unfinished

@@ -27,9 +27,9 @@ from kubedrill.terminal.console import Reporter
 _RELOADED = 10
 
 
-def create(place: Platform, cluster: Cluster, grown: ClusterSpec, console: Reporter) -> None:
+def create(platform: Platform, cluster: Cluster, grown: ClusterSpec, console: Reporter) -> None:
     """Create a load balancer in front of the only control plane, and move the API endpoint there."""
-    provider, name = place.provider, grown.name
+    provider, name = platform.provider, grown.name
     addresses = clusters.addresses(provider, name)
     before = record.load(provider, name)
     published = grown.kind.publishes_ports and not cluster.proxy
@@ -43,7 +43,7 @@ def create(place: Platform, cluster: Cluster, grown: ClusterSpec, console: Repor
     record.save(provider, before, known)
     there = {node.name: node for node in of_role(cluster.nodes, "load-balancer")}
     ahead = Cluster(grown, cluster.nodes, known.balancer_port, host, proxy=cluster.proxy)
-    balancer = up.bring_up(place, ahead, up.ensure_node_images(place, grown, console), console, there).balancer()
+    balancer = up.bring_up(platform, ahead, up.ensure_node_images(platform, grown, console), console, there).balancer()
     # The second control plane does not exist yet.
     _configure(balancer, {kubeadm_config.node_name(grown, "control-plane-1"): addresses.node("control-plane-1")})
     planes, workers = of_role(cluster.nodes, "control-plane"), of_role(cluster.nodes, "worker")

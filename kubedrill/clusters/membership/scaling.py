@@ -43,7 +43,7 @@ _API = 180
 _COUNTS = {"control-plane": "control_planes", "worker": "workers"}
 
 
-def add(place: Platform, cluster: Cluster, console: Reporter, *, control_plane: bool = False) -> Cluster:
+def add(platform: Platform, cluster: Cluster, console: Reporter, *, control_plane: bool = False) -> Cluster:
     """Add a worker or a control plane, and wait until it is Ready.
 
     The node joins with a token and a certificate key of its own. If nodes of an interrupted bring-up are missing, those
@@ -64,12 +64,12 @@ def add(place: Platform, cluster: Cluster, console: Reporter, *, control_plane: 
     outage.require_api(cluster)
     if spec.name in publishing.published():
         publishing.require_writable(spec.name)
-    if cluster.adding or len(joined(cluster.nodes)) < spec.computers():
+    if cluster.adding or len(joined(cluster.nodes)) < spec.count_nodes():
         console.say(f"completing nodes of {spec.name} that an interrupted command left, instead of adding one")
         if cluster.adding in ("", *spec.node_keys()):
             if of_role(cluster.nodes, "load-balancer"):
-                balancer.balance(cluster, spec, place.provider)
-            return up.finish(place, spec, console, source="auto", keep=True, merge=False)
+                balancer.balance(cluster, spec, platform.provider)
+            return up.finish(platform, spec, console, source="auto", keep=True, merge=False)
         control_plane = True  # of the second control plane, only the load balancer was begun
     there, most = (spec.control_planes, MAX_CONTROL_PLANES) if control_plane else (spec.workers, MAX_WORKERS)
     if there >= most:
@@ -79,17 +79,17 @@ def add(place: Platform, cluster: Cluster, console: Reporter, *, control_plane: 
             todo=[f"remove some first: invoke remove-node NODE --name {spec.name}"],
         )
     grown = _grown(spec, "control-plane" if control_plane else "worker")
-    surroundings.require_room(place.engine, grown, built=True, beside=spec)
-    if isinstance(place.provider, ProviderHooks):
-        place.provider.check_for(grown)
+    surroundings.require_room(platform.docker, grown, built=True, beside=spec)
+    if isinstance(platform.provider, ProviderHooks):
+        platform.provider.check_for(grown)
     if control_plane and spec.control_planes == 1:
-        balancer.create(place, cluster, grown, console)
-    known = record.load(place.provider, spec.name)
+        balancer.create(platform, cluster, grown, console)
+    known = record.load(platform.provider, spec.name)
     new = next(key for key in grown.node_keys() if key not in spec.node_keys())
-    record.save(place.provider, known, replace(known, spec=grown, unfinished={"add-node": new}))
+    record.save(platform.provider, known, replace(known, spec=grown, unfinished={"add-node": new}))
     if grown.control_planes > 1:
-        balancer.balance(clusters.attach(place.provider, spec.name), grown, place.provider)
-    there_are = up.finish(place, grown, console, source="auto", keep=True, merge=False)
+        balancer.balance(clusters.attach(platform.provider, spec.name), grown, platform.provider)
+    there_are = up.finish(platform, grown, console, source="auto", keep=True, merge=False)
     if control_plane and grown.control_planes == 2 and grown.etcd == "stacked":
         console.say("with two control planes, etcd tolerates no failure: add a third one")
     return there_are

@@ -19,7 +19,7 @@ from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.images.build import Built
 from kubedrill.providers.base import Node
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 
 KUBELET_FLAGS = "/var/lib/kubelet/kubeadm-flags.env"
 CONFIG_MAPS = ("kubeadm-config", "kubelet-config", "kube-proxy")
@@ -82,7 +82,7 @@ class Setting:
         return f"{where}, for {self.program}"
 
 
-def require_known_gates(engine: Engine, built: Built, cluster: Cluster, again: str) -> ClusterSpec:
+def require_known_gates(docker: Docker, built: Built, cluster: Cluster, again: str) -> ClusterSpec:
     """Raise if another Kubernetes version would refuse feature gates of a cluster. Nothing is changed.
 
     Returns:
@@ -95,7 +95,7 @@ def require_known_gates(engine: Engine, built: Built, cluster: Cluster, again: s
     """
     nodes = [node for node in cluster.nodes if node.role != "load-balancer"]
     settings = live(cluster.node("control-plane-1"), nodes)
-    refusals = refused(engine, built, [*settings, *recorded(cluster.spec)])
+    refusals = refused(docker, built, [*settings, *recorded(cluster.spec)])
     bad = [each for each in settings if each.question in refusals]
     if bad:
         name = cluster.spec.name
@@ -158,7 +158,7 @@ def recorded(spec: ClusterSpec) -> list[Setting]:
     return found
 
 
-def refused(engine: Engine, built: Built, settings: Iterable[Setting]) -> dict[str, str]:
+def refused(docker: Docker, built: Built, settings: Iterable[Setting]) -> dict[str, str]:
     """Ask the programs of a Kubernetes version which feature gates they refuse.
 
     Returns:
@@ -167,7 +167,7 @@ def refused(engine: Engine, built: Built, settings: Iterable[Setting]) -> dict[s
     questions = sorted({each.question for each in settings})
     if not questions:
         return {}
-    said, _ = engine.run_once(
+    said, _ = docker.run_once(
         built.node_image,
         ["sh", "-c", ASK, "ask", "/store", *questions],
         host={"binds": [f"{built.store.volume}:/store:ro"]},

@@ -28,7 +28,7 @@ from kubedrill.clusters.data import node_data
 from kubedrill.clusters.health import outage, status
 from kubedrill.clusters.membership import drain, endpoint
 from kubedrill.clusters.upgrades import feature_gates, upgrade_parts
-from kubedrill.clusters.upgrades.upgrade_etcd import EtcdComputers
+from kubedrill.clusters.upgrades.upgrade_etcd import EtcdNodes
 from kubedrill.clusters.upgrades.upgrade_kubelet import SERVES, Kubelets
 from kubedrill.config import versions
 from kubedrill.errors import OF_CONTAINERS, InvalidSpec, KubedrillError, TimedOut
@@ -91,7 +91,7 @@ def target_version(there: str, to: str) -> str:
 
 
 def upgrade(
-    place: Platform,
+    platform: Platform,
     cluster: Cluster,
     to: str,
     console: Reporter,
@@ -119,7 +119,7 @@ def upgrade(
         require_no_unfinished_restore(name, cluster.restoring)
     else:
         cluster.require_finished()
-    before = record.load(place.provider, name)
+    before = record.load(platform.provider, name)
     there = before.spec.version()
     wanted = target_version(there, to)
     if cluster.upgrading:
@@ -137,26 +137,26 @@ def upgrade(
     steps.need_ready()
     upgrade_parts.require_etcd_serves(cluster, wanted)
     upgrade_parts.require_etcd_in_place(cluster)
-    built, bundle = build.upgrade_bundle(place.engine, wanted, place.missing, console.say, prefer=cluster.source)
+    built, bundle = build.upgrade_bundle(platform.docker, wanted, platform.missing, console.say, prefer=cluster.source)
     if versions.number(bundle.version) <= versions.number(there) and not cluster.upgrading:
         console.say(f"{name} already has Kubernetes {there}, and there is no newer {wanted}")
         return cluster
     upgrade_parts.require_official(cluster, built, steps.command)
-    spec = feature_gates.require_known_gates(place.engine, built, cluster, steps.command)
+    spec = feature_gates.require_known_gates(platform.docker, built, cluster, steps.command)
     steps.need_drainable(bundle.version)
     todo = ["to keep the files, copy them with `kubectl cp`, or give the pods a PersistentVolumeClaim"]
     found = steps.evicted_data(bundle.version)
     node_data.require_allowed(found, "draining the nodes", command, console, allowed=delete_data, todo=todo)
     upgrading = {**before.unfinished, "upgrade": versions.parse(bundle.version)}
-    half = record.save(place.provider, before, replace(before, unfinished=upgrading))
+    half = record.save(platform.provider, before, replace(before, unfinished=upgrading))
     if lagging := [key for key, settings in spec.nodes.items() if settings.kubernetes]:
         console.say(f"{', '.join(lagging)} will have Kubernetes {bundle.version}, too, instead of its own version")
         nodes = {key: settings.model_copy(update={"kubernetes": ""}) for key, settings in spec.nodes.items()}
         spec = spec.model_copy(update={"nodes": nodes})
     steps.run(bundle, done)
     whole = replace(half, spec=spec.with_version(bundle.version), parts=upgrade_parts.after(half.parts, built))
-    record.save(place.provider, half, whole.ended("upgrade"))
-    upgraded = clusters.attach(place.provider, name)
+    record.save(platform.provider, half, whole.ended("upgrade"))
+    upgraded = clusters.attach(platform.provider, name)
     lifecycle.wait_until_whole(upgraded, console, [], 0)
     return upgraded
 
@@ -175,7 +175,7 @@ class _Steps:
         self._balancer = next(iter(of_role(cluster.nodes, "load-balancer")), None)
         self._first = self._planes[0]
         members = of_role(cluster.nodes, "etcd")
-        self._etcd = EtcdComputers(cluster.spec.name, members, len(cluster.spec.etcd_keys()), console)
+        self._etcd = EtcdNodes(cluster.spec.name, members, len(cluster.spec.etcd_keys()), console)
         self._api = Kube(cluster.admin_conf(), timeout=cluster.limit(5))
         self._flags = ["--ignore-daemonsets", "--delete-emptydir-data", *([f"--pod-selector={stay}"] if stay else [])]
         self._kubelets = Kubelets(self._api, self._first, console, self._flags, command, cluster.slow)

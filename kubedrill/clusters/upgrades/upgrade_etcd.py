@@ -34,7 +34,7 @@ _LOOKS = 10
 
 
 @dataclass(frozen=True)
-class EtcdComputers:
+class EtcdNodes:
     """The nodes of an external etcd.
 
     Args:

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from kubedrill.clusters.add_ons import addon_manifests as manifests
 from kubedrill.clusters.add_ons import metrics_server
 from kubedrill.clusters.add_ons.addon_manager import CREDENTIALS, KUBECTL, script_to_write
-from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, Map, Place, Plan, StateIs, named, node_name
+from kubedrill.faults.model import ANY_CONTROL_PLANE, ClusterView, Command, NodeRef, Plan, StateIs, named, node_name
 from kubedrill.faults.undo.steps import KeepObjects
 from kubedrill.kube.network import to_yaml
 
@@ -34,7 +34,7 @@ class ManageAddOns:
     """
 
     needs_consent = True
-    control_planes: tuple[Place, ...]
+    control_planes: tuple[NodeRef, ...]
     files: tuple[tuple[str, str], ...]
     found: str
     managed: bool = True
@@ -53,7 +53,7 @@ class ManageAddOns:
         how = "run the add-on manager on" if self.managed else "apply add-ons once, without a manager, from"
         return f"{how} {self.subject}"
 
-    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         nodes = [node_name(cluster, node) for node in self.control_planes]
         free = (
             f"test ! -e {manifests.DIRECTORY} && found=$({KUBECTL} get deployment --namespace kube-system "

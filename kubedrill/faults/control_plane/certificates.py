@@ -10,7 +10,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from kubedrill.faults.control_plane.config import at_balancer
-from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, Map, OnNode, Plan, StateIs, Text, node_name
+from kubedrill.faults.model import ANY_CONTROL_PLANE, ClusterView, Command, OnNode, Plan, StateIs, Text, node_name
 from kubedrill.faults.pods import REMOVED
 from kubedrill.kube.components import loadbalancer
 from kubedrill.kube.components.static_pods import STATIC_PODS as STATIC_PODS
@@ -74,7 +74,7 @@ class RenewCertificates(OnNode):
     config: str
     load_balancer: str = ""
 
-    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         node = node_name(cluster, self.node)
         saved, back = f"{REMOVED}/certificates.{mark}.tar", f"{REMOVED}/certificates.{mark}.back"
         save = (
@@ -124,7 +124,7 @@ class ShortKubeletCertificate(OnNode):
     name = "short kubelet certificate"
     sentence = Text("replace the client certificate of the kubelet of {self.node} with one that expires soon")
 
-    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         node = node_name(cluster, self.node)
         noted = f"{REMOVED}/kubelet-client.{mark}"
         long = f"openssl x509 -checkend {_SOON} -noout -in {CURRENT}"
@@ -155,7 +155,7 @@ class JoinToken(OnNode):
     name = "join token"
     sentence = Text("create a token that lets {self.node} join for ten minutes")
 
-    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         node = node_name(cluster, self.node)
         found = f"set -e; names=$({tokens_of(f'kubedrill-{mark}', '.metadata.name')})"
         delete = f"{found}; for n in $names; do kubectl --namespace kube-system delete secret $n --timeout=30s; done"

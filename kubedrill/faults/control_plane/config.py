@@ -8,10 +8,10 @@ from dataclasses import dataclass
 
 from kubedrill.faults.model import (
     ANY_CONTROL_PLANE,
+    ClusterView,
     Command,
-    Computer,
     Described,
-    Map,
+    NodeView,
     OnNode,
     Plan,
     StateIs,
@@ -47,7 +47,7 @@ class ChangeConfigMap(Described):
     before: str
     after: str
 
-    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         field = f"jsonpath='{{.data.{self.key.replace('.', chr(92) + '.')}}}'"
         read = f"{' '.join(_KUBECTL)} get configmap --namespace {self.namespace} {self.config_map} -o {field}"
         old, new = (hashlib.sha256(value.encode()).hexdigest() for value in (self.before, self.after))
@@ -89,7 +89,7 @@ class Scale(Described):
     before: int
     after: int
 
-    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         where = ("--namespace", self.namespace, f"deployment/{self.deployment}")
         count = f"{' '.join(_KUBECTL)} get {' '.join(where)} -o jsonpath={{.spec.replicas}}"
         as_before = Command.shell(ANY_CONTROL_PLANE, f'test "$({count})" = {self.before}')
@@ -135,7 +135,7 @@ class Reconfigure(OnNode):
         if self.component not in _PHASE:
             raise ValueError(f"{self.component!r} is none of {', '.join(_PHASE)}")
 
-    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         node = node_name(cluster, self.node)
         here, saved = f"{MANIFESTS}/{self.component}.yaml", saved_manifest(self.component, mark)
         config, written = f"{REMOVED}/kubeadm.{mark}.yaml", f"{saved}.written"
@@ -171,7 +171,7 @@ class Reconfigure(OnNode):
         )
 
 
-def at_balancer(cluster: Map, load_balancer: str, order: tuple[str, ...]) -> tuple[Command, ...]:
+def at_balancer(cluster: ClusterView, load_balancer: str, order: tuple[str, ...]) -> tuple[Command, ...]:
     """Return the command that gives an order to the load balancer, or nothing if `load_balancer` is ''."""
     return (Command(cluster.node(load_balancer).name, order, until_boot=True),) if load_balancer else ()
 
@@ -186,7 +186,7 @@ def as_written(node: str, component: str) -> RunsAsWritten:
     return RunsAsWritten(node, component)
 
 
-def require_no_edits(node: Computer, component: str, config: str) -> None:
+def require_no_edits(node: NodeView, component: str, config: str) -> None:
     """Raise if kubeadm would drop a setting when it writes a component's manifest again. Nothing is changed.
 
     Args:

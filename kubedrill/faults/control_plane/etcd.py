@@ -30,12 +30,12 @@ from kubedrill.faults.model import (
     ANY_MEMBER,
     CONTROL_PLANES,
     Action,
+    ClusterView,
     Command,
-    Computer,
     Described,
-    Map,
+    NodeRef,
+    NodeView,
     OnNode,
-    Place,
     Plan,
     StateIs,
     Text,
@@ -90,7 +90,7 @@ class EtcdSnapshot(OnNode):
     name = "etcd snapshot"
     sentence = Text("save a snapshot of etcd on {self.node}")
 
-    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         node = node_name(cluster, self.node)
         data = data_of(cluster.node(node))
         file, in_container = data.quote(_SNAPSHOT), shlex.quote(f"{data.in_container}/{_SNAPSHOT}")
@@ -113,7 +113,7 @@ class LoseMember(OnNode):
     name = "lose etcd member"
     sentence = Text("destroy the data of etcd on {self.node}")
 
-    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         node = node_name(cluster, self.node)
         return (
             Plan(
@@ -139,8 +139,8 @@ class LoseQuorum(Described):
     needs_consent = True
     name = "lose etcd quorum"
     sentence = Text("destroy the data of etcd on {self.subject}: {self.survivor} alone has no quorum")
-    survivor: Place
-    lost: tuple[Place, ...]
+    survivor: NodeRef
+    lost: tuple[NodeRef, ...]
     bump: bool = True
 
     @property
@@ -148,7 +148,7 @@ class LoseQuorum(Described):
         """Names of the affected nodes."""
         return named(*self.lost)
 
-    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         survivor, lost = node_name(cluster, self.survivor), [node_name(cluster, node) for node in self.lost]
         data = data_of(cluster.node(survivor))
         return (
@@ -189,7 +189,7 @@ class RestoreSnapshot(LoseQuorum):
         return named(self.survivor, *self.lost)
 
 
-def data_of(node: Computer) -> DataDirectory:
+def data_of(node: NodeView) -> DataDirectory:
     """Return where the member of etcd on a node has its data.
 
     Raises:
@@ -202,19 +202,19 @@ def data_of(node: Computer) -> DataDirectory:
     return DataDirectory.of(manifest)
 
 
-def snapshot_of(node: Computer) -> str:
+def snapshot_of(node: NodeView) -> str:
     """Return the path on a node of the file that `EtcdSnapshot` writes."""
     return f"{data_of(node).on_node}/{_SNAPSHOT}"
 
 
-def snapshot_status(node: Computer) -> dict[str, Any]:
+def snapshot_status(node: NodeView) -> dict[str, Any]:
     """Return what etcdutl says of the snapshot of `EtcdSnapshot`, such as its revision and totalSize."""
     script = f"{ETCDUTL} snapshot status {data_of(node).for_etcdutl(_SNAPSHOT)} -w json"
     status: dict[str, Any] = json.loads(node.run(["sh", "-c", script], show=False, timeout=80).stdout)
     return status
 
 
-def _replaceable_data(node: Computer) -> DataDirectory:
+def _replaceable_data(node: NodeView) -> DataDirectory:
     """Return `data_of` a member, if a new one can take its place under the node's name and address."""
     manifest = static_manifest.read(node, "etcd", moved_to=_AWAY)
     expected = {
@@ -228,12 +228,12 @@ def _replaceable_data(node: Computer) -> DataDirectory:
     return data_of(node)
 
 
-def _destroy(node: Computer) -> str:
+def _destroy(node: NodeView) -> str:
     """Return the script that stops a member, and deletes its data."""
     return f"{_STOP} && rm -rf {_replaceable_data(node).quote('member')}"
 
 
-def restore(cluster: Map, survivor: str, lost: Sequence[str], *, bump: bool = True) -> tuple[Command, ...]:
+def restore(cluster: ClusterView, survivor: str, lost: Sequence[str], *, bump: bool = True) -> tuple[Command, ...]:
     """Return the commands that form a new cluster from the snapshot of the last member, after LoseQuorum.
 
     The commands do nothing if they ran before, or if another member answers: two of three are a majority.
@@ -270,7 +270,7 @@ rm -rf {restoring}
     return (_shell(survivor, script), *elsewhere)
 
 
-def rejoin(cluster: Map, node: str) -> tuple[Action, ...]:
+def rejoin(cluster: ClusterView, node: str) -> tuple[Action, ...]:
     """Return the commands that replace a member whose data was destroyed. They do nothing if the member answers.
 
     The old manifest stays where the fault moved it until the new member is healthy. If an undo starts again, this file
@@ -304,7 +304,7 @@ def rejoin(cluster: Map, node: str) -> tuple[Action, ...]:
     )
 
 
-def renewed(cluster: Map, undo: Sequence[Action]) -> tuple[Action, ...]:
+def renewed(cluster: ClusterView, undo: Sequence[Action]) -> tuple[Action, ...]:
     """Return an undo from the journal, with the current commands of `rejoin` in place of those of an older version.
 
     Older versions deleted a constant path. Some also started the new member with kubeadm's manifest, which may start a
@@ -322,7 +322,7 @@ def renewed(cluster: Map, undo: Sequence[Action]) -> tuple[Action, ...]:
     return tuple(actions)
 
 
-def _belongs(cluster: Map, node: str) -> str:
+def _belongs(cluster: ClusterView, node: str) -> str:
     """Return the script that checks whether a node's member is healthy, and another member knows it as started.
 
     A member that is alone in a second cluster is healthy, too. So both members must list the same members.
@@ -334,7 +334,7 @@ def _belongs(cluster: Map, node: str) -> str:
     )
 
 
-def _others(cluster: Map, node: str) -> list[Computer]:
+def _others(cluster: ClusterView, node: str) -> list[NodeView]:
     """Return the other nodes that may have a member of etcd: those of the same role."""
     role, _, own = node.rpartition("-")
     found = []

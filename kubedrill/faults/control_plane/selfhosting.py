@@ -18,7 +18,7 @@ from kubedrill.faults.control_plane.selfhosting_manifests import (
     replace_static,
     require_movable,
 )
-from kubedrill.faults.model import ANY_CONTROL_PLANE, Action, Command, Map, OnNodes, Plan, Text, node_name
+from kubedrill.faults.model import ANY_CONTROL_PLANE, Action, ClusterView, Command, OnNodes, Plan, Text, node_name
 from kubedrill.faults.undo.steps import KeepEdits
 from kubedrill.kube.components import loadbalancer, static_manifest
 from kubedrill.providers import text_files
@@ -92,7 +92,7 @@ class SelfHosted(OnNodes):
     sentence = Text("move the control plane of {self.subject} to DaemonSets")
     load_balancer: str = ""
 
-    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         names = [node_name(cluster, node) for node in self.nodes]
         inject = _save(cluster, names)
         if self.load_balancer:
@@ -136,7 +136,7 @@ class SelfHosted(OnNodes):
         )
 
 
-def _save(cluster: Map, names: list[str]) -> list[Command]:
+def _save(cluster: ClusterView, names: list[str]) -> list[Command]:
     """Return the commands that save the manifests of all control planes."""
     commands = []
     for component in COMPONENTS:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from kubedrill.clusters.add_ons import hollow_parts
-from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, Map, OnNodes, Plan, Text
+from kubedrill.faults.model import ANY_CONTROL_PLANE, ClusterView, Command, OnNodes, Plan, Text
 
 _KUBECTL = ("kubectl", "--request-timeout=30s")
 
@@ -18,7 +18,7 @@ class SilenceHollowNodes(OnNodes):
     sentence = Text("silence {self.subject}")
     nodes: tuple[str, ...]
 
-    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         """Return a plan that removes the label by which kwok finds the nodes; the undo sets the label again."""
         label = (*_KUBECTL, "label", "--overwrite", "node", *self.nodes)
         ready = (*_KUBECTL, "wait", "--for=condition=Ready", "--timeout=90s", *(f"node/{name}" for name in self.nodes))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from kubedrill.faults.model import Command, Map, OnNode, Plan, StateIs, Text, node_name
+from kubedrill.faults.model import ClusterView, Command, OnNode, Plan, StateIs, Text, node_name
 
 # MiB that stay available. The kubelet evicts below 100; with much less, the kernel would kill before the kubelet looks.
 LEFT = 60
@@ -60,7 +60,7 @@ class FillMemory(OnNode):
     name = "fill memory"
     sentence = Text("fill the memory of {self.node}")
 
-    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         node, unit = node_name(cluster, self.node), f"kubedrill-fill-{mark}"
         script, active = f"/run/{unit}.sh", f"systemctl --quiet is-active {unit}"
         start = f"cat >{script} && systemd-run --quiet --collect --unit {unit} -p OOMScoreAdjust=1000 sh {script}"

@@ -6,12 +6,12 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from kubedrill.faults.model import (
+    ClusterView,
     Command,
     Doing,
-    Map,
+    NodeRef,
     OnNode,
     OnNodes,
-    Place,
     Plan,
     Power,
     StateIs,
@@ -74,7 +74,7 @@ class PauseNode(OnNode):
     def plan(self, node: str) -> Plan:
         return outage([node], [Power(node, "pause")], [Power(node, "resume")])
 
-    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         """Return a plan for VMs, and one for containers, whose kernel would go on responding and forwarding."""
         node = node_name(cluster, self.node)
         pause, cut = self.plan(node), isolation(node, mark)
@@ -93,7 +93,7 @@ class PowerOff:
         orderly: the services of a node stop one by one. False cuts the power instead.
     """
 
-    groups: tuple[tuple[Place, ...], ...]
+    groups: tuple[tuple[NodeRef, ...], ...]
     orderly: bool = True
 
     @property
@@ -109,7 +109,7 @@ class PowerOff:
     def __str__(self) -> str:
         return f"shut {self.subject} down" if self.orderly else f"cut the power of {self.subject}"
 
-    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         groups = [[node_name(cluster, place) for place in group] for group in self.groups]
         nodes = [name for group in groups for name in group]
         do: Doing = "stop" if self.orderly else "kill"
@@ -118,7 +118,7 @@ class PowerOff:
 
 
 @dataclass(frozen=True)
-class EngineOff(OnNodes):
+class StopDocker(OnNodes):
     """A stopped Docker daemon, which ends all nodes that it runs.
 
     The drill stops Docker and starts it again, because no node can do that. The journal says only that the nodes
@@ -131,7 +131,7 @@ class EngineOff(OnNodes):
     name = "Docker off"
     sentence = Text("stop Docker, which runs {self.subject}")
 
-    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         nodes = [node_name(cluster, place) for place in self.nodes]
         return (outage(nodes, [], [Power(name, "start") for name in nodes]),)
 

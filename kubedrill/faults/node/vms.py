@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from kubedrill.faults.model import Command, Map, OnNode, Plan, Power, StateIs, Text, node_name
+from kubedrill.faults.model import ClusterView, Command, OnNode, Plan, Power, StateIs, Text, node_name
 from kubedrill.faults.needs import OWN_MACHINE as OWN
 from kubedrill.faults.node.nodes import outage
 
@@ -64,7 +64,7 @@ class FillDisk(OnNode):
         if not self.folder.startswith("/") or not self.folder.replace("/", "").replace("-", "").isalnum():
             raise ValueError(f"{self.folder!r} is not a directory whose disk can be filled")
 
-    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         node, file = node_name(cluster, self.node), f"{self.folder}/kubedrill-filled-{mark}"
         room = Command.shell(node, f'[ "$(stat --file-system --format %f {self.folder})" -gt 1000 ]')
         return (

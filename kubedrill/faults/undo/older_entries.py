@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import TypeVar
 
 from kubedrill.faults.control_plane import etcd
-from kubedrill.faults.model import Action, Check, Command, Map
+from kubedrill.faults.model import Action, Check, ClusterView, Command
 from kubedrill.faults.undo.steps import KeepEdits, RunsAsWritten
 from kubedrill.kube.components import static_manifest
 
@@ -18,7 +18,7 @@ _PUTS_BACK = re.compile(r"if test -e (\S+); then .*?mv \1 /etc/kubernetes/manife
 _Item = TypeVar("_Item", Action, Check)
 
 
-def renew_undo(cluster: Map, undo: Sequence[Action], mark: str) -> list[Action]:
+def renew_undo(cluster: ClusterView, undo: Sequence[Action], mark: str) -> list[Action]:
     """Return the actions of an undo as this version would run them."""
     actions: list[Action] = []
     is_older = not any(isinstance(action, KeepEdits) for action in undo)

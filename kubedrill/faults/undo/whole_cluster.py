@@ -24,12 +24,12 @@ def cluster_undo(name: str, console: Reporter) -> Callable[[ClusterUndo], None]:
     """Return the function that undoes changes of a whole cluster. `injection.heal` takes it."""
 
     def go(whole: ClusterUndo) -> None:
-        place = cluster.lab(console)
+        platform = cluster.local_platform(console)
         if isinstance(whole, PutBack):
-            _require_nothing_newer(place.provider, name, whole.checkpoint)
-            put_back(place.provider, name, whole.checkpoint, console)
+            _require_nothing_newer(platform.provider, name, whole.checkpoint)
+            put_back(platform.provider, name, whole.checkpoint, console)
         else:
-            shrink(place, name, whole.control_planes, whole.workers, console)
+            shrink(platform, name, whole.control_planes, whole.workers, console)
 
     return go
 
@@ -73,19 +73,19 @@ def put_back(provider: Provider, name: str, checkpoint: str, console: Reporter) 
     keeper.forget(name, checkpoint)
 
 
-def shrink(place: Platform, name: str, control_planes: int, workers: int, console: Reporter) -> None:
+def shrink(platform: Platform, name: str, control_planes: int, workers: int, console: Reporter) -> None:
     """Remove nodes until a cluster has its old size.
 
     Raises:
         KubedrillError: a step failed. Another call continues from there.
     """
-    there = cluster.attach(place.provider, name)
+    there = cluster.attach(platform.provider, name)
     if there.spec.control_planes == 1 and any(node.role == "load-balancer" for node in there.nodes):
         # An interrupted run added the load balancer, but not the second control plane. The load balancer can only be
         # removed together with that control plane, so this adds the control plane first.
-        there = scaling.add(place, there, console, control_plane=True)
+        there = scaling.add(platform, there, console, control_plane=True)
     while key := surplus(there.spec, control_planes, workers):
-        there = scaling.remove(place.provider, there, key, console)
+        there = scaling.remove(platform.provider, there, key, console)
 
 
 def surplus(spec: ClusterSpec, control_planes: int, workers: int) -> str:

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Any
 from urllib.parse import urlsplit
 
-from kubedrill.errors import EngineUnavailable
+from kubedrill.errors import DaemonUnavailable
 from kubedrill.host import processor, proxy, tls
 from kubedrill.host.docker import docker_socket
 from kubedrill.system import shell
@@ -111,6 +111,6 @@ def on_loopback(settings: Mapping[str, str]) -> list[str]:
 def _get(request: str) -> Mapping[str, Any]:
     try:
         status, told = docker_socket.call(docker_socket.local_socket(), "GET", request, timeout=_REGISTRY_TIMEOUT)
-    except (OSError, EngineUnavailable):
+    except (OSError, DaemonUnavailable):
         return {}
     return told if status == 200 else {}

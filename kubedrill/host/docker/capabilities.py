@@ -80,7 +80,7 @@ def missing_capabilities(pid: int, *, proc: Path = PROC) -> tuple[str, ...] | No
     return tuple(name for number, name in enumerate(names) if not bounding >> number & 1)
 
 
-def engine_missing_capabilities(
+def missing_docker_capabilities(
     *,
     socket: Path | None = None,
     peer: Callable[[Path], int | None] = docker_socket.peer,

@@ -32,7 +32,7 @@ _LOOPBACK, _ANY = "127.0.0.1", "0.0.0.0"
 
 
 @dataclass(frozen=True)
-class Place:
+class DockerLocation:
     """Where Docker runs, as this process sees it.
 
     Args:
@@ -65,7 +65,7 @@ def is_own_address(address: str) -> bool:
     return True
 
 
-def place(
+def locate(
     info: Mapping[str, Any],
     gateways: Iterable[str],
     *,
@@ -74,7 +74,7 @@ def place(
     router: Callable[[], str] | None = None,
     contained: Callable[[], bool] | None = None,
     served_here: Callable[[], bool] | None = None,
-) -> Place:
+) -> DockerLocation:
     """Return where Docker runs.
 
     Args:
@@ -86,27 +86,27 @@ def place(
     host = docker_socket.real_host() if host is None else host
     if host and not mine(host):
         if (address := docker_socket.address()).startswith("ssh://"):
-            return Place(f"Docker is on {host}", ssh=address)
-        return Place(f"Docker is on {host}", host, _ANY)
+            return DockerLocation(f"Docker is on {host}", ssh=address)
+        return DockerLocation(f"Docker is on {host}", host, _ANY)
     known = list(gateways)
     same = info.get("KernelVersion", platform.release()) == platform.release()
     if (contained or _is_contained)():  # a CI job with Docker's socket, for example
         if not known or (same and any(map(mine, known))):
-            return Place()
+            return DockerLocation()
         why = "this process is in a container or network of its own"
         if "Docker Desktop" in str(info.get("OperatingSystem")):
             # Docker Desktop publishes ports outside its VM, where the bridges' gateways do not exist.
-            return Place(why, "host.docker.internal")
+            return DockerLocation(why, "host.docker.internal")
         via = (router or _router)()  # Docker's host
-        return Place(why, via, via or _LOOPBACK)
+        return DockerLocation(why, via, via or _LOOPBACK)
     if same and "Docker Desktop" not in str(info.get("OperatingSystem")):
         # Most Docker daemons have the same first gateway, so that alone does not tell a VM's daemon from this
         # host's.
         is_own = info.get("Name", platform.node()) == platform.node() or (served_here or _is_served_here)()
         if not known or (is_own and any(map(mine, known))):
-            return Place()
+            return DockerLocation()
     # Docker Desktop, colima and others forward Docker's ports to this host.
-    return Place("Docker runs in a VM")
+    return DockerLocation("Docker runs in a VM")
 
 
 def _is_served_here() -> bool:
@@ -137,17 +137,17 @@ def unsuitable(info: Mapping[str, Any]) -> str:
     return ""
 
 
-def require_usable(info: Mapping[str, Any], gateways: Iterable[str], found: Place | None = None) -> None:
+def require_usable(info: Mapping[str, Any], gateways: Iterable[str], found: DockerLocation | None = None) -> None:
     """Raise if Docker answers, but cannot run a cluster that this process can reach.
 
     Args:
-        found: the result of `place`, if it is known.
+        found: the result of `locate`, if it is known.
 
     Raises:
         MissingPrerequisite: Docker cannot run nodes, or no port that it publishes can be reached.
     """
     if why := unsuitable(info):
         raise MissingPrerequisite("this Docker daemon cannot run nodes", evidence=[why], todo=SETTINGS)
-    found = found or place(info, gateways)
+    found = found or locate(info, gateways)
     if not found.host:
         raise MissingPrerequisite("the cluster's API could not be reached from here", evidence=[found.why], todo=HERE)

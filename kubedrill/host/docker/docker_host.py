@@ -18,7 +18,7 @@ SPEED = "speed"
 
 
 @dataclass(frozen=True)
-class Computer:
+class DockerHost:
     """A Linux host, as far as its nodes depend on it.
 
     Args:

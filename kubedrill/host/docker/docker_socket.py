@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Any, Literal
 from urllib.parse import urlsplit
 
-from kubedrill.errors import EngineUnavailable
+from kubedrill.errors import DaemonUnavailable
 
 DEFAULT_SOCKET = Path("/var/run/docker.sock")
 _UNIX = "unix://"
@@ -58,7 +58,7 @@ def local_socket() -> Path:
     """Return a unix socket through which this process reaches Docker, wherever Docker is.
 
     Raises:
-        EngineUnavailable: Docker is on another host, and there is no way there.
+        DaemonUnavailable: Docker is on another host, and there is no way there.
     """
     if path := socket_path():
         return path
@@ -231,11 +231,11 @@ def take_over(path: Path, request: str, body: str, timeout: float) -> socket.soc
     return None
 
 
-def engine_answers() -> bool:
+def docker_responds() -> bool:
     """Return whether Docker answers."""
     try:
         return ask(local_socket()) == "answers"
-    except EngineUnavailable:
+    except DaemonUnavailable:
         return False
 
 

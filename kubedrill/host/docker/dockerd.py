@@ -10,7 +10,7 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
-from kubedrill.errors import EngineUnavailable, MissingPrerequisite
+from kubedrill.errors import DaemonUnavailable, MissingPrerequisite
 from kubedrill.host import daemon, facts
 from kubedrill.host.docker import docker_socket
 from kubedrill.system import paths, shell
@@ -28,8 +28,8 @@ PID_FILES = {
 Start = Callable[[list[str], Path], Callable[[], int | None]]
 
 
-def ensure_engine(
-    answers: Callable[[], bool] = docker_socket.engine_answers,
+def ensure_docker(
+    answers: Callable[[], bool] = docker_socket.docker_responds,
     *,
     within: float = SECONDS,
     start: Start = shell.start_daemon,
@@ -46,7 +46,7 @@ def ensure_engine(
         within: seconds to wait until Docker answers.
 
     Raises:
-        EngineUnavailable: Docker does not answer in time, it ended, or DOCKER_HOST names a remote Docker daemon, which
+        DaemonUnavailable: Docker does not answer in time, it ended, or DOCKER_HOST names a remote Docker daemon, which
             kubedrill cannot start.
         MissingPrerequisite: this process is not root, or dockerd is not installed.
     """
@@ -54,7 +54,7 @@ def ensure_engine(
         return "Docker responds"
     path = docker_socket.socket_path()
     if path is None:
-        raise EngineUnavailable(
+        raise DaemonUnavailable(
             "the Docker daemon that DOCKER_HOST names does not respond",
             todo=["start that daemon, or unset DOCKER_HOST to use one on this machine"],
         )
@@ -79,7 +79,7 @@ def ensure_engine(
 
         try:
             wait(ended, log)
-        except EngineUnavailable:
+        except DaemonUnavailable:
             if ended() is None:
                 raise
         else:
@@ -89,8 +89,8 @@ def ensure_engine(
     return f"started dockerd{after}; its log is {log}"
 
 
-def stop_engine(*, within: float = SECONDS, pid_file: Path | None = None, systemd: bool | None = None) -> None:
-    """Stop a dockerd that `ensure_engine` started, and with it all containers.
+def stop_docker(*, within: float = SECONDS, pid_file: Path | None = None, systemd: bool | None = None) -> None:
+    """Stop a dockerd that `ensure_docker` started, and with it all containers.
 
     dockerd remembers which containers were running.
 
@@ -101,7 +101,7 @@ def stop_engine(*, within: float = SECONDS, pid_file: Path | None = None, system
         MissingPrerequisite: kubedrill may not stop Docker: systemd started it, it is remote, or it is not running.
         TimedOut: dockerd did not end in time.
     """
-    pid = own_engine(pid_file=pid_file, systemd=systemd)
+    pid = find_own_docker(pid_file=pid_file, systemd=systemd)
     os.kill(pid, signal.SIGTERM)
     until(
         lambda: facts.process_name(pid),
@@ -111,8 +111,8 @@ def stop_engine(*, within: float = SECONDS, pid_file: Path | None = None, system
     )
 
 
-def own_engine(*, pid_file: Path | None = None, systemd: bool | None = None) -> int:
-    """Return the process id of a dockerd that kubedrill may stop, because `ensure_engine` would start it the same way.
+def find_own_docker(*, pid_file: Path | None = None, systemd: bool | None = None) -> int:
+    """Return the process id of a dockerd that kubedrill may stop, because `ensure_docker` would start it the same way.
 
     Raises:
         MissingPrerequisite: kubedrill may not stop Docker: systemd started it, it is remote, or it is not running.

@@ -22,7 +22,7 @@ from collections.abc import Callable
 from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
-from kubedrill.errors import EngineUnavailable, TimedOut
+from kubedrill.errors import DaemonUnavailable, TimedOut
 from kubedrill.host import tls as host_tls
 from kubedrill.system import connection_errors, shell
 from kubedrill.system.wait import until
@@ -57,7 +57,7 @@ def opened(address: str, certificates: Path | None = None, verify: bool = True) 
         verify: False to use TLS without checking Docker's certificate.
 
     Raises:
-        EngineUnavailable: the address is of another kind, a certificate is unusable, or ssh does not reach the host.
+        DaemonUnavailable: the address is of another kind, a certificate is unusable, or ssh does not reach the host.
     """
     try:
         where = urlsplit(address)
@@ -206,9 +206,9 @@ def real_host(name: str) -> str:
     return found[1] if found else name
 
 
-def _unavailable(*evidence: str) -> EngineUnavailable:
+def _unavailable(*evidence: str) -> DaemonUnavailable:
     _failure.append("; ".join(evidence))
-    return EngineUnavailable(
+    return DaemonUnavailable(
         "Docker on the other host cannot be reached",
         evidence=list(evidence),
         todo=["check DOCKER_HOST, or the context of the docker command: docker context ls"],

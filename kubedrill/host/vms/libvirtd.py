@@ -6,7 +6,7 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
-from kubedrill.errors import CommandFailed, EngineUnavailable, MissingPrerequisite
+from kubedrill.errors import CommandFailed, DaemonUnavailable, MissingPrerequisite
 from kubedrill.host import daemon, facts
 from kubedrill.system import paths, shell
 
@@ -42,9 +42,9 @@ def answers(run: Run = shell.run) -> bool:
 
 
 def check(run: Run = shell.run) -> None:
-    """Raise EngineUnavailable if libvirt does not answer."""
+    """Raise DaemonUnavailable if libvirt does not answer."""
     if not answers(run):
-        raise EngineUnavailable(
+        raise DaemonUnavailable(
             "libvirt does not respond", evidence=[f"tried {URI}"], todo=["run: invoke setup --provider vagrant"]
         )
 
@@ -60,7 +60,7 @@ def ensure(
     """Start libvirt if it does not answer, and create its storage pool if that is missing. Return what was done.
 
     Raises:
-        EngineUnavailable: libvirt does not answer in time, or libvirtd ended.
+        DaemonUnavailable: libvirt does not answer in time, or libvirtd ended.
         MissingPrerequisite: libvirt does not answer, and this process is not root and cannot start it.
     """
     said = "libvirt responds"

@@ -85,7 +85,7 @@ def setup(
     Raises:
         MissingPrerequisite: the distribution lacks a package (see `unavailable`), or this process may not install what
             is missing (it is not root, or there is no apt).
-        EngineUnavailable: libvirt does not start.
+        DaemonUnavailable: libvirt does not start.
         CommandFailed: apt failed.
     """
     uses_virtualbox = _driver_to_set_up() == VIRTUALBOX

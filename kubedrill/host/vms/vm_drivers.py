@@ -8,7 +8,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 
-from kubedrill.errors import CommandFailed, EngineUnavailable, MissingPrerequisite
+from kubedrill.errors import CommandFailed, DaemonUnavailable, MissingPrerequisite
 from kubedrill.host import facts, prerequisites
 from kubedrill.host.vms import kvm_probe, libvirtd
 from kubedrill.system import shell
@@ -50,7 +50,7 @@ def require(driver: str) -> None:
 
     Raises:
         MissingPrerequisite: VirtualBox is not installed.
-        EngineUnavailable: libvirt does not respond.
+        DaemonUnavailable: libvirt does not respond.
     """
     if driver == VIRTUALBOX:
         if not has_virtualbox():
@@ -60,7 +60,7 @@ def require(driver: str) -> None:
                 todo=[INSTALL_VIRTUALBOX, f"or set vm.driver to auto, and {_SET_UP}"],
             )
     elif not libvirtd.answers():
-        raise EngineUnavailable(
+        raise DaemonUnavailable(
             f"libvirt does not respond, and the cluster needs it (vm.driver: {driver})",
             evidence=[f"tried {libvirtd.URI}"],
             todo=_ways_to_a_hypervisor(),

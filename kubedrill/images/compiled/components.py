@@ -24,7 +24,7 @@ _BUSY = (PREFIX, "etcd", "containerd")
 
 
 @dataclass(frozen=True)
-class Component:
+class GoComponent:
     """Directory in images/components with a go.mod, its go.sum and build.toml."""
 
     name: str
@@ -59,7 +59,7 @@ class Component:
         return ["-trimpath", "-buildvcs=false", "-mod=readonly", flags, *tags]
 
 
-def load(name: str) -> Component:
+def load(name: str) -> GoComponent:
     """Read a component's directory.
 
     Args:
@@ -76,7 +76,7 @@ def load(name: str) -> Component:
         version = versions.required_version(directory / "go.mod", settings["version-of"])
     major, _, rest = version.removeprefix("v").partition(".")
     ldflags = settings.get("ldflags", "").format(version=version, major=major, minor=rest.partition(".")[0])
-    return Component(
+    return GoComponent(
         name=name,
         folder=directory,
         # 'tool' is Go's pattern for all tools that the go.mod lists.
@@ -96,7 +96,7 @@ def _kubernetes(name: str) -> str:
     return directory.removeprefix(PREFIX) if directory.startswith(PREFIX) else ""
 
 
-def key(component: Component, go_version: str) -> str:
+def key(component: GoComponent, go_version: str) -> str:
     """Return the content address of a component's build."""
     return digest.content_address(digest.of_tree(component.folder), go_version)
 
@@ -139,7 +139,7 @@ def build(name: str, compiler: str, say: Say) -> Path:
     return cache.ensure(target, lambda directory: _compile(component, compiler, directory, say), report)
 
 
-def _compile(component: Component, compiler: str, target: Path, say: Say) -> None:
+def _compile(component: GoComponent, compiler: str, target: Path, say: Say) -> None:
     target.mkdir()
     argv, env = go_toolchain.go_command(say)
     log = paths.state() / f"build-{component.name}.log"

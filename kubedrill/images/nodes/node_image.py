@@ -10,7 +10,7 @@ from pathlib import Path
 from kubedrill.config import parts, versions
 from kubedrill.images import digest
 from kubedrill.images.nodes import rootfs
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.system import paths
 
 # Components whose programs go to /usr/local/bin (RUNTIME) and /opt/cni/bin (CNI) in every node.
@@ -31,11 +31,11 @@ def rootfs_image(suite: rootfs.Suite) -> str:
     return f"kubedrill/rootfs:{suite.distribution}-{suite.codename}-{rootfs.key(suite)}"
 
 
-def ensure_rootfs(engine: Engine, suite: rootfs.Suite, say: Callable[[str], None]) -> str:
+def ensure_rootfs(docker: Docker, suite: rootfs.Suite, say: Callable[[str], None]) -> str:
     """Return the name of the image that holds only the rootfs. Build the image if it is missing."""
     tag = rootfs_image(suite)
-    if not engine.has_image(tag):
-        engine.import_image(rootfs.build(suite, say), tag)
+    if not docker.has_image(tag):
+        docker.import_image(rootfs.build(suite, say), tag)
     return tag
 
 
@@ -59,7 +59,7 @@ def name_with(suite: rootfs.Suite, programs: Sequence[str]) -> str:
 
 
 def assemble(
-    engine: Engine, tag: str, base: str, programs: Sequence[Path], plugins: Path, say: Callable[[str], None]
+    docker: Docker, tag: str, base: str, programs: Sequence[Path], plugins: Path, say: Callable[[str], None]
 ) -> None:
     """Build the node image from a rootfs and programs of any source.
 
@@ -72,7 +72,7 @@ def assemble(
         BuildFailed: the build failed. The evidence is the end of its output.
     """
     say("building the node image")
-    engine.build_image(_context(programs, plugins), tag, {"ROOTFS": base})
+    docker.build_image(_context(programs, plugins), tag, {"ROOTFS": base})
 
 
 def _context(programs: Sequence[Path], plugins: Path) -> bytes:

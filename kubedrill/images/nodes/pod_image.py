@@ -15,7 +15,7 @@ from kubedrill.images.build import Built
 from kubedrill.images.compiled import components
 from kubedrill.images.nodes import node_image, rootfs, store
 from kubedrill.images.nodes.node_image import ENTRANCE
-from kubedrill.providers.docker.engine import BUILDER, Engine
+from kubedrill.providers.docker.docker_client import BUILDER, Docker
 from kubedrill.providers.docker.provider import STORES
 from kubedrill.providers.files import tar_of
 
@@ -43,18 +43,18 @@ def names(suite: rootfs.Suite, compiler: str) -> list[str]:
     return [name(node, store.name(minor, suite, compiler), compiler) for minor in versions.kubernetes_minors()]
 
 
-def ensure(engine: Engine, built: Built, compiler: str, say: Callable[[str], None]) -> str:
+def ensure(docker: Docker, built: Built, compiler: str, say: Callable[[str], None]) -> str:
     """Return the name of the image. Build the image if it is missing.
 
     Raises:
         BuildFailed: the build failed.
     """
     tag = name(built.node_image, built.store.volume, compiler)
-    if engine.has_image(tag):
+    if docker.has_image(tag):
         return tag
     program = components.build(ENTRANCE, compiler, say) / ENTRANCE
     say("building the image of nodes that are pods")
-    result, _ = engine.run_once(
+    result, _ = docker.run_once(
         built.node_image,
         ["sh", "-c", _COPY, "sh", f"{STORES}/{built.store.kubernetes}"],
         host={"binds": [f"{built.store.volume}:/store:ro"]},

@@ -12,7 +12,7 @@ from kubedrill.errors import BuildFailed, CommandFailed, MissingPrerequisite
 from kubedrill.host import cache, processor
 from kubedrill.host.docker import base_images
 from kubedrill.images import digest, workshop
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.system import paths, shell
 
 UBUNTU_SUITE = base_images.UBUNTU.codename
@@ -258,7 +258,7 @@ def build(suite: Suite, say: Callable[[str], None], *, extra: Sequence[str] = ()
 def _install(suite: Suite, target: Path, wanted: Sequence[str], say: Callable[[str], None]) -> None:
     """Write a tar with the files of the distribution's image and the wanted packages."""
     try:
-        image = workshop.image(Engine(), say, suite.image)
+        image = workshop.image(Docker(), say, suite.image)
     except BuildFailed as error:
         raise BaseFailed(error.what, evidence=error.evidence, todo=error.todo) from error
     details = base_images.inspect(image)

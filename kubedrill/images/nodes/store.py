@@ -24,8 +24,8 @@ from kubedrill.images.compiled import components
 from kubedrill.images.formats import oci
 from kubedrill.images.nodes import bootstrap_objects, essentials, rootfs
 from kubedrill.images.selection import sources
-from kubedrill.providers.docker import engine_host, isolation
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker import daemon_host, isolation
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.files import tar_of
 from kubedrill.system import paths
 
@@ -121,15 +121,15 @@ def name_of(kubernetes: str, listed: Sequence[NodePart]) -> str:
     return f"kubedrill-store-{versions.kubernetes_version(kubernetes)}-{inputs}"
 
 
-def find(engine: Engine, volume: str) -> Store | None:
+def find(docker: Docker, volume: str) -> Store | None:
     """Return the finished store in a volume. None if the cache has no record of it, or if the volume was replaced."""
     try:
-        return _recorded(engine, volume, _record(volume).read_text())
+        return _recorded(docker, volume, _record(volume).read_text())
     except FileNotFoundError:
         return None
 
 
-def _recorded(docker: Engine, volume: str, text: str) -> Store | None:
+def _recorded(docker: Docker, volume: str, text: str) -> Store | None:
     """Return the store that a record describes. None if the volume was replaced, or if the record was cut off."""
     try:
         saved = json.loads(text)
@@ -143,10 +143,10 @@ def _recorded(docker: Engine, volume: str, text: str) -> Store | None:
     return Store(**{**fields, "images": tuple(fields["images"]), "parts": listed})
 
 
-def is_finished(engine: Engine, volume: str, node_image: str) -> bool:
+def is_finished(docker: Docker, volume: str, node_image: str) -> bool:
     """Return whether this user or another one of this Docker daemon has finished the store and the node image."""
-    return engine.has_image(node_image) and (
-        find(engine, volume) is not None or adopt(engine, volume, node_image) is not None
+    return docker.has_image(node_image) and (
+        find(docker, volume) is not None or adopt(docker, volume, node_image) is not None
     )
 
 
@@ -159,22 +159,22 @@ class Built:
     source: str = sources.MODULES
 
 
-def find_or_fill(engine: Engine, volume: str, node_image: Callable[[], str], new: Callable[[str], Store]) -> Store:
+def find_or_fill(docker: Docker, volume: str, node_image: Callable[[], str], new: Callable[[str], Store]) -> Store:
     """Return the store in a volume.
 
     If no user of this Docker daemon has finished one, fill it with the node image's help.
     """
-    if found := find(engine, volume):
+    if found := find(docker, volume):
         return found
     with FileLock(paths.cache() / f"{volume}.lock"):
-        if found := find(engine, volume):
+        if found := find(docker, volume):
             return found
         image = node_image()
-        return adopt(engine, volume, image) or new(image)
+        return adopt(docker, volume, image) or new(image)
 
 
 def fill(
-    engine: Engine,
+    docker: Docker,
     store: Store,
     images: Sequence[oci.Image | Path],
     binaries: Mapping[str, Path],
@@ -198,9 +198,9 @@ def fill(
     say(f"filling the image store of Kubernetes {store.kubernetes}")
     started = time.monotonic()
     build = uuid.uuid4().hex  # tells this volume from a later one of the same name
-    engine.remove_builders(store.volume)
-    engine.remove_volume(store.volume)
-    engine.create_volume(store.volume, {LABEL: build})
+    docker.remove_builders(store.volume)
+    docker.remove_volume(store.volume)
+    docker.create_volume(store.volume, {LABEL: build})
     with cache.workplace(paths.cache()) as directory:
         load = directory / "load.tar"
         texts = {
@@ -210,9 +210,9 @@ def fill(
         }
         _pack(load, images, binaries, texts, directory)
         online = isolation.ONLINE if pull else {}
-        host = {**engine_host.rights(engine, missing), **online, "binds": [f"{store.volume}:/store"]}
+        host = {**daemon_host.rights(docker, missing), **online, "binds": [f"{store.volume}:/store"]}
         with load.open("rb") as opened:
-            result, _ = engine.run_once(
+            result, _ = docker.run_once(
                 node_image,
                 ["/pull.sh" if pull else "/store.sh"],
                 host=host,
@@ -220,14 +220,14 @@ def fill(
                 archives=[("/", opened)],
             )
     if result.status != 0:
-        engine.remove_volume(store.volume)
+        docker.remove_volume(store.volume)
         raise BuildFailed(
             f"the image store of Kubernetes {store.kubernetes} could not be filled",
             evidence=result.output.splitlines()[-15:],
             todo=["check that there is free disk space: docker system df", "see images/store.sh and images/pull.sh"],
         )
     text = json.dumps({"build": build, "store": asdict(store)}, indent=1)
-    engine.run_once(
+    docker.run_once(
         node_image,
         ["true"],
         host={"binds": [f"{store.volume}:/store"]},
@@ -239,14 +239,14 @@ def fill(
     return store
 
 
-def adopt(engine: Engine, volume: str, node_image: str) -> Store | None:
+def adopt(docker: Docker, volume: str, node_image: str) -> Store | None:
     """Return a store that another user of this Docker daemon has finished. None if there is no such store.
 
     The store is recorded in the cache, so that `find` finds it from now on.
     """
-    if not any(found["Name"] == volume for found in engine.volumes(LABEL)):
+    if not any(found["Name"] == volume for found in docker.volumes(LABEL)):
         return None
-    read, _ = engine.run_once(
+    read, _ = docker.run_once(
         node_image,
         ["cat", f"/store/{FINISHED}"],
         host={"binds": [f"{volume}:/store:ro"]},
@@ -256,7 +256,7 @@ def adopt(engine: Engine, volume: str, node_image: str) -> Store | None:
         return None
     with contextlib.suppress(OSError):  # without the record, the next command asks Docker again
         paths.write_whole(_record(volume), read.stdout)
-    return _recorded(engine, volume, read.stdout)
+    return _recorded(docker, volume, read.stdout)
 
 
 def metrics_server() -> str:
@@ -339,15 +339,15 @@ def plan(volume: str, version: str, programs: Programs, bases: Mapping[str, byte
     return Store(volume, version, programs.etcd_tag, dns_tag, flannel, sandbox, names), images
 
 
-def collect_bases(engine: Engine, rootfs_image: str) -> Mapping[str, bytes]:
+def collect_bases(docker: Docker, rootfs_image: str) -> Mapping[str, bytes]:
     """Return the base layers for images, collected from a rootfs."""
     return {
-        name: collect(engine, rootfs_image, wanted)
+        name: collect(docker, rootfs_image, wanted)
         for name, wanted in (("firewall", FIREWALL), ("diagnosis", DIAGNOSIS))
     }
 
 
-def collect(engine: Engine, image: str, wanted: Sequence[str]) -> bytes:
+def collect(docker: Docker, image: str, wanted: Sequence[str]) -> bytes:
     """Return a base layer for images: a tar of programs from another image, with all files that they need to run.
 
     Args:
@@ -357,7 +357,7 @@ def collect(engine: Engine, image: str, wanted: Sequence[str]) -> bytes:
         BuildFailed: a program could not be collected. The evidence is the end of the output.
     """
     script = (paths.repository() / "images" / "collect.sh").read_bytes()
-    result, fetched = engine.run_once(
+    result, fetched = docker.run_once(
         image,
         ["/bin/sh", "/collect.sh", *wanted],
         host={},

@@ -24,7 +24,7 @@ from kubedrill.host import cache, processor, tls
 from kubedrill.images import digest
 from kubedrill.images.prebuilt import pinned
 from kubedrill.providers.docker import isolation
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.files import tar_of, unpack
 from kubedrill.system import connection_errors, paths
 
@@ -59,7 +59,7 @@ def key(name: str, version: str) -> str:
     return digest.content_address(name, version, _script(), *processor.mark())
 
 
-def binaries(docker: Engine, base: str, part: NodePart, say: Callable[[str], None]) -> Path:
+def binaries(docker: Docker, base: str, part: NodePart, say: Callable[[str], None]) -> Path:
     """Return the directory with the binaries of a part. Fetch them in a container of `base` if the cache lacks them.
 
     Beside the directory of Kubernetes lies the file `images`, with the names of the images that its kubeadm uses.

@@ -23,7 +23,7 @@ from kubedrill.images.saved.saved_build import Description
 from kubedrill.system import paths
 
 if TYPE_CHECKING:
-    from kubedrill.providers.docker.engine import Engine
+    from kubedrill.providers.docker.docker_client import Docker
 
 # Directory of the cache.
 DIRECTORY = "loaded"
@@ -76,14 +76,14 @@ def _is_current(loaded: Loaded) -> bool:
     return (loaded.description.format, loaded.description.recipes) == (saved_build.FORMAT, saved_build.recipes())
 
 
-def find(engine: Engine, wanted: str, source: str = "auto") -> Built | None:
+def find(docker: Docker, wanted: str, source: str = "auto") -> Built | None:
     """Return the loaded build of a Kubernetes version. None if there is none, or if Docker no longer has it."""
     from kubedrill.images.nodes import store
 
     for build in builds():
         if source in ("auto", build.description.source) and is_wanted(wanted, build.description.kubernetes):
             built = build.built()
-            if store.is_finished(engine, built.store.volume, built.node_image):
+            if store.is_finished(docker, built.store.volume, built.node_image):
                 return built
     return None
 

@@ -29,7 +29,7 @@ from kubedrill.images.saved import loaded, saved_build, saving
 from kubedrill.images.saved.saved_build import NODE, PROGRAMS, STORE, Description
 from kubedrill.images.saved.saved_location import BuildFile, InRegistry
 from kubedrill.providers import files
-from kubedrill.providers.docker.engine import BUILDER, Engine
+from kubedrill.providers.docker.docker_client import BUILDER, Docker
 from kubedrill.system import paths
 
 _PATH = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -43,7 +43,7 @@ printf %s "$1" >/store/{store.FINISHED}
 """
 
 
-def load(engine: Engine, origin: BuildFile | InRegistry, wanted: str, say: Callable[[str], None]) -> Description:
+def load(docker: Docker, origin: BuildFile | InRegistry, wanted: str, say: Callable[[str], None]) -> Description:
     """Check a saved build, and install it for this user.
 
     Args:
@@ -55,7 +55,7 @@ def load(engine: Engine, origin: BuildFile | InRegistry, wanted: str, say: Calla
     """
     with cache.workplace(paths.cache()) as directory:
         file = (
-            origin if isinstance(origin, BuildFile) else BuildFile(_pull(engine, origin, directory / "pulled.tar", say))
+            origin if isinstance(origin, BuildFile) else BuildFile(_pull(docker, origin, directory / "pulled.tar", say))
         )
         description, sums = _read(file, directory, str(origin))
         if wanted != versions.DEFAULT and not loaded.is_wanted(wanted, description.kubernetes):
@@ -66,15 +66,15 @@ def load(engine: Engine, origin: BuildFile | InRegistry, wanted: str, say: Calla
         built = _named_here(description, sums, str(origin))
         description = description.model_copy(update={"built": TypeAdapter(Built).dump_python(built, mode="json")})
         with FileLock(paths.cache() / f"{built.store.volume}.lock"):
-            if not engine.has_image(built.node_image):
+            if not docker.has_image(built.node_image):
                 say("importing the node image")
-                engine.load_image(_node_archive(description, built.node_image, directory / NODE))
-            if not store.is_finished(engine, built.store.volume, built.node_image):
+                docker.load_image(_node_archive(description, built.node_image, directory / NODE))
+            if not store.is_finished(docker, built.store.volume, built.node_image):
                 say(f"unpacking the image store of Kubernetes {description.kubernetes}")
-                _unpack_store(engine, built, directory / STORE)
+                _unpack_store(docker, built, directory / STORE)
         name = f"{description.kubernetes}-{digest.content_address(*sums.values())}"
         place = cache.ensure(
-            paths.cache() / loaded.DIRECTORY / name, functools.partial(_record, engine, description, directory)
+            paths.cache() / loaded.DIRECTORY / name, functools.partial(_record, docker, description, directory)
         )
         (place / saved_build.DESCRIPTION).touch()  # of two builds of one version, the last loaded counts
     return description
@@ -107,7 +107,7 @@ def _node_archive(description: Description, tag: str, layer: Path) -> Iterator[b
     yield from files.tar_stream(layer, NODE)
 
 
-def _pull(docker: Engine, origin: InRegistry, file: Path, say: Callable[[str], None]) -> Path:
+def _pull(docker: Docker, origin: InRegistry, file: Path, say: Callable[[str], None]) -> Path:
     exact = origin.digest or docker.digest_in_registry(origin.image())
     image = f"{origin.repository}@{exact}"  # a pull by tag would move that tag away from the user's own image
     say(f"pulling {image}")
@@ -144,7 +144,7 @@ def _named_here(description: Description, sums: Mapping[str, str], name: str) ->
     return replace(built, node_image=image, store=replace(built.store, volume=volume))
 
 
-def _unpack_store(docker: Engine, built: Built, packed: Path) -> None:
+def _unpack_store(docker: Docker, built: Built, packed: Path) -> None:
     volume, build = built.store.volume, uuid.uuid4().hex
     if any(item["Name"] == volume and store.LABEL not in (item["Labels"] or {}) for item in docker.volumes()):
         raise KubedrillError(
@@ -170,7 +170,7 @@ def _unpack_store(docker: Engine, built: Built, packed: Path) -> None:
         )
 
 
-def _record(docker: Engine, description: Description, directory: Path, target: Path) -> None:
+def _record(docker: Docker, description: Description, directory: Path, target: Path) -> None:
     """Fill the directory of a loaded build: its programs, kubectl for this machine, and its description."""
     target.mkdir()
     with tarfile.open(directory / PROGRAMS, "r:gz") as tar:

@@ -19,7 +19,7 @@ from kubedrill.images.compiled import components
 from kubedrill.images.nodes import metallb, store
 from kubedrill.images.saved import loaded, new_file, saved_build
 from kubedrill.images.saved.saved_location import BuildFile, InRegistry
-from kubedrill.providers.docker.engine import BUILDER, Engine
+from kubedrill.providers.docker.docker_client import BUILDER, Docker
 from kubedrill.system import paths
 
 # Components that are compiled at first use. A saved build holds those that are compiled already.
@@ -59,7 +59,7 @@ mkdir /packed
 """
 
 
-def require_free(docker: Engine, target: BuildFile | InRegistry, *, overwrite: bool) -> None:
+def require_free(docker: Docker, target: BuildFile | InRegistry, *, overwrite: bool) -> None:
     """Raise if `save` would refuse a target. This check is quick, so it comes before the build."""
     if isinstance(target, BuildFile):
         new_file.require_free(target.path, overwrite=overwrite)
@@ -77,7 +77,7 @@ def require_free(docker: Engine, target: BuildFile | InRegistry, *, overwrite: b
 
 
 def save(
-    docker: Engine, built: build.Built, target: BuildFile | InRegistry, say: Callable[[str], None], *, overwrite: bool
+    docker: Docker, built: build.Built, target: BuildFile | InRegistry, say: Callable[[str], None], *, overwrite: bool
 ) -> tuple[str, saved_build.Description]:
     """Save a build with the programs that are compiled already.
 
@@ -108,7 +108,7 @@ def save(
         return str(InRegistry(target.repository, target.tag, digest)), description
 
 
-def _pack(docker: Engine, built: build.Built, directory: Path) -> saved_build.Description:
+def _pack(docker: Docker, built: build.Built, directory: Path) -> saved_build.Description:
     programs, fields = _compiled(), TypeAdapter(build.Built).dump_python(built, mode="json")
     if re.search(_LOGIN_IN_URL, json.dumps(fields)):
         raise KubedrillError(
@@ -131,7 +131,7 @@ def _pack(docker: Engine, built: build.Built, directory: Path) -> saved_build.De
         )
 
 
-def _pack_in_container(docker: Engine, image: str, script: str, host: Mapping[str, Any], into: Path) -> None:
+def _pack_in_container(docker: Docker, image: str, script: str, host: Mapping[str, Any], into: Path) -> None:
     result, _ = docker.run_once(
         image, ["bash", "-c", script], host=host, labels={BUILDER: "save"}, fetch="/packed/tar", into=into
     )

@@ -10,12 +10,12 @@ from kubedrill.images import build
 from kubedrill.images.compiled import kubernetes_modules
 from kubedrill.images.prebuilt import official_packages
 from kubedrill.images.selection import releases
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 
 Row = tuple[str, str, str, str]
 
 
-def rows(engine: Engine) -> list[Row]:
+def rows(docker: Docker) -> list[Row]:
     """Return the rows of a table, the newest minor version first: minor version, source, versions, what they take."""
     found = [*_packages()]
     found += [(build.CONDA_FORGE, version) for version in releases.ready_made()]
@@ -27,7 +27,7 @@ def rows(engine: Engine) -> list[Row]:
         groups.setdefault((versions.minor_of(version), source), []).append(version)
     order = sorted(groups, key=lambda key: (versions.number(key[0]), -build.SOURCES.index(key[1])), reverse=True)
     return [
-        (minor, source, _listed(groups[minor, source]), _takes(engine, source, groups[minor, source]))
+        (minor, source, _listed(groups[minor, source]), _takes(docker, source, groups[minor, source]))
         for minor, source in order
     ]
 
@@ -48,7 +48,7 @@ def _listed(found: Iterable[str]) -> str:
     return ", ".join(sorted(found, key=versions.number, reverse=True))
 
 
-def _takes(docker: Engine, source: str, found: Iterable[str]) -> str:
+def _takes(docker: Docker, source: str, found: Iterable[str]) -> str:
     built = [release for release in found if build.is_built(docker, versions.parse(release), source)]
     if built:
         return f"{_listed(built)} is built already"

@@ -16,7 +16,7 @@ from kubedrill.images.prebuilt import official_packages
 from kubedrill.images.selection import bases, releases, sources
 from kubedrill.images.selection.first_clusters import Suspects
 from kubedrill.images.selection.sources import CONDA_FORGE, MODULES, PACKAGES
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 
 AUTO = "auto"
 SOURCES = (AUTO, *sources.NAMES)
@@ -73,7 +73,7 @@ class AvailableSources:
         suspects: builds that do not count as built, and sources whose turn comes last.
     """
 
-    docker: Engine
+    docker: Docker
     missing: frozenset[str] = frozenset()
     say: Callable[[str], None] = lambda _: None
     reachable: Callable[[], bool] = official_packages.reachable

@@ -7,7 +7,7 @@ import tarfile
 import textwrap
 import time
 
-from kubedrill.errors import Busy, CommandFailed, EngineUnavailable, InvalidSpec, KubedrillError
+from kubedrill.errors import Busy, CommandFailed, DaemonUnavailable, InvalidSpec, KubedrillError
 from kubedrill.system import paths, system_errors
 from kubedrill.terminal.program_name import hinted
 
@@ -20,7 +20,7 @@ _LINE = 300
 
 def ends_all(error: Exception) -> bool:
     """Return whether this machine is the cause, so that no other base or source can help."""
-    if isinstance(error, (EngineUnavailable, InvalidSpec, Busy)):
+    if isinstance(error, (DaemonUnavailable, InvalidSpec, Busy)):
         return True
     if isinstance(error, OSError) and system_errors.explained(error):
         return True

@@ -8,7 +8,7 @@ from typing import Any
 
 from kubedrill.judge.limits import DOWNTIME, FAILURES, LATENCY, NEVER, RECOVERY, RECOVERY_TIME, Doubt, LimitResult
 from kubedrill.judge.measurement import to_stored
-from kubedrill.results.run import Lane, Requirement
+from kubedrill.results.run import ProbeInfo, Requirement
 
 LIMITS = {
     DOWNTIME: "no outage longer than {:g} s",
@@ -31,7 +31,7 @@ DOUBTS = {
 }
 
 
-def as_requirement(result: LimitResult, probe: Lane, when: str, more: Mapping[str, Any]) -> Requirement:
+def as_requirement(result: LimitResult, probe: ProbeInfo, when: str, more: Mapping[str, Any]) -> Requirement:
     """Return the result of a limit as a report lists it. `when` names its window, and `more` extends its rule."""
     limit = result.limit
     if limit.window and not when:

@@ -9,13 +9,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from kubedrill.results.run import OWN, LaneFigures, Run
+from kubedrill.results.run import OWN, ProbeFigures, Run
 
 # The drill that only measures: all its probes are its result.
 MEASURE = "measure"
 
 
-def failed(figures: LaneFigures) -> str:
+def failed(figures: ProbeFigures) -> str:
     """Return how many requests of a probe had no good response, and its longest outage."""
     return f"{figures.bad} of {figures.samples}, longest outage {figures.longest:.2f} s"
 

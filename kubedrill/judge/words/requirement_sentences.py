@@ -13,7 +13,7 @@ from kubedrill.judge.words import plain_reasons
 from kubedrill.judge.words.limit_words import milliseconds
 from kubedrill.results import stored_words
 from kubedrill.results.old_requirements import read_doubt, read_found
-from kubedrill.results.run import OWN, Gap, LaneFigures, Recovery, Requirement, Run
+from kubedrill.results.run import OWN, Gap, ProbeFigures, Recovery, Requirement, Run
 from kubedrill.terminal.console import several
 
 _SUBJECTS = {
@@ -91,7 +91,7 @@ def requirement(run: Run, item: Requirement) -> str:
     return f"{measured}, but {doubt}"
 
 
-def _figures(run: Run, item: Requirement) -> LaneFigures | None:
+def _figures(run: Run, item: Requirement) -> ProbeFigures | None:
     return next((figures for figures in run.figures if figures.lane == item.rule.get("lane")), None)
 
 
@@ -122,7 +122,7 @@ def allowed(item: Requirement) -> str:
     return _ALLOWED.get(item.kind, "{:g} s").format(1000 * limit if item.kind == "latency" else limit)
 
 
-def _downtime(run: Run, item: Requirement, figures: LaneFigures) -> tuple[str, str]:
+def _downtime(run: Run, item: Requirement, figures: ProbeFigures) -> tuple[str, str]:
     """Return a sentence on the longest outage, and the failed requests that can follow it."""
     found, between = list_outages(run, item), item.rule.get("between")
     if not found:
@@ -136,7 +136,7 @@ def _downtime(run: Run, item: Requirement, figures: LaneFigures) -> tuple[str, s
     return down, f"{lasting}; {_failed(figures)}"
 
 
-def _length(figures: LaneFigures, start: float, end: float, limit: float | None = None) -> str:
+def _length(figures: ProbeFigures, start: float, end: float, limit: float | None = None) -> str:
     how = "still down at the end, after" if figures.is_unfinished(end) else "down for"
     return f"{how} {seconds(end - start, limit)}"
 
@@ -158,13 +158,13 @@ def _recovery(run: Run, item: Requirement) -> tuple[str, str]:
     return f"{who} {'recovered in' if item.ok else 'kept failing for'} {failing}{when(item)} {limit}", count
 
 
-def recoveries_in(figures: LaneFigures, between: Sequence[float] | None) -> list[Recovery]:
+def recoveries_in(figures: ProbeFigures, between: Sequence[float] | None) -> list[Recovery]:
     """Return the recoveries of a probe from the faults in a part of the run; None is all of it."""
     start, end = between or (-math.inf, math.inf)
     return [recovery for recovery in figures.recoveries if recovery.after != "undo" and start <= recovery.start < end]
 
 
-def describe_recovery(figures: LaneFigures, between: Sequence[float] | None = None) -> str:
+def describe_recovery(figures: ProbeFigures, between: Sequence[float] | None = None) -> str:
     """Return the longest recovery of a probe in few words; '' if an older version measured none."""
     found = recoveries_in(figures, between)
     worst = recoveries.find_longest(found)
@@ -201,7 +201,7 @@ def describe_lasting(found: Sequence[Recovery], longest_outage: float) -> str:
     return f", but requests {how} {seconds(worst.lasted)} after {since}"
 
 
-def without_limit(run: Run, figures: LaneFigures) -> str:
+def without_limit(run: Run, figures: ProbeFigures) -> str:
     """Return what the clients of a probe saw in the whole run."""
     who_was = _who_was(run, figures.lane)
     if not figures.bad:
@@ -215,7 +215,7 @@ def _who_was(run: Run, probe: str) -> str:
     return f"{subject(run, probe)} {'were' if probe in _PLURAL else 'was'}"
 
 
-def _failed(figures: LaneFigures) -> str:
+def _failed(figures: ProbeFigures) -> str:
     return f"{figures.bad} of {several(figures.samples, 'request')} failed"
 
 

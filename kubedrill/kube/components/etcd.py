@@ -13,7 +13,7 @@ from kubedrill.kube.components import static_manifest
 from kubedrill.kube.components.static_manifest import Manifest, SettingsClash
 from kubedrill.kube.network import etcd_peer
 from kubedrill.providers import text_files
-from kubedrill.providers.base import Computers, Node
+from kubedrill.providers.base import ClusterNodes, Node
 from kubedrill.system.wait import CheckResult, until
 
 # Seconds within which an etcd that has just started must have a leader again.
@@ -210,7 +210,7 @@ systemctl restart kubelet"""
     wait_until_serving(node, limit)
 
 
-def healthy(cluster: Computers) -> list[str]:
+def healthy(cluster: ClusterNodes) -> list[str]:
     """Return the client URLs of the etcd members that can take part in a decision now.
 
     Raises:
@@ -249,7 +249,7 @@ def leads(node: Node) -> bool:
         return False
 
 
-def move_leader(cluster: Computers, leader: str, to: str) -> None:
+def move_leader(cluster: ClusterNodes, leader: str, to: str) -> None:
     """Move etcd's leadership to another member, without an election.
 
     Raises:

@@ -18,7 +18,7 @@ from pathlib import Path
 from types import FrameType
 from typing import Any, TextIO
 
-from kubedrill.errors import EngineUnavailable, KubedrillError, TimedOut
+from kubedrill.errors import DaemonUnavailable, KubedrillError, TimedOut
 from kubedrill.host.docker import docker_check, docker_socket
 from kubedrill.providers.docker.stream import KILLED, STDERR, STDOUT, frames
 from kubedrill.system import connection_errors
@@ -130,7 +130,7 @@ class Relay:
             self._stream.shutdown(socket.SHUT_WR)
 
 
-def run(engine: Path, container: str, argv: Sequence[str], environment: Mapping[str, str], *, terminal: bool) -> int:
+def run(docker: Path, container: str, argv: Sequence[str], environment: Mapping[str, str], *, terminal: bool) -> int:
     """Run a command, and return its exit status.
 
     Signals to this process reach the command. If nobody reads the output any more, the command is hung up.
@@ -144,22 +144,22 @@ def run(engine: Path, container: str, argv: Sequence[str], environment: Mapping[
         columns, lines = os.get_terminal_size(0)
         argv = ["sh", "-c", _SIZED, "sh", str(lines), str(columns), *argv]
     made = _made(
-        engine, container, {"Cmd": list(argv), "AttachStdin": True, "Tty": terminal, "DetachKeys": _DETACH, **settings}
+        docker, container, {"Cmd": list(argv), "AttachStdin": True, "Tty": terminal, "DetachKeys": _DETACH, **settings}
     )
     start = f'{{"Detach": false, "Tty": {str(terminal).lower()}}}'
-    stream = docker_socket.take_over(engine, f"/exec/{made}/start", start, _TIMEOUT)
+    stream = docker_socket.take_over(docker, f"/exec/{made}/start", start, _TIMEOUT)
     if stream is None:
         raise KubedrillError(f"Docker did not start the command in {container}", todo=["see: invoke status"])
 
     def tell(name: str) -> None:
         with contextlib.suppress(KubedrillError, OSError):
-            script = _made(engine, container, {"Cmd": ["sh", "-c", _SIGNAL, "sh", mark, name]})
-            docker_socket.call(engine, "POST", f"/exec/{script}/start", {"Detach": True})
+            script = _made(docker, container, {"Cmd": ["sh", "-c", _SIGNAL, "sh", mark, name]})
+            docker_socket.call(docker, "POST", f"/exec/{script}/start", {"Detach": True})
 
     def resize() -> None:
         with contextlib.suppress(OSError):
             columns, lines = os.get_terminal_size(0)
-            docker_socket.call(engine, "POST", f"/exec/{made}/resize?h={lines}&w={columns}")
+            docker_socket.call(docker, "POST", f"/exec/{made}/resize?h={lines}&w={columns}")
 
     sinks = {STDOUT: _number(sys.stdout, 1), STDERR: _number(sys.stderr, 2)}
     relay = Relay(stream, _number(sys.stdin, 0), sinks, framed=not terminal)
@@ -172,7 +172,7 @@ def run(engine: Path, container: str, argv: Sequence[str], environment: Mapping[
         if isinstance(cause, OSError) and cause.errno not in (errno.EPIPE, errno.EIO):
             raise KubedrillError("the output cannot be written", evidence=[str(cause)]) from cause
         return 128 + signal.SIGPIPE
-    return _status(engine, made) if ended else 128 + signal.SIGTERM
+    return _status(docker, made) if ended else 128 + signal.SIGTERM
 
 
 def _made(docker: Path, container: str, settings: Mapping[str, Any]) -> str:
@@ -181,7 +181,7 @@ def _made(docker: Path, container: str, settings: Mapping[str, Any]) -> str:
     try:
         status, answer = docker_socket.call(docker, "POST", f"/containers/{container}/exec", asked)
     except OSError as error:
-        raise EngineUnavailable(
+        raise DaemonUnavailable(
             "Docker does not respond", evidence=[connection_errors.plain(error)], todo=docker_check.remedies()
         ) from error
     if status != 201:

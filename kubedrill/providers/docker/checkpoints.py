@@ -18,9 +18,9 @@ from typing import Any
 
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.providers.base import Checkpoint, NetworkSpec
-from kubedrill.providers.docker import engine_host, guests, mounts
+from kubedrill.providers.docker import daemon_host, guests, mounts
 from kubedrill.providers.docker import labels as docker_labels
-from kubedrill.providers.docker.engine import BUILDER, Engine
+from kubedrill.providers.docker.docker_client import BUILDER, Docker
 from kubedrill.providers.docker.labels import ADDRESS, CHECKPOINT, CLUSTER, HELPS, disk, network
 from kubedrill.providers.metadata import RESTORING, require_no_unfinished_restore
 
@@ -41,8 +41,8 @@ du --summarize --block-size=1M /to | cut -f 1
 class DockerCheckpoints:
     """Checkpoints of all clusters of a Docker daemon."""
 
-    def __init__(self, engine: Engine, missing: frozenset[str]) -> None:
-        self._docker = engine
+    def __init__(self, docker: Docker, missing: frozenset[str]) -> None:
+        self._docker = docker
         self._missing = missing
 
     def save(self, cluster: str, checkpoint: str) -> Checkpoint:
@@ -216,7 +216,7 @@ class DockerCheckpoints:
             for bind in (f"{source}:/from/{number}:ro", f"{target}:/to/{number}")
         ]
         # Copying the marks of overlayfs needs the right to create devices and to set trusted attributes.
-        host = {**engine_host.rights(self._docker, self._missing), "binds": binds}
+        host = {**daemon_host.rights(self._docker, self._missing), "binds": binds}
         labels = {BUILDER: "checkpoint", HELPS: cluster}
         result, _ = self._docker.run_once(image, ["sh", "-c", _COPY], host=host, labels=labels)
         if result.status != 0:
@@ -258,7 +258,7 @@ class DockerCheckpoints:
             )
 
 
-def images_of(docker: Engine, cluster: str) -> list[Mapping[str, Any]]:
+def images_of(docker: Docker, cluster: str) -> list[Mapping[str, Any]]:
     """Return the images of a cluster's checkpoints.
 
     An image that the user has committed from a node has the cluster's label too, but a name of the user's.

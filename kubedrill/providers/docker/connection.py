@@ -11,14 +11,14 @@ import requests.exceptions
 
 from kubedrill.host.docker import docker_socket
 from kubedrill.providers.docker import logins
-from kubedrill.providers.docker.engine_errors import translated, unavailable
+from kubedrill.providers.docker.docker_errors import translated, unavailable
 
 # Seconds. Long enough for the slowest call (importing an image of 300 MB), short enough to notice a dead Docker daemon.
 CALL_TIMEOUT = 300
 
 
 class Connection:
-    """The part of `Engine` that connects, at the first call."""
+    """The part of `Docker` that connects, at the first call."""
 
     def __init__(self) -> None:
         self._connected: docker.DockerClient | None = None

@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping
 
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.providers.docker import labels as docker_labels
-from kubedrill.providers.docker.engine import BUILDER, Engine
+from kubedrill.providers.docker.docker_client import BUILDER, Docker
 from kubedrill.providers.docker.labels import CLUSTER, HELPS, LOST, disk
 from kubedrill.providers.metadata import JOINED
 
@@ -27,8 +27,8 @@ class DockerDisks:
         copy: copies volumes. Takes the cluster, an image for the helper container, and {from: to}.
     """
 
-    def __init__(self, engine: Engine, copy: Copy) -> None:
-        self._docker, self._copy = engine, copy
+    def __init__(self, docker: Docker, copy: Copy) -> None:
+        self._docker, self._copy = docker, copy
 
     def lost(self, cluster: str) -> Mapping[str, str]:
         """Return the volumes of nodes that had joined and whose containers are missing, by host name."""

@@ -11,11 +11,11 @@ from urllib.parse import urlsplit
 
 from kubedrill.errors import KubedrillError
 from kubedrill.host import facts
-from kubedrill.host.docker.docker_check import Place
+from kubedrill.host.docker.docker_check import DockerLocation
 from kubedrill.providers import way
 from kubedrill.providers.docker import labels as docker_labels
 from kubedrill.providers.docker import refusals
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 
 # Label of the container: the cluster's name. It is not a node, and so lacks the label of nodes.
 LABEL = docker_labels.ENTRANCE
@@ -25,12 +25,12 @@ _PORT = 3128
 _NUMBER = 3
 
 
-def url(place: Place) -> str:
+def url(location: DockerLocation) -> str:
     """Return the URL of a new entrance. It has a password, because others may reach its port, too."""
-    return f"http://lab:{secrets.token_hex(16)}@{place.host}:{facts.free_port()}"
+    return f"http://lab:{secrets.token_hex(16)}@{location.host}:{facts.free_port()}"
 
 
-def ensure(engine: Engine, cluster: str, subnet: str, proxy: str, image: str, place: Place) -> None:
+def ensure(docker: Docker, cluster: str, subnet: str, proxy: str, image: str, location: DockerLocation) -> None:
     """Start the entrance of a cluster unless there is one, and wait until this host reaches it.
 
     Args:
@@ -40,14 +40,14 @@ def ensure(engine: Engine, cluster: str, subnet: str, proxy: str, image: str, pl
     Raises:
         KubedrillError: this host does not reach the port.
     """
-    if reopen(engine, cluster):
+    if reopen(docker, cluster):
         return
     asked, name = urlsplit(proxy), f"{cluster}-{_PROGRAM}"
-    engine.create_container(
+    docker.create_container(
         name,
         image,
         host={
-            "port_bindings": {f"{_PORT}/tcp": (place.publish, asked.port)},
+            "port_bindings": {f"{_PORT}/tcp": (location.publish, asked.port)},
             "restart_policy": {"Name": "unless-stopped"},
         },
         network=docker_labels.network(cluster),
@@ -58,36 +58,36 @@ def ensure(engine: Engine, cluster: str, subnet: str, proxy: str, image: str, pl
         ports=[(_PORT, "tcp")],
     )
     try:
-        engine.act("start", name)
+        docker.act("start", name)
     except KubedrillError:
         # A container that never started would pass for the entrance next time.
-        engine.remove_container(name)
+        docker.remove_container(name)
         raise
     forward = f"let your machine reach port {asked.port} of {asked.hostname}"
     way.require_open(
         proxy,
         KubedrillError(
-            "your machine does not reach a port that Docker publishes", evidence=[place.why], todo=[forward]
+            "your machine does not reach a port that Docker publishes", evidence=[location.why], todo=[forward]
         ),
     )
 
 
-def reopen(engine: Engine, cluster: str) -> bool:
+def reopen(docker: Docker, cluster: str) -> bool:
     """Start the entrance of a cluster again if somebody has stopped it. Return whether there is one."""
-    there = engine.containers(f"{LABEL}={cluster}")
+    there = docker.containers(f"{LABEL}={cluster}")
     for container in there:
         if container["State"] != "running":
             try:
-                engine.act("start", container["Id"])
+                docker.act("start", container["Id"])
             except KubedrillError as error:
-                network = docker_labels.read(engine, cluster)
+                network = docker_labels.read(docker, cluster)
                 address = str(IPv4Network(network.subnet)[_NUMBER]) if network else ""
                 what = f"the proxy of {cluster} could not be started"
-                raise refusals.explained(engine, cluster, address, what, error) from error
+                raise refusals.explained(docker, cluster, address, what, error) from error
     return bool(there)
 
 
-def remove(engine: Engine, cluster: str) -> None:
+def remove(docker: Docker, cluster: str) -> None:
     """Remove the entrance of a cluster. A missing one is no error."""
-    for container in engine.containers(f"{LABEL}={cluster}"):
-        engine.remove_container(container["Id"])
+    for container in docker.containers(f"{LABEL}={cluster}"):
+        docker.remove_container(container["Id"])

@@ -6,24 +6,24 @@ from collections.abc import Mapping
 from typing import Any
 
 from kubedrill.providers.docker import labels as docker_labels
-from kubedrill.providers.docker.engine import BUILDER, Engine
+from kubedrill.providers.docker.docker_client import BUILDER, Docker
 from kubedrill.providers.docker.labels import CLUSTER, ENTRANCE, HELPS
 
 
-def holder(docker: Engine, cluster: str, address: str) -> str:
+def holder(docker: Docker, cluster: str, address: str) -> str:
     """Return the name of the user's container that has an address in a cluster's network; '' if none has."""
     network = docker_labels.network(cluster)
     found = _of(docker, cluster).items()
     return next((name for name, guest in found if _networks(guest).get(network, {}).get("IPAddress") == address), "")
 
 
-def users_of(docker: Engine, cluster: str, volume: str) -> list[str]:
+def users_of(docker: Docker, cluster: str, volume: str) -> list[str]:
     """Return the names of the user's containers that mount a volume, running or not."""
     found = _of(docker, cluster).items()
     return [name for name, guest in found if volume in [mount.get("Name") for mount in guest.get("Mounts") or ()]]
 
 
-def disconnect(docker: Engine, cluster: str) -> list[str]:
+def disconnect(docker: Docker, cluster: str) -> list[str]:
     """Take the user's containers out of a cluster's network, so that it can be removed. Return what was removed."""
     network, removed = docker_labels.network(cluster), []
     for name, container in _of(docker, cluster).items():
@@ -34,7 +34,7 @@ def disconnect(docker: Engine, cluster: str) -> list[str]:
     return removed
 
 
-def _of(docker: Engine, cluster: str) -> dict[str, Mapping[str, Any]]:
+def _of(docker: Docker, cluster: str) -> dict[str, Mapping[str, Any]]:
     """Return all containers that are no part of a cluster, by name."""
 
     def is_own(container: Mapping[str, Any]) -> bool:

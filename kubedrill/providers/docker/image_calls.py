@@ -13,10 +13,10 @@ from typing import IO, Any
 import docker.errors
 import docker.utils
 
-from kubedrill.errors import BuildFailed, EngineUnavailable, KubedrillError, NotFound
+from kubedrill.errors import BuildFailed, DaemonUnavailable, KubedrillError, NotFound
 from kubedrill.providers.docker import logins
 from kubedrill.providers.docker.connection import Connection
-from kubedrill.providers.docker.engine_errors import translated
+from kubedrill.providers.docker.docker_errors import translated
 
 # A registry does not tell a missing repository from one that the user must not read.
 ABSENT = re.compile(r"(manifest|name)[ _]unknown|not found|denied|unauthorized|forbidden", flags=re.IGNORECASE)
@@ -25,7 +25,7 @@ _PROGRESS = re.compile(r" ---> |Removing intermediate container")
 
 
 class ImageCalls(Connection):
-    """The part of `Engine` that is about images."""
+    """The part of `Docker` that is about images."""
 
     def has_image(self, tag: str) -> bool:
         """Return whether Docker has an image with this name."""
@@ -52,7 +52,7 @@ class ImageCalls(Connection):
         """
         try:
             self._transfer("pull", tag, logins.RegistryLogin())
-        except EngineUnavailable:
+        except DaemonUnavailable:
             raise
         except KubedrillError as error:
             login = logins.find(tag)
@@ -83,7 +83,7 @@ class ImageCalls(Connection):
         try:
             with translated():
                 return str(self._api.inspect_distribution(tag, dict(login.credentials))["Descriptor"]["digest"])
-        except EngineUnavailable:
+        except DaemonUnavailable:
             raise
         except KubedrillError as error:
             evidence = list(error.evidence) or [error.what]

@@ -57,7 +57,7 @@ def network(
         return {**host, **OF_HOST}, proxy.variables()
     # Docker is in a VM or on another host. colima gives dockerd the address under which the VM reaches the proxy.
     # Docker Desktop passes containers' traffic to the proxy by itself.
-    its_own = proxy.of_engine(info)
+    its_own = proxy.of_docker(info)
     return ({**host, **OF_HOST} if proxy.is_loopback(its_own) else host), proxy.as_variables(its_own)
 
 

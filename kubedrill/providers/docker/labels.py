@@ -11,7 +11,7 @@ from typing import Any
 
 from kubedrill.errors import NotFound
 from kubedrill.providers.base import NetworkSpec
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 
 # Label with the number of a change.
 CHANGE = "kubedrill.change"
@@ -35,10 +35,10 @@ HELPS = "kubedrill.helps"
 ENTRANCE = "kubedrill.entrance"
 
 
-def read(engine: Engine, cluster: str) -> NetworkSpec | None:
+def read(docker: Docker, cluster: str) -> NetworkSpec | None:
     """Return a cluster's network with its metadata, or None if the network is missing."""
-    for found in engine.networks(f"{CLUSTER}={cluster}"):
-        changes = _changes(engine, cluster)
+    for found in docker.networks(f"{CLUSTER}={cluster}"):
+        changes = _changes(docker, cluster)
         labels = changes[max(changes)] if changes else found["Labels"]
         metadata = {key.removeprefix(META): value for key, value in labels.items() if key.startswith(META)}
         # Docker lists the subnets of a network with IPv6 in any order.
@@ -48,22 +48,22 @@ def read(engine: Engine, cluster: str) -> NetworkSpec | None:
     return None
 
 
-def change(engine: Engine, cluster: str, metadata: Mapping[str, str]) -> None:
+def change(docker: Docker, cluster: str, metadata: Mapping[str, str]) -> None:
     """Replace all metadata of a cluster."""
-    there = read(engine, cluster)
+    there = read(docker, cluster)
     if there is None:
         raise NotFound(f"there is no cluster '{cluster}'", todo=["see: invoke status"])
     if dict(there.metadata) == dict(metadata):
         return
-    changes = _changes(engine, cluster)
+    changes = _changes(docker, cluster)
     number = max(changes, default=0) + 1
     labels = {META + key: value for key, value in metadata.items()}
-    engine.create_volume(_name(cluster, number), {CLUSTER: cluster, CHANGE: str(number), **labels})
+    docker.create_volume(_name(cluster, number), {CLUSTER: cluster, CHANGE: str(number), **labels})
     for older in changes:
-        engine.remove_volume(_name(cluster, older))
+        docker.remove_volume(_name(cluster, older))
 
 
-def _changes(docker: Engine, cluster: str) -> dict[int, Mapping[str, str]]:
+def _changes(docker: Docker, cluster: str) -> dict[int, Mapping[str, str]]:
     volumes = docker.volumes(f"{CLUSTER}={cluster}")
     return {int(volume["Labels"][CHANGE]): volume["Labels"] for volume in volumes if CHANGE in (volume["Labels"] or {})}
 
@@ -84,7 +84,7 @@ def is_node(container: Mapping[str, Any]) -> bool:
     return any(name.startswith("kubedrill-") for name in names)
 
 
-def nodes(docker: Engine, cluster: str) -> dict[str, Mapping[str, Any]]:
+def nodes(docker: Docker, cluster: str) -> dict[str, Mapping[str, Any]]:
     """Return the containers that are a cluster's nodes, by name."""
     return {
         container["Names"][0].lstrip("/"): container
@@ -108,7 +108,7 @@ def loaded_images(cluster: str) -> str:
     return f"kubedrill-{cluster}.images"
 
 
-def disks(docker: Engine, cluster: str) -> list[str]:
+def disks(docker: Docker, cluster: str) -> list[str]:
     """Return the volumes that are disks of a cluster's nodes, including missing nodes."""
     others = {CHECKPOINT, CHANGE, LOST, IMAGES}
     volumes = docker.volumes(f"{CLUSTER}={cluster}")

@@ -12,8 +12,8 @@ from typing import Any
 
 from kubedrill.config import node_paths
 from kubedrill.errors import InvalidSpec
-from kubedrill.providers.docker import engine_host, trial
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker import daemon_host, trial
+from kubedrill.providers.docker.docker_client import Docker
 
 # Host path, node path, read-only.
 Mount = tuple[str, str, bool]
@@ -39,7 +39,7 @@ def of_container(host_config: Mapping[str, Any]) -> list[Mount]:
     ]
 
 
-def require_usable(docker: Engine, mounts: Mapping[str, Sequence[Mount]], outcome: str) -> None:
+def require_usable(docker: Docker, mounts: Mapping[str, Sequence[Mount]], outcome: str) -> None:
     """Raise if the host path of a mount is missing on Docker's host, or cannot be mounted at its node path.
 
     Args:
@@ -58,7 +58,7 @@ def require_usable(docker: Engine, mounts: Mapping[str, Sequence[Mount]], outcom
     if not nodes:
         return
     create = [shlex.quote(host) for host, why in missing.items() if why]
-    where = " on Docker's host" if engine_host.is_away(docker) else ""
+    where = " on Docker's host" if daemon_host.is_away(docker) else ""
     raise InvalidSpec(
         f"a mount cannot be used; {outcome}",
         evidence=[f"{', '.join(names)}: {why}" for why, names in nodes.items()],
@@ -85,10 +85,10 @@ def nearest(path: Path) -> Path | None:
     return None
 
 
-def _missing(docker: Engine, host: str) -> str:
+def _missing(docker: Docker, host: str) -> str:
     """Return a sentence if Docker's host lacks a path."""
     is_here = _kind(host) != "missing"
-    away = engine_host.is_away(docker)
+    away = daemon_host.is_away(docker)
     meant = None if is_here else nearest(Path(host))
     hint = f"; did you mean {meant}?" if meant else ""
     if not away:
@@ -96,17 +96,17 @@ def _missing(docker: Engine, host: str) -> str:
     if not (said := trial.mount_refusal(docker, for_docker([(host, "/mount", True)]))):
         return ""
     but = ", only on this machine" if is_here else ""
-    return f"{host} is not available on Docker's host{but} ({engine_host.place(docker).why}): {said}{hint}"
+    return f"{host} is not available on Docker's host{but} ({daemon_host.locate(docker).why}): {said}{hint}"
 
 
-def _wrong_kind(docker: Engine, mount: Mount) -> str:
+def _wrong_kind(docker: Docker, mount: Mount) -> str:
     host, node, _ = mount
-    kind = "unknown" if engine_host.is_away(docker) else _kind(host)
+    kind = "unknown" if daemon_host.is_away(docker) else _kind(host)
     other = node_paths.mismatch(node, directory=kind == "directory") if kind in ("file", "directory") else ""
     return f"{host} is a {kind}, but {node} is a {other} in the node" if other else ""
 
 
-def _without_mount_point(docker: Engine, mount: Mount, mounts: Sequence[Mount]) -> str:
+def _without_mount_point(docker: Docker, mount: Mount, mounts: Sequence[Mount]) -> str:
     """Return a sentence if a mount lies in another one that lacks the path. Docker would create it on the host."""
     inner = node_paths.normal(mount[1])
     outer = {node_paths.normal(node): host for host, node, _ in mounts if node_paths.is_within(inner, node)}

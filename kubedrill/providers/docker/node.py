@@ -10,12 +10,12 @@ from functools import cached_property
 from pathlib import Path
 
 from kubedrill.config import node_paths
-from kubedrill.errors import CommandFailed, EngineUnavailable, KubedrillError, NotFound
+from kubedrill.errors import CommandFailed, DaemonUnavailable, KubedrillError, NotFound
 from kubedrill.host.docker import docker_socket
 from kubedrill.providers.base import File, NamedNode, Observer, Role, State
 from kubedrill.providers.docker import attached, mounts, refusals
 from kubedrill.providers.docker import labels as docker_labels
-from kubedrill.providers.docker.engine import BUILDER, Engine
+from kubedrill.providers.docker.docker_client import BUILDER, Docker
 from kubedrill.providers.docker.labels import CLUSTER
 from kubedrill.providers.docker.shells import Shells
 from kubedrill.providers.docker.stream import KILLED
@@ -36,8 +36,8 @@ _UNPLUG = (
 class DockerNode(NamedNode):
     """Node that is a container."""
 
-    def __init__(self, engine: Engine, shells: Shells, name: str, role: Role, address: str, observer: Observer) -> None:
-        self._docker, self._shells = engine, shells
+    def __init__(self, docker: Docker, shells: Shells, name: str, role: Role, address: str, observer: Observer) -> None:
+        self._docker, self._shells = docker, shells
         super().__init__(name, role, address, observer)
 
     def state(self) -> State:
@@ -182,7 +182,7 @@ class DockerNode(NamedNode):
         mounts.require_usable(self._docker, mounted, "the node was not started")
         try:
             self._docker.act("start", self._name)
-        except (NotFound, EngineUnavailable):
+        except (NotFound, DaemonUnavailable):
             raise
         except KubedrillError as error:
             cluster, what = found["Config"]["Labels"][CLUSTER], f"the node {self._name} could not be started"

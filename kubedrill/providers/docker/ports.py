@@ -8,7 +8,7 @@ from urllib.parse import urlsplit
 from kubedrill.config.node_settings import PortMapping
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.host.docker import ssh_ports
-from kubedrill.host.docker.docker_check import Place
+from kubedrill.host.docker.docker_check import DockerLocation
 from kubedrill.providers.record import LOCALHOST, PROXY, SPEC
 
 # Metadata key: host ports that the user wants on the loopback address alone, such as '8080/tcp 53/udp'.
@@ -20,52 +20,52 @@ def of(spec: ClusterSpec) -> list[PortMapping]:
     return [port for settings in spec.nodes.values() for port in settings.ports]
 
 
-def settings(spec: ClusterSpec, place: Place) -> dict[str, str]:
+def settings(spec: ClusterSpec, location: DockerLocation) -> dict[str, str]:
     """Return the metadata that keep ports with a listenAddress there."""
     kept = [f"{port.host_port}/{port.protocol}" for port in of(spec) if port.listen_address]
-    return {LOOPBACK: " ".join(kept)} if kept and place.publish != LOCALHOST else {}
+    return {LOOPBACK: " ".join(kept)} if kept and location.publish != LOCALHOST else {}
 
 
-def place_of(place: Place, metadata: Mapping[str, str]) -> Place:
+def locate_cluster(location: DockerLocation, metadata: Mapping[str, str]) -> DockerLocation:
     """Return how a cluster is reached. With ssh://, released versions published ports on all addresses."""
     host = urlsplit(metadata.get(PROXY, "")).hostname or LOCALHOST
-    return Place(place.why, host, "0.0.0.0") if place.ssh and host != LOCALHOST else place
+    return DockerLocation(location.why, host, "0.0.0.0") if location.ssh and host != LOCALHOST else location
 
 
-def address(place: Place, metadata: Mapping[str, str], port: int, protocol: str) -> str:
+def address(location: DockerLocation, metadata: Mapping[str, str], port: int, protocol: str) -> str:
     """Return the address of Docker's host on which a port is published."""
     kept = f"{port}/{protocol}" in metadata.get(LOOPBACK, "").split()
-    return LOCALHOST if kept else place_of(place, metadata).publish
+    return LOCALHOST if kept else locate_cluster(location, metadata).publish
 
 
-def forward(place: Place, cluster: str, metadata: Mapping[str, str]) -> None:
+def forward(location: DockerLocation, cluster: str, metadata: Mapping[str, str]) -> None:
     """Forward the proxy's port and the user's TCP ports to this machine, if Docker is reached by ssh://."""
-    if place_of(place, metadata).ssh:
+    if locate_cluster(location, metadata).ssh:
         published = of(ClusterSpec.of_metadata(metadata)) if SPEC in metadata else []
         wanted = {
             urlsplit(metadata[PROXY]).port or 0,
             *(port.host_port for port in published if port.protocol == "tcp"),
         }
-        ssh_ports.ensure(place.ssh, cluster, wanted)
+        ssh_ports.ensure(location.ssh, cluster, wanted)
 
 
-def told(place: Place, metadata: Mapping[str, str], spec: ClusterSpec) -> list[str]:
+def told(location: DockerLocation, metadata: Mapping[str, str], spec: ClusterSpec) -> list[str]:
     """Return a line for each published port: where it is open, and for whom."""
-    place = place_of(place, metadata)
+    location = locate_cluster(location, metadata)
     lines = []
     for port in of(spec):
-        number, on = port.host_port, address(place, metadata, port.host_port, port.protocol)
+        number, on = port.host_port, address(location, metadata, port.host_port, port.protocol)
         if on != LOCALHOST:
-            where = f"{place.host}:{number}, open to {_whom(on)}"
-        elif place.publish != LOCALHOST or (place.ssh and port.protocol != "tcp"):
+            where = f"{location.host}:{number}, open to {_whom(on)}"
+        elif location.publish != LOCALHOST or (location.ssh and port.protocol != "tcp"):
             where = f"{LOCALHOST}:{number} of Docker's host, which this machine does not reach"
         else:
-            where = f"{place.host}:{number}{', through ssh' if place.ssh else ''}"
+            where = f"{location.host}:{number}{', through ssh' if location.ssh else ''}"
         lines.append(f"node port {port.node_port}/{port.protocol} is published at {where}")
-    if place.publish != LOCALHOST and PROXY in metadata:
+    if location.publish != LOCALHOST and PROXY in metadata:
         lines.append(
-            f"the proxy to the nodes is at {place.host}:{urlsplit(metadata[PROXY]).port}, open to "
-            f"{_whom(place.publish)}; it has a password, which is sent unencrypted"
+            f"the proxy to the nodes is at {location.host}:{urlsplit(metadata[PROXY]).port}, open to "
+            f"{_whom(location.publish)}; it has a password, which is sent unencrypted"
         )
     return lines
 

@@ -12,15 +12,15 @@ from typing import Any, cast
 
 from kubedrill.config import ipv6, node_paths
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.errors import EngineUnavailable, KubedrillError, MissingPrerequisite
+from kubedrill.errors import DaemonUnavailable, KubedrillError, MissingPrerequisite
 from kubedrill.host.docker import ssh_ports
 from kubedrill.providers import speed
 from kubedrill.providers.base import KUBERNETES, Checkpoint, NetworkSpec, Node, NodeSpec, Observer, Role
-from kubedrill.providers.docker import bridges, engine_host, entrance, guests, mounts, ports, refusals
+from kubedrill.providers.docker import bridges, daemon_host, entrance, guests, mounts, ports, refusals
 from kubedrill.providers.docker import labels as docker_labels
 from kubedrill.providers.docker.checkpoints import DockerCheckpoints, images_of
 from kubedrill.providers.docker.disks import DockerDisks
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.docker.labels import ADDRESS, ADDRESS6, CLUSTER, META, ROLE
 from kubedrill.providers.docker.limits import Limits
 from kubedrill.providers.docker.node import DockerNode
@@ -47,20 +47,20 @@ _REMOVE_SECONDS = 60
 class DockerProvider:
     """Provider of clusters of containers."""
 
-    def __init__(self, engine: Engine, missing: frozenset[str], observer: Observer = lambda *_: None) -> None:
-        self._docker = engine
+    def __init__(self, docker: Docker, missing: frozenset[str], observer: Observer = lambda *_: None) -> None:
+        self._docker = docker
         self._missing = missing
         self._observer = observer
-        self._checkpoints = DockerCheckpoints(engine, missing)
-        self._disks = DockerDisks(engine, self._checkpoints.copy)
-        self._shells = Shells(lambda name, environment: engine.open_stream(name, SHELL, environment))
+        self._checkpoints = DockerCheckpoints(docker, missing)
+        self._disks = DockerDisks(docker, self._checkpoints.copy)
+        self._shells = Shells(lambda name, environment: docker.open_stream(name, SHELL, environment))
         self._slowness: dict[str, float] = {}
         self._turn = threading.Lock()
 
     def check(self) -> None:
         """Raise if Docker does not answer, or is rootless. A kubelet may not set the limits that it needs there."""
         if any("rootless" in str(option) for option in self._docker.info().get("SecurityOptions") or ()):
-            raise EngineUnavailable(
+            raise DaemonUnavailable(
                 "nodes need a Docker daemon that runs as root, and this one is rootless",
                 evidence=[f"DOCKER_HOST={os.environ.get('DOCKER_HOST') or 'not set'}"],
                 todo=["unset DOCKER_HOST, then run: invoke setup"],
@@ -81,7 +81,7 @@ class DockerProvider:
 
     def settings(self, spec: ClusterSpec, image: str) -> Mapping[str, str]:
         """Return whether the network has IPv6, and the URL of a proxy if this machine needs one to reach nodes."""
-        place, family = engine_host.place(self._docker), {} if spec.ip_family == "ipv4" else {IPV6: "yes"}
+        place, family = daemon_host.locate(self._docker), {} if spec.ip_family == "ipv4" else {IPV6: "yes"}
         return {PROXY: entrance.url(place), **ports.settings(spec, place), **family} if place.why else family
 
     def stores(self, cluster: str) -> Mapping[str, str]:
@@ -104,7 +104,7 @@ class DockerProvider:
 
     def create_network(self, cluster: str, network: NetworkSpec) -> None:
         """Create the cluster's network. Its labels hold the cluster's metadata, and how slow this host is."""
-        host = engine_host.of(self._docker)
+        host = daemon_host.of(self._docker)
         slow = self._slowness[cluster] = speed.of(host)
         metadata = {**network.metadata, **({SLOWNESS: str(slow)} if slow > 1 else {})}
         labels = {CLUSTER: cluster, **{META + key: value for key, value in metadata.items()}}
@@ -116,7 +116,7 @@ class DockerProvider:
                 docker_labels.network(cluster), network.subnet, gateway, labels, options, subnet6
             )
         except KubedrillError as error:
-            if not subnet6 or isinstance(error, EngineUnavailable):
+            if not subnet6 or isinstance(error, DaemonUnavailable):
                 raise
             raise MissingPrerequisite(
                 "Docker could not create a network with IPv6",
@@ -132,7 +132,7 @@ class DockerProvider:
         found = docker_labels.read(self._docker, cluster)
         if found and PROXY in found.metadata:
             entrance.reopen(self._docker, cluster)
-            ports.forward(engine_host.place(self._docker), cluster, found.metadata)
+            ports.forward(daemon_host.locate(self._docker), cluster, found.metadata)
         if found:
             self._slowness[cluster] = float(found.metadata.get(SLOWNESS, 1))
         return found
@@ -206,9 +206,9 @@ class DockerProvider:
     def _open(self, cluster: str, image: str) -> Mapping[str, str]:
         """Start the cluster's proxy if it needs one that is missing. Return the metadata of a cluster with a proxy."""
         with self._turn:  # nodes are created at the same time
-            network = self.network(cluster) if engine_host.is_away(self._docker) else None
+            network = self.network(cluster) if daemon_host.is_away(self._docker) else None
             if network and PROXY in network.metadata:
-                place = ports.place_of(engine_host.place(self._docker), network.metadata)
+                place = ports.locate_cluster(daemon_host.locate(self._docker), network.metadata)
                 entrance.ensure(self._docker, cluster, network.subnet, network.metadata[PROXY], image, place)
             return network.metadata if network else {}
 
@@ -240,7 +240,7 @@ class DockerProvider:
             every=0.3,
             what=f"the removal of {cluster}",
         )
-        if ssh := engine_host.place(self._docker).ssh:
+        if ssh := daemon_host.locate(self._docker).ssh:
             ssh_ports.end(ssh, cluster)
         volumes = [volume["Name"] for volume in self._docker.volumes(f"{CLUSTER}={cluster}")]
         if used := {name: users for name in volumes if (users := guests.users_of(self._docker, cluster, name))}:
@@ -309,12 +309,12 @@ class DockerProvider:
     def _host(self, spec: NodeSpec, metadata: Mapping[str, str]) -> dict[str, Any]:
         binds = [f"{docker_labels.disk(spec.name)}:/var"]
         binds += [f"{volume}:{STORES}/{version}:ro" for version, volume in spec.stores.items()]
-        docker_host = engine_host.of(self._docker)
+        docker_host = daemon_host.of(self._docker)
         taken = {node_paths.normal(node) for _, node, _ in spec.mounts}
         binds += [f"{path}:{path}:ro" for path in mounts.OF_EVERY_NODE if docker_host.has(path) and path not in taken]
-        place = engine_host.place(self._docker)
+        place = daemon_host.locate(self._docker)
         return {
-            **engine_host.rights(self._docker, self._missing),
+            **daemon_host.rights(self._docker, self._missing),
             # If Docker's settings ask for an init of its own, systemd would not be the first process.
             "init": False,
             **({"sysctls": _IPV6_SYSCTLS} if spec.ipv6 else {}),
@@ -334,9 +334,9 @@ class DockerProvider:
         }
 
 
-def stores_of(engine: Engine, node: str) -> dict[str, str]:
+def stores_of(docker: Docker, node: str) -> dict[str, str]:
     """Return the volumes with image stores that a node mounts, by Kubernetes version."""
-    mounts = engine.inspect_container(node)["Mounts"]
+    mounts = docker.inspect_container(node)["Mounts"]
     return {
         mount["Destination"].removeprefix(f"{STORES}/"): mount["Name"]
         for mount in mounts

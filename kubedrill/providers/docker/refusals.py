@@ -8,7 +8,7 @@ from ipaddress import IPv4Network
 from kubedrill.errors import KubedrillError
 from kubedrill.providers.docker import bridges, guests
 from kubedrill.providers.docker import labels as docker_labels
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 
 _AGAIN = "then run the command again"
 # Words of Docker and runc, and the advice for them.
@@ -29,7 +29,7 @@ class Refused(KubedrillError):
     """Container that Docker does not create or start."""
 
 
-def explained(docker: Engine, cluster: str, address: str, what: str, error: KubedrillError) -> KubedrillError:
+def explained(docker: Docker, cluster: str, address: str, what: str, error: KubedrillError) -> KubedrillError:
     """Return an error with Docker's words, and the advice that fits them.
 
     Args:

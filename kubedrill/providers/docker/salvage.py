@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from kubedrill.errors import KubedrillError
-from kubedrill.providers.docker.engine import BUILDER, Engine
+from kubedrill.providers.docker.docker_client import BUILDER, Docker
 from kubedrill.providers.docker.labels import CLUSTER, HELPS, LOST, disk
 
 # The kubelet must never see half a directory. The original is renamed, so that it is not taken for current data after
@@ -24,7 +24,7 @@ for path; do
 done"""
 
 
-def kept_disks(docker: Engine, cluster: str) -> dict[str, str]:
+def kept_disks(docker: Docker, cluster: str) -> dict[str, str]:
     """Return the Docker volume that was last set aside for each lost node of a cluster, by host name."""
     kept = [volume for volume in docker.volumes(f"{CLUSTER}={cluster}") if LOST in (volume["Labels"] or {})]
     return {
@@ -33,7 +33,7 @@ def kept_disks(docker: Engine, cluster: str) -> dict[str, str]:
     }
 
 
-def copy_back(docker: Engine, cluster: str, node: str, kept: str, paths: Sequence[str]) -> list[str]:
+def copy_back(docker: Docker, cluster: str, node: str, kept: str, paths: Sequence[str]) -> list[str]:
     """Copy directories below /var from a kept disk to a node that lacks them, and return those that were copied.
 
     Raises:

@@ -128,7 +128,7 @@ def reachable(addresses: Iterable[str]) -> list[str]:
 
 
 @dataclass(frozen=True)
-class Lab:
+class ClusterLocation:
     """Where a lab is. This host keeps it in a file, to find the lab again.
 
     Args:
@@ -172,13 +172,13 @@ class Lab:
         new.replace(file)
 
 
-def load(file: Path) -> Lab:
+def load(file: Path) -> ClusterLocation:
     """Return where a lab is."""
     try:
         kept = json.loads(file.read_text())
     except FileNotFoundError:
         raise NotFound(f"there is no network of {file.stem}") from None
-    return Lab(HostCluster.from_json(kept["host"]), kept["namespace"], kept["subnet"], kept["slow"])
+    return ClusterLocation(HostCluster.from_json(kept["host"]), kept["namespace"], kept["subnet"], kept["slow"])
 
 
 def require_way(proxy: str) -> None:

@@ -12,7 +12,7 @@ from typing import cast
 from kubedrill.errors import CommandFailed, KubedrillError, NoAnswer, NotFound
 from kubedrill.providers.base import File, NamedNode, Observer, Role, State
 from kubedrill.providers.files import read_pieces, tar_of
-from kubedrill.providers.kubernetes.host_cluster import Lab
+from kubedrill.providers.kubernetes.host_cluster import ClusterLocation
 from kubedrill.providers.kubernetes.objects import SCRIPT
 from kubedrill.providers.time_limit import limited, ran_out
 from kubedrill.system import shell
@@ -36,7 +36,7 @@ _ENDED = "command terminated with exit code {}\n"
 class PodNode(NamedNode):
     """Node that is a pod."""
 
-    def __init__(self, lab: Lab, name: str, role: Role, address: str, observer: Observer) -> None:
+    def __init__(self, lab: ClusterLocation, name: str, role: Role, address: str, observer: Observer) -> None:
         self._lab = lab
         super().__init__(name, role, address, observer)
 

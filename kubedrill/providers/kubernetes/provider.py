@@ -20,7 +20,7 @@ from kubedrill.host import kubectl
 from kubedrill.providers import speed
 from kubedrill.providers.base import NetworkSpec, Node, NodeSpec, Observer
 from kubedrill.providers.kubernetes import host_cluster, objects
-from kubedrill.providers.kubernetes.host_cluster import HostCluster, Lab
+from kubedrill.providers.kubernetes.host_cluster import ClusterLocation, HostCluster
 from kubedrill.providers.kubernetes.node import PodNode
 from kubedrill.providers.kubernetes.objects import Object
 from kubedrill.providers.nodes import in_order
@@ -101,7 +101,7 @@ class KubernetesProvider:
         wanted = IPv4Network(network.subnet)
         if taken := [subnet for subnet in self.used_subnets() if wanted.overlaps(IPv4Network(subnet))]:
             raise KubedrillError(f"the network {network.subnet} overlaps {taken[0]}, which another cluster uses")
-        lab = Lab(host, f"kubedrill-{cluster}-{secrets.token_hex(3)}", network.subnet)
+        lab = ClusterLocation(host, f"kubedrill-{cluster}-{secrets.token_hex(3)}", network.subnet)
         lab.save(self._file(cluster))  # first, so that `remove_cluster` finds what a killed run leaves
         port = urlsplit(network.metadata.get(PROXY, "")).port
         script = (paths.repository() / "images" / "pod" / "computer.sh").read_text()
@@ -227,7 +227,7 @@ class KubernetesProvider:
         return self._home / f"{cluster}.json"
 
 
-def _create(lab: Lab, each: Object) -> None:
+def _create(lab: ClusterLocation, each: Object) -> None:
     """Create an object in the namespace of a lab.
 
     Raises:
@@ -261,7 +261,7 @@ def _create(lab: Lab, each: Object) -> None:
         )
 
 
-def _wait_for(lab: Lab, which: str, given_up: threading.Event) -> None:
+def _wait_for(lab: ClusterLocation, which: str, given_up: threading.Event) -> None:
     """Wait until a pod runs.
 
     Raises:
@@ -310,7 +310,7 @@ def _wait_for(lab: Lab, which: str, given_up: threading.Event) -> None:
     until(read, runs, within=_STARTED, every=0.3, what="a pod of the cluster", transient=(CommandFailed,), because=why)
 
 
-def _refusal(lab: Lab) -> str:
+def _refusal(lab: ClusterLocation) -> str:
     """Return why a controller could create no pod; '' if nobody says so, or the user may not ask."""
     with contextlib.suppress(CommandFailed):
         for event in lab.get("events", "--field-selector=reason=FailedCreate"):

@@ -32,7 +32,7 @@ def save(folder: Path, cluster: VmCluster) -> None:
     new.replace(folder / FILE)
 
 
-class Kept:
+class StoredCluster:
     """Stored description of a cluster, while it is being changed."""
 
     def __init__(self, cluster: VmCluster) -> None:
@@ -61,10 +61,10 @@ class Kept:
 
 
 @contextlib.contextmanager
-def changing(folder: Path) -> Iterator[Kept]:
+def changing(folder: Path) -> Iterator[StoredCluster]:
     """Change the stored description of a cluster in one step, while no other process changes it."""
     load(folder)
     with file_lock(folder / f"{FILE}.lock"):
-        kept = Kept(load(folder))
+        kept = StoredCluster(load(folder))
         yield kept
         save(folder, kept.cluster)

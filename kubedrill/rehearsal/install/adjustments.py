@@ -18,7 +18,7 @@ from kubedrill.bootstrap import init_phases, kubeadm_config
 from kubedrill.config.quantities import parse_quantity
 from kubedrill.faults.changes import Objects, Script
 from kubedrill.faults.injection import inject
-from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, Fault, Map, Plan
+from kubedrill.faults.model import ANY_CONTROL_PLANE, ClusterView, Command, Fault, Plan
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.kube.access import rbac
 from kubedrill.kube.components.storage import CLASSES
@@ -62,7 +62,7 @@ class _Removal(Objects):
     sentence = "apply the application of a rehearsal"
     unhook: str = ""
 
-    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         (plan,) = super().plans(cluster, mark)
         # A controller may register its webhook anew until it has ended.
         unhook = [Command.shell(ANY_CONTROL_PLANE, self.unhook)] if self.unhook else []

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import chain
 
-from kubedrill.clusters.cluster import Cluster, lab
+from kubedrill.clusters.cluster import Cluster, local_platform
 from kubedrill.clusters.container_images import load, loaded_images
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec, KubedrillError
@@ -112,7 +112,9 @@ def prepare_site(plan: RehearsalPlan, console: Console, *, name: str, keep: bool
                     background.map(partial(_load, cluster, console), chain(images, found))
                 )
                 if borrowed and images:
-                    loaded_images.remove_replaced(lab(console).provider, cluster, console)
+                    loaded_images.remove_replaced(
+                        local_platform(console).provider, cluster, console
+                    )
         yield Site(cluster, console, _names(images), borrowed, keep, is_audited=is_audited)
         if keep:
             command = f"invoke kubeconfig --merge --name {cluster.spec.name}"
@@ -189,7 +191,7 @@ def cluster_needs(plan: RehearsalPlan, *, borrowed: bool, kept: bool) -> Scenari
 
 def _read_image(console: Console, open_files: contextlib.ExitStack, image: str) -> load.Archive:
     with console.step(f"read {image}"):
-        return open_files.enter_context(load.found(lab(console).engine, image))
+        return open_files.enter_context(load.found(local_platform(console).docker, image))
 
 
 def _try_to_read(
@@ -207,7 +209,7 @@ def _find_in_docker(
     plan: RehearsalPlan, console: Console, given: Sequence[load.Archive]
 ) -> list[str]:
     """Return the images of the manifests that Docker has, and `--image` does not give."""
-    docker = lab(console).engine
+    docker = local_platform(console).docker
     images = []
     for image in plan.images():
         full_name = archives.full_name(image)

@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from kubedrill.judge import failures, outages, recoveries
 from kubedrill.judge.limits import list_api_stalls
 from kubedrill.rehearsal.evidence import Evidence, PodLife, RowKind, TableRow, Window
-from kubedrill.results.run import Lane, Run, Sample
+from kubedrill.results.run import ProbeInfo, Run, Sample
 
 # Seconds by which kubedrill may learn of a pod's deletion later than its kubelet.
 LAG = 2.0
@@ -20,7 +20,7 @@ _NOT_READY = ("503", failures.NOT_SERVING)
 class RequestSeries:
     """The requests of a row over one kind of connection, in order. Failed ones say how they did."""
 
-    probe: Lane
+    probe: ProbeInfo
     samples: Sequence[Sample]
     is_slow: bool
 
@@ -74,7 +74,7 @@ def measure_rows(
         has_kept = row.kept_lane and played.conditions.kept_connections
         series = []
         for name in [row.lane, row.kept_lane] if has_kept else [row.lane]:
-            probe = probes.get(name) or Lane(name, row.name, 0.1, "service", "new")
+            probe = probes.get(name) or ProbeInfo(name, row.name, 0.1, "service", "new")
             requests = list(_prepare(row, samples.get(name, ()), pods))
             series.append(RequestSeries(probe, requests, row.kind is RowKind.SLOW))
         usual = outages.list_latencies(item for item in series[0].samples if item.end < begin)

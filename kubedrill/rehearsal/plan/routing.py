@@ -192,5 +192,7 @@ def rows_of(doors: Sequence[PlannedRoute], wanted: Settings, expected: Sequence[
             request += f", which gives {status}"
         probes[door.name] = probe
         own = "" if door.needs_traefik else door.controller
-        rows.append(TableRow(door.name, door.backend, probe.lane, request, RowKind.ROUTE, own))
+        rows.append(
+            TableRow(door.name, door.backend, probe.probe_name, request, RowKind.ROUTE, own)
+        )
     return Rows(tuple(rows), probes)

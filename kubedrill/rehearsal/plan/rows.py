@@ -133,7 +133,7 @@ def of_application(
         address = client.service.replace(".", "-")  # unlike a Service, a workload may have dots
         probe = replace(own_service.of_service(address), label=f"{client.service} client")
         chosen[name] = probe
-        rows.append(TableRow(name, client.service, probe.lane, "your client", RowKind.CLIENT))
+        rows.append(TableRow(name, client.service, probe.probe_name, "your client", RowKind.CLIENT))
         workloads = _find_measured(client, inventory, needed, operators=operators)
         if workloads is None:
             probed.add(client.service)
@@ -193,15 +193,15 @@ def _describe(name: str, probe: OwnService, *, is_given: bool) -> TableRow:
     service = service_probes.service_of(probe)
     address = urlsplit(own_service.located(probe, None).url)
     if address.scheme == "tcp":
-        return TableRow(name, service, probe.lane, "only connects", RowKind.CONNECTION)
+        return TableRow(name, service, probe.probe_name, "only connects", RowKind.CONNECTION)
     if address.scheme.startswith("grpc"):
-        return TableRow(name, service, probe.lane, "gRPC health check", RowKind.HEALTH)
+        return TableRow(name, service, probe.probe_name, "gRPC health check", RowKind.HEALTH)
     path = address.path
     if is_given:  # its path may hold a token
         path = own_service.shown(f"http://{address.netloc}{path}").partition(address.netloc)[2]
     if probe.as_kubelet and address.path != "/":
-        return TableRow(name, service, probe.lane, f"health check {path}", RowKind.HEALTH)
-    return TableRow(name, service, probe.lane, f"{probe.method or 'GET'} {path}")
+        return TableRow(name, service, probe.probe_name, f"health check {path}", RowKind.HEALTH)
+    return TableRow(name, service, probe.probe_name, f"{probe.method or 'GET'} {path}")
 
 
 def _list_unserved(inventory: Inventory, probed: Collection[str]) -> list[Workload]:

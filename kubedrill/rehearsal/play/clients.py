@@ -23,7 +23,7 @@ from kubedrill.rehearsal.install.site import Site
 from kubedrill.rehearsal.plan.settings import UserClient
 from kubedrill.rehearsal.play import quotes
 from kubedrill.rehearsal.play.sources import BrokenSource, SampleSource
-from kubedrill.results.run import Lane, Sample
+from kubedrill.results.run import ProbeInfo, Sample
 from kubedrill.scenario.lab import Lab
 
 # The beginning of a line in a container's log that is a result. The rest may hold a password.
@@ -112,7 +112,7 @@ class _RunningClient:
         self._saved: set[str] = set()
         self._row = row
         self._pod_name = pod_name
-        self.probe = Lane(row.lane, f"{row.name}: your client", _INTERVAL, "service", "kept")
+        self.probe = ProbeInfo(row.lane, f"{row.name}: your client", _INTERVAL, "service", "kept")
 
     def is_failing(self) -> bool:
         """Raise Inconclusive if the client has ended: then nothing measures its Service."""

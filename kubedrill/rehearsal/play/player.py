@@ -39,7 +39,7 @@ from kubedrill.rehearsal.play.events import Event
 from kubedrill.rehearsal.play.setbacks import Unplayable, Unsettled
 from kubedrill.rehearsal.play.sources import BrokenSource
 from kubedrill.rehearsal.play.user_check import CheckProblem, list_reactions, verify
-from kubedrill.results.run import Lane, Sample, write_samples
+from kubedrill.results.run import ProbeInfo, Sample, write_samples
 from kubedrill.scenario import Scenario, runner
 from kubedrill.scenario.caretaker import Caretaker, NoCleanUp
 from kubedrill.scenario.controllers import audit_switch, workloads
@@ -57,7 +57,7 @@ _TIMEOUT = 1
 _API_INTERVAL = 1.0
 _OLD_PROBE = "the nodes of this cluster come from an older release of kubedrill"
 # The samples of the user's own clients, and of ready pods.
-MoreSamples = Mapping[Lane, Sequence[Sample]]
+MoreSamples = Mapping[ProbeInfo, Sequence[Sample]]
 
 
 def play(lab: Lab, installed: Installed, drill: Scenario | None) -> tuple[Played, MoreSamples]:
@@ -87,7 +87,7 @@ def play(lab: Lab, installed: Installed, drill: Scenario | None) -> tuple[Played
         pods = tuple(application.list_lives())
         unwatched = tuple(application.history.list_unwatched(lab.now()))
     for probe in application.rows.in_probe_pod.values():
-        lab.figures(probe.lane)  # raises if the probe has no samples
+        lab.figures(probe.probe_name)  # raises if the probe has no samples
     lab.services.has_table = True
     conditions = _read_conditions(lab, application, has_drill=drill is not None)
     conditions = replace(conditions, waits=tuple(lab.monitor.waits.totals), unwatched=unwatched)
@@ -288,7 +288,7 @@ def _play_drill(
     start = lab.now()
     lab.services.is_rehearsal = True
     drill.body(lab)
-    probes = {probe.lane for probe in application.rows.in_probe_pod.values()}
+    probes = {probe.probe_name for probe in application.rows.in_probe_pod.values()}
     if probes and probes.isdisjoint(lab.monitor.samples()):
         raise Inconclusive(f"{drill.name} has no probe pod, or does not call lab.verify()")
     rows = application.rows.all
@@ -370,12 +370,12 @@ class _ServiceMonitor(Monitor):
 
     def _probes(self, way: Access, run: str) -> list[Probe]:
         interval = max(self._interval, _API_INTERVAL)
-        probe = Lane("api-read", "API read, new connection each time", interval, "read", "new")
+        probe = ProbeInfo("api-read", "API read, new connection each time", interval, "read", "new")
         return [ApiRead(probe, way.endpoint())]
 
     def doubts(self) -> list[str]:
         """An application that does not start fails, although nothing was sampled."""
         return super().doubts() if self.names() else []
 
-    def _pod_probes(self) -> list[in_pod.PodLane]:
+    def _pod_probes(self) -> list[in_pod.PodProbe]:
         return [probe for probe in super()._pod_probes() if probe.own]

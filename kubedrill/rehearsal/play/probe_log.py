@@ -30,7 +30,7 @@ def _read_end(lab: Lab) -> str:
 
 def read_newest(lab: Lab) -> dict[str, list[Sample]]:
     """Return the newest samples by probe, in the order of their ends. Times are the node's."""
-    probes = in_pod.parse(_read_end(lab).splitlines(keepends=True), 0.0).lanes
+    probes = in_pod.parse(_read_end(lab).splitlines(keepends=True), 0.0).probes
     return {probe: sorted(probes[probe], key=lambda sample: sample.end) for probe in probes}
 
 

@@ -14,7 +14,7 @@ from kubedrill.kube.client import ApiUnavailable, Kube
 from kubedrill.probes.base import Answered, Probe
 from kubedrill.probes.sampler import RunPace, Sampler
 from kubedrill.rehearsal.evidence import TableRow
-from kubedrill.results.run import Lane, Sample
+from kubedrill.results.run import ProbeInfo, Sample
 from kubedrill.scenario.lab import Lab
 
 # Seconds between two looks at a workload. A kubelet checks readiness once a second at most.
@@ -28,7 +28,7 @@ class BrokenSource(Inconclusive):
 class SampleSource(Protocol):
     """What samples one row while events are played."""
 
-    probe: Lane
+    probe: ProbeInfo
 
     def is_failing(self) -> bool:
         """Return whether the next event has to wait for this row."""
@@ -42,8 +42,8 @@ class SampleSource(Protocol):
 class _HasReadyPod(Probe):
     """Reads from the API whether a workload has a ready pod."""
 
-    def __init__(self, probe: Lane, api: Kube, workload: Workload) -> None:
-        self.lane = probe
+    def __init__(self, probe: ProbeInfo, api: Kube, workload: Workload) -> None:
+        self.probe_info = probe
         self._api = api
         self._name = workload.name
         self._path = f"/apis/apps/v1/namespaces/{workload.namespace}/{workload.kind.lower()}s"
@@ -63,7 +63,7 @@ class _ReadyPods:
 
     def __init__(self, sampler: Sampler) -> None:
         self._sampler = sampler
-        self.probe = sampler.lane
+        self.probe = sampler.probe_info
 
     def is_failing(self) -> bool:
         """Each wait looks at the workloads itself."""
@@ -82,7 +82,7 @@ class _ReadyPods:
 def watch_ready_pods(lab: Lab, row: TableRow, workload: Workload) -> Iterator[SampleSource]:
     """Sample for the time of a block whether a workload has a ready pod."""
     interval = _INTERVAL * lab.cluster.slow
-    description = Lane(row.lane, f"{row.name}: a pod is ready", interval, "service", "new")
+    description = ProbeInfo(row.lane, f"{row.name}: a pod is ready", interval, "service", "new")
     probe = _HasReadyPod(description, lab.api, workload)
     sampler = Sampler(probe, RunPace(lab.now), timeout=lab.cluster.limit(2))
     sampler.start()

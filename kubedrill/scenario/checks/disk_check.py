@@ -11,7 +11,7 @@ from kubedrill.endpoints import causes
 from kubedrill.errors import TimedOut
 from kubedrill.faults import targets
 from kubedrill.faults.control_plane.slow_disk import SlowDisk
-from kubedrill.faults.model import Fault, LeftOut
+from kubedrill.faults.model import Fault, NotUndone
 from kubedrill.kube import client
 from kubedrill.kube.client import Kube
 from kubedrill.kube.components import etcd, etcd_metrics
@@ -93,7 +93,7 @@ class DiskCheck:
         lab.moments.pause()
         before = self._read(self.members)
         role = f"{delay} ms on {where}"
-        with lab.folded(""), lab.fault(*(faults if healed else map(LeftOut, faults)), role=role):
+        with lab.folded(""), lab.fault(*(faults if healed else map(NotUndone, faults)), role=role):
             first = self._read(members)
             with live_line.running(f"writes with {role}"):
                 write, unready = self._observe(lab.cluster.limit(_SECONDS) + _SYNCS * delay / 1000)

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from kubedrill.endpoints import causes
-from kubedrill.endpoints.causes import Harm, Observed
+from kubedrill.endpoints.causes import Harm, SlowFailover
 from kubedrill.endpoints.faults import CutLinks, StopApiServer
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.faults.model import Fault
@@ -241,7 +241,7 @@ class FailoverCheck:
             moves = [holder.start - start for holder in others if start <= holder.start < end]
             node = played.node.removeprefix(f"{lab.cluster.spec.name}-")
             failing = max(item.lasted for item in found)
-            seen = Observed(played.harm, node, failing, played.was_holder, min(moves, default=None))
+            seen = SlowFailover(played.harm, node, failing, played.was_holder, min(moves, default=None))
             explained = causes.explain(self._endpoint.layout, seen)
         failover = Failover(played.title, when, (), tuple(explained))
         return failovers.with_recoveries(failover, list(map(recoveries.as_measurement, found)))
@@ -255,7 +255,7 @@ class FailoverCheck:
             window = (undo.start, undo.end)
             if self._returns[number - 1]:
                 lab.probe_limits.require(probe, RequestLimit(RECOVERY_TIME, limit, window), when)
-            description, samples = lab.monitor.lane(probe), lab.monitor.samples()[probe]
+            description, samples = lab.monitor.find_probe(probe), lab.monitor.samples()[probe]
             found.append(failovers.measure_return(description, samples, window))
         known = causes.explain_reunion(self._endpoint.layout) if played.harm is Harm.CUT_OFF else []
         explained = tuple(known or [causes.UNKNOWN]) if self._was_slow(when) else ()

@@ -49,7 +49,7 @@ def blame_election(lab: Lab, timers: Timers) -> None:
 
 def blame_cluster(lab: Lab, since: float, reason: str) -> None:
     """Let a state that the drill has seen until now explain the failed requests of all Services, at any load."""
-    for probe in lab.monitor.lanes():
+    for probe in lab.monitor.list_probes():
         if probe.kind == "service":
             lab.probe_limits.of_probes.setdefault(probe.name, []).append(Explanation(since, lab.now(), reason))
 
@@ -68,12 +68,12 @@ def silent(lab: Lab) -> Callable[[float], CheckResult]:
 
 
 def await_answer(
-    lab: Lab, what: str, lanes: Collection[str], *, within: float, predicted: float | None = None, recent: float = 1
+    lab: Lab, what: str, probes: Collection[str], *, within: float, predicted: float | None = None, recent: float = 1
 ) -> None:
     """Wait until each of these probes had a good answer in the last second, or in another time."""
 
     def quiet() -> float:
-        return max(map(lab.monitor.silent_for, lanes))
+        return max(map(lab.monitor.silent_for, probes))
 
     def check(seconds: float) -> CheckResult:
         return seconds < recent, f"silent for {seconds:.1f} s"
@@ -83,7 +83,7 @@ def await_answer(
 
 def await_requests(lab: Lab) -> None:
     """Keep a fault in place until each probe has sent enough further requests to show that it has recovered."""
-    interval = max(lab.monitor.lane(name).interval for name in lab.monitor.names())
+    interval = max(lab.monitor.find_probe(name).interval for name in lab.monitor.names())
     lab.hold((CALM + 1) * interval / lab.cluster.slow + _OPEN)
 
 

@@ -15,7 +15,7 @@ from kubedrill.judge.outages import UNSEEN
 from kubedrill.judge.quorum import Explanation
 from kubedrill.judge.recoveries import Period
 from kubedrill.kube.client import ApiUnavailable
-from kubedrill.results.run import Lane, Window
+from kubedrill.results.run import ProbeInfo, Window
 from kubedrill.scenario.judging.member_stops import MemberStops
 from kubedrill.scenario.sampling import fault_effects
 
@@ -75,18 +75,18 @@ class ProbeLimits:
             counts_failures: word a limit of 0 s as a number of failed requests.
         """
         lab = self._lab
-        if not lab.has_lane(probe):
+        if not lab.has_probe(probe):
             return 0.0
         figures, samples, load = lab.figures(probe), lab.monitor.samples(), lab.host_load()
         sampling = requirements.describe_sampling(
-            lab.monitor.lane(probe),
+            lab.monitor.find_probe(probe),
             figures,
             unseen=UNSEEN * lab.cluster.slow,
             in_a_row=in_a_row,
             linger=self.linger if probe in _OF_HELLO else 0,
             first_fault=min((start for start, _ in lab.windows()), default=math.inf),
             load=load,
-            explained=self._list_explanations(lab.monitor.lane(probe)),
+            explained=self._list_explanations(lab.monitor.find_probe(probe)),
             api_stalls=limits.list_api_stalls(samples, load),
         )
         requirement = requirements.of_requests(limit, figures, samples[probe], sampling, when)
@@ -101,10 +101,10 @@ class ProbeLimits:
         period = self._list_periods()[-1 if of_undo else -2]
         window = (period.start, min(period.end, lab.now()))
         limit = RequestLimit(RECOVERY_TIME, at_most, window, None if of_undo else period.in_place)
-        sampling = limits.Sampling(lab.monitor.lane(probe), lab.now(), load=lab.host_load())
+        sampling = limits.Sampling(lab.monitor.find_probe(probe), lab.now(), load=lab.host_load())
         return limits.judge_limit(limit, lab.monitor.samples_so_far(probe), sampling)
 
-    def _list_explanations(self, probe: Lane) -> list[Explanation]:
+    def _list_explanations(self, probe: ProbeInfo) -> list[Explanation]:
         """Return the times in which the state of the cluster made a probe's requests fail."""
         stops, without_pod = self.member_stops.stops, self._lab.services.times_without_pod(probe.name)
         found = [Explanation(*time, _EVERY_POD) for time in without_pod]
@@ -119,7 +119,7 @@ class ProbeLimits:
 
     def require_recovery(self, probe: str, at_most: float, between: Window | None = None, when: str = "") -> float:
         """Do what `Lab.require_recovery` says."""
-        if not self._lab.has_lane(probe):
+        if not self._lab.has_probe(probe):
             return 0.0
         start, end = between or (0, math.inf)
         periods = recoveries.list_sampled(self._list_periods(), min(end, self._lab.figures(probe).until or end))

@@ -24,7 +24,7 @@ from kubedrill.judge.writes import WritesCheck, lost_writes
 from kubedrill.probes.write import ledger, load_found
 from kubedrill.results import linearizability, porcupine, run
 from kubedrill.results.linearizability import Judgement
-from kubedrill.results.run import OWN, Lane, LaneFigures, Requirement, Restored, Run, Sample
+from kubedrill.results.run import OWN, ProbeFigures, ProbeInfo, Requirement, Restored, Run, Sample
 
 # What a run has recorded of its host. Runs of b2230a5d and older lack this file.
 LOAD = "load.json"
@@ -110,9 +110,9 @@ def recalculate(saved: Run, samples: Mapping[str, Sequence[Sample]], directory: 
 class SavedEvidence:
     """All that the judge had while a run went on. The mappings are by probe."""
 
-    probes: Mapping[str, Lane]
+    probes: Mapping[str, ProbeInfo]
     samples: Mapping[str, Sequence[Sample]]
-    figures: Mapping[str, LaneFigures]
+    figures: Mapping[str, ProbeFigures]
     load: HostLoad
     first_fault: float
     check_writes: Callable[[Restored | None], WritesCheck]
@@ -143,7 +143,7 @@ class SavedEvidence:
 
 def judge_history_again(
     old: Requirement,
-    figures: Mapping[str, LaneFigures],
+    figures: Mapping[str, ProbeFigures],
     check_writes: Callable[[Restored | None], WritesCheck],
     check_order: Callable[[Restored | None], Judgement],
 ) -> Requirement:
@@ -156,7 +156,7 @@ def judge_history_again(
     return rules.linearizable(check_order(restored), restored) if old.kind == "linearizable" else old
 
 
-def keep_excuse(old: Requirement, new: Requirement, figures: LaneFigures) -> Requirement:
+def keep_excuse(old: Requirement, new: Requirement, figures: ProbeFigures) -> Requirement:
     """Return a new requirement with the old one's excuse, if that does not follow from the samples."""
     doubt = old.found.get("doubt", "")
     # Older versions let busy cores excuse a Service that refused connections.

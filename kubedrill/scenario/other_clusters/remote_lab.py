@@ -21,7 +21,7 @@ from kubedrill.remote import hand, objects, rights
 from kubedrill.remote.cluster import ForeignCluster
 from kubedrill.remote.doctor import list_nodes
 from kubedrill.remote.faults import SilenceNode, for_shared_cluster
-from kubedrill.remote.node import RemoteComputers, RemoteNode
+from kubedrill.remote.node import RemoteNode, RemoteNodes
 from kubedrill.remote.objects import OWNER, adapted
 from kubedrill.remote.safeguards import needed, refusals
 from kubedrill.remote.switch import SelfHealing
@@ -54,8 +54,8 @@ class RemoteLab(Lab):
         super().__init__(cluster, *parts, **named)
         self._foreign, self._limit, self._told = cluster, limit, False
         spared = refusals(list_nodes(cluster.login.kubectl)) if cluster.on_nodes else None
-        self.computers = RemoteComputers.of(cluster, spared)
-        self._journal = SelfHealing(self._journal, self.computers)
+        self.cluster_nodes = RemoteNodes.of(cluster, spared)
+        self._journal = SelfHealing(self._journal, self.cluster_nodes)
         # The API may be far away.
         self.api = Kube(cluster.admin_conf(), timeout=10)
 
@@ -65,7 +65,7 @@ class RemoteLab(Lab):
 
     def _breakable(self) -> list[Node]:
         workers = [node.name for node in super().workers()]
-        return [node for node in self.computers.nodes if isinstance(node, RemoteNode) and node.name in workers]
+        return [node for node in self.cluster_nodes.nodes if isinstance(node, RemoteNode) and node.name in workers]
 
     def kubectl(self, *arguments: str, stdin: str | None = None, check: bool = True, timeout: float = 90) -> Result:
         """Run the user's kubectl on this host.
@@ -144,9 +144,9 @@ class RemoteLab(Lab):
         """Return the name of the cluster's context in the user's kubeconfig."""
         return self._foreign.login.context
 
-    def has_lane(self, name: str) -> bool:
+    def has_probe(self, name: str) -> bool:
         """Return whether a probe is sampled here. If not, the report says so."""
-        there = name in [probe.name for probe in self.monitor.lanes()]
+        there = name in [probe.name for probe in self.monitor.list_probes()]
         if not there:
             self.fact(f"not measured on this cluster: {name}", "it needs the addresses of nodes")
         return there

@@ -74,7 +74,7 @@ class RemoteMonitor(Monitor):
     def _apply(self, objects: Sequence[dict[str, Any]]) -> None:
         self._kubectl("apply", "-f", "-", stdin=to_yaml([adapted(item, self._foreign) for item in objects]))
 
-    def _with_secret(self, probes: list[in_pod.PodLane]) -> list[in_pod.PodLane]:
+    def _with_secret(self, probes: list[in_pod.PodProbe]) -> list[in_pod.PodProbe]:
         """Create the Secret that probes need. If the user may not, return probes that do without it."""
         try:
             if secret := in_pod.secret(probes):
@@ -128,7 +128,7 @@ class RemoteMonitor(Monitor):
         return "" if said.status else said.stdout
 
 
-def _deployment(probes: Sequence[in_pod.PodLane], timeout: float) -> dict[str, Any]:
+def _deployment(probes: Sequence[in_pod.PodProbe], timeout: float) -> dict[str, Any]:
     """Return the pods that sample. A drain moves them, because a controller replaces them."""
     labels = {"app": LABEL}
     spread = {

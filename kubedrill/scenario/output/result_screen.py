@@ -11,7 +11,7 @@ from kubedrill.judge import controllers, failovers, load
 from kubedrill.judge.limits import RECOVERY_TIME
 from kubedrill.judge.words import readings, sentences
 from kubedrill.judge.words import requirement_sentences as words
-from kubedrill.results.run import LaneFigures, Requirement, Run
+from kubedrill.results.run import ProbeFigures, Requirement, Run
 from kubedrill.scenario.user_services.watched import overlap
 from kubedrill.terminal.console import Console, several
 from kubedrill.terminal.terminal_text import printable
@@ -104,7 +104,7 @@ def _show_probes(run: Run, console: Console) -> None:
         console.line(f"No request failed on kubedrill's {probes}.")
 
 
-def _rows(run: Run, figures: LaneFigures) -> list[tuple[str, ...]]:
+def _rows(run: Run, figures: ProbeFigures) -> list[tuple[str, ...]]:
     """Return a probe's row for the whole run, and rows for the parts that have a limit."""
     limits = [requirement for requirement in run.requirements if requirement.rule.get("lane") == figures.lane]
     of_whole_run = [words.allowed(requirement) for requirement in limits if not requirement.rule.get("between")]
@@ -128,7 +128,7 @@ def _rows(run: Run, figures: LaneFigures) -> list[tuple[str, ...]]:
     return [whole, *(_part(run, figures, of_part) for of_part in list(by_part.values())[:_PARTS])]
 
 
-def _part(run: Run, figures: LaneFigures, limits: Sequence[Requirement]) -> tuple[str, ...]:
+def _part(run: Run, figures: ProbeFigures, limits: Sequence[Requirement]) -> tuple[str, ...]:
     """Return the row of a part of the run. The limit on its outage comes first."""
     limits = sorted(limits, key=lambda requirement: requirement.kind)
     first, between = limits[0], limits[0].rule["between"]
@@ -143,14 +143,14 @@ def _part(run: Run, figures: LaneFigures, limits: Sequence[Requirement]) -> tupl
     return f" {words.when(first)}", _outage(figures, windows), recovery, str(failed), allowed
 
 
-def _outage(figures: LaneFigures, windows: Sequence[tuple[float, float]]) -> str:
+def _outage(figures: ProbeFigures, windows: Sequence[tuple[float, float]]) -> str:
     start, end = max(windows, key=lambda window: window[1] - window[0], default=(0, 0))
     if start == end:
         return "none"
     return f"{'over ' if figures.is_unfinished(end) else ''}{words.seconds(end - start)}"
 
 
-def _all_figures(figures: LaneFigures) -> tuple[str, ...]:
+def _all_figures(figures: ProbeFigures) -> tuple[str, ...]:
     return (
         figures.lane,
         str(figures.samples),

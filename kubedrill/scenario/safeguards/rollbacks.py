@@ -9,7 +9,7 @@ from typing import NamedTuple, Protocol, TypeVar
 from kubedrill.clusters.data import node_files
 from kubedrill.errors import KubedrillError
 from kubedrill.faults.control_plane.etcd import EtcdSnapshot, LoseQuorum
-from kubedrill.faults.model import ClusterUndo, Fault, LeftOut, PutBack
+from kubedrill.faults.model import ClusterUndo, Fault, NotUndone, PutBack
 from kubedrill.kube import inventory
 from kubedrill.kube.client import Kube
 from kubedrill.kube.components import storage
@@ -69,7 +69,7 @@ class Rollbacks:
 
     def prepare(self, fault: Fault) -> None:
         """Record the user's objects if the next fault saves or restores etcd."""
-        if isinstance(fault, LeftOut):
+        if isinstance(fault, NotUndone):
             fault = fault.fault
         self.require_consent(fault)
         if self._lab.shared:  # such a cluster refuses these faults

@@ -20,7 +20,7 @@ from kubedrill.scenario.measure import duration
 from kubedrill.system import endings
 
 # Short names of probes.
-LANES = {"api": "api-read", "write": "api-write", "watch": "watch", "service": "pod-service", "dns": "pod-dns"}
+PROBES = {"api": "api-read", "write": "api-write", "watch": "watch", "service": "pod-service", "dns": "pod-dns"}
 _EVERY = 0.2
 
 
@@ -31,7 +31,7 @@ class Limit:
     With a `kind`, `seconds` is the limit of such a `RequestLimit` instead.
     """
 
-    lane: str
+    probe_name: str
     seconds: float
     kind: str = ""
 
@@ -66,11 +66,11 @@ class Limit:
         meant = [service for service in services if service.text == name] or [
             service for service in services if service.is_called(name)
         ]
-        own = [service.lane for service in meant]
+        own = [service.probe_name for service in meant]
         if len(own) > 1:
             raise InvalidSpec(f"'{shown(name)}' may mean several services", todo=["write it as in --service or --url"])
-        if not own and name not in LANES:
-            known = [*LANES, *(service.name for service in services)]
+        if not own and name not in PROBES:
+            known = [*PROBES, *(service.name for service in services)]
             raise InvalidSpec(
                 f"there is no probe '{shown(name)}'{nearest(shown(name), known)}",
                 evidence=[f"probes: {', '.join(known)}"],
@@ -79,7 +79,7 @@ class Limit:
                     "to sample a service of yours: --service shop/cart:8080/ready",
                 ],
             )
-        return cls(own[0] if own else LANES[name], duration(seconds.strip()))
+        return cls(own[0] if own else PROBES[name], duration(seconds.strip()))
 
     @contextlib.contextmanager
     def kept(self, silent_for: Callable[[str], float]) -> Iterator[None]:
@@ -95,7 +95,7 @@ class Limit:
 
         def look() -> None:
             while not over.wait(_EVERY):
-                if silent_for(self.lane) > self.seconds:
+                if silent_for(self.probe_name) > self.seconds:
                     hit.set()
                     # A signal to this thread would not end what the main thread waits for.
                     signal.pthread_kill(main, signal.SIGINT)
@@ -130,4 +130,4 @@ class Limit:
             signal.signal(signal.SIGINT, signal.SIG_DFL if before is None else before)
 
     def _broken(self) -> Unmet:
-        return Unmet(f"stopped: no response on {self.lane} for more than {self.seconds:g} s")
+        return Unmet(f"stopped: no response on {self.probe_name} for more than {self.seconds:g} s")

@@ -22,7 +22,7 @@ from kubedrill.judge.writes import WritesCheck, lost_writes
 from kubedrill.probes import api_from_pod, in_pod, manifest
 from kubedrill.probes.access import Access, access
 from kubedrill.probes.base import Probe
-from kubedrill.probes.cpu import Cores
+from kubedrill.probes.cpu import CpuProbe
 from kubedrill.probes.http import Link
 from kubedrill.probes.operations import Operations
 from kubedrill.probes.own_service import OwnService
@@ -33,9 +33,9 @@ from kubedrill.probes.write import ApiWrite, ledger, save_found
 from kubedrill.providers import speed
 from kubedrill.results import linearizability, porcupine
 from kubedrill.results.linearizability import Judgement
-from kubedrill.results.run import Lane, LaneFigures, Restored, Sample, write_samples
+from kubedrill.results.run import ProbeFigures, ProbeInfo, Restored, Sample, write_samples
 from kubedrill.scenario import workload
-from kubedrill.scenario.sampling import engine_cores, pod_time, service_lanes, wait_log
+from kubedrill.scenario.sampling import docker_cores, pod_time, service_probes, wait_log
 from kubedrill.scenario.sampling.trial import REST, SHORTEST, Trial, come_to_rest, interval
 from kubedrill.system import live_line
 from kubedrill.system.wait import until
@@ -109,7 +109,7 @@ class Monitor:
         self._doubts: list[str] = []
         self._lacking: list[str] = []
         self._off: list[tuple[float, float]] = []
-        self.cores = engine_cores.log_of(cluster, now)
+        self.cores = docker_cores.log_of(cluster, now)
         self.waits = wait_log.WaitLog((), now)
         self._noting: Sampler | None = None
 
@@ -117,14 +117,14 @@ class Monitor:
         """Return the names of the probes that this process samples. The pod's probes are known only at the end."""
         return list(self._samplers)
 
-    def lanes(self) -> list[Lane]:
+    def list_probes(self) -> list[ProbeInfo]:
         """Return all probes, in the order of the report."""
-        asked = [replace(sampler.lane, ended=self._ended.get(name)) for name, sampler in self._samplers.items()]
-        return asked + [probe.lane for probe in self._pod_probes()]
+        asked = [replace(sampler.probe_info, ended=self._ended.get(name)) for name, sampler in self._samplers.items()]
+        return asked + [probe.probe_info for probe in self._pod_probes()]
 
-    def lane(self, name: str) -> Lane:
+    def find_probe(self, name: str) -> ProbeInfo:
         """Return a probe by its name."""
-        return next(probe for probe in self.lanes() if probe.name == name)
+        return next(probe for probe in self.list_probes() if probe.name == name)
 
     def start(self, inside: str, every: float = INTERVAL) -> str:
         """Create the objects that the probes need in the cluster, and start sampling.
@@ -146,11 +146,11 @@ class Monitor:
         self.waits = wait_log.of_containers(self._containers(), self._now)
         self.waits.start()
         why = self._fit(way, every)
-        pod = service_lanes.pod(POD, inside, self._pod_probes(), self._timeout, self.comfort) if inside else ""
-        self._create(service_lanes.as_daemon_set(pod, [inside, self.standby_node]) if self.standby_node else pod)
+        pod = service_probes.pod(POD, inside, self._pod_probes(), self._timeout, self.comfort) if inside else ""
+        self._create(service_probes.as_daemon_set(pod, [inside, self.standby_node]) if self.standby_node else pod)
         for probe in self._probes(way, self._run):
             self._sampler(probe)
-        self._noting = Sampler(Cores(self.cores), RunPace(self._now))
+        self._noting = Sampler(CpuProbe(self.cores), RunPace(self._now))
         self._noting.start()
         # Start the probes one after another: simultaneous requests would wait for each other.
         for number, sampler in enumerate(self._samplers.values()):
@@ -184,7 +184,7 @@ class Monitor:
                 load = wait_log.read_load(self.cores, self.waits, slowdown=1)
                 raise Inconclusive(why, load.excuse((began, self._now()))) from error
             # A probe with kept connections or slow requests sends fewer of them, and costs little.
-            intervals = [pod_probe.lane.interval for pod_probe in self._pod_probes()]
+            intervals = [pod_probe.probe_info.interval for pod_probe in self._pod_probes()]
             probe_count = len(trial.probes) + sum(seconds <= self._interval for seconds in intervals)
         # Limits on outages are not stretched, so a dense probe stays dense as far as nodes bear that.
         self._wanted = every * (slow / speed.patience(slow))
@@ -205,7 +205,7 @@ class Monitor:
 
     def add(self, name: str, title: str, server: str) -> None:
         """Start to sample one more way to the API: reads, each over a new connection."""
-        probe = Lane(name, title, self._interval, "read", "new")
+        probe = ProbeInfo(name, title, self._interval, "read", "new")
         way = access(self._cluster.admin_conf())
         lists = self._writer.lists() if self._writer else ()
         self._sampler(ApiRead(probe, way.endpoint(server), lists, self._history)).start()
@@ -214,7 +214,7 @@ class Monitor:
         """Start to sample whether these URLs, or else the API's endpoint, lead to an API server."""
         way = access(self._cluster.admin_conf())
         endpoints = [way.endpoint(server) for server in servers] or [way.endpoint()]
-        self._sampler(ApiPing(Lane(name, title, self._interval, "read", "new"), endpoints)).start()
+        self._sampler(ApiPing(ProbeInfo(name, title, self._interval, "read", "new"), endpoints)).start()
 
     def end(self, name: str) -> None:
         """End a probe before the others, because its target is about to disappear.
@@ -226,9 +226,9 @@ class Monitor:
             self._early[name] = self._samplers[name].stop()
 
     def _sampler(self, probe: Probe) -> Sampler:
-        file = self._directory / "samples" / f"{probe.lane.name}.jsonl"
+        file = self._directory / "samples" / f"{probe.probe_info.name}.jsonl"
         made = Sampler(probe, RunPace(self._now), file, timeout=self._timeout)
-        self._samplers[probe.lane.name] = made
+        self._samplers[probe.probe_info.name] = made
         return made
 
     def stop(self) -> None:
@@ -282,17 +282,17 @@ class Monitor:
         in_pods = self.heard() if any(service.inside for service in self.own) else []
         failing = []
         for service in self.own:
-            samples = [sample for pod in in_pods for sample in pod.lanes.get(service.lane, ())]
-            if service.lane in self._samplers:
-                samples = list(self._samplers[service.lane].samples())
+            samples = [sample for pod in in_pods for sample in pod.probes.get(service.probe_name, ())]
+            if service.probe_name in self._samplers:
+                samples = list(self._samplers[service.probe_name].samples())
             has_worked = any(sample.outcome == "ok" for sample in samples)
-            if has_worked and not self._ends_calmly(service.lane, sorted(samples, key=lambda sample: sample.end)):
-                failing.append(service.lane)
+            if has_worked and not self._ends_calmly(service.probe_name, sorted(samples, key=lambda sample: sample.end)):
+                failing.append(service.probe_name)
         return failing
 
     def _ends_calmly(self, name: str, samples: Sequence[Sample]) -> bool:
         # Requests that were sent between the newest good ones may still time out.
-        count = CALM + 1 + round(2 * self._timeout / self.lane(name).interval)
+        count = CALM + 1 + round(2 * self._timeout / self.find_probe(name).interval)
         return all(sample.outcome == "ok" for sample in samples[-count:])
 
     def use_connection(self, name: str, link: Link) -> None:
@@ -338,9 +338,9 @@ class Monitor:
             times = [written for lines in logs for written, _ in in_pod.moments(lines)]
             return max(times, default=0) - min(times, default=0)
 
-        self._create(service_lanes.pod(SECOND_POD, node, self._pod_probes(), self._timeout, self.comfort))
+        self._create(service_probes.pod(SECOND_POD, node, self._pod_probes(), self._timeout, self.comfort))
         limit, what = self._cluster.limit(90), f"samples of a pod on {node}"
-        until(count_seconds, lambda seconds: seconds > service_lanes.ADMITTED, within=limit, every=1, what=what)
+        until(count_seconds, lambda seconds: seconds > service_probes.ADMITTED, within=limit, every=1, what=what)
         handover = self._now()
         until(self._now, lambda now: now > handover + 2 * self._timeout, within=limit, what="the end of open requests")
         self._of_first_pod = self._read_pod()
@@ -360,7 +360,7 @@ class Monitor:
         """Return the finished requests of a probe while sampling goes on."""
         return self._samplers[name].samples()
 
-    def figures(self, name: str, faults: Sequence[tuple[float, float]]) -> LaneFigures:
+    def figures(self, name: str, faults: Sequence[tuple[float, float]]) -> ProbeFigures:
         """Return the figures of a probe, calculated from its samples.
 
         Raises:
@@ -371,7 +371,7 @@ class Monitor:
             known = ", ".join(self._recordings)
             todo = f"name one of these: {known}" if known else "in the drill, call lab.verify() before requirements"
             raise KubedrillError(f"the probe {name} has no samples", todo=[todo])
-        return outages.figures(self.lane(name), recording.samples, faults, self._end, overhead=recording.overhead)
+        return outages.figures(self.find_probe(name), recording.samples, faults, self._end, overhead=recording.overhead)
 
     def writes_check(self, restored: Restored | None = None) -> WritesCheck:
         """Compare the acknowledged writes with those that were read back.
@@ -396,8 +396,8 @@ class Monitor:
         return [*self._doubts, *self._lacking] if self._recordings else ["nothing was sampled"]
 
     def _probes(self, way: Access, run: str) -> list[Probe]:
-        def api(name: str, title: str, kind: str = "read", connection: str = "new") -> Lane:
-            return Lane(name, title, self._interval, kind, connection)  # type: ignore[arg-type]
+        def api(name: str, title: str, kind: str = "read", connection: str = "new") -> ProbeInfo:
+            return ProbeInfo(name, title, self._interval, kind, connection)  # type: ignore[arg-type]
 
         self._history = Operations(self._now)
         self._writer = ApiWrite(api("api-write", "API write", "write"), way.endpoint(), run, history=self._history)
@@ -419,7 +419,7 @@ class Monitor:
                 recent=self._interval + 4 * INTERVAL * self._cluster.slow,
             ),
             *self._of_nodes(way, lists),
-            *service_lanes.own_probes(self.own, self._interval),
+            *service_probes.own_probes(self.own, self._interval),
         ]
 
     def _of_nodes(self, way: Access, lists: Sequence[str]) -> list[Probe]:
@@ -431,29 +431,29 @@ class Monitor:
         ]
         urls = [f"http://{host}:{self.node_port}/" for host in hosts]
         title = "Service from outside the cluster"
-        probe = Lane("service", title, self._hello_interval(), "service", "new")
+        probe = ProbeInfo("service", title, self._hello_interval(), "service", "new")
         probes: list[Probe] = [HttpService(probe, urls, self._cluster.proxy)]
         if self.address:
-            probe = Lane("address", "Service at its load balancer's address", self._interval, "service", "new")
+            probe = ProbeInfo("address", "Service at its load balancer's address", self._interval, "service", "new")
             host = f"[{self.address}]" if ":" in self.address else self.address
             probes.append(HttpService(probe, [f"http://{host}/"], self._cluster.proxy))
         if len(control_planes) > 1:
             for node in control_planes:
                 short = node.name.removeprefix(f"{self._cluster.spec.name}-control-plane-")
-                probe = Lane(f"cp-{short}", f"API of {node.name} itself", self._interval, "read", "new")
+                probe = ProbeInfo(f"cp-{short}", f"API of {node.name} itself", self._interval, "read", "new")
                 probes.append(ApiRead(probe, way.endpoint(f"https://{node.address}:6443"), lists, self._history))
         return probes
 
-    def _pod_probes(self) -> list[in_pod.PodLane]:
+    def _pod_probes(self) -> list[in_pod.PodProbe]:
         if not self._inside:
             return []
         of_api = api_from_pod.probes(self.api_servers, self._run, self._interval) if self.api_servers else []
         intervals, domain = (self._interval, self._hello_interval()), self._cluster.spec.domain
-        return of_api + service_lanes.pod_lanes(self.namespace, self.own, *intervals, domain)
+        return of_api + service_probes.pod_probes(self.namespace, self.own, *intervals, domain)
 
     def inside_names(self) -> list[str]:
         """Return the names of the probes that pods sample."""
-        return [probe.lane.name for probe in self._pod_probes()]
+        return [probe.probe_info.name for probe in self._pod_probes()]
 
     def _take_from_the_pod(self) -> list[str]:
         if set(self.inside_names()) <= set(self._recordings):
@@ -471,7 +471,7 @@ class Monitor:
         if not self.standby_node:
             return found
         tree = self._cluster.node(self.standby_node).read_tree(in_pod.LOGS)
-        return service_lanes.fill_gaps(found, self._place(self.standby_node, in_pod.process_logs(tree, self._pod)))
+        return service_probes.fill_gaps(found, self._place(self.standby_node, in_pod.process_logs(tree, self._pod)))
 
     def _place(self, node: str, logs: Sequence[list[str]]) -> list[in_pod.PodSamples]:
         shared = self._clock if self._cluster.shares_kernel else None
@@ -486,7 +486,7 @@ class Monitor:
         tail = self._cluster.node(self._inside).run(
             in_pod.tail_command(self._pod), show=False, timeout=self._cluster.limit(30)
         )
-        return dict(in_pod.parse(tail.stdout.splitlines(keepends=True), 0.0).lanes)
+        return dict(in_pod.parse(tail.stdout.splitlines(keepends=True), 0.0).probes)
 
     def heard(self) -> list[in_pod.PodSamples]:
         """Return what pods have sampled so far. Times are those of their nodes."""
@@ -496,14 +496,14 @@ class Monitor:
         """Keep the samples of pods that were sent while the run was sampled."""
         self._doubts += [f"{whose} logged: {line}" for pod in (*self._of_first_pod, *found) for line in pod.noise[:3]]
         for name in self.inside_names():
-            earlier = [sample for pod in self._of_first_pod for sample in service_lanes.of_pod(name, pod)]
-            heard = [sample for pod in found for sample in service_lanes.of_pod(name, pod)]
+            earlier = [sample for pod in self._of_first_pod for sample in service_probes.of_pod(name, pod)]
+            heard = [sample for pod in found for sample in service_probes.of_pod(name, pod)]
             samples = [sample for sample in earlier if 0 <= sample.start < self._handover]
             samples += [sample for sample in heard if self._handover <= sample.start <= self._end]
             mine = tuple(sorted(samples, key=lambda sample: sample.start))
             self._recordings[name] = Recording(mine, max((pod.overhead for pod in found), default=0.0), ())
             write_samples(mine, self._directory, name)
-        if not any(pod.lanes for pod in found):
+        if not any(pod.probes for pod in found):
             self._doubts.append(f"no pod has sampled{self._why_not()}")  # also for the next call, which reads nothing
 
     def _why_not(self) -> str:

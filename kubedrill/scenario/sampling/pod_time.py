@@ -10,14 +10,14 @@ from kubedrill.probes import in_pod
 from kubedrill.providers import node_clock
 from kubedrill.providers.base import Node
 
-Place = Callable[[float], float]
+ToRunTime = Callable[[float], float]
 # A line of a log may be written this many seconds after its sample ended. A greater difference is a step of the clock.
 _LATE = 1.0
 
 
 def placing(
     node: Node, shared: RunClock | None, now: Callable[[], float], started: float
-) -> Callable[[Sequence[str]], Place]:
+) -> Callable[[Sequence[str]], ToRunTime]:
     """Return a function of a probe's log on a node. It returns what turns the probe's times into seconds of the run.
 
     Args:
@@ -28,7 +28,7 @@ def placing(
         return lambda lines: shared.of_process(list(in_pod.moments(lines)) if shared.jumps() else ())
     ahead = node_clock.ahead(node, lambda: started + now()) if node.state() == "running" else 0.0
 
-    def place(lines: Sequence[str]) -> Place:
+    def place(lines: Sequence[str]) -> ToRunTime:
         # The probe read the node's clock when it began. The times of its last line tell how far it was set since then.
         last = deque(in_pod.moments(lines), maxlen=1)
         stepped = sum(written - told for written, told in last)

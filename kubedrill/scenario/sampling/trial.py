@@ -26,7 +26,7 @@ ANSWERED = 60
 _TRIES = 3
 
 
-def interval(cost: float, lanes: int, free: float) -> float:
+def interval(cost: float, probes: int, free: float) -> float:
     """Return the seconds between two requests of a probe.
 
     All probes together should take no more than SHARE of the free cores.
@@ -35,9 +35,9 @@ def interval(cost: float, lanes: int, free: float) -> float:
         cost: seconds of one core that a request takes.
         free: number of cores that nothing else uses.
     """
-    if cost * lanes >= LONGEST * SHARE * free:
+    if cost * probes >= LONGEST * SHARE * free:
         return LONGEST
-    return max(SHORTEST, math.ceil(20 * cost * lanes / (SHARE * free)) / 20)
+    return max(SHORTEST, math.ceil(20 * cost * probes / (SHARE * free)) / 20)
 
 
 @dataclass(frozen=True)
@@ -112,7 +112,7 @@ class Trial:
         """Send one request on each probe. Return the probes that did not succeed, with the reason."""
         silent = []
         for probe in self.probes:
-            began, name = self._clock.monotonic(), probe.lane.name
+            began, name = self._clock.monotonic(), probe.probe_info.name
             outcome, detail = probe.ask(self._timeout)
             took = self._clock.monotonic() - began
             if outcome == "ok":

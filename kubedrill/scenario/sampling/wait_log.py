@@ -12,7 +12,7 @@ from pathlib import Path
 
 from kubedrill.host.cpu import CpuLog
 from kubedrill.judge.load import HostLoad, LoadLog
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 
 CGROUPS = Path("/sys/fs/cgroup")
 # Where Docker has the cgroup of a container: with cgroup v2, and beside v1.
@@ -120,6 +120,6 @@ def find_files(container_ids: Sequence[str], cgroups: Path = CGROUPS) -> list[Pa
 
 def of_containers(names: Sequence[str], now: Callable[[], float]) -> WaitLog:
     """Return a log for some containers of Docker."""
-    container_ids = [Engine().inspect_container(name)["Id"] for name in names]
+    container_ids = [Docker().inspect_container(name)["Id"] for name in names]
     limit_files = find_limit_files(Path("/proc/self/cgroup").read_text()) if names else []
     return WaitLog(find_files(container_ids), now, limit_files)

@@ -18,7 +18,7 @@ from kubedrill.judge.verdict import Inconclusive, Unmet
 from kubedrill.kube.objects import Object
 from kubedrill.probes import own_service
 from kubedrill.probes.own_service import OwnService
-from kubedrill.results.run import LaneFigures, Requirement, Sample
+from kubedrill.results.run import ProbeFigures, Requirement, Sample
 from kubedrill.scenario.judging.probe_limits import ProbeLimits
 from kubedrill.scenario.observer import Observer
 from kubedrill.scenario.sampling.monitor import Monitor
@@ -45,7 +45,7 @@ class RunRecorder(Observer, Protocol):
 
     def context(self) -> str: ...
 
-    def figures(self, lane: str) -> LaneFigures: ...
+    def figures(self, probe: str) -> ProbeFigures: ...
 
     def note(self, text: str) -> None: ...
 
@@ -94,7 +94,7 @@ class Services:
         else:
             own_service.require_good(service)
         self._lab.monitor.own.append(service)
-        return service.lane
+        return service.probe_name
 
     def _service(self, namespace: str, name: str) -> Object | None:
         """Return a Service; None if the user may not read it."""
@@ -130,7 +130,7 @@ class Services:
             never = len(samples) >= FEWEST and not any(sample.outcome == "ok" for sample in samples)
             if never and probe in self._lab.monitor.inside_names() and self._diagnose(probe, samples[-1]).down:
                 self._lab.add_requirement(
-                    Requirement(f"{self._lab.monitor.lane(probe).title}: a pod is ready", "never", False)
+                    Requirement(f"{self._lab.monitor.find_probe(probe).title}: a pod is ready", "never", False)
                 )
 
     def require_limit(self, probe: str, at_most: float, kind: str = "") -> None:
@@ -174,7 +174,7 @@ class Services:
                     todo=["write the new image: invoke build --image probe.tar", "then load it: invoke load probe.tar"],
                 )
             heard = {
-                service.lane: [sample for pod in found for sample in pod.lanes.get(service.lane, ())]
+                service.probe_name: [sample for pod in found for sample in pod.probes.get(service.probe_name, ())]
                 for service in services
             }
             return {
@@ -191,9 +191,9 @@ class Services:
         except TimedOut:
             probes = self._lab.read(silent)
         found = {
-            service.name: self._diagnose(service.lane, probes[service.lane][-1])
+            service.name: self._diagnose(service.probe_name, probes[service.probe_name][-1])
             for service in services
-            if probes.get(service.lane)
+            if probes.get(service.probe_name)
         }
         if found:
             error = Unmet if any(diagnosis.down for diagnosis in found.values()) else Inconclusive
@@ -204,7 +204,7 @@ class Services:
         if probe in self._diagnoses:
             return self._diagnoses[probe]
         search = Diagnoser(self._lab.api, self._lab.context())
-        if service := next((service for service in self._lab.monitor.own if service.lane == probe), None):
+        if service := next((service for service in self._lab.monitor.own if service.probe_name == probe), None):
             there = self.watched.found(probe)
             name, found = service.name, search.of_service(there, own_service.port(service, there), newest.detail)
         elif probe == "pod-service":

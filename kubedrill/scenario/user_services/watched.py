@@ -69,7 +69,7 @@ class Watched:
 
     def add(self, service: OwnService, found: Object | None) -> None:
         """Add a Service with its object; None if the user may not read it."""
-        self._seen[service.lane] = _ServicePods(service, found)
+        self._seen[service.probe_name] = _ServicePods(service, found)
 
     def found(self, probe: str) -> Object | None:
         """Return the Service object of a probe; None if the user may not read it."""

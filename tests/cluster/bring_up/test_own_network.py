@@ -20,7 +20,7 @@ from kubedrill.clusters.membership import scaling
 from kubedrill.errors import MissingPrerequisite
 from kubedrill.host.go import go_toolchain
 from kubedrill.images.compiled import components
-from kubedrill.images.compiled.components import Component
+from kubedrill.images.compiled.components import GoComponent
 from kubedrill.images.formats import oci
 from kubedrill.images.nodes import node_image, rootfs, store
 from kubedrill.scenario.pool import Pool
@@ -41,7 +41,7 @@ def manifest(lab: Cluster, place: Platform, tmp_path_factory: pytest.TempPathFac
     folder, source = tmp_path_factory.mktemp("flannel"), components.load("flannel")
     argv, env = go_toolchain.go_command()
     for tool in (
-        Component("flannel", Path(__file__).parent / "flannel", ("tool",), "", "", (), False, ()),
+        GoComponent("flannel", Path(__file__).parent / "flannel", ("tool",), "", "", (), False, ()),
         replace(source, packages=(f"{_MODULE}/cmd/install_conf",), cgo=False),
     ):
         shell.run(tool.command(argv, folder), cwd=tool.folder, env={**env, "CGO_ENABLED": "0"}, timeout=600)

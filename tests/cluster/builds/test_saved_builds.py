@@ -25,7 +25,7 @@ from kubedrill.images.formats import oci, push
 from kubedrill.images.nodes import store
 from kubedrill.images.saved import loaded, loading, saved_build, saved_location, saving
 from kubedrill.images.saved.saved_location import BuildFile, InRegistry
-from kubedrill.providers.docker.engine import BUILDER, Engine
+from kubedrill.providers.docker.docker_client import BUILDER, Docker
 from kubedrill.providers.files import tar_of
 from kubedrill.system import paths, shell
 from kubedrill.system.wait import until
@@ -47,7 +47,7 @@ LIST_FILES = "tar --create --file /listing.tar --sort=name --xattrs --xattrs-inc
 
 
 @pytest.fixture(scope="module")
-def engine(place: Platform) -> Engine:
+def engine(place: Platform) -> Docker:
     return place.engine
 
 
@@ -72,7 +72,7 @@ def registry(programs: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterat
         os.kill(daemon.pid, signal.SIGTERM)
 
 
-def in_store(engine: Engine, image: str, volume: str, script: str, given: bytes = b"", fetch: str = "") -> bytes:
+def in_store(engine: Docker, image: str, volume: str, script: str, given: bytes = b"", fetch: str = "") -> bytes:
     """Run a script in a volume, and return a tar of `fetch`. Only root may enter Docker's own directory.
 
     Args:
@@ -130,7 +130,7 @@ def tiny(place: Platform, tmp_path_factory: pytest.TempPathFactory) -> Iterator[
 
 
 @pytest.fixture(autouse=True)
-def _empty_cache(engine: Engine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+def _empty_cache(engine: Docker, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     """Each test is a user who has nothing. What the user has loaded is removed afterwards."""
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     monkeypatch.setattr(saving, "_compiled", dict)
@@ -140,18 +140,18 @@ def _empty_cache(engine: Engine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
         engine.remove_image(one.built().node_image)
 
 
-def save(engine: Engine, built: Built, target: str, *, overwrite: bool = False) -> str:
+def save(engine: Docker, built: Built, target: str, *, overwrite: bool = False) -> str:
     location = saved_location.to_save(target, versions.DEFAULT)
     saving.require_free(engine, location, overwrite=overwrite)
     return saving.save(engine, built, location, print, overwrite=overwrite)[0]
 
 
-def load(engine: Engine, origin: str, say: Callable[[str], None] = print) -> Built:
+def load(engine: Docker, origin: str, say: Callable[[str], None] = print) -> Built:
     location = saved_location.to_load(origin, versions.DEFAULT)
     return loaded.built_of(loading.load(engine, location, versions.DEFAULT, say))
 
 
-def listing(engine: Engine, built: Built) -> dict[str, tuple[object, dict[str, str], bytes]]:
+def listing(engine: Docker, built: Built) -> dict[str, tuple[object, dict[str, str], bytes]]:
     """Return the kind and owner, the extended attributes and the content of each file in a store."""
     fetched = in_store(engine, built.node_image, built.store.volume, LIST_FILES, fetch="/listing.tar")
     with tarfile.open(fileobj=io.BytesIO(fetched)) as outer:
@@ -165,12 +165,12 @@ def listing(engine: Engine, built: Built) -> dict[str, tuple[object, dict[str, s
     return found
 
 
-def images_of(engine: Engine, registry: str) -> list[str]:
+def images_of(engine: Docker, registry: str) -> list[str]:
     names = [name for one in engine.images() for name in (*(one["RepoTags"] or ()), *(one["RepoDigests"] or ()))]
     return sorted(name for name in names if name.startswith(registry))
 
 
-def test_a_file_keeps_the_store_as_it_is_and_no_secret(engine: Engine, tiny: Built, tmp_path: Path) -> None:
+def test_a_file_keeps_the_store_as_it_is_and_no_secret(engine: Docker, tiny: Built, tmp_path: Path) -> None:
     exact = save(engine, tiny, str(tmp_path / "build.tar"))
     assert exact.endswith(shell.run(["sha256sum", str(tmp_path / "build.tar")]).stdout.split()[0])
     got = load(engine, exact)
@@ -191,7 +191,7 @@ def test_a_file_keeps_the_store_as_it_is_and_no_secret(engine: Engine, tiny: Bui
     assert SECRET not in everything + inspected
 
 
-def test_a_store_with_the_login_of_a_mirror_is_not_saved(engine: Engine, tiny: Built, tmp_path: Path) -> None:
+def test_a_store_with_the_login_of_a_mirror_is_not_saved(engine: Docker, tiny: Built, tmp_path: Path) -> None:
     hosts = f'server = "https://me:{SECRET}@mirror.example/v2"'
     in_store(engine, tiny.node_image, tiny.store.volume, f"mkdir certs.d; echo '{hosts}' >certs.d/hosts.toml")
     try:
@@ -203,7 +203,7 @@ def test_a_store_with_the_login_of_a_mirror_is_not_saved(engine: Engine, tiny: B
     assert [path.name for path in tmp_path.iterdir()] == ["cache"]
 
 
-def test_two_loads_at_once_and_one_while_a_node_uses_the_store(engine: Engine, tiny: Built, tmp_path: Path) -> None:
+def test_two_loads_at_once_and_one_while_a_node_uses_the_store(engine: Docker, tiny: Built, tmp_path: Path) -> None:
     exact = save(engine, tiny, str(tmp_path / "build.tar"))
     command = [sys.executable, "-m", "kubedrill", "build", "--load", exact]
     with ThreadPoolExecutor() as pool:
@@ -219,7 +219,7 @@ def test_two_loads_at_once_and_one_while_a_node_uses_the_store(engine: Engine, t
 
 
 def test_an_interrupted_load_is_not_found_and_can_be_repeated(
-    engine: Engine, tiny: Built, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    engine: Docker, tiny: Built, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     exact = save(engine, tiny, str(tmp_path / "build.tar"))
     left = []
@@ -228,7 +228,7 @@ def test_an_interrupted_load_is_not_found_and_can_be_repeated(
         """Leave a container and half a store, as kill -9 does."""
         label = ["--label", f"{BUILDER}=load"]
         left.append(shell.run(["docker", "create", *label, "--volume", *host["binds"], image]).stdout.strip())
-        in_store(Engine(), image, host["binds"][0].partition(":")[0], ">half")
+        in_store(Docker(), image, host["binds"][0].partition(":")[0], ">half")
         raise KeyboardInterrupt
 
     with monkeypatch.context() as patch:
@@ -243,7 +243,7 @@ def test_an_interrupted_load_is_not_found_and_can_be_repeated(
     assert loaded.find(engine, versions.DEFAULT) is None
 
 
-def test_through_a_registry(engine: Engine, tiny: Built, registry: str) -> None:
+def test_through_a_registry(engine: Docker, tiny: Built, registry: str) -> None:
     address = f"oci://{registry}/course/builds"
     with pytest.raises(NotFound, match="the registry has no"):
         load(engine, address)
@@ -259,7 +259,7 @@ def test_through_a_registry(engine: Engine, tiny: Built, registry: str) -> None:
     assert images_of(engine, registry) == []
 
 
-def test_images_of_the_user_stay(engine: Engine, tiny: Built, registry: str, tmp_path: Path) -> None:
+def test_images_of_the_user_stay(engine: Docker, tiny: Built, registry: str, tmp_path: Path) -> None:
     name = f"{registry}/shop:1"
     (tmp_path / "other.tar").write_bytes(tar_of({"file": (b"other", 0o644)}))
     engine.import_configured(tmp_path / "other.tar", name, [])
@@ -277,12 +277,12 @@ def test_images_of_the_user_stay(engine: Engine, tiny: Built, registry: str, tmp
         engine.remove_image(name)
 
 
-def test_a_registry_that_is_down_is_named_before_the_build(engine: Engine) -> None:
+def test_a_registry_that_is_down_is_named_before_the_build(engine: Docker) -> None:
     with pytest.raises(KubedrillError, match="cannot reach the registry"):
         saving.require_free(engine, InRegistry(f"127.0.0.1:{facts.free_port()}/builds", "1"), overwrite=False)
 
 
-def test_what_the_workflow_publishes_loads(engine: Engine, tiny: Built, registry: str, tmp_path: Path) -> None:
+def test_what_the_workflow_publishes_loads(engine: Docker, tiny: Built, registry: str, tmp_path: Path) -> None:
     saving.save(engine, tiny, BuildFile(tmp_path / "build.tar"), print, overwrite=False)
     workflow = yaml.safe_load((paths.repository() / ".github/workflows/publish.yml").read_text())
     variables = {

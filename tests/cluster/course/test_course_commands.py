@@ -15,7 +15,7 @@ from verdicts import demand
 from kubedrill.clusters import down
 from kubedrill.clusters.cluster import Platform
 from kubedrill.course import syllabus as course
-from kubedrill.course.syllabus import Command
+from kubedrill.course.syllabus import LessonCommand
 from kubedrill.errors import KubedrillError
 from kubedrill.results import run
 from kubedrill.system import paths, shell
@@ -41,7 +41,7 @@ def own_clusters(place: Platform, console: Console, user_config: Path) -> Iterat
 
 
 @pytest.fixture(autouse=True)
-def cluster_of_earlier_lessons(command: Command, place: Platform) -> None:
+def cluster_of_earlier_lessons(command: LessonCommand, place: Platform) -> None:
     """CI runs the course in several turns. One that begins after the lesson `up` needs its cluster."""
     lessons = {lesson.name: lesson for lesson in course.lessons()}
     if command in (*lessons["machine"].commands, *lessons["up"].commands):
@@ -50,7 +50,7 @@ def cluster_of_earlier_lessons(command: Command, place: Platform) -> None:
         shell.run(as_typed(lessons["up"].commands[0]), cwd=paths.repository(), timeout=1200)
 
 
-def as_typed(command: Command) -> list[str]:
+def as_typed(command: LessonCommand) -> list[str]:
     line = course.on_cluster(command.run, NAMES["lab"])
     line = re.sub(r"--name (ha|hand)\b", lambda found: f"--name {NAMES[found[1]]}", line)
     path = f"PATH={Path(sys.executable).parent}:{os.environ['PATH']}"
@@ -59,7 +59,7 @@ def as_typed(command: Command) -> list[str]:
 
 
 @pytest.mark.parametrize("command", COMMANDS)
-def test_the_command_does_what_the_lesson_says(command: Command, tmp_path: Path) -> None:
+def test_the_command_does_what_the_lesson_says(command: LessonCommand, tmp_path: Path) -> None:
     if not command.ends:
         _until_interrupted(command, tmp_path / "log")
         return
@@ -70,7 +70,7 @@ def test_the_command_does_what_the_lesson_says(command: Command, tmp_path: Path)
     assert re.search(command.expect, result.output), result.output[-3000:]
 
 
-def _until_interrupted(command: Command, log: Path) -> None:
+def _until_interrupted(command: LessonCommand, log: Path) -> None:
     started = shell.start_daemon(as_typed(command), log)
     try:
         until(

@@ -13,7 +13,7 @@ from drilling import DRILLS, control, function
 from verdicts import demand
 
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.faults import DropForward, LeftOut
+from kubedrill.faults import DropForward, NotUndone
 from kubedrill.judge.words import sentences
 from kubedrill.kube.components.loadbalancer import CONFIG_PATH
 from kubedrill.providers.nodes import of_role
@@ -154,7 +154,7 @@ def require_deaf_watches(run: Run) -> None:
         ),
         pytest.param(
             "pod-network",
-            lambda lab: function("pod-network")(lab, LeftOut(DropForward(tuple(names(lab.workers()))))),
+            lambda lab: function("pod-network")(lab, NotUndone(DropForward(tuple(names(lab.workers()))))),
             "pod reaches pod again",
             id="pod-network: the heal is left out",
         ),

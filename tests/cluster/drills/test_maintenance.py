@@ -16,7 +16,7 @@ from verdicts import demand
 
 from kubedrill.api import Runbook, status, until
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.results.run import Run
 from kubedrill.scenario import runner
 from kubedrill.system import paths, shell
@@ -148,7 +148,7 @@ def test_ctrl_c_ends_the_runbook_in_all_nodes(lab: Cluster, tmp_path: Path) -> N
     until(drill, lambda ended: ended is not None, within=180, what="the end of the drill")
 
     assert count_sleepers() == 0
-    assert not Engine().containers(f"kubedrill.helps={lab.spec.name}")
+    assert not Docker().containers(f"kubedrill.helps={lab.spec.name}")
     _, capabilities, sysrq_mounts = worker.run(["cat", "/tmp/seen"]).stdout.split()
     sys_module, sys_time = 1 << 16, 1 << 25
     assert not int(capabilities, 16) & (sys_module | sys_time)

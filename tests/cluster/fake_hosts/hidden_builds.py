@@ -16,7 +16,7 @@ import pytest
 from kubedrill.images.nodes import rootfs
 from kubedrill.images.prebuilt import conda_forge, official_downloads
 from kubedrill.images.selection import choices, releases, sources
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.system import paths
 
 # Directories of the cache in which fakes end up.
@@ -25,7 +25,7 @@ _OUTCOMES = "*.first-cluster"
 
 
 @contextlib.contextmanager
-def hidden(engine: Engine, cache: Path) -> Iterator[None]:
+def hidden(engine: Docker, cache: Path) -> Iterator[None]:
     """Hide the finished builds from `auto`. Remove what is built in the `with` block at its end.
 
     Args:
@@ -100,11 +100,11 @@ def _hide_other_sources(patch: pytest.MonkeyPatch) -> None:
 
 
 def _watch(patch: pytest.MonkeyPatch, method: str, index: int, note: Callable[[str], None]) -> None:
-    """Pass one argument of each successful call of a method of `Engine` to `note`."""
-    original = getattr(Engine, method)
+    """Pass one argument of each successful call of a method of `Docker` to `note`."""
+    original = getattr(Docker, method)
 
-    def watched(engine: Engine, *arguments: Any) -> None:
+    def watched(engine: Docker, *arguments: Any) -> None:
         original(engine, *arguments)
         note(arguments[index])
 
-    patch.setattr(Engine, method, watched)
+    patch.setattr(Docker, method, watched)

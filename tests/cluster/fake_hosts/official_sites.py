@@ -29,7 +29,7 @@ from kubedrill.images.formats.push import Reference
 from kubedrill.images.nodes import essentials, metallb, rootfs, store
 from kubedrill.images.prebuilt import pinned
 from kubedrill.images.selection import sources
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.system import shell
 
 # Images of registry.k8s.io that are built on distroless/static.
@@ -57,7 +57,7 @@ bm90IGEgc2lnbmF0dXJl
 """
 
 
-def make(root: Path, engine: Engine, kubernetes: str, source: str = sources.CONDA_FORGE) -> None:
+def make(root: Path, engine: Docker, kubernetes: str, source: str = sources.CONDA_FORGE) -> None:
     """Write all files that nodes of one Kubernetes version are made of.
 
     Args:

@@ -39,11 +39,11 @@ from kubedrill.host.doctor import exit_code
 from kubedrill.images.nodes.store import HELLO
 from kubedrill.kube.client import Kube, PodSnapshot
 from kubedrill.providers.base import Node
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.remote import cluster as foreign
 from kubedrill.remote import doctor, hand, rights
 from kubedrill.remote.faults import SilenceNode
-from kubedrill.remote.node import RemoteComputers
+from kubedrill.remote.node import RemoteNodes
 from kubedrill.remote.safeguards import refusals
 from kubedrill.remote.switch import SelfHealing
 from kubedrill.system import paths, shell
@@ -326,7 +326,7 @@ def test_what_peers_see(
 def test_a_kill_that_is_cut_short_ends_in_a_reboot(lab: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
     node, other = lab.node("worker-2"), lab.node("worker-1")
     with monkeypatch.context() as patched:
-        patched.setattr(Engine, "act", lambda *_: None)
+        patched.setattr(Docker, "act", lambda *_: None)
         node.kill()
     assert (node.state(), answers(other, node.address)) == ("running", False)
     soon(lambda: answers(other, node.address), "its network", within=120)
@@ -365,7 +365,7 @@ def test_a_node_that_only_the_api_knows_heals_itself(lab: Cluster, tmp_path: Pat
     kubectl(lab, "apply", "-f", "-", stdin=rights.rbac(user, (rule for rules in needed.values() for rule in rules)))
     login, node = by_token(lab, tmp_path), lab.node("worker-1")
     assert exit_code(doctor.examine(login.kubectl, "", on_nodes=True)) == 0
-    computers = RemoteComputers.of(foreign.attach(login, HELLO), refusals(doctor.list_nodes(login.kubectl)))
+    computers = RemoteNodes.of(foreign.attach(login, HELLO), refusals(doctor.list_nodes(login.kubectl)))
     fault, own = SilenceNode(node.name), Journal(tmp_path / "journal", Owner.me())
     (plan,) = fault.plans(computers, "c0ffee00")
     entry = own.entry("c0ffee00", str(fault), "", plan.undo, plan.healed)

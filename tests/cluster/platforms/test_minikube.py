@@ -100,7 +100,7 @@ def _etcd(folder: Path, images: str) -> Path:
 
 
 @pytest.mark.parametrize("command", LESSON, ids=lambda command: command.run)
-def test_the_lesson(minikube: Path, command: course.Command) -> None:
+def test_the_lesson(minikube: Path, command: course.LessonCommand) -> None:
     _passes(minikube, command.run, command.expect)
 
 

@@ -15,7 +15,7 @@ from kubedrill.bench import application
 from kubedrill.bench.figures import Cores, Reading
 from kubedrill.errors import TimedOut
 from kubedrill.kube.access import kubeconfig
-from kubedrill.probes.http import Answer, Endpoint, Unanswered
+from kubedrill.probes.http import HttpResponse, SocketAddress, Unanswered
 from kubedrill.system import shell
 from kubedrill.system.shell import Result
 
@@ -48,10 +48,15 @@ def test_the_pod_needs_the_volume_of_its_claim() -> None:
 def test_it_ends_with_the_first_good_answer(
     commands: list[Any], monkeypatch: pytest.MonkeyPatch, tmp_path: Path, proxy: str
 ) -> None:
-    answers = [Unanswered("connecting: refused", sent=False), Answer(503, b""), Answer(200, b""), Answer(200, b"")]
-    asked: list[Endpoint] = []
+    answers = [
+        Unanswered("connecting: refused", sent=False),
+        HttpResponse(503, b""),
+        HttpResponse(200, b""),
+        HttpResponse(200, b""),
+    ]
+    asked: list[SocketAddress] = []
 
-    def ask(endpoint: Endpoint, *_: object) -> Answer:
+    def ask(endpoint: SocketAddress, *_: object) -> HttpResponse:
         asked.append(endpoint)
         answer = answers.pop(0)
         if isinstance(answer, Unanswered):
@@ -67,12 +72,12 @@ def test_it_ends_with_the_first_good_answer(
         ["/kubectl", f"--kubeconfig={file}", "get"],
     ]
     assert commands[0][1] == application.manifest()
-    assert asked == [Endpoint("172.28.0.11", 30080, proxy=proxy)] * 3
+    assert asked == [SocketAddress("172.28.0.11", 30080, proxy=proxy)] * 3
 
 
 def test_no_answer(commands: list[Any], monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setattr(application, "_ANSWERS", 0)
-    monkeypatch.setattr(application.http, "ask_once", lambda *_: Answer(503, b""))
+    monkeypatch.setattr(application.http, "ask_once", lambda *_: HttpResponse(503, b""))
     file = tmp_path / "kubeconfig"
     file.write_text("clusters: []")
     with pytest.raises(TimedOut, match=r"172\.28\.0\.11:30080") as raised:

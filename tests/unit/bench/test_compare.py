@@ -136,7 +136,7 @@ class TestFiles:
 class TestCommand:
     @pytest.fixture
     def measured(self, place: Place, monkeypatch: pytest.MonkeyPatch) -> Place:
-        monkeypatch.setattr(command.cluster, "lab", lambda _: place.lab())
+        monkeypatch.setattr(command.cluster, "local_platform", lambda _: place.lab())
         monkeypatch.setattr(command.machine, "revision", lambda: "0.1.0")
         return place
 

@@ -37,7 +37,7 @@ class TestConfig:
         ]
 
     def test_no_help_under_cgroup_v2_and_no_tags_where_they_are_kubeadms_own(self) -> None:
-        own = config.Image("image", None, None, "flannel:1")
+        own = config.KindImage("image", None, None, "flannel:1")
         assert yaml.safe_load(config.cluster_config(asked(), own, 2))["kubeadmConfigPatches"] == []
 
     @pytest.mark.parametrize(

@@ -155,7 +155,7 @@ class TestCommand:
             yield side
 
         monkeypatch.setattr(bench.machine, "revision", lambda: "0.1.0")
-        monkeypatch.setattr(bench.cluster, "lab", lambda _: place.lab())
+        monkeypatch.setattr(bench.cluster, "local_platform", lambda _: place.lab())
         monkeypatch.setattr(bench.clusters, "here", here)
         monkeypatch.setattr(bench.peer, "Ours", lambda *_: Side("ours", clock, [10, 11, 12], 100))
         return several_asked

@@ -44,7 +44,7 @@ def test_a_command_in_a_node_gets_a_terminal_only_where_all_is_one(
         return 7
 
     node = SimpleNamespace(attach=attach)
-    monkeypatch.setattr(cluster, "lab", lambda _: SimpleNamespace(provider=None))
+    monkeypatch.setattr(cluster, "local_platform", lambda _: SimpleNamespace(provider=None))
     monkeypatch.setattr(cluster, "attach", lambda *_: SimpleNamespace(node=lambda _: node))
     monkeypatch.setattr(lifecycle, "require_running", lambda *_: None)
     monkeypatch.setattr(shell, "may_read", lambda _: True)

@@ -18,7 +18,7 @@ from kubedrill.faults import Cordon, Fault
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.probes import manifest
 from kubedrill.scenario import caretaker
-from kubedrill.scenario.sampling import service_lanes
+from kubedrill.scenario.sampling import service_probes
 from kubedrill.terminal.console import Console
 
 world = cluster_world.world  # a fixture
@@ -36,7 +36,7 @@ def leave(world: World, fault: Fault) -> Journal:
 
 
 def test_it_says_at_once_what_must_start_first(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(cluster, "lab", lambda _: world.lab)
+    monkeypatch.setattr(cluster, "local_platform", lambda _: world.lab)
     journal = leave(world, Cordon("worker-1"))
     with pytest.raises(KubedrillError, match="no control plane is running") as caught:
         drills.heal(Console(), "lab")
@@ -45,7 +45,7 @@ def test_it_says_at_once_what_must_start_first(world: World, monkeypatch: pytest
 
 
 def test_what_needs_no_api_is_undone_all_the_same(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(cluster, "lab", lambda _: world.lab)
+    monkeypatch.setattr(cluster, "local_platform", lambda _: world.lab)
     journal = leave(world, BOTH)
     drills.heal(Console(), "lab")
     assert journal.is_empty()
@@ -67,7 +67,7 @@ def test_one_that_cannot_be_reached_keeps_no_other_from_being_healed(
             raise answers[name]
 
     provider = SimpleNamespace(check=lambda: None, clusters=list)
-    monkeypatch.setattr(cluster, "lab", lambda _: SimpleNamespace(provider=provider))
+    monkeypatch.setattr(cluster, "local_platform", lambda _: SimpleNamespace(provider=provider))
     monkeypatch.setattr(drills.foreign, "recall", recall)
     for name in "abcd":
         Journal.of(name).folder.mkdir(parents=True)
@@ -93,7 +93,7 @@ def test_a_damaged_file_of_a_foreign_cluster_is_said(monkeypatch: pytest.MonkeyP
 def test_probes_of_a_killed_measurement_are_named(
     world: World, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], left: bool
 ) -> None:
-    monkeypatch.setattr(cluster, "lab", lambda _: world.lab)
+    monkeypatch.setattr(cluster, "local_platform", lambda _: world.lab)
     monkeypatch.setattr(caretaker, "Kube", lambda *_, **__: SimpleNamespace(items=lambda *_, **__: [{}] * left))
     world.up()
     drills.heal(Console(), "lab")
@@ -101,5 +101,5 @@ def test_probes_of_a_killed_measurement_are_named(
 
 
 def test_heal_can_find_the_probe_pod_of_a_drill() -> None:
-    pod = yaml.safe_load(service_lanes.pod("probe", "worker", [], 1))
+    pod = yaml.safe_load(service_probes.pod("probe", "worker", [], 1))
     assert manifest.OWNER.items() <= pod["metadata"]["labels"].items()

@@ -31,7 +31,7 @@ Capture = pytest.CaptureFixture[str]
 @pytest.fixture(autouse=True)
 def _cluster(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     world.up()
-    monkeypatch.setattr(cluster, "lab", lambda _: world.lab)
+    monkeypatch.setattr(cluster, "local_platform", lambda _: world.lab)
     api = FakeApi(world.kubernetes, world.provider)
     for module in (status, lifecycle):
         monkeypatch.setattr(module, "Kube", lambda *_, **__: api)

@@ -32,7 +32,7 @@ def request_of(monkeypatch: pytest.MonkeyPatch) -> Request:
         raise Requested(options | {"spec": spec})
 
     place = cluster.Platform(None, FakeProvider(), frozenset())
-    monkeypatch.setattr(cluster, "lab", lambda _: place)
+    monkeypatch.setattr(cluster, "local_platform", lambda _: place)
     monkeypatch.setattr(clusters, "bring_up", stop)
 
     def request(**flags: Any) -> dict[str, Any]:

@@ -18,7 +18,7 @@ from tars import tar_of_texts
 from kubedrill.clusters.container_images import load
 from kubedrill.errors import InvalidSpec, KubedrillError, NotFound
 from kubedrill.providers.base import NetworkSpec, Node, NodeSpec
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.system.shell import Result
 
 # {name: architecture and texts}
@@ -115,7 +115,7 @@ def nodes(imports: Imports) -> list[FakeNode]:
 
 
 def run(image: str | Path, nodes: list[FakeNode]) -> None:
-    load.load(cast(Engine, FakeEngine()), str(image), cast("list[Node]", nodes))
+    load.load(cast(Docker, FakeEngine()), str(image), cast("list[Node]", nodes))
 
 
 WHOLE = ("amd64", ("base", "app"))
@@ -155,7 +155,7 @@ def test_a_file_or_a_folder(tmp_path: Path, nodes: list[FakeNode], imports: Impo
 def test_an_image_of_the_engine(
     tmp_path: Path, nodes: list[FakeNode], imports: Imports, typed: str, name: str, found: str
 ) -> None:
-    with load.found(cast(Engine, FakeEngine()), typed, name) as archive:
+    with load.found(cast(Docker, FakeEngine()), typed, name) as archive:
         assert archive.names == (found,)
         load.distribute(archive, cast("list[Node]", nodes))
     assert imports.taken == on_both(found)
@@ -186,13 +186,13 @@ def test_an_image_keeps_the_digests_of_its_index_and_its_manifest(
 
 @pytest.mark.parametrize(("digest", "is_proven"), [(DIGEST, True), ("sha256:" + 64 * "e", False)])
 def test_a_digest_that_only_the_user_gives_is_unproven(imports: Imports, digest: str, is_proven: bool) -> None:
-    with load.found(cast(Engine, FakeEngine()), "app:1", f"me/app@{digest}") as archive:
+    with load.found(cast(Docker, FakeEngine()), "app:1", f"me/app@{digest}") as archive:
         assert archive.unproven_names() == ([] if is_proven else [f"docker.io/me/app@{digest}"])
 
 
 @pytest.mark.parametrize("name", [DIGEST, "app@sha256:abc", f"app@{DIGEST.upper()}"])
 def test_a_wrong_digest_gets_a_hint(imports: Imports, name: str) -> None:
-    with pytest.raises(InvalidSpec, match="NAME@sha256"), load.found(cast(Engine, FakeEngine()), "app:1", name):
+    with pytest.raises(InvalidSpec, match="NAME@sha256"), load.found(cast(Docker, FakeEngine()), "app:1", name):
         pass
 
 
@@ -230,7 +230,7 @@ def test_a_registry_takes_one_name(tmp_path: Path, nodes: list[FakeNode]) -> Non
         pushed.extend(saved.read(file))
 
     (tmp_path / "two.tar").write_bytes(saved.of_ko(Built(), ["a:1", "a:2"]))
-    engine = cast(Engine, FakeEngine())
+    engine = cast(Docker, FakeEngine())
     with pytest.raises(InvalidSpec, match="one name at a time") as caught:
         load.load(engine, f"{tmp_path}/two.tar", cast("list[Node]", nodes), push)
     assert "docker.io/library/a:1, docker.io/library/a:2" in str(caught.value)

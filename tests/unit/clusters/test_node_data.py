@@ -243,7 +243,7 @@ class TestDrills:
             node.stop()
         world.provider.save("lab", "before")
         store(world, [], FILE)
-        monkeypatch.setattr("kubedrill.clusters.cluster.lab", lambda _: world.place)
+        monkeypatch.setattr("kubedrill.clusters.cluster.local_platform", lambda _: world.place)
         with pytest.raises(DataInTheWay, match="invoke restore before --name lab"):
             cluster_undo("lab", Console())(PutBack("before"))
         assert world.provider.node(LAST).text(FILE) == "orders"
@@ -253,7 +253,7 @@ class TestDrills:
     ) -> None:
         world.up()
         store(world, [volume("pv-1", LAST)], FILE)
-        monkeypatch.setattr("kubedrill.clusters.cluster.lab", lambda _: world.place)
+        monkeypatch.setattr("kubedrill.clusters.cluster.local_platform", lambda _: world.place)
         journal = Journal.of("lab")
         journal.write(journal.entry("0badcafe", "grow", "", (), (), ShrinkBack(1, 1)))
         with pytest.raises(DataInTheWay):

@@ -18,10 +18,10 @@ import pytest
 from kubedrill.clusters.data import node_files
 from kubedrill.clusters.data.node_files import EMPTY, FILES, MISSING
 from kubedrill.errors import KubedrillError, NoAnswer, NotFound
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.docker.node import DockerNode
 from kubedrill.providers.files import tar_stream
-from kubedrill.providers.kubernetes.host_cluster import HostCluster, Lab
+from kubedrill.providers.kubernetes.host_cluster import ClusterLocation, HostCluster
 from kubedrill.providers.kubernetes.node import PodNode
 from kubedrill.providers.vagrant.offline_disk import Offline
 from kubedrill.system import shell
@@ -145,7 +145,7 @@ class FakeDocker:
             self.sending = False
 
     def node(self) -> DockerNode:
-        engine: Any = Engine()
+        engine: Any = Docker()
         engine._connected = SimpleNamespace(api=self)
         return DockerNode(engine, engine, "lab-worker-1", "worker", "", lambda *_: None)
 
@@ -188,7 +188,7 @@ class TestLargeVolume:
         pack = f"tar -cC {tmp_path}/root volumes"
         script = f'case "$*" in *"tar --create"*) {pack};; *) echo stopped;; esac'
         monkeypatch.setenv("SAYS", script)
-        lab = Lab(HostCluster("big", (tmp_path / "config",)), "kubedrill-lab", "172.28.0.0/24")
+        lab = ClusterLocation(HostCluster("big", (tmp_path / "config",)), "kubedrill-lab", "172.28.0.0/24")
         node = PodNode(lab, "lab-worker-1", "worker", "", lambda *_: None)
         assert self.peak_memory(node, "/volumes") < 4 * MIB
 

@@ -79,7 +79,7 @@ def test_components_shows_the_list(
 ) -> None:
     monkeypatch.setattr(build, "ensure", lambda *_, **__: built(CONDA))
     world.up()
-    monkeypatch.setattr(inspect.cluster, "lab", lambda _: world.lab)
+    monkeypatch.setattr(inspect.cluster, "local_platform", lambda _: world.lab)
     monkeypatch.setattr(inspect.inspect, "components_of", lambda *_: [])
     capsys.readouterr()
     inspect.components(Console(), "lab", None, "", as_json=True, explained=False)

@@ -184,7 +184,7 @@ class TestStatus:
     @pytest.fixture(autouse=True)
     def _cluster(self, world: World, monkeypatch: pytest.MonkeyPatch) -> None:
         world.up(THREE)
-        monkeypatch.setattr(cluster, "lab", lambda _: world.lab)
+        monkeypatch.setattr(cluster, "local_platform", lambda _: world.lab)
         api = FakeApi(world.kubernetes, world.provider)
         monkeypatch.setattr(status, "Kube", lambda *_, **__: api)
 

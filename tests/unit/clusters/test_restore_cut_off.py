@@ -78,7 +78,7 @@ class TestHalf:
     def test_up_makes_nothing_anew(self, half: World) -> None:
         half.provider.events.clear()
         with pytest.raises(KubedrillError, match=AGAIN):
-            up.up(cluster.lab(Console()), whole_world.SPEC, Console())
+            up.up(cluster.local_platform(Console()), whole_world.SPEC, Console())
         assert half.provider.events == []
 
     def test_status_says_it(self, half: World) -> None:

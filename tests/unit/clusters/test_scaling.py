@@ -13,7 +13,7 @@ from scaling_world import CONFIGURATION, World
 from kubedrill.bootstrap import join_phases
 from kubedrill.clusters import up
 from kubedrill.clusters.membership import endpoint, scaling
-from kubedrill.config.node_kinds import Kind
+from kubedrill.config.node_kinds import NodeKind
 from kubedrill.config.spec import ClusterSpec, load
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.kube.access import kubeconfig
@@ -283,7 +283,7 @@ class TestControlPlanes:
     def test_of_vms_the_address_changes_and_the_port_does_not(
         self, world: World, monkeypatch: pytest.MonkeyPatch
     ) -> None:
-        monkeypatch.setattr("kubedrill.config.spec.KINDS", {"docker": Kind("VMs")})
+        monkeypatch.setattr("kubedrill.config.spec.KINDS", {"docker": NodeKind("VMs")})
         world.up(workers=1)
         before = world.metadata()
         assert (before["api-host"], before["api-port"]) == ("172.28.0.11", "6443")

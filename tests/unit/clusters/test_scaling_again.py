@@ -126,7 +126,7 @@ class TestUp:
 
     @pytest.fixture
     def up(self, world: World, monkeypatch: pytest.MonkeyPatch) -> Callable[..., None]:
-        monkeypatch.setattr(cluster, "lab", lambda _: world.place)
+        monkeypatch.setattr(cluster, "local_platform", lambda _: world.place)
 
         def command(**flags: str) -> None:
             commands.up(Console(), None, {"name": "lab", **flags}, source="auto", keep=False)

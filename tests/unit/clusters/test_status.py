@@ -76,7 +76,7 @@ def world_of(monkeypatch: pytest.MonkeyPatch, hollow: int, **settings: str) -> W
     made = World(hollow, **settings)
     monkeypatch.setattr(status, "Kube", made.api)
     monkeypatch.setattr(applications, "Kube", made.api)
-    monkeypatch.setattr("kubedrill.clusters.cluster.lab", lambda _: SimpleNamespace(provider=made.provider))
+    monkeypatch.setattr("kubedrill.clusters.cluster.local_platform", lambda _: SimpleNamespace(provider=made.provider))
     return made
 
 

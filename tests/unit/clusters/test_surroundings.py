@@ -13,15 +13,15 @@ from kubedrill.cli.commands import operations
 from kubedrill.clusters import cluster, lifecycle, surroundings
 from kubedrill.clusters.cluster import Platform
 from kubedrill.config.spec import ClusterSpec, load_mapping
-from kubedrill.errors import EngineUnavailable, MissingPrerequisite
+from kubedrill.errors import DaemonUnavailable, MissingPrerequisite
 from kubedrill.host import facts
 from kubedrill.host.docker import docker_check
 from kubedrill.images.nodes import node_image, rootfs
 from kubedrill.providers.base import NetworkSpec
-from kubedrill.providers.docker import engine_host, trial
+from kubedrill.providers.docker import daemon_host, trial
 from kubedrill.terminal.console import Console
 
-OUT_OF_REACH = docker_check.Place("in a container without a router", "")
+OUT_OF_REACH = docker_check.DockerLocation("in a container without a router", "")
 
 
 class Machine(FakeEngine):
@@ -46,7 +46,7 @@ class Machine(FakeEngine):
 @pytest.fixture
 def machine(monkeypatch: pytest.MonkeyPatch) -> Machine:
     monkeypatch.setattr(trial, "refusal", lambda *_: "")
-    monkeypatch.setattr(docker_check, "place", lambda *_: docker_check.Place())
+    monkeypatch.setattr(docker_check, "locate", lambda *_: docker_check.DockerLocation())
     monkeypatch.setattr(facts, "host_networks", list)
     monkeypatch.setattr(facts, "upstream_nameservers", list)
     return Machine()
@@ -60,7 +60,7 @@ def test_a_good_one(machine: Machine) -> None:
 
 def test_an_engine_that_refuses_or_is_elsewhere(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(trial, "refusal", lambda *_: "403 Forbidden")
-    monkeypatch.setattr(docker_check, "place", lambda *_: OUT_OF_REACH)
+    monkeypatch.setattr(docker_check, "locate", lambda *_: OUT_OF_REACH)
     rows = machine.rows()
     assert (rows["containers"][0], rows["API"][0]) == ("fail", "fail")
     assert "403 Forbidden" in rows["containers"][1]
@@ -85,7 +85,7 @@ def test_addresses_that_cannot_work(machine: Machine, monkeypatch: pytest.Monkey
 
 def test_a_silent_engine_has_a_row_elsewhere(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
     def silent() -> Sequence[Mapping[str, Any]]:
-        raise EngineUnavailable("no response")
+        raise DaemonUnavailable("no response")
 
     monkeypatch.setattr(machine, "bridges", silent)
     assert machine.rows() == {}
@@ -94,8 +94,8 @@ def test_a_silent_engine_has_a_row_elsewhere(machine: Machine, monkeypatch: pyte
 def test_a_cluster_out_of_reach_is_not_started(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
     provider = FakeProvider()
     provider.create_network("lab", NetworkSpec("172.28.0.0/24", {"spec": ClusterSpec().to_json(), "api-port": "1"}))
-    monkeypatch.setattr(cluster, "lab", lambda _: Platform(machine, provider, frozenset()))
-    monkeypatch.setattr(docker_check, "place", lambda *_: OUT_OF_REACH)
+    monkeypatch.setattr(cluster, "local_platform", lambda _: Platform(machine, provider, frozenset()))
+    monkeypatch.setattr(docker_check, "locate", lambda *_: OUT_OF_REACH)
     monkeypatch.setattr(lifecycle, "start_and_wait", lambda *_: pytest.fail("waited in vain"))
     with pytest.raises(MissingPrerequisite, match="could not be reached"):
         operations.start(Console(), "lab")
@@ -103,7 +103,9 @@ def test_a_cluster_out_of_reach_is_not_started(machine: Machine, monkeypatch: py
 
 def test_an_empty_engine_elsewhere_gets_the_rootfs(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
     made: list[str] = []
-    monkeypatch.setattr(engine_host, "place", lambda _: docker_check.Place("Docker runs in a VM", "127.0.0.1"))
+    monkeypatch.setattr(
+        daemon_host, "locate", lambda _: docker_check.DockerLocation("Docker runs in a VM", "127.0.0.1")
+    )
     monkeypatch.setattr(rootfs, "choose", lambda: rootfs.Suite("debian", "bookworm", "", ""))
     monkeypatch.setattr(node_image, "ensure_rootfs", lambda *_: made.append("rootfs"))
     surroundings.require_image(machine, ClusterSpec(), Console())

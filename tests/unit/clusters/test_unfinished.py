@@ -21,7 +21,7 @@ world = whole_world.world  # fixtures
 small = scaling_world.world
 
 COMMANDS: dict[str, Callable[[], object]] = {
-    "up": lambda: up.up(cluster.lab(Console()), whole_world.SPEC, Console()),
+    "up": lambda: up.up(cluster.local_platform(Console()), whole_world.SPEC, Console()),
     "add-node": lambda: operations.add_node(Console(), "lab", control_plane=False),
     "remove-node": lambda: operations.remove_node(Console(), "worker-2", "lab"),
     "upgrade": lambda: operations.upgrade(Console(), "1.37", "lab"),

@@ -63,7 +63,7 @@ def test_status_says_what_it_is(world: World) -> None:
 def test_nodes_stop_and_start(
     world: World, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr(cluster, "lab", lambda _: world.lab)
+    monkeypatch.setattr(cluster, "local_platform", lambda _: world.lab)
     world.up(bare=True)
     for off, on in ((operations.stop, operations.start), (operations.pause, operations.resume)):
         off(world.console, "lab")

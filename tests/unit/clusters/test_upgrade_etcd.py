@@ -55,7 +55,7 @@ class TestOrder:
         self, world: World, make: type[World], monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
     ) -> None:
         for one, told in ((world, "2 nodes, 3 etcd nodes, API"), (made(make, 3, 1), "4 nodes, API")):
-            monkeypatch.setattr("kubedrill.clusters.cluster.lab", lambda _, one=one: one.place)
+            monkeypatch.setattr("kubedrill.clusters.cluster.local_platform", lambda _, one=one: one.place)
             upgrade_world.Api.world = one
             monkeypatch.setattr("kubedrill.images.build.cargo", lambda *_, one=one, **__: (BUILT, one.cargo))
             operations.upgrade(Console(), NEW, "lab")

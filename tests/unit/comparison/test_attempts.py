@@ -8,9 +8,9 @@ from dataclasses import replace
 from kubedrill.comparison import attempts
 from kubedrill.judge import outages, recoveries
 from kubedrill.judge.ranking import Attempt, Quantity, rank
-from kubedrill.results.run import FaultSpan, Lane, Run, Sample, Window
+from kubedrill.results.run import FaultSpan, ProbeInfo, Run, Sample, Window
 
-API = Lane("api-read", "API read", 0.1, "read", "new")
+API = ProbeInfo("api-read", "API read", 0.1, "read", "new")
 FAULTS = [(10, 30), (40, 50)]
 RECOVERY = Quantity("API reads: recovery from fault 1")
 FIRST, SECOND = (Quantity(f"API reads: longest outage after fault {fault}") for fault in (1, 2))

@@ -35,7 +35,7 @@ def test_the_course_covers_its_parts_and_every_name_is_one_of_its_own() -> None:
 
 
 @pytest.mark.parametrize("command", COMMANDS, ids=lambda command: command.run[:60])
-def test_commands_name_tasks_and_drills_that_there_are(command: course.Command) -> None:
+def test_commands_name_tasks_and_drills_that_there_are(command: course.LessonCommand) -> None:
     words = command.run.split()
     if words[0] == "minikube":
         return
@@ -120,7 +120,7 @@ def test_a_topic_points_to_its_labs() -> None:
 
 def test_a_check_without_a_cluster_advises_a_lab(monkeypatch: pytest.MonkeyPatch) -> None:
     provider = SimpleNamespace(check=lambda: None, clusters=list)
-    monkeypatch.setattr(commands.cluster, "lab", lambda _: SimpleNamespace(provider=provider))
+    monkeypatch.setattr(commands.cluster, "local_platform", lambda _: SimpleNamespace(provider=provider))
     monkeypatch.setattr(commands.practice, "current", lambda _: None)
     with pytest.raises(KubedrillError, match="no lab is open") as caught:
         commands.check(Console(), "cka", "en")

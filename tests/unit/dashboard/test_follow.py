@@ -10,15 +10,15 @@ from typing import Any
 import pytest
 
 from kubedrill.dashboard.follow import Follower
-from kubedrill.dashboard.lanes import LaneTail, letters
+from kubedrill.dashboard.probes import ProbeTail, letters
 from kubedrill.faults.model import Command, Power
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.results import live, run
 from kubedrill.results.live import Live, Present
-from kubedrill.results.run import Lane, Outcome, Run, Sample, Step
+from kubedrill.results.run import Outcome, ProbeInfo, Run, Sample, Step
 from kubedrill.system.locks import Owner
 
-LANE = Lane("api-read", "API read", 0.1, "read", "new")
+LANE = ProbeInfo("api-read", "API read", 0.1, "read", "new")
 ABOUT = Live("lab", "hello", "A title", 1000.0, Owner.me(), "assumptions")
 DEAD = replace(Owner.me(), started=Owner.me().started + 1)
 
@@ -39,7 +39,7 @@ def test_a_strip_shows_the_worst_of_each_half_second_and_what_was_not_asked() ->
 
 
 def test_an_open_gap_counts_and_a_closed_one_is_only_the_longest() -> None:
-    tail = LaneTail()
+    tail = ProbeTail()
     data = lines(*sampled(0, 10), *sampled(10, 13, "failed"))
     for piece in (data[:100], data[100:101], data[101:]):  # a write may be seen in the middle of a line
         tail.take(piece)
@@ -52,7 +52,7 @@ def test_an_open_gap_counts_and_a_closed_one_is_only_the_longest() -> None:
 
 
 def test_a_gap_is_not_forgotten_while_it_is_open() -> None:
-    tail = LaneTail()
+    tail = ProbeTail()
     tail.take(lines(*sampled(0, 10)))
     for second in range(10, 400, 30):
         tail.take(lines(*sampled(second, second + 30, "failed")))
@@ -61,7 +61,7 @@ def test_a_gap_is_not_forgotten_while_it_is_open() -> None:
 
 
 def test_what_is_sampled_no_more_has_no_gap() -> None:
-    tail = LaneTail()
+    tail = ProbeTail()
     tail.take(lines(*sampled(0, 10), *sampled(10, 11, "failed")))
     now = tail.now(60.0)
     assert (now.sampled, now.gap, now.longest) == (False, 0.0, 0.0)

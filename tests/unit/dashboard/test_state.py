@@ -10,8 +10,8 @@ import pytest
 from fake_provider import FakeProvider
 
 from kubedrill.dashboard import etcd, feed, state, views
-from kubedrill.dashboard.state import Computer, Member, State
-from kubedrill.probes.http import Answer, Unanswered
+from kubedrill.dashboard.state import Member, NodeState, State
+from kubedrill.probes.http import HttpResponse, Unanswered
 from kubedrill.providers.base import NetworkSpec, NodeSpec
 from kubedrill.system.shell import Result
 
@@ -76,7 +76,7 @@ def test_pods_are_told_in_kubectls_words(item: dict[str, Any], status: str, read
 
 def test_nodes_are_computers_with_what_kubernetes_says_and_what_only_it_knows_of() -> None:
     taint = {"key": "team", "value": "drill", "effect": "NoSchedule"}
-    here = (Computer("lb", "load-balancer", "x", "running"), Computer("w1", "worker", "y", "stopped"))
+    here = (NodeState("lb", "load-balancer", "x", "running"), NodeState("w1", "worker", "y", "stopped"))
     seen = State(computers=here).listed("nodes", [node("w1", "Unknown", unschedulable=True, taints=[taint]), node("z")])
     balancer, worker, stray = state.nodes(seen)
     assert balancer["node"] is None
@@ -161,8 +161,8 @@ def test_that_nobody_could_be_asked_says_nothing_of_the_members() -> None:
     assert etcd.ask(made) == ((Member("cp-1", "unknown"),), "no status from any member")
 
 
-def _planes(*states: str) -> tuple[Computer, ...]:
-    return tuple(Computer(name, "control-plane", "", now) for name, now in zip("ab", states, strict=True))
+def _planes(*states: str) -> tuple[NodeState, ...]:
+    return tuple(NodeState(name, "control-plane", "", now) for name, now in zip("ab", states, strict=True))
 
 
 def _healthy() -> State:
@@ -208,13 +208,13 @@ def test_a_silent_api_server_puts_older_polls_of_its_node_in_doubt() -> None:
     ("response", "why"),
     [
         (Unanswered("TLS: [SSL: UNEXPECTED_EOF] EOF occurred (_ssl.c:1006)", sent=False), "the connection was closed"),
-        (Answer(500, b"[+]ping ok\n[-]etcd failed: reason withheld\n"), "failing readiness checks: etcd"),
-        (Answer(500, b"[-]a failed\n[-]b failed\n[-]c failed\n"), "failing readiness checks: a, b and 1 more"),
-        (Answer(403, b"forbidden"), "HTTP status 403"),
+        (HttpResponse(500, b"[+]ping ok\n[-]etcd failed: reason withheld\n"), "failing readiness checks: etcd"),
+        (HttpResponse(500, b"[-]a failed\n[-]b failed\n[-]c failed\n"), "failing readiness checks: a, b and 1 more"),
+        (HttpResponse(403, b"forbidden"), "HTTP status 403"),
     ],
 )
 def test_why_an_api_server_is_down_is_said_in_plain_words(
-    monkeypatch: pytest.MonkeyPatch, response: Answer | Unanswered, why: str
+    monkeypatch: pytest.MonkeyPatch, response: HttpResponse | Unanswered, why: str
 ) -> None:
     monkeypatch.setattr(feed, "ask_once", Mock(side_effect=[response]))
     assert feed._ready(Mock(), "") == (False, why)

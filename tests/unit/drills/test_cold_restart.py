@@ -15,7 +15,7 @@ from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
 from kubedrill.errors import MissingPrerequisite
-from kubedrill.faults import EngineOff, Fault
+from kubedrill.faults import Fault, StopDocker
 from kubedrill.host.docker import dockerd
 from kubedrill.judge.verdict import Inconclusive
 from kubedrill.kube.client import NodeSnapshot
@@ -102,10 +102,10 @@ def engine(drill: ModuleType, lab: FakeLab, monkeypatch: pytest.MonkeyPatch) -> 
     def rows() -> list[dict[str, object]]:
         return [{"Names": [f"/{name}"], "State": state} for name, state in containers.items()]
 
-    monkeypatch.setattr(drill, "Engine", lambda: SimpleNamespace(containers=rows))
-    monkeypatch.setattr(dockerd, "own_engine", lambda: 4711)
-    monkeypatch.setattr(dockerd, "stop_engine", lambda: lab.happened.append("stopped"))
-    monkeypatch.setattr(dockerd, "ensure_engine", lambda: lab.happened.append("started"))
+    monkeypatch.setattr(drill, "Docker", lambda: SimpleNamespace(containers=rows))
+    monkeypatch.setattr(dockerd, "find_own_docker", lambda: 4711)
+    monkeypatch.setattr(dockerd, "stop_docker", lambda: lab.happened.append("stopped"))
+    monkeypatch.setattr(dockerd, "ensure_docker", lambda: lab.happened.append("started"))
     return containers
 
 
@@ -177,7 +177,7 @@ class TestEngine:
     ) -> None:
         engine["of-yesterday"] = "exited"
         drill.run(lab, engine=True)
-        assert lab.faults[-1] == EngineOff(tuple(node.name for node in lab.cluster.nodes))
+        assert lab.faults[-1] == StopDocker(tuple(node.name for node in lab.cluster.nodes))
         assert lab.happened[-4:] == ["stopped", "started", "started", "undone"]
         assert len(lab.limits) == 3
 
@@ -204,7 +204,7 @@ class TestEngine:
         def refuse() -> int:
             raise MissingPrerequisite("it was not started by `invoke setup`", evidence=["systemd did"])
 
-        monkeypatch.setattr(dockerd, "own_engine", refuse)
+        monkeypatch.setattr(dockerd, "find_own_docker", refuse)
         assert drill.why_not(lab.cluster) == "it was not started by `invoke setup`; systemd did"
         with pytest.raises(Inconclusive, match="systemd did"):
             drill.run(lab, engine=True)
@@ -217,7 +217,7 @@ class TestEngine:
             lab.happened.append("stopped")
             raise KeyboardInterrupt
 
-        monkeypatch.setattr(dockerd, "stop_engine", stop)
+        monkeypatch.setattr(dockerd, "stop_docker", stop)
         with pytest.raises(KeyboardInterrupt):
             drill.run(lab, engine=True)
         assert lab.happened[-3:] == ["stopped", "started", "undone"]

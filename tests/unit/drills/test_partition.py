@@ -15,7 +15,7 @@ from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
 from kubedrill.api import ControllerProbes
-from kubedrill.faults import Fault, LeftOut, Partition, Target, targets
+from kubedrill.faults import Fault, NotUndone, Partition, Target, targets
 from kubedrill.kube.components import etcd
 from kubedrill.system.shell import Result
 
@@ -248,7 +248,7 @@ def test_nobody_elected_is_noticed_although_the_old_leader_may_think_it_leads(dr
 
 def test_in_its_control_the_network_stays_as_it_is(drill: ModuleType, lab: FakeLab) -> None:
     drill.partition.body(lab, healed=False)
-    assert all(isinstance(fault, LeftOut) for fault in lab.faults)
+    assert all(isinstance(fault, NotUndone) for fault in lab.faults)
 
 
 @pytest.mark.parametrize(

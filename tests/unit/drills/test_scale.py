@@ -142,7 +142,9 @@ def make(monkeypatch: pytest.MonkeyPatch) -> Make:
         made = World(**counts)
         monkeypatch.setattr(scaling, "add", made.add)
         monkeypatch.setattr(scaling, "remove", made.remove)
-        monkeypatch.setattr("kubedrill.clusters.cluster.lab", lambda _: SimpleNamespace(provider=made.provider))
+        monkeypatch.setattr(
+            "kubedrill.clusters.cluster.local_platform", lambda _: SimpleNamespace(provider=made.provider)
+        )
         monkeypatch.setattr("kubedrill.clusters.cluster.attach", made.there)
         monkeypatch.setattr(etcd, "healthy", lambda _: [node.address for node in etcd.etcd_nodes(made.cluster.nodes)])
         return made

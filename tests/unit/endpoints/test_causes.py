@@ -9,7 +9,7 @@ import pytest
 from endpoint_setups import variant
 
 from kubedrill.endpoints import causes, directory, layout
-from kubedrill.endpoints.causes import UNKNOWN, Harm, Observed
+from kubedrill.endpoints.causes import UNKNOWN, Harm, SlowFailover
 
 
 @pytest.mark.parametrize(
@@ -39,7 +39,7 @@ from kubedrill.endpoints.causes import UNKNOWN, Harm, Observed
 )
 def test_the_cause(tmp_path: Path, name: str, harm: Harm, failing: float, moved: float | None, cause: str) -> None:
     arranged = layout.arrange(directory.read(variant(name, tmp_path)))
-    (found,) = causes.explain(arranged, Observed(harm, "control-plane-1", failing, bool(arranged.floating), moved))
+    (found,) = causes.explain(arranged, SlowFailover(harm, "control-plane-1", failing, bool(arranged.floating), moved))
     assert cause in found
 
 
@@ -87,7 +87,7 @@ def test_a_weight_equal_to_the_gap_is_too_small(tmp_path: Path) -> None:
     files = variant("small-weight", tmp_path)
     first = Path(files, "first/keepalived.conf")
     first.write_text(first.read_text().replace("priority 150", "priority 102"))
-    seen = Observed(Harm.PROXY_DIES, "control-plane-1", 60, was_holder=True)
+    seen = SlowFailover(Harm.PROXY_DIES, "control-plane-1", 60, was_holder=True)
     (found,) = causes.explain(layout.arrange(directory.read(files)), seen)
     assert "a weight of -2 cannot close a gap of 2" in found
 

@@ -24,7 +24,7 @@ from kubedrill.judge.words import sentences
 from kubedrill.report.timeline import timeline
 from kubedrill.results import history
 from kubedrill.results import run as saved
-from kubedrill.results.run import Holder, Lane, Run, Sample
+from kubedrill.results.run import Holder, ProbeInfo, Run, Sample
 
 make, world, no_heal = lab_world.make, faulty_world.world, faulty_world.no_heal  # fixtures
 KUBEADM = layout.arrange(directory.read("kubeadm"))
@@ -107,7 +107,7 @@ def test_bounds_are_stored_and_a_report_without_them_opens(lab: Lab, tmp_path: P
 def test_a_blind_time_after_an_undo_widens_the_bounds() -> None:
     moments = [tenth / 10 for tenth in range(400) if not 100 <= tenth < 300]
     samples = [Sample(moment, moment + 0.01, "ok") for moment in moments]
-    figure = failovers.measure_return(Lane("api-read", "", 0.1, "read", "new"), samples, (0, 40))
+    figure = failovers.measure_return(ProbeInfo("api-read", "", 0.1, "read", "new"), samples, (0, 40))
     assert (figure.value, figure.at_least, round(figure.at_most)) == (0, 0, 20)
 
 

@@ -13,23 +13,23 @@ from faulty_world import BOTH, DEAD, NO, OK, World, broken_while
 from kubedrill.cli.commands import clusters, drills
 from kubedrill.clusters import down
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.errors import Busy, CommandFailed, EngineUnavailable, InvalidSpec, NotFound
+from kubedrill.errors import Busy, CommandFailed, DaemonUnavailable, InvalidSpec, NotFound
 from kubedrill.faults import (
     BrokenJournal,
     DropForward,
-    EngineOff,
     FaultRefused,
     HealFailed,
     KillNode,
-    LeftOut,
+    NotUndone,
     PauseNode,
     RemoveStaticPod,
+    StopDocker,
     StopUnit,
     heal,
     inject,
 )
 from kubedrill.faults.undo.journal import Journal
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.docker.provider import DockerProvider
 from kubedrill.system.paths import repository
 from kubedrill.system.shell import Result
@@ -83,7 +83,7 @@ class TestHeal:
 
     def test_one_that_fails_does_not_keep_the_others(self, world: World) -> None:
         for fault in (KillNode("worker-1"), DropForward(("worker-2",)), PauseNode("worker-2")):
-            with inject(LeftOut(fault), world.cluster, world.journal):
+            with inject(NotUndone(fault), world.cluster, world.journal):
                 pass
         world.fails("while iptables")
         with pytest.raises(HealFailed) as caught:
@@ -95,7 +95,7 @@ class TestHeal:
         ]
 
     def test_a_broken_file_is_told_after_all_else_is_healed(self, world: World) -> None:
-        with inject(LeftOut(KillNode("worker-1")), world.cluster, world.journal):
+        with inject(NotUndone(KillNode("worker-1")), world.cluster, world.journal):
             pass
         (world.later().folder / "0000-bad.json").write_text("{")
         with pytest.raises(BrokenJournal) as caught:
@@ -147,7 +147,7 @@ class TestHeal:
 
     def test_left_out(self, world: World) -> None:
         told: list[str] = []
-        with inject(LeftOut(KillNode("worker-1")), world.cluster, world.journal, told.append):
+        with inject(NotUndone(KillNode("worker-1")), world.cluster, world.journal, told.append):
             pass
         assert world.provider.node("lab-worker-1").state() == "stopped"
         assert told[-1] == "left as it is: kill the node worker-1 (not healed, on purpose)"
@@ -156,7 +156,7 @@ class TestHeal:
 
     def test_half_of_what_is_left_out_is_healed(self, world: World) -> None:
         world.fails("iptables -w -I FORWARD -m comment --comment kubedrill", "worker-2")
-        with pytest.raises(CommandFailed), inject(LeftOut(BOTH), world.cluster, world.journal):
+        with pytest.raises(CommandFailed), inject(NotUndone(BOTH), world.cluster, world.journal):
             pytest.fail("injected")
         assert not world.broken
 
@@ -167,7 +167,8 @@ class TestCommand:
         monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
         monkeypatch.setenv("KUBECONFIG", str(tmp_path / "kubeconfig"))
         monkeypatch.setattr(
-            "kubedrill.clusters.cluster.lab", lambda _: cast(Any, type("Lab", (), {"provider": world.provider}))
+            "kubedrill.clusters.cluster.local_platform",
+            lambda _: cast(Any, type("Lab", (), {"provider": world.provider})),
         )
         monkeypatch.setattr("kubedrill.clusters.cluster.attach", lambda *_: world.cluster)
         world.journal = Journal.of("lab")
@@ -200,18 +201,18 @@ class TestCommand:
         self, place: World, no_heal: None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str
     ) -> None:
         """By `invoke setup`, as heal and status say; what is to be undone is kept until then."""
-        with inject(EngineOff(("worker-1", "worker-2")), place.cluster, place.journal):
+        with inject(StopDocker(("worker-1", "worker-2")), place.cluster, place.journal):
             place.provider.node("lab-worker-1").kill()
         place.later()
         monkeypatch.setenv("DOCKER_HOST", f"unix://{tmp_path}/no.sock")
-        off = type("Lab", (), {"provider": DockerProvider(Engine(), frozenset())})
+        off = type("Lab", (), {"provider": DockerProvider(Docker(), frozenset())})
         with monkeypatch.context() as meanwhile:
-            meanwhile.setattr("kubedrill.clusters.cluster.lab", lambda _: cast(Any, off))
+            meanwhile.setattr("kubedrill.clusters.cluster.local_platform", lambda _: cast(Any, off))
             for work in (
                 lambda: drills.heal(Console(), name),
                 lambda: clusters.status(Console(), None, as_json=False),
             ):
-                with pytest.raises(EngineUnavailable) as caught:
+                with pytest.raises(DaemonUnavailable) as caught:
                     work()
                 assert "run: invoke setup" in caught.value.todo
         assert not place.journal.is_empty()

@@ -17,7 +17,7 @@ from kubedrill.faults import (
     FaultRefused,
     KillNode,
     KillProcess,
-    LeftOut,
+    NotUndone,
     PacketLoss,
     PauseNode,
     RemoveStaticPod,
@@ -166,7 +166,7 @@ class TestRefused:
         assert "lab-worker-1 is stopped" in self.refused(world, BOTH)
 
     def test_a_cluster_with_what_a_killed_run_left(self, world: World) -> None:
-        with inject(LeftOut(KillNode("worker-2")), world.cluster, world.journal):
+        with inject(NotUndone(KillNode("worker-2")), world.cluster, world.journal):
             pass
         with pytest.raises(FaultRefused, match="killed run") as caught:
             inject(KillNode("worker-1"), world.cluster, world.later()).__enter__()

@@ -9,7 +9,7 @@ import faulty_world
 import pytest
 from faulty_world import World, broken_while
 
-from kubedrill.api import Command, Fault, Map, OnNode, Plan, Text, node_name
+from kubedrill.api import ClusterView, Command, Fault, OnNode, Plan, Text, node_name
 
 world = faulty_world.world  # a fixture
 
@@ -41,7 +41,7 @@ class OldFreeze(OnNode):
     def __str__(self) -> str:
         return f"freeze {self.process} on {self.node}"
 
-    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         """Return a plan that stops the process by a signal; the undo continues it."""
         node = node_name(cluster, self.node)
         runs = Command(node, ("sh", "-c", f"ps -o state= -C {self.process} | grep -q '[^T]'"))
@@ -63,7 +63,7 @@ class Quiet(OnNode):
     text: str
     number: int
 
-    def plans(self, cluster: Map, mark: str) -> tuple[Plan, ...]:
+    def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         return (Plan(inject=(), undo=(), healed=()),)
 
 

@@ -15,7 +15,6 @@ from kubedrill.faults import (
     DisableUnit,
     Drain,
     DropForward,
-    EngineOff,
     Fault,
     FreezeProcess,
     KillNode,
@@ -24,6 +23,7 @@ from kubedrill.faults import (
     Partition,
     PowerOff,
     RemoveStaticPod,
+    StopDocker,
     StopNode,
     StopUnit,
     Target,
@@ -154,7 +154,7 @@ class TestPlans:
     def test_the_engine_under_all(self, world: World) -> None:
         """No node can stop it: what is on disk is that they are to run, and the undo starts those that do not."""
         nodes = list(world.provider.nodes("lab"))
-        fault = EngineOff(tuple(node.name for node in nodes))
+        fault = StopDocker(tuple(node.name for node in nodes))
         made = plan(world, fault)
         assert made.inject == ()
         assert words(made.undo) == [f"start {node.name}" for node in nodes]

@@ -103,7 +103,7 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> World:
     monkeypatch.setattr(scaling, "add", made.add)
     monkeypatch.setattr(scaling, "remove", made.remove)
     monkeypatch.setattr(lifecycle, "start_and_wait", made.started)
-    monkeypatch.setattr("kubedrill.clusters.cluster.lab", lambda _: SimpleNamespace(provider=made.provider))
+    monkeypatch.setattr("kubedrill.clusters.cluster.local_platform", lambda _: SimpleNamespace(provider=made.provider))
     return made
 
 

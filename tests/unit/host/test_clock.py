@@ -6,7 +6,7 @@ import pytest
 from fake_computer import Computer, Process
 
 from kubedrill.host import clock
-from kubedrill.host.clock import Reading, RunClock
+from kubedrill.host.clock import ClockReading, RunClock
 
 
 def test_the_real_clocks_agree() -> None:
@@ -36,7 +36,7 @@ def test_a_busy_computer_is_no_jump() -> None:
     computer = Computer()
     late = [0.0, 0.0, 3.0]
 
-    def read() -> Reading:
+    def read() -> ClockReading:
         seen = computer.read()
         return seen._replace(wall=seen.wall + (late.pop() if len(late) < 3 else late.pop(0)))
 

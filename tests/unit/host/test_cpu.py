@@ -8,7 +8,7 @@ import pytest
 
 from kubedrill.host import cpu
 from kubedrill.host.cpu import CpuLog, CpuTime, Stopwatch, Taken
-from kubedrill.probes.cpu import Cores
+from kubedrill.probes.cpu import CpuProbe
 
 
 def test_the_first_line_of_stat(tmp_path: Path) -> None:
@@ -128,7 +128,7 @@ class TestDiary:
             noted.append(CpuTime(len(noted) + 1, 0, 0))
             return noted[-1]
 
-        cores = Cores(CpuLog(lambda: 0.0, read))
+        cores = CpuProbe(CpuLog(lambda: 0.0, read))
         assert cores.lane.interval == 1
         assert cores.ask(1) == ("ok", "")
         cores.close()

@@ -8,8 +8,8 @@ import pytest
 
 from kubedrill.config.spec import load_mapping
 from kubedrill.host import apparmor, doctor, facts
-from kubedrill.host.docker.docker_host import Computer
-from kubedrill.host.finding import Finding
+from kubedrill.host.docker.docker_host import DockerHost
+from kubedrill.host.finding import DoctorFinding
 from kubedrill.host.vms import setup_vms, vm_drivers
 from kubedrill.system import paths
 
@@ -34,9 +34,9 @@ def load(loaded: Path, name: str, mode: str = "enforce") -> Path:
     return directory
 
 
-def rows(provider: str = "docker") -> list[Finding]:
+def rows(provider: str = "docker") -> list[DoctorFinding]:
     spec = load_mapping({"provider": provider}, source="the test")
-    findings = doctor.examine(spec, engine_info=lambda: None, network=False, nodes=Computer())
+    findings = doctor.examine(spec, engine_info=lambda: None, network=False, nodes=DockerHost())
     return [finding for finding in findings if finding.name == "AppArmor"]
 
 
@@ -87,6 +87,6 @@ def test_nodes_in_vms_get_no_warning(loaded: Path) -> None:
 
 def test_remote_docker_gets_no_warning(loaded: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     load(loaded, MYSQL)
-    monkeypatch.setattr(Computer, "is_this_one", False)
-    monkeypatch.setattr(Computer, "free_disk", lambda _: facts.free_disk)
+    monkeypatch.setattr(DockerHost, "is_this_one", False)
+    monkeypatch.setattr(DockerHost, "free_disk", lambda _: facts.free_disk)
     assert rows() == []

@@ -9,7 +9,7 @@ import pytest
 
 from kubedrill.errors import MissingPrerequisite
 from kubedrill.host.docker import docker_check, docker_socket
-from kubedrill.host.docker.docker_check import Place
+from kubedrill.host.docker.docker_check import DockerLocation
 
 GATEWAYS = ["172.17.0.1", "172.28.0.1"]
 
@@ -64,24 +64,36 @@ DESKTOP = {"OperatingSystem": "Docker Desktop"}
 @pytest.mark.parametrize(
     ("info", "own", "host", "inside", "router", "wanted"),
     [
-        ({"Name": NAME}, ["172.17.0.1"], "", False, "", Place()),
-        ({"Name": NAME}, ["localhost", "172.17.0.1"], "localhost", False, "", Place()),
+        ({"Name": NAME}, ["172.17.0.1"], "", False, "", DockerLocation()),
+        ({"Name": NAME}, ["localhost", "172.17.0.1"], "localhost", False, "", DockerLocation()),
         ({"Name": "lima"}, ["172.17.0.1"], "", False, "", VM),  # both have an engine and the same kernel
         ({"Name": "lima"}, [], "", False, "", VM),
         ({"KernelVersion": "6.12.5-linuxkit"}, ["172.17.0.1"], "", False, "", VM),
         ({"OperatingSystem": "Docker Desktop"}, ["172.17.0.1"], "", False, "", VM),
         ({}, ["172.17.0.5"], "docker", True, "", ("on docker", "docker", "0.0.0.0")),  # docker:dind beside a job
-        ({"Name": "host"}, ["172.17.0.1"], "", True, "", Place()),  # a container in the host's network
+        ({"Name": "host"}, ["172.17.0.1"], "", True, "", DockerLocation()),  # a container in the host's network
         ({"Name": "host"}, ["172.17.0.5"], "", True, "172.17.0.1", ("a container", "172.17.0.1", "172.17.0.1")),
         ({"Name": "host"}, ["10.0.0.5"], "", True, "", ("a container", "", "127.0.0.1")),
         (DESKTOP, ["172.17.0.5"], "", True, "172.17.0.1", ("a container", "host.docker.internal", "127.0.0.1")),
-        (DESKTOP, ["172.17.0.1"], "", True, "192.168.65.1", Place()),  # a dev container in the VM's own network
+        (
+            DESKTOP,
+            ["172.17.0.1"],
+            "",
+            True,
+            "192.168.65.1",
+            DockerLocation(),
+        ),  # a dev container in the VM's own network
     ],
 )
 def test_where_published_ports_are_reached(
-    info: dict[str, Any], own: list[str], host: str, inside: bool, router: str, wanted: Place | tuple[str, str, str]
+    info: dict[str, Any],
+    own: list[str],
+    host: str,
+    inside: bool,
+    router: str,
+    wanted: DockerLocation | tuple[str, str, str],
 ) -> None:
-    found = docker_check.place(
+    found = docker_check.locate(
         info,
         GATEWAYS,
         mine=own.__contains__,
@@ -90,7 +102,7 @@ def test_where_published_ports_are_reached(
         contained=lambda: inside,
         served_here=lambda: False,
     )
-    if isinstance(wanted, Place):
+    if isinstance(wanted, DockerLocation):
         assert found == wanted
     else:
         assert (found.host, found.publish) == wanted[1:]
@@ -99,7 +111,7 @@ def test_where_published_ports_are_reached(
 
 def test_an_engine_that_knows_an_old_name_of_this_computer() -> None:
     """Laptops get another name with each network."""
-    found = docker_check.place(
+    found = docker_check.locate(
         {"Name": "before"},
         GATEWAYS,
         mine=GATEWAYS.__contains__,
@@ -107,11 +119,11 @@ def test_an_engine_that_knows_an_old_name_of_this_computer() -> None:
         contained=lambda: False,
         served_here=lambda: True,
     )
-    assert found == Place()
+    assert found == DockerLocation()
 
 
 def test_an_engine_without_networks_is_taken_for_this_computers() -> None:
-    assert docker_check.place({}, [], host="") == Place()
+    assert docker_check.locate({}, [], host="") == DockerLocation()
 
 
 def test_an_engine_whose_ports_are_out_of_reach_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill.errors import EngineUnavailable
+from kubedrill.errors import DaemonUnavailable
 from kubedrill.host.docker import docker_socket, relay
 from kubedrill.system import shell
 
@@ -37,7 +37,7 @@ def engine() -> Iterator[http.server.ThreadingHTTPServer]:
 
 def test_tcp(engine: http.server.ThreadingHTTPServer, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("DOCKER_HOST", f"tcp://127.0.0.1:{engine.server_port}")
-    assert docker_socket.engine_answers()
+    assert docker_socket.docker_responds()
     assert docker_socket.local_socket() == docker_socket.local_socket(), "one socket for all calls"
     assert docker_socket.local_socket().stat().st_uid == os.getuid()
 
@@ -66,7 +66,7 @@ def test_tls(engine: http.server.ThreadingHTTPServer, certificates: Path, monkey
     monkeypatch.setenv("DOCKER_HOST", f"tcp://localhost:{engine.server_port}")
     monkeypatch.setenv("DOCKER_TLS_VERIFY", "1")
     monkeypatch.setenv("DOCKER_CERT_PATH", str(certificates))
-    assert docker_socket.engine_answers()
+    assert docker_socket.docker_responds()
 
 
 @pytest.mark.parametrize("encrypted", [False, True])
@@ -118,12 +118,12 @@ def test_nobody_is_there(monkeypatch: pytest.MonkeyPatch) -> None:
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = free.getsockname()[1]
     monkeypatch.setenv("DOCKER_HOST", f"tcp://127.0.0.1:{port}")
-    assert not docker_socket.engine_answers()
+    assert not docker_socket.docker_responds()
 
 
 @pytest.mark.parametrize("address", ["npipe:////./pipe/docker_engine", "fd://", "tcp://", "tcp://host:port"])
 def test_other_kinds_of_address(address: str) -> None:
-    with pytest.raises(EngineUnavailable) as raised:
+    with pytest.raises(DaemonUnavailable) as raised:
         relay.opened(address)
     assert address in raised.value.evidence[0]
 
@@ -142,7 +142,7 @@ def test_ssh(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, works: bool) -> No
         assert (tmp_path / "given").read_text().split()[-2:] == ["far", "cat"]
         assert "-l me -p 2222 -L" in (tmp_path / "given").read_text()
     else:
-        with pytest.raises(EngineUnavailable) as raised:
+        with pytest.raises(DaemonUnavailable) as raised:
             relay.opened(address)
         assert raised.value.evidence == ("no route",)
 
@@ -157,8 +157,8 @@ def test_ssh_with_the_path_of_a_socket(
     program.write_text('#!/bin/sh\nfor last; do case $last in /*:/*) echo "forward ${last#*:}" >&2;; esac; done\n')
     program.chmod(0o755)
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
-    with pytest.raises(EngineUnavailable) as raised:
+    with pytest.raises(DaemonUnavailable) as raised:
         relay.opened(f"ssh://far{path}")
     assert raised.value.evidence == (f"forward {forwarded}",)
-    with pytest.raises(EngineUnavailable, match="colon"):
+    with pytest.raises(DaemonUnavailable, match="colon"):
         relay.opened("ssh://far/run:22")

@@ -266,7 +266,7 @@ def test_engine_missing_capabilities(
     tmp_path: Path, peer: int | None, pid_file: str, expected: tuple[str, ...] | None
 ) -> None:
     proc = engine_proc(tmp_path)
-    found = capabilities.engine_missing_capabilities(
+    found = capabilities.missing_docker_capabilities(
         socket=Path("/x"), peer=lambda _: peer, pid_file=proc / pid_file, proc=proc
     )
     assert found == expected

@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 from lab_world import Clock
 
-from kubedrill.errors import EngineUnavailable, MissingPrerequisite, TimedOut
+from kubedrill.errors import DaemonUnavailable, MissingPrerequisite, TimedOut
 from kubedrill.host import facts, prerequisites, setup
 from kubedrill.host.docker import docker_socket, dockerd
 from kubedrill.host.go.go_toolchain import Choice, Toolchain
@@ -86,7 +86,7 @@ def test_inotify_limits_are_not_lowered_by_the_command() -> None:
     ],
 )
 def test_lacking(
-    engine: setup.Engine, unprivileged: bool, programs: str, files: bool, expected: tuple[str, ...]
+    engine: setup.DockerState, unprivileged: bool, programs: str, files: bool, expected: tuple[str, ...]
 ) -> None:
     found = setup.lacking(
         engine=engine,
@@ -231,7 +231,7 @@ def local(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def ensure(engine: FakeEngine, tmp_path: Path, **more: Any) -> str:
     settings: dict[str, Any] = {"systemd": False, "root": True, "pid_files": {}, **more}
-    return dockerd.ensure_engine(
+    return dockerd.ensure_docker(
         engine.answers, start=engine.start, log=tmp_path / "dockerd.log", clock=Clock(), **settings
     )
 
@@ -252,14 +252,14 @@ def test_dockerd_is_started_and_waited_for(tmp_path: Path) -> None:
 
 @pytest.mark.usefixtures("local")
 def test_a_dockerd_that_ends_shows_its_log(tmp_path: Path) -> None:
-    with pytest.raises(EngineUnavailable, match="ended with status 1") as raised:
+    with pytest.raises(DaemonUnavailable, match="ended with status 1") as raised:
         ensure(FakeEngine(after=1000, status=1), tmp_path)
     assert raised.value.evidence[-1] == "failed to start daemon: no cgroups"
 
 
 @pytest.mark.usefixtures("local")
 def test_a_dockerd_that_never_answers_shows_its_log(tmp_path: Path) -> None:
-    with pytest.raises(EngineUnavailable, match="within 60 s") as raised:
+    with pytest.raises(DaemonUnavailable, match="within 60 s") as raised:
         ensure(FakeEngine(after=10_000), tmp_path)
     assert raised.value.evidence
 
@@ -280,7 +280,7 @@ def test_only_root_starts_the_engine(tmp_path: Path) -> None:
 
 def test_a_remote_engine_is_not_ours_to_start(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("DOCKER_HOST", "tcp://elsewhere:2376")
-    with pytest.raises(EngineUnavailable, match="DOCKER_HOST"):
+    with pytest.raises(DaemonUnavailable, match="DOCKER_HOST"):
         ensure(FakeEngine(), tmp_path)
 
 
@@ -320,7 +320,7 @@ def test_a_dockerd_that_goes_down_is_followed_by_a_new_one(tmp_path: Path, monke
         started.append(argv)
         return lambda: None
 
-    said = dockerd.ensure_engine(
+    said = dockerd.ensure_docker(
         lambda: bool(started), start=start, systemd=False, root=True, pid_files={}, log=tmp_path / "log"
     )
     assert started == [["dockerd"]]
@@ -331,14 +331,14 @@ def test_an_engine_that_systemd_started_is_not_stopped(tmp_path: Path) -> None:
     file = tmp_path / "docker.pid"
     file.write_text(f"{os.getpid()}\n")
     with pytest.raises(MissingPrerequisite):
-        dockerd.stop_engine(pid_file=file, systemd=True)
+        dockerd.stop_docker(pid_file=file, systemd=True)
 
 
 def test_a_process_that_is_no_dockerd_is_not_stopped(tmp_path: Path) -> None:
     file = tmp_path / "docker.pid"
     file.write_text(f"{os.getpid()}\n")
     with pytest.raises(MissingPrerequisite, match=str(os.getpid())):
-        dockerd.stop_engine(pid_file=file, systemd=False)
+        dockerd.stop_docker(pid_file=file, systemd=False)
 
 
 @pytest.mark.parametrize("ends", [True, False])
@@ -351,13 +351,13 @@ def test_a_dockerd_is_told_to_end_and_waited_for(tmp_path: Path, monkeypatch: py
     monkeypatch.setattr(facts, "process_name", lambda pid: None if sent and ends else "dockerd")
     monkeypatch.setattr(facts, "is_root", lambda: False)
     with pytest.raises(MissingPrerequisite, match="only root"):
-        dockerd.stop_engine(pid_file=file, systemd=False, within=0.05)
+        dockerd.stop_docker(pid_file=file, systemd=False, within=0.05)
     monkeypatch.setattr(facts, "is_root", lambda: True)
     if ends:
-        dockerd.stop_engine(pid_file=file, systemd=False, within=1)
+        dockerd.stop_docker(pid_file=file, systemd=False, within=1)
     else:
         with pytest.raises(TimedOut, match="4711"):
-            dockerd.stop_engine(pid_file=file, systemd=False, within=0.05)
+            dockerd.stop_docker(pid_file=file, systemd=False, within=0.05)
     assert sent == [(4711, signal.SIGTERM)]
 
 

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.errors import CommandFailed, EngineUnavailable, KubedrillError, MissingPrerequisite
+from kubedrill.errors import CommandFailed, DaemonUnavailable, KubedrillError, MissingPrerequisite
 from kubedrill.host import facts, prerequisites
 from kubedrill.host.vms import libvirtd, setup_vms, vm_drivers
 from kubedrill.images.nodes import store_disk
@@ -167,7 +167,7 @@ class TestLibvirtd:
             log.write_text("cannot read qemu.conf\n")
             return lambda: 1
 
-        with pytest.raises(EngineUnavailable, match="ended with status 1") as caught:
+        with pytest.raises(DaemonUnavailable, match="ended with status 1") as caught:
             libvirtd.ensure(self.silent([]), start=start, systemd=False, root=True, conf=tmp_path / "qemu.conf")
         assert "cannot read qemu.conf" in caught.value.evidence
 
@@ -202,7 +202,7 @@ class TestLibvirtd:
         assert libvirtd.with_settings("").startswith("# kubedrill")
 
     def test_who_asks_for_vms_is_told_what_to_do(self) -> None:
-        with pytest.raises(EngineUnavailable, match="libvirt does not respond") as caught:
+        with pytest.raises(DaemonUnavailable, match="libvirt does not respond") as caught:
             libvirtd.check(lambda *_, **__: Result(1, "", ""))
         assert "invoke setup --provider vagrant" in caught.value.todo[0]
 

@@ -16,13 +16,13 @@ import pytest
 import urllib3.connection
 import urllib3.exceptions
 
-from kubedrill.errors import EngineUnavailable, KubedrillError, MissingPrerequisite
+from kubedrill.errors import DaemonUnavailable, KubedrillError, MissingPrerequisite
 from kubedrill.host import doctor, setup
 from kubedrill.host.docker import docker_socket, relay
 from kubedrill.images.prebuilt import official_packages
 from kubedrill.kube.access.credentials import Credentials
 from kubedrill.probes import own_service
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.system import paths, shell
 from tests.fakes.kubeconfigs import login
 
@@ -94,15 +94,15 @@ def test_docker(server: ssl.SSLContext, address: str, tmp_path: Path, monkeypatc
     server.verify_mode = ssl.CERT_REQUIRED
     monkeypatch.setenv("DOCKER_HOST", f"tcp://{address}")
     monkeypatch.setenv("DOCKER_CERT_PATH", str(tmp_path))
-    assert docker_socket.engine_answers()
+    assert docker_socket.docker_responds()
 
 
 def test_the_error_of_the_handshake_is_shown(address: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     shutil.copy(tmp_path / "stranger.pem", tmp_path / "ca.pem")
     monkeypatch.setenv("DOCKER_HOST", f"tcp://{address}")
     monkeypatch.setenv("DOCKER_CERT_PATH", str(tmp_path))
-    with pytest.raises(EngineUnavailable, match="certificate is not trusted"):
-        Engine().ping()
+    with pytest.raises(DaemonUnavailable, match="certificate is not trusted"):
+        Docker().ping()
     with pytest.raises(MissingPrerequisite, match="certificate is not trusted"):
         setup.setup()
     assert "certificate is not trusted" in str(doctor.examine(None, engine_info=lambda: None, network=False))
@@ -131,7 +131,7 @@ def test_a_context_of_docker(
     monkeypatch.setattr(docker_socket, "DEFAULT_SOCKET", tmp_path / "missing")
     monkeypatch.setenv("DOCKER_CONFIG", str(tmp_path))
     monkeypatch.setenv("DOCKER_CONTEXT", "far")
-    assert docker_socket.engine_answers() is responds
+    assert docker_socket.docker_responds() is responds
 
 
 def test_a_cluster_that_others_made(server: ssl.SSLContext, address: str, trusted: Path, tmp_path: Path) -> None:

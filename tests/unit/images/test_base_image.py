@@ -20,7 +20,7 @@ from kubedrill.host.docker.base_images import DEBIAN, UBUNTU
 from kubedrill.images import workshop
 from kubedrill.images.nodes import node_image, rootfs, vagrant_box
 from kubedrill.images.selection import bases
-from kubedrill.providers.docker import engine_host
+from kubedrill.providers.docker import daemon_host
 from kubedrill.system import shell
 
 DIGEST = f"sha256:{'ab' * 32}"
@@ -81,10 +81,10 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[World]:
     monkeypatch.setattr(base_images, "archive_responds", lambda base: base.distribution in made.archives)
     monkeypatch.setattr(workshop, "reaches_archive", lambda image: image.partition(":")[0] in made.archives)
     monkeypatch.setattr(workshop, "has_mmdebstrap", lambda: made.mmdebstrap)
-    monkeypatch.setattr(engine_host, "is_away", lambda _: False)
+    monkeypatch.setattr(daemon_host, "is_away", lambda _: False)
     monkeypatch.setattr(rootfs, "UBUNTU_KEYRINGS", ())
     for module in (workshop, rootfs):
-        monkeypatch.setattr(module, "Engine", lambda: made)
+        monkeypatch.setattr(module, "Docker", lambda: made)
     base_images.published.cache_clear()
     yield made
     base_images.published.cache_clear()
@@ -186,7 +186,7 @@ def test_of_the_host_only_its_proxy_reaches_the_container(
     dump = f'Acquire "";\n{line}Acquire::http::Proxy-Auto-Detect "/usr/bin/auto-apt-proxy";\n'
     monkeypatch.setattr(base_images.shutil, "which", lambda _: "apt-config")
     monkeypatch.setattr(shell, "run", lambda *_, **__: shell.Result(0, dump, ""))
-    monkeypatch.setattr(engine_host, "is_away", lambda _: away)
+    monkeypatch.setattr(daemon_host, "is_away", lambda _: away)
     rootfs.build(online(world).choose(), print)
     (run,) = world.runs
     assert set(run["files"]) == {"etc/apt/apt.conf", "build/base.sh"}

@@ -272,7 +272,7 @@ class TestTask:
     def built(self, monkeypatch: pytest.MonkeyPatch) -> list[str]:
         made: list[str] = []
         lab = SimpleNamespace(engine="it", missing=frozenset())
-        monkeypatch.setattr(host.cluster, "lab", lambda _: lab)
+        monkeypatch.setattr(host.cluster, "local_platform", lambda _: lab)
         monkeypatch.setattr(build, "ensure", lambda *_, **__: build.Built("node-image", record("store")))
         monkeypatch.setattr(components, "build", lambda name, compiler, say: made.append(name))
         return made

@@ -17,7 +17,7 @@ from kubedrill.config.versions import DEFAULT
 from kubedrill.errors import (
     BuildFailed,
     CommandFailed,
-    EngineUnavailable,
+    DaemonUnavailable,
     KubedrillError,
     StepFailed,
     TimedOut,
@@ -90,7 +90,7 @@ def test_every_kind_of_failure_counts(machine: Machine, kind: type[Exception]) -
 @pytest.mark.parametrize(
     "error",
     [
-        EngineUnavailable("Docker does not respond"),
+        DaemonUnavailable("Docker does not respond"),
         OSError(errno.ENOSPC, "full"),
         BuildFailed("could not unpack", evidence=["write /store/x: no space left on device"]),
     ],

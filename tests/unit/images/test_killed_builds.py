@@ -8,7 +8,7 @@ import pytest
 
 from kubedrill.errors import BuildFailed
 from kubedrill.images.nodes import store
-from kubedrill.providers.docker.engine import BUILDER, Engine
+from kubedrill.providers.docker.docker_client import BUILDER, Docker
 from kubedrill.system.shell import Result
 
 STORE = store.Store(
@@ -16,7 +16,7 @@ STORE = store.Store(
 )
 
 
-class OldEngine(Engine):
+class OldEngine(Docker):
     """Has containers of killed builds, and refuses to remove a volume that one of them uses."""
 
     def __init__(self) -> None:

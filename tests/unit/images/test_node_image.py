@@ -13,8 +13,8 @@ import pytest
 
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.images.nodes import node_image
-from kubedrill.providers.docker import engine as docker_engine
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker import docker_client as docker_engine
+from kubedrill.providers.docker.docker_client import Docker
 
 
 class Api:
@@ -40,7 +40,7 @@ def test_a_node_gets_no_proxy_of_the_user_s(monkeypatch: Any) -> None:
     """`docker` gives each container that of ~/.docker/config.json: nodes would ask it for each other."""
     api = Api()
     connect(monkeypatch, api)
-    Engine().create_container("lab-worker-1", "image", host={}, network="net", address="172.28.0.101", labels={})
+    Docker().create_container("lab-worker-1", "image", host={}, network="net", address="172.28.0.101", labels={})
     assert (api.asked["image"], api.asked["use_config_proxy"]) == ("image", False)
 
 
@@ -60,7 +60,7 @@ def test_a_container_that_does_not_run_can_run_no_command(
 
     connect(monkeypatch, SimpleNamespace(exec_create=refuse))
     with pytest.raises(KubedrillError) as caught:
-        Engine().execute("lab-worker-1", ["true"])
+        Docker().execute("lab-worker-1", ["true"])
     assert type(caught.value) is raised
     assert caught.value.evidence == (said,)
 

@@ -19,7 +19,7 @@ from kubedrill.images import build as building
 from kubedrill.images import prune
 from kubedrill.images.nodes import rootfs
 from kubedrill.images.prune import Build, Files, Images, Stores
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.system import shell
 from kubedrill.terminal.console import Console
 
@@ -80,8 +80,8 @@ def engine(tmp_path: Path) -> FakeEngine:
     return FakeEngine(tmp_path)
 
 
-def real(engine: FakeEngine) -> Engine:
-    return cast(Engine, engine)
+def real(engine: FakeEngine) -> Docker:
+    return cast(Docker, engine)
 
 
 class TestAddresses:
@@ -265,7 +265,7 @@ class TestWanted:
         monkeypatch.setattr(building, "compiler_or_none", lambda: GO)
         monkeypatch.setattr(building.rootfs, "choose", lambda: SUITE)
         monkeypatch.setattr(host.rootfs, "choose", lambda: SUITE)
-        monkeypatch.setattr(host.cluster, "lab", lambda _console: type("Lab", (), {"engine": engine}))
+        monkeypatch.setattr(host.cluster, "local_platform", lambda _console: type("Lab", (), {"engine": engine}))
         monkeypatch.setattr(prune, "shelves", lambda *_, **__: [Images(real(engine))])
         current = next(name for name in building.wanted(real(engine), GO) if name.startswith("kubedrill/node:"))
         stored = next(name for name in building.wanted(real(engine), GO) if name.startswith("kubedrill-store-"))

@@ -13,7 +13,7 @@ import pytest
 
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.inspect import as_data, blocks, describe, explain, find, gather, parse, redact
-from kubedrill.inspect.facts import ApiFacts, NodeFacts
+from kubedrill.inspect.facts import ApiFacts, InspectedNode
 from kubedrill.inspect.known import KINDS
 from kubedrill.inspect.model import Component
 from kubedrill.kube import network
@@ -43,7 +43,7 @@ def components(
     sections = recorded(f"{role}.txt")
     change(sections)
     name = CONTROL_PLANE if role == "control-plane" else WORKER
-    node = NodeFacts(name, "control-plane" if role == "control-plane" else "worker", sections, silent)
+    node = InspectedNode(name, "control-plane" if role == "control-plane" else "worker", sections, silent)
     facts = api or ApiFacts(recorded("api.txt"))
     return {
         one.name: one

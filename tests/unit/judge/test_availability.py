@@ -13,11 +13,11 @@ import pytest
 from seeds import seeds
 
 from kubedrill.judge.writes import Write, WritesCheck
-from kubedrill.probes.http import Endpoint, Link, Unanswered
+from kubedrill.probes.http import Link, SocketAddress, Unanswered
 from kubedrill.results import availability
-from kubedrill.results.run import Lane, LaneFigures, Outcome, Sample, Window
+from kubedrill.results.run import Outcome, ProbeFigures, ProbeInfo, Sample, Window
 
-LANE = Lane("api-read", "API read", 0.1, "read", "new")
+LANE = ProbeInfo("api-read", "API read", 0.1, "read", "new")
 
 
 def sample(start: float, end: float, outcome: str = "ok") -> Sample:
@@ -141,7 +141,7 @@ def test_figures_of_a_fault() -> None:
 
 def test_figures_of_nothing() -> None:
     found = availability.figures(LANE, [], [(1, 2)], 10)
-    assert found == LaneFigures("api-read", 0, 0, 0, 0, 0, (), until=10, interval=0.1)
+    assert found == ProbeFigures("api-read", 0, 0, 0, 0, 0, (), until=10, interval=0.1)
     assert availability.error_share(found) == 0
 
 
@@ -179,7 +179,7 @@ def test_refused_from_the_first_to_the_last_connection_before_the_next_answer() 
 def test_this_is_what_a_port_where_nobody_listens_says() -> None:
     with socket.socket() as held:
         held.bind(("127.0.0.1", 0))
-        nobody = Endpoint.of(f"http://127.0.0.1:{held.getsockname()[1]}")
+        nobody = SocketAddress.of(f"http://127.0.0.1:{held.getsockname()[1]}")
         with pytest.raises(Unanswered) as caught:
             Link(nobody, time.monotonic() + 5)
     assert str(caught.value).endswith(availability.REFUSED)
@@ -201,7 +201,7 @@ def test_together(one: tuple[Window, ...], other: tuple[Window, ...], length: fl
 
 
 def test_a_function_that_only_older_programs_call() -> None:
-    figures = LaneFigures("api-read", 100, 0, 0, 0, 0, (), overhead=0.05)
+    figures = ProbeFigures("api-read", 100, 0, 0, 0, 0, (), overhead=0.05)
     assert availability.judgeable(figures, LANE, 10, 0.5, 0.1)[0]
     assert not availability.judgeable(figures, LANE, 101, 0.5, 0.1)[0]
     assert not availability.judgeable(figures, LANE, 10, 0.5, 0.01)[0]

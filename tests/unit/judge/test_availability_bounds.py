@@ -9,10 +9,10 @@ import pytest
 from seeds import seeds
 
 from kubedrill.judge import outages
-from kubedrill.results.run import Gap, Lane, Sample
+from kubedrill.results.run import Gap, ProbeInfo, Sample
 from kubedrill.scenario import requirement_rules as rules
 
-LANE = Lane("api-read", "API read", 0.1, "read", "new")
+LANE = ProbeInfo("api-read", "API read", 0.1, "read", "new")
 
 
 def sample(start: float, end: float, outcome: str = "ok") -> Sample:

@@ -6,9 +6,9 @@ import pytest
 
 from kubedrill.judge.writes import Write
 from kubedrill.results import availability
-from kubedrill.results.run import Gap, Lane, Restored, Sample
+from kubedrill.results.run import Gap, ProbeInfo, Restored, Sample
 
-LANE = Lane("api-read", "API read", 0.5, "read", "new")
+LANE = ProbeInfo("api-read", "API read", 0.5, "read", "new")
 
 
 def test_the_figures_keep_how_the_lane_was_sampled_and_its_first_failure() -> None:

@@ -11,10 +11,10 @@ from rehearsed import cell, requests, waiting
 from seeds import seeds
 
 from kubedrill.judge.limits import DOWNTIME, FAILURES, LATENCY, RECOVERY_TIME, RequestLimit
-from kubedrill.results.run import Lane, Sample
+from kubedrill.results.run import ProbeInfo, Sample
 from kubedrill.scenario.safeguards.stop_when import Limit
 
-LANE = Lane("own-cart", "cart", 0.1, "service", "new")
+LANE = ProbeInfo("own-cart", "cart", 0.1, "service", "new")
 WINDOW = (10, 50)
 LIMITS = [
     *(RequestLimit(DOWNTIME, seconds, window) for seconds in (0, 3) for window in (None, WINDOW)),

@@ -16,11 +16,11 @@ from kubedrill.judge.limits import DOWNTIME, RequestLimit
 from kubedrill.judge.load import HostLoad, LoadLog
 from kubedrill.judge.measurement import Measurement, find_largest
 from kubedrill.judge.quorum import Explanation, MemberStop
-from kubedrill.results.run import Lane
+from kubedrill.results.run import ProbeInfo
 from kubedrill.scenario.sampling import wait_log
 
-WRITES = Lane("api-write", "API write", 0.1, "write", "kept")
-SERVICE = Lane("service", "Service", 0.1, "service", "new")
+WRITES = ProbeInfo("api-write", "API write", 0.1, "write", "kept")
+SERVICE = ProbeInfo("service", "Service", 0.1, "service", "new")
 ALWAYS = ((0, 0), (60, 60))
 FULL = HostLoad(LoadLog(waits=ALWAYS))
 

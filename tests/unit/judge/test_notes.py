@@ -13,7 +13,7 @@ from kubedrill.cli.drill_summary import Line, summary
 from kubedrill.judge.verdict import Ending, judge
 from kubedrill.judge.words import notes
 from kubedrill.report import figures
-from kubedrill.results.run import Lane, LaneFigures, Requirement, Run, load, save
+from kubedrill.results.run import ProbeFigures, ProbeInfo, Requirement, Run, load, save
 
 TOLD = "17 of 60, longest outage 2.50 s"
 
@@ -23,8 +23,8 @@ def passed(lane: str, drill: str = "node-failure", *, limited: bool = False) -> 
     limit = Requirement("no outage longer than 5 s", "2.50 s", True, {"kind": "gap", "lane": lane})
     return replace(
         Run(drill, "A title.", "passed", "1 requirement met", "2026-01-01T00:00:00", 9, {}, "v1.34.3", "a machine"),
-        lanes=(Lane(lane, "The title", 0.1, "service", "new"),),
-        figures=(LaneFigures(lane, 60, 0, 17, 2.5, 2.5, ((1, 3.5),)),),
+        lanes=(ProbeInfo(lane, "The title", 0.1, "service", "new"),),
+        figures=(ProbeFigures(lane, 60, 0, 17, 2.5, 2.5, ((1, 3.5),)),),
         requirements=(limit,) if limited else (),
     )
 
@@ -71,9 +71,9 @@ def test_an_error_that_quotes_a_limit_does_not_hide_failed_requests() -> None:
 
 def test_only_lanes_with_failed_requests_are_named() -> None:
     lanes = (
-        LaneFigures("good", 60, 0, 0, 0, 0, ()),
-        LaneFigures("refused", 60, 3, 0, 1, 1, ()),
-        LaneFigures("own-untitled", 60, 2, 2, 3, 2, ()),
+        ProbeFigures("good", 60, 0, 0, 0, 0, ()),
+        ProbeFigures("refused", 60, 3, 0, 1, 1, ()),
+        ProbeFigures("own-untitled", 60, 2, 2, 3, 2, ()),
     )
     run = notes.noted(replace(passed("service", "measure"), figures=lanes))
     refused = "refused (3 of 60, longest outage 1.00 s)"

@@ -22,29 +22,29 @@ from kubedrill.report import figures as key_figures
 from kubedrill.report import glance, junit
 from kubedrill.results import history
 from kubedrill.results import run as saved
-from kubedrill.results.run import FaultSpan, Lane, Phase, Recovery, Requirement, Run, Sample, Step
+from kubedrill.results.run import FaultSpan, Phase, ProbeInfo, Recovery, Requirement, Run, Sample, Step
 from kubedrill.scenario.judging import rejudge
 from kubedrill.scenario.output import result_screen
 from kubedrill.system.paths import repository
 from kubedrill.terminal.console import Console
 
-WEB = Lane("own-shop-web", "shop/web:80/ from pods", 0.1, "service", "new")
-API = Lane("api-read", "API read", 0.1, "read", "new")
+WEB = ProbeInfo("own-shop-web", "shop/web:80/ from pods", 0.1, "service", "new")
+API = ProbeInfo("api-read", "API read", 0.1, "read", "new")
 # The fault begins after 10 s, and its undo after 55 s.
 FAULT = Period(10, 55, 10)
 EVERY_THIRD = range(100, 500, 3)
 NEVER = range(100, 550, 3)
 
 
-def measure(failed: Collection[int], failure: str = "timeout", lane: Lane = WEB) -> Recovery:
+def measure(failed: Collection[int], failure: str = "timeout", lane: ProbeInfo = WEB) -> Recovery:
     return recoveries.measure(lane, requests(failed, failure=failure), FAULT)
 
 
-def limit(samples: list[Sample], seconds: float, lane: Lane = WEB, **more: object) -> Requirement:
+def limit(samples: list[Sample], seconds: float, lane: ProbeInfo = WEB, **more: object) -> Requirement:
     return require(lane, RequestLimit(RECOVERY_TIME, seconds, (10, 55), 10), samples, "after the fault", **more)
 
 
-def run_of(samples: list[Sample], *required: Requirement, lane: Lane = WEB, summary: str = "") -> Run:
+def run_of(samples: list[Sample], *required: Requirement, lane: ProbeInfo = WEB, summary: str = "") -> Run:
     judged = run_verdict.judge(run_verdict.Ending(), required, [])
     run = Run("drain", "", judged.verdict, judged.reason, "2026-01-01T00:00:00+00:00", 60, {}, "v1.34.3", "")
     run = replace(
@@ -99,7 +99,7 @@ def test_only_a_lone_timeout_is_no_part_of_a_recovery(later: Collection[int], fa
 
 
 @pytest.mark.parametrize(("lane", "seconds"), [(API, 1), (WEB, 40.1)])
-def test_a_load_balancer_closes_connections_when_its_own_check_times_out(lane: Lane, seconds: float) -> None:
+def test_a_load_balancer_closes_connections_when_its_own_check_times_out(lane: ProbeInfo, seconds: float) -> None:
     assert measure([*range(100, 110), 500], "cut-off", lane).seconds == pytest.approx(seconds, abs=0.02)
 
 

@@ -15,21 +15,21 @@ from kubedrill.judge import verdict as run_verdict
 from kubedrill.judge.limits import FAILURES, LATENCY, RequestLimit
 from kubedrill.judge.verdict import Ending
 from kubedrill.judge.words import notes, sentences
-from kubedrill.results.run import Lane, Requirement, Run, Sample, Step
+from kubedrill.results.run import ProbeInfo, Requirement, Run, Sample, Step
 from kubedrill.scenario import requirement_rules as rules
 
-WEB = Lane("own-default-web-8080", "default/web:8080/ from pods", 0.1, "service", "new")
-WRITES = Lane("api-write", "API write", 0.1, "write", "new")
+WEB = ProbeInfo("own-default-web-8080", "default/web:8080/ from pods", 0.1, "service", "new")
+WRITES = ProbeInfo("api-write", "API write", 0.1, "write", "new")
 DOWN = requests(range(200, 245))
 BUSY = "the host's CPU was 94% busy: too busy for a verdict on this"
 
 
-def gap(lane: Lane, samples: Sequence[Sample], limit: float, *part: Any) -> Requirement:
+def gap(lane: ProbeInfo, samples: Sequence[Sample], limit: float, *part: Any) -> Requirement:
     figures = outages.figures(lane, samples, [(10, 50)], 60)
     return rules.gap(lane.title, figures, limit, *(part or [None]))
 
 
-def run_of(samples: dict[Lane, list[Sample]], *required: Requirement, ending: Ending | None = None) -> Run:
+def run_of(samples: dict[ProbeInfo, list[Sample]], *required: Requirement, ending: Ending | None = None) -> Run:
     """Return a run as the runner judges and stores it."""
     ending = ending or Ending()
     judged = run_verdict.judge(ending, required, [])

@@ -83,10 +83,10 @@ POOLS = {"DefaultAddressPools": [{"Base": "10.200.0.0/16", "Size": 24}, {"Base":
 
 
 def test_nodes_get_addresses_of_the_engines_pool() -> None:
-    pools = subnets.engine_pools(POOLS)
+    pools = subnets.docker_pools(POOLS)
     assert pools == networks("10.200.0.0/16")
     assert subnets.free_subnet(networks("10.200.0.0/24"), [], pools) == IPv4Network("10.200.1.0/24")
-    assert subnets.engine_pools({}) == []
+    assert subnets.docker_pools({}) == []
 
 
 @pytest.mark.parametrize("pool", ["10.200.0.0/24", "10.200.0.0/26"])

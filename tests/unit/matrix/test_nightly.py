@@ -15,7 +15,7 @@ from kubedrill.config.spec import load
 from kubedrill.errors import InvalidSpec, NotFound
 from kubedrill.matrix import config, plan, run
 from kubedrill.matrix.plan import Job
-from kubedrill.matrix.run import Result
+from kubedrill.matrix.run import DrillResult
 from kubedrill.scenario import discovery, settings
 from kubedrill.system import paths
 from kubedrill.terminal.console import Console
@@ -27,7 +27,7 @@ DRILLS = tuple(discovery.drills(paths.repository() / "scenarios"))
 
 
 @functools.cache
-def ours() -> plan.Plan:
+def ours() -> plan.MatrixPlan:
     """Planned once, which takes half a second."""
     return plan.plan(config.load(drills=[one.name for one in DRILLS]), DRILLS)
 
@@ -36,11 +36,11 @@ class TestOurs:
     """matrix.toml itself, with the drills of scenarios/."""
 
     @pytest.fixture
-    def plan(self) -> plan.Plan:
+    def plan(self) -> plan.MatrixPlan:
         return ours()
 
     @pytest.fixture
-    def planned(self, plan: plan.Plan, monkeypatch: pytest.MonkeyPatch) -> None:
+    def planned(self, plan: plan.MatrixPlan, monkeypatch: pytest.MonkeyPatch) -> None:
         """The command does not plan anew."""
         monkeypatch.setattr(matrix.planning, "plan", lambda *_: plan)
 
@@ -48,7 +48,7 @@ class TestOurs:
         read = config.load(drills=[one.name for one in DRILLS])
         assert read.axes["kubernetes"] == (versions.FIXED[versions.DEFAULT], *versions.kubernetes_minors())
 
-    def test_every_drill_runs_or_it_is_said_why_not(self, plan: plan.Plan) -> None:
+    def test_every_drill_runs_or_it_is_said_why_not(self, plan: plan.MatrixPlan) -> None:
         ran = {name for job in plan.jobs for name in job.drills}
         assert {one.name for one in DRILLS} == ran | {one.drill for one in plan.skipped}
         # On containers nothing is left out but what needs VMs, and what stops the engine.
@@ -56,7 +56,7 @@ class TestOurs:
             "cold-restart-engine"
         }
 
-    def test_scale_begins_with_one_control_plane(self, plan: plan.Plan) -> None:
+    def test_scale_begins_with_one_control_plane(self, plan: plan.MatrixPlan) -> None:
         on = {job.cell["controlPlanes"] for job in plan.jobs if "scale" in job.drills}
         assert on == {1}
         why = {one.why for one in plan.skipped if one.drill == "scale" and one.cell["controlPlanes"] == 3}
@@ -65,7 +65,7 @@ class TestOurs:
         sizes = [group.settings["workers"] for job in plan.jobs for group in job.groups if "scale" in group.drills]
         assert max(sizes) < 3
 
-    def test_each_job_fits_into_an_hour_and_can_be_made(self, plan: plan.Plan) -> None:
+    def test_each_job_fits_into_an_hour_and_can_be_made(self, plan: plan.MatrixPlan) -> None:
         assert plan.jobs
         drills = {one.name: one for one in DRILLS}
         for job in plan.jobs:
@@ -75,7 +75,7 @@ class TestOurs:
                 assert all(not drills[name].within(group.settings).conflicts(job.cell) for name in group.drills)
                 assert made.workers >= max(drills[name].needs["workers"] for name in group.drills)
 
-    def test_the_drills_of_a_group_share_one_cluster(self, plan: plan.Plan) -> None:
+    def test_the_drills_of_a_group_share_one_cluster(self, plan: plan.MatrixPlan) -> None:
         """That of whichever comes first: a second one would stay beside the first until the group ends."""
         drills = {one.name: one for one in DRILLS}
         groups = [group for job in plan.jobs for group in job.groups]
@@ -88,7 +88,7 @@ class TestOurs:
                 assert {one.name: one.misfits(there) for one in within} == {name: [] for name in group.drills}
         assert [group.drills for group in groups if "hollow" in group.settings].count(("many-nodes",)) >= 4
 
-    def test_as_json(self, capsys: Capture, plan: plan.Plan) -> None:
+    def test_as_json(self, capsys: Capture, plan: plan.MatrixPlan) -> None:
         assert matrix.show(Console(), shard="", job="", as_json=True) == 0
         data = json.loads(capsys.readouterr().out)
         assert [one["name"] for one in data["jobs"]] == [job.name for job in plan.jobs]
@@ -100,7 +100,7 @@ class TestOurs:
         assert len(data["jobs"]) <= 256  # GitHub's limit of a matrix
 
     def test_who_runs_a_job_elsewhere_runs_what_was_planned(
-        self, capsys: Capture, plan: plan.Plan, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+        self, capsys: Capture, plan: plan.MatrixPlan, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         matrix.show(Console(), shard="", job="", as_json=True)
         file = tmp_path / "matrix.json"
@@ -123,7 +123,7 @@ class TestOurs:
         ("shard", "job", "text"), [("1000/1000", "", ""), ("2/2", "first", ""), ("", "", '{"schema": 1, "jobs": []}')]
     )
     def test_a_run_of_nothing_is_no_run_that_passed(
-        self, plan: plan.Plan, tmp_path: Path, shard: str, job: str, text: str
+        self, plan: plan.MatrixPlan, tmp_path: Path, shard: str, job: str, text: str
     ) -> None:
         (tmp_path / "it").write_text(text)
         name, file = plan.jobs[0].name if job else "", str(tmp_path / "it") if text else ""
@@ -166,7 +166,7 @@ class TestOurs:
         assert "hours one after another" in printed
 
     @pytest.mark.usefixtures("planned")
-    def test_one_job_and_one_that_there_is_not(self, capsys: Capture, plan: plan.Plan) -> None:
+    def test_one_job_and_one_that_there_is_not(self, capsys: Capture, plan: plan.MatrixPlan) -> None:
         matrix.show(Console(), shard="", job=plan.jobs[1].name, as_json=False)
         printed = capsys.readouterr().out
         assert plan.jobs[1].name in printed
@@ -176,7 +176,7 @@ class TestOurs:
 
     @pytest.mark.usefixtures("planned")
     def test_running_ends_with_a_table(self, capsys: Capture, monkeypatch: pytest.MonkeyPatch) -> None:
-        made = [Result("j", "hello", "passed", 12, ""), Result("j", "drain", "failed", 3, "why")]
+        made = [DrillResult("j", "hello", "passed", 12, ""), DrillResult("j", "drain", "failed", 3, "why")]
         monkeypatch.setattr(run, "run", lambda jobs, say: made)
         assert matrix.run(Console(), shard="1/2", job="") == 1
         printed = capsys.readouterr().out

@@ -22,7 +22,7 @@ def drill(name: str, **needs: Any) -> Scenario:
     return Scenario(name, "", "", lambda lab: None, {"controlPlanes": 1, "workers": 2, **needs})
 
 
-def planned(drills: Sequence[Scenario], more: str = "", **arguments: Any) -> plan.Plan:
+def planned(drills: Sequence[Scenario], more: str = "", **arguments: Any) -> plan.MatrixPlan:
     return plan.plan(config.load(AXES + MINUTES + more, drills=[one.name for one in drills]), drills, **arguments)
 
 

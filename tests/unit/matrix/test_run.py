@@ -12,9 +12,9 @@ from kubedrill.cli.commands import matrix
 from kubedrill.errors import InvalidSpec
 from kubedrill.matrix import plan, run
 from kubedrill.matrix.plan import Group, Job
-from kubedrill.matrix.run import Result
+from kubedrill.matrix.run import DrillResult
 from kubedrill.system import paths
-from kubedrill.system.shell import Ending
+from kubedrill.system.shell import TerminalExit
 from kubedrill.terminal.console import Console
 
 
@@ -50,7 +50,7 @@ class TestShards:
 
     @pytest.mark.parametrize("typed", ["0/2", "3/2", "1", "1/0", "a/b", "1/2/3", "-1/2"])
     def test_mistyped(self, typed: str, monkeypatch: pytest.MonkeyPatch) -> None:
-        monkeypatch.setattr(plan, "plan", lambda *_: plan.Plan(self.JOBS, ()))
+        monkeypatch.setattr(plan, "plan", lambda *_: plan.MatrixPlan(self.JOBS, ()))
         with pytest.raises(InvalidSpec, match="not a part of the matrix"):
             matrix.show(Console(), shard=typed, job="", as_json=False)
 
@@ -69,10 +69,10 @@ class TestRun:
             self.setups: list[list[str]] = []
             self.runs: list[list[str]] = []
 
-        def __call__(self, argv: Sequence[str]) -> Ending:
+        def __call__(self, argv: Sequence[str]) -> TerminalExit:
             if "pytest" not in argv:
                 self.setups.append(list(argv)[4:])
-                return Ending(int(self.ends.get("setup", "0")))
+                return TerminalExit(int(self.ends.get("setup", "0")))
             names = [word.removeprefix("--drill=") for word in argv if word.startswith("--drill=")]
             self.runs.append(names)
             ended = next((self.ends[name] for name in names if self.ends.get(name, "").startswith("status ")), "0")
@@ -80,7 +80,7 @@ class TestRun:
             cases = "".join(self.case(name) for name in names if not status and not interrupted)
             file = next(word.removeprefix("--junitxml=") for word in argv if word.startswith("--junitxml="))
             Path(file).write_text(f"<testsuites><testsuite>{cases}</testsuite></testsuites>")
-            return Ending(2 if interrupted else status, interrupted)
+            return TerminalExit(2 if interrupted else status, interrupted)
 
         def case(self, name: str) -> str:
             if self.ends.get(name) == "gone":
@@ -160,7 +160,7 @@ class TestRun:
         ],
     )
     def test_exit_status(self, outcomes: list[Any], status: int) -> None:
-        assert run.exit_status([Result("j", "d", outcome, 1) for outcome in outcomes]) == status
+        assert run.exit_status([DrillResult("j", "d", outcome, 1) for outcome in outcomes]) == status
 
     @pytest.mark.slow
     def test_pytest_itself_understands_the_command(self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -172,8 +172,8 @@ class TestRun:
         monkeypatch.setattr(paths, "repository", lambda: tmp_path)
         job = Job("j", {}, (Group({"controlPlanes": 1, "proxyMode": "nftables"}, ("it", "gone")),), 1)
 
-        def terminal(argv: Sequence[str]) -> Ending:
-            return Ending(0 if "setup" in argv else run.shell.run(argv, check=False, timeout=60).status)
+        def terminal(argv: Sequence[str]) -> TerminalExit:
+            return TerminalExit(0 if "setup" in argv else run.shell.run(argv, check=False, timeout=60).status)
 
         it, gone = run.run([job], lambda _: None, terminal)
         assert it.outcome == "inconclusive"
@@ -191,5 +191,5 @@ class TestRun:
     def test_only_busy_cores_excuse_a_drill_without_a_verdict(self, tmp_path: Path, cause: str, outcome: str) -> None:
         case = told("inconclusive", "why", cause)
         (tmp_path / "it.xml").write_text(f'<testsuite><testcase name="it" time="1">{case}</testcase></testsuite>')
-        (found,) = run.read("j", ["it"], tmp_path / "it.xml", Ending(3))
+        (found,) = run.read("j", ["it"], tmp_path / "it.xml", TerminalExit(3))
         assert (found.outcome, found.reason) == (outcome, "why")

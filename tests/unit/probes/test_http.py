@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 
 import pytest
 
-from kubedrill.probes.http import Answer, Endpoint, Link, Unanswered, WrongAnswer, dechunk, parse_head
+from kubedrill.probes.http import HttpResponse, Link, SocketAddress, Unanswered, WrongAnswer, dechunk, parse_head
 
 HEAD = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\nX: a:b\r\n\r\n"
 
@@ -44,12 +44,12 @@ def test_chunks_wherever_the_data_is_cut() -> None:
 @pytest.mark.parametrize("url", ["ftp://x", "https://1.2.3.4", "x", "http://"])
 def test_urls_that_cannot_be(url: str) -> None:
     with pytest.raises(ValueError):
-        Endpoint.of(url)
+        SocketAddress.of(url)
 
 
 def test_the_endpoint_of_a_url() -> None:
-    assert Endpoint.of("http://1.2.3.4:30080/x") == Endpoint("1.2.3.4", 30080)
-    assert Endpoint.of("http://1.2.3.4") == Endpoint("1.2.3.4", 80)
+    assert SocketAddress.of("http://1.2.3.4:30080/x") == SocketAddress("1.2.3.4", 30080)
+    assert SocketAddress.of("http://1.2.3.4") == SocketAddress("1.2.3.4", 80)
 
 
 HINTS = b"HTTP/1.1 103 Early Hints\r\nLink: </a.css>\r\n\r\n"
@@ -71,12 +71,12 @@ def link_to(pieces: Sequence[bytes], *, closes: bool = False) -> Iterator[Link]:
     with socket.create_server(("127.0.0.1", 0)) as server:
         thread = threading.Thread(target=serve, daemon=True)
         thread.start()
-        with contextlib.closing(Link(Endpoint(*server.getsockname()), time.monotonic() + 5)) as link:
+        with contextlib.closing(Link(SocketAddress(*server.getsockname()), time.monotonic() + 5)) as link:
             yield link
         thread.join(5)
 
 
-def ask(link: Link, method: str = "GET") -> Answer:
+def ask(link: Link, method: str = "GET") -> HttpResponse:
     return link.ask(method, "/", time.monotonic() + 5)
 
 
@@ -93,7 +93,9 @@ def ask(link: Link, method: str = "GET") -> Answer:
     ],
 )
 @pytest.mark.parametrize("step", [1, 1000])
-def test_valid_responses_leave_the_connection_usable(method: str, sent: bytes, expected: Answer, step: int) -> None:
+def test_valid_responses_leave_the_connection_usable(
+    method: str, sent: bytes, expected: HttpResponse, step: int
+) -> None:
     with link_to([sent[at : at + step] for at in range(0, len(sent), step)]) as link:
         assert [ask(link, method), ask(link, method)] == [expected, expected]
 

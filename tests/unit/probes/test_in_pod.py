@@ -13,12 +13,12 @@ import yaml
 from kubedrill.judge import outages
 from kubedrill.probes import in_pod
 from kubedrill.probes.manifest import NAMESPACE, READ, manifest
-from kubedrill.results.run import Lane, Sample
+from kubedrill.results.run import ProbeInfo, Sample
 from kubedrill.scenario import requirement_rules as rules
 
 T = "2026-11-24T20:00:00.123456789Z"
-DNS = in_pod.PodLane(Lane("dns", "DNS", 0.1, "dns", "new"), "hello.default.svc.cluster.local.")
-HTTP = in_pod.PodLane(Lane("svc", "Service", 0.25, "service", "new"), "http://hello.default/")
+DNS = in_pod.PodProbe(ProbeInfo("dns", "DNS", 0.1, "dns", "new"), "hello.default.svc.cluster.local.")
+HTTP = in_pod.PodProbe(ProbeInfo("svc", "Service", 0.25, "service", "new"), "http://hello.default/")
 
 
 def line(lane: str, start: float, outcome: str = "ok", detail: str = "") -> str:

@@ -20,7 +20,7 @@ from probe_server import MISBEHAVIOUR, PLENTY, SHORT, Handler, Server, drip, han
 from kubedrill.errors import BrokenKubeconfig
 from kubedrill.probes.access import Access, access
 from kubedrill.probes.base import Answered
-from kubedrill.probes.http import Endpoint
+from kubedrill.probes.http import SocketAddress
 from kubedrill.probes.manifest import READ
 from kubedrill.probes.read import ApiRead, HttpService
 from kubedrill.probes.write import ApiWrite
@@ -195,7 +195,7 @@ def test_a_host_that_takes_no_connection_is_failed_after_the_timeout() -> None:
         full.listen(0)
         filler.connect(full.getsockname())
         tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        outcome, detail = ApiRead(lane(), Endpoint(*full.getsockname(), tls)).ask(SHORT)
+        outcome, detail = ApiRead(lane(), SocketAddress(*full.getsockname(), tls)).ask(SHORT)
     assert (outcome, detail) == ("failed", "connecting: timed out")
 
 

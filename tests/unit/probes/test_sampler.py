@@ -14,9 +14,9 @@ from kubedrill.errors import KubedrillError
 from kubedrill.probes.base import Answered
 from kubedrill.probes.sampler import RunPace, Sampler, next_number, stop_all
 from kubedrill.results import run
-from kubedrill.results.run import Lane, Sample
+from kubedrill.results.run import ProbeInfo, Sample
 
-LANE = Lane("x", "X", 0.1, "read", "new")
+LANE = ProbeInfo("x", "X", 0.1, "read", "new")
 
 
 @dataclass
@@ -70,7 +70,7 @@ class FakeProbe:
     """Answers by a script."""
 
     answer: Callable[[], Answered] = lambda: ("ok", "")
-    lane: Lane = LANE
+    lane: ProbeInfo = LANE
     closed: bool = False
 
     def ask(self, timeout: float) -> Answered:
@@ -187,7 +187,9 @@ def test_slow_answers_do_not_stop_those_after_them() -> None:
         return "ok", str(number)
 
     moments = iter(range(100_000))
-    sampler = Sampler(FakeProbe(answer, Lane("x", "X", 0.01, "read", "new")), RunPace(lambda: next(moments) / 1000))
+    sampler = Sampler(
+        FakeProbe(answer, ProbeInfo("x", "X", 0.01, "read", "new")), RunPace(lambda: next(moments) / 1000)
+    )
     sampler.start()
     assert first.wait(20)
     assert others.wait(20)
@@ -199,7 +201,7 @@ def test_slow_answers_do_not_stop_those_after_them() -> None:
 
 
 def test_all_stop_at_once() -> None:
-    other = Lane("y", "Y", 0.1, "read", "new")
+    other = ProbeInfo("y", "Y", 0.1, "read", "new")
     samplers = [Sampler(probe, FakePace(until=5.95), asker=Inline()) for probe in (FakeProbe(), FakeProbe(lane=other))]
     for sampler in samplers:
         sampler.start()

@@ -11,7 +11,7 @@ import pytest
 from kubedrill.errors import KubedrillError
 from kubedrill.providers.docker import labels as docker_metadata
 from kubedrill.providers.docker.checkpoints import DockerCheckpoints
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.docker.labels import ADDRESS, CLUSTER, META, ROLE, disk
 from kubedrill.providers.metadata import RESTORING
 from kubedrill.system.shell import Result
@@ -122,9 +122,9 @@ def kept() -> tuple[FakeEngine, DockerCheckpoints]:
     engine = FakeEngine()
     for number, name in enumerate((*NODES, "lab-worker-2")):
         if name not in NODES:
-            made = DockerCheckpoints(cast(Engine, engine), frozenset())
+            made = DockerCheckpoints(cast(Docker, engine), frozenset())
             made.save("lab", "clean")
-            docker_metadata.change(cast(Engine, engine), "lab", {**BEFORE, "spec": "three nodes"})
+            docker_metadata.change(cast(Docker, engine), "lab", {**BEFORE, "spec": "three nodes"})
         labels = {CLUSTER: "lab", ROLE: "worker", ADDRESS: f"172.28.0.{number}"}
         engine.create_volume(disk(name), {CLUSTER: "lab"})
         engine.create_container(name, "an image", labels=labels)
@@ -134,7 +134,7 @@ def kept() -> tuple[FakeEngine, DockerCheckpoints]:
 
 def metadata(engine: FakeEngine) -> dict[str, str]:
     """What is kept with the cluster."""
-    found = docker_metadata.read(cast(Engine, engine), "lab")
+    found = docker_metadata.read(cast(Docker, engine), "lab")
     assert found is not None
     return dict(found.metadata)
 
@@ -184,7 +184,7 @@ def test_one_that_was_pruned_leaves_the_nodes_alone(part: str) -> None:
 
 def test_the_checkpoint_of_an_unfinished_restore_is_not_removed() -> None:
     engine, checkpoints = kept()
-    docker_metadata.change(cast(Engine, engine), "lab", {**BEFORE, RESTORING: "clean"})
+    docker_metadata.change(cast(Docker, engine), "lab", {**BEFORE, RESTORING: "clean"})
     with pytest.raises(KubedrillError, match="invoke restore clean"):
         checkpoints.forget("lab", "clean")
     assert [one.name for one in checkpoints.saved("lab")] == ["clean"]

@@ -10,7 +10,7 @@ import pytest
 
 from kubedrill.errors import BuildFailed
 from kubedrill.providers.docker import isolation
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 
 PROXY = "http://proxy.example:3128"
 
@@ -60,11 +60,11 @@ def api() -> FakeApi:
 
 
 @pytest.fixture
-def engine(api: FakeApi, monkeypatch: pytest.MonkeyPatch) -> Engine:
+def engine(api: FakeApi, monkeypatch: pytest.MonkeyPatch) -> Docker:
     for name in ("http_proxy", "https_proxy", "no_proxy"):
         monkeypatch.delenv(name, raising=False)
         monkeypatch.delenv(name.upper(), raising=False)
-    made = Engine()
+    made = Docker()
     made._connected = SimpleNamespace(api=api)  # type: ignore[assignment]
     return made
 
@@ -80,7 +80,7 @@ def engine(api: FakeApi, monkeypatch: pytest.MonkeyPatch) -> Engine:
     ],
 )
 def test_a_vm_does_not_reach_a_proxy_on_this_machine_s_loopback(
-    engine: Engine, api: FakeApi, monkeypatch: pytest.MonkeyPatch, linux: bool, its_proxy: str, network: str, told: str
+    engine: Docker, api: FakeApi, monkeypatch: pytest.MonkeyPatch, linux: bool, its_proxy: str, network: str, told: str
 ) -> None:
     monkeypatch.setenv("HTTPS_PROXY", "http://127.0.0.1:3128")
     monkeypatch.setattr(isolation.facts, "is_linux", lambda: linux)
@@ -105,7 +105,7 @@ def test_a_vm_does_not_reach_a_proxy_on_this_machine_s_loopback(
     ],
 )
 def test_containers_with_a_network_get_the_proxy(
-    engine: Engine,
+    engine: Docker,
     api: FakeApi,
     monkeypatch: pytest.MonkeyPatch,
     host: Mapping[str, Any],
@@ -123,7 +123,7 @@ def test_containers_with_a_network_get_the_proxy(
     assert api.waited == [None], "a slow download may take longer than any limit"
 
 
-def test_downloads_work_without_a_default_bridge(engine: Engine, api: FakeApi) -> None:
+def test_downloads_work_without_a_default_bridge(engine: Docker, api: FakeApi) -> None:
     api.there = ["host"]
     engine.run_once("image", ["true"], host=isolation.ONLINE, labels={})
     assert api.created["host_config"]["network_mode"] == "host"
@@ -137,7 +137,7 @@ def test_downloads_work_without_a_default_bridge(engine: Engine, api: FakeApi) -
         {"errorDetail": {"code": 1, "message": "no space"}, "error": "no space"},
     ],
 )
-def test_a_failed_build(engine: Engine, api: FakeApi, message: Mapping[str, Any]) -> None:
+def test_a_failed_build(engine: Docker, api: FakeApi, message: Mapping[str, Any]) -> None:
     api.messages = [{"stream": "Step 1"}, message]
     with pytest.raises(BuildFailed) as caught:
         engine.build_image(b"", "an-image", {})

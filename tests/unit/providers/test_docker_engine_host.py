@@ -10,8 +10,8 @@ from unittest.mock import Mock
 import pytest
 
 from kubedrill.errors import KubedrillError
-from kubedrill.providers.docker import engine_host
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker import daemon_host
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.system.shell import Result
 
 
@@ -28,8 +28,8 @@ def docker_with(shared: set[str], monkeypatch: pytest.MonkeyPatch) -> tuple[Mock
         tarfile.open(fileobj=tar, mode="w").close()
         return Result(0, "", ""), tar.getvalue()
 
-    monkeypatch.setattr(engine_host, "is_away", lambda _: True)
-    engine = Mock(spec=Engine, run_once=run_once, info=dict)
+    monkeypatch.setattr(daemon_host, "is_away", lambda _: True)
+    engine = Mock(spec=Docker, run_once=run_once, info=dict)
     engine.images.return_value = [{"RepoTags": ["kubedrill/node:1"]}]
     return engine, mounted
 
@@ -37,17 +37,17 @@ def docker_with(shared: set[str], monkeypatch: pytest.MonkeyPatch) -> tuple[Mock
 @pytest.mark.parametrize("shared", [{"/dev", "/lib/modules"}, {"/dev"}])
 def test_it_needs_no_more_of_lib_than_the_modules(shared: set[str], monkeypatch: pytest.MonkeyPatch) -> None:
     engine, mounted = docker_with(shared, monkeypatch)
-    engine_host.of(engine)
+    daemon_host.of(engine)
     assert set(mounted) == shared
 
 
 def test_docker_desktop_gets_only_the_mount_that_kind_has(monkeypatch: pytest.MonkeyPatch) -> None:
     engine, mounted = docker_with({"/lib/modules"}, monkeypatch)
     engine.info = lambda: {"OperatingSystem": "Docker Desktop"}
-    assert not engine_host.of(engine).has("/dev/mapper")
+    assert not daemon_host.of(engine).has("/dev/mapper")
     assert mounted == ["/lib/modules"]
 
 
 def test_another_refusal_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
     with pytest.raises(KubedrillError, match="/dev is not shared"):
-        engine_host.of(docker_with(set(), monkeypatch)[0])
+        daemon_host.of(docker_with(set(), monkeypatch)[0])

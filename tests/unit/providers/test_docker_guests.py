@@ -13,7 +13,7 @@ from kubedrill.config.spec import load
 from kubedrill.errors import KubedrillError
 from kubedrill.kube.network import Addresses
 from kubedrill.providers.docker import bridges, refusals
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.docker.labels import ADDRESS, CHECKPOINT, CLUSTER, ROLE
 from kubedrill.providers.docker.provider import DockerProvider
 from kubedrill.providers.errors import DisksInUse
@@ -25,7 +25,7 @@ NETWORK = "kubedrill-lab"
 def engine_with(**more: Any) -> Mock:
     """Return an engine with the network of a cluster, and the user's container `db` in it."""
     guest = {"Names": ["/db"], "NetworkSettings": {"Networks": {NETWORK: {"IPAddress": "172.28.0.2"}}}, **more}
-    engine = Mock(spec=Engine)
+    engine = Mock(spec=Docker)
     engine.info.return_value = {}
     engine.containers.side_effect = lambda label="": [] if label else [guest]
     engine.networks.return_value = [{"Id": "0a", "Name": NETWORK}]

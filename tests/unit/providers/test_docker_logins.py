@@ -16,10 +16,10 @@ from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
-from kubedrill.errors import EngineUnavailable, KubedrillError
+from kubedrill.errors import DaemonUnavailable, KubedrillError
 from kubedrill.host.docker import docker_socket
 from kubedrill.providers.docker import logins
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 
 DIGEST = "sha256:" + "ab" * 32
 HELPERS = {
@@ -85,15 +85,15 @@ def configure(directory: Path, config: object) -> None:
 @pytest.mark.parametrize("config", BROKEN)
 def test_builds_and_public_pulls_run_no_helper(tmp_path: Path, config: object) -> None:
     configure(tmp_path, config)
-    Engine().build_image(b"context", "node:1", {})
-    Engine().pull("registry.example/public:1")
+    Docker().build_image(b"context", "node:1", {})
+    Docker().pull("registry.example/public:1")
     assert not (tmp_path / "ran").exists()
 
 
 @pytest.mark.parametrize("config", BROKEN)
 def test_a_broken_helper_stops_no_push_that_needs_no_login(tmp_path: Path, config: object) -> None:
     configure(tmp_path, config)
-    assert Engine().push("registry.example/public:1") == DIGEST
+    assert Docker().push("registry.example/public:1") == DIGEST
 
 
 @pytest.mark.parametrize("action", ["pull", "push"])
@@ -101,7 +101,7 @@ def test_a_broken_helper_stops_no_push_that_needs_no_login(tmp_path: Path, confi
 def test_a_refusal_names_the_broken_helper(tmp_path: Path, config: object, action: str) -> None:
     configure(tmp_path, config)
     with pytest.raises(KubedrillError, match=f"could not {action}") as caught:
-        getattr(Engine(), action)("registry.example/private:1")
+        getattr(Docker(), action)("registry.example/private:1")
     assert caught.value.evidence[0] == "denied"
     assert str(tmp_path / "config.json") in caught.value.evidence[1]
 
@@ -109,7 +109,7 @@ def test_a_refusal_names_the_broken_helper(tmp_path: Path, config: object, actio
 @pytest.mark.parametrize("action", ["pull", "push"])
 def test_a_login_is_used_although_another_registry_s_helper_is_broken(tmp_path: Path, action: str) -> None:
     configure(tmp_path, {"credsStore": "expired", "credHelpers": {"registry.example": "good"}})
-    getattr(Engine(), action)("registry.example/private:1")
+    getattr(Docker(), action)("registry.example/private:1")
 
 
 @pytest.mark.parametrize(
@@ -121,7 +121,7 @@ def test_a_login_is_used_although_another_registry_s_helper_is_broken(tmp_path: 
     ],
 )
 def test_names_are_split(queries: list[object], image: str, repository: str, version: str) -> None:
-    Engine().pull(image)
+    Docker().pull(image)
     assert queries == [{"fromImage": [repository], "tag": [version]}]
 
 
@@ -129,13 +129,13 @@ def test_names_are_split(queries: list[object], image: str, repository: str, ver
 def test_a_malformed_login_is_not_blamed_on_docker(tmp_path: Path, entry: object) -> None:
     configure(tmp_path, {"auths": {"registry.example": entry}})
     with pytest.raises(KubedrillError, match=r"config\.json is malformed") as caught:
-        Engine().ping()
-    assert not isinstance(caught.value, EngineUnavailable)
+        Docker().ping()
+    assert not isinstance(caught.value, DaemonUnavailable)
 
 
 def test_a_refusal_says_how_to_log_in_without_the_docker_command(tmp_path: Path) -> None:
     with pytest.raises(KubedrillError, match="that you can read") as caught:
-        Engine().digest_in_registry("registry.example:5050/private:1")
+        Docker().digest_in_registry("registry.example:5050/private:1")
     assert caught.value.todo[-2].endswith("docker login registry.example:5050")
     advice = caught.value.todo[-1]
     assert str(tmp_path / "config.json") in advice

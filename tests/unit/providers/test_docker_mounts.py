@@ -11,11 +11,11 @@ import pytest
 
 from kubedrill.config import spec
 from kubedrill.errors import InvalidSpec, KubedrillError
-from kubedrill.host.docker.docker_check import Place
+from kubedrill.host.docker.docker_check import DockerLocation
 from kubedrill.providers.base import File, NodeSpec
 from kubedrill.providers.combined import AllProviders
-from kubedrill.providers.docker import engine_host, mounts
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker import daemon_host, mounts
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.docker.node import DockerNode
 from kubedrill.providers.docker.provider import DockerProvider
 
@@ -25,7 +25,7 @@ def engine(tmp_path: Path) -> Mock:
     (tmp_path / "project" / "src").mkdir(parents=True)
     (tmp_path / "a:b").mkdir()
     (tmp_path / "file").touch()
-    made = Mock(spec=Engine)
+    made = Mock(spec=Docker)
     made.info.return_value = {}
     for listing in (made.bridges, made.containers, made.volumes):
         listing.return_value = []
@@ -70,7 +70,7 @@ def test_existing_nodes_are_not_checked(engine: Mock, tmp_path: Path) -> None:
 
 
 def test_docker_on_another_host_is_asked(engine: Mock, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(engine_host, "place", lambda _: Place("Docker is on big", "big", "0.0.0.0"))
+    monkeypatch.setattr(daemon_host, "locate", lambda _: DockerLocation("Docker is on big", "big", "0.0.0.0"))
     engine.run_once.side_effect = KubedrillError("refused", evidence=["stat /kubedrill-trial: no such file"])
     check(engine, (tmp_path / "only-there", "/data"))
     said = f"bind source path does not exist: {tmp_path}/project"

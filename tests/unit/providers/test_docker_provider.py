@@ -8,12 +8,12 @@ from typing import Any, cast
 
 import pytest
 
-from kubedrill.errors import EngineUnavailable
+from kubedrill.errors import DaemonUnavailable
 from kubedrill.host import facts
 from kubedrill.providers import speed
 from kubedrill.providers.base import NetworkSpec
 from kubedrill.providers.docker import bridges
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.docker.provider import DockerProvider
 
 
@@ -48,7 +48,7 @@ class Networks:
 def test_later_commands_know_how_slow_the_computer_was(
     slow: float, stored: dict[str, str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    engine = cast(Engine, Networks())
+    engine = cast(Docker, Networks())
     monkeypatch.setattr(speed, "this_machine", lambda: slow)
     DockerProvider(engine, frozenset()).create_network("lab", NetworkSpec("172.28.7.0/24", {"version": "v1.37.2"}))
     monkeypatch.setattr(speed, "this_machine", lambda: pytest.fail("measured again"))
@@ -60,13 +60,13 @@ def test_later_commands_know_how_slow_the_computer_was(
 
 
 def test_a_cluster_that_is_missing_is_not_slow() -> None:
-    assert DockerProvider(cast(Engine, Networks()), frozenset()).slowness("lab") == 1.0
+    assert DockerProvider(cast(Docker, Networks()), frozenset()).slowness("lab") == 1.0
 
 
 def test_packets_of_nodes_fit_through_the_way_out(monkeypatch: pytest.MonkeyPatch) -> None:
     engine = Networks()
     monkeypatch.setattr(facts, "mtu", lambda: 1400)
-    DockerProvider(cast(Engine, engine), frozenset()).create_network("lab", NetworkSpec("172.28.7.0/24", {}))
+    DockerProvider(cast(Docker, engine), frozenset()).create_network("lab", NetworkSpec("172.28.7.0/24", {}))
     assert engine.kept[0]["Options"] == {"com.docker.network.driver.mtu": "1400"}
 
 
@@ -101,15 +101,15 @@ def test_gateways_of_the_engine() -> None:
     ("options", "refused"), [(["name=rootless", "name=cgroupns"], True), (["name=seccomp"], False)]
 )
 def test_a_rootless_engine_is_refused_before_anything_is_built(options: list[str], refused: bool) -> None:
-    engine = Engine()
+    engine = Docker()
     engine.info = lambda: {"SecurityOptions": options}  # type: ignore[method-assign]
-    with pytest.raises(EngineUnavailable, match="rootless") if refused else contextlib.nullcontext():
+    with pytest.raises(DaemonUnavailable, match="rootless") if refused else contextlib.nullcontext():
         DockerProvider(engine, frozenset()).check()
 
 
 def test_a_network_with_ipv6_is_found_by_its_ipv4_subnet() -> None:
     engine = Networks()
-    provider = DockerProvider(cast(Engine, engine), frozenset())
+    provider = DockerProvider(cast(Docker, engine), frozenset())
     provider.create_network("lab", NetworkSpec("172.28.7.0/24", {"ipv6": "yes"}))
     assert engine.kept[0]["IPAM"]["Config"][0] == {"Subnet": "fd6b:6472:ac1c:700::/64"}
     assert provider.network("lab") == NetworkSpec("172.28.7.0/24", {"ipv6": "yes"})

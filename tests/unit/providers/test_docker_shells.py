@@ -13,10 +13,10 @@ from typing import Any
 import pytest
 from bash_streams import frame
 
-from kubedrill.errors import CommandFailed, EngineUnavailable
+from kubedrill.errors import CommandFailed, DaemonUnavailable
 from kubedrill.providers.base import File
 from kubedrill.providers.docker import shells as docker_shells
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.docker.provider import DockerNode
 from kubedrill.providers.docker.shells import Shell, Shells
 from kubedrill.system.shell import Result
@@ -176,14 +176,14 @@ class TestOne:
 
         def look() -> None:
             over.set()
-            raise EngineUnavailable("gone")
+            raise DaemonUnavailable("gone")
 
         def wait(_: Asked) -> bytes:
             over.wait(5)
             return b""
 
         world.answer = wait
-        with pytest.raises(EngineUnavailable):
+        with pytest.raises(DaemonUnavailable):
             self.shell(world).run(["x"], look=look)
 
 
@@ -267,11 +267,11 @@ class TestAll:
         over = threading.Event()
 
         def look() -> None:
-            raise EngineUnavailable("gone")
+            raise DaemonUnavailable("gone")
 
         world.answer = lambda asked: answered(0)(asked) if over.wait(5) else b""
         with kept(shells):
-            with pytest.raises(EngineUnavailable):
+            with pytest.raises(DaemonUnavailable):
                 shells.run("a", ["x"], {}, None, look)
             over.set()
             assert shells.run("a", ["x"], {}) == Result(0, "", "")
@@ -309,20 +309,20 @@ class TestNode:
     """What a node makes of it."""
 
     @pytest.fixture
-    def engine(self) -> Engine:
+    def engine(self) -> Docker:
         """An engine that is gone."""
 
-        class Gone(Engine):
+        class Gone(Docker):
             def inspect_container(self, name: str) -> Mapping[str, Any]:
-                raise EngineUnavailable(f"nobody knows {name}")
+                raise DaemonUnavailable(f"nobody knows {name}")
 
         return Gone()
 
-    def node(self, engine: Engine, shells: Shells) -> DockerNode:
+    def node(self, engine: Docker, shells: Shells) -> DockerNode:
         return DockerNode(engine, shells, "a", "worker", "10.0.0.1", lambda *_: None)
 
     def test_an_engine_that_ends_under_a_command_is_the_error(
-        self, world: World, shells: Shells, engine: Engine
+        self, world: World, shells: Shells, engine: Docker
     ) -> None:
         def die(asked: Asked) -> bytes:
             world.there[-1].sendall(frame(1, asked.mark + b"<"))
@@ -334,10 +334,10 @@ class TestNode:
                 lambda node: node.run(["x"], check=False),
                 lambda node: node.write([File("/etc/x", "")]),
             ):
-                with pytest.raises(EngineUnavailable):
+                with pytest.raises(DaemonUnavailable):
                     act(self.node(engine, shells))
 
-    def test_what_cannot_be_written_is_an_error(self, world: World, shells: Shells, engine: Engine) -> None:
+    def test_what_cannot_be_written_is_an_error(self, world: World, shells: Shells, engine: Docker) -> None:
         world.answer = answered(2, err=b"tar: no room")
         engine.inspect_container = lambda _: {"HostConfig": {}}
         with kept(shells), pytest.raises(CommandFailed, match="no room"):

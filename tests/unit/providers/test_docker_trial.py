@@ -8,15 +8,15 @@ from typing import Any
 import pytest
 
 from kubedrill.clusters import surroundings
-from kubedrill.errors import EngineUnavailable, KubedrillError, MissingPrerequisite
+from kubedrill.errors import DaemonUnavailable, KubedrillError, MissingPrerequisite
 from kubedrill.providers.docker import trial
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 
 MISSING = frozenset({"SYS_RESOURCE"})
 READY = 'exec: "/kubedrill-trial": stat /kubedrill-trial: no such file or directory'
 
 
-class Picky(Engine):
+class Picky(Docker):
     """An engine that says why it starts no container."""
 
     def __init__(self, *, image: str = "", start: str = "") -> None:
@@ -35,7 +35,7 @@ class Picky(Engine):
     def run_once(self, image: str, argv: object, **settings: Any) -> Any:
         self.asked = settings["host"]
         if self.start == "gone":
-            raise EngineUnavailable("it is gone")
+            raise DaemonUnavailable("it is gone")
         raise KubedrillError("refused", evidence=[self.start])
 
 
@@ -43,7 +43,7 @@ def test_one_that_misses_only_the_program_is_willing() -> None:
     engine = Picky(start=READY)
     assert trial.refusal(engine, MISSING) == ""
     assert "SYS_RESOURCE" not in engine.asked["cap_add"]
-    surroundings.require_willing_engine(engine, MISSING)
+    surroundings.require_willing_docker(engine, MISSING)
 
 
 @pytest.mark.parametrize(
@@ -51,10 +51,10 @@ def test_one_that_misses_only_the_program_is_willing() -> None:
 )
 def test_one_that_refuses_is_told_before_the_work(engine: Picky) -> None:
     with pytest.raises(MissingPrerequisite, match="refuses") as caught:
-        surroundings.require_willing_engine(engine, MISSING)
+        surroundings.require_willing_docker(engine, MISSING)
     assert "403 Forbidden" in caught.value.evidence[0]
 
 
 def test_one_that_is_gone_does_not_refuse() -> None:
-    with pytest.raises(EngineUnavailable):
+    with pytest.raises(DaemonUnavailable):
         trial.refusal(Picky(start="gone"), MISSING)

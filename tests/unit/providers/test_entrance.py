@@ -7,17 +7,17 @@ from unittest.mock import Mock
 import pytest
 
 from kubedrill.errors import KubedrillError
-from kubedrill.host.docker.docker_check import Place
+from kubedrill.host.docker.docker_check import DockerLocation
 from kubedrill.providers.docker import entrance
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 
 
 def test_one_that_never_started_is_removed() -> None:
     """Otherwise the next `up` would take it for the entrance."""
-    engine = Mock(spec=Engine)
+    engine = Mock(spec=Docker)
     engine.containers.return_value = []
     engine.act.side_effect = KubedrillError("port is already allocated")
-    place = Mock(spec=Place, publish="0.0.0.0")
+    place = Mock(spec=DockerLocation, publish="0.0.0.0")
     with pytest.raises(KubedrillError, match="port is already allocated"):
         entrance.ensure(engine, "lab", "172.28.0.0/24", "http://lab:secret@192.0.2.7:4000", "node", place)
     made, removed = engine.create_container.call_args.args[0], engine.remove_container.call_args.args[0]
@@ -25,7 +25,7 @@ def test_one_that_never_started_is_removed() -> None:
 
 
 def test_a_stopped_one_is_started_again() -> None:
-    engine = Mock(spec=Engine)
+    engine = Mock(spec=Docker)
     engine.containers.return_value = [{"Id": "0a", "State": "exited"}]
     assert entrance.reopen(engine, "lab")
     engine.act.assert_called_once_with("start", "0a")

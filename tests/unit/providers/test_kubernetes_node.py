@@ -9,7 +9,7 @@ import pytest
 from fake_kubectl import says
 
 from kubedrill.errors import CommandFailed, KubedrillError, NoAnswer, NotFound
-from kubedrill.providers.kubernetes.host_cluster import HostCluster, Lab, addresses_of
+from kubedrill.providers.kubernetes.host_cluster import ClusterLocation, HostCluster, addresses_of
 from kubedrill.providers.kubernetes.node import PodNode
 
 
@@ -19,7 +19,11 @@ def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> PodNode:
     fake_kubectl.install(tmp_path, monkeypatch)
     host = HostCluster("big", (tmp_path / "config",))
     return PodNode(
-        Lab(host, "kubedrill-lab", "172.28.0.0/24"), "lab-worker-1", "worker", "172.28.0.101", lambda *_: None
+        ClusterLocation(host, "kubedrill-lab", "172.28.0.0/24"),
+        "lab-worker-1",
+        "worker",
+        "172.28.0.101",
+        lambda *_: None,
     )
 
 

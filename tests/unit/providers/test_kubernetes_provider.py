@@ -15,7 +15,7 @@ import pytest
 from kubedrill.errors import KubedrillError
 from kubedrill.providers.base import NetworkSpec, NodeSpec
 from kubedrill.providers.kubernetes import objects
-from kubedrill.providers.kubernetes.host_cluster import HostCluster, Lab
+from kubedrill.providers.kubernetes.host_cluster import ClusterLocation, HostCluster
 from kubedrill.providers.kubernetes.provider import KubernetesProvider
 from kubedrill.system.wait import until
 
@@ -37,7 +37,7 @@ def host(folder: Path) -> HostCluster:
 def test_a_silent_host_hides_no_lab_and_keeps_no_other_cluster_from_coming_up(
     provider: KubernetesProvider, tmp_path: Path
 ) -> None:
-    Lab(host(tmp_path), "kubedrill-lab-abc123", SUBNET).save(tmp_path / "labs" / "lab.json")
+    ClusterLocation(host(tmp_path), "kubedrill-lab-abc123", SUBNET).save(tmp_path / "labs" / "lab.json")
     assert provider.clusters() == ["lab"]
     assert provider.used_subnets() == [SUBNET]
     with pytest.raises(KubedrillError) as caught:
@@ -71,7 +71,7 @@ class TestAPodWithoutRoom:
 
     @pytest.fixture
     def full(self, provider: KubernetesProvider, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> KubernetesProvider:
-        Lab(host(tmp_path), "kubedrill-lab-abc123", SUBNET).save(tmp_path / "labs" / "lab.json")
+        ClusterLocation(host(tmp_path), "kubedrill-lab-abc123", SUBNET).save(tmp_path / "labs" / "lab.json")
         network = objects.network_map(NetworkSpec(SUBNET, {}))
         condition = {"reason": "Unschedulable", "message": "0/3 nodes are available: 3 Insufficient memory."}
         pod = {"metadata": {"name": "it"}, "status": {"phase": "Pending", "conditions": [condition]}}
@@ -147,11 +147,11 @@ def test_further_nodes_get_the_image_that_the_lab_runs(
 ) -> None:
     """That of a newer kubedrill lacks images of the lab's version."""
     made: list[dict[str, Any]] = []
-    Lab(host(tmp_path), "kubedrill-lab-abc123", SUBNET).save(tmp_path / "labs" / "lab.json")
+    ClusterLocation(host(tmp_path), "kubedrill-lab-abc123", SUBNET).save(tmp_path / "labs" / "lab.json")
     network = json.dumps(objects.network_map(NetworkSpec(SUBNET, {"version": "v1.37.2"})))
     monkeypatch.setenv("SAYS", f"""case "$*" in *" configmap "*) echo {shlex.quote(network)} ;; esac""")
 
-    def create(_lab: Lab, each: dict[str, Any]) -> None:
+    def create(_lab: ClusterLocation, each: dict[str, Any]) -> None:
         made.append(each)
         raise KubedrillError("that is enough")
 

@@ -13,7 +13,7 @@ import pytest
 from kubedrill.config import spec
 from kubedrill.errors import KubedrillError
 from kubedrill.host.docker import docker_check, ssh_ports
-from kubedrill.host.docker.docker_check import Place
+from kubedrill.host.docker.docker_check import DockerLocation
 from kubedrill.providers import way
 from kubedrill.providers.base import NetworkSpec
 from kubedrill.providers.docker import entrance, ports
@@ -36,9 +36,11 @@ def asked(tmp_path: Path) -> spec.ClusterSpec:
     return spec.load(tmp_path / "kind.yaml", {})
 
 
-def created(address: str, asked: spec.ClusterSpec, monkeypatch: pytest.MonkeyPatch) -> tuple[Place, dict[str, str]]:
+def created(
+    address: str, asked: spec.ClusterSpec, monkeypatch: pytest.MonkeyPatch
+) -> tuple[DockerLocation, dict[str, str]]:
     monkeypatch.setenv("DOCKER_HOST", address)
-    place = docker_check.place({}, [], mine=lambda _: False, host="big")
+    place = docker_check.locate({}, [], mine=lambda _: False, host="big")
     return place, {SPEC: asked.to_json(), PROXY: entrance.url(place), **ports.settings(asked, place)}
 
 

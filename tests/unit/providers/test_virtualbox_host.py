@@ -45,7 +45,7 @@ def installed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 def subnet(monkeypatch: pytest.MonkeyPatch, clusters: list[str], driver: str = "virtualbox") -> str:
     routes = [IPv4Network("192.168.62.0/24"), IPv4Network("192.168.61.0/24")]
-    monkeypatch.setattr(surroundings, "computer", lambda *_: Mock(networks=lambda: routes, nameservers=list))
+    monkeypatch.setattr(surroundings, "read_docker_host", lambda *_: Mock(networks=lambda: routes, nameservers=list))
     spec = ClusterSpec.model_validate({"provider": "vagrant", "vm": {"driver": driver}})
     return str(surroundings.node_subnet(Mock(used_subnets=lambda: clusters), Mock(), spec))
 

@@ -11,7 +11,7 @@ from kubedrill.probes.in_pod import ProbePodTuning
 from kubedrill.rehearsal.evidence import Conditions, EventPart, Eviction, PodLife, RowKind
 from kubedrill.rehearsal.judge import causes, verdict
 from kubedrill.results.run import Cell, Run, Sample
-from kubedrill.scenario.sampling import service_lanes
+from kubedrill.scenario.sampling import service_probes
 from rehearsed import (
     CART,
     DB,
@@ -185,7 +185,7 @@ def test_one_probe_holds_a_request_on_stopping_pods(
     workload, service = application("web", 2)
     service["spec"]["ports"] = [port]
     cluster.rehearse(workload, service, service=("shop/web:80/cart",), event=("rollout",))
-    new, kept = service_lanes.pod_lanes("", cluster.monitor.own, 0.1)[-2:]
+    new, kept = service_probes.pod_probes("", cluster.monitor.own, 0.1)[-2:]
     assert (new.reads_endpoints, kept.reads_endpoints) == (False, True)
     assert json.loads(cluster.monitor.own[-1].question())["endpoints"] == {
         "path": "/apis/discovery.k8s.io/v1/namespaces/shop/endpointslices"

@@ -26,7 +26,7 @@ from kubedrill.rehearsal.evidence import (
     UserLimits,
 )
 from kubedrill.rehearsal.judge import verdict
-from kubedrill.results.run import Cell, Lane, Run, Sample
+from kubedrill.results.run import Cell, ProbeInfo, Run, Sample
 from rehearsed import CART, DB, DRILL, kind_of, waiting
 from seeds import seeds
 
@@ -48,7 +48,7 @@ class Case:
     lanes: dict[str, list[Sample]]
 
     def judge(self) -> Run:
-        lanes = tuple(Lane(name, name, 0.2, "service", "new") for name in ("new", "kept"))
+        lanes = tuple(ProbeInfo(name, name, 0.2, "service", "new") for name in ("new", "kept"))
         run = Run("rehearse", "", "inconclusive", "", "", LAST, {}, "", "", lanes=lanes)
         return verdict.judge(run, self.lanes, self.evidence)
 

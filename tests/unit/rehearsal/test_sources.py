@@ -20,7 +20,7 @@ from kubedrill.rehearsal.plan.settings import UserClient
 from kubedrill.rehearsal.play import clients, sources
 from kubedrill.rehearsal.play.application import Application
 from kubedrill.results import run as runs
-from kubedrill.results.run import Lane, Sample
+from kubedrill.results.run import ProbeInfo, Sample
 from kubedrill.system import shell
 from scripted_cluster import ScriptedCluster, application
 
@@ -44,7 +44,7 @@ def failing(cluster: ScriptedCluster, monkeypatch: pytest.MonkeyPatch) -> dict[s
             return [Sample(at, at + 0.01, "failed" if fails(at) else "ok") for at in times]
 
         lab.did.append(f"start {what}")
-        lane = Lane(row.lane, row.name, 0.1, "service", "new")
+        lane = ProbeInfo(row.lane, row.name, 0.1, "service", "new")
         yield SimpleNamespace(probe=lane, collect=collect, is_failing=lambda: fails(lab.now()))
         lab.did.append(f"stop {what}")
 

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from foreign_nodes import FakeKubectl, kubeadm, node
 
-from kubedrill.host.doctor import Finding, exit_code
+from kubedrill.host.doctor import DoctorFinding, exit_code
 from kubedrill.remote import doctor
 
 
-def rows(kubectl: FakeKubectl, *, on_nodes: bool = False) -> dict[str, Finding]:
+def rows(kubectl: FakeKubectl, *, on_nodes: bool = False) -> dict[str, DoctorFinding]:
     return {one.name: one for one in doctor.examine(kubectl, "--context shop", on_nodes=on_nodes)}
 
 

@@ -16,7 +16,7 @@ from kubedrill.providers.base import File
 from kubedrill.remote.cluster import ForeignCluster, ForeignNode, ForeignSpec
 from kubedrill.remote.hand import NodeShell
 from kubedrill.remote.login import Login
-from kubedrill.remote.node import LocalKubectl, RemoteComputers, RemoteNode
+from kubedrill.remote.node import LocalKubectl, RemoteNode, RemoteNodes
 from kubedrill.system import shell
 from kubedrill.system.shell import Result
 
@@ -84,16 +84,16 @@ def cluster(desk: LocalKubectl) -> ForeignCluster:
 
 
 def test_the_api_is_called_from_here_whatever_control_planes_there_are(cluster: ForeignCluster) -> None:
-    said = perform.on_a_control_plane(RemoteComputers.of(cluster), Command(ANY_CONTROL_PLANE, ("kubectl", "get")))
+    said = perform.on_a_control_plane(RemoteNodes.of(cluster), Command(ANY_CONTROL_PLANE, ("kubectl", "get")))
     assert said.stdout.endswith("get\n")
 
 
 def test_only_nodes_that_may_be_broken_are_reached(cluster: ForeignCluster) -> None:
-    computers = RemoteComputers.of(cluster, {"cp": "no quorum", "worker-1": ""})
+    computers = RemoteNodes.of(cluster, {"cp": "no quorum", "worker-1": ""})
     assert isinstance(computers.node("worker-1"), RemoteNode)
     with pytest.raises(KubedrillError, match="no fault is possible on cp: no quorum"):
         computers.node("cp").run(["systemctl", "stop", "kubelet"])
     with pytest.raises(KubedrillError, match="worker-1: use --allow nodes"):
-        RemoteComputers.of(cluster).node("worker-1").run(["true"])
+        RemoteNodes.of(cluster).node("worker-1").run(["true"])
     with pytest.raises(NotFound, match="worker-2"):
         computers.node("worker-2")

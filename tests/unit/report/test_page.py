@@ -19,7 +19,17 @@ from kubedrill.judge.words import sentences
 from kubedrill.report import formatting
 from kubedrill.report.timeline import timeline
 from kubedrill.results import run as history
-from kubedrill.results.run import ClusterEvent, FaultSpan, Lane, LaneFigures, Phase, Requirement, Run, Sample, Step
+from kubedrill.results.run import (
+    ClusterEvent,
+    FaultSpan,
+    Phase,
+    ProbeFigures,
+    ProbeInfo,
+    Requirement,
+    Run,
+    Sample,
+    Step,
+)
 from kubedrill.terminal import program_name
 
 HOSTILE = "</script><img src=x onerror=alert(1)>{{ 7*7 }}<a href='javascript:alert(2)'>%{x}</a>"
@@ -75,8 +85,8 @@ def hostile_run() -> tuple[Run, dict[str, list[Sample]]]:
         steps=(Step(1, HOSTILE, HOSTILE, "fail", 1.0, None),),
         faults=(FaultSpan(HOSTILE, HOSTILE, HOSTILE, 1, None),),
         events=(ClusterEvent(2, HOSTILE, HOSTILE, HOSTILE),),
-        lanes=(Lane(HOSTILE, HOSTILE, 0.1, "read", "new"),),
-        figures=(LaneFigures(HOSTILE, 1, 1, 0, 1.0, 1.0, ((1, 2),)),),
+        lanes=(ProbeInfo(HOSTILE, HOSTILE, 0.1, "read", "new"),),
+        figures=(ProbeFigures(HOSTILE, 1, 1, 0, 1.0, 1.0, ((1, 2),)),),
         requirements=(Requirement(HOSTILE, HOSTILE, False),),
         targets={HOSTILE: HOSTILE},
         facts={HOSTILE: HOSTILE},
@@ -199,7 +209,7 @@ def test_figures_of_older_versions_have_no_bounds() -> None:
 
 
 def test_a_lane_without_figures_and_figures_without_a_lane_are_there_too() -> None:
-    run = replace(report_demo.nothing()[0], figures=(LaneFigures("stray", 7, 0, 0, 0.0, 0.0, ()),))
+    run = replace(report_demo.nothing()[0], figures=(ProbeFigures("stray", 7, 0, 0, 0.0, 0.0, ()),))
     text = page(run, {"stray": [Sample(0, 0.01, "ok")]}).text
     assert "API read, connection kept" in text
     assert "stray" in text
@@ -266,7 +276,7 @@ def test_a_run_without_anything_says_so_everywhere() -> None:
 
 
 def test_four_minutes_of_ten_lanes_add_little_to_the_page() -> None:
-    lanes = tuple(Lane(f"lane-{i}", f"Lane {i}", 0.1, "read", "new") for i in range(10))
+    lanes = tuple(ProbeInfo(f"lane-{i}", f"Lane {i}", 0.1, "read", "new") for i in range(10))
     flapping = [Sample(i / 10, i / 10 + 0.004, "failed" if i % 2 else "ok", f"pod-{i % 3}") for i in range(2400)]
     run = replace(report_demo.failover()[0], lanes=lanes, duration=240.0)
     drawn = timeline(run, {lane.name: flapping for lane in lanes})

@@ -9,9 +9,9 @@ from rehearsed import requests
 
 from kubedrill.judge import outages
 from kubedrill.report.timeline import timeline
-from kubedrill.results.run import Lane, Run
+from kubedrill.results.run import ProbeInfo, Run
 
-DNS = Lane("pod-dns", "DNS from inside a pod", 0.1, "dns", "new")
+DNS = ProbeInfo("pod-dns", "DNS from inside a pod", 0.1, "dns", "new")
 
 
 @pytest.mark.parametrize(("blind", "is_said"), [(0, True), (8, False)])

@@ -97,10 +97,10 @@ def test_a_renamed_field_keeps_its_released_name() -> None:
 def test_a_fault_may_override_plans_under_its_released_name() -> None:
     @dataclass(frozen=True)
     class Twice(api.KillNode):
-        def ways(self, cluster: api.Map, mark: str) -> tuple[api.Plan, ...]:
+        def ways(self, cluster: api.ClusterView, mark: str) -> tuple[api.Plan, ...]:
             return 2 * super().ways(cluster, mark)
 
     cluster = types.SimpleNamespace(node=lambda name: types.SimpleNamespace(name=name))
     once = plans_of(api.KillNode("worker-1"), cluster, "")
     assert len(once) == 1
-    assert plans_of(api.LeftOut(Twice("worker-1")), cluster, "") == 2 * (replace(once[0], left_out=True),)
+    assert plans_of(api.NotUndone(Twice("worker-1")), cluster, "") == 2 * (replace(once[0], left_out=True),)

@@ -10,7 +10,7 @@ from kubedrill.probes.in_pod import PodSamples
 from kubedrill.results.run import Phase, Sample
 from kubedrill.runbooks import evidence
 from kubedrill.runbooks.evidence import NodeHistory, TaskFailure, TaskLog
-from kubedrill.scenario.sampling import service_lanes
+from kubedrill.scenario.sampling import service_probes
 
 START = "100 boot a\n100 kubelet 5\n100 etcd 7\n"
 
@@ -83,7 +83,7 @@ def test_a_standby_pod_counts_only_while_the_first_does_not_sample() -> None:
 
     main, standby = [process(0, "..x."), process(6, "xx...")], [process(0, ".x..x......")]
     samples = sorted(
-        (s for pod in service_lanes.fill_gaps(main, standby) for s in pod.lanes["web"]), key=lambda s: s.start
+        (s for pod in service_probes.fill_gaps(main, standby) for s in pod.lanes["web"]), key=lambda s: s.start
     )
     assert [sample.start for sample in samples if sample.outcome != "ok"] == [2, 4]
     assert {sample.start for sample in samples} == set(range(11))

@@ -9,14 +9,14 @@ import pytest
 
 from kubedrill.judge import outages
 from kubedrill.judge.verdict import Ending, judge
-from kubedrill.results.run import Lane, LaneFigures, Requirement, Sample
+from kubedrill.results.run import ProbeFigures, ProbeInfo, Requirement, Sample
 from kubedrill.scenario import requirement_rules as rules
 
-LANE = Lane("api-read", "API read", 0.1, "read", "new")
+LANE = ProbeInfo("api-read", "API read", 0.1, "read", "new")
 END = 30.0
 
 
-def asked(*, away: Sequence[tuple[float, float]] = (), late: Sequence[tuple[float, float]] = ()) -> LaneFigures:
+def asked(*, away: Sequence[tuple[float, float]] = (), late: Sequence[tuple[float, float]] = ()) -> ProbeFigures:
     """A lane asked ten times a second for 30 s: nobody listens in `away`, and no question is put in `late`."""
     moments = [round(n / 10, 1) for n in range(int(END * 10))]
     samples = [
@@ -108,7 +108,7 @@ def judged(one: Requirement) -> tuple[str, str, object]:
         ),
     ],
 )
-def test_a_gap(figures: LaneFigures, at_most: float, expected: tuple[str, str, object]) -> None:
+def test_a_gap(figures: ProbeFigures, at_most: float, expected: tuple[str, str, object]) -> None:
     requirement = rules.gap("API", figures, at_most, None)
     assert judged(requirement) == expected
     failed = f"; {figures.failed} of {figures.samples} requests failed"
@@ -235,7 +235,7 @@ def test_rare_requests_that_fail_by_chance_prove_no_outage(interval: float, stat
 def test_a_part_in_which_nobody_asked_shows_nothing() -> None:
     """The lane had ended before."""
     asked = [Sample(n / 10, n / 10, "ok") for n in range(100)]
-    found = outages.figures(Lane("cp-1", "API", 0.1, "read", "new", ended=10.0), asked, (), 30)
+    found = outages.figures(ProbeInfo("cp-1", "API", 0.1, "read", "new", ended=10.0), asked, (), 30)
     assert rules.gap("API", found, 3, (2, 9)).state == "met"
     late = rules.gap("API", found, 3, (12, 20))
     assert (late.state, late.measured, late.excuse) == ("undecided", "unknown", "too few requests were sent")
@@ -243,5 +243,5 @@ def test_a_part_in_which_nobody_asked_shows_nothing() -> None:
 
 @pytest.mark.parametrize("count", [0, 1])
 def test_fewer_than_two_lanes_are_no_two_that_answer_in_turn(count: int) -> None:
-    found = outages.figures(Lane("cp-1", "API", 0.1, "read", "new"), [Sample(0, 0, "ok")], (), 1)
+    found = outages.figures(ProbeInfo("cp-1", "API", 0.1, "read", "new"), [Sample(0, 0, "ok")], (), 1)
     assert rules.never_together("API servers", [found] * count).state == "undecided"

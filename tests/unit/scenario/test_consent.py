@@ -32,7 +32,9 @@ def play(cluster: str, change: Any) -> None:
     consent.guarded(scenario()(body)).body(lab)
 
 
-@pytest.mark.parametrize("change", [RESTORE, api.LeftOut(RESTORE), api.SelfHosted(("a",)), PutBack("before")], ids=str)
+@pytest.mark.parametrize(
+    "change", [RESTORE, api.NotUndone(RESTORE), api.SelfHosted(("a",)), PutBack("before")], ids=str
+)
 def test_it_is_refused_on_a_cluster_of_the_user(change: Any) -> None:
     with pytest.raises(api.FaultRefused, match=r"(?s)--name lab.*--fresh"):
         play("lab", change)

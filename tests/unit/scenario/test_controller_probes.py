@@ -14,8 +14,8 @@ from kubedrill.judge import outages
 from kubedrill.judge.verdict import Inconclusive
 from kubedrill.probes import api_from_pod
 from kubedrill.probes.api_from_pod import PINGING, PLAIN, READS
-from kubedrill.results.run import Lane, Sample
-from kubedrill.scenario.sampling import service_lanes
+from kubedrill.results.run import ProbeInfo, Sample
+from kubedrill.scenario.sampling import service_probes
 
 make = lab_world.make  # a fixture
 SERVERS = [f"lab-control-plane-{number}" for number in (1, 2, 3)]
@@ -55,7 +55,7 @@ def deaf_for(world: World, seconds: float) -> None:
         samples.append(Sample(tenth / 10, tenth / 10 + 0.01, outcome))
     world.monitor.samples = lambda: dict.fromkeys([PINGING, "pod-watch-plain", "pod-api"], samples)
     world.monitor.figures = lambda name, faults: outages.figures(
-        Lane(name, name, 0.1, "watch", "kept"), samples, faults, 100
+        ProbeInfo(name, name, 0.1, "watch", "kept"), samples, faults, 100
     )
 
 
@@ -132,8 +132,8 @@ def test_an_older_cluster_is_not_judged_by_what_it_cannot_measure(world: World) 
 
 
 def test_an_older_probe_gets_no_argument_that_would_end_it() -> None:
-    usual = service_lanes.pod_lanes("drill", [], 0.1)
-    (plain,) = yaml.safe_load_all(service_lanes.pod("probe", "worker", usual, 1))
-    *_, pod = yaml.safe_load_all(service_lanes.pod("probe", "worker", usual + api_from_pod.probes(SERVERS, "a", 1), 1))
+    usual = service_probes.pod_probes("drill", [], 0.1)
+    (plain,) = yaml.safe_load_all(service_probes.pod("probe", "worker", usual, 1))
+    *_, pod = yaml.safe_load_all(service_probes.pod("probe", "worker", usual + api_from_pod.probes(SERVERS, "a", 1), 1))
     assert pod["spec"]["containers"][0]["command"] == plain["spec"]["containers"][0]["command"]
     assert (plain["spec"]["automountServiceAccountToken"], pod["spec"]["automountServiceAccountToken"]) == (False, True)

@@ -9,7 +9,7 @@ import pytest
 from lab_world import OTHER, WORKER, FakeKube, Make, World, at_least
 
 from kubedrill.errors import CommandFailed, KubedrillError, NotFound, TimedOut
-from kubedrill.faults import FaultRefused, HealFailed, KillNode, LeftOut
+from kubedrill.faults import FaultRefused, HealFailed, KillNode, NotUndone
 from kubedrill.faults.node.nodes import PowerOff
 from kubedrill.faults.perform import NoControlPlane
 from kubedrill.faults.targets import NoTarget
@@ -209,14 +209,14 @@ class TestFault:
         assert world.stopped == {"lab-worker-2"}
 
     def test_one_whose_heal_is_left_out_is_not_called_healed(self, world: World) -> None:
-        with world.lab.fault(LeftOut(WORKER)):
+        with world.lab.fault(NotUndone(WORKER)):
             pass
         assert world.lab.spans == [FaultSpan("stop kubelet", "worker-1", "", 0, None)]
         assert not [text for _, kind, text in world.kinds() if kind == "heal"]
 
     def test_a_computer_that_stays_down_is_down_until_the_end(self, world: World) -> None:
         world.clock.time = 7
-        with world.lab.fault(LeftOut(KillNode("worker-2"))):
+        with world.lab.fault(NotUndone(KillNode("worker-2"))):
             pass
         assert world.monitor.downs == [("worker-2", 7, math.inf)]
 

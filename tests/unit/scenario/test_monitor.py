@@ -26,7 +26,7 @@ from kubedrill.judge.verdict import Inconclusive
 from kubedrill.probes import own_service
 from kubedrill.probes.manifest import NAMESPACE
 from kubedrill.probes.sampler import Sampler
-from kubedrill.results.run import Lane, Sample
+from kubedrill.results.run import ProbeInfo, Sample
 from kubedrill.scenario.sampling import monitor as module
 from kubedrill.scenario.sampling.monitor import Monitor
 from kubedrill.scenario.sampling.trial import Free, Trial
@@ -36,7 +36,7 @@ from kubedrill.system.wait import until
 class FakeProbe:
     """Asks nobody, and is always answered."""
 
-    def __init__(self, lane: Lane, *_: object, **__: object) -> None:
+    def __init__(self, lane: ProbeInfo, *_: object, **__: object) -> None:
         self.lane = lane
 
     def ask(self, timeout: float) -> tuple[str, str]:
@@ -58,7 +58,7 @@ class FakeWriter(FakeProbe):
         self.runs: list[str] = []
         self.newest = None
 
-    def __call__(self, lane: Lane, _way: object, run: str, **_: object) -> FakeWriter:
+    def __call__(self, lane: ProbeInfo, _way: object, run: str, **_: object) -> FakeWriter:
         """Stand for the class, too."""
         self.lane = lane
         self.runs.append(run)
@@ -129,7 +129,7 @@ def test_the_address_of_a_load_balancer_has_a_lane(monitor: Monitor, monkeypatch
     class Service(FakeProbe):
         """Calls URLs."""
 
-        def __init__(self, lane: Lane, urls: list[str], _proxy: str) -> None:
+        def __init__(self, lane: ProbeInfo, urls: list[str], _proxy: str) -> None:
             self.lane = lane
             asked[lane.name] = urls
 
@@ -149,7 +149,7 @@ def test_a_lane_that_comes_later_and_ends_before_the_others(
     class Read(FakeProbe):
         """Asks at a URL."""
 
-        def __init__(self, lane: Lane, endpoint: str, names: list[str], _history: object) -> None:
+        def __init__(self, lane: ProbeInfo, endpoint: str, names: list[str], _history: object) -> None:
             self.lane = lane
             asked.append((endpoint, names))
 

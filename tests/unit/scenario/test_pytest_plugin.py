@@ -14,7 +14,7 @@ from kubedrill.probes import own_service
 from kubedrill.scenario import discovery, pytest_plugin
 from kubedrill.scenario.pytest_plugin import DrillItem
 from kubedrill.scenario.user_services.watching import Watching
-from kubedrill.system.shell import Ending
+from kubedrill.system.shell import TerminalExit
 from kubedrill.terminal import program_name
 
 pytestmark = pytest.mark.signals
@@ -168,7 +168,7 @@ class TestADrillThatTheHostCannotPlay:
         names, junit = ["one", "two", "three"], pytester.path / "junit.xml"
         result = pytester.runpytest("scenarios", f"--junitxml={junit}", *(f"--drill={name}" for name in names))
         assert result.ret == pytest_plugin.INCONCLUSIVE
-        found = matrix.read("job", names, junit, Ending(result.ret, interrupted=False))
+        found = matrix.read("job", names, junit, TerminalExit(result.ret, interrupted=False))
         assert [drill.outcome for drill in found] == ["passed", "inconclusive", "passed"]
         assert found[1].reason == "not on this host no NFQUEUE -> use another"
 

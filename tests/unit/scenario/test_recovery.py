@@ -13,7 +13,7 @@ from kubedrill.faults.model import Target
 from kubedrill.judge.quorum import Explanation, MemberStop
 from kubedrill.judge.verdict import Unmet
 from kubedrill.kube.client import NodeSnapshot, PodSnapshot
-from kubedrill.results.run import Lane
+from kubedrill.results.run import ProbeInfo
 from kubedrill.scenario import workload
 from kubedrill.scenario.checks import recovery
 from kubedrill.scenario.lab import Lab
@@ -111,7 +111,7 @@ def test_the_help_of_the_load_balancer_is_told_if_there_is_one(make: Make, plane
 def test_a_state_of_the_cluster_explains_the_failures_of_services_alone(
     whole: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    probes = [Lane("api-read", "", 0.1, "read", "new"), Lane("own-web", "", 0.1, "service", "new")]
+    probes = [ProbeInfo("api-read", "", 0.1, "read", "new"), ProbeInfo("own-web", "", 0.1, "service", "new")]
     monkeypatch.setattr(whole.monitor, "lanes", lambda: probes, raising=False)
     whole.lab.hold(8)
     recovery.blame_cluster(whole.lab, 2, "no pod was ready")

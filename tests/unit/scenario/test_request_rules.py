@@ -8,10 +8,10 @@ from drill_limits import require
 from kubedrill.errors import InvalidSpec
 from kubedrill.judge.limits import FAILURES, LATENCY, RECOVERY_TIME, RequestLimit
 from kubedrill.report.latency import POINTS, points
-from kubedrill.results.run import Lane, Sample
+from kubedrill.results.run import ProbeInfo, Sample
 from kubedrill.scenario.safeguards.stop_when import Limit
 
-LANE = Lane("service", "S", 0.1, "service", "new")
+LANE = ProbeInfo("service", "S", 0.1, "service", "new")
 FAST = [Sample(number / 10, number / 10 + 0.01, "ok") for number in range(198)]
 SLOW, REFUSED = Sample(19.8, 20.3, "ok"), Sample(19.8, 19.801, "failed", "connect: connection refused")
 LATE = [Sample(19.9, 20.9, "unknown", "no response"), Sample(19.9, 20.9, "failed", "connect: timed out")]

@@ -8,10 +8,10 @@ import pytest
 
 from kubedrill.judge.writes import WritesCheck
 from kubedrill.results.linearizability import Judgement
-from kubedrill.results.run import Gap, LaneFigures, Requirement
+from kubedrill.results.run import Gap, ProbeFigures, Requirement
 from kubedrill.scenario import requirement_rules as rules
 
-HEALTHY = LaneFigures("api", 300, 0, 0, 0, 0, (), until=30, interval=0.1)
+HEALTHY = ProbeFigures("api", 300, 0, 0, 0, 0, (), until=30, interval=0.1)
 
 
 def outage(start: float, end: float, *, shortest: float | None = None, bad: int = 10) -> Gap:
@@ -24,7 +24,7 @@ def silence(start: float, end: float) -> Gap:
     return Gap(start, end, end, end, 0, silent=end - start)
 
 
-def lane_with(*gaps: Gap) -> LaneFigures:
+def lane_with(*gaps: Gap) -> ProbeFigures:
     """The figures of a lane with these gaps."""
     longest = max(gap.measured for gap in gaps)
     return replace(HEALTHY, gaps=gaps, failed=sum(gap.bad for gap in gaps), longest=longest)

@@ -13,7 +13,7 @@ from run_world import World, good
 from kubedrill.errors import Busy
 from kubedrill.judge import outages, recoveries
 from kubedrill.judge.limits import RECOVERY_TIME, RequestLimit
-from kubedrill.results.run import Lane, Run
+from kubedrill.results.run import ProbeInfo, Run
 from kubedrill.scenario import Scenario, runner
 from kubedrill.scenario import requirement_rules as rules
 from kubedrill.scenario.lab import Lab
@@ -70,9 +70,9 @@ def test_the_users_service_is_first_and_checkup_is_next(
 ) -> None:
     monkeypatch.setenv(program_name.VARIABLE, "yes")
     samples = {
-        Lane("api-read", "API read", 0.1, "read", "new"): requests([300]),
-        Lane("watch", "Watch", 0.1, "watch", "kept"): requests(),
-        Lane("own-shop-web", "shop/web:8080/ from pods", 0.1, "service", "new"): requests(range(200, 245)),
+        ProbeInfo("api-read", "API read", 0.1, "read", "new"): requests([300]),
+        ProbeInfo("watch", "Watch", 0.1, "watch", "kept"): requests(),
+        ProbeInfo("own-shop-web", "shop/web:8080/ from pods", 0.1, "service", "new"): requests(range(200, 245)),
     }
     figures = tuple(outages.figures(lane, of_lane, [(10, 50)], 60) for lane, of_lane in samples.items())
     missed = rules.gap("shop/web", figures[2], 0, None)
@@ -96,7 +96,7 @@ def test_the_users_service_is_first_and_checkup_is_next(
 
 
 def test_the_row_of_a_recovery_shows_an_outage_that_began_before_its_part(tmp_path: Path, capsys: Capture) -> None:
-    probe, samples = Lane("pod-service", "Service", 0.1, "service", "new"), requests(range(200, 290))
+    probe, samples = ProbeInfo("pod-service", "Service", 0.1, "service", "new"), requests(range(200, 290))
     limit = drill_limits.require(probe, RequestLimit(RECOVERY_TIME, 25, (25, 50), 25), samples, "after the thaw")
     figures = outages.figures(probe, samples, [], 60)
     about = ("lost-heartbeats", "", "passed", "", "", 60, {}, "", "")

@@ -13,7 +13,7 @@ from run_world import FIGURES, KUBELET, LANE, World, engine_gone, good
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import Busy
 from kubedrill.faults.undo.journal import Journal
-from kubedrill.host.clock import Reading, RunClock
+from kubedrill.host.clock import ClockReading, RunClock
 from kubedrill.host.cpu import CpuTime
 from kubedrill.judge.verdict import InterruptedWithResults
 from kubedrill.kube.client import EventSnapshot
@@ -96,7 +96,7 @@ class TestReport:
     def test_events_of_before_the_run_are_left_out_and_the_rest_is_in_order(
         self, world: World, monkeypatch: pytest.MonkeyPatch
     ) -> None:
-        monkeypatch.setattr(runner, "RunClock", lambda: RunClock(lambda: Reading(5.0, 5.0, 1_000_000.0)))
+        monkeypatch.setattr(runner, "RunClock", lambda: RunClock(lambda: ClockReading(5.0, 5.0, 1_000_000.0)))
         world.events = [
             EventSnapshot(1_000_020.26, "Node lab-worker-1", "NodeReady", "it is"),
             EventSnapshot(999_990.0, "Node lab-worker-1", "Starting", "long ago"),

@@ -18,9 +18,9 @@ from run_world import KUBELET, World, engine_gone, good
 from kubedrill import report
 from kubedrill.api import ShrinkBack, inject
 from kubedrill.errors import KubedrillError, TimedOut
-from kubedrill.faults import LeftOut
+from kubedrill.faults import NotUndone
 from kubedrill.faults.undo.journal import Journal
-from kubedrill.host.clock import Reading, RunClock
+from kubedrill.host.clock import ClockReading, RunClock
 from kubedrill.host.cpu import TOO_BUSY
 from kubedrill.judge.verdict import Ending, Unmet
 from kubedrill.probes import manifest
@@ -280,7 +280,7 @@ class TestVerdicts:
     def test_a_heal_that_was_left_out_is_made_up_for_before_the_cluster_is_looked_at(self, world: World) -> None:
         def body(lab: Lab) -> None:
             lab.baseline(0)
-            with lab.fault(LeftOut(KUBELET)):
+            with lab.fault(NotUndone(KUBELET)):
                 pass
             lab.require("it is mended", not world.stopped, "it is not")
 
@@ -318,7 +318,7 @@ def test_a_run_that_slept_has_no_verdict(
     """Also when it is judged again from disk."""
     computer = Computer()
 
-    def read() -> Reading:
+    def read() -> ClockReading:
         computer.work(0.001)
         return computer.read()
 

@@ -15,11 +15,11 @@ from kubedrill.judge.limits import DOWNTIME, FAILURES, LATENCY, RECOVERY_TIME, R
 from kubedrill.judge.load import HostLoad
 from kubedrill.judge.writes import WritesCheck
 from kubedrill.results.linearizability import Judgement
-from kubedrill.results.run import Lane, LaneFigures, Requirement, Restored, Sample
+from kubedrill.results.run import ProbeFigures, ProbeInfo, Requirement, Restored, Sample
 from kubedrill.scenario import requirement_rules as rules
 from kubedrill.scenario.judging.rejudge import SavedEvidence
 
-LANE = Lane("own-web", "Web", 0.1, "service", "new")
+LANE = ProbeInfo("own-web", "Web", 0.1, "service", "new")
 RESTORED = Restored(revision=7, at=5)
 INTACT = WritesCheck(9, (), (), 0, 0)
 LINEARIZABLE = Judgement("linearizable", "all of it", 20, 9)
@@ -45,7 +45,7 @@ def sample_lane(
     return samples
 
 
-def add_up(samples: list[Sample]) -> LaneFigures:
+def add_up(samples: list[Sample]) -> ProbeFigures:
     """The figures of the lane."""
     return outages.figures(LANE, samples, [], 15)
 

@@ -18,7 +18,7 @@ from kubedrill.probes.own_service import located, of_service, shown
 from kubedrill.results.run import ClusterEvent
 from kubedrill.scenario.other_clusters import remote_monitor
 from kubedrill.scenario.safeguards import kept_secrets
-from kubedrill.scenario.sampling import service_lanes
+from kubedrill.scenario.sampling import service_probes
 from kubedrill.scenario.user_services.watching import Watching
 from kubedrill.system import paths
 from kubedrill.terminal.console import Console
@@ -72,7 +72,7 @@ def test_no_error_has_one(urls: list[str], services: list[str], limits: list[str
 
 
 def test_the_pod_gets_them_from_a_secret_that_no_log_of_commands_has(tmp_path: Path) -> None:
-    manifest = service_lanes.pod("probe", "worker", service_lanes.pod_lanes("drill", [CART], 0.1), 1)
+    manifest = service_probes.pod("probe", "worker", service_probes.pod_probes("drill", [CART], 0.1), 1)
     secret, pod = yaml.safe_load_all(manifest)
     ((key, value),) = secret["data"].items()
     assert base64.b64decode(value).decode() == CART.question()

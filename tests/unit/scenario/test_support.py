@@ -16,7 +16,7 @@ from kubedrill.clusters.cluster import Cluster
 from kubedrill.config.spec import ClusterSpec, load
 from kubedrill.errors import CommandFailed
 from kubedrill.faults.errors import Unsupported
-from kubedrill.host.docker.docker_host import Computer
+from kubedrill.host.docker.docker_host import DockerHost
 from kubedrill.scenario import Scenario, pool, support
 from kubedrill.scenario.pool import Pool
 from kubedrill.system.shell import Result
@@ -29,7 +29,7 @@ class Host:
     """Docker in a VM, of which kubedrill has copies of some files."""
 
     def __init__(self, folder: Path) -> None:
-        self.computer = Computer(folder)
+        self.computer = DockerHost(folder)
         self.clusters: dict[str, Cluster] = {}
         self.created: list[str] = []
         # The nodes on which trials fail, and those on which they hang.
@@ -63,7 +63,7 @@ def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Host:
     made = Host(tmp_path)
     place = mock.MagicMock()
     place.provider.clusters = lambda: list(made.clusters)
-    monkeypatch.setattr(pool.cluster, "lab", lambda _: place)
+    monkeypatch.setattr(pool.cluster, "local_platform", lambda _: place)
     monkeypatch.setattr(pool.cluster, "attach", lambda _, name: made.clusters[name])
     monkeypatch.setattr(pool, "up", made)
     monkeypatch.setattr(Pool, "_against", lambda *_: [])

@@ -11,7 +11,7 @@ from lab_world import Clock
 from kubedrill.errors import TimedOut
 from kubedrill.host import facts
 from kubedrill.host.cpu import CpuLog, CpuTime
-from kubedrill.results.run import Lane
+from kubedrill.results.run import ProbeInfo
 from kubedrill.scenario.sampling.trial import REST, Free, Trial, come_to_rest, interval
 
 
@@ -35,7 +35,7 @@ class Probe:
     """Takes its time, and answers as a test says."""
 
     def __init__(self, clock: Clock, name: str, seconds: list[float], outcomes: Iterator[str]) -> None:
-        self.lane = Lane(name, name, 0.1, "read", "new")
+        self.lane = ProbeInfo(name, name, 0.1, "read", "new")
         self.clock, self.seconds, self.outcomes = clock, itertools.cycle(seconds), outcomes
         self.closed = False
 

@@ -8,7 +8,7 @@ from kubedrill.errors import InvalidSpec
 from kubedrill.probes.in_pod import PodSamples
 from kubedrill.results.run import Sample
 from kubedrill.scenario.safeguards.stop_when import Limit
-from kubedrill.scenario.sampling import service_lanes
+from kubedrill.scenario.sampling import service_probes
 from kubedrill.scenario.user_services.watching import Watching
 
 URL, CART = "https://shop.example/health", "shop/cart:8080/ready"
@@ -46,11 +46,11 @@ def test_mistakes(services: list[str], limits: list[str], more: dict[str, str], 
 )
 def test_the_moment_until_a_policy_admits_a_new_probe_is_no_outage(lane: str, outcomes: str, kept: str) -> None:
     samples = tuple(Sample(at / 2, at / 2, "ok" if one == "o" else "unknown", one) for at, one in enumerate(outcomes))
-    assert "".join(one.detail for one in service_lanes.of_pod(lane, PodSamples({lane: samples}, 0, ()))) == kept
+    assert "".join(one.detail for one in service_probes.of_pod(lane, PodSamples({lane: samples}, 0, ()))) == kept
 
 
 def test_who_asks() -> None:
     services = Watching.of([URL], [CART]).services
-    assert [probe.lane.title for probe in service_lanes.own_probes(services, 0.1)] == [f"{URL} from your machine"]
-    *_, own = service_lanes.pod_lanes("drill", services, 0.1)
+    assert [probe.lane.title for probe in service_probes.own_probes(services, 0.1)] == [f"{URL} from your machine"]
+    *_, own = service_probes.pod_probes("drill", services, 0.1)
     assert own.argument().startswith('own,own-shop-cart-8080-ready,0.1s,{"url": ')

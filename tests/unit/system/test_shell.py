@@ -133,7 +133,7 @@ def test_pasteable_is_what_a_person_would_type() -> None:
 @pytest.mark.parametrize("status", [0, 7])
 def test_interactive_gives_the_status(status: int) -> None:
     assert shell.interactive(["sh", "-c", f"exit {status}"]) == status
-    assert shell.attended(["sh", "-c", f"exit {status}"]) == shell.Ending(status)
+    assert shell.attended(["sh", "-c", f"exit {status}"]) == shell.TerminalExit(status)
 
 
 @pytest.mark.parametrize("told", [signal.SIGINT, signal.SIGTERM])
@@ -148,13 +148,13 @@ def test_one_that_the_user_ends_is_told_apart_from_one_that_ends_like_it(told: s
     # As in what a script puts into the background; a command that inherits that could not be ended.
     ignored = signal.signal(signal.SIGINT, signal.SIG_IGN)
     try:
-        assert shell.attended(["bash", "-c", script]) == shell.Ending(2, interrupted=True)
+        assert shell.attended(["bash", "-c", script]) == shell.TerminalExit(2, interrupted=True)
         assert signal.getsignal(signal.SIGTERM) == signal.SIG_DFL
         assert signal.getsignal(signal.SIGINT) == signal.SIG_IGN
     finally:
         signal.signal(signal.SIGTERM, before)
         signal.signal(signal.SIGINT, ignored)
-    assert shell.attended(["sh", "-c", "exit 2"]) == shell.Ending(2)
+    assert shell.attended(["sh", "-c", "exit 2"]) == shell.TerminalExit(2)
 
 
 def test_what_a_program_adds_to_a_commands_errors_is_left_out(capfdbinary: pytest.CaptureFixture[bytes]) -> None:

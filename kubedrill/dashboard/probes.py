@@ -21,7 +21,7 @@ _WORST = "ouf"
 
 
 @dataclass(frozen=True)
-class LaneNow:
+class ProbeState:
     """The state of a probe at one moment.
 
     Args:
@@ -43,7 +43,7 @@ class LaneNow:
     succeeded: float = -1.0
 
 
-class LaneTail:
+class ProbeTail:
     """The newest samples of a probe, read from a file that is still growing."""
 
     def __init__(self) -> None:
@@ -68,7 +68,7 @@ class LaneTail:
             if sample.outcome != "ok":
                 self._detail = sample.detail
 
-    def now(self, edge: float) -> LaneNow:
+    def now(self, edge: float) -> ProbeState:
         """Return the probe at a moment of the run (seconds since its start), and forget samples that are too old."""
         sampled = bool(self._samples) and self.newest > edge - _QUIET
         windows = outages.downtime(self._samples, edge) if self._samples else ()
@@ -80,7 +80,7 @@ class LaneTail:
         self._samples = [sample for sample in self._samples if sample.end > min(edge - _KEPT, began - 1)]
         gap = edge - began if sampled else 0.0
         counts = (self._counts["ok"], self._counts["failed"], self._counts["unknown"])
-        return LaneNow(strip, sampled, round(gap, 2), round(self._longest, 2), counts, self._detail, answered)
+        return ProbeState(strip, sampled, round(gap, 2), round(self._longest, 2), counts, self._detail, answered)
 
 
 def letters(samples: Sequence[Sample], edge: float) -> str:

@@ -19,7 +19,7 @@ from kubedrill.host.docker import docker_socket
 from kubedrill.providers.docker import bridges, isolation
 from kubedrill.providers.docker import stream as docker_stream
 from kubedrill.providers.docker.connection import CALL_TIMEOUT
-from kubedrill.providers.docker.engine_errors import stopped_is_not_found, translated
+from kubedrill.providers.docker.docker_errors import stopped_is_not_found, translated
 from kubedrill.providers.docker.image_calls import ImageCalls
 from kubedrill.providers.files import save_file
 from kubedrill.system import background
@@ -29,7 +29,7 @@ from kubedrill.system.shell import Result
 BUILDER = "kubedrill.builder"
 
 
-class Engine(ImageCalls):
+class Docker(ImageCalls):
     """Connection to Docker, which the first call opens."""
 
     def __init__(self) -> None:

@@ -11,7 +11,7 @@ from typing import Any
 import docker.errors
 import requests.exceptions
 
-from kubedrill.errors import EngineUnavailable, KubedrillError, NotFound
+from kubedrill.errors import DaemonUnavailable, KubedrillError, NotFound
 from kubedrill.host.docker import docker_check, docker_socket
 from kubedrill.system import connection_errors
 
@@ -46,16 +46,16 @@ def _explanation(error: Any) -> str:
     return text.strip()
 
 
-def unavailable(error: Exception) -> EngineUnavailable:
+def unavailable(error: Exception) -> DaemonUnavailable:
     text = connection_errors.plain(error)
     if "Permission denied" in str(error) or "PermissionError" in str(error):
-        return EngineUnavailable(
+        return DaemonUnavailable(
             "Docker belongs to another user",
             evidence=[text],
             todo=["join its group (sudo usermod -aG docker $USER, then log in again), or become root"],
         )
     where = os.environ.get("DOCKER_HOST", "")
-    return EngineUnavailable(
+    return DaemonUnavailable(
         "Docker does not respond",
         evidence=[*(docker_socket.failure() or [text]), *([f"DOCKER_HOST={where}"] if where else [])],
         todo=docker_check.remedies(),

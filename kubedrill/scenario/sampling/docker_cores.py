@@ -13,7 +13,7 @@ from kubedrill.clusters.cluster import Cluster
 from kubedrill.host import cpu, facts, others
 from kubedrill.host import proxy as proxies
 from kubedrill.host.cpu import CpuLog, CpuTime
-from kubedrill.providers.docker.engine import Engine
+from kubedrill.providers.docker.docker_client import Docker
 
 _ANSWER = 2.0
 
@@ -30,7 +30,7 @@ def log_of(cluster: Cluster, now: Callable[[], float]) -> CpuLog:
 def machine_of(cluster: Cluster) -> str:
     """Describe the host that a cluster's nodes run on, or this one if it is unknown."""
     away = cluster.spec.kind.shares_kernel and not cluster.shares_kernel
-    return surroundings.computer(Engine(), cluster.spec).words() if away else facts.machine()
+    return surroundings.read_docker_host(Docker(), cluster.spec).words() if away else facts.machine()
 
 
 def _read(proxy: str) -> CpuTime | None:

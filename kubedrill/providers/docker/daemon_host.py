@@ -11,10 +11,10 @@ from typing import Any
 
 from kubedrill.errors import KubedrillError
 from kubedrill.host.docker import docker_check, docker_host
-from kubedrill.host.docker.docker_host import Computer
+from kubedrill.host.docker.docker_host import DockerHost
 from kubedrill.providers import files, speed
 from kubedrill.providers.docker import bridges, isolation
-from kubedrill.providers.docker.engine import BUILDER, Engine
+from kubedrill.providers.docker.docker_client import BUILDER, Docker
 
 # Images of kubedrill with a shell, the smallest first.
 _IMAGES = ("kubedrill/workshop:", "kubedrill/rootfs:", "kubedrill/node:")
@@ -44,37 +44,37 @@ df --output=avail --block-size=1M / | tail -n 1 >{_COPIES}/{docker_host.FREE}
 
 
 @functools.cache
-def place(engine: Engine) -> docker_check.Place:
+def locate(docker: Docker) -> docker_check.DockerLocation:
     """Return where Docker runs."""
-    return docker_check.place(engine.info(), bridges.gateways(engine.bridges()))
+    return docker_check.locate(docker.info(), bridges.gateways(docker.bridges()))
 
 
-def is_away(engine: Engine) -> bool:
+def is_away(docker: Docker) -> bool:
     """Return whether this process does not reach containers at their own addresses."""
-    return bool(place(engine).why)
+    return bool(locate(docker).why)
 
 
-def has_image(engine: Engine) -> bool:
+def has_image(docker: Docker) -> bool:
     """Return whether Docker has an image from which `of` can look at its host."""
-    return _image(engine) is not None
+    return _image(docker) is not None
 
 
 @functools.cache
-def of(engine: Engine) -> Computer:
+def of(docker: Docker) -> DockerHost:
     """Return the host on which Docker runs. If it is not this one, a container copies its files, in a second.
 
     Raises:
         KubedrillError: Docker has none of kubedrill's images yet, or refuses the container.
     """
-    if not is_away(engine):
-        return Computer()
-    if (image := _image(engine)) is None:
+    if not is_away(docker):
+        return DockerHost()
+    if (image := _image(docker)) is None:
         raise KubedrillError("Docker has no image to inspect its host with", todo=["run: invoke build"])
-    told = engine.info()
+    told = docker.info()
     # kind mounts nothing of /dev in Docker Desktop. Its nodes are privileged there, and so have the devices anyway.
     devices = [] if "Docker Desktop" in str(told.get("OperatingSystem")) else ["/dev:/host/dev:ro"]
     host = {"network_mode": "host", "pid_mode": "host", "binds": devices}
-    look = functools.partial(engine.run_once, image, ["bash", "-c", _LOOK], labels={BUILDER: "look"}, fetch=_COPIES)
+    look = functools.partial(docker.run_once, image, ["bash", "-c", _LOOK], labels={BUILDER: "look"}, fetch=_COPIES)
     try:
         result, copies = look(host={**host, "mounts": [_MODULES]})
     except KubedrillError as error:
@@ -86,20 +86,22 @@ def of(engine: Engine) -> Computer:
     directory = Path(tempfile.mkdtemp(prefix="kubedrill-"))
     atexit.register(shutil.rmtree, directory, ignore_errors=True)
     files.unpack(copies, directory)
-    return Computer(directory, f"{told.get('OperatingSystem', 'Linux')}, Linux {told.get('KernelVersion', '')}".strip())
+    return DockerHost(
+        directory, f"{told.get('OperatingSystem', 'Linux')}, Linux {told.get('KernelVersion', '')}".strip()
+    )
 
 
-def rights(engine: Engine, missing: frozenset[str]) -> dict[str, Any]:
+def rights(docker: Docker, missing: frozenset[str]) -> dict[str, Any]:
     """Return the arguments of Docker's HostConfig that let a container act as a node.
 
     Args:
         missing: capabilities that Docker lacks, as far as this host sees them.
     """
-    if missing or not is_away(engine) or not has_image(engine):
+    if missing or not is_away(docker) or not has_image(docker):
         return isolation.isolation(missing)
-    return isolation.isolation(of(engine).lacking(), of(engine).proc)
+    return isolation.isolation(of(docker).lacking(), of(docker).proc)
 
 
-def _image(docker: Engine) -> str | None:
+def _image(docker: Docker) -> str | None:
     tags = [tag for image in docker.images() for tag in image.get("RepoTags") or ()]
     return next((tag for begin in _IMAGES for tag in tags if tag.startswith(begin)), None)

@@ -13,9 +13,9 @@ from kubedrill.judge.outages import is_within
 from kubedrill.kube.network import to_yaml
 from kubedrill.probes import api_from_pod, in_pod
 from kubedrill.probes.base import Probe
-from kubedrill.probes.in_pod import PodLane, ProbePodTuning
+from kubedrill.probes.in_pod import PodProbe, ProbePodTuning
 from kubedrill.probes.own_service import KEPT, SLOW, OwnService, OwnUrl
-from kubedrill.results.run import OWN, Lane, Sample, Window
+from kubedrill.results.run import OWN, ProbeInfo, Sample, Window
 
 # Seconds after the start of a pod in which a network policy may not admit it yet.
 ADMITTED = 2.0
@@ -26,24 +26,24 @@ def own_probes(services: Sequence[OwnService], interval: float) -> list[Probe]:
     return [OwnUrl(_probe(service, interval), service) for service in services if not service.inside]
 
 
-def pod_lanes(
+def pod_probes(
     namespace: str, services: Sequence[OwnService], interval: float, of_hello: float = 0, domain: str = DOMAIN
-) -> list[PodLane]:
+) -> list[PodProbe]:
     """Return the probes that pods sample: the Service `hello` of a namespace, its name, and services of the user's.
 
     Args:
         of_hello: the interval for `hello`, if it has one of its own.
     """
-    hello = Lane("pod-service", "Service from inside a pod", of_hello or interval, "service", "new")
+    hello = ProbeInfo("pod-service", "Service from inside a pod", of_hello or interval, "service", "new")
     host = f"hello.{namespace}.svc.{domain}"
     return [
-        PodLane(hello, f"http://{host}/"),
-        PodLane(Lane("pod-dns", "DNS from inside a pod", interval, "dns", "new"), f"{host}."),
+        PodProbe(hello, f"http://{host}/"),
+        PodProbe(ProbeInfo("pod-dns", "DNS from inside a pod", interval, "dns", "new"), f"{host}."),
         *(_pod_probe(service, interval) for service in services if service.inside),
     ]
 
 
-def pod(name: str, node: str, probes: Sequence[PodLane], timeout: float, comfort: ProbePodTuning | None = None) -> str:
+def pod(name: str, node: str, probes: Sequence[PodProbe], timeout: float, comfort: ProbePodTuning | None = None) -> str:
     """Return the manifest of the pod that samples probes, after those of the objects that it needs."""
     secret = in_pod.secret(probes)
     needed = [secret] if secret else []
@@ -74,12 +74,12 @@ def fill_gaps(main: Sequence[in_pod.PodSamples], standby: Sequence[in_pod.PodSam
     filled, covered = [], dict[str, list[Window]]()
     for process in (*main, *standby):
         kept = {}
-        for probe, samples in process.lanes.items():
+        for probe, samples in process.probes.items():
             working = list(dropwhile(lambda sample: sample.outcome != "ok", samples))
             windows = covered.setdefault(probe, [])
             kept[probe] = tuple(sample for sample in working if not is_within(sample.start, windows))
             windows += [(working[0].start, working[-1].start)] if working else []
-        filled.append(replace(process, lanes=kept))
+        filled.append(replace(process, probes=kept))
     return filled
 
 
@@ -88,20 +88,20 @@ def of_pod(probe: str, found: in_pod.PodSamples) -> Sequence[Sample]:
 
     Nodes learn a moment late that a network policy admits a new pod. That is no outage of the Service.
     """
-    samples = found.lanes.get(probe, ())
+    samples = found.probes.get(probe, ())
     first = next((number for number, sample in enumerate(samples) if sample.outcome == "ok"), 0)
     new = first and probe.startswith(OWN) and samples[first].start - samples[0].start <= ADMITTED
     return samples[first:] if new else samples
 
 
-def _pod_probe(service: OwnService, interval: float) -> PodLane:
+def _pod_probe(service: OwnService, interval: float) -> PodProbe:
     holds = service.held_port is not None
-    return PodLane(_probe(service, interval), service.question(), True, service.confidential, holds)
+    return PodProbe(_probe(service, interval), service.question(), True, service.confidential, holds)
 
 
-def _probe(service: OwnService, interval: float) -> Lane:
+def _probe(service: OwnService, interval: float) -> ProbeInfo:
     if service.mode == KEPT:  # these requests come on top of those with new connections
-        return Lane(service.lane, service.title, max(interval, min(2 * interval, 1)), "service", "kept")
+        return ProbeInfo(service.probe_name, service.title, max(interval, min(2 * interval, 1)), "service", "kept")
     if service.mode == SLOW:
         interval = max(interval, 1)
-    return Lane(service.lane, service.title, interval, "service", "new")
+    return ProbeInfo(service.probe_name, service.title, interval, "service", "new")
