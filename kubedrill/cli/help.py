@@ -30,7 +30,8 @@ def overview(tasks: Mapping[str, CommandTask]) -> str:
         "",
         *(f"  {group.value + ':':<14}{', '.join(names)}" for group, names in groups.items()),
         "",
-        f"Without --name, commands use ${CLUSTER_VARIABLE}, else 'lab', else the only cluster.",
+        "checkup predicts downtime from your manifests; rehearse measures it in failures.",
+        f"Most commands take the cluster of --name, else of ${CLUSTER_VARIABLE}, else 'lab'.",
         f"Flags and examples: {program()} COMMAND --help. All commands: {program()} --list",
     ]
     return "\n".join(lines) + "\n"

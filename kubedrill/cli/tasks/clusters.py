@@ -34,7 +34,7 @@ _REMOVED = "nodes, disks with all volumes, checkpoints, network and kubeconfig e
     plan=lambda flags: print_config_changes(flags, console().line),
     iterable=["apply"],
     help={
-        "name": "name of the cluster (default: $KUBEDRILL_NAME, else lab)",
+        "name": "name of the cluster (default: that in --config, else $KUBEDRILL_NAME, else lab)",
         "control_planes": "1, 3 or 5 (default: 1); 3 and 5 come with a load balancer",
         "workers": "0 to 99 (default: 2)",
         "hollow": "0 to 3000 simulated (hollow) nodes, played by kwok (default: 0)",
@@ -49,7 +49,7 @@ _REMOVED = "nodes, disks with all volumes, checkpoints, network and kubeconfig e
         "keep": "keep the nodes if the bring-up fails",
         "bare": "only create nodes, on which you run kubeadm yourself: invoke course by-hand",
         "show_commands": "print every command run in a node, as a person would type it there",
-        "delete_data": "create a node whose join is unfinished again, even if it has volumes",
+        "delete_data": "replace a node that has not finished joining, even if that deletes its volumes",
         "zones": "spread the nodes of each role over this many zones: 0 to 9 (default: 0)",
         "ip_family": "ipv4 (the default), dual or ipv6",
         "apply": "apply this manifest, directory or - as soon as the API serves; repeatable",

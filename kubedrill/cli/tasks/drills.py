@@ -173,7 +173,7 @@ def scenario(
 ) -> int:
     """Run drills: break a cluster, and measure the downtime.
 
-    Exit status: 0 passed, 1 failed, 3 inconclusive.
+    Exit status: 0 passed, 1 failed or an error such as a wrong flag, 3 inconclusive.
 
     Examples:
         invoke scenario --list
@@ -250,7 +250,7 @@ def measure(
 ) -> int:
     """Measure any cluster while you upgrade, drain or reboot it.
 
-    Exit status: 0 passed, 1 failed, 3 inconclusive.
+    Exit status: 0 passed, 1 failed or an error such as a wrong flag, 3 inconclusive.
 
     Examples:
         invoke measure --for 5m
@@ -496,7 +496,7 @@ def matrix(
 ) -> int:
     """Show what the nightly run covers, or run it.
 
-    Exit status: 0 passed, 1 failed, 3 inconclusive.
+    Exit status: 0 passed, 1 failed or an error such as a wrong flag, 3 inconclusive.
 
     Examples:
         invoke matrix

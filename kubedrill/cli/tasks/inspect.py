@@ -173,7 +173,8 @@ def checkup(
 ) -> int:
     """Find what would cause downtime, in manifests or a cluster.
 
-    It says how to fix each finding. Exit status: 0 nothing found, 1 findings, 2 error.
+    It says how to fix each finding. Exit status: 0 passed, 1 findings (see --fail-on), 2 error.
+    With --prove: 0 passed, 1 failed, 2 error, 3 inconclusive.
 
     Examples:
         invoke checkup --filename k8s/ --patch fixes
