@@ -3,7 +3,7 @@
     python docs/pictures.py                  run two drills and a rehearsal, and take their pictures
     python docs/pictures.py RUN_DIRECTORY    take the picture of a report again, from a stored run
 
-The picture of a comparison needs its directory: that of the first command in failover-times.md.
+The picture of a comparison needs its directory. compare-settings.md names the command.
 
 Run it in the root of a checkout.
 """

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import math
 import re
-import tomllib
 from itertools import takewhile
 from pathlib import Path
 
@@ -16,15 +14,13 @@ DOCS = paths.repository() / "docs"
 
 
 def drills_table() -> list[str]:
-    """A row for each drill: its name, its title, the matrix's estimate, and its cluster."""
-    matrix = tomllib.loads((paths.repository() / "kubedrill/matrix/matrix.toml").read_text())
-    estimates = matrix["minutes"]["drills"]
-    (in_vms,) = [one["times"] for one in matrix["slower"] if one["where"] == {"provider": "vagrant"}]
+    """A row for each drill: its name, title and cluster from the code, and its seconds from the manual."""
+    page = (DOCS / "drills.md").read_text()
+    seconds = dict(re.findall(r"^\| `(.+?)` \| .* \| (\d+) \|", page, flags=re.MULTILINE))
     rows = []
     for drill in discovery.drills(paths.repository() / "scenarios"):
-        times = in_vms if drill.needs.get("provider") == "vagrant" else 1
-        minutes = math.ceil(times * estimates.get(drill.name, matrix["minutes"]["drill"]))
-        rows.append(f"| `{drill.name}` | {drill.title} | {minutes} | {discovery.needs(drill)} |")
+        took = seconds.get(drill.name, "-")
+        rows.append(f"| `{drill.name}` | {drill.title} | {took} | {discovery.needs(drill)} |")
     return rows
 
 
