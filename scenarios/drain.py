@@ -30,116 +30,144 @@ def drain(lab: Lab, *, replicas: int = 2, at_least: int = 1, linger: str = "5s")
         at_least: number of pods that the PodDisruptionBudget keeps available; 0 for no budget.
         linger: seconds for which a pod goes on serving after it is told to terminate.
     """
-    # In a cluster that others use, too, the drain evicts only the drill's own pods.
-    chosen = None if lab.shared else _choose(lab)
+    victim = run_pods(lab, replicas, at_least, linger)
+    lab.baseline(5, inside=(lab.control_planes() or lab.workers())[-1].name)
+    drain_the_node(lab, victim, replicas, has_budget=at_least > 0)
+    lab.verify()
+    require_no_lost_request(lab)
+    # Sampling has ended: these pods take the CPU as they start, and a late response then says nothing about the drain.
+    try_each_taint(lab, victim.node)
+
+
+def run_pods(lab: Lab, replicas: int, at_least: int, linger: str) -> Target:
+    """Run the pods of hello with their Service and PodDisruptionBudget, and return the worker to drain."""
+    # In a cluster that others use, too, the drain evicts only the drill's own pods, so any worker will do.
+    victim = None if lab.shared else _choose_worker(lab)
     objects = [
-        workload.deployment("hello", replicas, spread=False, linger=linger, near=chosen.node if chosen else ""),
+        workload.deployment("hello", replicas, spread=False, linger=linger, near=victim.node if victim else ""),
         workload.service("hello", workload.NODE_PORT),
     ]
+    if at_least:
+        objects.append(workload.budget("hello", at_least))
     lab.probe_limits.linger = float(linger.removesuffix("s"))
-    lab.apply(*objects, *([workload.budget("hello", at_least)] if at_least else []))
+    lab.apply(*objects)
     pods = workload.await_hello(lab, replicas, "the pods of hello are ready")
-    target = lab.target(chosen or Target(pods[0].node, "runs a pod of hello", ""))
-    node = target.node
-    lab.baseline(5, inside=(lab.control_planes() or lab.workers())[-1].name)
+    return lab.target(victim or Target(pods[0].node, "runs a pod of hello", ""))
 
+
+def drain_the_node(lab: Lab, victim: Target, replicas: int, *, has_budget: bool) -> None:
+    """Keep a node drained until its pods run elsewhere, then wait until it accepts pods again."""
+    node = victim.node
     lab.command(f"kubectl drain {node} --ignore-daemonsets --delete-emptydir-data")
-    with lab.fault(Drain(node), role=target.role):
-        moved = lab.expect(
+    with lab.fault(Drain(node), role=victim.role):
+        moved_pods = lab.expect(
             f"no pod of hello is left on {node}, {replicas} are ready elsewhere",
             lambda: lab.pods("hello"),
-            lambda pods: _moved(pods, node, replicas),
+            lambda pods: _have_moved(pods, node, replicas),
             within=60,
         )
-        if at_least and not lab.shared:  # this cordons a second node
+        if has_budget and not lab.shared:  # this cordons a second node
             with lab.folded("checking with the drill's own pods that a PodDisruptionBudget stops a drain"):
-                _beyond_the_budget(lab, moved[0].node, replicas)
-    lab.expect(f"{node} accepts new pods again", lab.api.nodes, lambda nodes: _schedulable(nodes, node), within=30)
+                _require_budget_stops_drain(lab, moved_pods[0].node, replicas)
+    lab.expect(f"{node} accepts new pods again", lab.api.nodes, lambda nodes: _is_schedulable(nodes, node), within=30)
     lab.await_watched()
-    lab.verify()
+
+
+def require_no_lost_request(lab: Lab) -> None:
+    """Require that each request to the Service succeeded, from outside the cluster and from a pod."""
     lab.require_no_failure("service")
     lab.require_no_failure("pod-service")
     lab.summary = "the drill's Service lost no request while its node was drained"
-    # Sampling has ended: these pods take the CPU as they start, and a late response then says nothing about the drain.
-    if not lab.shared:  # a taint evicts the pods of others, too
-        with lab.folded("checking with the drill's own pods what each kind of taint does"):
-            _taints(lab, node)
 
 
-def _choose(lab: Lab) -> Target | None:
+def try_each_taint(lab: Lab, node: str) -> None:
+    """Check the three effects of a taint. A shared cluster is spared: a taint evicts the pods of others, too."""
+    if lab.shared:
+        return
+    with lab.folded("checking with the drill's own pods what each kind of taint does"):
+        lab.apply(workload.deployment("tainted", 2, grace=1, linger="0s", near=node))
+        lab.expect(
+            "a pod runs on each worker",
+            lambda: lab.pods("tainted"),
+            lambda pods: checks.pods_running(pods, 2),
+            within=60,
+        )
+        with lab.fault(Taint(node, "drill=yes:NoSchedule")):
+            pod_count = sum(pod.node == node for pod in lab.pods("tainted"))
+            lab.require("NoSchedule leaves running pods alone", pod_count == 1, f"{pod_count} on {node}")
+            _expect_eviction_by_taint(lab, node)
+        _require_pod_avoids_taint(lab, node)
+
+
+def _choose_worker(lab: Lab) -> Target | None:
     """Return the worker with the user's watched pods, else one where a drain deletes nothing; None if any will do."""
     workers = [worker.name for worker in lab.workers()]
-    if aimed := lab.aim(workers):
-        bystanders.assume_drainable(lab, aimed.node)
-        return aimed
-    safe = [name for name in workers if not bystanders.lost_by_drain(lab, name)]
-    if not safe:
-        bystanders.assume_drainable(lab, workers[0])
-    return Target(safe[0], "has no data of other pods", "") if safe and safe != workers else None
+    if watched_worker := lab.aim(workers):
+        bystanders.assume_drainable(lab, watched_worker.node)
+        return watched_worker
+    safe_workers = [worker for worker in workers if not bystanders.lost_by_drain(lab, worker)]
+    if not safe_workers:
+        bystanders.assume_drainable(lab, workers[0])  # ends the drill, and names the data at risk
+    if not safe_workers or safe_workers == workers:
+        return None
+    return Target(safe_workers[0], "has no data of other pods", "")
 
 
-def _beyond_the_budget(lab: Lab, node: str, replicas: int) -> None:
-    """Check that a drain waits, and says why, if the PodDisruptionBudget allows no disruption."""
+def _require_budget_stops_drain(lab: Lab, node: str, replicas: int) -> None:
+    """Require that a drain waits, and says why, if the PodDisruptionBudget allows no disruption."""
     lab.apply(workload.budget("hello", replicas))
-    only = f"--pod-selector={workload.selector('hello')}"
+    only_hello = f"--pod-selector={workload.selector('hello')}"
     with lab.fault(Cordon(node), role="runs the pods of hello now"):
-        said = lab.kubectl("drain", node, "--ignore-daemonsets", only, "--timeout=8s", check=False, timeout=30)
-    waited = said.output if said.status else "the node was drained"
-    ok = "Cannot evict pod as it would violate the pod's disruption budget" in waited
-    why = next((line for line in waited.splitlines() if "disruption budget" in line), waited.strip()[-100:])
-    lab.require("a drain that would break the PodDisruptionBudget waits, and says why", ok, why.strip()[:160])
+        result = lab.kubectl("drain", node, "--ignore-daemonsets", only_hello, "--timeout=8s", check=False, timeout=30)
+    output = result.output if result.status else "the node was drained"
+    has_waited = "Cannot evict pod as it would violate the pod's disruption budget" in output
+    reason = next((line for line in output.splitlines() if "disruption budget" in line), output.strip()[-100:])
+    lab.require(
+        "a drain that would break the PodDisruptionBudget waits, and says why", has_waited, reason.strip()[:160]
+    )
     lab.apply(workload.budget("hello", replicas - 1))
 
 
-def _taints(lab: Lab, node: str) -> None:
-    """Check each effect of a taint.
+def _expect_eviction_by_taint(lab: Lab, node: str) -> None:
+    """Check that the taint NoExecute evicts running pods, unless it would hit pods of others."""
+    # Unlike a drain, this taint evicts pods of DaemonSets, too, and respects no disruption budget.
+    if other_pods := bystanders.tainted_off(lab, node, "drill"):
+        lab.note(f"the taint NoExecute is left out: it would evict {', '.join(other_pods)}")
+        return
+    with lab.fault(Taint(node, "drill=yes:NoExecute")):
+        lab.expect(
+            "NoExecute evicts running pods",
+            lambda: lab.pods("tainted"),
+            lambda pods: (all(pod.node != node for pod in pods), _locate(pods)),
+            within=40,
+            predicted=1,
+        )
 
-    NoSchedule keeps new pods away, PreferNoSchedule does so if there is another node, and NoExecute evicts running
-    pods.
-    """
-    lab.apply(workload.deployment("tainted", 2, grace=1, linger="0s", near=node))
-    lab.expect(
-        "a pod runs on each worker", lambda: lab.pods("tainted"), lambda pods: checks.pods_running(pods, 2), within=60
-    )
-    with lab.fault(Taint(node, "drill=yes:NoSchedule")):
-        stay = [pod.name for pod in lab.pods("tainted") if pod.node == node]
-        lab.require("NoSchedule leaves running pods alone", len(stay) == 1, f"{len(stay)} on {node}")
-        # Unlike a drain, this taint evicts pods of DaemonSets, too, and respects no disruption budget.
-        if others := bystanders.tainted_off(lab, node, "drill"):
-            lab.note(f"the taint NoExecute is left out: it would evict {', '.join(others)}")
-        else:
-            with lab.fault(Taint(node, "drill=yes:NoExecute")):
-                lab.expect(
-                    "NoExecute evicts running pods",
-                    lambda: lab.pods("tainted"),
-                    lambda pods: (not [pod for pod in pods if pod.node == node], _where(pods)),
-                    within=40,
-                    predicted=1,
-                )
+
+def _require_pod_avoids_taint(lab: Lab, node: str) -> None:
+    """Require that a new pod goes to another node than the one with the taint PreferNoSchedule."""
     with lab.fault(Taint(node, "drill=yes:PreferNoSchedule")):
         lab.apply(workload.deployment("preferred", 1, spread=False, grace=1, linger="0s"))
-        placed = lab.expect(
+        new_pod = lab.expect(
             "a pod is placed under PreferNoSchedule",
             lambda: lab.pods("preferred"),
             lambda pods: checks.pods_running(pods, 1),
             within=40,
-        )
-    lab.require("PreferNoSchedule places a pod on another node if possible", placed[0].node != node, placed[0].node)
+        )[0]
+    lab.require("PreferNoSchedule places a pod on another node if possible", new_pod.node != node, new_pod.node)
 
 
-def _moved(pods: Sequence[PodSnapshot], node: str, replicas: int) -> CheckResult:
-    ready = [pod for pod in pods if pod.ready and not pod.deleting and pod.node != node]
-    left = [pod.name for pod in pods if pod.node == node]
-    return len(ready) == replicas and not left, f"{len(ready)} ready elsewhere, {len(left)} left on {node}"
+def _have_moved(pods: Sequence[PodSnapshot], node: str, replicas: int) -> CheckResult:
+    ready_count = sum(pod.ready and not pod.deleting and pod.node != node for pod in pods)
+    left_count = sum(pod.node == node for pod in pods)
+    return ready_count == replicas and not left_count, f"{ready_count} ready elsewhere, {left_count} left on {node}"
 
 
-def _schedulable(nodes: Sequence[NodeSnapshot], name: str) -> CheckResult:
+def _is_schedulable(nodes: Sequence[NodeSnapshot], name: str) -> CheckResult:
     node = next(node for node in nodes if node.name == name)
-    return (
-        not node.unschedulable and node.ready,
-        f"it is {'cordoned' if node.unschedulable else 'not cordoned'}, taints: {', '.join(node.taints) or 'none'}",
-    )
+    state = "cordoned" if node.unschedulable else "not cordoned"
+    return not node.unschedulable and node.ready, f"it is {state}, taints: {', '.join(node.taints) or 'none'}"
 
 
-def _where(pods: Sequence[PodSnapshot]) -> str:
+def _locate(pods: Sequence[PodSnapshot]) -> str:
     return ", ".join(f"{pod.name} on {pod.node or 'no node'}" for pod in pods)

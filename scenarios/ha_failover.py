@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from dataclasses import dataclass
 from functools import partial
 
 from kubedrill.api import (
@@ -39,141 +39,155 @@ DEAD_SERVER = (
 DEAD_MEMBER = f"fare no better here: for {GIVE_UP} s, each API server sends every third request to the dead member"
 
 
+Window = tuple[float, float]
+
+
+@dataclass(frozen=True)
+class Setup:
+    """What the drill knows before the first fault. `lease_holders` has the node of each of COMPONENTS."""
+
+    members: list[str]
+    has_external_etcd: bool
+    lease_holders: dict[str, Target]
+    leader: Target
+    controllers: ControllerProbes
+    timers: Timers
+
+    @property
+    def election_seconds(self) -> float:
+        """The longest election of etcd. Without a leader, no API server is ready, and no Lease can be taken."""
+        return 2 * self.timers.etcd_timeout
+
+    @property
+    def give_up_seconds(self) -> float:
+        """For how long API servers go on using a dead member of etcd."""
+        return GIVE_UP if self.has_external_etcd else 0
+
+
 @scenario(control_planes=3, workers=2, endpoint=True)
-def ha_failover(lab: Lab, *, balanced: bool = True) -> None:
+def ha_failover(lab: Lab) -> None:
     """Kill the control-plane node that leads etcd, then two nodes at once: no acknowledged write may be lost.
 
-    Where etcd has nodes of its own, those are killed instead: its leader, then two of three.
-
-    Its negative control sends requests to the killed control plane instead of the load balancer, and ends after the
-    first fault.
+    If etcd has nodes of its own, those are killed instead: its leader, then two of three.
     """
+    setup = prepare(lab)
+    one_member_down = kill_the_leader(lab, setup)
+    seconds_without_writes = lose_the_quorum(lab, setup)
+    lab.verify()
+    require_quick_failover(lab, setup, during=one_member_down)
+    require_consistent_writes(lab, seconds_without_writes)
+
+
+def prepare(lab: Lab) -> Setup:
+    """Run the drill's pods, choose the node to kill first, and measure the healthy cluster."""
     workload.run_hello(lab, 2)
     members = names(etcd.etcd_nodes(lab.cluster.nodes))
-    apart = etcd.alone(members[0])  # then killing etcd's leader takes down no control plane and no lease
-    with lab.folded(""):
-        leases = {} if apart else {name: _find_holder(lab, name) for name in COMPONENTS}
-    leader = lab.target(_find_leader(lab) if apart else _make_leader(lab, lab.endpoint.aim(leases[COMPONENTS[0]].node)))
-    controllers, timers = ControllerProbes(lab), recovery.read_timers(lab)
-    # Without etcd's leader, the other API servers are not ready, and no Lease can be taken.
-    election = 2 * timers.etcd_timeout
+    has_external_etcd = etcd.alone(members[0])
+    if has_external_etcd:  # the death of its leader takes down no control plane, and so no lease
+        lease_holders, leader = {}, _find_etcd_leader(lab)
+    else:
+        with lab.folded(""):
+            lease_holders = {component: _find_lease_holder(lab, component) for component in COMPONENTS}
+        leader = _move_etcd_leadership(lab, lab.endpoint.aim(lease_holders[COMPONENTS[0]].node))
+    leader = lab.target(leader)
+    setup = Setup(members, has_external_etcd, lease_holders, leader, ControllerProbes(lab), recovery.read_timers(lab))
     lab.baseline(8)
-    controllers.await_watches()
+    setup.controllers.await_watches()
+    return setup
 
-    with lab.fault(KillNode(leader), role=leader.role):
-        recovery.blame_election(lab, timers)
-        responds = "the API responds through the load balancer"
-        recovery.await_api(lab, responds, within=30 + election, predicted=max(BALANCER, timers.etcd_election))
-        lab.expect(
-            "etcd has another leader",
-            lambda: targets.etcd_leader(lab.cluster),
-            lambda found: (found.node != leader.node, str(found)),
-            within=30 + election,
-            predicted=timers.etcd_election,
-        )
-        for name in (name for name, holder in leases.items() if holder.node == leader.node):
-            lab.expect(
-                f"another {name} holds the lease",
-                partial(lab.api.find_leader, name),
-                lambda holder: (holder not in ("", leader.node), f"the holder is {holder or 'nobody'}"),
-                within=45 + election + timers.election_of(name).takeover,
-                predicted=timers.election_of(name).takeover,
-            )
-        _add_a_replica(lab, within=45 + timers.takeover)
-        lab.expect(
-            "a new pod is scheduled and runs",
-            partial(lab.pods, "hello"),
-            lambda pods: checks.pods_running(pods, 3),
-            within=45 + timers.takeover,
-            # Failed requests may cost the scheduler or the controller manager its lease.
-            predicted=(GIVE_UP if apart else 0) + timers.takeover + 3,
-            every=1,
-        )
-        if balanced:  # a node that is back would reset the old connections, and so help their clients
-            controllers.await_resumed(predicted=None if apart else controllers.NOTICED)
-            recovery.await_requests(lab)
-    one_down = lab.span()
-    _whole_again(lab, timers)
-    if not balanced:
-        lab.verify()
-        lab.require_downtime(f"cp-{leader.node.rpartition('-')[2]}", 3, between=one_down, when=ONE_DOWN)
-        return
 
+def kill_the_leader(lab: Lab, setup: Setup) -> Window:
+    """Keep etcd's leader dead until the control plane and its clients have recovered. Return when it was down."""
+    with lab.fault(KillNode(setup.leader), role=setup.leader.role):
+        await_failover(lab, setup)
+        # Wait before the node is back: it would reset the old connections, and so help their clients.
+        setup.controllers.await_resumed(predicted=None if setup.has_external_etcd else setup.controllers.NOTICED)
+        recovery.await_requests(lab)
+    one_member_down = lab.span()
+    await_healthy_control_plane(lab, setup.timers)
+    return one_member_down
+
+
+def lose_the_quorum(lab: Lab, setup: Setup) -> float:
+    """Kill both followers of etcd, then bring them back. Return for how many seconds no write had succeeded."""
     lab.moments.pause()
-    leads = _find_leader(lab).node
-    pair = [name for name in members if name != leads]
+    leader = _find_etcd_leader(lab).node
+    followers = [member for member in setup.members if member != leader]
     lab.say("now kill two of three etcd members: without a quorum, the API must stop on purpose")
-    with lab.fault(*(KillNode(name) for name in pair), role="etcd loses its quorum"):
-        lab.expect("writes stop", partial(lab.monitor.silent_for, "api-write"), _at_least(3), within=30, predicted=3)
-        lab.expect("reads stop", partial(lab.monitor.silent_for, "api-read"), _at_least(3), within=30, predicted=3)
+    with lab.fault(*(KillNode(follower) for follower in followers), role="etcd loses its quorum"):
+        for what, probe in (("writes stop", "api-write"), ("reads stop", "api-read")):
+            lab.expect(what, partial(lab.monitor.silent_for, probe), _has_stopped, within=30, predicted=3)
         lab.hold(5)
-        silent = lab.monitor.silent_for("api-write")
-    recovery.await_answer(lab, "reads succeed again", ["api-read"], within=90 + election, predicted=8)
-    _whole_again(lab, timers)
-    controllers.await_resumed()
+        seconds_without_writes = lab.monitor.silent_for("api-write")
+    recovery.await_answer(lab, "reads succeed again", ["api-read"], within=90 + setup.election_seconds, predicted=8)
+    await_healthy_control_plane(lab, setup.timers)
+    setup.controllers.await_resumed()
     lab.hold(1)
+    return seconds_without_writes
 
-    lab.verify()
-    _require_failover(lab, controllers, one_down, GIVE_UP if apart else 0)
+
+def require_quick_failover(lab: Lab, setup: Setup, *, during: Window) -> None:
+    """Limit what clients and controllers saw while one member of etcd was down, and write the drill's summary."""
+    api_recovery = 0.0
+    for probe, seconds in (("api-read", 3), ("api-write", 6)):
+        limit = setup.give_up_seconds + seconds
+        api_recovery = max(api_recovery, lab.require_recovery(probe, limit + KILL, between=during, when=ONE_DOWN))
+        lab.require_downtime(probe, limit, between=during, when=ONE_DOWN)
+    lab.require_downtime("service", 2, between=during, when=ONE_DOWN)
+
+    controllers = setup.controllers
+    pod_recovery = controllers.require_connections(between=during, when=ONE_DOWN)
+    controllers.require_resumed(between=during, when=ONE_DOWN)
+    lab.summary = _sum_up(api_recovery, pod_recovery, controllers)
     controllers.require_ready_workers()
-    controllers.explain(DEAD_MEMBER if apart else DEAD_SERVER)
-    lab.require("without a quorum no write is acknowledged", silent > 5, f"none for {silent:.1f} s")
+    controllers.explain(DEAD_MEMBER if setup.has_external_etcd else DEAD_SERVER)
+
+
+def require_consistent_writes(lab: Lab, seconds_without_writes: float) -> None:
+    """Require that etcd accepted no write without a quorum, and kept all others in one order."""
+    measured = f"none for {seconds_without_writes:.1f} s"
+    lab.require("without a quorum no write is acknowledged", seconds_without_writes > 5, measured)
     lab.require_writes()
     lab.require_linearizable()
 
 
-def _require_failover(
-    lab: Lab, controllers: ControllerProbes, one_down: tuple[float, float], unreliable: float
-) -> None:
-    """Limit what clients saw while one member was down, and sum it up."""
-    api = 0.0
-    for probe, limit in (("api-read", unreliable + 3), ("api-write", unreliable + 6)):
-        api = max(api, lab.require_recovery(probe, limit + KILL, between=one_down, when=ONE_DOWN))
-        lab.require_downtime(probe, limit, between=one_down, when=ONE_DOWN)
-    lab.require_downtime("service", 2, between=one_down, when=ONE_DOWN)
-    pods = controllers.require_connections(between=one_down, when=ONE_DOWN)
-    controllers.require_resumed(between=one_down, when=ONE_DOWN)
-    parts = [f"the API worked again {api:.1f} s after the node died" if api else "the API needed no recovery"]
-    if pods is not None:
-        parts.append(f"new connections from pods after {pods:.0f} s" if pods else "pods needed no recovery")
-        watches = controllers.resumed_after()
-        parts.append(f"controllers after {watches:.0f} s" if watches else "controllers needed no recovery")
-    lab.summary = f"{', '.join(parts)}, and no write was lost"
+def negative_control(lab: Lab) -> None:
+    """Judge the requests to the killed control plane itself, instead of those to the load balancer. This must fail."""
+    setup = prepare(lab)
+    with lab.fault(KillNode(setup.leader), role=setup.leader.role):
+        await_failover(lab, setup)
+    one_member_down = lab.span()
+    await_healthy_control_plane(lab, setup.timers)
+    lab.verify()
+    node_number = setup.leader.node.rpartition("-")[2]
+    lab.require_downtime(f"cp-{node_number}", 3, between=one_member_down, when=ONE_DOWN)
 
 
-def _make_leader(lab: Lab, holder: str) -> Target:
-    """Return the leader of etcd, after moving the leadership to the node that holds a lease or the address."""
-    leader = _find_leader(lab)
-    if leader.node == holder:
-        return leader
-    lab.say(f"move etcd's leadership from {leader.node} to {holder}, so that one death hits as much as it can")
-
-    def hand_over() -> Target:
-        # On busy cores the handover may time out, and etcd may elect another leader meanwhile.
-        found = targets.etcd_leader(lab.cluster)
-        if found.node != holder:
-            etcd.move_leader(lab.cluster, found.node, holder)
-        return found
-
-    return lab.expect(f"{holder} leads etcd", hand_over, lambda found: (found.node == holder, str(found)), within=90)
-
-
-def _find_leader(lab: Lab) -> Target:
-    return lab.read(partial(targets.etcd_leader, lab.cluster), within=60)
-
-
-def _find_holder(lab: Lab, lease: str) -> Target:
-    return lab.target(lab.read(partial(targets.lease_holder, lab.cluster, lease), within=60))
+def await_failover(lab: Lab, setup: Setup) -> None:
+    """Wait until the API, etcd, the controller manager and the scheduler work without the dead node."""
+    timers, dead_node = setup.timers, setup.leader.node
+    recovery.blame_election(lab, timers)
+    recovery.await_api(
+        lab,
+        "the API responds through the load balancer",
+        within=30 + setup.election_seconds,
+        predicted=max(BALANCER, timers.etcd_election),
+    )
+    lab.expect(
+        "etcd has another leader",
+        lambda: targets.etcd_leader(lab.cluster),
+        lambda leader: (leader.node != dead_node, str(leader)),
+        within=30 + setup.election_seconds,
+        predicted=timers.etcd_election,
+    )
+    for component, holder in setup.lease_holders.items():
+        if holder.node == dead_node:
+            _await_new_lease_holder(lab, setup, component)
+    _schedule_a_third_pod(lab, setup)
 
 
-def _add_a_replica(lab: Lab, within: float) -> None:
-    """Scale hello up, once. kubectl in a loop would take the cores that a new controller manager needs."""
-    scale = partial(lab.kubectl, "scale", f"--namespace={lab.namespace}", "deployment/hello", "--replicas=3")
-    with lab.folded(""):
-        lab.expect("the API accepts a third replica", scale, lambda _: True, within=within, every=1)
-
-
-def _whole_again(lab: Lab, timers: Timers) -> None:
+def await_healthy_control_plane(lab: Lab, timers: Timers) -> None:
+    """Wait until all API servers, members of etcd and nodes are back."""
     with lab.folded("waiting until all API servers, members of etcd and nodes are back"):
         recovery.await_apis(lab, within=180, predicted=12)
         recovery.await_members(lab, within=90, predicted=15)
@@ -181,5 +195,73 @@ def _whole_again(lab: Lab, timers: Timers) -> None:
         recovery.await_nodes(lab, within=100 + timers.takeover)
 
 
-def _at_least(seconds: float) -> Callable[[float], CheckResult]:
-    return lambda quiet: (quiet >= seconds, f"silent for {quiet:.1f} s")
+def _await_new_lease_holder(lab: Lab, setup: Setup, component: str) -> None:
+    takeover = setup.timers.election_of(component).takeover
+    lab.expect(
+        f"another {component} holds the lease",
+        partial(lab.api.find_leader, component),
+        lambda holder: (holder not in ("", setup.leader.node), f"the holder is {holder or 'nobody'}"),
+        within=45 + setup.election_seconds + takeover,
+        predicted=takeover,
+    )
+
+
+def _schedule_a_third_pod(lab: Lab, setup: Setup) -> None:
+    """Scale hello up and wait for the new pod, which shows that the controller manager and the scheduler work."""
+    takeover = setup.timers.takeover
+    # Scale once: kubectl in a loop would take the cores that a new controller manager needs.
+    scale = partial(lab.kubectl, "scale", f"--namespace={lab.namespace}", "deployment/hello", "--replicas=3")
+    with lab.folded(""):
+        lab.expect("the API accepts a third replica", scale, lambda _: True, within=45 + takeover, every=1)
+    lab.expect(
+        "a new pod is scheduled and runs",
+        partial(lab.pods, "hello"),
+        lambda pods: checks.pods_running(pods, 3),
+        within=45 + takeover,
+        # Failed requests may cost the scheduler or the controller manager its lease.
+        predicted=setup.give_up_seconds + takeover + 3,
+        every=1,
+    )
+
+
+def _move_etcd_leadership(lab: Lab, node: str) -> Target:
+    """Make a node the leader of etcd, unless it leads already, and return it as a target."""
+    old_leader = _find_etcd_leader(lab)
+    if old_leader.node == node:
+        return old_leader
+    lab.say(f"move etcd's leadership from {old_leader.node} to {node}, so that one death hits as much as it can")
+
+    def hand_over() -> Target:
+        # On busy cores the handover may time out, and etcd may elect another leader meanwhile.
+        leader = targets.etcd_leader(lab.cluster)
+        if leader.node != node:
+            etcd.move_leader(lab.cluster, leader.node, node)
+        return leader
+
+    return lab.expect(f"{node} leads etcd", hand_over, lambda leader: (leader.node == node, str(leader)), within=90)
+
+
+def _find_etcd_leader(lab: Lab) -> Target:
+    return lab.read(partial(targets.etcd_leader, lab.cluster), within=60)
+
+
+def _find_lease_holder(lab: Lab, lease: str) -> Target:
+    return lab.target(lab.read(partial(targets.lease_holder, lab.cluster, lease), within=60))
+
+
+def _has_stopped(silent_seconds: float) -> CheckResult:
+    return silent_seconds >= 3, f"silent for {silent_seconds:.1f} s"
+
+
+def _sum_up(api_seconds: float, pod_seconds: float | None, controllers: ControllerProbes) -> str:
+    """Say how soon the API, pods and controllers recovered. `pod_seconds` is None if no pod used the API."""
+    parts = ["the API needed no recovery"]
+    if api_seconds:
+        parts = [f"the API worked again {api_seconds:.1f} s after the node died"]
+    if pod_seconds is not None:
+        parts.append(
+            f"new connections from pods after {pod_seconds:.0f} s" if pod_seconds else "pods needed no recovery"
+        )
+        watch_seconds = controllers.resumed_after()
+        parts.append(f"controllers after {watch_seconds:.0f} s" if watch_seconds else "controllers needed no recovery")
+    return f"{', '.join(parts)}, and no write was lost"

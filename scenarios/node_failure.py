@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 
 from kubedrill.api import (
     NODE_GRACE,
@@ -12,9 +13,11 @@ from kubedrill.api import (
     NodeSnapshot,
     PodSnapshot,
     Target,
+    Timers,
     bystanders,
     checks,
     metallb,
+    names,
     recovery,
     scenario,
     workload,
@@ -26,6 +29,27 @@ GRACE, TOLERATE = 20, 5
 PROXY = 5
 TUNED = {"controllerManager": {"node-monitor-grace-period": f"{GRACE}s"}}
 DEFAULTS = {"controllerManager": {"node-monitor-grace-period": f"{NODE_GRACE}s"}}
+# Parts of the run for which limits hold, as the report names them.
+UNTIL_REPLACED = "from the kill until the pods are replaced"
+WHILE_DEAD = "while the node is dead"
+
+Window = tuple[float, float]
+
+
+@dataclass(frozen=True)
+class Setup:
+    """What the drill knows before the fault.
+
+    Args:
+        toleration: seconds for which the pods of hello stay on a node that is gone.
+        announces_address: whether the victim announces the address of hello's Service for MetalLB.
+    """
+
+    victim: Target
+    replicas: int
+    timers: Timers
+    toleration: float
+    announces_address: bool
 
 
 @scenario(workers=2, shared=True, extraArgs=TUNED, prefers=["extraArgs"])
@@ -47,115 +71,167 @@ def run(lab: Lab, *, tolerate: int | None, replicas: int = 2) -> None:
         tolerate: tolerationSeconds of the pods for a node that is gone; None for the cluster's default.
         replicas: number of pods behind the Service. With a single pod, no other can take over.
     """
+    setup = prepare(lab, tolerate, replicas)
+    until_replaced = kill_the_worker(lab, setup)
+    await_the_worker(lab, setup)
+    lab.verify()
+    require_timely_replacement(lab, setup, until_replaced)
+
+
+def prepare(lab: Lab, tolerate: int | None, replicas: int) -> Setup:
+    """Print the prediction, run the pods of hello, choose the worker to kill, and measure the healthy cluster."""
     timers = recovery.read_timers(lab)
-    detect, stay = timers.not_ready, timers.toleration if tolerate is None else tolerate
-    lab.say(
-        f"prediction: the last lease is {timers.heartbeat / 2:g} s old on average, the grace period "
-        f"{timers.node_grace:g} s, and the controller manager checks every {timers.node_monitor:g} s: NotReady about "
-        f"{detect:g} s after the kill, eviction {stay:g} s later"
-    )
-    recovery.say_own_toleration(lab, timers, stay)
-    workers = [worker.name for worker in lab.workers()]
-    aimed = lab.aim(workers)
+    toleration = timers.toleration if tolerate is None else tolerate
+    _say_prediction(lab, timers, toleration)
+
+    workers = names(lab.workers())
+    watched_worker = lab.aim(workers)
+    near = watched_worker.node if watched_worker else ""
     lab.apply(
-        workload.deployment(
-            "hello", replicas, tolerate=tolerate, spread=replicas > 1, near=aimed.node if aimed else ""
-        ),
+        workload.deployment("hello", replicas, tolerate=tolerate, spread=replicas > 1, near=near),
         workload.service("hello", workload.NODE_PORT),
     )
     pods = workload.await_hello(lab, replicas, "the pods of hello are ready")
-    # Elsewhere, some nodes cannot bear the fault, and are not among these workers.
-    chosen = next((pod.node for pod in pods if pod.node in workers), pods[0].node)
-    announcer = None if aimed else workload.announce_hello(lab)
-    victim = lab.target(aimed or announcer or Target(chosen, "runs a pod of hello", "kubectl get pods"))
+
+    # In a cluster that kubedrill did not create, some nodes cannot bear the fault, and are not among these workers.
+    node_of_pod = next((pod.node for pod in pods if pod.node in workers), pods[0].node)
+    announcer = None if watched_worker else workload.announce_hello(lab)
+    victim = lab.target(watched_worker or announcer or Target(node_of_pod, "runs a pod of hello", "kubectl get pods"))
     # The node is back once the pods of hello run elsewhere, and it has booted.
-    bystanders.assume_killable(lab, victim.node, stay + 60)
+    bystanders.assume_killable(lab, victim.node, toleration + 60)
     if all(pod.node != victim.node for pod in pods):
         lab.note(f"{victim.node} takes no pod of hello, so the drill does not show how fast pods are replaced")
-    lab.baseline(5, inside=next((name for name in workers if name != victim.node), ""), dense=True)
 
-    killed = lab.now()
-    with lab.fault(KillNode(victim), role=victim.role):
-        lab.expect(
-            f"{victim.node} is NotReady",
-            lab.api.nodes,
-            lambda nodes: _gone(nodes, victim.node),
-            within=2 * detect + 20,
-            predicted=detect,
-        )
-        lab.expect(
-            f"{victim.node} has the taint unreachable:NoExecute",
-            lab.api.nodes,
-            lambda nodes: _tainted(nodes, victim.node, "node.kubernetes.io/unreachable:NoExecute"),
-            within=15 + timers.node_monitor,
-            predicted=detect + 0.5,
-        )
-        lab.expect(
-            f"the pods on {victim.node} are evicted: marked for deletion",
-            lambda: lab.pods("hello"),
-            lambda pods: (all(pod.deleting for pod in pods if pod.node == victim.node), _where(pods)),
-            within=stay + 30,
-            predicted=detect + stay,
-        )
-        lab.expect(
-            f"{replicas} pods are ready elsewhere",
-            lambda: lab.pods("hello"),
-            lambda pods: _elsewhere(pods, victim.node, replicas),
-            within=60,
-            predicted=detect + stay + 3,
-        )
-        recovered = lab.now()
+    survivor = next((worker for worker in workers if worker != victim.node), "")
+    lab.baseline(5, inside=survivor, dense=True)
+    return Setup(victim, replicas, timers, toleration, announces_address=announcer is not None)
+
+
+def kill_the_worker(lab: Lab, setup: Setup) -> Window:
+    """Keep the worker dead until requests succeed again. Return when it died, and when its pods were replaced."""
+    killed_at = lab.now()
+    with lab.fault(KillNode(setup.victim), role=setup.victim.role):
+        _await_taint(lab, setup.victim.node, setup.timers)
+        _await_replacement(lab, setup)
+        replaced_at = lab.now()
         recovery.await_requests(lab)
+    return killed_at, replaced_at
+
+
+def await_the_worker(lab: Lab, setup: Setup) -> None:
+    """Wait until the restarted worker is Ready, and has removed its evicted pods."""
+    node = setup.victim.node
     lab.expect(
-        f"{victim.node} is Ready again",
+        f"{node} is Ready again",
         lab.api.nodes,
-        lambda nodes: checks.nodes_ready(nodes, [victim.node]),
+        lambda nodes: checks.nodes_ready(nodes, [node]),
         within=120,
         predicted=5,
     )
-    workload.await_hello(lab, replicas, "the old pods are gone", predicted=5)
+    workload.await_hello(lab, setup.replicas, "the old pods are gone", predicted=5)
     lab.await_watched()
-    lab.verify()
-    lab.fact("from the kill to all pods ready elsewhere", f"{recovered - killed:.1f} s")
+
+
+def require_timely_replacement(lab: Lab, setup: Setup, until_replaced: Window) -> None:
+    """Require that requests recovered and pods were replaced as soon as the timers allow, and write the summary."""
+    timers = setup.timers
+    killed_at, replaced_at = until_replaced
+    lab.fact("from the kill to all pods ready elsewhere", f"{replaced_at - killed_at:.1f} s")
+
     # Until the node is NotReady, kube-proxy sends every second new connection to the dead pod. So single requests fail,
     # but there is no long gap in which nothing succeeds.
-    part, when = (killed, recovered), "from the kill until the pods are replaced"
-    lab.require_downtime("pod-service" if lab.shared else "service", 5, between=part, when=when, by_chance=True)
-    dropped, dead = timers.node_grace + timers.node_monitor + PROXY, "while the node is dead"
-    took = lab.require_recovery("pod-service", dropped, between=lab.span(), when=dead)
-    if announcer:
-        move = metallb.longest_move(len(workers) + len(lab.control_planes()))  # a speaker on each node
-        lab.require_downtime("address", move, between=part, when=when)
-        lab.require_recovery("address", max(move, dropped), between=lab.span(), when=dead)
-    limit = detect + timers.heartbeat / 2 + timers.node_monitor + stay + 15
-    lab.require_within("the pods were replaced", killed, recovered, limit)
-    lab.summary = _sum_up(lab, took, recovered - killed)
+    probe = "pod-service" if lab.shared else "service"
+    lab.require_downtime(probe, 5, between=until_replaced, when=UNTIL_REPLACED, by_chance=True)
+    recovery_limit = timers.node_grace + timers.node_monitor + PROXY
+    recovery_seconds = lab.require_recovery("pod-service", recovery_limit, between=lab.span(), when=WHILE_DEAD)
+    if setup.announces_address:
+        _require_address_moved(lab, until_replaced, recovery_limit)
+
+    replacement_limit = timers.not_ready + timers.heartbeat / 2 + timers.node_monitor + setup.toleration + 15
+    lab.require_within("the pods were replaced", killed_at, replaced_at, replacement_limit)
+    lab.summary = _sum_up(lab, recovery_seconds, replaced_at - killed_at)
 
 
-def _sum_up(lab: Lab, took: float, replaced: float) -> str:
-    recovered = f"recovered after {took:.1f} s" if took else "lost no request"
-    summary = f"the dead node's pods were replaced after {replaced:.0f} s, and the drill's Service {recovered}"
+def _say_prediction(lab: Lab, timers: Timers, toleration: float) -> None:
+    lab.say(
+        f"prediction: the last lease is {timers.heartbeat / 2:g} s old on average, the grace period "
+        f"{timers.node_grace:g} s, and the controller manager checks every {timers.node_monitor:g} s: NotReady about "
+        f"{timers.not_ready:g} s after the kill, eviction {toleration:g} s later"
+    )
+    recovery.say_own_toleration(lab, timers, toleration)
+
+
+def _await_taint(lab: Lab, node: str, timers: Timers) -> None:
+    """Wait until Kubernetes has marked a dead node as NotReady, and then tainted it as unreachable."""
+    lab.expect(
+        f"{node} is NotReady",
+        lab.api.nodes,
+        lambda nodes: _is_not_ready(nodes, node),
+        within=2 * timers.not_ready + 20,
+        predicted=timers.not_ready,
+    )
+    lab.expect(
+        f"{node} has the taint unreachable:NoExecute",
+        lab.api.nodes,
+        lambda nodes: _has_taint(nodes, node, "node.kubernetes.io/unreachable:NoExecute"),
+        within=15 + timers.node_monitor,
+        predicted=timers.not_ready + 0.5,
+    )
+
+
+def _await_replacement(lab: Lab, setup: Setup) -> None:
+    """Wait until the pods on the dead node are evicted, and enough pods are ready on other nodes."""
+    node = setup.victim.node
+    seconds_to_eviction = setup.timers.not_ready + setup.toleration
+    lab.expect(
+        f"the pods on {node} are evicted: marked for deletion",
+        lambda: lab.pods("hello"),
+        lambda pods: (all(pod.deleting for pod in pods if pod.node == node), _locate(pods)),
+        within=setup.toleration + 30,
+        predicted=seconds_to_eviction,
+    )
+    lab.expect(
+        f"{setup.replicas} pods are ready elsewhere",
+        lambda: lab.pods("hello"),
+        lambda pods: _are_ready_elsewhere(pods, node, setup.replicas),
+        within=60,
+        predicted=seconds_to_eviction + 3,
+    )
+
+
+def _require_address_moved(lab: Lab, until_replaced: Window, recovery_limit: float) -> None:
+    """Require that MetalLB moved the Service's address to another node in time."""
+    speaker_count = len(lab.workers()) + len(lab.control_planes())
+    move_limit = metallb.longest_move(speaker_count)
+    lab.require_downtime("address", move_limit, between=until_replaced, when=UNTIL_REPLACED)
+    lab.require_recovery("address", max(move_limit, recovery_limit), between=lab.span(), when=WHILE_DEAD)
+
+
+def _sum_up(lab: Lab, recovery_seconds: float, replacement_seconds: float) -> str:
+    """Say how soon the pods were replaced and the Service recovered, and whether its node ports never did."""
+    outcome = f"recovered after {recovery_seconds:.1f} s" if recovery_seconds else "lost no request"
+    summary = f"the dead node's pods were replaced after {replacement_seconds:.0f} s, and the drill's Service {outcome}"
     # This probe calls each worker in turn, the dead one too, as a client without health checks does.
-    ports = lab.figures("service").recoveries[0] if lab.has_probe("service") else None
-    if ports and ports.seconds is None:
-        summary += f", but its node ports failed until the undo ({ports.failed} of {ports.samples} requests)"
+    node_ports = lab.figures("service").recoveries[0] if lab.has_probe("service") else None
+    if node_ports and node_ports.seconds is None:
+        summary += f", but its node ports failed until the undo ({node_ports.failed} of {node_ports.samples} requests)"
     return summary
 
 
-def _gone(nodes: Sequence[NodeSnapshot], name: str) -> CheckResult:
+def _is_not_ready(nodes: Sequence[NodeSnapshot], name: str) -> CheckResult:
     node = next(node for node in nodes if node.name == name)
-    return not node.ready, "NotReady" if not node.ready else "still Ready"
+    return not node.ready, "still Ready" if node.ready else "NotReady"
 
 
-def _tainted(nodes: Sequence[NodeSnapshot], name: str, taint: str) -> CheckResult:
+def _has_taint(nodes: Sequence[NodeSnapshot], name: str, prefix: str) -> CheckResult:
     node = next(node for node in nodes if node.name == name)
-    return any(found.startswith(taint) for found in node.taints), f"taints: {', '.join(node.taints) or 'none'}"
+    return any(taint.startswith(prefix) for taint in node.taints), f"taints: {', '.join(node.taints) or 'none'}"
 
 
-def _elsewhere(pods: Sequence[PodSnapshot], node: str, count: int) -> CheckResult:
-    ready = [pod for pod in pods if pod.ready and not pod.deleting and pod.node != node]
-    return len(ready) >= count, f"{len(ready)} of {count} ready elsewhere ({_where(pods)})"
+def _are_ready_elsewhere(pods: Sequence[PodSnapshot], node: str, wanted_count: int) -> CheckResult:
+    ready_count = sum(pod.ready and not pod.deleting and pod.node != node for pod in pods)
+    return ready_count >= wanted_count, f"{ready_count} of {wanted_count} ready elsewhere ({_locate(pods)})"
 
 
-def _where(pods: Sequence[PodSnapshot]) -> str:
+def _locate(pods: Sequence[PodSnapshot]) -> str:
     return ", ".join(f"{pod.name} on {pod.node or 'no node'}{' terminating' if pod.deleting else ''}" for pod in pods)

@@ -6,7 +6,7 @@ import contextlib
 import json
 import shlex
 import time
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from functools import partial
 
 from kubedrill.api import (
@@ -30,6 +30,7 @@ from kubedrill.api import (
 from kubedrill.api import selfhosting_manifests as hosted
 
 HOME, MANIFESTS, TIMER = hosted.HOME, hosted.MANIFESTS, hosted.TIMER
+SYSTEM = ("--namespace", "kube-system")
 AGENT = "kubedrill-selfhosted"
 # The flag that the drill changes. By default, Events live for an hour.
 FLAG = "--event-ttl=55m0s"
@@ -59,354 +60,368 @@ def selfhosting_single(lab: Lab) -> None:
 
 def run(lab: Lab, *, checkpoint: bool = True) -> None:
     """Run the drill. Its negative control removes the checkpoint before the cold boot."""
-    planes = names(lab.control_planes())
-    several = len(planes) > 1
-    move = SelfHosted(tuple(planes), "load-balancer" if several else "")
-    require_no_clash(lab.cluster, move)
+    nodes = names(lab.control_planes())
+    self_hosted = SelfHosted(tuple(nodes), "load-balancer" if len(nodes) > 1 else "")
+    takeover = prepare(lab, self_hosted)
+    with lab.fault(self_hosted):
+        began_at = lab.from_now()
+        pivot_to_daemon_sets(lab, nodes, takeover)
+        lab.fact("the pivot of all three components took", f"{lab.now() - began_at:.0f} s")
+        delete_pods(lab, nodes, takeover)
+        roll_out_a_flag(lab, nodes, takeover)
+        require_started_by_daemon_sets(lab, nodes[0])
+        rolled_out_at = lab.now()
+        reboot_one_of_several(lab, nodes)
+        booted_at = boot_cold(lab, nodes, takeover, has_checkpoint=checkpoint)
+    undo_seconds = lab.now() - booted_at
+    await_static_pods(lab, nodes)
+    lab.verify()
+    require_short_outages(lab, (began_at, rolled_out_at), booted_at, undo_seconds)
+
+
+def prepare(lab: Lab, self_hosted: SelfHosted) -> float:
+    """Run the drill's pods, and measure the healthy cluster. Return the seconds that a new leader waits for a Lease."""
+    require_no_clash(lab.cluster, self_hosted)
     workload.run_hello(lab, 2, spread=False)
-    # Whenever a controller manager or a scheduler is replaced, the next one waits for the Lease.
     takeover = recovery.read_timers(lab).takeover
     # Ten requests a second on each probe would take half of the CPU time that starting components have on two cores.
     lab.baseline(5, every=0.5)
-    with lab.fault(move):
-        began = lab.from_now()
-        lab.say(
-            f"switch on the checkpoint, which starts components when the API is down: systemctl enable --now {TIMER}"
-        )
-        for name in planes:
-            lab.node(name).run(["systemctl", "enable", "--quiet", "--now", TIMER])
-        _share_ports(lab, planes)
-        _pivot(lab, CONTROLLERS, [planes])
-        gone = time.time()
-        _pivot(lab, ["kube-apiserver"], [[name] for name in planes])
-        _await_leaders(lab, gone, takeover)
-        lab.fact("the pivot of all three components took", f"{lab.now() - began:.0f} s")
-        _delete(lab, planes, takeover)
-        _change(lab, planes, takeover)
-        _found_as(lab, "DaemonSet", planes[0])
-        rolled = lab.now()
-        if several:
-            _reboot(lab, planes)
-        if not checkpoint:
-            lab.say("remove the checkpoint")
-            for name in planes:
-                lab.node(name).run(
-                    [
-                        "sh",
-                        "-c",
-                        f"systemctl disable --quiet --now {TIMER}; rm -r {HOME}/checkpoint",
-                    ]
-                )
-        recovered = _cold_boot(lab, planes, takeover)
-    back = lab.now()
-    _static_again(lab, planes)
-    lab.hold(3)
-    lab.verify()
-    recovery.note_help_of_balancer(lab)
-    # With several control planes, another one always responds. But three API servers that start at once on one machine
-    # leave little CPU to others. A single API server restarts three times: for the flag that lets two share its port,
-    # after its pod is deleted, and for the return to a static pod.
-    limit, longest = 10 if several else SINGLE_RESTART, 0.0
-    for probe in ("api-read", "api-write"):
-        lab.require_downtime(probe, limit, between=(began, rolled), when="pivot, rollouts, deletion, changed flag")
-        lab.require_downtime(probe, limit, between=(recovered, lab.now()), when="return to static pods")
-        bad = [
-            end - start for start, end in lab.figures(probe).windows if began <= start < rolled or start >= recovered
-        ]
-        lab.fact(f"{probe}: moments without a response, but for the boots", f"{len(bad)}, {sum(bad):.1f} s in all")
-        longest = max([longest, *bad])
-    lab.fact("the way back took", f"{back - recovered:.0f} s")
-    lab.require_writes()
-    down = f"down for {longest:.1f} s at worst" if longest else "never down"
-    lab.summary = (
-        f"the control plane hosted itself and survived a cold boot; but for boots, the API was {down}, "
-        "and no write was lost"
-    )
+    return takeover
 
 
-def _share_ports(lab: Lab, planes: Sequence[str]) -> None:
-    """Restart the static pods with the flags that let a second process share their ports: steps 1 to 3."""
-    for component in hosted.COMPONENTS:
-        mirror = lab.read(partial(_mirrors, lab, component, planes))
-        lab.say(f"1/9: who starts {component}? kubectl -n kube-system get pod {component}-{planes[0]} -o yaml")
-        static = len(mirror) == len(planes) and all(pod.owner == f"Node/{pod.node}" for pod in mirror)
-        owners = ", ".join(pod.owner for pod in mirror)
-        lab.assume_true(f"{component} is a static pod on each control plane", static, owners)
-        lab.say(f"2/9: add {' '.join(hosted.flags(component))} to {MANIFESTS}/{component}.yaml")
-    # One node after another: each change takes its node's API down for a moment.
-    for name in planes:
-        lab.from_now()
-        with _out_of_the_balancer(lab, [name] if len(planes) > 1 else []):
-            lab.node(name).run(["sh", "-c", hosted.replace_static(hosted.COMPONENTS, "shared")])
-            for component in reversed(hosted.COMPONENTS):
-                lab.expect(
-                    f"3/9: the static pod of {component} on {name} serves again, and can share its port",
-                    partial(_serves_with, lab, name, component, hosted.SHARE),
-                    _yes,
-                    within=180,
-                    every=LOOK_EACH,
-                    predicted=2 * START,
-                )
-
-
-def _pivot(lab: Lab, components: Sequence[str], groups: Sequence[Sequence[str]]) -> None:
-    """Turn the static pods of components into DaemonSets, on one group of nodes after another: steps 4 to 9."""
-    began, who, first = lab.from_now(), " and ".join(components), lab.node(groups[0][0])
-    saved = [first.run(["cat", f"{HOME}/as-found/{component}.shared"], show=False).stdout for component in components]
-    lab.say(
-        f"4/9: build a DaemonSet from the pod of {who}: no ports (they would keep a second pod off the node), the "
-        "node's address from status.hostIP, only control planes with a label, all taints tolerated, no token"
-    )
-    lab.say("5/9: kubectl apply -f daemonset.yaml: it starts no pod, because no node has its label yet")
-    lab.kubectl_retrying("apply", "--validate=false", "-f", "-", stdin=to_yaml(map(hosted.daemon_set, saved)))
-    labels, done = [f"{hosted.node_label(component)}=" for component in components], list[str]()
-    for group in groups:
-        done += group
-        with _out_of_the_balancer(lab, group if len(groups) > 1 else []):
-            lab.change(f"6/9: kubectl label node {' '.join([*group, *labels])}")
-            lab.kubectl_retrying("label", "node", *group, *labels, "--overwrite")
-            for component in components:
-                what = f"6/9: the DaemonSet's own {component} serves on {', '.join(group)}"
-                own = partial(_own_pods, lab, component)
-                lab.expect(what, own, _served(done), within=180, every=LOOK_API, predicted=START + LOOK)
-            lab.change(f"7/9: mv the manifest of {who} out of {MANIFESTS}: the kubelet stops the static pod")
-            for name in group:
-                lab.node(name).run(["rm", *(f"{MANIFESTS}/{component}.yaml" for component in components)])
-            for component in components:
-                what = f"8/9: no static pod of {component} is left on {', '.join(group)}"
-                left = partial(_mirrors, lab, component, group)
-                lab.expect(what, left, lambda pods: (not pods, _told(pods)), within=60, every=LOOK_API, predicted=3)
-    recovery.await_api(lab, "9/9: /readyz of the API says ok", within=30, predicted=1)
-    lab.fact(f"{who}: from static pods to DaemonSets", f"{lab.now() - began:.1f} s")
-
-
-def _await_leaders(lab: Lab, since: float, takeover: float) -> None:
-    """Wait until the leases have been renewed since a time (seconds since 1970) when no static pod was left."""
+def pivot_to_daemon_sets(lab: Lab, nodes: Sequence[str], takeover: float) -> None:
+    """Replace the static pods of the control plane by DaemonSets: first the controllers, then each API server."""
+    lab.say(f"switch on the checkpoint, which starts components when the API is down: systemctl enable --now {TIMER}")
+    for node in nodes:
+        lab.node(node).run(["systemctl", "enable", "--quiet", "--now", TIMER])
+    _share_ports(lab, nodes)
+    _pivot(lab, CONTROLLERS, [nodes])
+    pivoted_at = time.time()
+    _pivot(lab, ["kube-apiserver"], [[node] for node in nodes])
     lab.expect(
         f"instances of the DaemonSets renew the leases of {' and '.join(CONTROLLERS)}",
         lab.api.leaders,
-        lambda renewed: (all(renewed.get(controller, 0) > since for controller in CONTROLLERS), str(renewed)),
+        lambda renewals: (all(renewals.get(name, 0) > pivoted_at for name in CONTROLLERS), str(renewals)),
         within=45 + takeover,
     )
 
 
-@contextlib.contextmanager
-def _out_of_the_balancer(lab: Lab, nodes: Sequence[str]) -> Iterator[None]:
-    """Take control planes out of the load balancer for the duration of the block, then wait until they are back in."""
-    for name in nodes:
-        lab.node("load-balancer").run(loadbalancer.set_state(name, "drain"))
-    yield
-    for name in nodes:
-        lab.node("load-balancer").run(loadbalancer.set_state(name, "ready"))
-    if nodes:
-        recovery.await_balancer(lab, within=60)
-
-
-def _restart(component: str) -> tuple[str, ...]:
-    return ("rollout", "restart", "daemonset", hosted.daemon_set_name(component))
-
-
-def _roll_out(lab: Lab, planes: Sequence[str], what: str, changes: Mapping[str, Sequence[str]], within: float) -> None:
-    """Change the DaemonSets of components, each with a kubectl command, and wait until all their pods are new."""
-    before = {pod.uid for pod in lab.read(lambda: _own_pods(lab, ""))}
-    lab.from_now()
-    for component, change in changes.items():
-        lab.say(f"{what}: kubectl -n kube-system {shlex.join(change)}")
-        _change_once(lab, hosted.daemon_set_name(component), *change)
-    for component in changes:
-        lab.expect(
-            f"every pod of {component} is new, and serves",
-            partial(_own_pods, lab, component),
-            _served(planes, without=before),
-            within=within,
-            every=LOOK_API,
-            predicted=(START + LOOK) * len(planes),
-        )
-
-
-def _delete(lab: Lab, planes: Sequence[str], takeover: float) -> None:
-    victims = [pod for pod in lab.read(lambda: _own_pods(lab, "")) if pod.node == planes[-1]]
+def delete_pods(lab: Lab, nodes: Sequence[str], takeover: float) -> None:
+    """Delete the components' pods on the last control plane, and wait until their DaemonSets have replaced them."""
+    victims = [pod for pod in lab.read(partial(_list_hosted_pods, lab)) if pod.node == nodes[-1]]
     # The only API server must outlive the deletion of the others' pods.
-    rounds = [victims] if len(planes) > 1 else [[pod] for pod in reversed(victims)]
-    for pods in rounds:
-        gone = [pod.name for pod in pods]
-        lab.change(f"kubectl -n kube-system delete pod {' '.join(gone)}: unlike a static pod, it ends, and is replaced")
-        lab.kubectl_retrying("--namespace", "kube-system", "delete", "pod", *gone, "--wait=false", "--ignore-not-found")
-        for pod in pods:
+    batches = [victims] if len(nodes) > 1 else [[pod] for pod in reversed(victims)]
+    for batch in batches:
+        pod_names = [pod.name for pod in batch]
+        command = f"kubectl -n kube-system delete pod {' '.join(pod_names)}"
+        lab.change(f"{command}: unlike a static pod, it ends, and is replaced")
+        lab.kubectl_retrying(*SYSTEM, "delete", "pod", *pod_names, "--wait=false", "--ignore-not-found")
+        for pod in batch:
+            component = pod.labels[hosted.LABEL]
             lab.expect(
-                f"{pod.labels[hosted.LABEL]} has a new pod on {pod.node}, and serves everywhere",
-                partial(_own_pods, lab, pod.labels[hosted.LABEL]),
-                _served(planes, without={pod.uid}),
+                f"{component} has a new pod on {pod.node}, and serves everywhere",
+                partial(_list_hosted_pods, lab, component),
+                partial(_does_one_serve_on_each, nodes, old_uids={pod.uid}),
                 within=160 + takeover,
                 every=LOOK_API,
-                predicted=START + LOOK if len(planes) > 1 else 9 + START,
+                predicted=START + LOOK if len(nodes) > 1 else 9 + START,
             )
-        _without_checkpoints(lab, planes, within=60)
+        _await_end_of_checkpoints(lab, nodes)
 
 
-def _change(lab: Lab, planes: Sequence[str], takeover: float) -> None:
+def roll_out_a_flag(lab: Lab, nodes: Sequence[str], takeover: float) -> None:
     """Roll out new pods of all components: the API servers get another flag, and the others restart."""
-    flag = json.dumps([{"op": "add", "path": "/spec/template/spec/containers/0/command/-", "value": FLAG}])
-    patch = ("patch", "daemonset", hosted.daemon_set_name("kube-apiserver"), "--type=json", "-p", flag)
-    _roll_out(
-        lab,
-        planes,
-        "the cluster changes itself",
-        {"kube-apiserver": patch} | {controller: _restart(controller) for controller in CONTROLLERS},
-        within=250 + len(planes) * takeover,
-    )
-    running = [lab.node(node).run(["pgrep", "-a", "-f", "^kube-apiserver "]).stdout for node in planes]
-    having = sum(FLAG in text for text in running)
-    lab.require(f"every API server runs with {FLAG}", having == len(planes), f"{having} of {len(planes)}")
+    patch = json.dumps([{"op": "add", "path": "/spec/template/spec/containers/0/command/-", "value": FLAG}])
+    commands = {
+        "kube-apiserver": ["patch", "daemonset", hosted.daemon_set_name("kube-apiserver"), "--type=json", "-p", patch]
+    }
+    for controller in CONTROLLERS:
+        commands[controller] = ["rollout", "restart", "daemonset", hosted.daemon_set_name(controller)]
+
+    old_uids = {pod.uid for pod in lab.read(partial(_list_hosted_pods, lab))}
+    lab.from_now()
+    for component, command in commands.items():
+        lab.say(f"the cluster changes itself: kubectl -n kube-system {shlex.join(command)}")
+        _change_daemon_set_once(lab, hosted.daemon_set_name(component), command)
+    for component in commands:
+        lab.expect(
+            f"every pod of {component} is new, and serves",
+            partial(_list_hosted_pods, lab, component),
+            partial(_does_one_serve_on_each, nodes, old_uids=old_uids),
+            within=250 + len(nodes) * takeover,
+            every=LOOK_API,
+            predicted=(START + LOOK) * len(nodes),
+        )
+
+    command_lines = [lab.node(node).run(["pgrep", "-a", "-f", "^kube-apiserver "]).stdout for node in nodes]
+    count = sum(FLAG in line for line in command_lines)
+    lab.require(f"every API server runs with {FLAG}", count == len(nodes), f"{count} of {len(nodes)}")
 
 
-def _found_as(lab: Lab, kind: str, node: str) -> None:
-    """Check what `invoke components NODE` finds, since that command knows nothing about this drill."""
-    seen = inspect.components_of(lab.cluster, node)
-    found = [
+def require_started_by_daemon_sets(lab: Lab, node: str) -> None:
+    """Require that `invoke components NODE`, which knows nothing of this drill, finds a DaemonSet behind each."""
+    starters = [
         component.started.kind
-        for component in seen
+        for component in inspect.components_of(lab.cluster, node)
         if component.name in hosted.COMPONENTS and component.state != "absent"
     ]
-    right = found.count(kind)
-    lab.require(
-        f"`invoke components` finds each started by a {kind}",
-        right == len(found) == len(hosted.COMPONENTS),
-        f"{right} of {len(found)}",
-    )
+    count = starters.count("DaemonSet")
+    are_all_hosted = count == len(starters) == len(hosted.COMPONENTS)
+    lab.require("`invoke components` finds each started by a DaemonSet", are_all_hosted, f"{count} of {len(starters)}")
 
 
-def _reboot(lab: Lab, planes: Sequence[str]) -> None:
-    node = planes[-1]
-    lab.say(f"a control plane reboots: {node}")
-    with lab.fault(StopNode(node), role="a self-hosted control plane"):
+def reboot_one_of_several(lab: Lab, nodes: Sequence[str]) -> None:
+    """Reboot the last control plane, unless it is the only one, and wait until its DaemonSets' pods serve again."""
+    if len(nodes) == 1:
+        return
+    lab.say(f"a control plane reboots: {nodes[-1]}")
+    with lab.fault(StopNode(nodes[-1]), role="a self-hosted control plane"):
         pass
-    _await_own(lab, [node], within=120, predicted=15)
-    _without_checkpoints(lab, planes, within=60)
+    _await_hosted_pods(lab, nodes[-1:], within=120, predicted=15)
+    _await_end_of_checkpoints(lab, nodes)
 
 
-def _cold_boot(lab: Lab, planes: Sequence[str], takeover: float) -> float:
-    everyone = names(lab.cluster.nodes)
-    lab.say(f"cut the power of {', '.join(everyone)}: at boot, no API can tell the kubelets what to run")
-    with lab.fault(*(KillNode(name) for name in everyone), role="all nodes at once"):
+def boot_cold(lab: Lab, nodes: Sequence[str], takeover: float, *, has_checkpoint: bool) -> float:
+    """Cut the power of all nodes, and wait until the cluster works again. Return that time of the run."""
+    if not has_checkpoint:
+        _remove_checkpoint(lab, nodes)
+    all_nodes = names(lab.cluster.nodes)
+    lab.say(f"cut the power of {', '.join(all_nodes)}: at boot, no API can tell the kubelets what to run")
+    with lab.fault(*(KillNode(node) for node in all_nodes), role="all nodes at once"):
         lab.hold(2)
-    booted = lab.from_now()
+    powered_at = lab.from_now()
     recovery.await_api(lab, "the API responds: the checkpoint started it", within=90, predicted=LOOK + 3 * START)
-    recovered = lab.now()
-    _await_own(lab, planes, within=180, predicted=40)
-    _without_checkpoints(lab, planes, within=60)
+    responded_at = lab.now()
+
+    _await_hosted_pods(lab, nodes, within=180, predicted=40)
+    _await_end_of_checkpoints(lab, nodes)
     recovery.await_nodes(lab, within=100 + takeover, predicted=40)
     recovery.await_answer(lab, "hello responds", ["service"], within=100 + takeover, predicted=40)
     recovery.await_apis(lab, within=60, predicted=40)
-    lab.require_within("after the cold boot the API was back", booted, recovered, 60)
+    lab.require_within("after the cold boot the API was back", powered_at, responded_at, 60)
     lab.hold(2)
     return lab.now()
 
 
-def _static_again(lab: Lab, planes: Sequence[str]) -> None:
+def await_static_pods(lab: Lab, nodes: Sequence[str]) -> None:
+    """Wait until the undo has brought kubeadm's static pods back, and require that no pod of a DaemonSet is left."""
     for component in hosted.COMPONENTS:
         lab.expect(
             f"{component} is kubeadm's static pod again",
-            partial(_mirrors, lab, component, planes),
-            lambda pods: (len(pods) == len(planes) and all(pod.ready for pod in pods), _told(pods)),
+            partial(_list_static_pods, lab, component, nodes),
+            lambda pods: (len(pods) == len(nodes) and all(pod.ready for pod in pods), _describe(pods)),
             within=90,
             predicted=15,
         )
-    left = lab.read(lambda: _own_pods(lab, ""))
-    lab.require("no pod of the DaemonSets is left", not left, _told(left))
+    hosted_pods = lab.read(partial(_list_hosted_pods, lab))
+    lab.require("no pod of the DaemonSets is left", not hosted_pods, _describe(hosted_pods))
+    lab.hold(3)
 
 
-def _without_checkpoints(lab: Lab, planes: Sequence[str], *, within: float) -> None:
-    """Check that no component runs from a checkpoint: the DaemonSets' pods have taken over."""
-    find = f"ls {MANIFESTS} | grep -x -E '({'|'.join(hosted.COMPONENTS)})[.]yaml'"
-    lab.expect(
-        "no component runs from a checkpoint any more",
-        lambda: [lab.node(name).run(["sh", "-c", find], check=False, show=False).stdout.split() for name in planes],
-        lambda found: (
-            not any(found),
-            "; ".join(f"{name}: {' '.join(files)}" for name, files in zip(planes, found, strict=True) if files)
-            or "none",
-        ),
-        within=within,
+def require_short_outages(lab: Lab, before_boots: tuple[float, float], booted_at: float, undo_seconds: float) -> None:
+    """Limit the API's outages before and after the boots, require that no write was lost, and write the summary."""
+    recovery.note_help_of_balancer(lab)
+    # With several control planes, another one always responds. But three API servers that start at once on one machine
+    # leave little CPU to others. A single API server restarts three times: for the flag that lets two share its port,
+    # after its pod is deleted, and for the return to a static pod.
+    limit = 10 if len(lab.control_planes()) > 1 else SINGLE_RESTART
+    began_at, rolled_out_at = before_boots
+    longest = 0.0
+    for probe in ("api-read", "api-write"):
+        lab.require_downtime(probe, limit, between=before_boots, when="pivot, rollouts, deletion, changed flag")
+        lab.require_downtime(probe, limit, between=(booted_at, lab.now()), when="return to static pods")
+        windows = lab.figures(probe).windows
+        outages = [end - start for start, end in windows if began_at <= start < rolled_out_at or start >= booted_at]
+        extent = f"{len(outages)}, {sum(outages):.1f} s in all"
+        lab.fact(f"{probe}: moments without a response, but for the boots", extent)
+        longest = max([longest, *outages])
+    lab.fact("the way back took", f"{undo_seconds:.0f} s")
+    lab.require_writes()
+    outcome = f"down for {longest:.1f} s at worst" if longest else "never down"
+    lab.summary = (
+        f"the control plane hosted itself and survived a cold boot; but for boots, the API was {outcome}, "
+        "and no write was lost"
     )
 
 
-def _change_once(lab: Lab, daemon_set: str, *arguments: str) -> None:
+def _share_ports(lab: Lab, nodes: Sequence[str]) -> None:
+    """Restart the static pods with the flags that let a second process share their ports: steps 1 to 3."""
+    for component in hosted.COMPONENTS:
+        pods = lab.read(partial(_list_static_pods, lab, component, nodes))
+        lab.say(f"1/9: who starts {component}? kubectl -n kube-system get pod {component}-{nodes[0]} -o yaml")
+        is_static = len(pods) == len(nodes) and all(pod.owner == f"Node/{pod.node}" for pod in pods)
+        owners = ", ".join(pod.owner for pod in pods)
+        lab.assume_true(f"{component} is a static pod on each control plane", is_static, owners)
+        lab.say(f"2/9: add {' '.join(hosted.flags(component))} to {MANIFESTS}/{component}.yaml")
+
+    # One node after another: each change takes its node's API down for a moment.
+    for node in nodes:
+        lab.from_now()
+        with _keep_out_of_balancer(lab, [node] if len(nodes) > 1 else []):
+            lab.node(node).run(["sh", "-c", hosted.replace_static(hosted.COMPONENTS, "shared")])
+            for component in reversed(hosted.COMPONENTS):
+                has_flag = f"pgrep -a -f '^{component} ' | grep -q -e '{hosted.SHARE}'"
+                command = ["sh", "-c", f"{has_flag} && {AGENT} static-serves {component}"]
+                what = f"3/9: the static pod of {component} on {node} serves again, and can share its port"
+                _await_command(lab, what, node, command, within=180, predicted=2 * START)
+
+
+def _pivot(lab: Lab, components: Sequence[str], groups: Sequence[Sequence[str]]) -> None:
+    """Turn the static pods of components into DaemonSets, on one group of nodes after another: steps 4 to 9."""
+    began_at = lab.from_now()
+    _create_daemon_sets(lab, components, template_node=groups[0][0])
+    labelled_nodes: list[str] = []
+    for group in groups:
+        labelled_nodes += group
+        with _keep_out_of_balancer(lab, group if len(groups) > 1 else []):
+            _start_hosted_pods(lab, components, group, labelled_nodes)
+            _stop_static_pods(lab, components, group)
+    recovery.await_api(lab, "9/9: /readyz of the API says ok", within=30, predicted=1)
+    lab.fact(f"{' and '.join(components)}: from static pods to DaemonSets", f"{lab.now() - began_at:.1f} s")
+
+
+def _create_daemon_sets(lab: Lab, components: Sequence[str], template_node: str) -> None:
+    """Create a DaemonSet from the static pod of each component: steps 4 and 5."""
+    node = lab.node(template_node)
+    manifests = [node.run(["cat", f"{HOME}/as-found/{name}.shared"], show=False).stdout for name in components]
+    lab.say(
+        f"4/9: build a DaemonSet from the pod of {' and '.join(components)}: no ports (they would keep a second pod "
+        "off the node), the node's address from status.hostIP, only control planes with a label, all taints "
+        "tolerated, no token"
+    )
+    lab.say("5/9: kubectl apply -f daemonset.yaml: it starts no pod, because no node has its label yet")
+    lab.kubectl_retrying("apply", "--validate=false", "-f", "-", stdin=to_yaml(map(hosted.daemon_set, manifests)))
+
+
+def _start_hosted_pods(lab: Lab, components: Sequence[str], group: Sequence[str], all_nodes: Sequence[str]) -> None:
+    """Label a group of nodes for the DaemonSets, and wait until their pods serve on all labelled nodes: step 6."""
+    labels = [f"{hosted.node_label(component)}=" for component in components]
+    lab.change(f"6/9: kubectl label node {' '.join([*group, *labels])}")
+    lab.kubectl_retrying("label", "node", *group, *labels, "--overwrite")
+    for component in components:
+        lab.expect(
+            f"6/9: the DaemonSet's own {component} serves on {', '.join(group)}",
+            partial(_list_hosted_pods, lab, component),
+            partial(_does_one_serve_on_each, all_nodes),
+            within=180,
+            every=LOOK_API,
+            predicted=START + LOOK,
+        )
+
+
+def _stop_static_pods(lab: Lab, components: Sequence[str], group: Sequence[str]) -> None:
+    """Remove the manifests of components from a group of nodes, and wait until their pods are gone: steps 7 and 8."""
+    lab.change(
+        f"7/9: mv the manifest of {' and '.join(components)} out of {MANIFESTS}: the kubelet stops the static pod"
+    )
+    for node in group:
+        lab.node(node).run(["rm", *(f"{MANIFESTS}/{component}.yaml" for component in components)])
+    for component in components:
+        lab.expect(
+            f"8/9: no static pod of {component} is left on {', '.join(group)}",
+            partial(_list_static_pods, lab, component, group),
+            lambda pods: (not pods, _describe(pods)),
+            within=60,
+            every=LOOK_API,
+            predicted=3,
+        )
+
+
+@contextlib.contextmanager
+def _keep_out_of_balancer(lab: Lab, nodes: Sequence[str]) -> Iterator[None]:
+    """Take control planes out of the load balancer for the duration of the block, then wait until they are back in."""
+    for node in nodes:
+        lab.node("load-balancer").run(loadbalancer.set_state(node, "drain"))
+    yield
+    for node in nodes:
+        lab.node("load-balancer").run(loadbalancer.set_state(node, "ready"))
+    if nodes:
+        recovery.await_balancer(lab, within=60)
+
+
+def _remove_checkpoint(lab: Lab, nodes: Sequence[str]) -> None:
+    lab.say("remove the checkpoint")
+    for node in nodes:
+        lab.node(node).run(["sh", "-c", f"systemctl disable --quiet --now {TIMER}; rm -r {HOME}/checkpoint"])
+
+
+def _await_end_of_checkpoints(lab: Lab, nodes: Sequence[str]) -> None:
+    """Wait until no component runs from a checkpoint's manifest: the DaemonSets' pods have taken over."""
+    command = ["sh", "-c", f"ls {MANIFESTS} | grep -x -E '({'|'.join(hosted.COMPONENTS)})[.]yaml'"]
+
+    def list_manifests() -> list[str]:
+        files_by_node = {node: lab.node(node).run(command, check=False, show=False).stdout.split() for node in nodes}
+        return [f"{node}: {' '.join(files)}" for node, files in files_by_node.items() if files]
+
+    lab.expect(
+        "no component runs from a checkpoint any more",
+        list_manifests,
+        lambda manifests: (not manifests, "; ".join(manifests) or "none"),
+        within=60,
+    )
+
+
+def _change_daemon_set_once(lab: Lab, daemon_set: str, command: Sequence[str]) -> None:
     """Run a kubectl command that changes the template of a DaemonSet, until the API has accepted it.
 
     The command would make another change each time. So it is repeated only if the DaemonSet's generation is unchanged.
     """
+    read_generation = (*SYSTEM, "get", "daemonset", daemon_set, "-o", "jsonpath={.metadata.generation}")
+    old_generation = lab.kubectl_retrying(*read_generation).stdout
 
-    look = (
-        "--namespace",
-        "kube-system",
-        "get",
-        "daemonset",
-        daemon_set,
-        "-o",
-        "jsonpath={.metadata.generation}",
-    )
-    before = lab.kubectl_retrying(*look).stdout
+    def change_unless_done() -> Result:
+        generation = lab.kubectl(*read_generation)
+        return lab.kubectl(*SYSTEM, *command) if generation.stdout == old_generation else generation
 
-    def change() -> Result:
-        now = lab.kubectl(*look)
-        return lab.kubectl("--namespace", "kube-system", *arguments) if now.stdout == before else now
-
-    retry.retry_until_answered(change, patience=lab.patience)
+    retry.retry_until_answered(change_unless_done, patience=lab.patience)
 
 
-def _mirrors(lab: Lab, component: str, nodes: Sequence[str]) -> list[PodSnapshot]:
-    wanted = {f"{component}-{name}" for name in nodes}
-    return [pod for pod in lab.api.pods("kube-system", f"component={component}") if pod.name in wanted]
-
-
-def _own_pods(lab: Lab, component: str) -> Sequence[PodSnapshot]:
-    return lab.api.pods("kube-system", f"{hosted.LABEL}={component}" if component else hosted.LABEL)
-
-
-def _served(nodes: Sequence[str], without: Collection[str] = ()) -> Callable[[Sequence[PodSnapshot]], CheckResult]:
-    """Return a check that one pod serves on each node, that none of them is an old one, and that no other is left."""
-
-    def check(pods: Sequence[PodSnapshot]) -> CheckResult:
-        serving = [pod for pod in pods if pod.ready and not pod.deleting and pod.uid not in without]
-        whole = sorted(pod.node for pod in serving) == sorted(nodes) and len(pods) == len(nodes)
-        return whole, f"{len(serving)} of {len(nodes)} serve ({_told(pods)})"
-
-    return check
-
-
-def _serves_with(lab: Lab, node: str, component: str, flag: str) -> CheckResult:
-    """Check that the static pod of a component runs with a flag, and responds."""
-    script = f"pgrep -a -f '^{component} ' | grep -q -e '{flag}' && {AGENT} static-serves {component}"
-    result = lab.node(node).run(["sh", "-c", script], check=False, show=False)
-    return result.status == 0, f"still waiting: {result.output.strip()}"
-
-
-def _await_own(lab: Lab, nodes: Sequence[str], *, within: float, predicted: float) -> None:
-    """Wait until the DaemonSets' pods serve on these nodes."""
+def _await_hosted_pods(lab: Lab, nodes: Sequence[str], *, within: float, predicted: float) -> None:
+    """Wait until the containers of the DaemonSets' pods run on these nodes, and respond themselves."""
     # The API server comes first, because it is the last to serve: each check takes CPU time from those that start.
     for component in reversed(hosted.COMPONENTS):
         for node in nodes:
-            lab.expect(
-                f"the DaemonSet's {component} serves on {node}",
-                partial(_alive_on, lab, node, component),
-                _yes,
-                within=within,
-                predicted=predicted,
-                every=LOOK_EACH,
-            )
+            what = f"the DaemonSet's {component} serves on {node}"
+            _await_command(lab, what, node, [AGENT, "own-serves", component], within=within, predicted=predicted)
 
 
-def _alive_on(lab: Lab, node: str, component: str) -> CheckResult:
-    """Check that the container of the DaemonSet's pod runs on a node, and responds itself."""
-    result = lab.node(node).run([AGENT, "own-serves", component], check=False, show=False)
-    return result.status == 0, f"still waiting: {result.output.strip()}"
+def _await_command(lab: Lab, what: str, node: str, command: list[str], *, within: float, predicted: float) -> None:
+    """Repeat a command in a node until it succeeds."""
+    lab.expect(
+        what,
+        lambda: lab.node(node).run(command, check=False, show=False),
+        lambda result: (result.status == 0, f"still waiting: {result.output.strip()}"),
+        within=within,
+        predicted=predicted,
+        every=LOOK_EACH,
+    )
 
 
-def _yes(verdict: CheckResult) -> CheckResult:
-    return verdict
+def _list_static_pods(lab: Lab, component: str, nodes: Sequence[str]) -> list[PodSnapshot]:
+    pod_names = {f"{component}-{node}" for node in nodes}
+    return [pod for pod in lab.api.pods("kube-system", f"component={component}") if pod.name in pod_names]
 
 
-def _told(pods: Sequence[PodSnapshot]) -> str:
-    states = (f"{pod.name}{' terminating' if pod.deleting else '' if pod.ready else ' not ready'}" for pod in pods)
-    return ", ".join(states) or "none"
+def _list_hosted_pods(lab: Lab, component: str = "") -> Sequence[PodSnapshot]:
+    """Return the pods of a component's DaemonSet, or those of all three."""
+    return lab.api.pods("kube-system", f"{hosted.LABEL}={component}" if component else hosted.LABEL)
+
+
+def _does_one_serve_on_each(
+    nodes: Sequence[str], pods: Sequence[PodSnapshot], old_uids: Collection[str] = ()
+) -> CheckResult:
+    """Check that one pod serves on each node, that none of them is an old one, and that no other pod is left."""
+    serving_pods = [pod for pod in pods if pod.ready and not pod.deleting and pod.uid not in old_uids]
+    is_complete = sorted(pod.node for pod in serving_pods) == sorted(nodes) and len(pods) == len(nodes)
+    return is_complete, f"{len(serving_pods)} of {len(nodes)} serve ({_describe(pods)})"
+
+
+def _describe(pods: Sequence[PodSnapshot]) -> str:
+    """List the names of pods, and mark those that are terminating or not ready."""
+    descriptions = []
+    for pod in pods:
+        if pod.deleting:
+            descriptions.append(f"{pod.name} terminating")
+        else:
+            descriptions.append(pod.name if pod.ready else f"{pod.name} not ready")
+    return ", ".join(descriptions) or "none"

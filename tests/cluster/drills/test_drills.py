@@ -160,7 +160,7 @@ def require_deaf_watches(run: Run) -> None:
         ),
         pytest.param(
             "ha-failover",
-            lambda lab: function("ha-failover")(lab, balanced=False),
+            function("ha-failover").__globals__["negative_control"],
             "itself: no outage longer than 3 s",
             id="ha-failover: no load balancer",
         ),

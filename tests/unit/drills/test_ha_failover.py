@@ -58,6 +58,6 @@ def test_a_handover_of_etcd_that_times_out_is_repeated(monkeypatch: pytest.Monke
     lab.expect = lambda what, read, check, **_: until(
         read, check, within=30, every=0, what=what, transient=(CommandFailed,)
     )
-    assert drill._make_leader(lab, "two").node == "two"
+    assert drill._move_etcd_leadership(lab, "two").node == "two"
     handovers = [call.args[1:] for call in drill.etcd.move_leader.call_args_list]
     assert handovers == [("one", "two"), ("three", "two")]
