@@ -187,7 +187,7 @@ def _refused(lab: Lab, platform: cluster.Platform, old: str) -> None:
     lab.require(f"`invoke upgrade` refuses to go from {old} to {far}", "more than one minor version" in said, said)
     # The checks of CoreDNS are left out, because they would refuse first.
     lab.command(f"kubeadm upgrade apply v{far}.0     (on {first.name})")
-    config = kubeadm_config.upgrade_config(f"v{far}.0", own_dns=True, plane=True)
+    config = kubeadm_config.upgrade_config(f"v{far}.0", has_own_dns=True, is_control_plane=True)
     refused = first.run(
         ["sh", "-c", f"cat >{_TRY}; kubeadm upgrade apply --yes --config {_TRY}; s=$?; rm {_TRY}; exit $s"],
         stdin=config,

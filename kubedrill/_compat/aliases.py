@@ -33,13 +33,17 @@ def add_old_names(module: ModuleType) -> None:
     """Let a current module, and the public classes and functions that it defines, accept their old names."""
     if module.__name__ in RENAMED or module.__name__ in ALSO_IN:
         vars(module)["__getattr__"] = partial(_find_old_name, module)
+    old_names: dict[str, str] = {}
+    for package, names in OLD_MEMBERS.items():
+        if f"{module.__name__}.".startswith(f"{package}."):
+            old_names |= names
     for name, value in list(vars(module).items()):
         if name.startswith("_") or not callable(value) or getattr(value, "__module__", "") != module.__name__:
             continue
         if isinstance(value, type):
-            _add_old_members(value)
+            _add_old_members(value, old_names)
         elif isinstance(value, FunctionType) or hasattr(value, "cache_clear"):
-            setattr(module, name, _accept_old_keywords(value))
+            setattr(module, name, _accept_old_keywords(value, old_names))
 
 
 def _find_old_name(module: ModuleType, name: str) -> object:
@@ -55,26 +59,26 @@ def _find_old_name(module: ModuleType, name: str) -> object:
     raise AttributeError(f"module {module.__name__!r} has no attribute {name!r}")
 
 
-def _add_old_members(cls: type) -> None:
+def _add_old_members(cls: type, old_names: dict[str, str]) -> None:
     """Give the renamed fields, methods and parameters of a class their old names, too."""
     members = {*vars(cls), *vars(cls).get("__annotations__", ())}
     for name, method in list(vars(cls).items()):
         if isinstance(method, FunctionType) and (name == "__init__" or not name.startswith("_")):
             if name == "__init__":
                 members.update(method.__code__.co_names)  # with the attributes that it assigns
-            if (adapted := _accept_old_keywords(method)) is not method:
+            if (adapted := _accept_old_keywords(method, old_names)) is not method:
                 setattr(cls, name, adapted)
     # Longer names first: a sampler's `lane` is its `probe_info`, not its `probe`.
-    for new, old in reversed(OLD_MEMBERS.items()):
+    for new, old in reversed(old_names.items()):
         if new in members and old not in members:
             setattr(cls, old, _Alias(new))
             members.add(old)
 
 
-def _accept_old_keywords(function: Callable[..., Any]) -> Callable[..., Any]:
+def _accept_old_keywords(function: Callable[..., Any], old_names: dict[str, str]) -> Callable[..., Any]:
     """Return a function that also takes its renamed parameters under their old names."""
     parameters = _list_parameters(function)
-    keywords = {OLD_MEMBERS[new]: new for new in parameters & OLD_MEMBERS.keys()}
+    keywords = {old_names[new]: new for new in parameters & old_names.keys()}
     if not keywords or keywords.keys() & parameters:
         return function
 

@@ -10,7 +10,7 @@ from typing import Any, Literal
 
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.container_images import load
-from kubedrill.clusters.membership.balancer import without
+from kubedrill.clusters.membership.balancer import record_without
 from kubedrill.config.node_kinds import KINDS
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError
@@ -33,7 +33,7 @@ def require_no_unfinished_removal(cluster: Cluster) -> None:
 
 def first_ports(provider: Provider, name: str) -> Mapping[str, str]:
     """Return the stored strings that say where the API is reached without the load balancer."""
-    strings = without(record.load(provider, name)).strings()
+    strings = record_without(record.load(provider, name)).strings()
     return {key: strings[key] for key in (record.PORT, HOST) if key in strings}
 
 

@@ -51,7 +51,7 @@ _PLAIN = {"name", "controlPlanes", "workers", "kubernetes", "podSubnet", "servic
 
 
 def require_plain(spec: ClusterSpec) -> None:
-    """Raise if a cluster has settings that kubeadm.yaml lacks.
+    """Raise if a cluster has settings that `up --bare` cannot give to the learner's kubeadm.yaml.
 
     Raises:
         InvalidSpec: the error names these settings.
@@ -61,28 +61,30 @@ def require_plain(spec: ClusterSpec) -> None:
             f"--bare does not go with the provider {spec.provider}: only containers can be bare nodes",
             todo=["leave out either --bare or the provider"],
         )
-    usual = ClusterSpec().model_dump(by_alias=True)
-    more = [key for key, value in spec.model_dump(by_alias=True).items() if key not in _PLAIN and value != usual[key]]
-    if more:
+    defaults = ClusterSpec().model_dump(by_alias=True)
+    changed_keys = [
+        key for key, value in spec.model_dump(by_alias=True).items() if key not in _PLAIN and value != defaults[key]
+    ]
+    if changed_keys:
         raise InvalidSpec(
-            f"--bare does not go with {', '.join(more)}",
+            f"--bare does not go with {', '.join(changed_keys)}",
             todo=["leave that out: the nodes get a /root/kubeadm.yaml, which you can change"],
         )
 
 
-def files(
+def list_files(
     spec: ClusterSpec, addresses: Addresses, machine: NodeFacts, keys: Secrets, flannel_image: str, key: str
 ) -> list[File]:
     """Return the files that a node needs so that kubeadm works there without the internet."""
     config = f"--config=/var/lib/kubelet/config.yaml --config-dir={_SETTINGS}"
-    found = [
+    node_files = [
         File(f"{_SETTINGS}/10-container.conf", to_yaml([kubelet_config(spec, machine)])),
         File(_DROP_IN, f'[Service]\nEnvironment="KUBELET_CONFIG_ARGS={config}"\n'),
         node_specs.closed_services(spec),
     ]
     if key.startswith("control-plane"):
         endpoint = addresses.endpoint(spec)
-        found += [
+        node_files += [
             File(KUBEADM, kubeadm_yaml(spec, endpoint, machine)),
             File(USUAL, init_config(spec, addresses, machine, keys, key), 0o600),
             File(FLANNEL, flannel_manifest(spec, flannel_image, endpoint)),
@@ -90,7 +92,7 @@ def files(
             File(f"/etc/systemd/system/{_CONNTRACK}.service", _CONNTRACK_UNIT),
             File(_WANTS, f"[Unit]\nWants={_CONNTRACK}.service\n"),
         ]
-    return found
+    return node_files
 
 
 def kubeadm_yaml(spec: ClusterSpec, endpoint: str, machine: NodeFacts) -> str:
@@ -114,7 +116,7 @@ dns:
   # kubeadm keeps pods away from control planes. There are no workers here, so pods need this node.
   taints: []
 """
-    where = "the load balancer" if spec.control_planes > 1 else "this control plane"
+    endpoint_owner = "the load balancer" if spec.control_planes > 1 else "this control plane"
     return f"""\
 apiVersion: {API}
 kind: InitConfiguration
@@ -126,7 +128,7 @@ apiVersion: {API}
 kind: ClusterConfiguration
 # Without a version, kubeadm asks the internet for the newest one.
 kubernetesVersion: {spec.version()}
-# All nodes reach the API at this address, which is that of {where}.
+# All nodes reach the API at this address, which is that of {endpoint_owner}.
 controlPlaneEndpoint: {endpoint}:{API_PORT}
 networking:
   # Pods get their addresses from this subnet. {FLANNEL} names the same one.

@@ -13,51 +13,53 @@ from kubedrill.system.shell import Result
 from kubedrill.system.wait import CheckResult
 
 
-def start_external_etcd(up: BringUpContext, nodes: Mapping[str, Node], leader: Node) -> None:
+def start_external_etcd(context: BringUpContext, nodes: Mapping[str, Node], leader: Node) -> None:
     """Start external etcd before a control plane needs it, if the spec has one. Replace lost members."""
-    missing = [key for key, node in nodes.items() if not up.joined(node)]
-    if not nodes or (up.joined(leader) and not missing):
+    new_keys = [key for key, node in nodes.items() if not context.has_joined(node)]
+    if not nodes or (context.has_joined(leader) and not new_keys):
         return
-    members = external_etcd.Members(up.spec, up.addresses, up.machine(), nodes)
+    members = external_etcd.Members(context.spec, context.addresses, context.read_node_facts(), nodes)
 
     def wait(read: Callable[[], Result], check: Callable[[Result], CheckResult]) -> None:
-        up.wait(read, check, within=API, every=0.3, what="etcd")
+        context.wait(read, check, within=API, every=0.3, what="etcd")
 
-    if up.joined(leader):
-        for key in missing:
-            with up.step(f"{nodes[key].name}: etcd member added"):
-                if nodes[key].name in up.reset:
+    if context.has_joined(leader):
+        for key in new_keys:
+            with context.step(f"{nodes[key].name}: etcd member added"):
+                if nodes[key].name in context.reset:
                     reset_nodes.mark_unfinished(nodes[key])
                 members.replace(key, wait)
         return
-    if missing:
-        with up.step(f"{', '.join(node.name for node in nodes.values())}: etcd cluster formed"):
+    if new_keys:
+        with context.step(f"{', '.join(node.name for node in nodes.values())}: etcd cluster formed"):
             members.start(wait)
-    members.introduce(leader)
+    members.give_client_certificate(leader)
 
 
-def readmit(up: BringUpContext, first: FirstControlPlane, leader: Node) -> None:
+def prepare_for_new_nodes(context: BringUpContext, first_control_plane: FirstControlPlane, leader: Node) -> None:
     """Prepare an existing cluster for new nodes: remove missing nodes, and renew token and certificate key."""
-    names = {key: kubeadm_config.node_name(up.spec, key) for key in up.spec.node_keys()}
-    missing = {key: name for key, name in names.items() if name not in up.existing}
-    if not missing:
+    names = {key: kubeadm_config.node_name(context.spec, key) for key in context.spec.node_keys()}
+    new_nodes = {key: name for key, name in names.items() if name not in context.existing}
+    if not new_nodes:
         return
-    first.api_answers(leader, "/etc/kubernetes/admin.conf")
-    with up.step(f"{', '.join(missing.values())}: cleared any earlier registration"):
-        for key, name in missing.items():
-            if key.startswith("control-plane") and up.spec.etcd == "stacked":
-                forget_member(leader, up.addresses.node(key))
-            if name in up.reset:
+    first_control_plane.await_api(leader, "/etc/kubernetes/admin.conf")
+    with context.step(f"{', '.join(new_nodes.values())}: cleared any earlier registration"):
+        for key, name in new_nodes.items():
+            if key.startswith("control-plane") and context.spec.etcd == "stacked":
+                forget_member(leader, context.addresses.node(key))
+            if name in context.reset:
                 reset_nodes.report_not_ready(leader, name)
                 losses.delete_pods(leader, name)
             else:
                 losses.forget_node(leader, name)
-    with up.step("token and certificate key renewed"):
-        leader.run(["kubeadm", "token", "create", up.keys.token, "--ttl", kubeadm_config.TOKEN_TTL])
-        if up.spec.control_planes > 1:
+    with context.step("token and certificate key renewed"):
+        leader.run(["kubeadm", "token", "create", context.secrets.token, "--ttl", kubeadm_config.TOKEN_TTL])
+        if context.spec.control_planes > 1:
             # Without a configuration, kubeadm would spend 10 s asking the internet for the newest version.
-            key = leader.name.removeprefix(f"{up.spec.name}-")
-            config = kubeadm_config.init_config(up.spec, up.addresses, up.machine(), up.keys, key)
+            key = leader.name.removeprefix(f"{context.spec.name}-")
+            config = kubeadm_config.init_config(
+                context.spec, context.addresses, context.read_node_facts(), context.secrets, key
+            )
             leader.run(
                 ["kubeadm", "init", "phase", "upload-certs", "--upload-certs", "--config", "/dev/stdin"],
                 stdin=config,

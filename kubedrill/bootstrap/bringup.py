@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 import contextlib
-import shlex
 import threading
-import time
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from dataclasses import dataclass, field
 
@@ -17,58 +15,58 @@ from kubedrill.bootstrap import (
     init_phases,
     kubeadm_config,
     losses,
+    node_boot,
     node_specs,
     user_settings,
 )
 from kubedrill.bootstrap.context import KUBEADM, BringUpContext
 from kubedrill.bootstrap.first_control_plane import FirstControlPlane, StartingCluster, prefer_init_error
-from kubedrill.bootstrap.flannel_restarts import FlannelRestarts
 from kubedrill.bootstrap.host_name import HostName
 from kubedrill.bootstrap.joins import Joins
 from kubedrill.bootstrap.node_specs import BALANCER, NodeImages
+from kubedrill.bootstrap.readiness import await_ready_cluster, await_ready_workers
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError
-from kubedrill.kube import checks, client, network
+from kubedrill.kube import client, network
 from kubedrill.kube.client import Kube
-from kubedrill.kube.diagnosis.missing_pods import MissingPods
-from kubedrill.providers import speed
 from kubedrill.providers.base import File, Node, Provider
 from kubedrill.providers.metadata import READY, has_file
-from kubedrill.system.wait import CheckResult
 from kubedrill.terminal.console import Reporter
 
 _CA = "/etc/kubernetes/pki/ca.crt"
-# Limits in seconds, not expectations: five times what a slow machine with two cores took.
-_BOOT = 60
-_READY = 300
-# Seconds after the last join in which only the last components to appear are checked. They usually take 3 s.
-_SOON = 60
 
 
 @dataclass
-class _Run:
-    """State that the steps of one bring-up hand on. `first`, `others` (control planes) and `workers` are node keys."""
+class _State:
+    """What the steps of one bring-up hand on to each other.
+
+    Args:
+        first_key: the key of the control plane that leads the bring-up, such as control-plane-1.
+        further_keys: the keys of the other control planes.
+        nodes: by key. Each future ends once its node has booted.
+        new_cluster: None if the cluster existed before.
+    """
 
     pool: ThreadPoolExecutor
     publish: Callable[[str], str]
-    first: str
-    others: list[str]
-    workers: list[str]
+    first_key: str
+    further_keys: list[str]
+    worker_keys: list[str]
     nodes: dict[str, Future[Node]] = field(default_factory=dict)
     init_begun: threading.Event = field(default_factory=threading.Event)
-    start: StartingCluster | None = None
-    discovery: str = ""
+    new_cluster: StartingCluster | None = None
+    discovery_file: str = ""
     host_name: Future[HostName] = field(init=False)
     api: Kube = field(init=False)
-    second_member: threading.Event = field(default_factory=threading.Event)
+    second_member_joined: threading.Event = field(default_factory=threading.Event)
     late_dns: list[Future[None]] = field(default_factory=list)
-    plane_joins: list[Future[None]] = field(default_factory=list)
+    control_plane_joins: list[Future[None]] = field(default_factory=list)
     worker_joins: list[Future[None]] = field(default_factory=list)
 
     @property
     def leader(self) -> Node:
         """The first control plane."""
-        return self.nodes[self.first].result()
+        return self.nodes[self.first_key].result()
 
 
 @dataclass(frozen=True)
@@ -81,8 +79,8 @@ class BringUpStep:
     """
 
     name: str
-    begin: Callable[[_Run], None]
-    after: Callable[[_Run], None] = lambda _: None
+    begin: Callable[[_State], None]
+    after: Callable[[_State], None] = lambda _: None
 
 
 @dataclass
@@ -101,7 +99,7 @@ class BringUp:
     spec: ClusterSpec
     addresses: network.Addresses
     provider: Provider
-    made: NodeImages
+    images: NodeImages
     api_port: int
     console: Reporter
     existing: dict[str, Node] = field(default_factory=dict)
@@ -113,14 +111,15 @@ class BringUp:
     plane_files: Sequence[File] = ()
 
     def __post_init__(self) -> None:
-        self._keys = kubeadm_config.new_secrets()
-        self._up = BringUpContext(
-            self.spec, self.addresses, self.provider, self.made.machine, self.console, self.existing, self._keys
+        self._secrets = kubeadm_config.new_secrets()
+        self._context = BringUpContext(
+            self.spec, self.addresses, self.provider, self.images.machine, self.console, self.existing, self._secrets
         )
-        self._joins = Joins(self._up)
-        host, port = self.api_host, self.api_port
-        self._first = FirstControlPlane(self._up, self.made.flannel_image, host, port, self.proxy, self.made.parts)
-        self._making: list[Future[Node]] = []
+        self._joins = Joins(self._context)
+        self._first_control_plane = FirstControlPlane(
+            self._context, self.images.flannel_image, self.api_host, self.api_port, self.proxy, self.images.parts
+        )
+        self._boots: list[Future[Node]] = []
 
     def run(self, publish: Callable[[str], str]) -> None:
         """Create the nodes that are missing, join them, and wait until the cluster is Ready.
@@ -132,370 +131,267 @@ class BringUp:
         Raises:
             StepFailed: a step failed. The error names the node and the command, and has the end of the output.
         """
-        self.console.redact(self._keys.token, self._keys.certificate_key)
-        self._up.reset = list(self.reset)
+        self.console.redact(self._secrets.token, self._secrets.certificate_key)
+        self._context.reset = list(self.reset)
         for name in self.reset:
             self.console.say(f"{name} was reset by `kubeadm reset`: joining it again")
-        first, *others = self._planes_in_order()
-        workers = [key for key in self.spec.node_keys() if key.startswith("worker")]
+
+        first_key, *further_keys = self._list_control_planes_joined_first()
+        worker_keys = [key for key in self.spec.node_keys() if key.startswith("worker")]
         pool = ThreadPoolExecutor(max_workers=16, thread_name_prefix="up")
-        run = _Run(pool, publish, first, others, workers)
+        state = _State(pool, publish, first_key, further_keys, worker_keys)
         try:
             with self.provider.kept_open():
                 for step in self.steps():
-                    step.after(run)
-                    step.begin(run)
+                    step.after(state)
+                    step.begin(state)
         except BaseException:
             # Steps that wait in other threads stop at their next look at this flag.
-            self._up.failed.set()
+            self._context.failed.set()
             pool.shutdown(wait=False, cancel_futures=True)
             # Some nodes may be in the middle of their creation. The next removal of the cluster must find them.
-            wait([future for future in self._making if not future.done()])
+            wait([boot for boot in self._boots if not boot.done()])
             raise
         pool.shutdown()
+
+    def create_bare_nodes(self) -> None:
+        """Create all nodes and prepare them for kubeadm, which a learner runs."""
+        balancer_keys = [BALANCER] if self.spec.control_planes > 1 else []
+        with self.provider.kept_open(), ThreadPoolExecutor(max_workers=16, thread_name_prefix="up") as pool:
+            for key, boot in self._begin_boots(pool, [*balancer_keys, *self.spec.node_keys()]).items():
+                node = boot.result()
+                if key != BALANCER:
+                    self._prepare_bare_node(node, key)
+
+    def start_balancer(self) -> Node:
+        """Create the load balancer alone, or start it if it exists. A cluster needs it for its second control plane."""
+        return self._boot_node(BALANCER)
 
     def steps(self) -> list[BringUpStep]:
         """Return the steps in their order. docs/how-it-works.md explains them under these names."""
         return [
             BringUpStep("boot the first control plane", self._boot_first_control_plane),
             BringUpStep("queue the other nodes", self._queue_other_nodes, after=self._await_booted_nodes),
-            BringUpStep("kubeadm init", self._init, after=self._await_slow_nodes),
+            BringUpStep("kubeadm init", self._begin_init, after=self._await_slow_nodes),
             BringUpStep("join control planes", self._join_control_planes, after=self._await_join_tokens),
             BringUpStep("join workers", self._join_workers, after=self._await_second_etcd_member),
             BringUpStep("publish the kubeconfig", self._publish_kubeconfig, after=self._await_end_of_init),
-            BringUpStep("install CoreDNS", self._install_late_dns),
+            BringUpStep("install CoreDNS", self._queue_late_dns),
             BringUpStep("check the cluster", self._check_cluster, after=self._await_joins),
         ]
 
-    def _boot_first_control_plane(self, run: _Run) -> None:
-        early = [BALANCER, run.first] if run.others else [run.first]
+    def _boot_first_control_plane(self, state: _State) -> None:
+        """Begin to boot the first control plane, and with it the load balancer, an external etcd, and all VMs."""
+        keys = [BALANCER, state.first_key] if state.further_keys else [state.first_key]
         if self.spec.kind.virtual:  # a VM boots slowly, and uses no more than one processor
-            early += [*run.others, *run.workers]
-        run.nodes = self._boot(run.pool, (*self.spec.etcd_keys(), *early))
+            keys += [*state.further_keys, *state.worker_keys]
+        state.nodes = self._begin_boots(state.pool, (*self.spec.etcd_keys(), *keys))
 
-    def _await_booted_nodes(self, run: _Run) -> None:
-        for made in list(run.nodes.values()):
-            made.result()
+    def _await_booted_nodes(self, state: _State) -> None:
+        for boot in list(state.nodes.values()):
+            boot.result()
 
-    def _queue_other_nodes(self, run: _Run) -> None:
+    def _queue_other_nodes(self, state: _State) -> None:
         """Let the other nodes boot once the first kubelet runs: from then on, the first control plane mostly waits.
 
         Slow nodes boot before `kubeadm init`, which needs all processors. If further control planes join, workers boot
         later: they have time.
         """
-        slow = self._up.slow()
-        meanwhile = run.others if run.others and slow == 1 else [*run.others, *run.workers]
-        run.nodes |= self._boot(run.pool, [key for key in meanwhile if key not in run.nodes], run.init_begun)
-        if slow > 1 or self._up.joined(run.leader):
-            run.init_begun.set()
+        are_slow = self._context.has_slow_nodes()
+        keys = state.further_keys if state.further_keys and not are_slow else [*state.further_keys, *state.worker_keys]
+        state.nodes |= self._begin_boots(state.pool, [key for key in keys if key not in state.nodes], state.init_begun)
+        if are_slow or self._context.has_joined(state.leader):
+            state.init_begun.set()
 
-    def _await_slow_nodes(self, run: _Run) -> None:
-        if (slow := self._up.slow()) > 1:
-            self.console.say(f"nodes are {slow:g} times slower than real hardware: timeouts are stretched")
-            self._await_booted_nodes(run)
+    def _await_slow_nodes(self, state: _State) -> None:
+        """If nodes are slow, say so, and wait until all of them have booted."""
+        if (slowdown := self._context.slowdown()) > 1:
+            self.console.say(f"nodes are {slowdown:g} times slower than real hardware: timeouts are stretched")
+            self._await_booted_nodes(state)
 
-    def _init(self, run: _Run) -> None:
-        """Begin `kubeadm init`, unless the cluster exists. Return once the API serves."""
-        leader = run.leader
+    def _begin_init(self, state: _State) -> None:
+        """Begin `kubeadm init`, or prepare an existing cluster for joins. Return once the API serves."""
+        context, leader = self._context, state.leader
         if self.spec.kind.elsewhere:
-            self._up.real = node_specs.with_facts_of_host(self._up.real, leader)
-        members = {key: run.nodes[key].result() for key in self.spec.etcd_keys()}
-        before_joins.start_external_etcd(self._up, members, leader)
-        run.host_name = run.pool.submit(HostName, self._up, leader, away=bool(self.proxy))
-        if self._up.joined(leader):
-            before_joins.readmit(self._up, self._first, leader)
+            context.base_facts = node_specs.with_facts_of_host(context.base_facts, leader)
+        etcd_nodes = {key: state.nodes[key].result() for key in self.spec.etcd_keys()}
+        before_joins.start_external_etcd(context, etcd_nodes, leader)
+        state.host_name = state.pool.submit(HostName, context, leader, is_docker_remote=bool(self.proxy))
+
+        if context.has_joined(leader):
+            before_joins.prepare_for_new_nodes(context, self._first_control_plane, leader)
             ca = leader.run(["cat", _CA], show=False).stdout
         else:
-            balancer = run.nodes[BALANCER].result() if run.others else None
-            run.start = start = self._first.begin(leader, run.init_begun, balancer)
-            run.pool.submit(self.once_serving, leader)
-            if not init_phases.dns_later(self.spec):
-                run.pool.submit(lambda: run.host_name.result().early(start.api, start.init.done))
-            ca = start.ca
-        token = self._keys.token if "authentication-config" in self.spec.extra_args.get("apiserver", {}) else ""
-        run.discovery = kubeadm_config.discovery_file(ca, self.addresses.endpoint(self.spec), token)
+            ca = self._start_new_cluster(state).ca
+        # Such a configuration may refuse the anonymous request with which a join begins.
+        needs_login = "authentication-config" in self.spec.extra_args.get("apiserver", {})
+        token = self._secrets.token if needs_login else ""
+        state.discovery_file = kubeadm_config.discovery_file(ca, self.addresses.endpoint(self.spec), token)
 
-    def _join_control_planes(self, run: _Run) -> None:
-        """Begin their joins, which take longest. Until etcd has its second member, they get all processors."""
-        if not run.others:
-            return
-        made = {key: run.nodes[key] for key in run.others}
-        planes = run.pool.submit(self._planes, run.leader, made, run.discovery, run.second_member)
-        run.plane_joins = [planes]
+    def _start_new_cluster(self, state: _State) -> StartingCluster:
+        """Run `kubeadm init` until the API serves, and begin the work in the background that needs only the API."""
+        balancer = state.nodes[BALANCER].result() if state.further_keys else None
+        state.new_cluster = cluster = self._first_control_plane.begin(state.leader, state.init_begun, balancer)
+        state.pool.submit(self.once_serving, state.leader)
+        if not init_phases.is_dns_delayed(self.spec):
+            state.pool.submit(lambda: state.host_name.result().add_to_new_coredns(cluster.api, cluster.init.done))
+        return cluster
 
-    def _await_second_etcd_member(self, run: _Run) -> None:
-        if not run.others or self._up.slow() > 1:
-            return
-        (planes,) = run.plane_joins
-        with prefer_init_error(run.start.init) if run.start else contextlib.nullcontext():
-            self._up.wait(
-                lambda: run.second_member.is_set() or planes.done(),
-                lambda yes: (yes, "still joining"),
-                within=3 * KUBEADM,
-                every=0.1,
-                what="the second member of etcd",
-            )
-        if planes.done():
-            planes.result()  # if they failed, no worker is needed
-
-    def _join_workers(self, run: _Run) -> None:
-        """Begin their joins. Their kubelets start once they can get their certificates."""
-        start, turn = run.start, threading.Event()
-        run.nodes |= self._boot(run.pool, [key for key in run.workers if key not in run.nodes])
-        if start is None:
-            turn.set()
-        elif run.others or self._up.slow() > 1:
-            # With several control planes, the controllers work by now. On slow nodes, joins at the same time would
-            # delay them.
-            self._controllers_work(run.leader, start)
-            turn.set()
-        run.worker_joins = [
-            run.pool.submit(self._joins.worker, run.nodes[key], key, run.discovery, turn) for key in run.workers
-        ]
-        if start is None:
-            return
-        if not turn.is_set():
-            # A kubelet that requests its certificate before the API is ready tries again only 2 s later.
-            with prefer_init_error(start.init):
-                self._first.is_ready(run.leader, start.api)
-            turn.set()
-
-    def _await_end_of_init(self, run: _Run) -> None:
-        if run.start:
-            run.start.init.result()
-
-    def _publish_kubeconfig(self, run: _Run) -> None:
-        admin_conf = run.leader.run(["cat", "/etc/kubernetes/admin.conf"], show=False).stdout
-        run.api = Kube(run.publish(admin_conf), timeout=self._up.limit(5))
-        if self.existing:
-            nodes = [made.result() for made in run.nodes.values()]
-            joined = [node for node in nodes if self._up.joined(node)]
-            deleted_nodes.register_again(self.spec, joined, run.api, self.console, self._up.slow())
-
-    def _install_late_dns(self, run: _Run) -> None:
-        host_name = run.host_name.result()
-        if init_phases.dns_later(self.spec):
-            run.late_dns = [run.pool.submit(self._dns, run.api, run.leader, run.worker_joins, host_name)]
-
-    def _await_joins(self, run: _Run) -> None:
-        for work in (*run.plane_joins, *run.worker_joins, *run.late_dns):
-            work.result()
-
-    def _check_cluster(self, run: _Run) -> None:
-        """Wait until all nodes are Ready, and let nodes and pods resolve the host's name."""
-        api, host_name = run.api, run.host_name.result()
-        hosts = run.pool.submit(host_name.to_nodes, [run.nodes[key].result() for key in self.spec.node_keys()])
-        self._ready(api, run.leader)
-        user_settings.await_kubelets(self._up, api, run.leader)
-        hosts.result()
-        host_name.to_coredns(api)
-        # Every control plane gets the mark, because any of them may be lost.
-        planes = [run.nodes[key].result() for key in (run.first, *run.others)]
-        losses.mark_cluster({node.name: node for node in planes})
-
-    def _planes_in_order(self) -> list[str]:
-        """Return the keys of all control planes. The first leads the bring-up: one that has joined, if any has."""
-        planes = [key for key in self.spec.node_keys() if key.startswith("control-plane")]
-        return sorted(planes, key=lambda key: kubeadm_config.node_name(self.spec, key) not in self.existing)
-
-    def _planes(self, leader: Node, made: Mapping[str, Future[Node]], discovery: str, second: threading.Event) -> None:
-        """Join further control planes. Their members of etcd follow one another, and everything else runs at once.
-
-        Args:
-            second: set once one of them has its member of etcd.
-        """
-        # The pool of `up` would let many joining workers go first.
-        own = ThreadPoolExecutor(max_workers=4 * len(made), thread_name_prefix="up_planes")
-        joining: list[Future[None]] = []
-        try:
-            prepared = {key: own.submit(self._joins.prepare, node, key, discovery) for key, node in made.items()}
-            for key, made_node in made.items():
-                node = made_node.result()
-                prepared[key].result()
-                if self.spec.etcd == "stacked":
-                    joining.append(own.submit(self._joins.member, node))
-                    self._joins.until_it_votes(leader, node, joining[-1])
-                joining.append(own.submit(self._joins.plane, node))
-                joining.append(own.submit(self._joins.wake_kubelet, node, joining[-1]))
-                second.set()
-            for each in joining:
-                each.result()
-        finally:
-            own.shutdown(wait=False, cancel_futures=True)
-
-    def _await_join_tokens(self, run: _Run) -> None:
+    def _await_join_tokens(self, state: _State) -> None:
         """Wait until kubeadm has created what joining nodes need: configuration, tokens and RBAC, then cluster-info.
 
         On real hardware this is one second before `kubeadm init` ends. Joining nodes do not need the rest of it, which
         waits for the controllers and installs add-ons.
         """
-        start = run.start
-        if start is None:
+        cluster = state.new_cluster
+        if cluster is None:
             return
-        if self._up.slow() > 1:
-            start.init.result()
+        if self._context.has_slow_nodes():
+            cluster.init.result()
             return
-
-        def ready() -> bool:
-            return start.init.done() or start.api.has_config_map("kube-public", "cluster-info")
-
-        with prefer_init_error(start.init):
-            self._up.wait(
-                ready,
-                lambda yes: (yes, "kubeadm has not come so far"),
+        with prefer_init_error(cluster.init):
+            self._context.wait(
+                lambda: cluster.init.done() or cluster.api.has_config_map("kube-public", "cluster-info"),
+                lambda is_done: (is_done, "kubeadm has not come so far"),
                 within=KUBEADM,
                 every=0.1,
                 what="kubeadm's bootstrap tokens",
                 transient=(client.ApiUnavailable,),
             )
 
-    def _boot(
-        self, pool: ThreadPoolExecutor, keys: Iterable[str], after: threading.Event | None = None
-    ) -> dict[str, Future[Node]]:
-        def node(key: str) -> Node:
-            if after is not None:
-                self._up.wait(
-                    after.is_set, lambda yes: (yes, "still waiting"), within=KUBEADM, every=0.05, what="its turn"
-                )
-            made = self._node(key)
-            if self.plane_files and made.role == "control-plane" and not self._up.joined(made):
-                made.write(self.plane_files)
-            return made
-
-        nodes = {key: pool.submit(node, key) for key in keys}
-        self._making += nodes.values()
-        return nodes
-
-    def bare(self) -> None:
-        """Create all nodes and prepare them for kubeadm, which a learner runs."""
-        spec, keys = self.spec, self.spec.node_keys()
-        with self.provider.kept_open(), ThreadPoolExecutor(max_workers=16, thread_name_prefix="up") as pool:
-            nodes = self._boot(pool, [*([BALANCER] if spec.control_planes > 1 else []), *keys])
-            for key, made in nodes.items():
-                node = made.result()
-                if key in keys:
-                    flannel = self.made.flannel_image
-                    node.write(bare_nodes.files(spec, self.addresses, self._up.machine(), self._keys, flannel, key))
-                    node.run(bare_nodes.name_images(spec.version()))
-                    node.run(bare_nodes.register_packages(spec.version()), show=False)
-                    HostName(self._up, node, away=bool(self.proxy)).to_nodes([node])
-
-    def balancer(self) -> Node:
-        """Create the load balancer alone, or start it if it exists. A cluster needs it for its second control plane."""
-        return self._node(BALANCER)
-
-    def _node(self, key: str) -> Node:
-        """Create a node, or start the existing one. Return once its containerd or HAProxy runs."""
-        name = kubeadm_config.node_name(self.spec, key)
-        role = node_specs.role_of(key)
-        service = "haproxy" if key == BALANCER else "containerd"
-        start = ["systemctl", "start", service]
-        node = self.existing.get(name) or self.reset.get(name)
-        ran = node is not None and node.state() == "running"
-        with self._up.step(f"{name}: {'already running' if ran else 'started'}"):
-            if node is None:
-                published = self.api_port if self.api_host == "127.0.0.1" else None
-                made_of = node_specs.node_spec(self.spec, key, self.addresses, self.made, published)
-                node = self.provider.create_node(self.spec.name, made_of)
-                if role == "load-balancer":
-                    node.write([node_specs.haproxy(self.spec, self.addresses)])
-                    # The boot may have started HAProxy already, with the distribution's file, which opens no port.
-                    start = ["systemctl", "restart", service]
-                elif settings := node_specs.containerd_proxy(self.spec, self.addresses, self.made.proxy):
-                    node.write([settings])
-                    # systemd may have read its units and started containerd before the file existed.
-                    start = ["sh", "-c", f"systemctl daemon-reload && systemctl restart {service}"]
-            elif node.state() == "stopped":
-                node.start()
-            elif node.state() == "paused":
-                node.resume()
-            if self.spec.network == "none" and role != "load-balancer":
-                start = ["sh", "-c", f"{node_specs.NO_CNI} && {shlex.join(start)}"]
-            made, boot = node, self._up.limit(_BOOT)
-            # `systemctl start` waits for the start that the boot has already begun. Polling would cost a process for
-            # each look. The command fails as long as systemd does not listen.
-            self._up.wait(
-                lambda: made.run(start, check=False, show=False, timeout=boot),
-                lambda found: (found.status == 0, f"{shlex.join(start)}: {found.output.strip()}"),
-                within=_BOOT,
-                every=0.1,
-                what=f"{service} on {name}",
-            )
-            if name not in self.existing and name not in self.reset:
-                self._equip(node, key)
-        return node
-
-    def _equip(self, node: Node, key: str) -> None:
-        """Check that a new node has IPv6 if it needs that, and give it its own kubelet if it has one."""
-        if self.spec.ip_family != "ipv4" and key == "control-plane-1":
-            node_specs.require_ipv6(node)
-        if bundle := self.made.kubelets.get(key):
-            bundle.install(node, "kubelet")
-
-    def _dns(self, api: Kube, leader: Node, joins: list[Future[None]], host_name: HostName) -> None:
-        """Install CoreDNS once the workers are Ready, unless the cluster was ready before."""
-        for join in joins:
-            join.result()
-        if self._up.joined(leader) and has_file(leader, READY):
+    def _join_control_planes(self, state: _State) -> None:
+        """Begin the joins of further control planes, which take longest. They run in the background."""
+        if not state.further_keys:
             return
-        workers = [
-            kubeadm_config.node_name(self.spec, key) for key in self.spec.node_keys() if key.startswith("worker")
+        boots = {key: state.nodes[key] for key in state.further_keys}
+        arguments = (state.leader, boots, state.discovery_file, state.second_member_joined)
+        state.control_plane_joins = [state.pool.submit(self._joins.join_control_planes, *arguments)]
+
+    def _await_second_etcd_member(self, state: _State) -> None:
+        """Leave all processors to joining control planes until etcd has its second member."""
+        if not state.further_keys or self._context.has_slow_nodes():
+            return
+        (joins,) = state.control_plane_joins
+        with prefer_init_error(state.new_cluster.init) if state.new_cluster else contextlib.nullcontext():
+            self._context.wait(
+                lambda: state.second_member_joined.is_set() or joins.done(),
+                lambda is_done: (is_done, "still joining"),
+                within=3 * KUBEADM,
+                every=0.1,
+                what="the second member of etcd",
+            )
+        if joins.done():
+            joins.result()  # if they failed, no worker is needed
+
+    def _join_workers(self, state: _State) -> None:
+        """Boot the workers, and begin their joins. Their kubelets start once they can get their certificates."""
+        cluster, api_ready = state.new_cluster, threading.Event()
+        state.nodes |= self._begin_boots(state.pool, [key for key in state.worker_keys if key not in state.nodes])
+        if cluster is None:
+            api_ready.set()
+        elif state.further_keys or self._context.has_slow_nodes():
+            # With several control planes, the controllers work by now. On slow nodes, joins at the same time would
+            # delay them. A kubelet that joins earlier backs off while it waits for its certificate, and is Ready 10 to
+            # 20 s later.
+            with prefer_init_error(cluster.init), self._context.step("controllers running"):
+                self._first_control_plane.await_controllers(state.leader, cluster.api)
+            api_ready.set()
+
+        state.worker_joins = [
+            state.pool.submit(self._joins.join_worker, state.nodes[key], key, state.discovery_file, api_ready)
+            for key in state.worker_keys
         ]
-        self._up.wait(
-            api.cluster,
-            lambda seen: checks.nodes_ready(seen.nodes, workers),
-            within=_READY,
-            every=0.3,
-            what="workers to run CoreDNS",
-            transient=(client.ApiUnavailable,),
-        )
-        with self._up.step("CoreDNS"), ThreadPoolExecutor(max_workers=1, thread_name_prefix="up_dns") as own:
-            phase = own.submit(self._up.run_kubeadm, leader, init_phases.coredns(), "kubeadm-init", "-coredns")
-            host_name.early(api, phase.done)
+        if cluster and not api_ready.is_set():
+            # A kubelet that requests its certificate before the API is ready tries again only 2 s later.
+            with prefer_init_error(cluster.init):
+                self._first_control_plane.await_ready_api(state.leader, cluster.api)
+            api_ready.set()
+
+    def _await_end_of_init(self, state: _State) -> None:
+        if state.new_cluster:
+            state.new_cluster.init.result()
+
+    def _publish_kubeconfig(self, state: _State) -> None:
+        """Hand admin.conf to the user, and connect with it. In an existing cluster, register deleted nodes again."""
+        admin_conf = state.leader.run(["cat", "/etc/kubernetes/admin.conf"], show=False).stdout
+        state.api = Kube(state.publish(admin_conf), timeout=self._context.limit(5))
+        if self.existing:
+            nodes = [boot.result() for boot in state.nodes.values()]
+            joined_nodes = [node for node in nodes if self._context.has_joined(node)]
+            deleted_nodes.register_again(self.spec, joined_nodes, state.api, self.console, self._context.slowdown())
+
+    def _queue_late_dns(self, state: _State) -> None:
+        """Install CoreDNS in the background, if `kubeadm init` has left it out."""
+        host_name = state.host_name.result()
+        if init_phases.is_dns_delayed(self.spec):
+            state.late_dns = [state.pool.submit(self._install_dns, state, host_name)]
+
+    def _install_dns(self, state: _State, host_name: HostName) -> None:
+        """Install CoreDNS once the workers are Ready, unless the cluster was ready before."""
+        context, leader = self._context, state.leader
+        for join in state.worker_joins:
+            join.result()
+        if context.has_joined(leader) and has_file(leader, READY):
+            return
+        await_ready_workers(context, state.api, state.worker_keys)
+        with context.step("CoreDNS"), ThreadPoolExecutor(max_workers=1, thread_name_prefix="up_dns") as pool:
+            phase = pool.submit(context.run_kubeadm, leader, init_phases.coredns(), "kubeadm-init", "-coredns")
+            host_name.add_to_new_coredns(state.api, phase.done)
             phase.result()
 
-    def _controllers_work(self, leader: Node, start: StartingCluster) -> None:
-        """Wait until the controllers run that give joining kubelets their certificates.
+    def _await_joins(self, state: _State) -> None:
+        for work in (*state.control_plane_joins, *state.worker_joins, *state.late_dns):
+            work.result()
 
-        A kubelet that joins earlier backs off while it waits for its certificate, and is Ready 10 to 20 s later.
-        """
-        with prefer_init_error(start.init), self._up.step("controllers running"):
-            self._first.controllers_work(leader, start.api)
+    def _check_cluster(self, state: _State) -> None:
+        """Wait until all nodes are Ready, let nodes and pods resolve the host's name, and mark the cluster as ready."""
+        host_name = state.host_name.result()
+        nodes = [state.nodes[key].result() for key in self.spec.node_keys()]
+        hosts_files = state.pool.submit(host_name.add_to_nodes, nodes)
+        await_ready_cluster(self._context, state.api, state.leader, self.suspect)
+        user_settings.await_kubelets(self._context, state.api, state.leader)
+        hosts_files.result()
+        host_name.add_to_running_coredns(state.api)
+        # Every control plane gets the mark, because any of them may be lost.
+        control_planes = [state.nodes[key].result() for key in (state.first_key, *state.further_keys)]
+        losses.mark_cluster({node.name: node for node in control_planes})
 
-    def _ready(self, api: Kube, leader: Node) -> None:
-        wanted = [kubeadm_config.node_name(self.spec, key) for key in self.spec.node_keys()]
-        own = self.spec.network == "flannel"
-        able, whole = checks.nodes_able(wanted), checks.cluster_ready(wanted, flannel=own)
-        namespaces, starting = ("kube-system", network.FLANNEL_NAMESPACE), 0 if self.existing else _READY
-        missing = MissingPods(api, self.spec.name, wanted, namespaces, starting=starting)
-        flannel = FlannelRestarts(leader, speed.patience(self._up.slow()))
-        soon = time.monotonic() + (self._up.limit(_SOON) if own else 0)
+    def _list_control_planes_joined_first(self) -> list[str]:
+        """Return the keys of all control planes. The first leads the bring-up: one that has joined, if any has."""
+        keys = [key for key in self.spec.node_keys() if key.startswith("control-plane")]
+        return sorted(keys, key=lambda key: kubeadm_config.node_name(self.spec, key) not in self.existing)
 
-        def look() -> CheckResult:
-            # At first, check only what comes last: CoreDNS, whose pods wait for flannel, and nodes, which wait for
-            # flannel's lease. Each check is a single request. A check of the whole cluster takes three more, while no
-            # core is idle. If the cluster is not ready soon, something else may be missing, which only that check
-            # finds.
-            if time.monotonic() < soon:
-                dns = checks.available(api.coredns(), "CoreDNS", 1)
-                if not dns[0]:
-                    return dns
-                nodes = able(api.nodes())
-                if not nodes[0]:
-                    return nodes
-            seen = api.cluster()
-            verdict = whole(seen)
-            if own and not verdict[0]:
-                flannel.look(seen.nodes, api.pods(network.FLANNEL_NAMESPACE))
-            return verdict
+    def _begin_boots(
+        self, pool: ThreadPoolExecutor, keys: Iterable[str], after: threading.Event | None = None
+    ) -> dict[str, Future[Node]]:
+        """Boot nodes in the background, once the event `after` is set. Return their futures by key."""
 
-        with self._up.step(checks.goal(flannel=own)):
-            self._up.wait(
-                look,
-                lambda verdict: verdict,
-                within=_READY,
-                every=0.1,
-                what="a cluster that is ready",
-                transient=(client.ApiUnavailable,),
-                because=lambda: self.suspect() or missing.why(),
-            )
+        def boot(key: str) -> Node:
+            if after is not None:
+                self._context.wait(
+                    after.is_set, lambda is_set: (is_set, "still waiting"), within=KUBEADM, every=0.05, what="its turn"
+                )
+            node = self._boot_node(key)
+            if self.plane_files and node.role == "control-plane" and not self._context.has_joined(node):
+                node.write(self.plane_files)
+            return node
+
+        boots = {key: pool.submit(boot, key) for key in keys}
+        self._boots += boots.values()
+        return boots
+
+    def _boot_node(self, key: str) -> Node:
+        """Create a node, or start the existing one. Return once its containerd or HAProxy runs."""
+        name = kubeadm_config.node_name(self.spec, key)
+        if node := self.existing.get(name) or self.reset.get(name):
+            return node_boot.start_node(self._context, node)
+        published_port = self.api_port if self.api_host == "127.0.0.1" else None
+        return node_boot.create_node(self._context, key, self.images, published_port)
+
+    def _prepare_bare_node(self, node: Node, key: str) -> None:
+        """Give a node the files, image names and packages with which a guide's commands work there."""
+        spec, facts = self.spec, self._context.read_node_facts()
+        node.write(bare_nodes.list_files(spec, self.addresses, facts, self._secrets, self.images.flannel_image, key))
+        node.run(bare_nodes.name_images(spec.version()))
+        node.run(bare_nodes.register_packages(spec.version()), show=False)
+        HostName(self._context, node, is_docker_remote=bool(self.proxy)).add_to_nodes([node])

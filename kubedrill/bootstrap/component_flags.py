@@ -16,11 +16,11 @@ def flags(values: Mapping[str, str | Sequence[str]]) -> list[dict[str, str]]:
 
     Leading dashes are ignored. If a flag is given both with and without them, the last one counts.
     """
-    named = {name.lstrip("-"): value for name, value in values.items()}
-    return [{"name": name, "value": item} for name, value in named.items() for item in listed(value)]
+    values_by_name = {name.lstrip("-"): value for name, value in values.items()}
+    return [{"name": name, "value": item} for name, value in values_by_name.items() for item in as_list(value)]
 
 
-def listed(value: str | Sequence[str]) -> list[str]:
+def as_list(value: str | Sequence[str]) -> list[str]:
     """Return the values of a flag as a list."""
     return [value] if isinstance(value, str) else list(value)
 
@@ -34,12 +34,12 @@ def with_arguments(configuration: str, part: str, arguments: Mapping[str, str | 
     """
     cluster = yaml.safe_load(configuration)
     component = cluster.setdefault(part, None) or {}
-    merged: dict[str, str | Sequence[str]] = {}
+    merged_flags: dict[str, str | Sequence[str]] = {}
     for argument in component.get("extraArgs") or []:
-        merged[argument["name"]] = [*merged.get(argument["name"], []), argument["value"]]
-    gates = merged.get(_GATES, [])
-    merged.update(arguments)
-    if gates and _GATES in arguments:
-        merged[_GATES] = ",".join([*gates, *listed(arguments[_GATES])])
-    cluster[part] = {**component, "extraArgs": flags(merged)}
+        merged_flags[argument["name"]] = [*merged_flags.get(argument["name"], []), argument["value"]]
+    old_gates = merged_flags.get(_GATES, [])
+    merged_flags.update(arguments)
+    if old_gates and _GATES in arguments:
+        merged_flags[_GATES] = ",".join([*old_gates, *as_list(arguments[_GATES])])
+    cluster[part] = {**component, "extraArgs": flags(merged_flags)}
     return to_yaml([cluster])

@@ -31,17 +31,17 @@ class BringUpContext:
     """Settings and secrets of one bring-up, shared by all its steps, with the means to run kubeadm and to wait.
 
     Args:
-        real: facts about the nodes for kubeadm's configuration, without their slowness; `machine` adds it.
+        base_facts: facts about the nodes for kubeadm's configuration, without their slowness.
         reset: names of the nodes that exist, and join again after a `kubeadm reset`.
     """
 
     spec: ClusterSpec
     addresses: network.Addresses
     provider: Provider
-    real: kubeadm_config.NodeFacts
+    base_facts: kubeadm_config.NodeFacts
     console: Reporter
     existing: Mapping[str, Node]
-    keys: kubeadm_config.Secrets
+    secrets: kubeadm_config.Secrets
     failed: threading.Event = field(default_factory=threading.Event)
     reset: Collection[str] = ()
 
@@ -51,21 +51,26 @@ class BringUpContext:
         argv: list[str],
         name: str = "",
         part: str = "",
-        done: Sequence[File] = (),
-        kept: list[File] | None = None,
+        files_on_success: Sequence[File] = (),
+        unwritten_logs: list[File] | None = None,
     ) -> None:
-        """Run kubeadm in a node, and keep its output there in a log file.
+        """Run kubeadm in a node, within the time limit of a bring-up. `kubeadm.run_kubeadm` explains the arguments."""
+        run_kubeadm(
+            node,
+            argv,
+            self.console,
+            timeout=self.limit(KUBEADM),
+            name=name,
+            part=part,
+            files_on_success=files_on_success,
+            unwritten_logs=unwritten_logs,
+        )
 
-        Args:
-            kept: if given, the output of a successful run is added to this list instead of being written.
-        """
-        run_kubeadm(node, argv, self.console, timeout=self.limit(KUBEADM), name=name, part=part, done=done, kept=kept)
-
-    def machine(self) -> kubeadm_config.NodeFacts:
+    def read_node_facts(self) -> kubeadm_config.NodeFacts:
         """Return the facts about the nodes for kubeadm's configuration, with their measured slowness."""
-        return replace(self.real, slow=self.slow())
+        return replace(self.base_facts, slow=self.slowdown())
 
-    def joined(self, node: Node) -> bool:
+    def has_joined(self, node: Node) -> bool:
         """Return whether a node had joined before this bring-up."""
         return node.name in self.existing
 
@@ -92,30 +97,39 @@ class BringUpContext:
             KubedrillError: another step has failed.
         """
 
-        def read_on() -> T:
+        def read_unless_failed() -> T:
             # The flag is read here, because `check` is not called when `read` raises a transient error.
             if self.failed.is_set():
                 raise KubedrillError("given up, since another step failed")
             return read()
 
         return until(
-            read_on,
+            read_unless_failed,
             check,
             within=self.limit(within),
-            every=every * self.slow(),
+            every=every * self.slowdown(),
             what=what,
             transient=transient,
-            seen=lambda missing: live_line.now(self.console.redacted(missing)),
+            seen=lambda state: live_line.now(self.console.redacted(state)),
             because=because,
         )
 
     def limit(self, seconds: float) -> float:
-        """Return a time limit for the nodes, given that for real hardware."""
-        return speed.limit(seconds, self.slow())
+        """Return a time limit in seconds for these nodes, given the limit for real hardware."""
+        return speed.limit(seconds, self.slowdown())
 
-    def slow(self) -> float:
+    def slowdown(self) -> float:
         """Return how many times slower than real hardware the nodes are."""
         return self.provider.slowness(self.spec.name)
+
+    def has_slow_nodes(self) -> bool:
+        """Return whether the nodes are so slow that Kubernetes' default timeouts do not suffice."""
+        return self.slowdown() > 1
+
+    def list_patches(self, control_plane: Node) -> list[File]:
+        """Return kubeadm's patches for a control plane, as its files."""
+        patches = kubeadm_config.patches_of(self.spec, control_plane.address, self.slowdown())
+        return [File(f"{kubeadm_config.PATCHES}/{name}", text) for name, text in patches.items()]
 
     @contextlib.contextmanager
     def step(self, what: str) -> Iterator[None]:

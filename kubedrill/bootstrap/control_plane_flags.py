@@ -28,47 +28,48 @@ from kubedrill.system.wait import until
 
 # For each part of a ClusterConfiguration: its component, and the flags that change. The values are those that kubeadm
 # sets if the configuration has none.
-_ELECTED = {f"leader-elect{what}": "" for what in ("-lease-duration", "-renew-deadline", "-retry-period")}
+_ELECTION_FLAGS = {f"leader-elect{what}": "" for what in ("-lease-duration", "-renew-deadline", "-retry-period")}
 _FLAGS: Mapping[str, tuple[str, Mapping[str, str]]] = {
     "etcd": ("etcd", {"heartbeat-interval": "", "election-timeout": ""}),
-    "controllerManager": ("kube-controller-manager", {"leader-elect": "true", **_ELECTED}),
-    "scheduler": ("kube-scheduler", {"leader-elect": "true", **_ELECTED}),
+    "controllerManager": ("kube-controller-manager", {"leader-elect": "true", **_ELECTION_FLAGS}),
+    "scheduler": ("kube-scheduler", {"leader-elect": "true", **_ELECTION_FLAGS}),
 }
 # Limits in seconds, if nodes are not slow: until static pods run with their new flags, and until the API server has
 # found a restarted etcd.
-_RUNS, _SERVES = 60, 120
+_RUN_SECONDS, _SERVE_SECONDS = 60, 120
 _NEW_ETCD = "/etc/kubernetes/kubedrill-etcd.yaml"
 # Moves back the manifests that a killed run has left outside the kubelet's directory. If the run was killed after it
 # had moved them, only the empty directory is left.
-_FINISH = f"if [ -d {HELD} ] && ! rmdir {HELD} 2>/dev/null; then {init_phases.START_CONTROLLERS[-1]}; fi"
+_RESTORE_MANIFESTS = f"if [ -d {HELD} ] && ! rmdir {HELD} 2>/dev/null; then {init_phases.START_CONTROLLERS[-1]}; fi"
 
 
-def replace_flags(configuration: str, slow: float, *, alone: bool) -> str:
+def replace_flags(configuration: str, slow: float, *, is_single: bool) -> str:
     """Return a ClusterConfiguration with the flags for a single control plane, or with those for several.
 
     Flags whose values differ from kubedrill's are the user's, and stay.
     """
     cluster = yaml.safe_load(configuration)
-    before, after = _given(slow, alone=not alone), _given(slow, alone=alone)
+    old_defaults = _list_default_flags(slow, is_single=not is_single)
+    new_defaults = _list_default_flags(slow, is_single=is_single)
     for part in _FLAGS:
-        component = _component(cluster, part)
-        if component is None:
-            continue
-        there = component.get("extraArgs") or []
-        ours = {
-            name
-            for name in before[part].keys() | after[part].keys()
-            if before[part].get(name) != after[part].get(name)
-            and [argument["value"] for argument in there if argument["name"] == name]
-            == [*filter(None, [before[part].get(name)])]
-        }
-        new = {name: value for name, value in after[part].items() if name in ours}
-        if ours:
-            component["extraArgs"] = [
-                *(argument for argument in there if argument["name"] not in ours),
-                *kubeadm_config.flags(new),
-            ]
+        if (component := _find_component(cluster, part)) is not None:
+            _replace_defaults(component, old_defaults[part], new_defaults[part])
     return to_yaml([cluster])
+
+
+def _replace_defaults(component: dict[str, Any], old: Mapping[str, str], new: Mapping[str, str]) -> None:
+    """Give a component's extraArgs the new default of each flag that still has its old default."""
+    arguments = component.get("extraArgs") or []
+    names = set()
+    for name in old.keys() | new.keys():
+        values = [argument["value"] for argument in arguments if argument["name"] == name]
+        has_old_default = values == ([old[name]] if old.get(name) else [])
+        if has_old_default and old.get(name) != new.get(name):
+            names.add(name)
+    if names:
+        kept_arguments = [argument for argument in arguments if argument["name"] not in names]
+        new_flags = {name: value for name, value in new.items() if name in names}
+        component["extraArgs"] = [*kept_arguments, *kubeadm_config.flags(new_flags)]
 
 
 def with_flags(manifest: str, part: str, configuration: str) -> str:
@@ -78,13 +79,13 @@ def with_flags(manifest: str, part: str, configuration: str) -> str:
     changes by users would be lost, and etcd's `--initial-cluster`, which a member needs as it is.
     """
     component, defaults = _FLAGS[part]
-    given = (_component(yaml.safe_load(configuration), part) or {}).get("extraArgs") or []
-    wanted = [(argument["name"], argument["value"]) for argument in given if argument["name"] in defaults]
-    wanted += [(name, value) for name, value in defaults.items() if value and name not in dict(wanted)]
-    old = Manifest(component, manifest)
-    if sorted(wanted) == sorted(flag for flag in old.flags if flag[0] in defaults):
+    arguments = (_find_component(yaml.safe_load(configuration), part) or {}).get("extraArgs") or []
+    wanted_flags = [(argument["name"], argument["value"]) for argument in arguments if argument["name"] in defaults]
+    wanted_flags += [(name, value) for name, value in defaults.items() if value and name not in dict(wanted_flags)]
+    old_manifest = Manifest(component, manifest)
+    if sorted(wanted_flags) == sorted(flag for flag in old_manifest.flags if flag[0] in defaults):
         return manifest
-    return old.with_flags([f"--{name}={value}" for name, value in wanted], without=defaults).text
+    return old_manifest.with_flags([f"--{name}={value}" for name, value in wanted_flags], without=defaults).text
 
 
 def apply(node: Node, configuration: str, slow: float) -> None:
@@ -96,27 +97,27 @@ def apply(node: Node, configuration: str, slow: float) -> None:
     Args:
         node: the control plane. No other node may run a controller manager or a scheduler.
     """
-    node.run(["sh", "-c", _FINISH])
-    within, changed = speed.limit(_RUNS, slow), dict[str, str]()
+    node.run(["sh", "-c", _RESTORE_MANIFESTS])
+    within, new_manifests = speed.limit(_RUN_SECONDS, slow), dict[str, str]()
     for part, (component, _) in _FLAGS.items():
-        found = static_manifest.find(node, component)
-        if found and (text := with_flags(found.text, part, configuration)) != found.text:
-            changed[component] = text
-    if etcd := changed.pop("etcd", ""):
-        _restart_etcd(node, etcd, within, speed.limit(_SERVES, slow))
-    if changed:
-        _restart_controllers(node, changed, within)
+        manifest = static_manifest.find(node, component)
+        if manifest and (text := with_flags(manifest.text, part, configuration)) != manifest.text:
+            new_manifests[component] = text
+    if etcd_manifest := new_manifests.pop("etcd", ""):
+        _restart_etcd(node, etcd_manifest, within, speed.limit(_SERVE_SECONDS, slow))
+    if new_manifests:
+        _restart_controllers(node, new_manifests, within)
 
 
-def _restart_etcd(node: Node, manifest: str, runs: float, serves: float) -> None:
+def _restart_etcd(node: Node, manifest: str, run_seconds: float, serve_seconds: float) -> None:
     """Restart etcd with another manifest, and wait until the API server has found it.
 
     The API is unavailable for a minute: the kubelet tries to delete the old mirror pod before it starts the new etcd.
     """
     node.write([File(_NEW_ETCD, manifest, 0o600)])
     node.run(["mv", _NEW_ETCD, f"{MANIFESTS}/etcd.yaml"])  # the kubelet must not read half a file
-    _until_it_runs(node, "etcd", runs)
-    until_api_serves(node, serves)
+    _await_new_flags(node, "etcd", run_seconds)
+    until_api_serves(node, serve_seconds)
 
 
 def _restart_controllers(node: Node, manifests: Mapping[str, str], within: float) -> None:
@@ -135,7 +136,7 @@ def _restart_controllers(node: Node, manifests: Mapping[str, str], within: float
         with contextlib.suppress(TimedOut):  # after a timeout, the restart only takes longer
             until(
                 lambda: node.run([*kubectl, "get", "pods", "--ignore-not-found", "-o", "name", *pods], check=False),
-                lambda said: (said.status == 0 and not said.stdout.strip(), said.output.strip()[-200:]),
+                lambda result: (result.status == 0 and not result.stdout.strip(), result.output.strip()[-200:]),
                 within=within,
                 every=0.3,
                 what=f"the end of {', '.join(pods)}",
@@ -144,28 +145,30 @@ def _restart_controllers(node: Node, manifests: Mapping[str, str], within: float
     finally:
         node.run(init_phases.START_CONTROLLERS)
     for component in manifests:
-        _until_it_runs(node, component, within)
+        _await_new_flags(node, component, within)
 
 
 def slowness_of(node: Node) -> float:
     """Return how many times slower than real hardware a control plane is, by the timeouts in its kubeadm files."""
-    read = f"sed -n 's/^  kubernetesAPICall: //p' {kubeadm_config.INIT_CONFIG} {kubeadm_config.JOIN_CONFIG} 2>/dev/null"
-    said = node.run(["sh", "-c", read], check=False, show=False).stdout.split()
-    return slow_nodes.of_timeout(said[0]) if said else 1.0
+    script = (
+        f"sed -n 's/^  kubernetesAPICall: //p' {kubeadm_config.INIT_CONFIG} {kubeadm_config.JOIN_CONFIG} 2>/dev/null"
+    )
+    timeouts = node.run(["sh", "-c", script], check=False, show=False).stdout.split()
+    return slow_nodes.of_timeout(timeouts[0]) if timeouts else 1.0
 
 
-def _until_it_runs(node: Node, component: str, within: float) -> None:
+def _await_new_flags(node: Node, component: str, within: float) -> None:
     """Wait until the process of a static pod has exactly the flags of its manifest."""
     until(
         lambda: static_manifest.runs_as_written(node, component),
-        lambda verdict: verdict,
+        lambda result: result,
         within=within,
         every=0.5,
         what=f"{component} of {node.name} with the flags of its manifest",
     )
 
 
-def _component(cluster: dict[str, Any], part: str) -> dict[str, Any] | None:
+def _find_component(cluster: dict[str, Any], part: str) -> dict[str, Any] | None:
     """Return the part of a ClusterConfiguration that has extraArgs; None for external etcd."""
     if part != "etcd":
         cluster[part] = cluster.get(part) or {}
@@ -174,13 +177,13 @@ def _component(cluster: dict[str, Any], part: str) -> dict[str, Any] | None:
     return (cluster.get("etcd") or {}).get("local")
 
 
-def _given(slow: float, *, alone: bool) -> Mapping[str, Mapping[str, str]]:
+def _list_default_flags(slow: float, *, is_single: bool) -> Mapping[str, Mapping[str, str]]:
     """Return the flags that kubedrill sets for each part if the user sets none."""
-    spec = ClusterSpec().model_copy(update={"control_planes": 1 if alone else 2})
+    spec = ClusterSpec().model_copy(update={"control_planes": 1 if is_single else 2})
     machine = kubeadm_config.NodeFacts(cgroup=1, etcd_tag=None, dns_tag=None, slow=slow)
     text = kubeadm_config.init_config(spec, Addresses(POOL), machine, kubeadm_config.Secrets("", ""))
     [cluster] = [document for document in yaml.safe_load_all(text) if document["kind"] == "ClusterConfiguration"]
     return {
-        part: {argument["name"]: argument["value"] for argument in (_component(cluster, part) or {})["extraArgs"]}
+        part: {argument["name"]: argument["value"] for argument in (_find_component(cluster, part) or {})["extraArgs"]}
         for part in _FLAGS
     }

@@ -30,7 +30,7 @@ for directory in /var/log/pods/kube-system_*/*; do
 done""",
 ]
 # Lines that tell why a program ended, as cobra, Go, klog and etcd write them.
-_WHY = re.compile(
+_REASON = re.compile(
     r'^(Error|error|panic|fatal|flag provided but not defined)\b|^[EF]\d{4} |"level":"(fatal|panic)"|command failed'
 )
 _UNSEEN_FILE = "a component sees a file of its node only through a volume: add it to extraVolumes"
@@ -51,22 +51,23 @@ class Crash:
 
 def parse(text: str) -> list[Crash]:
     """Return the components that have restarted, from the output of LOOK. Those with the most restarts come first."""
-    found: list[Crash] = []
+    crashes: list[Crash] = []
     for block in re.split(r"^# ", text, flags=re.MULTILINE)[1:]:
-        head, *lines = block.splitlines()
-        part, _, times = head.partition(" ")
-        if times.isdigit() and int(times):
-            found.append(Crash(part, int(times), _words(lines)))
-    return sorted(found, key=lambda crash: -crash.times)
+        heading, *lines = block.splitlines()
+        component, _, restart_count = heading.partition(" ")
+        if restart_count.isdigit() and int(restart_count):
+            crashes.append(Crash(component, int(restart_count), _find_reason(lines)))
+    return sorted(crashes, key=lambda crash: -crash.times)
 
 
-def _words(lines: Sequence[str]) -> tuple[str, ...]:
-    said = [line.strip()[:300] for line in lines if line.strip()]
-    why = [line for line in said if _WHY.search(line)]
-    return tuple(why[-1:] or said[-2:])
+def _find_reason(lines: Sequence[str]) -> tuple[str, ...]:
+    """Return the last line of a log that tells why a program ended, or else the last two lines."""
+    short_lines = [line.strip()[:300] for line in lines if line.strip()]
+    reasons = [line for line in short_lines if _REASON.search(line)]
+    return tuple(reasons[-1:] or short_lines[-2:])
 
 
-def seen(node: Node) -> list[Crash]:
+def find_crashes(node: Node) -> list[Crash]:
     """Return the components of a node that have restarted. Those with the most restarts come first."""
     return parse(node.run(LOOK, check=False, show=False, timeout=30).stdout)
 
@@ -77,15 +78,15 @@ def require_no_crash_loop(node: Node, times: int = TIMES) -> None:
     Args:
         times: restarts that are too many.
     """
-    for crash in seen(node)[:1]:
+    for crash in find_crashes(node)[:1]:
         if crash.times >= times:
-            where = "journal.txt" if crash.part == "kubelet" else f"pods/kube-system_{crash.part}-*"
+            log_path = "journal.txt" if crash.part == "kubelet" else f"pods/kube-system_{crash.part}-*"
             raise KubedrillError(
                 f"{crash.part} on {node.name} ends again and again: it was started {crash.times + 1} times",
                 evidence=[f"it said: {line}" for line in crash.words],
                 todo=[
                     *([_UNSEEN_FILE] if any("no such file" in line for line in crash.words) else []),
                     "see extraArgs, featureGates and nodes of the configuration; "
-                    f"the logs that are kept have all of it: {node.name}/{where}",
+                    f"the logs that are kept have all of it: {node.name}/{log_path}",
                 ],
             )

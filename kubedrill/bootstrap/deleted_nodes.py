@@ -42,39 +42,39 @@ def register_again(
     console: Steps,
     slow: float,
 ) -> None:
-    """Let the kubelets of running nodes register, if the API says that it does not know them.
+    """Register the nodes again whose Node objects were deleted, and give control planes their labels and taints.
 
     Raises:
         TimedOut: the API does not respond, or a kubelet does not register.
     """
     within = speed.limit(_SECONDS, slow)
-    registered = _await_nodes(api, [], within)
-    known = {node.name for node in registered}
-    unknown = [node for node in nodes if node.role in KUBERNETES and node.name not in known]
-    deleted = [node for node in unknown if has_file(node, reset_nodes.KUBELET_KUBECONFIG)]
+    node_objects = _await_nodes(api, [], within)
+    known_names = {node.name for node in node_objects}
+    unknown_nodes = [node for node in nodes if node.role in KUBERNETES and node.name not in known_names]
+    deleted_nodes = [node for node in unknown_nodes if has_file(node, reset_nodes.KUBELET_KUBECONFIG)]
     # A control plane that registered at its boot lacks what kubeadm gave its first Node object.
-    plain = {node.name for node in registered if not node.control_plane}
-    planes = [node for node in nodes if node.role == "control-plane"]
-    unmarked = [node for node in planes if node.name in plain or node in deleted]
-    if not deleted and not unmarked:
+    unlabelled_names = {node.name for node in node_objects if not node.control_plane}
+    control_planes = [node for node in nodes if node.role == "control-plane"]
+    unmarked_nodes = [node for node in control_planes if node.name in unlabelled_names or node in deleted_nodes]
+    if not deleted_nodes and not unmarked_nodes:
         return
-    leader = next(node for node in planes if has_file(node, "/etc/kubernetes/admin.conf"))
+    leader = next(node for node in control_planes if has_file(node, "/etc/kubernetes/admin.conf"))
 
     def kubectl(*words: str) -> None:
         leader.run(["kubectl", *words], timeout=within)
 
-    for node in deleted:
+    for node in deleted_nodes:
         with console.step(f"{node.name} had no Node object: restarted its kubelet and its pods"):
-            _restart(spec, leader, node, within)
+            _restart_kubelet_and_pods(spec, leader, node, within)
             _await_nodes(api, [node.name], within)
             if versions.number(spec.version()) < versions.number(_SOCKET_IN_FILE_SINCE):
                 kubectl("annotate", "--overwrite", "node", node.name, _SOCKET)
-    for node in unmarked:
+    for node in unmarked_nodes:
         with console.step(f"{node.name}: marked as a control plane again"):
-            _mark(spec, node.name, kubectl)
+            _mark_as_control_plane(spec, node.name, kubectl)
 
 
-def _restart(spec: ClusterSpec, leader: Node, node: Node, within: float) -> None:
+def _restart_kubelet_and_pods(spec: ClusterSpec, leader: Node, node: Node, within: float) -> None:
     script = ["systemctl stop kubelet", _STOP_PODS]
     if spec.network == "flannel":
         losses.delete_pods(leader, node.name, [FLANNEL_NAMESPACE])
@@ -82,17 +82,17 @@ def _restart(spec: ClusterSpec, leader: Node, node: Node, within: float) -> None
     node.run(["sh", "-c", "\n".join([*script, "systemctl start kubelet"])], timeout=within)
 
 
-def _mark(spec: ClusterSpec, name: str, kubectl: Callable[..., None]) -> None:
+def _mark_as_control_plane(spec: ClusterSpec, name: str, kubectl: Callable[..., None]) -> None:
     """Give a control plane its taints, and then its labels, which say that this is done."""
     if taints := kubeadm_config.list_taints(spec, name.removeprefix(f"{spec.name}-")):
         kubectl("taint", "--overwrite", "node", name, *taints)
     kubectl("label", "--overwrite", "node", name, *_CONTROL_PLANE_LABELS)
 
 
-def _await_nodes(api: Kube, wanted: Sequence[str], within: float) -> Sequence[NodeSnapshot]:
+def _await_nodes(api: Kube, names: Sequence[str], within: float) -> Sequence[NodeSnapshot]:
     def check(nodes: Sequence[NodeSnapshot]) -> CheckResult:
-        missing = set(wanted) - {node.name for node in nodes}
-        return not missing, f"not registered: {', '.join(sorted(missing))}"
+        missing_names = set(names) - {node.name for node in nodes}
+        return not missing_names, f"not registered: {', '.join(sorted(missing_names))}"
 
     what = "the API's list of nodes"
     return until(api.nodes, check, within=within, what=what, transient=(ApiUnavailable,))

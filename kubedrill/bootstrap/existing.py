@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 
 from kubedrill.bootstrap import kubeadm_config, losses, reset_nodes
 from kubedrill.config import versions
@@ -35,105 +35,121 @@ def find_existing(
         KubedrillError: the cluster lost too much to be repaired, or another command must first continue its
             interrupted task. Nothing was changed.
     """
-    there = provider.network(spec.name)
-    if there is None:
+    network = provider.network(spec.name)
+    if network is None:
         if spec.name in provider.clusters():
             losses.require_nothing_lost(provider, spec.name)
-            _remove(provider, spec.name, console, guard)
+            _remove_remains(provider, spec.name, console, guard)
         return True, {}
-    known = record.read(there.metadata, spec.name)
-    nodes, gone = _existing(provider.nodes(spec.name))
-    ready = joined(nodes)
-    reset = find_reset(nodes, ready)
-    # A new node could match neither version. A load balancer that is only half built is no part of the settings yet.
-    may: dict[Task, bool] = {
-        "upgrade": len(ready) == known.spec.count_nodes(),
-        "add-node": known.unfinished.get("add-node") in known.spec.node_keys(),
-    }
-    require_finished(spec.name, known.unfinished, [task for task, allowed in may.items() if allowed])
-    differences = spec.differences(known.spec)
-    if differences:
+
+    stored = record.read(network.metadata, spec.name)
+    nodes, vanished_nodes = _split_off_vanished(provider.nodes(spec.name))
+    joined_nodes = find_joined(nodes)
+    reset = find_reset(nodes, joined_nodes)
+    _require_no_other_task(stored, len(joined_nodes))
+    _require_same_settings(spec, stored.spec)
+    unjoined_nodes = [node for node in nodes if node.name not in joined_nodes and node.name not in reset]
+    reset_nodes.require_no_etcd(spec.name, reset.values())
+
+    lacks_first = kubeadm_config.node_name(spec, "control-plane-1") not in joined_nodes
+    if reset or losses.was_cluster(provider, spec, nodes, joined_nodes):
+        losses.require_quorum(provider, spec, joined_nodes, reset)
+        losses.mark_cluster(joined_nodes)
+    elif lacks_first or any(node.role in ("control-plane", "etcd") for node in unjoined_nodes):
+        # A control plane that joined halfway may hold half of etcd's votes. While there is nothing to lose, a new start
+        # is safer.
+        _remove_remains(provider, spec.name, console, guard)
+        return True, {}
+
+    guard(unjoined_nodes)
+    _remove_unjoined(spec, unjoined_nodes, joined_nodes.values(), console)
+    for node in vanished_nodes:
+        node.remove()  # removes what its provider still has on record
+    losses.keep_disks(provider, spec.name, console)
+    return False, joined_nodes
+
+
+def _require_no_other_task(stored: record.ClusterRecord, joined_count: int) -> None:
+    """Raise if an interrupted command must go on before `up` may repair the cluster."""
+    harmless_tasks: list[Task] = []
+    if joined_count == stored.spec.count_nodes():  # a new node could match neither version
+        harmless_tasks.append("upgrade")
+    # A load balancer that is only half built is no part of the settings yet.
+    if stored.unfinished.get("add-node") in stored.spec.node_keys():
+        harmless_tasks.append("add-node")
+    require_finished(stored.spec.name, stored.unfinished, harmless_tasks)
+
+
+def _require_same_settings(spec: ClusterSpec, stored_spec: ClusterSpec) -> None:
+    if differences := spec.differences(stored_spec):
         raise InvalidSpec(
             f"a cluster '{spec.name}' already exists with other settings; nothing was changed",
             evidence=differences,
             todo=[
-                *_ways(spec, known.spec),
+                *_suggest_commands(spec, stored_spec),
                 "as it is: leave those flags out",
                 "or give another --name",
                 f"or remove it first: invoke down --name {spec.name}",
             ],
         )
-    unfinished = [node for node in nodes if node.name not in ready and node.name not in reset]
-    reset_nodes.require_no_etcd(spec.name, reset.values())
-    if reset or losses.was_cluster(provider, spec, nodes, ready):
-        losses.require_majority(provider, spec, ready, reset)
-        losses.mark_cluster(ready)
-    # A control plane that joined halfway may hold half of etcd's votes. While there is nothing to lose, a new start is
-    # safer.
-    elif kubeadm_config.node_name(spec, "control-plane-1") not in ready or any(
-        node.role in ("control-plane", "etcd") for node in unfinished
-    ):
-        _remove(provider, spec.name, console, guard)
-        return True, {}
-    guard(unfinished)
-    running = [node for node in ready.values() if node.role == "control-plane" and node.state() == "running"]
-    for node in unfinished:
+
+
+def _remove_unjoined(spec: ClusterSpec, nodes: Sequence[Node], joined_nodes: Iterable[Node], console: Reporter) -> None:
+    """Remove nodes whose join was interrupted, with their members of etcd."""
+    control_planes = [node for node in joined_nodes if node.role == "control-plane" and node.state() == "running"]
+    for node in nodes:
         console.say(f"{node.name} had not joined yet: creating it again")
-        if node.role == "control-plane" and spec.etcd == "stacked" and running:
+        if node.role == "control-plane" and spec.etcd == "stacked" and control_planes:
             # Remove the member while its node still runs. Without the node, etcd may have no quorum.
-            forget_member(running[0], node.address)
+            forget_member(control_planes[0], node.address)
         node.remove()
-    for node in gone:
-        node.remove()  # removes what its provider still has on record
-    losses.keep_disks(provider, spec.name, console)
-    return False, ready
 
 
-def _existing(nodes: Sequence[Node]) -> tuple[list[Node], list[Node]]:
+def _split_off_vanished(nodes: Sequence[Node]) -> tuple[list[Node], list[Node]]:
     """Split nodes into those that exist, and those that only the provider still knows: somebody else removed the VM."""
-    existing, gone = list[Node](), list[Node]()
+    existing, vanished_nodes = list[Node](), list[Node]()
     for node in nodes:
         try:
             node.state()
         except NotFound:
-            gone.append(node)
+            vanished_nodes.append(node)
         else:
             existing.append(node)
-    return existing, gone
+    return existing, vanished_nodes
 
 
-def _remove(provider: Provider, name: str, console: Reporter, guard: Guard) -> None:
-    guard(_existing(provider.nodes(name))[0])
+def _remove_remains(provider: Provider, name: str, console: Reporter, guard: Guard) -> None:
+    guard(_split_off_vanished(provider.nodes(name))[0])
     console.say(f"removing what an interrupted run left of {name}")
     provider.remove_cluster(name)
 
 
-def _ways(asked: ClusterSpec, there: ClusterSpec) -> list[str]:
+def _suggest_commands(requested_spec: ClusterSpec, stored_spec: ClusterSpec) -> list[str]:
     """Return the commands that turn the existing cluster into the requested one, if there are such commands."""
-    ways = []
+    commands = []
     for field, flag in (("workers", ""), ("control_planes", " --control-plane")):
-        if getattr(asked, field) > getattr(there, field):
-            ways.append(f"for one more, as often as needed: invoke add-node{flag} --name {there.name}")
-    wanted = asked.wanted_kubernetes().removeprefix(versions.ABOUT)
-    if wanted[0].isdigit() and versions.number(wanted) > versions.number(there.version()):
-        following = versions.next_minor(versions.minor_of(there.version()))
-        if versions.number(versions.minor_of(wanted)) > versions.number(following):
-            ways.append(f"one minor version at a time: invoke upgrade --to {following} --name {there.name}")
+        if getattr(requested_spec, field) > getattr(stored_spec, field):
+            commands.append(f"for one more, as often as needed: invoke add-node{flag} --name {stored_spec.name}")
+    version = requested_spec.wanted_kubernetes().removeprefix(versions.ABOUT)
+    if version[0].isdigit() and versions.number(version) > versions.number(stored_spec.version()):
+        next_minor = versions.next_minor(versions.minor_of(stored_spec.version()))
+        if versions.number(versions.minor_of(version)) > versions.number(next_minor):
+            commands.append(f"one minor version at a time: invoke upgrade --to {next_minor} --name {stored_spec.name}")
         else:
-            ways.append(f"for the newer version: invoke upgrade --to {wanted} --name {there.name}")
-    return ways
+            commands.append(f"for the newer version: invoke upgrade --to {version} --name {stored_spec.name}")
+    return commands
 
 
-def joined(nodes: Sequence[Node]) -> dict[str, Node]:
+def find_joined(nodes: Sequence[Node]) -> dict[str, Node]:
     """Return the nodes that are part of their cluster, by host name.
 
     A node whose join was interrupted is not, nor is a node that was reset since.
     """
-    once = [node for node in nodes if node.role == "load-balancer" or has_file(node, JOINED)]
-    return {node.name: node for node in once if not reset_nodes.was_reset(node)}
+    once_joined_nodes = [node for node in nodes if node.role == "load-balancer" or has_file(node, JOINED)]
+    return {node.name: node for node in once_joined_nodes if not reset_nodes.was_reset(node)}
 
 
-def find_reset(nodes: Sequence[Node], sound: Collection[str]) -> dict[str, Node]:
-    """Return the nodes that were reset, by host name. Those named in `sound` are not asked."""
-    others = [node for node in nodes if node.name not in sound]
-    return {node.name: node for node in others if reset_nodes.was_reset(node)}
+def find_reset(nodes: Sequence[Node], joined_names: Collection[str]) -> dict[str, Node]:
+    """Return the nodes that were reset, by host name. Those named in `joined_names` are not asked."""
+    other_nodes = [node for node in nodes if node.name not in joined_names]
+    return {node.name: node for node in other_nodes if reset_nodes.was_reset(node)}

@@ -34,7 +34,7 @@ from kubedrill.system.wait import CheckResult
 
 CA_KEY = "/etc/kubernetes/pki/etcd/ca.key"
 CERTIFICATES = ("etcd-server", "etcd-peer", "etcd-healthcheck-client")
-_PHASE = 60
+_PHASE_SECONDS = 60
 Wait = Callable[[Callable[[], Result], Callable[[Result], CheckResult]], object]
 
 
@@ -58,16 +58,16 @@ class Members:
         """Create certificates, and start all members as one cluster."""
         first, *others = self.nodes.values()
         for key in self.nodes:
-            self._describe(key)
-        _phase(first, "certs", "etcd-ca")
-        ca = _ca(first)
+            self._write_config(key)
+        _run_phase(first, "certs", "etcd-ca")
+        ca = _read_ca(first)
         for node in others:
             node.write(ca)
         with ThreadPoolExecutor(max_workers=len(self.nodes)) as pool:
-            list(pool.map(_certificates, self.nodes.values()))
-        _phase(first, "certs", "apiserver-etcd-client")
+            list(pool.map(_prepare_kubelet, self.nodes.values()))
+        _run_phase(first, "certs", "apiserver-etcd-client")
         for count, key in enumerate(self.nodes, 1):
-            self._begin(key, None if count == 1 else first, count, wait)
+            self._start_member(key, None if count == 1 else first, count, wait)
         for node in self.nodes.values():
             node.write([File(JOINED, "")])
 
@@ -83,8 +83,8 @@ class Members:
             KubedrillError: the key of etcd's CA was lost with the old node. Older versions kept it on etcd-1 alone.
             TimedOut: the other members have no majority, or the new one does not become healthy.
         """
-        node, others = self.nodes[key], [other for each, other in self.nodes.items() if each != key]
-        signer = next((other for other in others if has_file(other, CA_KEY)), None)
+        node, other_nodes = self.nodes[key], [other for other_key, other in self.nodes.items() if other_key != key]
+        signer = next((other for other in other_nodes if has_file(other, CA_KEY)), None)
         if signer is None:
             raise KubedrillError(
                 f"the key of etcd's CA was on {node.name} alone: a new member gets no certificate",
@@ -93,17 +93,17 @@ class Members:
                     f"or remove the cluster, and create it again: invoke down --name {self.spec.name}",
                 ],
             )
-        self._describe(key, replaces=True)
-        node.write(_ca(signer))
-        _certificates(node)
-        # The first control plane gets its client certificate from the first node for etcd (see `introduce`).
+        self._write_config(key, replaces=True)
+        node.write(_read_ca(signer))
+        _prepare_kubelet(node)
+        # The first control plane gets its client certificate from the first node for etcd.
         if key == next(iter(self.nodes)):
-            _phase(node, "certs", "apiserver-etcd-client")
+            _run_phase(node, "certs", "apiserver-etcd-client")
         forget_member(signer, self.addresses.node(key))
-        self._begin(key, signer, len(self.nodes), wait)
+        self._start_member(key, signer, len(self.nodes), wait)
         node.write([File(JOINED, "")])
 
-    def _describe(self, key: str, *, replaces: bool = False) -> None:
+    def _write_config(self, key: str, *, replaces: bool = False) -> None:
         """Write the configuration files of a node."""
         config = member_config(self.spec, key, self.addresses, self.machine, replaces=replaces)
         self.nodes[key].write(
@@ -114,7 +114,7 @@ class Members:
             ]
         )
 
-    def _begin(self, key: str, sponsor: Node | None, members: int, wait: Wait) -> None:
+    def _start_member(self, key: str, sponsor: Node | None, member_count: int, wait: Wait) -> None:
         """Add a member and start it, then wait until all members are healthy.
 
         Args:
@@ -123,63 +123,69 @@ class Members:
         node = self.nodes[key]
         if sponsor is not None:
             url = peer(self.addresses, key)
-            there = f"{ETCDCTL} member list | grep -qF ' {url},'"
-            add = f"{there} || {ETCDCTL} member add {node.name} --peer-urls={url}"
+            is_member = f"{ETCDCTL} member list | grep -qF ' {url},'"
+            add_member = f"{is_member} || {ETCDCTL} member add {node.name} --peer-urls={url}"
             # etcd refuses a further member ('unhealthy cluster') until the previous one has been there for some
             # seconds.
-            wait(partial(sponsor.run, ["sh", "-c", add], check=False), _done)
-        _phase(node, "etcd", "local")
+            wait(partial(sponsor.run, ["sh", "-c", add_member], check=False), _has_succeeded)
+        _run_phase(node, "etcd", "local")
         # A member takes part only once it has all earlier data. The next member has to wait for that.
         health = f"{ETCDCTL} endpoint health --cluster --command-timeout=3s"
-        ask = partial((sponsor or node).run, ["sh", "-c", health], check=False, show=False)
-        wait(ask, partial(_healthy, members))
+        read_health = partial((sponsor or node).run, ["sh", "-c", health], check=False, show=False)
+        wait(read_health, partial(_are_healthy, member_count))
 
-    def introduce(self, plane: Node) -> None:
+    def give_client_certificate(self, control_plane: Node) -> None:
         """Copy etcd's CA and a client certificate to the first control plane. Further ones get them from kubeadm."""
-        copy_client_certificate(next(iter(self.nodes.values())), plane)
+        copy_client_certificate(next(iter(self.nodes.values())), control_plane)
 
 
-def copy_client_certificate(first: Node, plane: Node) -> None:
+def copy_client_certificate(first: Node, control_plane: Node) -> None:
     """Copy etcd's CA and the client certificate from the first node for etcd to a control plane."""
     certificate, key = kubeadm_config.ETCD_CLIENT
-    plane.write(
+    control_plane.write(
         [
-            File(kubeadm_config.ETCD_CA, _read(first, kubeadm_config.ETCD_CA)),
-            File(certificate, _read(first, certificate)),
-            File(key, _read(first, key), 0o600),
+            File(kubeadm_config.ETCD_CA, _read_file(first, kubeadm_config.ETCD_CA)),
+            File(certificate, _read_file(first, certificate)),
+            File(key, _read_file(first, key), 0o600),
         ]
     )
 
 
-def _ca(node: Node) -> list[File]:
+def _read_ca(node: Node) -> list[File]:
     """Return the CA of etcd and its key, as files."""
-    return [File(kubeadm_config.ETCD_CA, _read(node, kubeadm_config.ETCD_CA)), File(CA_KEY, _read(node, CA_KEY), 0o600)]
+    return [
+        File(kubeadm_config.ETCD_CA, _read_file(node, kubeadm_config.ETCD_CA)),
+        File(CA_KEY, _read_file(node, CA_KEY), 0o600),
+    ]
 
 
-def _certificates(node: Node) -> None:
+def _prepare_kubelet(node: Node) -> None:
     """Create the node's own certificates, and start a kubelet that waits for manifests."""
     for certificate in CERTIFICATES:
-        _phase(node, "certs", certificate)
+        _run_phase(node, "certs", certificate)
     # If the directory is missing when the kubelet starts, the kubelet looks for it again only after 20 s.
     start = "mkdir -p /etc/kubernetes/manifests && systemctl daemon-reload && systemctl restart kubelet"
-    node.run(["sh", "-c", start], timeout=_PHASE)
+    node.run(["sh", "-c", start], timeout=_PHASE_SECONDS)
 
 
-def _phase(node: Node, *words: str) -> None:
-    node.run(["kubeadm", "init", "phase", *words, "--config", CONFIG], timeout=_PHASE)
+def _run_phase(node: Node, *words: str) -> None:
+    node.run(["kubeadm", "init", "phase", *words, "--config", CONFIG], timeout=_PHASE_SECONDS)
 
 
-def _read(node: Node, path: str) -> str:
+def _read_file(node: Node, path: str) -> str:
     return node.run(["cat", path], show=False).stdout
 
 
-def _done(said: Result) -> CheckResult:
-    return said.status == 0, said.output[-200:]
+def _has_succeeded(result: Result) -> CheckResult:
+    return result.status == 0, result.output[-200:]
 
 
-def _healthy(members: int, said: Result) -> CheckResult:
-    healthy = said.output.count(" is healthy")
-    return said.status == 0 and healthy == members, f"{healthy} of {members} members healthy; {said.output[-200:]}"
+def _are_healthy(member_count: int, result: Result) -> CheckResult:
+    healthy_count = result.output.count(" is healthy")
+    return (
+        result.status == 0 and healthy_count == member_count,
+        f"{healthy_count} of {member_count} members healthy; {result.output[-200:]}",
+    )
 
 
 def member_config(
@@ -190,10 +196,10 @@ def member_config(
     The first member begins alone, and each further one joins those before it. A replacement joins all others: etcd
     starts it only if its list of members is that of the cluster at this moment.
     """
-    there = spec.etcd_keys() if replaces else spec.etcd_keys()[: spec.etcd_keys().index(key) + 1]
-    members = [f"{node_name(spec, each)}={peer(addresses, each)}" for each in there]
-    joins = {"initial-cluster": ",".join(members), "initial-cluster-state": "existing"} if len(members) > 1 else {}
-    own = {"serverCertSANs": [addresses.node(key)], "peerCertSANs": [addresses.node(key)]}
+    member_keys = spec.etcd_keys() if replaces else spec.etcd_keys()[: spec.etcd_keys().index(key) + 1]
+    members = [f"{node_name(spec, member_key)}={peer(addresses, member_key)}" for member_key in member_keys]
+    join_flags = {"initial-cluster": ",".join(members), "initial-cluster-state": "existing"} if len(members) > 1 else {}
+    certificate_names = {"serverCertSANs": [addresses.node(key)], "peerCertSANs": [addresses.node(key)]}
     init = {
         "apiVersion": API,
         "kind": "InitConfiguration",
@@ -210,8 +216,8 @@ def member_config(
                 {
                     "dataDir": "/var/lib/etcd",
                     "imageTag": machine.etcd_tag,
-                    **own,
-                    "extraArgs": flags({**joins, **spec.extra_args.get("etcd", {})}),
+                    **certificate_names,
+                    "extraArgs": flags({**join_flags, **spec.extra_args.get("etcd", {})}),
                 }
             )
         },
@@ -229,11 +235,11 @@ def standalone_kubelet(spec: ClusterSpec, machine: NodeFacts) -> str:
 
     Nobody connects to this kubelet, so it listens on 127.0.0.1 alone.
     """
-    alone = {
+    standalone_settings = {
         "address": "127.0.0.1",
         "authentication": {"anonymous": {"enabled": False}, "webhook": {"enabled": False}},
         "authorization": {"mode": "AlwaysAllow"},
         "staticPodPath": "/etc/kubernetes/manifests",
         "containerRuntimeEndpoint": CRI_SOCKET,
     }
-    return to_yaml([{**kubelet_config(spec, machine), **alone}])
+    return to_yaml([{**kubelet_config(spec, machine), **standalone_settings}])

@@ -28,7 +28,7 @@ from kubedrill.system.wait import CheckResult
 T = TypeVar("T")
 
 # Seconds between two checks for crash loops during a wait.
-_CLOSER = 10
+_CRASH_CHECK_SECONDS = 10
 
 
 @dataclass(frozen=True)
@@ -52,23 +52,23 @@ def prefer_init_error(init: Future[None]) -> Iterator[None]:
 
 
 @contextlib.contextmanager
-def _logs_tell(node: Node, *parts: str) -> Iterator[None]:
-    """When a wait times out, add to the error which pod logs to read, and the last words of containers that crashed."""
+def _add_logs_to_timeout(node: Node, *components: str) -> Iterator[None]:
+    """If a wait times out, add to its error which pod logs to read, and the last lines of crashed containers."""
     try:
         yield
     except TimedOut as error:
-        logs = " and ".join(f"{node.name}/pods/kube-system_{part}-*" for part in parts)
-        said: list[str] = []
+        logs = " and ".join(f"{node.name}/pods/kube-system_{component}-*" for component in components)
+        last_words: list[str] = []
         with contextlib.suppress(KubedrillError):  # the node may be gone
-            for crash in crash_loops.seen(node):
-                said += [f"{crash.part}, started again {crash.times} times, said: {line}" for line in crash.words]
+            for crash in crash_loops.find_crashes(node):
+                last_words += [f"{crash.part}, started again {crash.times} times, said: {line}" for line in crash.words]
         raise TimedOut(
-            error.what, evidence=[*error.evidence, *said], todo=[f"read why in the logs that are kept: {logs}"]
+            error.what, evidence=[*error.evidence, *last_words], todo=[f"read why in the logs that are kept: {logs}"]
         ) from error
 
 
 @contextlib.contextmanager
-def _kept(node: Node) -> Iterator[list[File]]:
+def _write_on_error(node: Node) -> Iterator[list[File]]:
     """Yield a list of files, and write them to the node if an error occurs. After a success, the caller writes them."""
     files: list[File] = []
     try:
@@ -87,149 +87,162 @@ class FirstControlPlane:
         parts: what the nodes are made of. The list may lack the provisioner of volumes.
     """
 
-    up: BringUpContext
+    context: BringUpContext
     flannel_image: str
     api_host: str
     api_port: int
     proxy: str = ""
     parts: Parts = ()
 
-    def begin(self, leader: Node, begun: threading.Event, balancer: Node | None) -> StartingCluster:
+    def begin(self, leader: Node, kubelet_started: threading.Event, balancer: Node | None) -> StartingCluster:
         """Start `kubeadm init`. Return once the API server answers and flannel is applied.
 
         Args:
-            begun: set once the node's kubelet runs, unless nodes are slow.
+            kubelet_started: set once the node's kubelet runs, unless nodes are slow.
         """
-        answers: Future[tuple[Kube, str]] = Future()
+        api_and_ca: Future[tuple[Kube, str]] = Future()
         # The pool of `up` would let many booting nodes go first.
-        own = ThreadPoolExecutor(max_workers=3, thread_name_prefix="init")
-        init = own.submit(self._init, leader, answers, own, begun, balancer)
+        pool = ThreadPoolExecutor(max_workers=3, thread_name_prefix="init")
+        init = pool.submit(self._run_init, leader, api_and_ca, pool, kubelet_started, balancer)
 
-        def ended(done: Future[None]) -> None:
-            own.shutdown(wait=False)
+        def pass_on_failure(ended_init: Future[None]) -> None:
+            pool.shutdown(wait=False)
             # If `kubeadm init` has failed, nothing needs to wait for the API any longer.
-            if error := done.exception():
-                self.up.failed.set()
-                if not answers.done():
-                    answers.set_exception(error)
+            if error := ended_init.exception():
+                self.context.failed.set()
+                if not api_and_ca.done():
+                    api_and_ca.set_exception(error)
 
-        init.add_done_callback(ended)
+        init.add_done_callback(pass_on_failure)
         with prefer_init_error(init):
-            api, ca = answers.result()
-            if self.up.spec.network == "flannel":
-                self._flannel(leader)
+            api, ca = api_and_ca.result()
+            if self.context.spec.network == "flannel":
+                self._apply_flannel(leader)
             return StartingCluster(init, api, ca)
 
-    def api_answers(self, leader: Node, path: str, *without: str) -> tuple[Kube, str]:
-        """Wait until the API is ready. Return a client for it, and the cluster's CA."""
-        api, ca = self._api(leader, path)
-        self.is_ready(leader, api, *without)
+    def await_api(self, leader: Node, path: str, *ignored_checks: str) -> tuple[Kube, str]:
+        """Wait until the API is ready. Return a client with the kubeconfig at `path`, and the cluster's CA."""
+        api, ca = self._connect(leader, path)
+        self.await_ready_api(leader, api, *ignored_checks)
         return api, ca
 
-    def _api(self, leader: Node, path: str) -> tuple[Kube, str]:
-        text = self.up.wait(
+    def _connect(self, leader: Node, path: str) -> tuple[Kube, str]:
+        """Wait until kubeadm has written a kubeconfig. Return a client that uses it, and the cluster's CA."""
+        text = self.context.wait(
             lambda: leader.run(["cat", path], check=False, show=False),
             lambda result: (result.status == 0, f"{path} is not there yet"),
             within=API,
             every=0.2,
             what=f"kubeadm on {leader.name}",
         ).stdout
-        name = self.up.spec.name
+        name = self.context.spec.name
         standalone = kubeconfig.standalone(name, text, f"https://{self.api_host}:{self.api_port}", self.proxy)
-        return Kube(standalone, timeout=self.up.limit(5)), kubeconfig.authority(name, text)
+        return Kube(standalone, timeout=self.context.limit(5)), kubeconfig.authority(name, text)
 
-    def is_ready(self, leader: Node, api: Kube, *without: str, every: float = 0.1) -> None:
+    def await_ready_api(self, leader: Node, api: Kube, *ignored_checks: str, every: float = 0.1) -> None:
         """Wait until the API server reports that it is ready."""
-        with _logs_tell(leader, "kube-apiserver", "etcd"):
-            self._wait(
+        with _add_logs_to_timeout(leader, "kube-apiserver", "etcd"):
+            self._wait_unless_crashing(
                 leader,
-                lambda: api.readyz(*without),
-                lambda answer: (answer == "ok", answer),
+                lambda: api.readyz(*ignored_checks),
+                lambda response: (response == "ok", response),
                 every=every,
                 what=f"the API of {leader.name}",
                 transient=(client.ApiUnavailable,),
             )
 
-    def _init(
+    def _run_init(
         self,
         node: Node,
-        answers: Future[tuple[Kube, str]],
+        api_and_ca: Future[tuple[Kube, str]],
         pool: Executor,
-        begun: threading.Event,
+        kubelet_started: threading.Event,
         balancer: Node | None,
     ) -> None:
-        slow = self.up.slow()
-        config = kubeadm_config.init_config(self.up.spec, self.up.addresses, self.up.machine(), self.up.keys)
-        patches = [
-            File(f"{kubeadm_config.PATCHES}/{name}", text)
-            for name, text in kubeadm_config.patches_of(self.up.spec, node.address, slow).items()
-        ]
-        closed = node_specs.closed_services(self.up.spec)
-        node.write([File(kubeadm_config.INIT_CONFIG, config, 0o600), closed, *patches])
-        self.up.console.wrote(node.name, kubeadm_config.INIT_CONFIG, config)
-        user_settings.validate(self.up, node)
-        if slow > 1:
-            self._one_after_another(node, answers)
+        """Write kubeadm's configuration, and run all of `kubeadm init`. Set `api_and_ca` once the API responds."""
+        config = kubeadm_config.init_config(
+            self.context.spec, self.context.addresses, self.context.read_node_facts(), self.context.secrets
+        )
+        patches = self.context.list_patches(node)
+        service_rules = node_specs.closed_services(self.context.spec)
+        node.write([File(kubeadm_config.INIT_CONFIG, config, 0o600), service_rules, *patches])
+        self.context.console.wrote(node.name, kubeadm_config.INIT_CONFIG, config)
+        user_settings.validate(self.context, node)
+        if self.context.has_slow_nodes():
+            self._run_phases_in_turn(node, api_and_ca)
         else:
-            self._at_once(node, answers, pool, begun, balancer)
+            self._run_phases_at_once(node, api_and_ca, pool, kubelet_started, balancer)
 
-    def _one_after_another(self, node: Node, answers: Future[tuple[Kube, str]]) -> None:
-        with self.up.step(f"{node.name}: kubeadm init: etcd and API server"):
-            self.up.run_kubeadm(node, init_phases.BEGIN, part="-begin")
-            answers.set_result(self.api_answers(node, init_phases.SUPER_ADMIN_CONF))
-        with self.up.step(f"{node.name}: kubeadm init"):
-            dns = not init_phases.dns_later(self.up.spec)
-            upload = ["--upload-certs"] if self.up.spec.control_planes > 1 else []
-            self.up.run_kubeadm(node, [*init_phases.afterwards(dns=dns), *upload], done=[File(JOINED, "")])
+    def _run_phases_in_turn(self, node: Node, api_and_ca: Future[tuple[Kube, str]]) -> None:
+        """Run `kubeadm init` on a slow node: first etcd and the API server alone, then all other phases."""
+        with self.context.step(f"{node.name}: kubeadm init: etcd and API server"):
+            self.context.run_kubeadm(node, init_phases.BEGIN, part="-begin")
+            api_and_ca.set_result(self.await_api(node, init_phases.SUPER_ADMIN_CONF))
+        with self.context.step(f"{node.name}: kubeadm init"):
+            has_dns = not init_phases.is_dns_delayed(self.context.spec)
+            upload_flags = ["--upload-certs"] if self.context.spec.control_planes > 1 else []
+            self.context.run_kubeadm(
+                node, [*init_phases.remaining_phases(dns=has_dns), *upload_flags], files_on_success=[File(JOINED, "")]
+            )
 
-    def _at_once(
+    def _run_phases_at_once(
         self,
         node: Node,
-        answers: Future[tuple[Kube, str]],
+        api_and_ca: Future[tuple[Kube, str]],
         pool: Executor,
-        begun: threading.Event,
+        kubelet_started: threading.Event,
         balancer: Node | None,
     ) -> None:
-        def run(argv: list[str], part: str) -> None:
-            self.up.run_kubeadm(node, argv, name="kubeadm-init", part=part, kept=printed)
+        """Run `kubeadm init` in parts that overlap, each as soon as what it needs is there."""
 
-        with self.up.step(f"{node.name}: kubeadm init"), _kept(node) as printed:
-            run(init_phases.BEGIN, "-begin")
-            begun.set()
+        def run_part(argv: list[str], part: str) -> None:
+            self.context.run_kubeadm(node, argv, name="kubeadm-init", part=part, unwritten_logs=logs)
+
+        with self.context.step(f"{node.name}: kubeadm init"), _write_on_error(node) as logs:
+            # etcd and the API server start alone.
+            run_part(init_phases.BEGIN, "-begin")
+            kubelet_started.set()
             if balancer is not None:
                 balancer.run(loadbalancer.trust(node.name))
-            run(init_phases.HOLD, "-controllers")
-            self._has_started(node)
-            run(init_phases.FINALIZE, "-kubelet")
-            api, ca = self._api(node, init_phases.SUPER_ADMIN_CONF)
-            self._has_namespace(node, api)
-            controllers = pool.submit(self._let_controllers_go, node, api)
-            self.is_ready(node, api, client.ROLES, client.PRIORITIES)
-            answers.set_result((api, ca))
-            other_planes = self.up.spec.control_planes > 1
-            early = init_phases.meanwhile(other_planes=other_planes, dns=not init_phases.dns_later(self.up.spec))
-            meanwhile = pool.submit(run, early, "-meanwhile")
-            controllers.result()
-            meanwhile.result()
-            self.controllers_work(node, api)
+            run_part(init_phases.HOLD, "-controllers")
+            self._await_static_pods(node)
+            run_part(init_phases.FINALIZE, "-kubelet")
+            api, ca = self._connect(node, init_phases.SUPER_ADMIN_CONF)
+            self._await_system_namespace(node, api)
+
+            # The API server serves, but is not ready yet.
+            controllers_start = pool.submit(self._start_controllers, node, api)
+            self.await_ready_api(node, api, client.ROLES, client.PRIORITIES)
+            api_and_ca.set_result((api, ca))
+
+            # Other threads use the API from here on.
+            has_further_control_planes = self.context.spec.control_planes > 1
+            api_phases = init_phases.api_phases(
+                has_further_control_planes=has_further_control_planes,
+                dns=not init_phases.is_dns_delayed(self.context.spec),
+            )
+            api_phases_run = pool.submit(run_part, api_phases, "-meanwhile")
+            controllers_start.result()
+            api_phases_run.result()
+            self.await_controllers(node, api)
             if balancer is not None:
                 balancer.run(loadbalancer.check(node.name))
-            last = init_phases.at_last(other_planes=other_planes)
-            self.up.run_kubeadm(node, last, done=[*printed, File(JOINED, "")])
+            last_phases = init_phases.last_phases(has_further_control_planes=has_further_control_planes)
+            self.context.run_kubeadm(node, last_phases, files_on_success=[*logs, File(JOINED, "")])
 
-    def controllers_work(self, leader: Node, api: Kube) -> None:
+    def await_controllers(self, leader: Node, api: Kube) -> None:
         """Wait until the controller manager works. The sign is the CA that it publishes for pods."""
-        with _logs_tell(leader, "kube-controller-manager"):
-            self._wait(
+        with _add_logs_to_timeout(leader, "kube-controller-manager"):
+            self._wait_unless_crashing(
                 leader,
                 lambda: api.has_config_map("default", "kube-root-ca.crt"),
-                lambda found: (found, "the CA for pods is not published yet"),
+                lambda is_published: (is_published, "the CA for pods is not published yet"),
                 every=0.1,
                 what=f"the controller manager on {leader.name}",
                 transient=(client.ApiUnavailable,),
             )
 
-    def _wait(
+    def _wait_unless_crashing(
         self,
         node: Node,
         read: Callable[[], T],
@@ -244,69 +257,74 @@ class FirstControlPlane:
         On slow nodes, a pod may end a few times and still succeed (see init_phases). Crash loops are ignored in an
         existing cluster, whose pods have ended with each restart of the cluster.
         """
-        fresh, reads = not self.up.joined(node), itertools.count(1)
-        times = crash_loops.TIMES if self.up.slow() == 1 else crash_loops.SLOW_TIMES
+        is_new_node, read_numbers = not self.context.has_joined(node), itertools.count(1)
+        restart_limit = crash_loops.TIMES if not self.context.has_slow_nodes() else crash_loops.SLOW_TIMES
 
-        def read_on() -> T:
-            if fresh and next(reads) % max(1, round(_CLOSER / every)) == 0:
-                crash_loops.require_no_crash_loop(node, times)
+        def read_unless_crashing() -> T:
+            if is_new_node and next(read_numbers) % max(1, round(_CRASH_CHECK_SECONDS / every)) == 0:
+                crash_loops.require_no_crash_loop(node, restart_limit)
             return read()
 
-        return self.up.wait(read_on, check, within=API, every=every, what=what, transient=transient)
+        return self.context.wait(read_unless_crashing, check, within=API, every=every, what=what, transient=transient)
 
-    def _has_started(self, node: Node) -> None:
+    def _await_static_pods(self, node: Node) -> None:
         """Wait until the first static pods run: the API server, and etcd unless it is external."""
-        pods = 1 if self.up.spec.etcd == "external" else 2
-        with _logs_tell(node, "kube-apiserver", "etcd"):
-            self._wait(
+        pod_count = 1 if self.context.spec.etcd == "external" else 2
+        with _add_logs_to_timeout(node, "kube-apiserver", "etcd"):
+            self._wait_unless_crashing(
                 node,
                 lambda: node.run(init_phases.STARTED, show=False, check=False),
-                lambda found: (len(found.stdout.split()) == pods, f"of {pods} there run: {found.output or 'none'}"),
+                lambda result: (
+                    len(result.stdout.split()) == pod_count,
+                    f"of {pod_count} there run: {result.output or 'none'}",
+                ),
                 every=0.4,
                 what=f"etcd and the API server on {node.name}",
             )
 
-    def _has_namespace(self, node: Node, api: Kube) -> None:
+    def _await_system_namespace(self, node: Node, api: Kube) -> None:
         """Wait until the API server has created the namespace kube-system, which it does as soon as it serves.
 
         Meanwhile, create the priority classes of the API server, unless the user has changed what it creates.
         """
-        usual = init_phases.makes_usual_roles(self.up.spec)
-        classes = list(init_phases.PRIORITY_CLASSES) if usual else []
+        has_usual_roles = init_phases.makes_usual_roles(self.context.spec)
+        missing_classes = list(init_phases.PRIORITY_CLASSES) if has_usual_roles else []
 
-        def come() -> bool:
-            while classes:
-                api.make_priority_class(classes[0])
-                del classes[0]
+        def has_namespace() -> bool:
+            while missing_classes:
+                api.make_priority_class(missing_classes[0])
+                del missing_classes[0]
             return api.has_namespace("kube-system")
 
-        with _logs_tell(node, "kube-apiserver", "etcd"):
-            self._wait(
+        with _add_logs_to_timeout(node, "kube-apiserver", "etcd"):
+            self._wait_unless_crashing(
                 node,
-                come,
-                lambda yes: (yes, "no namespace kube-system yet"),
+                has_namespace,
+                lambda is_done: (is_done, "no namespace kube-system yet"),
                 every=0.05,
                 what=f"the API of {node.name}",
                 transient=(client.ApiUnavailable,),
             )
 
-    def _let_controllers_go(self, node: Node, api: Kube) -> None:
+    def _start_controllers(self, node: Node, api: Kube) -> None:
         """Start the controllers once their RBAC roles exist and the API server no longer makes them wait."""
-        if init_phases.makes_usual_roles(self.up.spec):
-            early = node.run([*init_phases.BOOTSTRAP, "true"], check=False)
-            if early.status == 0:
+        if init_phases.makes_usual_roles(self.context.spec):
+            result = node.run([*init_phases.BOOTSTRAP, "true"], check=False)
+            if result.status == 0:
                 # The API server has yet to check its roles. It is done, and healthy, before the controllers' pods have
                 # started.
-                self.is_ready(node, api, client.ROLES, every=0.05)
+                self.await_ready_api(node, api, client.ROLES, every=0.05)
                 node.run(init_phases.START_CONTROLLERS)
                 return
-            if early.status != init_phases.NO_LIST and not self.up.failed.is_set():
-                said = " ".join(early.output.split())
-                self.up.console.say(f"{node.name}: roles are left to its API server, a second later ({said[-200:]})")
-        with _logs_tell(node, "kube-apiserver", "etcd"):
-            self.up.wait(
+            if result.status != init_phases.NO_LIST and not self.context.failed.is_set():
+                output = " ".join(result.output.split())
+                self.context.console.say(
+                    f"{node.name}: roles are left to its API server, a second later ({output[-200:]})"
+                )
+        with _add_logs_to_timeout(node, "kube-apiserver", "etcd"):
+            self.context.wait(
                 lambda: api.has_cluster_role(init_phases.MARKER_ROLE),
-                lambda yes: (yes, "still waiting"),
+                lambda is_done: (is_done, "still waiting"),
                 within=API,
                 every=0.1,
                 what=f"the roles of the API server on {node.name}",
@@ -314,19 +332,21 @@ class FirstControlPlane:
             )
         node.run(init_phases.START_CONTROLLERS)
 
-    def _flannel(self, leader: Node) -> None:
+    def _apply_flannel(self, leader: Node) -> None:
         """Apply flannel, which need not wait for the end of `kubeadm init`.
 
         The provisioner of volumes is applied with it: another kubectl after `up` would delay the first application.
         """
-        manifest = network.flannel_manifest(self.up.spec, self.flannel_image, self.up.addresses.endpoint(self.up.spec))
+        manifest = network.flannel_manifest(
+            self.context.spec, self.flannel_image, self.context.addresses.endpoint(self.context.spec)
+        )
         if find(self.parts, VOLUMES):
             manifest += f"---\n{volumes_manifest(*essentials.volumes_images(self.parts))}"
         # The manifest is our own, so kubectl need not validate it. For that, the API server would have to describe all
         # resources that it knows: a third of a second of a core, when cores are scarcest.
         command = ["kubectl", "--kubeconfig", init_phases.SUPER_ADMIN_CONF, "apply", "--validate=false", "-f", "-"]
-        with self.up.step("flannel applied"):
+        with self.context.step("flannel applied"):
             # On slow nodes, etcd may be too busy for some of the objects.
             retry.retry_until_answered(
-                lambda: leader.run(command, stdin=manifest), patience=speed.patience(self.up.slow())
+                lambda: leader.run(command, stdin=manifest), patience=speed.patience(self.context.slowdown())
             )

@@ -27,26 +27,17 @@ class FlannelRestarts:
 
     leader: Node
     patience: float = 1
-    _since: dict[str, float] = field(default_factory=dict)
+    _stuck_since: dict[str, float] = field(default_factory=dict)
 
-    def look(self, nodes: Sequence[NodeSnapshot], pods: Sequence[PodSnapshot] = ()) -> None:
+    def restart_where_stuck(self, nodes: Sequence[NodeSnapshot], pods: Sequence[PodSnapshot] = ()) -> None:
         """Restart flannel where it is stuck. Called with each new state of the nodes and of flannel's pods."""
         now = time.monotonic()
-        unready = {pod.node for pod in pods if not pod.ready}
+        nodes_with_unready_pod = {pod.node for pod in pods if not pod.ready}
         for node in nodes:
-            if not node.ready or (node.routed and node.name not in unready):
-                self._since.pop(node.name, None)
-            elif now - self._since.setdefault(node.name, now) > _STUCK * self.patience:
+            if not node.ready or (node.routed and node.name not in nodes_with_unready_pod):
+                self._stuck_since.pop(node.name, None)
+            elif now - self._stuck_since.setdefault(node.name, now) > _STUCK * self.patience:
                 # The new pod may meet the same busy API server. It gets twice the time, and is then restarted, too.
-                self._since[node.name] = now + _STUCK * self.patience
-                self.leader.run(
-                    [
-                        "kubectl",
-                        "--namespace",
-                        FLANNEL_NAMESPACE,
-                        "delete",
-                        "pod",
-                        "--wait=false",
-                        f"--field-selector=spec.nodeName={node.name}",
-                    ]
-                )
+                self._stuck_since[node.name] = now + _STUCK * self.patience
+                delete = ["kubectl", "--namespace", FLANNEL_NAMESPACE, "delete", "pod", "--wait=false"]
+                self.leader.run([*delete, f"--field-selector=spec.nodeName={node.name}"])

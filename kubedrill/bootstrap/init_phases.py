@@ -42,24 +42,24 @@ _FIRST = ("preflight", "certs", "kubeconfig", "etcd", "control-plane/apiserver",
 SUPER_ADMIN_CONF = "/etc/kubernetes/super-admin.conf"
 
 
-def part(*phases: str) -> list[str]:
+def only_phases(*phases: str) -> list[str]:
     """Return the command that runs only these phases of `kubeadm init`."""
-    left_out = [phase for phase in PHASES if phase not in phases]
-    return ["kubeadm", "init", "--config", INIT_CONFIG, f"--skip-phases={','.join(left_out)}"]
+    skipped_phases = [phase for phase in PHASES if phase not in phases]
+    return ["kubeadm", "init", "--config", INIT_CONFIG, f"--skip-phases={','.join(skipped_phases)}"]
 
 
-def _alone(*phase: str) -> list[str]:
+def _single_phase(*phase: str) -> list[str]:
     """Return the command for a single phase. It works before the API server has created its roles."""
     return ["kubeadm", "init", "phase", *phase, "--config", INIT_CONFIG, "--kubeconfig", SUPER_ADMIN_CONF]
 
 
-def at_once(commands: Sequence[Sequence[str]]) -> list[str]:
+def in_parallel(commands: Sequence[Sequence[str]]) -> list[str]:
     """Return one command that runs several commands at the same time."""
     return ["kubedrill-at-once", *map(shlex.join, commands)]
 
 
 # etcd and the API server start alone: clients that wait for the API would take processor time from them.
-BEGIN = part(*_FIRST)
+BEGIN = only_phases(*_FIRST)
 # All phases that BEGIN leaves out. Slow nodes run them in one command, because they have no processor time for several.
 #
 # The API server ends itself if it has not checked all addresses of Services within a minute after it began to serve
@@ -78,14 +78,14 @@ HOLD = [
     "--mount",
     "sh",
     "-c",
-    f"mkdir -p {HELD} && mount --bind {HELD} {MANIFESTS} && exec {shlex.join(part(*_CONTROLLERS))}",
+    f"mkdir -p {HELD} && mount --bind {HELD} {MANIFESTS} && exec {shlex.join(only_phases(*_CONTROLLERS))}",
 ]
 # The phase kubelet-finalize lets the first kubelet read its certificate from a file that the kubelet renews, and
 # restarts the kubelet for this. kubeadm does so near its end, while the node's first pods wait. It can be done earlier:
 # the kubelet writes that file at its first start. And once STARTED prints an ID for each static pod, the kubelet has
 # nothing to do until the API serves.
 STARTED = ["crictl", "ps", "--quiet", "--state", "running", "--name", "^(etcd|kube-apiserver)$"]
-FINALIZE = part("kubelet-finalize")
+FINALIZE = only_phases("kubelet-finalize")
 # The API server begins to create its own objects a second after it serves, and takes another second. This command
 # creates the same objects at once.
 BOOTSTRAP = ["kubedrill-bootstrap-objects"]
@@ -125,7 +125,7 @@ _DNS = "addon/coredns"
 _MARK = "mark-control-plane"
 
 
-def dns_later(spec: ClusterSpec) -> bool:
+def is_dns_delayed(spec: ClusterSpec) -> bool:
     """Return whether CoreDNS is installed only once there are workers to run it.
 
     If CoreDNS came earlier, all its pods would run on the first control plane, although a cluster with several, or
@@ -143,39 +143,39 @@ def makes_usual_roles(spec: ClusterSpec) -> bool:
     return not spec.feature_gates and not _OTHER_ROLES & set(spec.extra_args.get("apiserver", {}))
 
 
-def afterwards(*, dns: bool) -> list[str]:
+def remaining_phases(*, dns: bool) -> list[str]:
     """Return the command for all phases that BEGIN leaves out."""
-    return part(*(phase for phase in _AFTERWARDS if dns or phase != _DNS))
+    return only_phases(*(phase for phase in _AFTERWARDS if dns or phase != _DNS))
 
 
-def at_last(*, other_planes: bool) -> list[str]:
+def last_phases(*, has_further_control_planes: bool) -> list[str]:
     """Return the command for the last phases. They start once the controllers work, to leave them the processor."""
-    return part("wait-control-plane", *([] if other_planes else [_MARK]))
+    return only_phases("wait-control-plane", *([] if has_further_control_planes else [_MARK]))
 
 
-def meanwhile(*, other_planes: bool, dns: bool) -> list[str]:
+def api_phases(*, has_further_control_planes: bool, dns: bool) -> list[str]:
     """Return the command for the phases that need an API server, but not its controllers.
 
     Args:
-        other_planes: whether other control planes will join. They need the certificates, and admin.conf with its role.
+        has_further_control_planes: these need the certificates, and admin.conf with its role.
     """
     # The tokens come last, because they tell other nodes that they may join.
-    upload, tokens = _alone("upload-config", "all"), _alone("bootstrap-token")
-    certificates = [[*_alone("upload-certs"), "--upload-certs"]] if other_planes else []
-    return at_once(
+    upload, tokens = _single_phase("upload-config", "all"), _single_phase("bootstrap-token")
+    certificates = [[*_single_phase("upload-certs"), "--upload-certs"]] if has_further_control_planes else []
+    return in_parallel(
         [
             ["sh", "-c", " && ".join(map(shlex.join, [upload, *certificates, tokens]))],
-            _alone("addon", "all" if dns else "kube-proxy"),
-            *([part(_MARK)] if other_planes else []),
+            _single_phase("addon", "all" if dns else "kube-proxy"),
+            *([only_phases(_MARK)] if has_further_control_planes else []),
         ]
     )
 
 
 def mark() -> list[str]:
     """Return the command that gives the first control plane its taints, once its kubelet has registered."""
-    return part(_MARK)
+    return only_phases(_MARK)
 
 
 def coredns() -> list[str]:
     """Return the command that installs CoreDNS alone, for clusters that get it later."""
-    return _alone("addon", "coredns")
+    return _single_phase("addon", "coredns")

@@ -26,20 +26,20 @@ PHASES = (
 # All phases, for a worker. The phases for control planes do nothing there.
 WHOLE = ["kubeadm", "join", "--config", JOIN_CONFIG]
 # If the first file exists, a worker's kubelet gets its certificate before it starts. If the second one exists, the
-# kubelet waits for TURN before it asks for the certificate. The kubelet's unit runs kubedrill-certificate, which reads
-# both.
+# kubelet waits for RELEASE_KUBELET before it asks for the certificate. The kubelet's unit runs kubedrill-certificate,
+# which reads both.
 CERTIFICATE_FIRST, HELD = "/var/lib/kubedrill/certificate-first", "/var/lib/kubedrill/held"
 # A pipe that is opened for reading and writing does not block. When it is closed, its reader in the node sees the end.
-TURN = ["sh", "-c", f"exec 3<>/run/kubedrill-turn && rm /run/kubedrill-turn {HELD}"]
+RELEASE_KUBELET = ["sh", "-c", f"exec 3<>/run/kubedrill-turn && rm /run/kubedrill-turn {HELD}"]
 
 
-def part(*phases: str) -> list[str]:
+def only_phases(*phases: str) -> list[str]:
     """Return the command that runs only these phases of `kubeadm join`."""
     return [*WHOLE, f"--skip-phases={','.join(phase for phase in PHASES if phase not in phases)}"]
 
 
 # All control planes may run these phases at the same time.
-AT_ONCE = part(
+AT_ONCE = only_phases(
     "preflight",
     "control-plane-prepare/download-certs",
     "control-plane-prepare/certs",
@@ -49,8 +49,8 @@ AT_ONCE = part(
 )
 # Control planes run this phase one after another, unless etcd knows all of their members before. With external etcd,
 # the phase does nothing.
-ETCD = part("etcd-join")
+ETCD = only_phases("etcd-join")
 # These phases need the API server, which needs its member of etcd.
-AT_LAST = part(
+AT_LAST = only_phases(
     "control-plane-prepare/control-plane", "kubelet-wait-bootstrap", "control-plane-join", "wait-control-plane"
 )

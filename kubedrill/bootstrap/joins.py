@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import threading
+from collections.abc import Mapping
 from concurrent.futures import Future, ThreadPoolExecutor
 
 from kubedrill.bootstrap import deleted_nodes, join_phases, kubeadm_config, node_specs, reset_nodes
@@ -20,121 +21,109 @@ from kubedrill.system.wait import CheckResult
 class Joins:
     """The steps by which nodes join a cluster during one bring-up."""
 
-    def __init__(self, up: BringUpContext) -> None:
-        self._up = up
+    def __init__(self, context: BringUpContext) -> None:
+        self._context = context
 
-    def worker(self, made: Future[Node], key: str, discovery: str, turn: threading.Event) -> None:
-        """Join a worker.
+    def join_worker(self, boot: Future[Node], key: str, discovery: str, api_ready: threading.Event) -> None:
+        """Join a worker once it has booted, unless it has joined before.
 
         Args:
-            turn: set once the API is ready. Only the kubelet's request for a certificate waits for this event.
+            api_ready: only the kubelet's request for a certificate waits for this event.
         """
-        node = made.result()
-        if self._up.joined(node):
+        node = boot.result()
+        if self._context.has_joined(node):
             return
         # A kubelet that gets its certificate first is started once more. On slow nodes this takes more time than it
         # saves.
-        first = [join_phases.CERTIFICATE_FIRST] if self._up.slow() == 1 else []
-        held = [join_phases.HELD] if first and not turn.is_set() else []
-        self._describe(node, key, discovery, *first, *held)
-        if held:
-            self._held(node, turn)
+        markers = [] if self._context.has_slow_nodes() else [join_phases.CERTIFICATE_FIRST]
+        if markers and not api_ready.is_set():
+            self._write_join_config(node, key, discovery, *markers, join_phases.HELD)
+            self._join_with_held_kubelet(node, api_ready)
         else:
-            self._finish(node, join_phases.WHOLE)
+            self._write_join_config(node, key, discovery, *markers)
+            self._run_last_phases(node, join_phases.WHOLE)
 
-    def _held(self, node: Node, turn: threading.Event) -> None:
-        own = ThreadPoolExecutor(max_workers=1, thread_name_prefix="up_held")
-        join = own.submit(self._finish, node, join_phases.WHOLE)
-        own.shutdown(wait=False)
+    def join_control_planes(
+        self, leader: Node, boots: Mapping[str, Future[Node]], discovery: str, second_member_joined: threading.Event
+    ) -> None:
+        """Join further control planes. Their members of etcd follow one another, and everything else runs at once."""
+        # The pool of `up` would let many joining workers go first.
+        pool = ThreadPoolExecutor(max_workers=4 * len(boots), thread_name_prefix="up_planes")
+        work: list[Future[None]] = []
         try:
-            self._up.wait(
-                lambda: turn.is_set() or join.done(),
-                lambda yes: (yes, "still waiting"),
-                within=API,
-                every=0.05,
-                what="an API server that reports ready",
-            )
+            preparations = {
+                key: pool.submit(self.prepare_control_plane, boot, key, discovery) for key, boot in boots.items()
+            }
+            for key, boot in boots.items():
+                node = boot.result()
+                preparations[key].result()
+                if self._context.spec.etcd == "stacked":
+                    member_start = pool.submit(self.start_etcd_member, node)
+                    work.append(member_start)
+                    self.await_etcd_vote(leader, node, member_start)
+                last_phases = pool.submit(self.finish_control_plane, node)
+                work += [last_phases, pool.submit(self.wake_kubelet, node, last_phases)]
+                second_member_joined.set()
+            for future in work:
+                future.result()
         finally:
-            # This is needed after an error, too: nothing else would end the wait in the node.
-            node.run(join_phases.TURN, check=False)
-        join.result()
+            pool.shutdown(wait=False, cancel_futures=True)
 
-    def prepare(self, made: Future[Node], key: str, discovery: str) -> None:
+    def prepare_control_plane(self, boot: Future[Node], key: str, discovery: str) -> None:
         """Run the first phases of `kubeadm join`, which all control planes can do at once.
 
         These phases check the node, create its certificates and start its kubelet.
         """
-        node = made.result()
-        if self._up.joined(node):
+        node = boot.result()
+        if self._context.has_joined(node):
             return
-        self._describe(node, key, discovery)
-        if node.name in self._up.reset:
+        self._write_join_config(node, key, discovery)
+        if node.name in self._context.reset:
             # If something of the user's is in the way, such as data of etcd, the node stays.
-            with self._up.step(f"{node.name}: kubeadm join: nothing is in the way"):
-                self._up.run_kubeadm(node, join_phases.part("preflight"), part="-preflight")
+            with self._context.step(f"{node.name}: kubeadm join: nothing is in the way"):
+                self._context.run_kubeadm(node, join_phases.only_phases("preflight"), part="-preflight")
             reset_nodes.mark_unfinished(node)
-        with self._up.step(f"{node.name}: kubeadm join: checks, certificates, kubelet"):
-            self._up.run_kubeadm(node, join_phases.AT_ONCE, part="-begin")
+        with self._context.step(f"{node.name}: kubeadm join: checks, certificates, kubelet"):
+            self._context.run_kubeadm(node, join_phases.AT_ONCE, part="-begin")
 
-    def member(self, node: Node) -> None:
+    def start_etcd_member(self, node: Node) -> None:
         """Start the member of etcd on a joining control plane."""
-        if not self._up.joined(node):
-            with self._up.step(f"{node.name}: kubeadm join: its etcd member"):
-                self._up.run_kubeadm(node, join_phases.ETCD, part="-etcd")
+        if not self._context.has_joined(node):
+            with self._context.step(f"{node.name}: kubeadm join: its etcd member"):
+                self._context.run_kubeadm(node, join_phases.ETCD, part="-etcd")
 
-    def plane(self, node: Node) -> None:
-        """Run the last phases of `kubeadm join` on a control plane, from its API server on."""
-        if not self._up.joined(node):
-            self._finish(node, join_phases.AT_LAST)
-
-    def _finish(self, node: Node, argv: list[str]) -> None:
-        with self._up.step(f"{node.name}: kubeadm join"):
-            self._up.run_kubeadm(node, argv, done=[File(JOINED, "")])
-
-    def _describe(self, node: Node, key: str, discovery: str, *marks: str) -> None:
-        config = kubeadm_config.join_config(self._up.spec, key, self._up.addresses, self._up.machine(), self._up.keys)
-        files = [File(kubeadm_config.JOIN_CONFIG, config, 0o600), File(kubeadm_config.DISCOVERY_FILE, discovery, 0o600)]
-        files += [node_specs.closed_services(self._up.spec), *(File(mark, "") for mark in marks)]
-        if key.startswith("control-plane"):
-            files += [
-                File(f"{kubeadm_config.PATCHES}/{name}", text)
-                for name, text in kubeadm_config.patches_of(self._up.spec, node.address, self._up.slow()).items()
-            ]
-        if node.name in self._up.reset and self._up.spec.network == "flannel":
-            node.run(["sh", "-c", deleted_nodes.FORGET_SUBNET])
-        node.write(files)
-        self._up.console.wrote(node.name, kubeadm_config.JOIN_CONFIG, config)
-
-    def until_it_votes(self, leader: Node, node: Node, join: Future[None]) -> None:
+    def await_etcd_vote(self, leader: Node, node: Node, join: Future[None]) -> None:
         """Wait until a new member of etcd votes. Only then may the next member join.
 
         Other nodes need not wait for the rest of this node's join. If etcd logs its successes, the log of the new
         member is read, which costs less than etcdctl.
         """
-        if node.name in self._up.existing:
+        if self._context.has_joined(node):
             return
-        talks = self._talks()
-        asked, command = (node, etcd.LOG) if talks else (leader, etcd.LIST)
+        has_own_log_level = "log-level" in self._context.spec.extra_args.get("etcd", {})
+        logs_successes = not self._context.has_slow_nodes() and not has_own_log_level
+        source, command = (node, etcd.LOG) if logs_successes else (leader, etcd.LIST)
 
-        def check(result: Result) -> CheckResult:
+        def check_vote(result: Result) -> CheckResult:
             if join.done():
                 join.result()
                 return True, f"{node.name} has joined"
-            votes = etcd.votes(result.stdout) if talks else etcd.started(result.stdout, node.name)
-            return votes, f"etcd says: {result.output[-300:] or 'nothing'}"
+            is_voting = etcd.votes(result.stdout) if logs_successes else etcd.started(result.stdout, node.name)
+            return is_voting, f"etcd says: {result.output[-300:] or 'nothing'}"
 
         # kubeadm's own time limit is shorter, and its error has the output.
-        self._up.wait(
-            lambda: asked.run(["sh", "-c", command], check=False, show=False),
-            check,
+        self._context.wait(
+            lambda: source.run(["sh", "-c", command], check=False, show=False),
+            check_vote,
             within=2 * KUBEADM,
-            every=0.2 if talks else 0.3,
+            every=0.2 if logs_successes else 0.3,
             what=f"etcd's member on {node.name}",
         )
 
-    def _talks(self) -> bool:
-        """Return whether etcd logs its successes."""
-        return self._up.slow() == 1 and "log-level" not in self._up.spec.extra_args.get("etcd", {})
+    def finish_control_plane(self, node: Node) -> None:
+        """Run the last phases of `kubeadm join` on a control plane, from its API server on."""
+        if not self._context.has_joined(node):
+            self._run_last_phases(node, join_phases.AT_LAST)
 
     def wake_kubelet(self, node: Node, join: Future[None]) -> None:
         """Restart the kubelet of a joining control plane once the node's own API server accepts the kubelet's token.
@@ -144,27 +133,60 @@ class Joins:
         those of its watches more. The API server takes 2 s more to be ready as a whole, but the kubelet need not wait
         for that.
         """
-        if node.name in self._up.existing:
+        if self._context.has_joined(node):
             return
         url = f"https://{node.address}:{network.API_PORT}/version"
-        serves = f"curl --silent --insecure --fail --max-time 5 --output /dev/null {url}"
+        ping = f"curl --silent --insecure --fail --max-time 5 --output /dev/null {url}"
         # If the kubelet happened to retry just then, it has its certificate already. It is restarted all the same: its
         # watch of Services, without which it starts no pod, might retry only 25 s later.
-        given = f"[ -e {kubeadm_config.KUBELET_CERTIFICATE} ] && config={kubeadm_config.KUBELET_KUBECONFIG}"
-        known = "kubectl --kubeconfig $config --request-timeout 30s get --raw /version"
-        ask = f"config={kubeadm_config.BOOTSTRAP_KUBECONFIG}; {given}; {serves} && {known}"
-
-        def check(result: Result) -> CheckResult:
-            return join.done() or result.status == 0, result.output[-200:] or "no response"
+        use_certificate = f"[ -e {kubeadm_config.KUBELET_CERTIFICATE} ] && config={kubeadm_config.KUBELET_KUBECONFIG}"
+        log_in = "kubectl --kubeconfig $config --request-timeout 30s get --raw /version"
+        script = f"config={kubeadm_config.BOOTSTRAP_KUBECONFIG}; {use_certificate}; {ping} && {log_in}"
 
         # A timeout is no error: the restart only saves time, and kubeadm tells whether the node joins.
         with contextlib.suppress(TimedOut):
-            self._up.wait(
-                lambda: node.run(["sh", "-c", ask], check=False, show=False),
-                check,
+            self._context.wait(
+                lambda: node.run(["sh", "-c", script], check=False, show=False),
+                lambda result: (join.done() or result.status == 0, result.output[-200:] or "no response"),
                 within=API,
                 every=0.2,
                 what=f"the API of {node.name}",
             )
             if not join.done():
                 node.run(["systemctl", "restart", "kubelet"])
+
+    def _join_with_held_kubelet(self, node: Node, api_ready: threading.Event) -> None:
+        """Run `kubeadm join` at once, and let the kubelet request its certificate only when the API is ready."""
+        pool = ThreadPoolExecutor(max_workers=1, thread_name_prefix="up_held")
+        join = pool.submit(self._run_last_phases, node, join_phases.WHOLE)
+        pool.shutdown(wait=False)
+        try:
+            self._context.wait(
+                lambda: api_ready.is_set() or join.done(),
+                lambda is_done: (is_done, "still waiting"),
+                within=API,
+                every=0.05,
+                what="an API server that reports ready",
+            )
+        finally:
+            # This is needed after an error, too: nothing else would end the wait in the node.
+            node.run(join_phases.RELEASE_KUBELET, check=False)
+        join.result()
+
+    def _run_last_phases(self, node: Node, command: list[str]) -> None:
+        """Run the command that completes a join, and mark the node as joined."""
+        with self._context.step(f"{node.name}: kubeadm join"):
+            self._context.run_kubeadm(node, command, files_on_success=[File(JOINED, "")])
+
+    def _write_join_config(self, node: Node, key: str, discovery: str, *markers: str) -> None:
+        """Write all files that `kubeadm join` needs into a node. `markers` are paths of empty files."""
+        context, spec = self._context, self._context.spec
+        config = kubeadm_config.join_config(spec, key, context.addresses, context.read_node_facts(), context.secrets)
+        files = [File(kubeadm_config.JOIN_CONFIG, config, 0o600), File(kubeadm_config.DISCOVERY_FILE, discovery, 0o600)]
+        files += [node_specs.closed_services(spec), *(File(marker, "") for marker in markers)]
+        if key.startswith("control-plane"):
+            files += context.list_patches(node)
+        if node.name in context.reset and spec.network == "flannel":
+            node.run(["sh", "-c", deleted_nodes.FORGET_SUBNET])
+        node.write(files)
+        context.console.wrote(node.name, kubeadm_config.JOIN_CONFIG, config)

@@ -23,38 +23,34 @@ def run_kubeadm(
     name: str = "",
     part: str = "",
     then: str = "",
-    done: Sequence[File] = (),
-    kept: list[File] | None = None,
+    files_on_success: Sequence[File] = (),
+    unwritten_logs: list[File] | None = None,
 ) -> Result:
     """Run kubeadm in a node, and keep its output, without secrets, in the node's /var/log/kubedrill.
 
     Args:
-        name: name of the log file, without `part` and ending. By default, the first two words of the command.
-        kept: if given, the output of a successful run is added to this list, and the caller writes it. `done` is
-            ignored.
+        name: the log file is NAME + PART + .log. By default, NAME is the first two words of the command.
+        then: further advice for the error.
+        unwritten_logs: if given, a successful run writes no file at all, but adds its log to this list.
 
     Raises:
         CommandFailed: kubeadm failed. The error has all of its output.
     """
     result = node.run(argv, check=False, timeout=timeout)
-    log = f"/var/log/kubedrill/{name or '-'.join(argv[:2])}{part}.log"
-    printed = console.redacted(result.output)
-    if result.status == 0 and kept is not None:
-        kept.append(File(log, printed, is_needed=False))
-    else:
-        node.write([File(log, printed, is_needed=False), *(done if result.status == 0 else ())])
+    output = console.redacted(result.output)
+    log = File(f"/var/log/kubedrill/{name or '-'.join(argv[:2])}{part}.log", output, is_needed=False)
     if result.status != 0:
-        raise CommandFailed(
-            pasteable(node.shell_argv(argv)),
-            result.status,
-            printed,
-            node.name,
-            todo=[f"all of its output is in {log} of the node", *([then] if then else [])],
-        )
+        node.write([log])
+        todo = [f"all of its output is in {log.path} of the node", *([then] if then else [])]
+        raise CommandFailed(pasteable(node.shell_argv(argv)), result.status, output, node.name, todo=todo)
+    if unwritten_logs is None:
+        node.write([log, *files_on_success])
+    else:
+        unwritten_logs.append(log)
     return result
 
 
-def until_none_runs(node: Node, console: Reporter, *, whose: str, within: float, then: str) -> None:
+def await_no_kubeadm(node: Node, console: Reporter, *, cluster_name: str, within: float, then: str) -> None:
     """Wait for the end of a kubeadm that an interrupted run left in a node.
 
     When the process that started a command in a node dies, the command continues until its own time limit. A second
@@ -65,18 +61,27 @@ def until_none_runs(node: Node, console: Reporter, *, whose: str, within: float,
         KubedrillError: kubeadm still runs after that time.
     """
 
-    def running() -> str:
+    def list_processes() -> str:
         return node.run(_RUNNING, timeout=60, show=False).stdout.strip()
 
-    if not (found := running()):
+    if not (processes := list_processes()):
         return
-    console.say(f"{node.name}: kubeadm still runs there, of a run that was cut off: {found.splitlines()[0]}")
+    console.say(f"{node.name}: kubeadm still runs there, of a run that was cut off: {processes.splitlines()[0]}")
     try:
         with console.step(f"{node.name}: its end"):
-            until(running, lambda found: (not found, found), within=within, every=1, what=f"its end in {node.name}")
+            until(
+                list_processes,
+                lambda processes: (not processes, processes),
+                within=within,
+                every=1,
+                what=f"its end in {node.name}",
+            )
     except TimedOut as error:
         raise KubedrillError(
             f"a kubeadm that was begun before still runs in {node.name}; nothing was changed",
             evidence=error.evidence,
-            todo=[f"wait until it ends, or end it: invoke exec {node.name} 'pkill -x kubeadm' --name {whose}", then],
+            todo=[
+                f"wait until it ends, or end it: invoke exec {node.name} 'pkill -x kubeadm' --name {cluster_name}",
+                then,
+            ],
         ) from error

@@ -15,8 +15,8 @@ from typing import Any
 import yaml
 
 from kubedrill.bootstrap import slow_nodes
+from kubedrill.bootstrap.component_flags import as_list
 from kubedrill.bootstrap.component_flags import flags as flags
-from kubedrill.bootstrap.component_flags import listed
 from kubedrill.bootstrap.component_flags import with_arguments as with_arguments
 from kubedrill.config import ipv6
 from kubedrill.config.node_paths import PATCHES as PATCHES
@@ -61,7 +61,7 @@ _CONTROLLER_MANAGER = {"kube-api-burst": "200"}
 # A candidate that finds the API not ready tries again after 2 to 4.4 s (default: 2 s, jitter 1.2). A single control
 # plane has no competitors, so a long period would only delay its first start. With several control planes the default
 # stays, because drills are there to show how long a failover takes.
-_ALONE = {"leader-elect-retry-period": "500ms"}
+_SINGLE_ELECTION = {"leader-elect-retry-period": "500ms"}
 
 # Kubernetes' default for memory, on nodes that have a size. Others must not evict when the host's memory runs out.
 _EVICTIONS = {"eviction-hard": "memory.available<100Mi"}
@@ -131,12 +131,17 @@ def init_config(
         "bootstrapTokens": [{"token": keys.token, "ttl": TOKEN_TTL, "usages": ["signing", "authentication"]}],
         "certificateKey": keys.certificate_key,
         "localAPIEndpoint": {"advertiseAddress": addresses.node(first), "bindPort": API_PORT},
-        "nodeRegistration": _registration(spec, first, addresses, machine),
+        "nodeRegistration": _node_registration(spec, first, addresses, machine),
         "patches": {"directory": PATCHES},
-        **_timeouts(machine),
+        **_choose_timeouts(machine),
     }
     return to_yaml(
-        [init, _cluster(spec, addresses, machine), kubelet_config(spec, machine), _kube_proxy(spec, machine)]
+        [
+            init,
+            _cluster_config(spec, addresses, machine),
+            kubelet_config(spec, machine),
+            _kube_proxy_config(spec, machine),
+        ]
     )
 
 
@@ -146,8 +151,8 @@ def join_config(spec: ClusterSpec, key: str, addresses: Addresses, machine: Node
         "apiVersion": API,
         "kind": "JoinConfiguration",
         "discovery": {"file": {"kubeConfigPath": DISCOVERY_FILE}, "tlsBootstrapToken": keys.token},
-        "nodeRegistration": _registration(spec, key, addresses, machine),
-        **_timeouts(machine),
+        "nodeRegistration": _node_registration(spec, key, addresses, machine),
+        **_choose_timeouts(machine),
     }
     if key.startswith("control-plane"):
         join["controlPlane"] = {
@@ -200,19 +205,19 @@ def phase_config(configuration: str, node: str, address: str) -> str:
     return to_yaml([init, yaml.safe_load(configuration)])
 
 
-def upgrade_config(version: str, *, own_dns: bool, plane: bool) -> str:
+def upgrade_config(version: str, *, has_own_dns: bool, is_control_plane: bool) -> str:
     """Return the configuration file for `kubeadm upgrade plan`, `apply` and `node`.
 
     Args:
-        own_dns: whether CoreDNS is not the one that kubeadm would install. Then its phase is skipped: it has nothing to
-            change, and would fail at a version that kubeadm does not know.
+        has_own_dns: whether CoreDNS is not the one that kubeadm would install. Then its phase is skipped: it has
+            nothing to change, and would fail at a version that kubeadm does not know.
     """
-    checks = [*IGNORED_CHECKS, *(_DNS_CHECKS if own_dns else ())]
+    checks = [*IGNORED_CHECKS, *(_DNS_CHECKS if has_own_dns else ())]
     common = {
         "ignorePreflightErrors": checks,
         "imagePullPolicy": "Never",
-        **({"patches": {"directory": PATCHES}} if plane else {}),
-        **({"skipPhases": ["addon/coredns"]} if own_dns else {}),
+        **({"patches": {"directory": PATCHES}} if is_control_plane else {}),
+        **({"skipPhases": ["addon/coredns"]} if has_own_dns else {}),
     }
     upgrade = {
         "apiVersion": API,
@@ -224,7 +229,7 @@ def upgrade_config(version: str, *, own_dns: bool, plane: bool) -> str:
     return to_yaml([upgrade])
 
 
-def own_dns(configuration: str) -> bool:
+def has_own_dns(configuration: str) -> bool:
     """Return whether a ClusterConfiguration names its own version of CoreDNS."""
     return bool((yaml.safe_load(configuration).get("dns") or {}).get("imageTag"))
 
@@ -261,33 +266,24 @@ def patches_of(spec: ClusterSpec, address: str, slow: float) -> Mapping[str, str
     return {**common, "kube-apiserver+json.yaml": to_yaml([[flag]])}
 
 
-def _timeouts(machine: NodeFacts) -> dict[str, Any]:
+def _choose_timeouts(machine: NodeFacts) -> dict[str, Any]:
     return {} if machine.slow == 1 else {"timeouts": slow_nodes.kubeadm_timeouts(machine.slow)}
 
 
-def _cluster(spec: ClusterSpec, addresses: Addresses, machine: NodeFacts) -> dict[str, Any]:
-    names = [addresses.node(key) for key in spec.node_keys() if key.startswith("control-plane")]
-    if spec.ip_family != "ipv4":
-        names += [ipv6.address(address) for address in names]
-    if spec.control_planes > 1:  # a script of `--endpoint` may verify the certificate
-        names.append(addresses.floating)
-    election = _ALONE if spec.control_planes == 1 and machine.slow == 1 else {}
+def _cluster_config(spec: ClusterSpec, addresses: Addresses, machine: NodeFacts) -> dict[str, Any]:
+    """Return kubeadm's ClusterConfiguration."""
+    election = _SINGLE_ELECTION if spec.control_planes == 1 and machine.slow == 1 else {}
     election = {**election, **slow_nodes.elections(machine.slow, spec.control_planes)}
-    grace = slow_nodes.grace(machine.slow)
-    manager = {
+    server_flags = {**slow_nodes.apiserver(machine.slow), **_users_flags(spec, "apiserver")}
+    scheduler_flags = {"cert-dir": _SERVING, **election, **_users_flags(spec, "scheduler")}
+    manager_flags = {
         "cert-dir": _SERVING,
         **_CONTROLLER_MANAGER,
         **election,
-        **grace,
+        **slow_nodes.grace(machine.slow),
         **_users_flags(spec, "controllerManager"),
     }
-    server = {**slow_nodes.apiserver(machine.slow), **_users_flags(spec, "apiserver")}
-    etcd = {
-        **slow_nodes.etcd(machine.slow, spec.control_planes),
-        **spec.extra_args.get("etcd", {}),
-    }
     serving = [{"name": "serving", "hostPath": _SERVING, "mountPath": _SERVING, "pathType": "DirectoryOrCreate"}]
-    scheduler = {"cert-dir": _SERVING, **election, **_users_flags(spec, "scheduler")}
     return {
         "apiVersion": API,
         "kind": "ClusterConfiguration",
@@ -303,38 +299,44 @@ def _cluster(spec: ClusterSpec, addresses: Addresses, machine: NodeFacts) -> dic
             "dnsDomain": spec.domain,
         },
         "apiServer": {
-            "certSANs": sorted({"localhost", "127.0.0.1", addresses.endpoint(spec), *names}),
-            "extraArgs": flags(server),
-            **without_none({"extraVolumes": _volumes(spec, "apiserver") or None}),
+            "certSANs": _list_certificate_names(spec, addresses),
+            "extraArgs": flags(server_flags),
+            **without_none({"extraVolumes": _list_users_volumes(spec, "apiserver") or None}),
         },
         "controllerManager": {
-            "extraArgs": flags(manager),
-            "extraVolumes": serving + _volumes(spec, "controllerManager"),
+            "extraArgs": flags(manager_flags),
+            "extraVolumes": serving + _list_users_volumes(spec, "controllerManager"),
         },
-        "scheduler": {"extraArgs": flags(scheduler), "extraVolumes": serving + _volumes(spec, "scheduler")},
-        "etcd": {
-            "external": {
-                "endpoints": [etcd_client(addresses.node(key)) for key in spec.etcd_keys()],
-                "caFile": ETCD_CA,
-                "certFile": ETCD_CLIENT[0],
-                "keyFile": ETCD_CLIENT[1],
-            }
-        }
-        if spec.etcd == "external"
-        else {
-            "local": without_none(
-                {
-                    "dataDir": "/var/lib/etcd",
-                    "imageTag": machine.etcd_tag,
-                    "extraArgs": flags(etcd),
-                }
-            )
+        "scheduler": {
+            "extraArgs": flags(scheduler_flags),
+            "extraVolumes": serving + _list_users_volumes(spec, "scheduler"),
         },
+        "etcd": _etcd_config(spec, addresses, machine),
         "dns": without_none({"imageTag": machine.dns_tag}),
     }
 
 
-def _volumes(spec: ClusterSpec, component: str) -> list[dict[str, Any]]:
+def _list_certificate_names(spec: ClusterSpec, addresses: Addresses) -> list[str]:
+    """Return all names and addresses at which clients may reach an API server."""
+    names = [addresses.node(key) for key in spec.node_keys() if key.startswith("control-plane")]
+    if spec.ip_family != "ipv4":
+        names += [ipv6.address(address) for address in names]
+    if spec.control_planes > 1:  # a script of `--endpoint` may verify the certificate
+        names.append(addresses.floating)
+    return sorted({"localhost", "127.0.0.1", addresses.endpoint(spec), *names})
+
+
+def _etcd_config(spec: ClusterSpec, addresses: Addresses, machine: NodeFacts) -> dict[str, Any]:
+    """Return the section `etcd` of the ClusterConfiguration: how to reach an external etcd, or how to run one."""
+    if spec.etcd == "external":
+        endpoints = [etcd_client(addresses.node(key)) for key in spec.etcd_keys()]
+        certificate, key = ETCD_CLIENT
+        return {"external": {"endpoints": endpoints, "caFile": ETCD_CA, "certFile": certificate, "keyFile": key}}
+    etcd_flags = flags({**slow_nodes.etcd(machine.slow, spec.control_planes), **spec.extra_args.get("etcd", {})})
+    return {"local": without_none({"dataDir": "/var/lib/etcd", "imageTag": machine.etcd_tag, "extraArgs": etcd_flags})}
+
+
+def _list_users_volumes(spec: ClusterSpec, component: str) -> list[dict[str, Any]]:
     return [volume.model_dump(by_alias=True, exclude_defaults=True) for volume in spec.extra_volumes.get(component, ())]
 
 
@@ -352,19 +354,19 @@ def kubelet_config(spec: ClusterSpec, machine: NodeFacts) -> dict[str, Any]:
         "evictionHard": {"imagefs.available": "0%", "nodefs.available": "0%", "nodefs.inodesFree": "0%"},
         "imageGCHighThresholdPercent": 100,
         "featureGates": {**slow_nodes.kubelet_gates(machine.slow, spec.version()), **spec.feature_gates},
-        **_oom(machine),
+        **_choose_oom_score(machine),
         **slow_nodes.kubelet(machine.slow),
-        **_fields(spec, "kubeletConfig"),
+        **_read_users_fields(spec, "kubeletConfig"),
     }
 
 
-def _fields(spec: ClusterSpec, component: str) -> dict[str, Any]:
+def _read_users_fields(spec: ClusterSpec, component: str) -> dict[str, Any]:
     """Return the extra arguments of a component that are fields of its configuration file, not flags."""
-    given = spec.extra_args.get(component, {}).items()
-    return {key: yaml.safe_load(value) if isinstance(value, str) else value for key, value in given}
+    arguments = spec.extra_args.get(component, {}).items()
+    return {key: yaml.safe_load(value) if isinstance(value, str) else value for key, value in arguments}
 
 
-def _oom(machine: NodeFacts) -> dict[str, Any]:
+def _choose_oom_score(machine: NodeFacts) -> dict[str, Any]:
     """Return the OOM score to set if the kernel refuses any that is better than 0.
 
     Otherwise the kubelet and kube-proxy would lose 0.2 s at each start: they try twice, 100 ms apart
@@ -373,7 +375,7 @@ def _oom(machine: NodeFacts) -> dict[str, Any]:
     return {} if machine.can_lower_oom_score else {"oomScoreAdj": 0}
 
 
-def _kube_proxy(spec: ClusterSpec, machine: NodeFacts) -> dict[str, Any]:
+def _kube_proxy_config(spec: ClusterSpec, machine: NodeFacts) -> dict[str, Any]:
     return {
         "apiVersion": "kubeproxy.config.k8s.io/v1alpha1",
         "kind": "KubeProxyConfiguration",
@@ -382,32 +384,33 @@ def _kube_proxy(spec: ClusterSpec, machine: NodeFacts) -> dict[str, Any]:
         # 0 keeps the host's limit, which a container may not change.
         "conntrack": {"maxPerCore": 0},
         "featureGates": dict(spec.feature_gates),
-        **_oom(machine),
-        **_fields(spec, "kubeProxy"),
+        **_choose_oom_score(machine),
+        **_read_users_fields(spec, "kubeProxy"),
     }
 
 
-def _registration(spec: ClusterSpec, key: str, addresses: Addresses, machine: NodeFacts) -> dict[str, Any]:
+def _node_registration(spec: ClusterSpec, key: str, addresses: Addresses, machine: NodeFacts) -> dict[str, Any]:
+    """Return kubeadm's `nodeRegistration` for a node: its name, its taints, and the flags of its kubelet."""
     settings = spec.settings(key)
-    patience = slow_nodes.kubelet_flags(machine.slow)
-    own = ",".join(spec.in_families(addresses.node(key), ipv6.address(addresses.node(key))))
+    slow_node_flags = slow_nodes.kubelet_flags(machine.slow)
+    node_addresses = ",".join(spec.in_families(addresses.node(key), ipv6.address(addresses.node(key))))
     evictions = _EVICTIONS if settings.memory else {}
-    kubelet = {"node-ip": own, **evictions, **patience, **spec.extra_args.get("kubelet", {})}
+    kubelet_flags = {"node-ip": node_addresses, **evictions, **slow_node_flags, **spec.extra_args.get("kubelet", {})}
     for flag, threshold in evictions.items():
         # A user's threshold for the disk must not end the one for memory.
-        if "memory.available" not in str(kubelet[flag]) and kubelet[flag]:
-            kubelet[flag] = ",".join([*listed(kubelet[flag]), threshold])
+        if "memory.available" not in str(kubelet_flags[flag]) and kubelet_flags[flag]:
+            kubelet_flags[flag] = ",".join([*as_list(kubelet_flags[flag]), threshold])
     if settings.labels:
         labels = [f"{name}={value}" for name, value in settings.labels.items()]
-        kubelet["node-labels"] = ",".join([*filter(None, listed(kubelet.get("node-labels", ""))), *labels])
+        kubelet_flags["node-labels"] = ",".join([*filter(None, as_list(kubelet_flags.get("node-labels", ""))), *labels])
     registration: dict[str, Any] = {
         "name": node_name(spec, key),
         "criSocket": CRI_SOCKET,
         "imagePullPolicy": "IfNotPresent" if machine.pull else "Never",
         "ignorePreflightErrors": list(IGNORED_CHECKS),
-        "kubeletExtraArgs": flags(kubelet),
+        "kubeletExtraArgs": flags(kubelet_flags),
     }
-    taints = [_taint(text) for text in list_taints(spec, key)]
+    taints = [_parse_taint(text) for text in list_taints(spec, key)]
     # Without the key `taints`, kubeadm adds its own taint to a control plane. An empty list means no taint, so that a
     # cluster without workers can run pods.
     if taints or key.startswith("control-plane"):
@@ -417,12 +420,12 @@ def _registration(spec: ClusterSpec, key: str, addresses: Addresses, machine: No
 
 def list_taints(spec: ClusterSpec, key: str) -> list[str]:
     """Return the taints with which a node joins, as `kubectl taint` takes them."""
-    usual = [CONTROL_PLANE_TAINT] if key.startswith("control-plane") and spec.workers else []
-    taints = unique_taints([*usual, *spec.settings(key).taints])
+    default_taints = [CONTROL_PLANE_TAINT] if key.startswith("control-plane") and spec.workers else []
+    taints = unique_taints([*default_taints, *spec.settings(key).taints])
     return [text for text in taints if not text.endswith("-")]
 
 
-def _taint(text: str) -> dict[str, str]:
+def _parse_taint(text: str) -> dict[str, str]:
     pair, _, effect = text.rpartition(":")
     key, equals, value = pair.partition("=")
     return {"key": key, **({"value": value} if equals else {}), "effect": effect}
@@ -430,18 +433,18 @@ def _taint(text: str) -> dict[str, str]:
 
 def _users_flags(spec: ClusterSpec, component: str) -> dict[str, Any]:
     """Return the extra arguments of a component. Its own feature gates come after the cluster's, and so win."""
-    own = spec.extra_args.get(component, {})
-    flags = {**_gates(spec), **own}
-    for flag, common in _gates(spec).items():
-        if flag in own:
-            flags[flag] = ",".join([common, *listed(own[flag])])
+    own_flags = spec.extra_args.get(component, {})
+    flags = {**_feature_gates_flag(spec), **own_flags}
+    for flag, cluster_gates in _feature_gates_flag(spec).items():
+        if flag in own_flags:
+            flags[flag] = ",".join([cluster_gates, *as_list(own_flags[flag])])
     return flags
 
 
-def _gates(spec: ClusterSpec) -> dict[str, str]:
+def _feature_gates_flag(spec: ClusterSpec) -> dict[str, str]:
     if not spec.feature_gates:
         return {}
-    return {"feature-gates": ",".join(f"{gate}={str(on).lower()}" for gate, on in spec.feature_gates.items())}
+    return {"feature-gates": ",".join(f"{gate}={str(is_on).lower()}" for gate, is_on in spec.feature_gates.items())}
 
 
 def without_none(values: Mapping[str, Any]) -> dict[str, Any]:

@@ -24,13 +24,15 @@ def was_cluster(provider: Provider, spec: ClusterSpec, nodes: Sequence[Node], jo
 
     `up` may remove nodes only if there never was one.
     """
-    found = provider.network(spec.name)
-    if was_ready(list(joined.values())) or (found and WAS_READY in found.metadata):
+    network = provider.network(spec.name)
+    if was_ready(list(joined.values())) or (network and WAS_READY in network.metadata):
         return True
     # Nodes join the first control plane, which `up` creates before all others. So if it is missing, it was lost.
-    first = kubeadm_config.node_name(spec, "control-plane-1")
-    lost = first not in {node.name for node in nodes} and any(node.role in KUBERNETES for node in joined.values())
-    return lost or bool(lost_disks(provider, spec.name)) or bool(checkpoints(provider, spec.name))
+    first_name = kubeadm_config.node_name(spec, "control-plane-1")
+    has_lost_first = first_name not in {node.name for node in nodes} and any(
+        node.role in KUBERNETES for node in joined.values()
+    )
+    return has_lost_first or bool(lost_disks(provider, spec.name)) or bool(list_checkpoints(provider, spec.name))
 
 
 def was_ready(nodes: Sequence[Node]) -> bool:
@@ -51,12 +53,12 @@ def lost_disks(provider: Provider, name: str) -> Mapping[str, str]:
     return provider.lost_disks(name) if isinstance(provider, DiskKeeper) else {}
 
 
-def checkpoints(provider: Provider, name: str) -> list[str]:
+def list_checkpoints(provider: Provider, name: str) -> list[str]:
     """Return the names of a cluster's checkpoints, oldest first."""
     return [checkpoint.name for checkpoint in provider.saved(name)] if isinstance(provider, CheckpointStore) else []
 
 
-def require_majority(
+def require_quorum(
     provider: Provider, spec: ClusterSpec, joined: Mapping[str, Node], reset: Collection[str] = ()
 ) -> None:
     """Raise if a cluster cannot replace the nodes that it lost, and join those that were reset.
@@ -64,32 +66,37 @@ def require_majority(
     Raises:
         KubedrillError: no majority of etcd's members is left, or no control plane, which has the keys of all CAs.
     """
-    planes = [key for key in spec.node_keys() if key.startswith("control-plane")]
-    members = spec.etcd_keys() or planes
-    left, missing = _split(spec, members, joined)
-    planes_left, planes_missing = _split(spec, planes, joined)
-    if planes_left and len(left) > len(members) // 2:
+    control_plane_keys = [key for key in spec.node_keys() if key.startswith("control-plane")]
+    member_keys = spec.etcd_keys() or control_plane_keys
+    joined_members, missing_members = _split_by_joined(spec, member_keys, joined)
+    joined_control_planes, missing_control_planes = _split_by_joined(spec, control_plane_keys, joined)
+    if joined_control_planes and len(joined_members) > len(member_keys) // 2:
         return
     # If `add-node` was interrupted, one of them may never have become a member. Only etcd knows.
     # And `kubeadm reset` removes a node's member, if it can.
-    fewest = max(1, len(members) - 1 - len(set(missing) & set(reset)))
-    if planes_left and len(left) > fewest // 2 and _answers([joined[name] for name in left]):
+    smallest_size = max(1, len(member_keys) - 1 - len(set(missing_members) & set(reset)))
+    if (
+        joined_control_planes
+        and len(joined_members) > smallest_size // 2
+        and _have_quorum([joined[name] for name in joined_members])
+    ):
         return
-    why = "etcd has lost its quorum" if planes_left else "no control plane is left"
-    gone = sorted({*missing, *planes_missing})
-    resets = [f"{name} was reset by `kubeadm reset`" for name in gone if name in reset]
-    if resets and not planes_left:
-        resets += _describe_reset(spec)
+    reason = "etcd has lost its quorum" if joined_control_planes else "no control plane is left"
+    lost_nodes = sorted({*missing_members, *missing_control_planes})
+    reset_notes = [f"{name} was reset by `kubeadm reset`" for name in lost_nodes if name in reset]
+    if reset_notes and not joined_control_planes:
+        reset_notes += _describe_reset(spec)
+    has_two_members = len(control_plane_keys) == 2 and member_keys == control_plane_keys
+    has_lost_only_second = has_two_members and missing_members == [kubeadm_config.node_name(spec, member_keys[-1])]
+    remove_second = (
+        f"continue with the remaining control plane: invoke remove-node {member_keys[-1]} --name {spec.name}"
+    )
     raise KubedrillError(
-        f"{spec.name} has lost {', '.join(gone)}, and {why}; nothing was changed",
-        evidence=[*resets, *remains(provider, spec.name)],
+        f"{spec.name} has lost {', '.join(lost_nodes)}, and {reason}; nothing was changed",
+        evidence=[*reset_notes, *list_remains(provider, spec.name)],
         todo=[
-            *_restores(provider, spec.name),
-            *(
-                [f"continue with the remaining control plane: invoke remove-node {members[-1]} --name {spec.name}"]
-                if missing == [kubeadm_config.node_name(spec, members[-1])] and len(planes) == 2 and members == planes
-                else []
-            ),
+            *_suggest_restore(provider, spec.name),
+            *([remove_second] if has_lost_only_second else []),
             f"give up the rest, and create the cluster again: invoke down --name {spec.name}",
         ],
     )
@@ -107,26 +114,26 @@ def _describe_reset(spec: ClusterSpec) -> list[str]:
 def require_nothing_lost(provider: Provider, name: str) -> None:
     """Raise if the remains of a cluster without a network may hold something that users need."""
     nodes = provider.nodes(name)
-    if was_ready(nodes) or lost_disks(provider, name) or checkpoints(provider, name):
+    if was_ready(nodes) or lost_disks(provider, name) or list_checkpoints(provider, name):
         raise without_network(provider, name)
 
 
 def without_network(provider: Provider, name: str) -> NotFound:
-    """Return the error for a cluster whose network is gone, and with the network the cluster's spec."""
+    """Return the error for a cluster whose Docker network is gone. The network held the cluster's spec."""
     return NotFound(
         f"the network of {name} is gone, so it cannot be started again; nothing was changed",
-        evidence=remains(provider, name),
+        evidence=list_remains(provider, name),
         todo=[
-            *_restores(provider, name),
+            *_suggest_restore(provider, name),
             f"give up the rest: invoke down --name {name}",
             "or make another cluster: invoke up --name OTHER",
         ],
     )
 
 
-def remains(provider: Provider, name: str) -> list[str]:
+def list_remains(provider: Provider, name: str) -> list[str]:
     """List what is left of a cluster, one line each: nodes, and disks of lost nodes."""
-    nodes = [f"{node.name}: {_state(node)}" for node in provider.nodes(name)]
+    nodes = [f"{node.name}: {_read_state(node)}" for node in provider.nodes(name)]
     disks = [f"{node} is gone; its disk is left: {disk}" for node, disk in lost_disks(provider, name).items()]
     hint = ["etcd's data is in the directory lib/etcd of a control plane's disk"] if disks else []
     return [*nodes, *disks, *hint]
@@ -161,14 +168,14 @@ def delete_pods(
         leader.run([*delete, "--ignore-not-found", "--namespace", namespace], timeout=60)
 
 
-def _restores(provider: Provider, name: str) -> list[str]:
+def _suggest_restore(provider: Provider, name: str) -> list[str]:
     return [
         f"restore a checkpoint: invoke restore {checkpoint} --name {name}"
-        for checkpoint in checkpoints(provider, name)[-1:]
+        for checkpoint in list_checkpoints(provider, name)[-1:]
     ]
 
 
-def _answers(members: Sequence[Node]) -> bool:
+def _have_quorum(members: Sequence[Node]) -> bool:
     """Return whether these members of etcd are a majority. Stopped ones are started, because only etcd knows."""
     for node in members:
         if (state := node.state()) != "running":
@@ -177,7 +184,7 @@ def _answers(members: Sequence[Node]) -> bool:
     try:
         until(
             lambda: members[0].run(["sh", "-c", health], check=False, show=False, timeout=30),
-            lambda said: (said.status == 0, said.output[-200:]),
+            lambda result: (result.status == 0, result.output[-200:]),
             within=_QUORUM,
             every=1,
             what="etcd's quorum",
@@ -187,12 +194,13 @@ def _answers(members: Sequence[Node]) -> bool:
     return True
 
 
-def _split(spec: ClusterSpec, keys: Sequence[str], joined: Mapping[str, Node]) -> tuple[list[str], list[str]]:
+def _split_by_joined(spec: ClusterSpec, keys: Sequence[str], joined: Mapping[str, Node]) -> tuple[list[str], list[str]]:
+    """Return the names of the nodes with these keys: those that have joined, and the others."""
     names = [kubeadm_config.node_name(spec, key) for key in keys]
     return [name for name in names if name in joined], [name for name in names if name not in joined]
 
 
-def _state(node: Node) -> str:
+def _read_state(node: Node) -> str:
     try:
         return node.state()
     except NotFound:

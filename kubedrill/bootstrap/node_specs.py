@@ -61,7 +61,7 @@ def role_of(key: str) -> Role:
 
 
 def node_spec(
-    spec: ClusterSpec, key: str, addresses: network.Addresses, made: NodeImages, api_port: int | None
+    spec: ClusterSpec, key: str, addresses: network.Addresses, images: NodeImages, api_port: int | None
 ) -> NodeSpec:
     """Return the description of one node, from which a provider creates it.
 
@@ -78,12 +78,12 @@ def node_spec(
         name=kubeadm_config.node_name(spec, key),
         role=role_of(key),
         address=addresses.balancer if key == BALANCER else addresses.node(key),
-        image=made.image,
-        stores={} if key == BALANCER else made.stores,
+        image=images.image,
+        stores={} if key == BALANCER else images.stores,
         publish=publish,
         mounts=[(mount.host_path, mount.node_path, mount.read_only) for mount in settings.mounts],
         environment={
-            "KUBEDRILL_NAMESERVERS": " ".join(made.nameservers),
+            "KUBEDRILL_NAMESERVERS": " ".join(images.nameservers),
             "KUBEDRILL_REBOOT_SECONDS": str(spec.reboot_seconds),
         },
         memory=settings.memory or memory,
@@ -124,19 +124,19 @@ def containerd_proxy(
 
 
 def closed_services(spec: ClusterSpec) -> File:
-    """Return the systemd settings with which the kubelet's start refuses requests to Services that do not exist.
+    """Return a systemd drop-in for the kubelet that makes the node refuse requests to unknown Service addresses.
 
     Until kube-proxy knows a Service, its address belongs to the network around the nodes, where a proxy or another
     machine may answer. The API server would keep such a connection, and never reach metrics-server or a webhook.
     """
     # Packets that kube-proxy has sent on have another address here. IPVS takes them from lo.
-    rules = zip(spec.in_families("iptables", "ip6tables"), spec.service_subnets(), strict=True)
-    once = "; ".join(
+    families = zip(spec.in_families("iptables", "ip6tables"), spec.service_subnets(), strict=True)
+    script = "; ".join(
         " || ".join(f"{command} -w {action} {chain} -d {subnet} ! -o lo -j REJECT" for action in ("-C", "-I"))
-        for command, subnet in rules
+        for command, subnet in families
         for chain in _CHAINS
     )
-    return File(SERVICES_PATH, f"[Service]\nExecStartPre=-/bin/sh -c '{once}'\n")
+    return File(SERVICES_PATH, f"[Service]\nExecStartPre=-/bin/sh -c '{script}'\n")
 
 
 def require_ipv6(node: Node) -> None:
@@ -146,10 +146,10 @@ def require_ipv6(node: Node) -> None:
         "the kernel lacks NAT for IPv6": "unshare --net ip6tables -w -t nat -A POSTROUTING -j MASQUERADE",
     }
     for lack, script in trials.items():
-        if (tried := node.run(["sh", "-c", script], check=False, show=False)).status != 0:
+        if (result := node.run(["sh", "-c", script], check=False, show=False)).status != 0:
             raise MissingPrerequisite(
                 f"{node.name} cannot have IPv6: {lack}",
-                evidence=tried.output.splitlines(),
+                evidence=result.output.splitlines(),
                 todo=["use ipFamily: ipv4, or a host whose kernel has IPv6 and ip6tables"],
             )
 
@@ -177,27 +177,27 @@ def of_containers(built: Built, missing: Collection[str], host: DockerHost | Non
     )
 
 
-def with_store(made: NodeImages, stores: Mapping[str, str], version: str) -> NodeImages:
-    """Return the images for further nodes of a cluster.
+def with_store(images: NodeImages, stores: Mapping[str, str], version: str) -> NodeImages:
+    """Return the images with the image store of this Kubernetes version, if existing nodes have one.
 
     Args:
         stores: those of existing nodes. After an upgrade, none of them has the cluster's version.
     """
-    return replace(made, stores={version: stores[version]}) if version in stores else made
+    return replace(images, stores={version: stores[version]}) if version in stores else images
 
 
 def of_vms(docker: Docker, built: Built, console: Reporter, driver: str = "auto") -> NodeImages:
     """Return the images for nodes that are VMs: the Vagrant box, and the image store as a disk. Build missing ones."""
     from kubedrill.images.nodes import store_disk, vagrant_box
 
-    virtualbox = driver == "virtualbox"
-    kind: vagrant_box.Kind = "virtualbox" if virtualbox else "libvirt"
+    is_virtualbox = driver == "virtualbox"
+    kind: vagrant_box.Kind = "virtualbox" if is_virtualbox else "libvirt"
     suite = rootfs.choose(extra=lambda base: vagrant_box.packages(base, platform.machine()))
     box = vagrant_box.ensure(suite, components.go_version(), console.say, kind)
     store = built.store
-    refresh = (lambda: None) if virtualbox else Virsh().refresh
-    disk = store_disk.ensure(store, docker.volume_folder, refresh, console.say, virtualbox)
-    if virtualbox:
+    refresh = (lambda: None) if is_virtualbox else Virsh().refresh
+    disk = store_disk.ensure(store, docker.volume_folder, refresh, console.say, is_virtualbox)
+    if is_virtualbox:
         store_disk.for_virtualbox(disk)
     return NodeImages(
         image=str(box.file),
@@ -221,16 +221,16 @@ def of_pods(built: Built, image: str) -> NodeImages:
         from kubedrill.images.nodes import pod_image
 
         image = pod_image.name(built.node_image, built.store.volume, components.go_version())
-    found = of_containers(built, ())
-    return replace(found, image=image, stores={built.store.kubernetes: "in the image"})
+    images = of_containers(built, ())
+    return replace(images, image=image, stores={built.store.kubernetes: "in the image"})
 
 
 def with_facts_of_host(machine: kubeadm_config.NodeFacts, node: Node) -> kubeadm_config.NodeFacts:
     """Return facts about nodes that are pods, with what depends on their host: cgroups and Linux capabilities."""
-    look = "stat --file-system --format=%T /sys/fs/cgroup; awk '/^CapBnd/ { print $2 }' /proc/self/status"
-    kind, bounding = node.run(["sh", "-c", look], show=False).stdout.split()
+    script = "stat --file-system --format=%T /sys/fs/cgroup; awk '/^CapBnd/ { print $2 }' /proc/self/status"
+    cgroup_type, capability_mask = node.run(["sh", "-c", script], show=False).stdout.split()
     return replace(
         machine,
-        cgroup=2 if kind == "cgroup2fs" else 1,
-        can_lower_oom_score=bool(int(bounding, 16) >> _SYS_RESOURCE & 1),
+        cgroup=2 if cgroup_type == "cgroup2fs" else 1,
+        can_lower_oom_score=bool(int(capability_mask, 16) >> _SYS_RESOURCE & 1),
     )

@@ -42,8 +42,8 @@ def require_no_etcd(cluster: str, nodes: Iterable[Node]) -> None:
     for node in nodes:
         if node.role == "worker" or node.state() != "running":
             continue
-        found = node.run(["sh", "-c", "pgrep -x etcd || true"], show=False, timeout=_SECONDS)
-        if found.stdout.strip():
+        result = node.run(["sh", "-c", "pgrep -x etcd || true"], show=False, timeout=_SECONDS)
+        if result.stdout.strip():
             raise KubedrillError(
                 f"{node.name} looks reset, but its etcd still runs; nothing was changed",
                 todo=[
@@ -62,8 +62,8 @@ def report_not_ready(leader: Node, name: str) -> None:
     get = ["kubectl", "get", "node", name, "--ignore-not-found", "--output=name"]
     if not leader.run(get, show=False, timeout=_SECONDS).stdout:
         return
-    ready = {"type": "Ready", "status": "Unknown", "reason": "Reset", "message": "kubeadm reset"}
-    patch = json.dumps({"status": {"conditions": [ready]}})
+    condition = {"type": "Ready", "status": "Unknown", "reason": "Reset", "message": "kubeadm reset"}
+    patch = json.dumps({"status": {"conditions": [condition]}})
     command = ["kubectl", "patch", "node", name, "--subresource=status", "--patch", patch]
     leader.run(command, timeout=_SECONDS)
 

@@ -47,11 +47,11 @@ def etcd(slow: float, members: int) -> dict[str, str]:
         return {}
     # etcd warns of everything that takes longer than 100 ms, twice. On slow nodes that is everything: 2,600 lines in
     # ten minutes. The flags for a longer limit have other names in etcd 3.5 than in 3.6.
-    quiet = {"log-level": "error"}
+    quiet_flags = {"log-level": "error"}
     if members == 1:
-        return quiet
+        return quiet_flags
     heartbeat = min(1000, round(100 * slow))
-    return {**quiet, "heartbeat-interval": str(heartbeat), "election-timeout": str(10 * heartbeat)}
+    return {**quiet_flags, "heartbeat-interval": str(heartbeat), "election-timeout": str(10 * heartbeat)}
 
 
 def apiserver(slow: float) -> dict[str, str]:
@@ -79,11 +79,11 @@ def elections(slow: float, control_planes: int) -> dict[str, str]:
         return {}
     if control_planes == 1:
         return {"leader-elect": "false"}
-    times = speed.patience(slow)
+    factor = speed.patience(slow)
     return {
-        "leader-elect-lease-duration": f"{round(15 * times)}s",
-        "leader-elect-renew-deadline": f"{round(10 * times)}s",
-        "leader-elect-retry-period": f"{round(2 * times)}s",
+        "leader-elect-lease-duration": f"{round(15 * factor)}s",
+        "leader-elect-renew-deadline": f"{round(10 * factor)}s",
+        "leader-elect-retry-period": f"{round(2 * factor)}s",
     }
 
 
@@ -116,8 +116,8 @@ def kubelet_gates(slow: float, kubernetes: str) -> dict[str, bool]:
 
     https://kubernetes.io/docs/reference/command-line-tools-reference/feature-gates/
     """
-    old = versions.number(versions.minor_of(kubernetes)) < (1, 35)
-    return {"KubeletCrashLoopBackOffMax": True} if slow > 1 and old else {}
+    needs_gate = versions.number(versions.minor_of(kubernetes)) < (1, 35)
+    return {"KubeletCrashLoopBackOffMax": True} if slow > 1 and needs_gate else {}
 
 
 def kubelet_flags(slow: float) -> dict[str, str]:
@@ -134,24 +134,24 @@ def patches(slow: float) -> dict[str, dict[str, Any]]:
     components that only need more time.
     """
     if slow == 1:
-        seldom = {"readinessProbe": {"periodSeconds": 10}}
+        rare_probe = {"readinessProbe": {"periodSeconds": 10}}
         return {
-            name: {"spec": {"containers": [{"name": name, **seldom}]}}
+            name: {"spec": {"containers": [{"name": name, **rare_probe}]}}
             for name in ("kube-apiserver", "kube-scheduler", "etcd")
         }
     probe = {"timeoutSeconds": 60, "periodSeconds": 30, "failureThreshold": 60}
     probes = {"livenessProbe": probe, "startupProbe": {"timeoutSeconds": 60, "failureThreshold": 360}}
     names = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "etcd")
-    ready = {"readinessProbe": {"timeoutSeconds": 60, "periodSeconds": 15}}
-    found: dict[str, dict[str, Any]] = {}
+    readiness = {"readinessProbe": {"timeoutSeconds": 60, "periodSeconds": 15}}
+    pod_patches: dict[str, dict[str, Any]] = {}
     for name in names:
         # Go collects garbage a third as often, and uses more memory instead, because the processor is the bottleneck.
         # Except for the API server, components run Go code on one thread, so that no idle thread looks for work.
         settings = {"GOGC": "300"} if name == "kube-apiserver" else {"GOGC": "300", "GOMAXPROCS": "1"}
         env = [{"name": key, "value": value} for key, value in settings.items()]
-        container = {"name": name, "env": env, **probes, **(ready if name == "kube-apiserver" else {})}
-        found[name] = {"spec": {"containers": [container]}}
-    return found
+        container = {"name": name, "env": env, **probes, **(readiness if name == "kube-apiserver" else {})}
+        pod_patches[name] = {"spec": {"containers": [container]}}
+    return pod_patches
 
 
 def apply(slow: float) -> list[str]:
@@ -166,5 +166,8 @@ def coredns(slow: float) -> dict[str, Any]:
     """Return CoreDNS's probes. Unless nodes are slow, readiness is probed every second, which costs nothing there."""
     if slow == 1:
         return {"readinessProbe": {"periodSeconds": 1}}
-    patient = {"timeoutSeconds": 60, "periodSeconds": 30, "failureThreshold": 60}
-    return {"readinessProbe": {"periodSeconds": math.ceil(slow / 2), "timeoutSeconds": 30}, "livenessProbe": patient}
+    patient_probe = {"timeoutSeconds": 60, "periodSeconds": 30, "failureThreshold": 60}
+    return {
+        "readinessProbe": {"periodSeconds": math.ceil(slow / 2), "timeoutSeconds": 30},
+        "livenessProbe": patient_probe,
+    }

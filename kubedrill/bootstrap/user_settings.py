@@ -27,16 +27,20 @@ def has_any(spec: ClusterSpec) -> bool:
 
 
 def list_files(spec: ClusterSpec, existing: Mapping[str, Node]) -> list[File]:
-    """Return the user's files for new control planes. An existing one has the truth, such as rotated keys.
+    """Return the user's files for new control planes. Those of an existing one win: it may have rotated keys.
 
     Raises:
         KubedrillError: neither the configuration nor a control plane has their content.
     """
     contents = dict(spec.imported.contents)
-    planes = [node for node in existing.values() if node.role == "control-plane"]
-    if planes and spec.imported.files:
-        found = text_files.read(planes[0], *(path for path in spec.imported.files if not path.startswith("/var/log/")))
-        contents = dict.fromkeys(spec.imported.files, "") | {path: found[path].decode() for path in found}
+    control_planes = [node for node in existing.values() if node.role == "control-plane"]
+    if control_planes and spec.imported.files:
+        current_files = text_files.read(
+            control_planes[0], *(path for path in spec.imported.files if not path.startswith("/var/log/"))
+        )
+        contents = dict.fromkeys(spec.imported.files, "") | {
+            path: current_files[path].decode() for path in current_files
+        }
     if spec.imported.files.keys() - contents.keys():
         raise KubedrillError(
             f"{spec.name} needs files that no node has any more",
@@ -45,26 +49,28 @@ def list_files(spec: ClusterSpec, existing: Mapping[str, Node]) -> list[File]:
     return [File(path, text, 0o600) for path, text in contents.items()]
 
 
-def add_lines(stored: ClusterSpec, asked: ClusterSpec) -> ClusterSpec:
-    """Return a cluster's settings with their lines in the user's file, which are not stored."""
-    imported = stored.imported.model_copy(update={"lines": asked.imported.lines})
-    return stored.model_copy(update={"imported": imported}) if imported.lines else stored
+def add_lines(stored_spec: ClusterSpec, requested_spec: ClusterSpec) -> ClusterSpec:
+    """Return the stored spec with the line numbers of the user's file, which errors name, but which are not stored."""
+    imported = stored_spec.imported.model_copy(update={"lines": requested_spec.imported.lines})
+    return stored_spec.model_copy(update={"imported": imported}) if imported.lines else stored_spec
 
 
-def validate(up: BringUpContext, node: Node) -> None:
+def validate(context: BringUpContext, node: Node) -> None:
     """Let kubeadm check the user's fields, which `kubeadm init` would drop with a warning.
 
     Raises:
         InvalidSpec: kubeadm refuses the configuration, or does not know a field.
     """
-    if not (up.spec.imported.is_kubeadms or {"kubeletConfig", "kubeProxy"} & up.spec.extra_args.keys()):
+    if not (context.spec.imported.is_kubeadms or {"kubeletConfig", "kubeProxy"} & context.spec.extra_args.keys()):
         return
-    result = node.run(["kubeadm", "config", "validate", "--config", INIT_CONFIG], check=False, timeout=up.limit(60))
-    output = up.console.redacted(result.output)
+    result = node.run(
+        ["kubeadm", "config", "validate", "--config", INIT_CONFIG], check=False, timeout=context.limit(60)
+    )
+    output = context.console.redacted(result.output)
     problems = []
     for field in dict.fromkeys(_UNKNOWN_FIELD.findall(output)):
-        place = up.spec.imported.lines.get(re.split(r"[.\[]", field)[0], "extraArgs")
-        problems.append(f"{place}: Kubernetes {up.spec.version()} has no field {field}")
+        location = context.spec.imported.lines.get(re.split(r"[.\[]", field)[0], "extraArgs")
+        problems.append(f"{location}: Kubernetes {context.spec.version()} has no field {field}")
     if problems or result.status != 0:
         raise InvalidSpec(
             "kubeadm refuses the configuration",
@@ -72,27 +78,31 @@ def validate(up: BringUpContext, node: Node) -> None:
             todo=["correct the settings and run the command again"],
         )
     for warning in dict.fromkeys(_WARNING.findall(output)):
-        up.console.say(f"kubeadm warns: {warning}")
+        context.console.say(f"kubeadm warns: {warning}")
 
 
-def await_kubelets(up: BringUpContext, api: Kube, leader: Node) -> None:
+def await_kubelets(context: BringUpContext, api: Kube, leader: Node) -> None:
     """Wait until `kubectl logs` works on each node. Approve the kubelets' requests for serving certificates."""
-    if not has_any(up.spec):
+    if not has_any(context.spec):
         return
-    nodes = [node_name(up.spec, key) for key in up.spec.node_keys()]
-    unreached = list(nodes)
+    nodes = [node_name(context.spec, key) for key in context.spec.node_keys()]
+    unreached_nodes = list(nodes)
 
     def reach_kubelets() -> list[str]:
-        if pending := _list_pending(api, nodes):
-            leader.run(["kubectl", "certificate", "approve", *pending], check=False)
-            up.console.say(f"approving the serving certificates that kubelets have requested: {' '.join(pending)}")
-        while unreached and api.kubelet_health(unreached[0]):
-            del unreached[0]
-        return unreached
+        if requests := _list_pending(api, nodes):
+            leader.run(["kubectl", "certificate", "approve", *requests], check=False)
+            context.console.say(
+                f"approving the serving certificates that kubelets have requested: {' '.join(requests)}"
+            )
+        while unreached_nodes and api.kubelet_health(unreached_nodes[0]):
+            del unreached_nodes[0]
+        return unreached_nodes
 
     try:
         what = "`kubectl logs` on each node"
-        up.wait(reach_kubelets, _are_all_reached, within=_KUBELETS, every=0.5, what=what, transient=(ApiUnavailable,))
+        context.wait(
+            reach_kubelets, _are_all_reached, within=_KUBELETS, every=0.5, what=what, transient=(ApiUnavailable,)
+        )
     except TimedOut as error:
         hint = "kubelet-certificate-authority needs serverTLSBootstrap: true; also see the kubelets' authentication"
         raise TimedOut(error.what, evidence=error.evidence, todo=[hint]) from error
@@ -103,7 +113,7 @@ def _are_all_reached(unreached: list[str]) -> tuple[bool, str]:
 
 
 def _list_pending(api: Kube, nodes: list[str]) -> list[str]:
-    """Return the open requests of the cluster's own kubelets."""
+    """Return the names of the open requests for serving certificates that the cluster's own kubelets have made."""
     users = {f"system:node:{node}" for node in nodes}
     requests = api.items(_REQUESTS, fieldSelector=_SERVING)
     return [item["metadata"]["name"] for item in requests if item["spec"]["username"] in users and not item["status"]]

@@ -38,7 +38,7 @@ from kubedrill.system.locks import in_turn, only_one
 from kubedrill.terminal.console import Reporter
 
 # Seconds after which a wait blames the faults that a drill has left.
-_SUSPECTED = 60
+_SUSPECT_AFTER = 60
 
 
 def up(
@@ -79,9 +79,9 @@ def up(
     with only_one(spec.name):
         if bare:
             _require_new(platform.provider, spec)
-        left = None
+        leftover_error = None
         if fault_journals.find_left(spec.name) and spec.name in platform.provider.clusters():
-            left = fault_journals.announce_left(spec.name, console.say)
+            leftover_error = fault_journals.announce_left(spec.name, console.say)
         return finish(
             platform,
             spec,
@@ -94,7 +94,7 @@ def up(
             manifests=manifests,
             once_serving=once_serving,
             plane_files=plane_files,
-            left=left,
+            leftover_error=leftover_error,
         )
 
 
@@ -122,95 +122,105 @@ def finish(
     manifests: Sequence[ManifestFile] = (),
     once_serving: Callable[[Node], None] | None = None,
     plane_files: Callable[[ClusterSpec], Sequence[File]] | None = None,
-    left: Hopeless | None = None,
+    leftover_error: Hopeless | None = None,
 ) -> Cluster:
     """Do the work of `up`. The caller must hold the cluster's lock (`only_one`).
 
     Args:
-        left: the error for faults that a drill has left, in case the cluster does not become ready.
+        leftover_error: the error for faults that a drill has left, in case the cluster does not become ready.
     """
+    provider = platform.provider
     if merge:
         publishing.require_writable(spec.name)
     surroundings.require_usable_docker(platform.docker, spec)
-    guard = functools.partial(_require_no_data, platform.provider, spec, console, delete_data)
-    fresh, existing = find_existing(platform.provider, spec, console, guard)
-    asked = spec = _as_recorded(platform, spec) if existing else _checked(platform, spec, console)
-    reset = find_reset(platform.provider.nodes(spec.name), existing) if existing else {}
-    images = _node_images(platform, spec, console, source, {**existing, **reset})
-    watch = cpu.Stopwatch()
-    unwritten: list[KubedrillError] = []
-    theirs = UserManifests(manifests, console)
+
+    guard = functools.partial(_require_no_data, provider, spec, console, delete_data)
+    is_new, existing = find_existing(provider, spec, console, guard)
+    requested_spec = spec = _with_stored_version(platform, spec) if existing else _fit_to_host(platform, spec, console)
+    reset = find_reset(provider.nodes(spec.name), existing) if existing else {}
+    images = _prepare_images(platform, spec, console, source, {**existing, **reset})
+
+    stopwatch = cpu.Stopwatch()
+    kubeconfig_errors: list[KubedrillError] = []
+    user_manifests = UserManifests(manifests, console)
     try:
-        if fresh:
+        if is_new:
             spec = spec.with_version(next(iter(images.stores)))
-            _make_network(platform, spec, images, {"install": "by hand"} if bare else {})
-        cluster = attach(platform.provider, spec.name)
-        then_restore = _wake(platform, cluster, existing, reset, console, left) if existing else None
-        with_lines = replace(cluster, spec=user_settings.add_lines(cluster.spec, spec))
-        steps = bring_up(platform, with_lines, images, console, existing)
+            _create_network(platform, spec, images, {"install": "by hand"} if bare else {})
+        cluster = attach(provider, spec.name)
+        restore_volumes = (
+            _start_existing(platform, cluster, existing, reset, console, leftover_error) if existing else None
+        )
+
+        steps = bring_up(
+            platform, replace(cluster, spec=user_settings.add_lines(cluster.spec, spec)), images, console, existing
+        )
         steps.reset = reset
         steps.plane_files = [*user_settings.list_files(spec, existing), *(plane_files(spec) if plane_files else ())]
-        steps.suspect = fault_journals.suspect(left, cluster.limit(_SUSPECTED))
+        steps.suspect = fault_journals.suspect(leftover_error, cluster.limit(_SUSPECT_AFTER))
         if spec.control_planes == 1:  # further ones join without their taint
-            steps.once_serving = once_serving or theirs.apply_early
+            steps.once_serving = once_serving or user_manifests.apply_early
         if bare:
-            steps.bare()
-            surroundings.tell_open_ports(platform.provider, platform.docker, spec, console)
-            return attach(platform.provider, spec.name)
-        with unproven_builds.on_trial(images.built if fresh else None, asked, keep=keep):
-            steps.run(publishing.publisher(cluster, merge, unwritten))
+            steps.create_bare_nodes()
+            surroundings.tell_open_ports(provider, platform.docker, spec, console)
+            return attach(provider, spec.name)
+        with unproven_builds.on_trial(images.built if is_new else None, requested_spec, keep=keep):
+            steps.run(publishing.publisher(cluster, merge, kubeconfig_errors))
     except BaseException as error:
-        _clean_up(platform.provider, spec.name, console, error, keep=keep or bool(existing))
+        _clean_up(provider, spec.name, console, error, keep=keep or bool(existing))
         raise
-    taken, cluster = watch.taken(), attach(platform.provider, spec.name)
-    if then_restore is None:
-        _record(platform, spec, cluster, taken)
+
+    time_taken, cluster = stopwatch.taken(), attach(provider, spec.name)
+    if restore_volumes is None:
+        _record_bring_up(platform, spec, cluster, time_taken)
     else:
-        then_restore(cluster)
-        cluster = _equip(platform.provider, cluster, existing, console, unwritten)
+        restore_volumes(cluster)
+        _equip_new_nodes(cluster, existing, console)
+        cluster = _end_add_node(provider, cluster, kubeconfig_errors)
     _install_add_ons(platform, spec, cluster, existing, console)
+
     if cluster.upgrading:
         console.say(f"{spec.name} has an {record.describe(spec.name, 'upgrade', cluster.upgrading)}")
-    surroundings.tell_open_ports(platform.provider, platform.docker, spec, console)
-    if unwritten:
-        raise publishing.not_updated(spec.name, unwritten[0])
-    theirs.finish(cluster)
+    surroundings.tell_open_ports(provider, platform.docker, spec, console)
+    if kubeconfig_errors:
+        raise publishing.not_updated(spec.name, kubeconfig_errors[0])
+    user_manifests.finish(cluster)
     return cluster
 
 
-def _as_recorded(platform: Platform, spec: ClusterSpec) -> ClusterSpec:
+def _with_stored_version(platform: Platform, spec: ClusterSpec) -> ClusterSpec:
     """Return the spec with the Kubernetes version that the existing cluster has."""
     return spec.with_version(record.load(platform.provider, spec.name).spec.version())
 
 
-def _checked(platform: Platform, spec: ClusterSpec, console: Reporter) -> ClusterSpec:
+def _fit_to_host(platform: Platform, spec: ClusterSpec, console: Reporter) -> ClusterSpec:
     """Raise if the host cannot run a new cluster. Return its spec with subnets that are free."""
-    spec = _with_suitable_default(spec)
+    spec = _choose_version_for_workers(spec)
     surroundings.require_limits(platform.docker, spec, console)
     surroundings.require_image(platform.docker, spec, console)
     surroundings.tell_vm_driver(spec, console)
-    built = build.is_built(platform.docker, spec.wanted_kubernetes())
-    if not built:
+    is_built = build.is_built(platform.docker, spec.wanted_kubernetes())
+    if not is_built:
         system_errors.require_writable(paths.cache())
         surroundings.require_willing_docker(platform.docker, platform.missing)
         console.say("nodes must be built first. If you have a saved build, press Ctrl-C: invoke build --load FILE")
-    surroundings.require_room(platform.docker, spec, built=built)
+    surroundings.require_room(platform.docker, spec, built=is_built)
     return surroundings.with_free_subnets(spec, console, surroundings.read_docker_host(platform.docker, spec))
 
 
-def _with_suitable_default(spec: ClusterSpec) -> ClusterSpec:
-    """Return a spec whose version suits the workers that have their own. Raise if none does."""
-    wanted = spec.wanted_kubernetes()
-    if wanted not in versions.FIXED:
-        require_supported_skew(spec, wanted)
+def _choose_version_for_workers(spec: ClusterSpec) -> ClusterSpec:
+    """If the spec leaves the version open, choose one that suits workers with their own. Raise if none does."""
+    requested_version = spec.wanted_kubernetes()
+    if requested_version not in versions.FIXED:
+        require_supported_skew(spec, requested_version)
     elif any(node.kubernetes not in ("", versions.PREVIOUS) for node in spec.nodes.values()):
         # The version differs from source to source, and may not suit these workers.
-        is_default = wanted == versions.DEFAULT
+        is_default = requested_version == versions.DEFAULT
         minors = versions.kubernetes_minors() if is_default else versions.previous_minors()
-        for version in (versions.FIXED[wanted], *reversed(minors)):
+        for version in (versions.FIXED[requested_version], *reversed(minors)):
             if not skew_problems(spec.nodes, version):
                 return spec.model_copy(update={"kubernetes": version})
-        require_supported_skew(spec, wanted)
+        require_supported_skew(spec, requested_version)
     return spec
 
 
@@ -231,7 +241,7 @@ def own_kubelet(platform: Platform, key: str, kubernetes: str, console: Reporter
     return bundle
 
 
-def _node_images(
+def _prepare_images(
     platform: Platform, spec: ClusterSpec, console: Reporter, source: str, existing: Mapping[str, Node]
 ) -> NodeImages:
     """Return the images for new nodes. Those of an existing cluster get the image store of its other nodes."""
@@ -240,51 +250,53 @@ def _node_images(
     kubelets = {}
     for key, settings in spec.nodes.items():
         if settings.kubernetes and f"{spec.name}-{key}" not in existing:
-            wanted = versions.of_worker(settings.kubernetes, version)
-            kubelets[key] = own_kubelet(platform, key, wanted, console, prefer=images.source)
+            kubelet_version = versions.of_worker(settings.kubernetes, version)
+            kubelets[key] = own_kubelet(platform, key, kubelet_version, console, prefer=images.source)
     images = replace(images, kubelets=kubelets)
     if existing and isinstance(platform.provider, ProviderHooks):
         return node_specs.with_store(images, platform.provider.stores(spec.name), spec.version())
     return images
 
 
-def _wake(
+def _start_existing(
     platform: Platform,
     cluster: Cluster,
     existing: dict[str, Node],
     reset: dict[str, Node],
     console: Reporter,
-    left: Hopeless | None,
+    leftover_error: Hopeless | None,
 ) -> Callable[[Cluster], None]:
-    """Get the API of an existing cluster to respond. Return what restores volumes once missing nodes are replaced."""
+    """Get the API of an existing cluster to respond. Return a function that restores the volumes of replaced nodes."""
     from kubedrill.clusters import lifecycle
     from kubedrill.clusters.data import lost_volumes
     from kubedrill.clusters.health import outage
 
-    kept = {**existing, **reset}
-    running = len(cluster.running()) == len(kept)
-    if len(existing) == cluster.spec.count_nodes() and not (running and outage.answers(cluster)):
+    kept_nodes = {**existing, **reset}
+    are_all_running = len(cluster.running()) == len(kept_nodes)
+    if len(existing) == cluster.spec.count_nodes() and not (are_all_running and outage.answers(cluster)):
         # The cluster was stopped, or needs repair. At first its API still reports the nodes as they were before, so
         # wait for new reports.
-        lifecycle.start_and_wait(cluster, console, left=left)
-    elif left and not outage.has_api_manifest(cluster) and not outage.answers(cluster):
-        raise left
-    elif running and all(node.role == "worker" for node in reset.values()):
+        lifecycle.start_and_wait(cluster, console, left=leftover_error)
+    elif leftover_error and not outage.has_api_manifest(cluster) and not outage.answers(cluster):
+        raise leftover_error
+    elif are_all_running and all(node.role == "worker" for node in reset.values()):
         # A reset takes a member out of etcd. `find_existing` has asked etcd for its quorum then.
         outage.require_api(cluster)
-    before = lost_volumes.before_replacement(cluster, kept)
-    return lambda repaired: lost_volumes.after_replacement(platform.docker, repaired, kept, before, console)
+    old_volumes = lost_volumes.before_replacement(cluster, kept_nodes)
+    return lambda repaired_cluster: lost_volumes.after_replacement(
+        platform.docker, repaired_cluster, kept_nodes, old_volumes, console
+    )
 
 
-def _record(platform: Platform, spec: ClusterSpec, cluster: Cluster, taken: cpu.Taken) -> None:
+def _record_bring_up(platform: Platform, spec: ClusterSpec, cluster: Cluster, time_taken: cpu.Taken) -> None:
     """Add the bring-up of a new cluster to the history, and note that the cluster was ready."""
     from kubedrill.results import history
 
     machine = surroundings.read_docker_host(platform.docker, spec).words()
-    history.append(history.of_bring_up(spec, taken, machine, made=cluster.made))
+    history.append(history.of_bring_up(spec, time_taken, machine, made=cluster.made))
     if spec.kind.elsewhere:
-        known = record.load(platform.provider, spec.name)
-        record.save(platform.provider, known, replace(known, was_ready=True))
+        stored = record.load(platform.provider, spec.name)
+        record.save(platform.provider, stored, replace(stored, was_ready=True))
 
 
 def _install_add_ons(
@@ -306,18 +318,18 @@ def _install_add_ons(
         from kubedrill.results import history
 
         kwok = upstream.binary(cluster, hollow_nodes.COMPONENT, console.say)
-        taken = hollow_nodes.add(
+        time_taken = hollow_nodes.add(
             spec, cluster.nodes, Kube(cluster.admin_conf(), timeout=cluster.limit(5)), console, kwok
         )
         if not existing:
             machine = surroundings.read_docker_host(platform.docker, spec).words()
-            history.append(history.of_bring_up(spec, taken, machine, made=cluster.made, name=history.HOLLOW))
+            history.append(history.of_bring_up(spec, time_taken, machine, made=cluster.made, name=history.HOLLOW))
 
 
 def _require_no_data(
-    provider: Provider, spec: ClusterSpec, console: Reporter, allowed: bool, nodes: Sequence[Node]
+    provider: Provider, spec: ClusterSpec, console: Reporter, may_delete: bool, nodes: Sequence[Node]
 ) -> None:
-    """Raise if users have data on nodes that have not joined, as far as `up` knows, and are to be created again."""
+    """Raise if users have data on these nodes, which `up` would delete because their join is unfinished."""
     if not nodes:
         return
     from kubedrill.clusters.data import node_data
@@ -331,66 +343,70 @@ def _require_no_data(
             f"creating {node.name} again, whose join is unfinished,",
             f"invoke up --name {spec.name}",
             console,
-            allowed=allowed,
+            allowed=may_delete,
             todo=node_data.how_to_copy(spec.name, node),
         )
 
 
-def _equip(
-    provider: Provider, cluster: Cluster, existing: dict[str, Node], console: Reporter, unwritten: list[KubedrillError]
-) -> Cluster:
-    """Give new nodes of an existing cluster the registries, images and add-ons of the others. Ends an `add-node`."""
+def _equip_new_nodes(cluster: Cluster, existing: dict[str, Node], console: Reporter) -> None:
+    """Give the new nodes of an existing cluster the registries, images and add-ons of the others."""
     from kubedrill.clusters.add_ons import addon_manager
     from kubedrill.clusters.container_images import loaded_images, registry
 
-    before = next(node for node in cluster.nodes if node.name in existing and node.role == "control-plane")
+    model = next(node for node in cluster.nodes if node.name in existing and node.role == "control-plane")
     # An interrupted `add-node` may have left a node that joined, and lacks these settings.
-    new = [node for node in cluster.nodes if node.name not in existing or (cluster.adding and node != before)]
-    registry.point_like(before, new)
-    loaded_images.spread(cluster.spec.name, cluster.nodes, new, console)
+    new_nodes = [node for node in cluster.nodes if node.name not in existing or (cluster.adding and node != model)]
+    registry.point_like(model, new_nodes)
+    loaded_images.spread(cluster.spec.name, cluster.nodes, new_nodes, console)
     addon_manager.spread(cluster, console.say)
+
+
+def _end_add_node(provider: Provider, cluster: Cluster, kubeconfig_errors: list[KubedrillError]) -> Cluster:
+    """If a node was being added, update the user's kubeconfig, and record that `add-node` has finished."""
     if not cluster.adding:
         return cluster
     try:
         publishing.republish(cluster, renewed=True)  # the API may be behind a load balancer now
     except KubedrillError as error:
-        unwritten.append(error)
-    known = record.load(provider, cluster.spec.name)
-    record.save(provider, known, known.ended("add-node"))
+        kubeconfig_errors.append(error)
+    stored = record.load(provider, cluster.spec.name)
+    record.save(provider, stored, stored.ended("add-node"))
     return replace(cluster, adding="")
 
 
 def ensure_node_images(platform: Platform, spec: ClusterSpec, console: Reporter, *, source: str = "auto") -> NodeImages:
     """Return what the nodes of a cluster are made of. Build the parts that are missing."""
-    there = platform.provider.network(spec.name)
-    own = there.metadata.get(record.SOURCE, "") if there else ""
-    wanted = versions.exact(spec.kubernetes) if there else spec.wanted_kubernetes()
+    existing_network = platform.provider.network(spec.name)
+    stored_source = existing_network.metadata.get(record.SOURCE, "") if existing_network else ""
+    version = versions.exact(spec.kubernetes) if existing_network else spec.wanted_kubernetes()
     settings = unproven_builds.settings(spec)
-    built = build.ensure(
-        platform.docker, wanted, platform.missing, console.say, source=source, prefer=own, settings=settings
+    node_build = build.ensure(
+        platform.docker, version, platform.missing, console.say, source=source, prefer=stored_source, settings=settings
     )
-    surroundings.require_proxy(platform.docker, spec, built.store.parts)
-    make: Mapping[str, Callable[[], NodeImages]] = {
+    surroundings.require_proxy(platform.docker, spec, node_build.store.parts)
+    image_makers: Mapping[str, Callable[[], NodeImages]] = {
         CONTAINERS: lambda: replace(
-            node_specs.of_containers(built, platform.missing, surroundings.read_docker_host(platform.docker, spec)),
+            node_specs.of_containers(
+                node_build, platform.missing, surroundings.read_docker_host(platform.docker, spec)
+            ),
             proxy=proxy.of_docker(platform.docker.info()),
-            built=built,
+            built=node_build,
         ),
-        VMS: lambda: node_specs.of_vms(platform.docker, built, console, driver_of(spec, there)),
-        PODS: lambda: node_specs.of_pods(built, spec.host_cluster.image),
+        VMS: lambda: node_specs.of_vms(platform.docker, node_build, console, driver_of(spec, existing_network)),
+        PODS: lambda: node_specs.of_pods(node_build, spec.host_cluster.image),
     }
-    return make[spec.provider]()
+    return image_makers[spec.provider]()
 
 
 def bring_up(
-    platform: Platform, cluster: Cluster, made: NodeImages, console: Reporter, existing: dict[str, Node]
+    platform: Platform, cluster: Cluster, images: NodeImages, console: Reporter, existing: dict[str, Node]
 ) -> BringUp:
     """Prepare the steps that make a cluster match its spec. The caller runs them."""
     return BringUp(
         spec=cluster.spec,
         addresses=addresses(platform.provider, cluster.spec.name),
         provider=platform.provider,
-        made=made,
+        images=images,
         api_port=cluster.api_port,
         api_host=cluster.api_host,
         proxy=cluster.proxy,
@@ -399,19 +415,20 @@ def bring_up(
     )
 
 
-def _make_network(platform: Platform, spec: ClusterSpec, made: NodeImages, unfinished: Mapping[Task, str]) -> None:
+def _create_network(platform: Platform, spec: ClusterSpec, images: NodeImages, unfinished: Mapping[Task, str]) -> None:
+    """Create the nodes' network on a free subnet. Its metadata hold the cluster's record, with the API's address."""
     provider = platform.provider
-    own = provider.settings(spec, made.image) if isinstance(provider, ProviderHooks) else {}
+    provider_settings = provider.settings(spec, images.image) if isinstance(provider, ProviderHooks) else {}
     # Hold the lock until the network exists: two processes at once would choose the same subnet.
     with in_turn("networks"):
         subnet = surroundings.node_subnet(provider, platform.docker, spec)
         api = (
             Endpoint(facts.free_port())
-            if spec.kind.publishes_ports and record.PROXY not in own
+            if spec.kind.publishes_ports and record.PROXY not in provider_settings
             else Endpoint(network.API_PORT, network.Addresses(subnet).endpoint(spec))
         )
-        known = record.ClusterRecord(spec, api, made.source, unfinished=unfinished, parts=made.parts).strings()
-        provider.create_network(spec.name, NetworkSpec(str(subnet), {**known, **own}))
+        metadata = record.ClusterRecord(spec, api, images.source, unfinished=unfinished, parts=images.parts).strings()
+        provider.create_network(spec.name, NetworkSpec(str(subnet), {**metadata, **provider_settings}))
 
 
 def _clean_up(provider: Provider, name: str, console: Reporter, error: BaseException, *, keep: bool) -> None:

@@ -110,7 +110,9 @@ def take_in(platform: Platform, cluster: Cluster, console: Reporter) -> Cluster:
     for node in of_role(cluster.nodes, *KUBERNETES):
         node.write([File(JOINED, "")])
     losses.mark_cluster({node.name: node for node in planes})
-    host = host_name.address(planes[0], addresses(platform.provider, spec.name).gateway, away=bool(cluster.proxy))
+    host = host_name.find_address(
+        planes[0], addresses(platform.provider, spec.name).gateway, is_docker_remote=bool(cluster.proxy)
+    )
     host_name.add_to_coredns(Kube(cluster.admin_conf(), timeout=cluster.limit(5)), host)
     known = record.load(platform.provider, spec.name)
     record.save(platform.provider, known, known.ended("install"))

@@ -18,7 +18,7 @@ from kubedrill.faults.model import (
     StateIs,
     Text,
     node_name,
-    safe_name,
+    require_safe_name,
 )
 from kubedrill.faults.undo.steps import KeepEdits
 from kubedrill.kube.components import static_manifest
@@ -143,11 +143,11 @@ class ChangeObject(OnNode):
     restart: str = ""
 
     def __post_init__(self) -> None:
-        safe_name(self.namespace, "namespace")
+        require_safe_name(self.namespace, "namespace")
         for resource in (self.resource, *([self.restart] if self.restart else [])):
             kind, _, name = resource.partition("/")
-            safe_name(kind, "kind")
-            safe_name(name, "object")
+            require_safe_name(kind, "kind")
+            require_safe_name(name, "object")
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         node, saved = node_name(cluster, self.node), f"{_COPIES}/{mark}"

@@ -27,7 +27,7 @@ from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.faults import needs
 from kubedrill.faults.entering import must_be_entered
 from kubedrill.faults.errors import BrokenJournal, FaultRefused, HealFailed, Unsupported
-from kubedrill.faults.model import ANY_CONTROL_PLANE, Action, Check, ClusterUndo, Fault, Plan, plans_of
+from kubedrill.faults.model import ANY_CONTROL_PLANE, Action, Check, ClusterUndo, Fault, Plan, list_plans
 from kubedrill.faults.perform import await_before, holds, mend, perform, verify
 from kubedrill.faults.undo import older_entries
 from kubedrill.kube import client
@@ -61,32 +61,32 @@ def inject(
             ended with an error, that error is `during`, the cause, and a part of the evidence.
         KubedrillError: the injection failed, and was undone.
     """
-    _only_mine(journal)
+    _require_no_leftovers(journal)
     mark = secrets.token_hex(4)
-    plan = _choose(fault, cluster, mark, is_nested=not journal.is_empty())
+    plan = _choose_plan(fault, cluster, mark, is_nested=not journal.is_empty())
     if plan.evicts:
         from kubedrill.faults import user_data
 
         user_data.require_evictable(cluster, plan.evicts, str(fault))
     entry = journal.entry(mark, str(fault), plan.means, plan.undo, plan.healed)
-    left_out, ended_by = False, None
+    skips_undo, block_error = False, None
     with endings.heeded():
         try:
             journal.write(entry)
             for action in plan.inject:
-                with contextlib.nullcontext() if plan.interruptible else _signals_held(always=True):
+                with contextlib.nullcontext() if plan.interruptible else _hold_signals(always=True):
                     perform(cluster, action)
             tell(f"injected: {entry.fault}{f' (by {entry.means})' if entry.means else ''}")
-            left_out = plan.left_out
+            skips_undo = plan.left_out
             yield entry
         except BaseException as error:
-            ended_by = error
+            block_error = error
             raise
         finally:
-            if left_out:
+            if skips_undo:
                 tell(f"left as it is: {entry.fault}")
             else:
-                _heal_own(entry, cluster, journal, tell, note or tell, ended_by, at_once=plan.at_once)
+                _undo_or_raise(entry, cluster, journal, tell, note or tell, block_error, at_once=plan.at_once)
 
 
 @contextlib.contextmanager
@@ -106,23 +106,23 @@ def going_back(whole: ClusterUndo, journal: Journal, back: Callable[[], None]) -
         HealFailed: the undo failed, and is still in the journal. If the block ended with an error, that error is
             `during`.
     """
-    _only_mine(journal)
+    _require_no_leftovers(journal)
     entry = journal.entry(secrets.token_hex(4), str(whole), "", (), (), whole)
-    ended_by = None
+    block_error = None
     with endings.heeded():
         try:
             journal.write(entry)
             yield entry
         except BaseException as error:
-            ended_by = error
+            block_error = error
             raise
         finally:
-            with _signals_held():
+            with _hold_signals():
                 if journal.has(entry):  # otherwise nothing was changed
                     try:
                         back()
                     except (KubedrillError, OSError) as error:
-                        raise _not_healed(entry, error, ended_by) from ended_by
+                        raise _build_heal_error(entry, error, block_error) from block_error
                     journal.remove(entry)
 
 
@@ -148,33 +148,36 @@ def heal(
         HealFailed: at least one undo failed. The others ran all the same; the evidence has the result of each.
         BrokenJournal: a file of the journal cannot be read. All other faults were undone.
     """
-    entries, broken = journal.claim()
-    healed: list[str] = []
-    failed = []
-    with _signals_held():
+    entries, unreadable_files = journal.claim()
+    reports: list[str] = []
+    failures = []
+    with _hold_signals():
         for entry in reversed(entries):
             tell(f"healing: {entry.fault}")
-            why = _undo(entry, cluster, journal, note or healed.append, whole)
-            if why:
-                failed.append(f"{entry.fault}: {why}")
+            error_of_undo = _try_undo(entry, cluster, journal, note or reports.append, whole)
+            if error_of_undo:
+                failures.append(f"{entry.fault}: {error_of_undo}")
             else:
-                healed.append(f"healed: {entry.fault}")
-    if failed:
-        raise HealFailed("some faults could not be healed", evidence=[*failed, *broken, *healed])
-    if broken:
+                reports.append(f"healed: {entry.fault}")
+    if failures:
+        raise HealFailed("some faults could not be healed", evidence=[*failures, *unreadable_files, *reports])
+    if unreadable_files:
         raise BrokenJournal(
             "some files of the journal cannot be read, so their faults cannot be undone",
-            evidence=[*broken, *healed],
+            evidence=[*unreadable_files, *reports],
         )
-    return healed
+    return reports
 
 
-def _only_mine(journal: Journal) -> None:
-    entries, broken = journal.claim()
-    left = [entry.fault for entry in entries if entry.owner != journal.owner]
-    if left or broken:
+def _require_no_leftovers(journal: Journal) -> None:
+    """Raise if the journal has faults of a killed run, or files that cannot be read."""
+    entries, unreadable_files = journal.claim()
+    leftovers = [entry.fault for entry in entries if entry.owner != journal.owner]
+    if leftovers or unreadable_files:
         raise FaultRefused(
-            "a killed run left faults in this cluster", evidence=[*left, *broken], todo=["run: invoke heal"]
+            "a killed run left faults in this cluster",
+            evidence=[*leftovers, *unreadable_files],
+            todo=["run: invoke heal"],
         )
 
 
@@ -184,12 +187,13 @@ def require_no_clash(cluster: ClusterNodes, *faults: Fault) -> None:
     A drill with several faults calls this first, so that it does not stop half-way.
     """
     for fault in faults:
-        _list_plans(fault, cluster, secrets.token_hex(4))
+        _list_plans_or_refuse(fault, cluster, secrets.token_hex(4))
 
 
-def _list_plans(fault: Fault, cluster: ClusterNodes, mark: str) -> tuple[Plan, ...]:
+def _list_plans_or_refuse(fault: Fault, cluster: ClusterNodes, mark: str) -> tuple[Plan, ...]:
+    """Return the plans of a fault. Raise FaultRefused if a setting of the user's is in the way."""
     try:
-        return plans_of(fault, cluster, mark)
+        return list_plans(fault, cluster, mark)
     except SettingsClash as clash:
         raise FaultRefused(clash.what, evidence=clash.evidence, todo=clash.todo) from clash
 
@@ -202,24 +206,24 @@ def _require_healable(fault: Fault, cluster: ClusterNodes, plan: Plan, *, is_nes
     """
 
     def require(check: Check) -> None:
-        is_met, seen = await_before(cluster, check)
-        if not is_met and not (is_nested and _lacks_api(check, seen)):
+        is_met, reason = await_before(cluster, check)
+        if not is_met and not (is_nested and _lacks_api(check, reason)):
             raise FaultRefused(
                 f"this fault could not be undone, so it was not injected: {fault!s}",
-                evidence=[f"a check of its undo fails already: {seen}"],
+                evidence=[f"a check of its undo fails already: {reason}"],
                 todo=["see what is broken: invoke status", f"or {FRESH}"],
             )
 
-    _each(require, [check for check in plan.healed if check not in plan.before], at_once=plan.at_once)
+    _run_steps(require, [check for check in plan.healed if check not in plan.before], at_once=plan.at_once)
 
 
-def _lacks_api(check: Check, seen: str) -> bool:
+def _lacks_api(check: Check, reason: str) -> bool:
     """Return whether a check failed only because the API did not respond."""
     uses_api = check.node == ANY_CONTROL_PLANE
-    return uses_api and (client.unanswered(seen) or "was refused" in seen)
+    return uses_api and (client.unanswered(reason) or "was refused" in reason)
 
 
-def _choose(fault: Fault, cluster: ClusterNodes, mark: str, *, is_nested: bool) -> Plan:
+def _choose_plan(fault: Fault, cluster: ClusterNodes, mark: str, *, is_nested: bool) -> Plan:
     """Return the first plan of a fault that is possible here.
 
     Raises:
@@ -227,61 +231,62 @@ def _choose(fault: Fault, cluster: ClusterNodes, mark: str, *, is_nested: bool) 
         FaultRefused: the target is broken already, or a setting of the user's is in the way.
     """
     lacks: list[needs.Lack] = []
-    for plan in _list_plans(fault, cluster, mark):
+    for plan in _list_plans_or_refuse(fault, cluster, mark):
         try:
-            verdicts = [holds(cluster, check) for check in plan.before]
+            results = [holds(cluster, check) for check in plan.before]
         except KubedrillError as error:
             raise FaultRefused(
                 f"this fault cannot be injected: {fault!s}",
                 evidence=[str(error)],
                 todo=["see the nodes: invoke status"],
             ) from error
-        wrong = [why for ok, why in verdicts if not ok]
-        if wrong:
+        problems = [reason for is_met, reason in results if not is_met]
+        if problems:
             raise FaultRefused(
                 f"this fault cannot be injected: {fault!s}",
-                evidence=[f"its target is broken already: {why}" for why in wrong],
+                evidence=[f"its target is broken already: {reason}" for reason in problems],
                 todo=["see what is broken: invoke status", "undo earlier faults: invoke heal"],
             )
-        missing = needs.lacks_of_plan(cluster.node, plan.needs)
-        if not missing:
+        plan_lacks = needs.lacks_of_plan(cluster.node, plan.needs)
+        if not plan_lacks:
             _require_healable(fault, cluster, plan, is_nested=is_nested)
             return plan
-        lacks += missing
-    missed = {lack.need for lack in lacks if lack.is_certain}
+        lacks += plan_lacks
+    unmet_needs = {lack.need for lack in lacks if lack.is_certain}
     todo = []
-    if missed & needs.OF_KERNEL.keys():
+    if unmet_needs & needs.OF_KERNEL.keys():
         todo.append(needs.OTHER_KERNEL)
-    elif needs.OWN_MACHINE in missed:
+    elif needs.OWN_MACHINE in unmet_needs:
         todo.append("use VMs, on a machine that runs Linux: docs/virtual-machines.md")
     raise Unsupported(f"the nodes do not support this fault: {fault!s}", lacks, todo=todo)
 
 
-def _heal_own(
+def _undo_or_raise(
     entry: Entry,
     cluster: ClusterNodes,
     journal: Journal,
     tell: Tell,
     note: Tell,
-    ended_by: BaseException | None,
+    block_error: BaseException | None,
     *,
     at_once: bool,
 ) -> None:
-    with _signals_held():
+    """Undo a fault at the end of its block, without interruption by signals. Raise HealFailed if that fails."""
+    with _hold_signals():
         if not journal.has(entry):  # nothing was written, so nothing was injected; or `down` removed the cluster
             return
-        why = _undo(entry, cluster, journal, note, at_once=at_once)
-        if why:
-            raise _not_healed(entry, why, ended_by) from ended_by
+        error_of_undo = _try_undo(entry, cluster, journal, note, at_once=at_once)
+        if error_of_undo:
+            raise _build_heal_error(entry, error_of_undo, block_error) from block_error
         tell(f"healed: {entry.fault}")
 
 
-def _not_healed(entry: Entry, why: Exception, ended_by: BaseException | None) -> HealFailed:
-    late = isinstance(why, TimedOut)
-    return HealFailed(f"could not heal: {entry.fault}", evidence=[str(why)], during=ended_by, late=late)
+def _build_heal_error(entry: Entry, error_of_undo: Exception, block_error: BaseException | None) -> HealFailed:
+    is_late = isinstance(error_of_undo, TimedOut)
+    return HealFailed(f"could not heal: {entry.fault}", evidence=[str(error_of_undo)], during=block_error, late=is_late)
 
 
-def _undo(
+def _try_undo(
     entry: Entry,
     cluster: ClusterNodes,
     journal: Journal,
@@ -301,26 +306,27 @@ def _undo(
             if whole is None:
                 raise KubedrillError("only `invoke heal` can undo a change of the whole cluster")
             whole(entry.whole)
-        _each(undo, older_entries.renew_undo(cluster, entry.undo, entry.mark), at_once=at_once)
-        _each(partial(verify, cluster), map(older_entries.renew_check, entry.healed), at_once=at_once)
+        _run_steps(undo, older_entries.renew_undo(cluster, entry.undo, entry.mark), at_once=at_once)
+        _run_steps(partial(verify, cluster), map(older_entries.renew_check, entry.healed), at_once=at_once)
         journal.remove(entry)
     except (KubedrillError, OSError) as error:
         return error
     return None
 
 
-def _each(do: Callable[[_Step], None], steps: Iterable[_Step], *, at_once: bool) -> None:
+def _run_steps(run_step: Callable[[_Step], None], steps: Iterable[_Step], *, at_once: bool) -> None:
+    """Run steps one after another, or all at the same time."""
     if not at_once:
         for step in steps:
-            do(step)
+            run_step(step)
         return
     with ThreadPoolExecutor(max_workers=16) as pool:
-        for done in [pool.submit(do, step) for step in steps]:
-            done.result()
+        for future in [pool.submit(run_step, step) for step in steps]:
+            future.result()
 
 
 @contextlib.contextmanager
-def _signals_held(*, always: bool = False) -> Iterator[None]:
+def _hold_signals(*, always: bool = False) -> Iterator[None]:
     """Delay the signals that end this program until the end of the block. Only the main thread receives signals.
 
     Args:
@@ -330,18 +336,18 @@ def _signals_held(*, always: bool = False) -> Iterator[None]:
     if threading.current_thread() is not threading.main_thread():
         yield
         return
-    came: list[int] = []
+    pending_signals: list[int] = []
 
     def note(number: int, _: FrameType | None) -> None:
-        came.append(number)
+        pending_signals.append(number)
 
-    before = {number: signal.signal(number, note) for number in endings.SIGNALS}
-    deliver = always
+    old_handlers = {number: signal.signal(number, note) for number in endings.SIGNALS}
+    must_deliver = always
     try:
         yield
-        deliver = True
+        must_deliver = True
     finally:
-        for number, handler in before.items():
+        for number, handler in old_handlers.items():
             signal.signal(number, signal.SIG_DFL if handler is None else handler)
-        if came and deliver:
-            signal.raise_signal(came[0])
+        if pending_signals and must_deliver:
+            signal.raise_signal(pending_signals[0])

@@ -14,11 +14,11 @@ from kubedrill.faults.undo.steps import STEPS, FaultStep, RunsAsWritten
 from kubedrill.providers.base import State
 from kubedrill.providers.text_files import Runs
 
-Doing = Literal["kill", "stop", "start", "pause", "resume"]
+PowerChange = Literal["kill", "stop", "start", "pause", "resume"]
 # Runs a command on the first running control plane on which the command works. Node names are DNS labels, so no node
 # has this name.
 ANY_CONTROL_PLANE = "@control-plane"
-# The same for nodes with a member of etcd: nodes for etcd alone if the cluster has them, else control planes.
+# The same for nodes with a member of etcd: those of an external etcd, or else the control planes.
 ANY_MEMBER = "@etcd"
 # Runs a command on every running control plane.
 CONTROL_PLANES = "@control-planes"
@@ -33,7 +33,7 @@ class Power:
     """
 
     node: str
-    do: Doing
+    do: PowerChange
 
     def __str__(self) -> str:
         return f"{self.do} {self.node}"
@@ -123,7 +123,7 @@ class Plan:
     """Steps of a fault: what breaks the cluster, what undoes it, and what must hold before and afterwards.
 
     Args:
-        undo: actions that repair them, in order. Each must be safe to run twice, and after only a part of `inject`.
+        undo: the actions that repair, in order. Each must be safe to run twice, and after only a part of `inject`.
         healed: checks that must hold after the undo. A command holds if its exit status is 0. If one does not hold
             before the injection, the fault is refused, because its undo could never end.
         before: checks that must hold before the injection. If the target is broken already, the fault is refused,
@@ -190,7 +190,7 @@ class ClusterView(Protocol):
 
 
 class Text:
-    """Text with values of its fault: `name = Text("stop {self.unit}")`."""
+    """A template that is filled from the fields of its fault: `name = Text("stop {self.unit}")`."""
 
     def __init__(self, template: str) -> None:
         self._template = template
@@ -200,9 +200,9 @@ class Text:
 
 
 class Described:
-    """Base of faults whose text is their `sentence`.
+    """Base of faults that describe themselves by the template in `sentence`.
 
-    Fields that commands contain are listed in `safe_fields`: their values must be plain names (see `safe_name`).
+    Fields that commands contain are listed in `safe_fields`: their values must be plain names.
     """
 
     sentence = Text("{self.name} on {self.subject}")
@@ -210,7 +210,7 @@ class Described:
 
     def __post_init__(self) -> None:
         for field in self.safe_fields:
-            safe_name(getattr(self, field), field.replace("_", " "))
+            require_safe_name(getattr(self, field), field.replace("_", " "))
 
     def __str__(self) -> str:
         return self.sentence
@@ -229,7 +229,7 @@ class OnNode(Described):
     @property
     def subject(self) -> str:
         """Name of the node."""
-        return named(self.node)
+        return join_names(self.node)
 
     def plan(self, node: str) -> Plan:
         """Return what to do to the node with this host name. The call changes nothing."""
@@ -249,7 +249,7 @@ class OnNodes(Described):
     @property
     def subject(self) -> str:
         """Names of the nodes."""
-        return named(*self.nodes)
+        return join_names(*self.nodes)
 
 
 class Fault(Protocol):
@@ -281,10 +281,10 @@ class Fault(Protocol):
         ...
 
 
-def plans_of(fault: Fault, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
+def list_plans(fault: Fault, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
     """Return the plans of a fault. Users' faults may define or override them under the released name `ways`."""
-    found: tuple[Plan, ...] = (getattr(fault, "ways", None) or fault.plans)(cluster, mark)
-    return found
+    plans: tuple[Plan, ...] = (getattr(fault, "ways", None) or fault.plans)(cluster, mark)
+    return plans
 
 
 def node_name(cluster: ClusterView, node_ref: NodeRef) -> str:
@@ -296,7 +296,7 @@ def node_name(cluster: ClusterView, node_ref: NodeRef) -> str:
     return cluster.node(node_ref.node if isinstance(node_ref, Target) else node_ref).name
 
 
-def named(*nodes: NodeRef) -> str:
+def join_names(*nodes: NodeRef) -> str:
     """Join the names of nodes with commas, without the roles."""
     return ", ".join(node.node if isinstance(node, Target) else node for node in nodes)
 
@@ -312,50 +312,50 @@ def from_data(data: Any) -> Action | Check:
     Raises:
         ValueError: the data describe neither.
     """
-    found: Action | Check = _read(data, Power, StateIs, Command, *STEPS)
-    return found
+    step: Action | Check = _parse(data, Power, StateIs, Command, *STEPS)
+    return step
 
 
-def actions_of(data: Any) -> tuple[Action, ...]:
+def parse_actions(data: Any) -> tuple[Action, ...]:
     """Convert a list from JSON to actions.
 
     Raises:
         ValueError: the data are no list of actions.
     """
-    return tuple(_read(action, Power, Command, *STEPS) for action in _listed(data))
+    return tuple(_parse(action, Power, Command, *STEPS) for action in _require_list(data))
 
 
-def checks_of(data: Any) -> tuple[Check, ...]:
+def parse_checks(data: Any) -> tuple[Check, ...]:
     """Convert a list from JSON to checks.
 
     Raises:
         ValueError: the data are no list of checks.
     """
-    return tuple(_read(action, StateIs, Command, RunsAsWritten) for action in _listed(data))
+    return tuple(_parse(action, StateIs, Command, RunsAsWritten) for action in _require_list(data))
 
 
-def whole_of(data: Any) -> ClusterUndo | None:
+def parse_cluster_undo(data: Any) -> ClusterUndo | None:
     """Convert data from JSON to an undo of a whole cluster, or null to None.
 
     Raises:
         ValueError: the data describe no such undo.
     """
-    return None if data is None else _read(data, PutBack, ShrinkBack)
+    return None if data is None else _parse(data, PutBack, ShrinkBack)
 
 
-def _read(data: Any, *kinds: type[Any]) -> Any:
+def _parse(data: Any, *kinds: type[Any]) -> Any:
     """Convert data from JSON to an object of one of these kinds."""
     for kind in kinds:
         if isinstance(data, Mapping) and data.get("kind") == kind.__name__:
-            if unknown := data.keys() - {"kind", *(field.name for field in fields(kind))}:
-                raise ValueError(f"{kind.__name__} with unknown fields: {', '.join(sorted(unknown))}")
+            if unknown_fields := data.keys() - {"kind", *(field.name for field in fields(kind))}:
+                raise ValueError(f"{kind.__name__} with unknown fields: {', '.join(sorted(unknown_fields))}")
             # As text, because pydantic's strict mode accepts a list for a tuple only in JSON.
             text = json.dumps({key: data[key] for key in data if key != "kind"})
             return TypeAdapter(kind).validate_json(text, strict=True)
     raise ValueError(f"none of {', '.join(kind.__name__ for kind in kinds)}: {data!r}")
 
 
-def _listed(data: Any) -> list[Any]:
+def _require_list(data: Any) -> list[Any]:
     if not isinstance(data, list):
         raise ValueError(f"no list: {data!r}")
     return data
@@ -386,10 +386,10 @@ class NotUndone:
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         """Return the plans of the fault, without their undo at the end of the block."""
-        return tuple(replace(plan, left_out=True) for plan in plans_of(self.fault, cluster, mark))
+        return tuple(replace(plan, left_out=True) for plan in list_plans(self.fault, cluster, mark))
 
 
-def safe_name(name: str, what: str) -> None:
+def require_safe_name(name: str, what: str) -> None:
     """Raise if a name is not safe in a command line.
 
     Raises:

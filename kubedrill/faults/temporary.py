@@ -17,7 +17,7 @@ from kubedrill.faults.model import (
     StateIs,
     Text,
     node_name,
-    safe_name,
+    require_safe_name,
 )
 
 _DIRECTORY = re.compile(r"/etc/kubernetes/kubedrill-[a-z]+")
@@ -42,7 +42,7 @@ class PutFolder(OnNode):
         if not _DIRECTORY.fullmatch(self.folder):
             raise ValueError(f"{self.folder!r} is not a directory for drills")
         for name, _ in self.files:
-            safe_name(name, "file")
+            require_safe_name(name, "file")
 
     def __str__(self) -> str:
         return f"put {', '.join(name for name, _ in self.files)} into {self.folder} of {self.node}"
@@ -126,7 +126,7 @@ class VisitingRegistry(OnNode):
 
     def __post_init__(self) -> None:
         for name in (*self.registries, self.source):
-            safe_name(name, "registry")
+            require_safe_name(name, "registry")
 
     def __str__(self) -> str:
         return f"let {self.subject} run the registries {', '.join(self.registries)} for a while"

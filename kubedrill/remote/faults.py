@@ -8,7 +8,16 @@ from typing import ClassVar
 
 import yaml
 
-from kubedrill.faults.model import ANY_CONTROL_PLANE, ClusterView, Command, Fault, OnNode, Plan, node_name, safe_name
+from kubedrill.faults.model import (
+    ANY_CONTROL_PLANE,
+    ClusterView,
+    Command,
+    Fault,
+    OnNode,
+    Plan,
+    node_name,
+    require_safe_name,
+)
 from kubedrill.faults.node.nodes import KillNode
 from kubedrill.faults.node.scheduling import Drain
 from kubedrill.faults.pods import StaticPod
@@ -35,7 +44,7 @@ class SilenceNode(OnNode):
     unit: str = "kubelet"
 
     def __post_init__(self) -> None:
-        safe_name(self.unit, "unit")
+        require_safe_name(self.unit, "unit")
 
     def __str__(self) -> str:
         return f"stop the kubelet of {self.node}"

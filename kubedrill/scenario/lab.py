@@ -40,7 +40,7 @@ from kubedrill.scenario.controllers.demands import ControllerDemands
 from kubedrill.scenario.judging import excuses
 from kubedrill.scenario.judging.probe_limits import ProbeLimits
 from kubedrill.scenario.moments import HEARTBEAT, Moments
-from kubedrill.scenario.output.narrator import Narrator, describe_target
+from kubedrill.scenario.output.narrator import Narrator, WaitProgress, describe_target
 from kubedrill.scenario.safeguards.rollbacks import Rollbacks
 from kubedrill.scenario.sampling import fault_effects, wait_log
 from kubedrill.scenario.sampling.monitor import Monitor
@@ -51,7 +51,7 @@ from kubedrill.system.shell import Result
 from kubedrill.system.wait import until
 
 T = TypeVar("T")
-_Part = tuple[float, float] | None
+_Window = tuple[float, float] | None
 # Errors that are expected while a cluster is broken on purpose.
 _TRANSIENT = (client.ApiUnavailable, CommandFailed, NotFound, NoControlPlane, NoTarget)
 # Seconds between two reads of `expect`, unless a drill sets another interval.
@@ -91,7 +91,7 @@ class Lab:
         self.cluster_nodes: ClusterNodes = cluster
         self.patience = speed.patience(cluster.slow)
         self.services = Services(self)
-        self.probe_limits = ProbeLimits(self, self._periods)
+        self.probe_limits = ProbeLimits(self, self._list_periods)
         self.endpoint = ApiEndpoint(cluster, now)
         self.moments = Moments(self.hold, self.endpoint)
         self.summary = ""
@@ -107,8 +107,8 @@ class Lab:
         self.facts: dict[str, str] = {}
         self.targets: dict[str, str] = {}
         # The moment from which expectations are timed, and the one at which the newest wait began.
-        self._reference = self._since = 0.0
-        self._awaited: set[str] = set()
+        self._timed_from = self._wait_began = 0.0
+        self._awaited_workloads: set[str] = set()
         if cluster.slow > 1:
             self.fact("nodes are slower than real hardware", f"{cluster.slow:g} times")
         if slowdown := speed.clock_slowdown():
@@ -130,10 +130,10 @@ class Lab:
 
     def kubectl(self, *arguments: str, stdin: str | None = None, check: bool = True, timeout: float = 90) -> Result:
         """Run kubectl on a running control plane. With `check`, raise CommandFailed unless its exit status is 0."""
-        running = next((node for node in self.control_planes() if node.state() == "running"), None)
-        if running is None:
+        node = next((node for node in self.control_planes() if node.state() == "running"), None)
+        if node is None:
             raise NotFound("no control plane is running")
-        return running.run(["kubectl", *arguments], stdin=stdin, check=check, timeout=self.cluster.limit(timeout))
+        return node.run(["kubectl", *arguments], stdin=stdin, check=check, timeout=self.cluster.limit(timeout))
 
     def kubectl_retrying(self, *arguments: str, stdin: str | None = None) -> Result:
         """Run a kubectl command that may be repeated, for up to a minute while the API is busy or restarts."""
@@ -149,8 +149,8 @@ class Lab:
         try:
             self.kubectl_retrying(*slow_nodes.apply(self.cluster.slow), "-f", "-", stdin=manifest)
         except CommandFailed as error:
-            if refusals.PORT_TAKEN in error.output and (others := workload.on_any_port(objects)) != objects:
-                self.apply(*others)
+            if refusals.PORT_TAKEN in error.output and (changed_objects := workload.on_any_port(objects)) != objects:
+                self.apply(*changed_objects)
                 self.monitor.node_port = self.node_port(resolving.SERVICE) or self.monitor.node_port
                 return
             todo = refusals.todo(self.api, error.output, self.namespace)
@@ -158,8 +158,10 @@ class Lab:
 
     def node_port(self, service: str) -> int | None:
         """Return the node port of a Service of the drill. It differs from the manifest's if a user has that one."""
-        found = self.read(lambda: self.api.items(f"/api/v1/namespaces/{self.namespace}/services"))
-        ports = [item["spec"]["ports"][0].get("nodePort") for item in found if item["metadata"]["name"] == service]
+        services = self.read(lambda: self.api.items(f"/api/v1/namespaces/{self.namespace}/services"))
+        ports = [
+            entry["spec"]["ports"][0].get("nodePort") for entry in services if entry["metadata"]["name"] == service
+        ]
         return ports[0] if ports else None
 
     def in_pod(self, pod: str, command: str, *, check: bool = True) -> Result:
@@ -168,17 +170,17 @@ class Lab:
 
     def pods(self, name: str) -> tuple[client.PodSnapshot, ...]:
         """Return the pods of one of the drill's workloads."""
-        self._awaited.add(name)
+        self._awaited_workloads.add(name)
         return self.api.pods(self.namespace, f"app={name}")
 
     # The event log and the report
 
     def say(self, text: str) -> None:
-        """Add a line to the story."""
+        """Add a line to the event log."""
         self._narrator.step(text)
 
     def command(self, line: str) -> None:
-        """Add to the story the command that a person would type for the next step."""
+        """Add to the event log the command that a person would type for the next step."""
         self._narrator.step(f"$ {line}")
 
     def fact(self, name: str, value: object) -> None:
@@ -186,17 +188,17 @@ class Lab:
         self.facts[name] = str(value)
 
     def note(self, text: str) -> None:
-        """Add a line to the story that the verdict repeats: what the run has left out, or has not hit."""
+        """Add a line to the event log that the verdict repeats: what the run has left out, or has not hit."""
         if text not in self.notes:
             self.notes.append(text)
             self._narrator.detail(text)
 
-    def target(self, found: Target) -> Target:
+    def target(self, chosen: Target) -> Target:
         """Record which node was chosen as a target, and why."""
-        self.targets[found.node] = f"{found.role}{f' ({found.why})' if found.why else ''}"
-        sentence = describe_target(found.node, found.role)
-        self._narrator.detail(f"{sentence} ({found.why})" if found.why else sentence, summary=sentence)
-        return found
+        self.targets[chosen.node] = f"{chosen.role}{f' ({chosen.why})' if chosen.why else ''}"
+        sentence = describe_target(chosen.node, chosen.role)
+        self._narrator.detail(f"{sentence} ({chosen.why})" if chosen.why else sentence, summary=sentence)
+        return chosen
 
     def folded(self, summary: str) -> contextlib.AbstractContextManager[None]:
         """Print one line in place of those of the block. The report and `--verbose` have them all."""
@@ -209,15 +211,15 @@ class Lab:
 
         The arguments are those of the flags: a URL or NAMESPACE/NAME:PORT/PATH, '200-299,401', 'NAME: VALUE'.
         """
-        make = own_service.of_url if "://" in what.partition("?")[0] else own_service.of_service
-        return self.add_service(make(what, good, headers, host))
+        parse = own_service.of_url if "://" in what.partition("?")[0] else own_service.of_service
+        return self.add_service(parse(what, good, headers, host))
 
     def add_service(self, service: own_service.OwnService) -> str:
         """Sample a service as `watch` does. Raise if it does not exist, or does not respond even now."""
         return self.services.add(service)
 
     def aim(self, nodes: Sequence[str]) -> Target | None:
-        """Return the one of these nodes whose loss the watched Services would feel most; None if none has their pods.
+        """Return the node whose loss would hurt the watched Services most; None if none of these has their pods.
 
         If a drill calls this and then hits none of their pods, limits for these Services are undecided. With
         `--target`, the node is one of that zone or label, and never None.
@@ -252,17 +254,17 @@ class Lab:
         if pace:
             self.fact("each probe is sampled", pace)
             self._narrator.detail(f"each probe is sampled {pace}")
-        healthy = f"for {seconds:g} s before anything is broken"
-        self._narrator.detail(f"sampling {', '.join(self.monitor.names())} {healthy}", summary=f"measuring {healthy}")
+        duration = f"for {seconds:g} s before anything is broken"
+        self._narrator.detail(f"sampling {', '.join(self.monitor.names())} {duration}", summary=f"measuring {duration}")
         if inside:
             self._await_probes()
-        began = self.now()
+        began_at = self.now()
         self.hold(seconds)
         self.services.watched.begin(self.api)
         baseline.require_probe_pods(self)
         if inside and any(service.inside for service in self.monitor.own):
             self.services.require_responses()
-        baseline.require_good(self, self.monitor, lambda: self.excuse([(began, self.now())]))
+        baseline.require_good(self, self.monitor, lambda: self.excuse([(began_at, self.now())]))
         self.moments.pause(HEARTBEAT)
 
     def _await_probes(self) -> None:
@@ -274,30 +276,30 @@ class Lab:
     def fault(self, *faults: Fault, role: str = "") -> Iterator[None]:
         """Inject faults for the duration of the block, and undo them at its end, whatever happens."""
         self._narrator.enter("fault")
-        began: list[tuple[Fault, Entry, float]] = []
+        injections: list[tuple[Fault, Entry, float]] = []
         try:
-            with contextlib.ExitStack() as undoing, contextlib.ExitStack() as stack:
+            with contextlib.ExitStack() as progress_line, contextlib.ExitStack() as undos:
                 for fault in faults:
                     self.rollbacks.prepare(fault)
                     self.probe_limits.prepare(fault)
                     start = self.now()
                     with live_line.running(f"the fault to take effect: {fault.name} {fault.subject}"):
-                        entry = stack.enter_context(inject(fault, self.cluster_nodes, self._journal, note=self.note))
-                    began.append((fault, entry, start))
+                        entry = undos.enter_context(inject(fault, self.cluster_nodes, self._journal, note=self.note))
+                    injections.append((fault, entry, start))
                     self._narrator.step(f"{entry.fault}{f' (by {entry.means})' if entry.means else ''}", "fault")
-                self._reference = self.now()
+                self._timed_from = self.now()
                 try:
                     yield
                 finally:
                     self._narrator.enter("heal")
-                    undoing.enter_context(live_line.running("the fault to be undone"))
+                    progress_line.enter_context(live_line.running("the fault to be undone"))
         finally:  # also if a later fault could not be injected
-            self._ended(began, role)
+            self._record_faults(injections, role)
         self._narrator.enter("converge")
 
     @must_be_entered
     def way_back(self, whole: ClusterUndo, back: Callable[[], None]) -> Iterator[None]:
-        """Change the cluster as a whole in the block, and undo the change with `back` at its end, whatever happens.
+        """Let the block change the cluster as a whole, and call `back` at its end, whatever happens.
 
         If this process is killed, `invoke heal` runs the same undo from `whole`.
         """
@@ -305,17 +307,19 @@ class Lab:
         with going_back(whole, self._journal, back), self.rollbacks.watching(whole):
             yield
 
-    def _ended(self, began: Sequence[tuple[Fault, Entry, float]], role: str) -> None:
-        """Record the faults of a block. One that is still in the journal has not been undone."""
-        self._reference = self.now()
-        for fault, entry, start in began:
-            healed = None if self._journal.has(entry) else self._reference
-            lasted = (start, math.inf if healed is None else healed)
-            fault_effects.record(fault, lasted, self.cluster, self.monitor, self.services.watched)
-            self.probe_limits.record(fault, lasted)
-            self.spans.append(FaultSpan(fault.name, fault.subject, role, start, healed))
-        if undone := [span.name for span in self.spans[len(self.spans) - len(began) :] if span.healed is not None]:
-            self._narrator.step("undone: " + ", ".join(undone), "heal")
+    def _record_faults(self, injections: Sequence[tuple[Fault, Entry, float]], role: str) -> None:
+        """Record when each fault of a block was in place. One that is still in the journal has not been undone."""
+        self._timed_from = self.now()
+        for fault, entry, start in injections:
+            healed_at = None if self._journal.has(entry) else self._timed_from
+            window = (start, math.inf if healed_at is None else healed_at)
+            fault_effects.record(fault, window, self.cluster, self.monitor, self.services.watched)
+            self.probe_limits.record(fault, window)
+            self.spans.append(FaultSpan(fault.name, fault.subject, role, start, healed_at))
+        if undone_names := [
+            span.name for span in self.spans[len(self.spans) - len(injections) :] if span.healed is not None
+        ]:
+            self._narrator.step("undone: " + ", ".join(undone_names), "heal")
 
     # Waiting
 
@@ -326,17 +330,17 @@ class Lab:
 
     def from_now(self) -> float:
         """Time the next expectations from now instead of from the last fault or undo. Return the run's time."""
-        self._reference = self.now()
-        return self._reference
+        self._timed_from = self.now()
+        return self._timed_from
 
     def hold(self, seconds: float) -> None:
         """Let time pass while sampling goes on. Slow nodes are sampled less often, so they get more time."""
         seconds *= self.cluster.slow
-        began = self.now()
+        began_at = self.now()
         with live_line.running(f"{seconds:g} s of samples"):
             until(
-                lambda: self.now() - began,
-                lambda passed: (passed >= seconds, f"{passed:.0f} s"),
+                lambda: self.now() - began_at,
+                lambda elapsed: (elapsed >= seconds, f"{elapsed:.0f} s"),
                 within=seconds + 30,
                 every=0.1,
                 what="the end of a pause",
@@ -355,41 +359,31 @@ class Lab:
         """Wait until a check holds, and report how long that took since the last fault or undo.
 
         Args:
-            what: the expected state, as the beginning of a sentence: 'the API answers'.
+            what: the expected state, as the beginning of a sentence: 'the API responds'.
             read: returns the present state. An API that does not answer counts as "not yet".
             check: returns (True, why), or only a true value, once the state is as expected.
-            within: seconds from now; more on slow nodes.
+            within: seconds from now; more on slow nodes. `every` is the seconds between two reads.
             predicted: seconds after the fault or undo at which the check should hold, calculated from settings.
-            every: seconds between two reads.
 
         Raises:
             Unmet: the check did not hold in time.
-            Inconclusive: the check did not hold in time, but that says nothing about the cluster: nothing was broken
-                yet, the nodes are slow, or the host was overloaded. If the drill waits for pods that
-                the API refuses before anything is broken, the wait ends early.
+            Inconclusive: it did not, but nothing was broken yet, the nodes are slow, or the host was overloaded. Before
+                any fault, the wait ends early if the API refuses the awaited pods.
         """
-        began, early = self.now(), self._narrator.phase in ("assumptions", "baseline")
-        self._awaited.clear()
-        told, reasons = [began], set[str]()
-        self._since, wait = began, wait_words.for_state(what)
+        self._wait_began = began_at = self.now()
+        self._awaited_workloads.clear()
+        is_before_faults = self._narrator.phase in ("assumptions", "baseline")
+        progress = WaitProgress(what, self._narrator, self.now)
+        wait_text = wait_words.for_state(what)
 
-        def waiting(seen: str) -> None:
-            live_line.now(seen)
-            # In the log, one line per change would be too many.
-            if self.now() - told[0] > 5:
-                told[0] = self.now()
-                self._narrator.waiting(what, seen)
-
-        def because() -> KubedrillError | None:
-            found = self._missing(early)
-            # Before any fault, Kubernetes' reason is news. The wait itself may go on for minutes.
-            if early and found is not None and found.what not in reasons:
-                reasons.add(found.what)
-                self._narrator.waiting(what, found.what, is_news=True)
-            return found
+        def explain_delay() -> KubedrillError | None:
+            cause = self._explain_missing_pods(is_before_faults)
+            if cause and is_before_faults:  # Kubernetes' reason is news then. The wait itself may go on for minutes.
+                progress.tell_cause(cause.what)
+            return cause
 
         try:
-            with live_line.showing(wait):
+            with live_line.showing(wait_text):
                 state = until(
                     read,
                     check,
@@ -397,30 +391,33 @@ class Lab:
                     every=every * self.patience,
                     what=what,
                     transient=_TRANSIENT,
-                    seen=waiting,
-                    because=because,
+                    seen=progress.tell_state,
+                    because=explain_delay,
                 )
         except Hopeless as error:
-            self._narrator.detail(f"{what}: {error.what}", "fail", summary=f"gave up {wait}")
+            self._narrator.detail(f"{what}: {error.what}", "fail", summary=f"gave up {wait_text}")
             raise Inconclusive("; ".join([error.what, *error.todo])) from error
         except TimedOut as error:
-            missed = f"{what}: not seen within {within:g} s; {'; '.join(error.evidence)}"
-            self._narrator.detail(missed, "fail", summary=f"gave up {wait}")
+            line = f"{what}: not seen within {within:g} s; {'; '.join(error.evidence)}"
+            self._narrator.detail(line, "fail", summary=f"gave up {wait_text}")
             reason = "; ".join([error.what, *error.evidence, *error.todo])
-            excuse = self.excuse([(began, self.now())])
-            given = excuse if excuses.ran_out_of_time(error) else None
-            raise (Inconclusive(reason, given) if early or excuse else Unmet(reason)) from error
-        self._narrator.step(what, "wait", predicted, self.now() - self._reference)
+            excuse = self.excuse([(began_at, self.now())])
+            if is_before_faults or excuse:
+                raise Inconclusive(reason, excuse if excuses.ran_out_of_time(error) else None) from error
+            raise Unmet(reason) from error
+        self._narrator.step(what, "wait", predicted, self.now() - self._timed_from)
         return state
 
-    def _missing(self, early: bool) -> KubedrillError | None:
-        """Return why the pods are missing that were read last. While something is broken, that may change any time."""
+    def _explain_missing_pods(self, is_before_faults: bool) -> KubedrillError | None:
+        """Return why pods of the awaited workloads are missing. Only before any fault can that end the wait."""
+        if not self._awaited_workloads:
+            return None
         nodes = [node.name for node in self.cluster.nodes if node.role in KUBERNETES]
-        starting = math.inf if self.shared and self.now() - self._since < _AUTOSCALER else 0
-        name, spaces = self.cluster.spec.name, [self.namespace]
-        find = MissingPods(self.api, name, nodes, spaces, since=0, starting=starting, foreign=self.shared)
-        found = find.why(self._awaited) if self._awaited else None
-        return found if early or found is None else KubedrillError(found.what, todo=found.todo)
+        starting = math.inf if self.shared and self.now() - self._wait_began < _AUTOSCALER else 0
+        name = self.cluster.spec.name
+        pods = MissingPods(self.api, name, nodes, [self.namespace], since=0, starting=starting, foreign=self.shared)
+        cause = pods.why(self._awaited_workloads)
+        return cause if is_before_faults or cause is None else KubedrillError(cause.what, todo=cause.todo)
 
     def assume(self, what: str, read: Callable[[], T], check: Callable[[T], object], *, within: float = 60) -> T:
         """Wait for a precondition of the drill. If it does not hold in time, the run is inconclusive."""
@@ -431,10 +428,10 @@ class Lab:
 
     def assume_true(self, what: str, ok: object, measured: object = "") -> None:
         """Report a precondition that is already known. If it does not hold, the run is inconclusive."""
-        holds, seen = check_results.describe(ok, measured)
-        self._narrator.detail(f"{what}: {seen}", "say" if holds else "fail")
+        holds, detail = check_results.describe(ok, measured)
+        self._narrator.detail(f"{what}: {detail}", "say" if holds else "fail")
         if not holds:
-            raise Inconclusive(f"{what}: {seen}")
+            raise Inconclusive(f"{what}: {detail}")
 
     def expect_quietly(
         self,
@@ -464,8 +461,8 @@ class Lab:
 
     def require(self, text: str, ok: object, measured: object = "") -> None:
         """Require something of the run, such as 'no write is lost'. `ok` is a truth value, or (ok, why)."""
-        holds, seen = check_results.describe(ok, measured)
-        self.add_requirement(Requirement(text, seen, holds))
+        holds, detail = check_results.describe(ok, measured)
+        self.add_requirement(Requirement(text, detail, holds))
 
     def has_probe(self, name: str) -> bool:
         """Return whether a probe is sampled on this kind of cluster. If not, nothing can be required of it."""
@@ -475,9 +472,9 @@ class Lab:
         """Return the figures of a probe. They are available once sampling has ended."""
         figures = self.monitor.figures(probe, self.windows())
         samples = self.monitor.samples()[probe]
-        return recoveries.add_to_figures(figures, self.monitor.find_probe(probe), samples, self._periods())
+        return recoveries.add_to_figures(figures, self.monitor.find_probe(probe), samples, self._list_periods())
 
-    def _periods(self) -> list[recoveries.Period]:
+    def _list_periods(self) -> list[recoveries.Period]:
         return recoveries.list_periods(self.spans, self._narrator.steps, self._narrator.phases)
 
     def span(self) -> tuple[float, float]:
@@ -489,7 +486,7 @@ class Lab:
         return [(span.injected, span.healed if span.healed is not None else self.now()) for span in self.spans]
 
     def require_downtime(
-        self, probe: str, at_most: float, *, between: _Part = None, when: str = "", by_chance: bool = False
+        self, probe: str, at_most: float, *, between: _Window = None, when: str = "", by_chance: bool = False
     ) -> None:
         """Require that a probe had no gap longer than a limit.
 
@@ -503,7 +500,7 @@ class Lab:
         limit = RequestLimit(DOWNTIME, at_most, between)
         self.probe_limits.require(probe, limit, when, in_a_row=IN_A_ROW if by_chance else 0)
 
-    def require_recovery(self, probe: str, at_most: float, *, between: _Part = None, when: str = "") -> float:
+    def require_recovery(self, probe: str, at_most: float, *, between: _Window = None, when: str = "") -> float:
         """Require that a probe's requests stop failing within `at_most` seconds of each fault, and before its undo.
 
         `between` chooses the faults. Return the longest recovery in seconds; infinite if one never came.
@@ -514,11 +511,11 @@ class Lab:
         """Require that every request of a probe succeeded."""
         self.probe_limits.require(probe, RequestLimit(DOWNTIME, 0), counts_failures=True)
 
-    def require_failures(self, probe: str, percent: float, *, between: _Part = None, when: str = "") -> None:
+    def require_failures(self, probe: str, percent: float, *, between: _Window = None, when: str = "") -> None:
         """Require that at most so many percent of a probe's requests failed. `between` limits when they were sent."""
         self.probe_limits.require(probe, RequestLimit(FAILURES, percent, between), when)
 
-    def require_latency(self, probe: str, p99: float, *, between: _Part = None, when: str = "") -> None:
+    def require_latency(self, probe: str, p99: float, *, between: _Window = None, when: str = "") -> None:
         """Require that 99 % of a probe's requests took at most `p99` seconds. Refused ones do not count."""
         self.probe_limits.require(probe, RequestLimit(LATENCY, p99, between, ignores_refusals=True), when)
 
@@ -546,30 +543,32 @@ class Lab:
 
     def require_seen(self, text: str, read: Callable[[], T], check: Callable[[T], object], *, within: float) -> bool:
         """Require that a check holds in time, and return whether it did. The drill goes on in any case."""
-        began = self.now()
+        began_at = self.now()
         try:
             with live_line.showing(wait_words.for_state(text)):
                 self.expect_quietly(read, check, within=within)
         except TimedOut as error:
-            self.add_requirement(Requirement(text, "; ".join(error.evidence), False), [(began, self.now())])
+            self.add_requirement(Requirement(text, "; ".join(error.evidence), False), [(began_at, self.now())])
             return False
-        self.require(text, True, f"after {self.now() - self._reference:.1f} s")
+        self.require(text, True, f"after {self.now() - self._timed_from:.1f} s")
         return True
 
     def require_trustworthy(self, jumps: Sequence[Jump]) -> None:
-        """Add what the run itself lacks: the host slept, or a probe never had a good answer."""
-        if steps := [f"by {jump.stepped:+.1f} s, {jump.at:.0f} s after the start" for jump in jumps if jump.stepped]:
-            self.fact("the wall clock was set", "; ".join(steps))
-            self.say(f"the wall clock was set {'; '.join(steps)}: the run has a clock of its own")
-        lacks = [rules.awake([(jump.at, jump.slept) for jump in jumps if jump.slept])]
-        figures = [self.figures(name) for name in self.monitor.samples()]
-        lacks.append(rules.answered({self.monitor.find_probe(of_probe.lane).title: of_probe for of_probe in figures}))
-        for lack in lacks:
-            if lack is not None:
-                self.add_requirement(lack)
+        """Add the requirements on the run itself: the host never slept, and each probe had a good response."""
+        if clock_steps := [
+            f"by {jump.stepped:+.1f} s, {jump.at:.0f} s after the start" for jump in jumps if jump.stepped
+        ]:
+            self.fact("the wall clock was set", "; ".join(clock_steps))
+            self.say(f"the wall clock was set {'; '.join(clock_steps)}: the run has a clock of its own")
+        checks = [rules.awake([(jump.at, jump.slept) for jump in jumps if jump.slept])]
+        probes = [self.figures(name) for name in self.monitor.samples()]
+        checks.append(rules.answered({self.monitor.find_probe(probe.lane).title: probe for probe in probes}))
+        for requirement in checks:
+            if requirement is not None:
+                self.add_requirement(requirement)
 
     def host_load(self) -> HostLoad:
-        """Return what the nodes have gone through on this host so far."""
+        """Return how busy this host's cores were so far, and how long the nodes waited for them."""
         return wait_log.read_load(self.monitor.cores, self.monitor.waits, self.cluster.slow)
 
     def too_slow(self) -> Excuse | None:
@@ -579,21 +578,23 @@ class Lab:
     def excuse(self, moments: Sequence[tuple[float, float]] = (), at_most: float = 0.0) -> Excuse | None:
         """Return why the host may have caused these delays, each (start, end); None if the cluster caused one."""
         load, delays = self.host_load(), moments or [(0.0, self.now())]
-        found = [load.excuse((start, end), end - start - at_most if at_most else None) for start, end in delays]
-        return found[0] if all(found) else None
+        reasons = [load.excuse((start, end), end - start - at_most if at_most else None) for start, end in delays]
+        return reasons[0] if all(reasons) else None
 
     def add_requirement(
-        self, one: Requirement, moments: Sequence[tuple[float, float]] = (), at_most: float = 0
+        self, requirement: Requirement, moments: Sequence[tuple[float, float]] = (), at_most: float = 0
     ) -> None:
         """Record a requirement. A missed one is undecided if the host may have caused the delays at `moments`."""
-        probe = one.rule.get("lane", "")
+        probe = requirement.rule.get("lane", "")
         if untested := self.services.untested.get(probe):
-            one = rules.excused(one, untested)
-        if one.state == "undecided" and (why := self.monitor.unasked(probe)):
-            one = rules.excused(one, why)
-        excuse = self.excuse(moments, at_most) if not one.ok and (moments or one.kind == "within") else None
-        one = rules.with_excuse(one, excuse)
-        if excuse or one.found.get("doubt") in (Doubt.BUSY, Doubt.SLOW_NODES):
-            self.excuses.append(f"{one.text}: {one.measured} ({one.excuse})")
-        self.requirements.append(one)
-        self._narrator.requirement(one)
+            requirement = rules.excused(requirement, untested)
+        if requirement.state == "undecided" and (reason := self.monitor.unasked(probe)):
+            requirement = rules.excused(requirement, reason)
+        excuse = (
+            self.excuse(moments, at_most) if not requirement.ok and (moments or requirement.kind == "within") else None
+        )
+        requirement = rules.with_excuse(requirement, excuse)
+        if excuse or requirement.found.get("doubt") in (Doubt.BUSY, Doubt.SLOW_NODES):
+            self.excuses.append(f"{requirement.text}: {requirement.measured} ({requirement.excuse})")
+        self.requirements.append(requirement)
+        self._narrator.requirement(requirement)

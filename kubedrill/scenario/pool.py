@@ -21,8 +21,8 @@ from kubedrill.system.locks import only_one
 from kubedrill.terminal import program_name
 from kubedrill.terminal.console import Console
 
-_OURS = "drill"
-_NAME = rf"{_OURS}-(\d+)-\d+"
+_PREFIX = "drill"
+_NAME = rf"{_PREFIX}-(\d+)-\d+"
 
 
 class Pool:
@@ -60,7 +60,7 @@ class Pool:
         self._name, self._fresh, self._keep, self._checkpoint = name, fresh, keep, checkpoint
         self._merge = merge and keep
         self._platform: Platform | None = None
-        self._made: list[str] = []
+        self._created: list[str] = []
 
     def cluster(self, drill: Scenario) -> Cluster:
         """Return a healthy cluster that fits a drill. Create one if none fits.
@@ -73,83 +73,95 @@ class Pool:
         if self._platform is None:
             self._platform = cluster.local_platform(self.console)
         if self._checkpoint:
-            self._put_back(self._platform)
-        for name in self._candidates(self._platform, drill):
-            found = self._attach(self._platform, name)
-            against = self._against(drill, found) if found else ["`invoke up` did not create it"]
-            if found and not against:
-                lacks = support.lacks_of_cluster(found, drill.kernel)
-                if lacks and not self._name and name not in self._made:
-                    continue  # a new cluster may have other nodes
-                support.require(self._platform, drill, found.spec, lacks)
-                program_name.about(name)
-                self.console.say(f"drill {drill.name} runs on the cluster {name}")
-                return found
-            if self._name:
-                raise MissingPrerequisite(
-                    f"the cluster '{name}' cannot be used for {drill.name}: {against[0]}",
-                    evidence=against[1:],
-                    todo=[
-                        self._instead or f"use a new cluster: invoke scenario {drill.name} --fresh",
-                        "see all clusters: invoke status",
-                    ],
-                )
-        if not (drill.reuse or self._fresh or self._made) and self._platform.provider.clusters():
-            self.console.say(f"drill {drill.name} gets a new cluster; to use one of yours: --name")
-        name = self._new_name(self._platform)
-        spec = drill.spec(name)
-        lacks = support.lacks_of_host(self._platform, spec, drill.kernel, self.console)
-        support.require(self._platform, drill, spec, lacks)
-        self._made.append(name)
-        program_name.about(name)
-        with self.console.folded_step(f"the cluster {name} is up"):
-            new = up.up(
-                self._platform,
-                spec,
-                self.console,
-                merge=self._merge,
-                once_serving=self._once_serving,
-                plane_files=self._plane_files,
-            )
-        support.require(self._platform, drill, spec, support.lacks_of_cluster(new, drill.kernel))
-        return new
+            self._restore_checkpoint(self._platform)
+        return self._find_existing(self._platform, drill) or self._create(self._platform, drill)
 
     def kept_open(self) -> AbstractContextManager[None]:
         """Make commands in the nodes of `cluster` cheaper for the time of a block."""
         assert self._platform, "call `cluster` first"
         return self._platform.provider.kept_open()
 
-    def will_remove(self, used: Cluster) -> bool:
+    def will_remove(self, used_cluster: Cluster) -> bool:
         """Return whether `close` removes a cluster."""
-        return used.spec.name in self._made and not self._keep
+        return used_cluster.spec.name in self._created and not self._keep
 
     def close(self) -> None:
         """Remove the created clusters, unless they are to be kept."""
         if self._platform is None or self._keep:
             return
-        for name in list(self._made):
+        for name in list(self._created):
             try:
                 with self.console.step(f"the cluster {name} is removed"):
                     down.down(self._platform.provider, name, self.console, quiet=True)
-                self._made.remove(name)
+                self._created.remove(name)
             except KubedrillError as error:
                 self.console.say(f"{name} could not be removed (later: invoke down --name {name}): {error}")
 
-    def _new_name(self, platform: Platform) -> str:
-        """Return a name that no cluster has. Sessions in two containers can have the same process id."""
-        taken = {*self._made, *platform.provider.clusters()}
-        names = (f"{_OURS}-{os.getpid()}-{number}" for number in itertools.count(1))
-        return next(name for name in names if name not in taken)
+    def _find_existing(self, platform: Platform, drill: Scenario) -> Cluster | None:
+        """Return an existing cluster that a drill can use; None if there is none. Raise if the named one is unfit."""
+        for name in self._list_candidates(platform, drill):
+            candidate = self._attach(platform, name)
+            reasons = _list_reasons_to_reject(drill, candidate) if candidate else ["`invoke up` did not create it"]
+            if reasons and self._name:
+                raise MissingPrerequisite(
+                    f"the cluster '{name}' cannot be used for {drill.name}: {reasons[0]}",
+                    evidence=reasons[1:],
+                    todo=[
+                        self._instead or f"use a new cluster: invoke scenario {drill.name} --fresh",
+                        "see all clusters: invoke status",
+                    ],
+                )
+            if reasons or candidate is None:
+                continue
+            missing_features = support.lacks_of_cluster(candidate, drill.kernel)
+            if missing_features and not self._name and name not in self._created:
+                continue  # a new cluster may have other nodes
+            support.require(platform, drill, candidate.spec, missing_features)
+            program_name.about(name)
+            self.console.say(f"drill {drill.name} runs on the cluster {name}")
+            return candidate
+        return None
 
-    def _candidates(self, platform: Platform, drill: Scenario) -> list[str]:
+    def _create(self, platform: Platform, drill: Scenario) -> Cluster:
+        """Create a cluster for a drill. Raise before that if the host's kernel lacks something that the drill needs."""
+        if not (drill.reuse or self._fresh or self._created) and platform.provider.clusters():
+            self.console.say(f"drill {drill.name} gets a new cluster; to use one of yours: --name")
+        name = self._choose_name(platform)
+        spec = drill.spec(name)
+        support.require(platform, drill, spec, support.lacks_of_host(platform, spec, drill.kernel, self.console))
+
+        self._created.append(name)
+        program_name.about(name)
+        with self.console.folded_step(f"the cluster {name} is up"):
+            new_cluster = up.up(
+                platform,
+                spec,
+                self.console,
+                merge=self._merge,
+                once_serving=self._once_serving,
+                plane_files=self._plane_files,
+            )
+        support.require(platform, drill, spec, support.lacks_of_cluster(new_cluster, drill.kernel))
+        return new_cluster
+
+    def _choose_name(self, platform: Platform) -> str:
+        """Return a name that no cluster has. Sessions in two containers can have the same process id."""
+        used_names = {*self._created, *platform.provider.clusters()}
+        names = (f"{_PREFIX}-{os.getpid()}-{number}" for number in itertools.count(1))
+        return next(name for name in names if name not in used_names)
+
+    def _list_candidates(self, platform: Platform, drill: Scenario) -> list[str]:
+        """Return the names of the clusters that a drill may use, those that this pool has created first."""
         if self._name:
             return [self._name]
         if self._fresh or not drill.reuse:
-            return list(self._made)
-        there = [name for name in platform.provider.clusters() if name in self._made or not _of_another(name)]
-        return sorted(there, key=lambda name: name not in self._made)
+            return list(self._created)
+        names = [
+            name for name in platform.provider.clusters() if name in self._created or not _belongs_to_another_run(name)
+        ]
+        return sorted(names, key=lambda name: name not in self._created)
 
-    def _put_back(self, platform: Platform) -> None:
+    def _restore_checkpoint(self, platform: Platform) -> None:
         """Restore the named cluster to the checkpoint, whatever the last drill left of it.
 
         The restore comes before the check whether the cluster fits a drill, because the cluster may have grown since
@@ -164,6 +176,7 @@ class Pool:
             checkpoints.restore(platform.provider, self._name, self._checkpoint, self.console)
 
     def _attach(self, platform: Platform, name: str) -> Cluster | None:
+        """Return the cluster of that name; None if it cannot be used. If the user has named it, raise instead."""
         try:
             return cluster.attach(platform.provider, name)
         except KubedrillError:
@@ -171,30 +184,29 @@ class Pool:
                 raise
             return None
 
-    def _against(self, drill: Scenario, found: Cluster) -> list[str]:
-        against = drill.misfits(found.spec)
-        if against:
-            return against
-        if found.interrupted:
-            return [f"the cluster has an {found.interrupted}"]
-        try:
-            with only_one(found.spec.name):
-                if fault_journals.has_lab(found.spec.name):
-                    return [f"a lab is open there; to end it: invoke course --undo --name {found.spec.name}"]
-                if not Journal.of(found.spec.name).is_empty():
-                    return [f"a killed drill left faults in the cluster: run `invoke heal --name {found.spec.name}`"]
-                seen = status.cluster_status(found)
-        except Busy as error:
-            return [error.what]
-        if not seen.healthy:
-            return [f"the cluster is not healthy: {seen.summary}"]
-        if seen.waits:
-            return [seen.waits]
-        return [
-            f"{node.name} takes no new pods; to change that: kubectl uncordon {node.name}"
-            for node in seen.nodes
-            if node.cordoned
-        ]
+
+def _list_reasons_to_reject(drill: Scenario, candidate: Cluster) -> list[str]:
+    """Return why a drill cannot use a cluster: it has other settings, is in use or broken, or has cordoned nodes."""
+    name = candidate.spec.name
+    if misfits := drill.misfits(candidate.spec):
+        return misfits
+    if candidate.interrupted:
+        return [f"the cluster has an {candidate.interrupted}"]
+    try:
+        with only_one(name):
+            if fault_journals.has_lab(name):
+                return [f"a lab is open there; to end it: invoke course --undo --name {name}"]
+            if not Journal.of(name).is_empty():
+                return [f"a killed drill left faults in the cluster: run `invoke heal --name {name}`"]
+            health = status.cluster_status(candidate)
+    except Busy as error:
+        return [error.what]
+    if not health.healthy:
+        return [f"the cluster is not healthy: {health.summary}"]
+    if health.waits:
+        return [health.waits]
+    cordoned_nodes = [node.name for node in health.nodes if node.cordoned]
+    return [f"{node} takes no new pods; to change that: kubectl uncordon {node}" for node in cordoned_nodes]
 
 
 def is_for_drills(name: str) -> bool:
@@ -202,11 +214,7 @@ def is_for_drills(name: str) -> bool:
     return re.fullmatch(_NAME, name) is not None
 
 
-def _of_another(name: str) -> bool:
-    """Return whether another running session created this cluster for its own drills, and will remove it.
-
-    Args:
-        name: the name of a cluster that this session did not create.
-    """
-    made = re.fullmatch(_NAME, name)
-    return made is not None and locks.is_running(int(made[1]))
+def _belongs_to_another_run(name: str) -> bool:
+    """Return whether a running process created the cluster of this name for its own drills, and will remove it."""
+    match = re.fullmatch(_NAME, name)
+    return match is not None and locks.is_running(int(match[1]))

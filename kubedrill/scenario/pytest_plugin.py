@@ -21,6 +21,7 @@ from kubedrill.system.system_errors import explained
 from kubedrill.terminal.program_name import hinted
 
 if TYPE_CHECKING:
+    from kubedrill.clusters.cluster import Cluster
     from kubedrill.results.run import Run
     from kubedrill.scenario.pool import Pool
     from kubedrill.scenario.user_services.watching import Watching
@@ -31,7 +32,7 @@ FOLDER = "scenarios"
 INCONCLUSIVE = 3
 
 
-# The docstrings of the next two classes are printed as the first line of a failure, and `says_nothing` compares them.
+# The docstrings of the next two classes are printed as the first line of a failure, and other programs compare them.
 class DrillFailed(Exception):
     """The drill ran, and the cluster did not do what it requires."""
 
@@ -47,13 +48,13 @@ class DrillInconclusive(Exception):
 
 @contextlib.contextmanager
 def _inconclusive_if_host_fails() -> Iterator[None]:
-    """A full disk, or a directory that cannot be written, says nothing about the cluster."""
+    """Make the drill inconclusive if the disk is full, or a directory cannot be written."""
     try:
         yield
     except (OSError, RuntimeError) as error:
-        if (known := explained(error)) is None:
+        if (host_error := explained(error)) is None:
             raise
-        raise DrillInconclusive(str(known), "other") from error
+        raise DrillInconclusive(str(host_error), "other") from error
 
 
 class OwnDrills(pytest.Module):
@@ -89,68 +90,81 @@ class DrillItem(pytest.Item):
     @_inconclusive_if_host_fails()
     def runtest(self) -> None:
         """Run the drill on a cluster that fits."""
-        from kubedrill.faults.errors import Unsupported
-        from kubedrill.scenario import runner
-        from kubedrill.scenario import settings as words
-        from kubedrill.scenario.safeguards import consent
-
-        pool = self.pool
-        asked = self.config.getoption("--drill-slow") or self.drill.name in self.config.getoption("--drill")
-        if self.drill.slow and not asked:
-            pytest.skip(f"slow; to run it: invoke scenario {self.drill.name}")
-        if self.drill.runbook and self.drill.name not in self.config.getoption("--drill"):
-            pytest.skip(f"has no undo; to run it: invoke scenario {self.drill.name}")
-        named = self.drill.name in self.config.getoption("--drill") or self.config.getoption("--drill-cluster")
-        if KINDS[self.drill.needs.get("provider", CONTAINERS)].virtual and not named:
-            pytest.skip(f"needs VMs; to run it: invoke scenario {self.drill.name}")
+        self._skip_unless_named()
         if self.config.getoption("--drill-context") or self.config.getoption("--drill-kubeconfig"):
-            self._judge(*self._elsewhere(pool.console))
+            self._raise_unless_passed(*self._run_on_other_cluster(self.pool.console))
             return
         self._choose_endpoint()
-        settings, drill = words.parse(self.settings), self.drill
+        self._raise_unless_passed(*self._run_on(self._get_cluster()))
+
+    def _skip_unless_named(self) -> None:
+        """Skip a drill that is slow, has no undo or needs VMs, unless the user has asked for it."""
+        option, name = self.config.getoption, self.drill.name
+        if name in option("--drill"):
+            return
+        if self.drill.slow and not option("--drill-slow"):
+            pytest.skip(f"slow; to run it: invoke scenario {name}")
+        if self.drill.runbook:
+            pytest.skip(f"has no undo; to run it: invoke scenario {name}")
+        if KINDS[self.drill.needs.get("provider", CONTAINERS)].virtual and not option("--drill-cluster"):
+            pytest.skip(f"needs VMs; to run it: invoke scenario {name}")
+
+    def _get_cluster(self) -> Cluster:
+        """Build the programs of the drill, and find or create a cluster with the user's settings."""
+        from kubedrill.faults.errors import Unsupported
+        from kubedrill.scenario import runner
+        from kubedrill.scenario import settings as cluster_settings
+
+        settings, drill = cluster_settings.parse(self.settings), self.drill
         if file := self.config.getoption("--drill-config"):
+            settings = cluster_settings.merge(cluster_settings.read_file(Path(file), drill.needs), settings)
             # The cluster is to be the user's twin, so it gets no setting that only shortens the drill.
-            settings, drill = words.merge(words.read_file(Path(file), drill.needs), settings), drill.lenient()
-        against = drill.conflicts(settings)
-        if against:
-            raise DrillInconclusive(f"no cluster to run it on: it {'; '.join(against)}")
+            drill = drill.lenient()
+        if conflicts := drill.conflicts(settings):
+            raise DrillInconclusive(f"no cluster to run it on: it {'; '.join(conflicts)}")
         self._require_name_for_services()
         try:
-            runner.build(self.drill, pool.console)
+            runner.build(self.drill, self.pool.console)
         except KubedrillError as error:
             raise DrillInconclusive(f"{NOT_BUILT}: {error}", "other") from error
+
         # A new cluster would lack the user's Services.
-        theirs = self.config.getoption("--drill-cluster") or any(
-            service.inside for service in self._watching().services
-        )
+        if self.config.getoption("--drill-cluster") or any(
+            service.inside for service in self._load_watching().services
+        ):
+            drill = drill.lenient()
         try:
-            cluster = pool.cluster((drill.lenient() if theirs else drill).within(settings))
+            return self.pool.cluster(drill.within(settings))
         except Unsupported as error:
             if self.drill.name not in self.config.getoption("--drill"):
                 pytest.skip(f"cannot run on this host: {'; '.join(error.evidence)}")
             raise DrillInconclusive(str(error)) from error
         except KubedrillError as error:
             raise DrillInconclusive(f"{NO_CLUSTER}: {error}", "other") from error
+
+    def _run_on(self, cluster: Cluster) -> tuple[Run, Path]:
+        """Run the drill on a cluster that kubedrill created, and return the run with its directory."""
+        from kubedrill.scenario import runner
+        from kubedrill.scenario.safeguards import consent
+
+        is_only_use = len(self.session.items) == 1 and self.pool.will_remove(cluster)
         try:
-            slow = self.config.getoption("--drill-slow")
-            drill = self.drill if self.config.getoption("--drill-cluster") else consent.guarded(self.drill)
-            is_only_use = len(self.session.items) == 1 and pool.will_remove(cluster)
-            run, directory = runner.run(
-                drill,
+            return runner.run(
+                self.drill if self.config.getoption("--drill-cluster") else consent.guarded(self.drill),
                 cluster,
-                pool.console,
-                slow=slow,
+                self.pool.console,
+                slow=self.config.getoption("--drill-slow"),
                 parts=runner.WITHOUT_CLEAN_UP if is_only_use else None,
-                watching=self._watching(),
+                watching=self._load_watching(),
                 summary=self.shows_result,
             )
         except Busy as error:
             raise DrillInconclusive(f"the drill did not begin: {error}") from error
         except KubedrillError as error:  # not from the drill itself: `runner.run` turns those into a verdict
             raise DrillInconclusive(f"{NO_CLUSTER}: {error}", "other") from error
-        self._judge(run, directory)
 
     def _choose_endpoint(self) -> None:
+        """Put the drill behind the load balancer of `--endpoint`, or skip it if it cannot run there."""
         from kubedrill.scenario import endpoint_swap
 
         name = self.endpoint
@@ -164,29 +178,30 @@ class DrillItem(pytest.Item):
         option = self.config.getoption
         if self.drill.reuse or option("--drill-cluster") or option("--drill-fresh"):
             return
-        if any(service.inside for service in self._watching().services):
+        if any(service.inside for service in self._load_watching().services):
             raise DrillInconclusive(
                 f"{self.drill.name} runs on a cluster of yours only if you name it, and a new "
                 "cluster would lack the Services of --service; add --name CLUSTER"
             )
 
-    def _watching(self) -> Watching:
+    def _load_watching(self) -> Watching:
         from kubedrill.scenario.user_services.watching import Watching
 
         return Watching.loads(self.config.getoption("--drill-watching"))
 
-    def _elsewhere(self, console: Console) -> tuple[Run, Path]:
+    def _run_on_other_cluster(self, console: Console) -> tuple[Run, Path]:
         """Run the drill on a cluster that kubedrill did not create."""
         from kubedrill.scenario.other_clusters.elsewhere import Elsewhere
 
         option = self.config.getoption
-        there = Elsewhere(*(option(f"--drill-{name}") for name in _ELSEWHERE))
+        other_cluster = Elsewhere(*(option(f"--drill-{name}") for name in _ELSEWHERE))
         try:
-            return there.run(self.drill, console, slow=option("--drill-slow"), watching=self._watching())
+            return other_cluster.run(self.drill, console, slow=option("--drill-slow"), watching=self._load_watching())
         except KubedrillError as error:
             raise DrillInconclusive(f"{NO_CLUSTER}: {error}", "other") from error
 
-    def _judge(self, run: Run, directory: Path) -> None:
+    def _raise_unless_passed(self, run: Run, directory: Path) -> None:
+        """Keep the run for the summary, and turn its verdict into the outcome of this item."""
         self.ended = run, directory
         if run.verdict == "failed":
             raise DrillFailed(f"{run.reason}\nreport: {directory / 'index.html'}")
@@ -255,14 +270,14 @@ def pytest_collect_file(
 
     pytest itself collects the files that are named on its command line.
     """
-    found = yield
-    if _of_drills(file_path):
+    collectors = yield
+    if _is_drill_file(file_path):
         discovery.allow_imports(file_path.parent)
-    if _of_drills(file_path) and file_path.parent == discovery.own():
+    if _is_drill_file(file_path) and file_path.parent == discovery.own():
         return [OwnDrills.from_parent(parent, path=file_path)]
-    if _of_drills(file_path) and not any(type(collector) is pytest.Module for collector in found):
-        return [*found, pytest.Module.from_parent(parent, path=file_path)]
-    return found
+    if _is_drill_file(file_path) and not any(type(collector) is pytest.Module for collector in collectors):
+        return [*collectors, pytest.Module.from_parent(parent, path=file_path)]
+    return collectors
 
 
 def pytest_pycollect_makeitem(collector: pytest.Module, name: str, obj: object) -> list[pytest.Item] | None:
@@ -270,10 +285,10 @@ def pytest_pycollect_makeitem(collector: pytest.Module, name: str, obj: object) 
     if not isinstance(obj, Scenario):
         return None
     # An imported drill is collected in its own module. A drill in a test module is that test's business.
-    if obj.body.__module__ != collector.obj.__name__ or not _of_drills(collector.path):
+    if obj.body.__module__ != collector.obj.__name__ or not _is_drill_file(collector.path):
         return []
-    wanted = collector.config.getoption("--drill")
-    if wanted and obj.name not in wanted:
+    chosen_names = collector.config.getoption("--drill")
+    if chosen_names and obj.name not in chosen_names:
         return []
     if fault := collector.config.getoption("--drill-fault"):
         from kubedrill.scenario.endpoint_swap import with_fault
@@ -294,10 +309,10 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     cluster after a runbook.
     """
     drills = [item for item in items if isinstance(item, DrillItem)]
-    kept = discovery.without_replaced(drills, lambda item: item.drill)
-    if replaced := [item for item in drills if item not in kept]:
-        config.hook.pytest_deselected(items=replaced)
-        items[:] = [item for item in items if item not in replaced]
+    kept_drills = discovery.without_replaced(drills, lambda item: item.drill)
+    if replaced_drills := [item for item in drills if item not in kept_drills]:
+        config.hook.pytest_deselected(items=replaced_drills)
+        items[:] = [item for item in items if item not in replaced_drills]
     items.sort(key=lambda item: isinstance(item, DrillItem) and bool(item.drill.needs.get("hollow")))
     items.sort(key=lambda item: isinstance(item, DrillItem) and item.drill.runbook)
 
@@ -356,8 +371,8 @@ def pytest_sessionfinish(session: pytest.Session) -> Iterator[None]:
     if _POOL in session.stash:
         session.stash[_POOL].close()
     reporter = session.config.pluginmanager.get_plugin("terminalreporter")
-    ours = _has_drills(session) or session.config.getoption("--drill")
-    if ours and session.exitstatus == pytest.ExitCode.INTERNAL_ERROR:
+    is_drill_session = _has_drills(session) or session.config.getoption("--drill")
+    if is_drill_session and session.exitstatus == pytest.ExitCode.INTERNAL_ERROR:
         # pytest's status for an internal error is 3, too. A crash of pytest must not look like an inconclusive drill.
         session.exitstatus = pytest.ExitCode.TESTS_FAILED
     elif _has_drills(session) and reporter is not None and session.exitstatus == pytest.ExitCode.TESTS_FAILED:
@@ -371,5 +386,5 @@ def _has_drills(session: pytest.Session) -> bool:
     return any(isinstance(item, DrillItem) for item in getattr(session, "items", []))
 
 
-def _of_drills(file: Path) -> bool:
+def _is_drill_file(file: Path) -> bool:
     return file.suffix == ".py" and file.parent.name == FOLDER and file.name not in ("conftest.py", "__init__.py")

@@ -127,11 +127,11 @@ def run(
         KeyboardInterrupt: the user stopped the drill. Its faults are undone.
     """
     with measure(drill, cluster, console, slow=slow, parts=parts, watching=watching) as measured:
-        done = notes.noted(measured.run)
-        measured.keep(done)
+        final_run = notes.noted(measured.run)
+        measured.keep(final_run)
         if summary:
-            result_screen.show(done, measured.directory, console, cluster_flags or ("--name", cluster.spec.name))
-    return done, measured.directory
+            result_screen.show(final_run, measured.directory, console, cluster_flags or ("--name", cluster.spec.name))
+    return final_run, measured.directory
 
 
 @contextlib.contextmanager
@@ -145,29 +145,29 @@ def measure(
     watching: Watching | None = None,
 ) -> Iterator[Measured]:
     """Run a drill as `run` does, but let the block judge and keep it. Then clean up the cluster."""
-    with only_one(cluster.spec.name, _doing(drill)), contextlib.ExitStack() as stack:
+    with only_one(cluster.spec.name, _describe_for_lock(drill)), contextlib.ExitStack() as stack:
         clock = RunClock()
         started = clock.started
         system_errors.require_writable(paths.state())
         directory = paths.new_folder(runs(), after=f"-{drill.name}")
         stack.enter_context(console.keeping_log(directory / result_screen.LOG))
 
-        narrator = Narrator(clock.now, console.say, lambda: tell())
+        narrator = Narrator(clock.now, console.say, lambda: publish_progress())
         console.say(f"drill {drill.name}: {drill.title}")
 
         def kubectl(*arguments: str, stdin: str | None = None) -> object:
             return lab.kubectl_retrying(*arguments, stdin=stdin)
 
         journal = Journal.of(cluster.spec.name)
-        made = parts or Parts(Lab, Monitor, Caretaker)
+        classes = parts or Parts(Lab, Monitor, Caretaker)
         run_name = f"{drill.name}-{secrets.token_hex(4)}"
-        monitor = made.monitor(cluster, run_name, clock.now, started, directory, kubectl, clock)
+        monitor = classes.monitor(cluster, run_name, clock.now, started, directory, kubectl, clock)
         stack.callback(lambda: monitor.waits.stop())  # `start` replaces the log
-        lab: Lab = made.lab(cluster, monitor, journal, narrator, clock.now, slow=slow)
-        about = Live(cluster.spec.name, drill.name, drill.title, started, Owner.me(), narrator.phase)
-        with live.going_on(directory, about, lambda: _present(narrator, monitor, clock)) as tell:
-            tell()
-            caretaker = made.caretaker(cluster, console)
+        lab: Lab = classes.lab(cluster, monitor, journal, narrator, clock.now, slow=slow)
+        live_run = Live(cluster.spec.name, drill.name, drill.title, started, Owner.me(), narrator.phase)
+        with live.going_on(directory, live_run, lambda: _read_live_state(narrator, monitor, clock)) as publish_progress:
+            publish_progress()
+            caretaker = classes.caretaker(cluster, console)
             measured = _sample_and_judge(drill, caretaker, lab, narrator, directory, clock, watching or Watching())
             try:
                 with live_line.running("the report, and the logs of a run that has not passed"):
@@ -179,8 +179,8 @@ def measure(
         raise KeyboardInterrupt
 
 
-def _doing(drill: Scenario) -> str:
-    """Return what another command is told that wants the same cluster."""
+def _describe_for_lock(drill: Scenario) -> str:
+    """Name the run for the error that another command gets if it wants the same cluster."""
     return "a rehearsal" if drill.name == "rehearse" else f"the drill {drill.name}"
 
 
@@ -193,44 +193,80 @@ def _sample_and_judge(
     clock: RunClock,
     watching: Watching,
 ) -> Measured:
-    cluster, console, monitor = caretaker.cluster, caretaker.console, lab.monitor
-    journal, watch = Journal.of(cluster.spec.name), cpu.Stopwatch(read=cpu.read)
+    """Play a drill, undo what it left, and judge the run."""
+    stopwatch = cpu.Stopwatch(read=cpu.read)
+    drill_ending = _play(drill, caretaker, lab, directory, watching)
+    ending, doubts = _settle(drill_ending, caretaker, lab, watching)
+
+    lab.require_trustworthy(clock.jumps())
+    narrator.end()
+    if (cpu_usage := stopwatch.taken()).words:
+        lab.fact("the host's CPU was", cpu_usage.words)
+    judged_run = _build_run(drill, caretaker, lab, narrator, clock, ending, doubts)
+    keep = partial(_keep, caretaker, lab, directory, cpu_usage)
+    ending = replace(ending, is_interrupted=drill_ending.is_interrupted)
+    return Measured(judged_run, directory, lab.monitor.samples(), ending, tuple(doubts), keep)
+
+
+def _play(drill: Scenario, caretaker: Caretaker, lab: Lab, directory: Path, watching: Watching) -> Ending:
+    """Remove what earlier runs left, call the drill, and return how it ended."""
     try:
         # This run would take the objects of a killed one for its own, and could not change their pods.
         with live_line.running("the removal of what earlier runs left"):
             caretaker.prepare(lab)
-        with console.keeping_commands(directory / "commands.txt"), entering.recording() as calls:
+        with caretaker.console.keeping_commands(directory / "commands.txt"), entering.recording() as calls:
             ending = _call_drill(drill, lab, watching)
-        ending = _check_faults_began(drill, lab, calls, ending)
+        return _check_faults_began(drill, lab, calls, ending)
     except BaseException as error:  # Ctrl-C, or a bug in the drill: write no report, but clean up the cluster
-        _abandon(error, caretaker, lab, journal)
+        _abandon(error, caretaker, lab)
         raise
+
+
+def _settle(ending: Ending, caretaker: Caretaker, lab: Lab, watching: Watching) -> tuple[Ending, list[str]]:
+    """End the sampling, undo the faults that are left, and wait for a healthy cluster.
+
+    Returns:
+        The ending, with an excuse if a busy host explains a late recovery; and the reasons to doubt the run.
+    """
+    monitor = lab.monitor
     monitor.stop()
-    stopped, is_interrupted = lab.now(), ending.is_interrupted
+    stopped_at = lab.now()
     with live_line.running("the cluster to be healthy again"):
-        not_undone = _healed(lab, journal, console)
-        left = [*not_undone, *([] if _is_judged_broken(lab) else caretaker.unhealthy(lab))]
+        undo_errors = _undo_leftovers(lab, caretaker.console)
+        damage = [*undo_errors, *([] if _is_judged_broken(lab) else caretaker.unhealthy(lab))]
     for loss in lab.rollbacks.describe():
         lab.note(loss)
     # If the API was down when the drill ended, it is back now.
     monitor.complete()
-    sampled = bool(monitor.names()) or not ending.untrustworthy
-    doubts = [*_doubt_probes(lab, sampled=sampled), *lab.doubts, *left]
+
+    expects_samples = bool(monitor.names()) or not ending.untrustworthy
+    doubts = [*_doubt_probes(lab, expects_samples=expects_samples), *lab.doubts, *damage]
     if doubts and ending.error and not monitor.names():  # that is why nothing was sampled
         doubts.append(ending.error)
-    # An undo has a time limit, too. If it missed the limit on busy cores and worked at the second try, it may only have
-    # been late.
-    if ending.late and not left and (excuse := lab.excuse([(lab.span()[0], stopped)] if lab.spans else [])):
-        ending = Ending.of(Inconclusive(f"{ending.error}; the second try worked", excuse))
-    elif left and not (not_undone or ending.untrustworthy) and (excuse := lab.excuse([(stopped, lab.now())])):
+    if ending.late and not damage:
+        # An undo has a time limit, too. If it missed the limit on busy cores and worked at the second try, it may only
+        # have been late.
+        if excuse := lab.excuse([(lab.span()[0], stopped_at)] if lab.spans else []):
+            ending = Ending.of(Inconclusive(f"{ending.error}; the second try worked", excuse))
+    elif damage and not (undo_errors or ending.untrustworthy) and (excuse := lab.excuse([(stopped_at, lab.now())])):
         ending = Ending.of(Inconclusive("; ".join(doubts), excuse))
-    doubts += _judge_flags(lab, watching, sampled=sampled, finished=not ending.error)
-    lab.require_trustworthy(clock.jumps())
-    narrator.end()
-    if (taken := watch.taken()).words:
-        lab.fact("the host's CPU was", taken.words)
+    doubts += _judge_flags(lab, watching, expects_samples=expects_samples, has_finished=not ending.error)
+    return ending, doubts
+
+
+def _build_run(
+    drill: Scenario,
+    caretaker: Caretaker,
+    lab: Lab,
+    narrator: Narrator,
+    clock: RunClock,
+    ending: Ending,
+    doubts: Sequence[str],
+) -> Run:
+    """Judge a drill that has ended, and collect all that its report holds."""
+    cluster, monitor = caretaker.cluster, lab.monitor
     judged = judge(ending, lab.requirements, doubts)
-    done = Run(
+    return Run(
         drill=drill.name,
         title=drill.title,
         verdict=judged.verdict,
@@ -244,7 +280,7 @@ def _sample_and_judge(
         phases=tuple(narrator.phases),
         steps=tuple(narrator.steps),
         faults=tuple(lab.spans),
-        events=kept_secrets.without(_events(lab, clock), monitor.own),
+        events=kept_secrets.without(_read_events(lab, clock), monitor.own),
         lanes=tuple(monitor.list_probes()) if monitor.names() else (),
         figures=tuple(map(lab.figures, monitor.samples())),
         requirements=tuple(lab.requirements),
@@ -265,72 +301,70 @@ def _sample_and_judge(
         placement=lab.services.watched.placement,
     )
 
-    keep = partial(_keep, caretaker, lab, directory, taken)
-    ending = replace(ending, is_interrupted=is_interrupted)
-    return Measured(done, directory, monitor.samples(), ending, tuple(doubts), keep)
-
 
 def _is_judged_broken(lab: Lab) -> bool:
-    """If a drill has judged that its cluster is broken, that is the result, and no reason for a doubt."""
+    """Return whether the drill has found its cluster broken. That is a result then, and no reason for a doubt."""
     return any(requirement.kind == WHOLE and not requirement.ok for requirement in lab.requirements)
 
 
-def _doubt_probes(lab: Lab, *, sampled: bool) -> list[str]:
+def _doubt_probes(lab: Lab, *, expects_samples: bool) -> list[str]:
     """Return why the samples of a run cannot be trusted."""
     if _is_judged_broken(lab):
         return []
     with live_line.running("the API, to look at the probe's pod"):
-        return [*probe_pod.examine(lab), *(lab.monitor.doubts() if sampled else [])]
+        return [*probe_pod.examine(lab), *(lab.monitor.doubts() if expects_samples else [])]
 
 
-def _keep(caretaker: Caretaker, lab: Lab, directory: Path, taken: cpu.Taken, final: Run) -> None:
+def _keep(caretaker: Caretaker, lab: Lab, directory: Path, cpu_usage: cpu.Taken, final_run: Run) -> None:
+    """Save a run with its report and its line of history. If it has not passed, save the cluster's logs, too."""
     monitor = lab.monitor
-    if final.verdict != "passed":
+    if final_run.verdict != "passed":
         caretaker.keep_logs(directory / "logs")
         kept_secrets.remove_from_logs(directory / "logs", monitor.own)
-    history.save(final, directory)
+    history.save(final_run, directory)
     rejudge.save_load(lab.host_load(), directory)
-    report.write(final, monitor.samples(), directory)
+    report.write(final_run, monitor.samples(), directory)
     report.index(runs())
-    caretaker.record(final, taken)
+    caretaker.record(final_run, cpu_usage)
 
 
-def _abandon(error: BaseException, caretaker: Caretaker, lab: Lab, journal: Journal) -> None:
+def _abandon(error: BaseException, caretaker: Caretaker, lab: Lab) -> None:
     """Undo the faults of a run that gets no report, and remove its objects."""
     console = caretaker.console
     if isinstance(error, KeyboardInterrupt):
         console.say("interrupted: undoing faults, and removing the drill's objects")
     lab.monitor.stop()
-    _healed(lab, journal, console)
+    _undo_leftovers(lab, console)
     for loss in lab.rollbacks.describe():
         console.say(loss)
     caretaker.clear(lab)
 
 
-def _judge_flags(lab: Lab, watching: Watching, *, sampled: bool, finished: bool) -> list[str]:
+def _judge_flags(lab: Lab, watching: Watching, *, expects_samples: bool, has_finished: bool) -> list[str]:
     """Require what the user's flags say. Return a doubt for each flag that the drill could not obey."""
     lab.services.conclude()
     doubts = []
-    if watching.target and finished and not lab.services.watched.aimed:
+    if watching.target and has_finished and not lab.services.watched.aimed:
         doubts.append(f"--target {watching.target} was not used: this drill does not choose a worker")
     for probe, kind, at_most in lab.probe_limits.of_user:
         if probe in lab.monitor.samples():
             lab.services.require_limit(probe, at_most, kind)
-        elif sampled:
+        elif expects_samples:
             doubts.append(f"--within {probe} was not checked: this drill has no probe pod")
     return doubts
 
 
-def _present(narrator: Narrator, monitor: Monitor, clock: RunClock) -> Present:
+def _read_live_state(narrator: Narrator, monitor: Monitor, clock: RunClock) -> Present:
+    """Return what the dashboard shows of a run in progress."""
     probes = monitor.list_probes() if monitor.names() else ()
     return Present(narrator.phase, narrator.steps, narrator.awaited, probes, clock.zero())
 
 
 def _check_faults_began(drill: Scenario, lab: Lab, calls: Sequence[entering.FaultCall], ending: Ending) -> Ending:
     """Return the ending of a drill, which is inconclusive if one of its faults never began."""
-    forgotten = [call for call in calls if not call.entered]
-    if forgotten and not ending.untrustworthy:
-        first = forgotten[0]
+    unentered_calls = [call for call in calls if not call.entered]
+    if unentered_calls and not ending.untrustworthy:
+        first = unentered_calls[0]
         mistake = f"{first.function}(...) breaks nothing; put `with` before it"
         return Ending.of(Inconclusive(f"{first.file}, line {first.line}: {mistake}"))
     if not calls and not ending.error and discovery.is_users(drill):
@@ -362,8 +396,8 @@ def _call_drill(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
             raise error.during from error
         return Ending.of(Inconclusive(f"the heal failed: {error}"), late=error.late)
     except KubedrillError as error:
-        recently = (max(0.0, lab.now() - _RECENT), lab.now())
-        excuse = lab.excuse([recently]) if excuses.ran_out_of_time(error) else None
+        last_seconds = (max(0.0, lab.now() - _RECENT), lab.now())
+        excuse = lab.excuse([last_seconds]) if excuses.ran_out_of_time(error) else None
         return Ending.of(Inconclusive(f"the drill broke off: {error}", excuse))
     return Ending()
 
@@ -374,30 +408,30 @@ def _refuse_result(result: object) -> None:
         raise Inconclusive(f"the drill returned {result}, which judges nothing; give that to lab.require")
 
 
-def _healed(lab: Lab, journal: Journal, console: Console) -> list[str]:
-    """Undo the faults that are left: their undo was left out on purpose, or failed.
-
-    Return the reason if that is impossible.
-    """
-    whole = whole_cluster.cluster_undo(lab.cluster.spec.name, console)
+def _undo_leftovers(lab: Lab, console: Console) -> list[str]:
+    """Undo the faults whose undo has failed, or was left out on purpose. Return the reason if that is impossible."""
+    name = lab.cluster.spec.name
+    journal = Journal.of(name)
     try:
-        for line in [] if journal.is_empty() else heal(lab.cluster_nodes, journal, console.say, whole):
-            console.say(line)
+        if not journal.is_empty():
+            for line in heal(lab.cluster_nodes, journal, console.say, whole_cluster.cluster_undo(name, console)):
+                console.say(line)
     except KubedrillError as error:
         return [f"not all faults could be undone: {error.what}"]
     return []
 
 
-def _events(lab: Lab, clock: RunClock) -> tuple[ClusterEvent, ...]:
+def _read_events(lab: Lab, clock: RunClock) -> tuple[ClusterEvent, ...]:
+    """Return the cluster's events since the run began, oldest first; none if the API does not respond."""
     try:
         # A kept connection may lead to a node that no longer holds the API's address.
         with live_line.running("the cluster's events"):
-            found = lab.read(lab.api.events, within=6)
+            cluster_events = lab.read(lab.api.events, within=6)
     except TimedOut:
         return ()
     events = [
         ClusterEvent(round(at, 1), event.subject, event.reason, event.message)
-        for event in found
+        for event in cluster_events
         if (at := clock.of_wall(event.at)) >= -1
     ]
     return tuple(sorted(events, key=lambda event: event.time))

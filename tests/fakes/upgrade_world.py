@@ -205,7 +205,7 @@ class World:
                     ]
                     return Result(1, "", f"cannot delete {self.bare}") if self.bare else Result(0, "".join(lines), "")
                 self.closed.add(name)
-                if drain.holding(going, [drain.Budget(one) for one in self.budgets], hopeless=False):
+                if drain.select_blocked_pods(going, [drain.Budget(one) for one in self.budgets], hopeless=False):
                     return Result(1, "", "global timeout reached: 5m0s")
             case ("kubectl", "run", *_):
                 return Result(int(bool(self.denied)), "", self.denied)

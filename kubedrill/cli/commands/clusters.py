@@ -13,6 +13,7 @@ from typing import Any
 
 from kubedrill.application import objects, omissions
 from kubedrill.clusters import cluster, fault_journals, publishing
+from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.health import logs as collecting
 from kubedrill.clusters.up import up as bring_up
 from kubedrill.config import spec
@@ -48,44 +49,69 @@ def up(
     manifests = objects.as_manifests(installation.objects)
     for line in omissions.describe(installation.omissions):
         console.say(printable(line))
-    asked = spec.load(Path(config) if config else None, typed(flags), console.say)
-    if "name" not in asked.model_fields_set and (named := os.environ.get(program_name.CLUSTER_VARIABLE)):
-        valid = spec.load_mapping({"name": named}, source=f"${program_name.CLUSTER_VARIABLE}").name
-        asked = asked.model_copy(update={"name": valid})
-    program_name.about(asked.name)
-    if asked.kind.elsewhere:
-        from kubedrill.remote.login import Login
 
-        Login.of(asked.host_cluster.context).begin()  # fails early if the context is unknown
+    requested_spec = _load_spec(console, config, flags)
     platform = cluster.local_platform(console)
     if not config:
-        asked = _as_recorded(platform.provider, asked)
-    fault_journals.require_no_lab(asked.name)
-    there = bring_up(
-        platform, asked, console, source=source, keep=keep, bare=bare, delete_data=delete_data, manifests=manifests
+        requested_spec = _with_stored_settings(platform.provider, requested_spec)
+    fault_journals.require_no_lab(requested_spec.name)
+    result = bring_up(
+        platform,
+        requested_spec,
+        console,
+        source=source,
+        keep=keep,
+        bare=bare,
+        delete_data=delete_data,
+        manifests=manifests,
     )
-    nodes = several(len(there.nodes), "node")
     if bare:
-        from kubedrill.course import node_ssh
+        _hand_over_bare_nodes(console, result)
+    else:
+        _say_how_to_use(console, result)
 
-        node_ssh.provide(there, console)
-        console.say(f"{asked.name} has {nodes}, on which kubeadm has not run yet")
-        console.line("invoke course by-hand        # each step, from kubeadm init on")
-        console.line("invoke shell control-plane-1")
-        console.line("invoke course --check")
-        return
-    console.say(f"{asked.name} is up: Kubernetes {there.spec.version()}, {nodes}, API at {there.server}")
-    if there.spec.network == "none":
+
+def _load_spec(console: Console, config: str | None, flags: Mapping[str, Any]) -> ClusterSpec:
+    """Return the settings of the file and the flags. If these name no cluster, the environment may."""
+    settings = spec.load(Path(config) if config else None, convert_flags(flags), console.say)
+    if "name" not in settings.model_fields_set and (name := os.environ.get(program_name.CLUSTER_VARIABLE)):
+        valid_name = spec.load_mapping({"name": name}, source=f"${program_name.CLUSTER_VARIABLE}").name
+        settings = settings.model_copy(update={"name": valid_name})
+    program_name.about(settings.name)
+    if settings.kind.elsewhere:
+        from kubedrill.remote.login import Login
+
+        Login.of(settings.host_cluster.context).begin()  # fails early if the context is unknown
+    return settings
+
+
+def _hand_over_bare_nodes(console: Console, bare_cluster: Cluster) -> None:
+    """Let the nodes reach each other by ssh, and print the commands with which a learner begins."""
+    from kubedrill.course import node_ssh
+
+    node_ssh.provide(bare_cluster, console)
+    nodes = several(len(bare_cluster.nodes), "node")
+    console.say(f"{bare_cluster.spec.name} has {nodes}, on which kubeadm has not run yet")
+    console.line("invoke course by-hand        # each step, from kubeadm init on")
+    console.line("invoke shell control-plane-1")
+    console.line("invoke course --check")
+
+
+def _say_how_to_use(console: Console, ready_cluster: Cluster) -> None:
+    """Print that a cluster is up, and the commands to use and to remove it."""
+    name, nodes = ready_cluster.spec.name, several(len(ready_cluster.nodes), "node")
+    console.say(f"{name} is up: Kubernetes {ready_cluster.spec.version()}, {nodes}, API at {ready_cluster.server}")
+    if ready_cluster.spec.network == "none":
         from kubedrill.clusters.health.status import cluster_status
 
-        if waits := cluster_status(there).waits:
+        if waits := cluster_status(ready_cluster).waits:
             console.say(waits)
     kubectl.offer()
     if export := kubeconfig_files.export():
         console.line(f"{export}    # kubectl does not expand ~")
     console.line()
     console.next_commands(
-        ("kubectl get nodes", f"the context {user_config.PREFIX}{asked.name} is current"),
+        ("kubectl get nodes", f"the context {user_config.PREFIX}{name} is current"),
         ("invoke shell control-plane-1", "open a shell in a node"),
         ("invoke scenario --list", "break it, and measure the downtime"),
         ("invoke course", "lessons, and broken clusters to repair"),
@@ -93,21 +119,23 @@ def up(
     )
 
 
-def _as_recorded(provider: Provider, asked: ClusterSpec) -> ClusterSpec:
+def _with_stored_settings(provider: Provider, requested_spec: ClusterSpec) -> ClusterSpec:
     """Return the settings of the existing cluster of that name, but for those that the user gave.
 
     So a plain `invoke up --name NAME` repairs any cluster.
     """
     provider.check()
-    there = provider.network(asked.name)
-    if there is None or "spec" not in there.metadata:
-        return asked
-    known = ClusterSpec.of_metadata(there.metadata)
-    given = {field: getattr(asked, field) for field in asked.model_fields_set}
-    if "host_cluster" in given:
-        host = {field: getattr(asked.host_cluster, field) for field in asked.host_cluster.model_fields_set}
-        given["host_cluster"] = known.host_cluster.model_copy(update=host)
-    return known.model_copy(update=given)
+    network = provider.network(requested_spec.name)
+    if network is None or "spec" not in network.metadata:
+        return requested_spec
+    stored_spec = ClusterSpec.of_metadata(network.metadata)
+    given_settings = {field: getattr(requested_spec, field) for field in requested_spec.model_fields_set}
+    if "host_cluster" in given_settings:
+        host = {
+            field: getattr(requested_spec.host_cluster, field) for field in requested_spec.host_cluster.model_fields_set
+        }
+        given_settings["host_cluster"] = stored_spec.host_cluster.model_copy(update=host)
+    return stored_spec.model_copy(update=given_settings)
 
 
 def execute(console: Console, name: str, node: str, command: str) -> int:
@@ -116,9 +144,9 @@ def execute(console: Console, name: str, node: str, command: str) -> int:
     The command gets a terminal only if this process has nothing but a terminal: a terminal changes the bytes that pass.
     """
     platform = cluster.local_platform(console)
-    terminal = all(shell.on_terminal(stream) for stream in (sys.stdin, sys.stdout, sys.stderr))
+    has_terminal = all(shell.on_terminal(stream) for stream in (sys.stdin, sys.stdout, sys.stderr))
     with live_line.suspended():
-        return _running(platform, name, node).attach(["bash", "-c", command], terminal=terminal)
+        return _find_running_node(platform, name, node).attach(["bash", "-c", command], terminal=has_terminal)
 
 
 def open_shell(console: Console, name: str, node: str) -> int:
@@ -126,29 +154,29 @@ def open_shell(console: Console, name: str, node: str) -> int:
     platform = cluster.local_platform(console)
     with live_line.suspended():
         login = ["env", "--chdir=/root", "bash", "--login"]
-        return _running(platform, name, node).attach(login, terminal=shell.on_terminal(sys.stdin))
+        return _find_running_node(platform, name, node).attach(login, terminal=shell.on_terminal(sys.stdin))
 
 
-def _running(platform: cluster.Platform, name: str, node: str) -> Node:
+def _find_running_node(platform: cluster.Platform, name: str, node: str) -> Node:
     from kubedrill.clusters import lifecycle
 
-    there = cluster.attach(platform.provider, name)
-    found = there.node(node)
-    lifecycle.require_running(there, [found])
-    return found
+    named_cluster = cluster.attach(platform.provider, name)
+    named_node = named_cluster.node(node)
+    lifecycle.require_running(named_cluster, [named_node])
+    return named_node
 
 
 def kubeconfig(console: Console, name: str, *, merge: bool) -> None:
     """Print the cluster's kubeconfig, or merge it into the user's."""
     platform = cluster.local_platform(console)
-    there = cluster.attach(platform.provider, name)
+    named_cluster = cluster.attach(platform.provider, name)
     if merge:
-        path = publishing.add(name, there.admin_conf(), there.server, there.proxy)
+        path = publishing.add(name, named_cluster.admin_conf(), named_cluster.server, named_cluster.proxy)
         console.say(f"{path}: {user_config.PREFIX}{name} is the current context")
         if export := kubeconfig_files.export():
             console.line(f"{export}    # kubectl does not expand ~")
     else:
-        raw(there.admin_conf())
+        raw(named_cluster.admin_conf())
 
 
 def logs(console: Console, name: str, out: str | None) -> None:
@@ -161,24 +189,24 @@ def logs(console: Console, name: str, out: str | None) -> None:
     console.say(f"the logs are in {directory}")
 
 
-def typed(flags: Mapping[str, Any]) -> dict[str, Any]:
+def convert_flags(flags: Mapping[str, Any]) -> dict[str, Any]:
     """Convert flags to the types of the spec: counts become numbers.
 
     Raises:
         InvalidSpec: a count is not a number.
     """
-    typed: dict[str, Any] = {}
+    values: dict[str, Any] = {}
     problems = []
     for key, value in flags.items():
-        typed[key] = value
+        values[key] = value
         field = ClusterSpec.model_fields.get(key)
         if value is not None and field is not None and field.annotation is int:
             try:
-                typed[key] = int(value)
+                values[key] = int(value)
             except ValueError:
                 problems.append(f"--{key.replace('_', '-')}: '{value}' is not a number")
     if problems:
         raise InvalidSpec(
             "invalid cluster configuration (the flags)", evidence=problems, todo=["see the flags: invoke up --help"]
         )
-    return typed
+    return values

@@ -54,9 +54,9 @@ def heal(console: Console, name: str) -> None:
         return
     for_each(
         names,
-        lambda each: _heal(console, each),
+        lambda cluster_name: _heal(console, cluster_name),
         "some clusters could not be healed",
-        lambda each: f"when {each} can be reached, run: invoke heal --name {each}",
+        lambda cluster_name: f"when {cluster_name} can be reached, run: invoke heal --name {cluster_name}",
     )
     if not names:
         console.say("nothing to undo in any cluster")
@@ -64,23 +64,23 @@ def heal(console: Console, name: str) -> None:
 
 def _heal(console: Console, name: str) -> None:
     try:
-        notes = Journal.of(name)
+        journal = Journal.of(name)
     except ValueError as error:
         raise InvalidSpec(str(error)) from None
-    if known := foreign.recall(name):
+    if remote_login := foreign.recall(name):
         with locks.only_one(name), dropping.naming_entries(name):
-            there = foreign.attach(*known)
-            nodes = RemoteNodes.of(there, {})
-            for line in injection.heal(nodes, SelfHealing(notes, nodes)) or [f"nothing to undo in {name}"]:
+            remote_cluster = foreign.attach(*remote_login)
+            nodes = RemoteNodes.of(remote_cluster, {})
+            for line in injection.heal(nodes, SelfHealing(journal, nodes)) or [f"nothing to undo in {name}"]:
                 console.say(line)
-            hand.remove(there.login.kubectl)
+            hand.remove(remote_cluster.login.kubectl)
         return
     platform = cluster.local_platform(console)
-    if notes.is_empty():
+    if journal.is_empty():
         # Raise if the cluster does not exist: a mistyped name must not look like a healthy cluster.
-        healthy = cluster.attach(platform.provider, name)
+        healthy_cluster = cluster.attach(platform.provider, name)
         console.say(f"nothing to undo in {name}")
-        caretaker.tell_of_probes(healthy, console)
+        caretaker.tell_of_probes(healthy_cluster, console)
         return
     platform.provider.check()
     with locks.only_one(name), dropping.naming_entries(name):
@@ -88,29 +88,31 @@ def _heal(console: Console, name: str) -> None:
             fault_journals.forget(name)
             console.say(f"{name} no longer exists: nothing to undo")
             return
-        lab = cluster.attach(platform.provider, name)
-        _require_control_plane(lab, notes)
-        for line in injection.heal(lab, notes, whole=whole_cluster.cluster_undo(name, console)):
+        broken_cluster = cluster.attach(platform.provider, name)
+        _require_control_plane(broken_cluster, journal)
+        for line in injection.heal(broken_cluster, journal, whole=whole_cluster.cluster_undo(name, console)):
             console.say(line)
         fault_journals.lab_file(name).unlink(missing_ok=True)
         caretaker.tell_of_probes(cluster.attach(platform.provider, name), console)  # a restore replaces the nodes
 
 
-def _require_control_plane(there: cluster.Cluster, notes: Journal) -> None:
+def _require_control_plane(broken_cluster: cluster.Cluster, journal: Journal) -> None:
     """Raise if an undo needs the API, but no control plane runs and no undo starts one. It would wait for minutes."""
-    entries, _ = notes.read()
+    entries, _ = journal.read()
     undos = [action for entry in entries for action in entry.undo]
-    planes = {node.name for node in there.nodes if node.role in ("control-plane", "etcd")}
-    if any(entry.whole for entry in entries) or any(isinstance(undo, Power) and undo.node in planes for undo in undos):
+    control_plane_nodes = {node.name for node in broken_cluster.nodes if node.role in ("control-plane", "etcd")}
+    if any(entry.whole for entry in entries) or any(
+        isinstance(undo, Power) and undo.node in control_plane_nodes for undo in undos
+    ):
         return
-    places = {undo.node for undo in undos}
+    undo_nodes = {undo.node for undo in undos}
     try:
-        if places & {ANY_CONTROL_PLANE, CONTROL_PLANES}:
-            running_control_planes(there)
-        if ANY_MEMBER in places:
-            running_members(there)
+        if undo_nodes & {ANY_CONTROL_PLANE, CONTROL_PLANES}:
+            running_control_planes(broken_cluster)
+        if ANY_MEMBER in undo_nodes:
+            running_members(broken_cluster)
     except NoControlPlane as error:
-        name = there.spec.name
+        name = broken_cluster.spec.name
         raise KubedrillError(
             f"{error.what}, and some faults of {name} can only be undone while one does",
             evidence=[entry.fault for entry in entries],
@@ -120,28 +122,28 @@ def _require_control_plane(there: cluster.Cluster, notes: Journal) -> None:
 
 def list_drills(console: Console) -> int:
     """Print all drills and the clusters that they need."""
-    rows = [(drill.name, discovery.needs(drill), drill.title) for drill in found_in(discovery.folders())]
+    rows = [(drill.name, discovery.needs(drill), drill.title) for drill in load_drills(discovery.folders())]
     console.table(("drill", "needs", "what it does"), rows)
     return 0
 
 
-def found_in(directories: Sequence[Path]) -> list[Scenario]:
+def load_drills(directories: Sequence[Path]) -> list[Scenario]:
     """Return the drills of some directories. A drill of the user replaces kubedrill's own of the same name.
 
     Raises:
         KubedrillError: a file cannot be imported; the evidence is the traceback from that file on.
     """
-    found = []
+    drills = []
     for directory in directories:
         try:
-            found += discovery.drills(directory)
+            drills += discovery.drills(directory)
         except Exception as error:
-            raised = error.__cause__ or error
+            cause = error.__cause__ or error
             what = error.what if isinstance(error, KubedrillError) else f"a file in {directory} cannot be imported"
-            beside = ["import a module beside a drill by its plain name: from helpers import LIMIT"]
-            todo = beside if isinstance(raised, ImportError) else []
-            raise KubedrillError(what, evidence=traced(raised, directory), todo=todo) from error
-    return discovery.without_replaced(found, lambda drill: drill)
+            import_advice = ["import a module beside a drill by its plain name: from helpers import LIMIT"]
+            todo = import_advice if isinstance(cause, ImportError) else []
+            raise KubedrillError(what, evidence=traced(cause, directory), todo=todo) from error
+    return discovery.without_replaced(drills, lambda drill: drill)
 
 
 def scenario(
@@ -174,31 +176,33 @@ def scenario(
     """
     cluster_settings.parse(settings)
     directories = discovery.folders()
-    there = found_in(directories)
-    _require_known(names, [drill.name for drill in there], compare, everything=everything)
+    all_drills = load_drills(directories)
+    _require_known(names, [drill.name for drill in all_drills], compare, everything=everything)
+    named_drills = [drill for drill in all_drills if drill.name in names]
+    chosen_drills = all_drills if everything else named_drills
     if elsewhere:
         if name or checkpoint or settings or endpoint or compare or flags.get("fresh"):
             raise InvalidSpec("--context names a cluster that exists", todo=["leave out the flags for new clusters"])
-        require_shared([drill for drill in there if drill.name in names or everything], elsewhere.allow)
+        require_shared(chosen_drills, elsewhere.allow)
         elsewhere.check(watching or Watching())
     if name and flags.get("fresh") and not checkpoint:
         raise InvalidSpec(
             f"--fresh means a new cluster, but the drills would break the existing cluster '{name}'",
             todo=["leave out --name or --fresh"],
         )
-    arguments = [f"--drill={name}" for name in names] + [f"--drill-{flag}" for flag, on in flags.items() if on]
+
+    arguments = [f"--drill={name}" for name in names] + [f"--drill-{flag}" for flag, is_on in flags.items() if is_on]
     if config:
-        chosen = [drill for drill in there if drill.name in names or everything]
-        arguments += _use_config(console, config, chosen, is_existing=bool(name or checkpoint or elsewhere))
+        arguments += _use_config(console, config, chosen_drills, is_existing=bool(name or checkpoint or elsewhere))
     if endpoint is not None:
-        endpoints.check(endpoint, [drill for drill in there if drill.name in names], there, settings)
+        endpoints.check(endpoint, named_drills, all_drills, settings)
         arguments.append(f"--drill-endpoint={endpoint}")
     if fault is not None:
         variants = series.plan(repeat, compare, settings, endpoint or "").variants if compare else ()
         endpoints.check_fault(fault, names, [variant.endpoint for variant in variants] or [endpoint or ""])
         arguments.append(f"--drill-fault={fault}")
     if runbook:
-        runbooks.check(runbook, [drill for drill in there if drill.name in names], settings, config)
+        runbooks.check(runbook, named_drills, settings, config)
         arguments.append(f"--drill-runbook={runbook.dumps()}")
     if checkpoint:
         operations.require_checkpoint(console, checkpoint, name)
@@ -211,13 +215,14 @@ def scenario(
         arguments.append(f"--drill-watching={watching.dumps()}")
     if repeat is None and compare is None:
         return run_pytest(console, "drill_summary", directories, arguments)
-    planned = series.plan(repeat, compare, settings, endpoint or "")
+
+    series_plan = series.plan(repeat, compare, settings, endpoint or "")
     has_services = watching and any(service.inside for service in watching.services)
-    choosing = {"--name": name, "--keep": flags.get("keep"), "--service": has_services}
-    series_flags.check(planned, [drill for drill in there if everything or drill.name in names], there, choosing)
-    arguments.append(f"--drill-repeat={planned.repeat}")
+    cluster_flags = {"--name": name, "--keep": flags.get("keep"), "--service": has_services}
+    series_flags.check(series_plan, chosen_drills, all_drills, cluster_flags)
+    arguments.append(f"--drill-repeat={series_plan.repeat}")
     arguments += [f"--drill-compare={compare}"] if compare else []
-    arguments += ["--drill-fresh"] if planned.changes_clusters else []
+    arguments += ["--drill-fresh"] if series_plan.changes_clusters else []
     return run_pytest(console, "drill_series", directories, arguments)
 
 
@@ -274,15 +279,18 @@ def report(console: Console, drill: str, *, index: bool, again: bool) -> None:
     runs = paths.state() / "runs"
     # CI collects the runs of several machines, each in its own directory.
     pages = runs.rglob(f"*-[0-9][0-9][0-9][0-9][0-9][0-9]-{drill or '*'}/index.html")
-    found = sorted((page.parent for page in pages if (page.parent / "report.json").exists()), key=lambda run: run.name)
-    if not found:
+    directories = sorted(
+        (page.parent for page in pages if (page.parent / "report.json").exists()), key=lambda run: run.name
+    )
+    if not directories:
         raise NotFound(
             f"there is no report{f' of {drill}' if drill else ''}", todo=["run a drill first: invoke scenario NAME"]
         )
     if again:
-        saved, now = _judge_again(found[-1])
-        console.line(f"{now.drill} of {now.started}: was {saved.verdict}, is {now.verdict}: {sentences.verdict(now)}")
-    page = reports.index(runs) if index else found[-1] / "index.html"
+        old_run, new_run = _judge_again(directories[-1])
+        change = f"was {old_run.verdict}, is {new_run.verdict}"
+        console.line(f"{new_run.drill} of {new_run.started}: {change}: {sentences.verdict(new_run)}")
+    page = reports.index(runs) if index else directories[-1] / "index.html"
     console.line(str(page))
     with live_line.suspended():  # a text browser takes the terminal
         webbrowser.open(page.as_uri())
@@ -309,21 +317,21 @@ def publish(console: Console) -> None:
     reports.index(runs)
 
 
-def show(console: Console) -> None:
+def show_trends(console: Console) -> None:
     """Write the page of trends, print its path and each change beyond the noise, and open the page in a browser.
 
     Raises:
         NotFound: nothing is recorded yet, or no record can be read.
     """
-    found, passed_over = history.kept()
-    if not found:
-        raise _nothing(passed_over)
-    if passed_over:
-        console.line(f"skipped: {formatting.count(passed_over, 'line')} of {history.file()} that cannot be read")
+    records, skipped_count = history.kept()
+    if not records:
+        raise _build_no_history_error(skipped_count)
+    if skipped_count:
+        console.line(f"skipped: {formatting.count(skipped_count, 'line')} of {history.file()} that cannot be read")
     file = paths.state() / "runs" / "trends.html"
-    for change in trends.write(found, file):
+    for change in trends.write(records, file):
         console.line(f"beyond the noise: {change}")
-    count = changes.counted(found)
+    count = changes.counted(records)
     if count.short:
         console.line(
             f"not judged: {count.short} of {count.series} series, since they have fewer than {changes.FEWEST} earlier "
@@ -339,9 +347,9 @@ def show(console: Console) -> None:
         webbrowser.open(file.as_uri())
 
 
-def _nothing(passed_over: int) -> NotFound:
+def _build_no_history_error(skipped_count: int) -> NotFound:
     """Return the error for a missing page of trends: the history is empty, or none of its lines can be read."""
-    if not passed_over:
+    if not skipped_count:
         return NotFound(
             "nothing is recorded yet",
             evidence=[f"there is no line in {history.file()}"],
@@ -350,7 +358,7 @@ def _nothing(passed_over: int) -> NotFound:
     return NotFound(
         "the recorded figures cannot be read",
         evidence=[
-            f"{formatting.count(passed_over, 'line')} of {history.file()} skipped: cut off, of another schema, or "
+            f"{formatting.count(skipped_count, 'line')} of {history.file()} skipped: cut off, of another schema, or "
             "with a field that is missing or of the wrong type"
         ],
         todo=[

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from kubedrill.bench.kind import image
 from kubedrill.bootstrap import node_specs
-from kubedrill.cli.commands.clusters import typed
+from kubedrill.cli.commands.clusters import convert_flags
 from kubedrill.cli.commands.remote_doctor import show_findings
 from kubedrill.clusters import cluster, surroundings
 from kubedrill.clusters.add_ons import hollow_nodes
@@ -43,7 +43,9 @@ def doctor(
     console: Console, control_planes: str | None, workers: str | None, kubernetes: str | None, *, as_json: bool
 ) -> int:
     """Print what this host can do and what follows from that; return 0 if `up` can work."""
-    asked = spec.load(None, typed({"control_planes": control_planes, "workers": workers, "kubernetes": kubernetes}))
+    asked = spec.load(
+        None, convert_flags({"control_planes": control_planes, "workers": workers, "kubernetes": kubernetes})
+    )
     platform = cluster.local_platform(console)
     try:
         built = building.is_built(platform.docker, asked.wanted_kubernetes())

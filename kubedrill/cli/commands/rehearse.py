@@ -73,7 +73,7 @@ def _drills(events: Sequence[str]) -> list[Scenario]:
     wanted = [name for name in dict.fromkeys(events) if name not in EVENTS]
     if not wanted:
         return []
-    known = {drill.name: drill for drill in drills.found_in(discovery.folders())}
+    known = {drill.name: drill for drill in drills.load_drills(discovery.folders())}
     for name in wanted:
         if name not in known:
             guess = nearest(name, [*EVENTS, *known]).partition("; known")[0]

@@ -7,7 +7,7 @@ import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 
-from kubedrill.cli.commands.clusters import typed
+from kubedrill.cli.commands.clusters import convert_flags
 from kubedrill.config.spec import load
 from kubedrill.errors import NotFound
 from kubedrill.host.doctor import DoctorFinding, exit_code
@@ -35,7 +35,7 @@ def examine_host(
 ) -> int:
     """Print whether a cluster can run the nodes of a lab as pods; return 0 if it can."""
     return show_findings(
-        console, hosting.examine(_login(context, kubeconfig).kubectl, load(None, typed(size))), as_json
+        console, hosting.examine(_login(context, kubeconfig).kubectl, load(None, convert_flags(size))), as_json
     )
 
 

@@ -428,7 +428,7 @@ def report(
     from kubedrill.cli.commands import drills
 
     if trends:
-        drills.show(console())
+        drills.show_trends(console())
         return
     if publish:
         drills.publish(console())

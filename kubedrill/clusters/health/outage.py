@@ -131,7 +131,7 @@ def _state(node: Node, slow: float) -> str:
         return _RUNS
     if is_starting(node, slow):
         return _STARTS
-    crash = next((crash for crash in crash_loops.seen(node) if crash.part == "etcd"), None)
+    crash = next((crash for crash in crash_loops.find_crashes(node) if crash.part == "etcd"), None)
     return f"etcd does not run{f'; it said: {crash.words[-1]}' if crash and crash.words else ''}"
 
 

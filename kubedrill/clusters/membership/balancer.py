@@ -1,4 +1,4 @@
-"""The load balancer in front of control planes, if a cluster gets it with its second one, and loses it again."""
+"""Create, configure and bypass the load balancer, which comes and goes with a cluster's second control plane."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 
 from kubedrill.bootstrap import kubeadm_config
-from kubedrill.bootstrap.existing import joined
+from kubedrill.bootstrap.existing import find_joined
 from kubedrill.clusters import cluster as clusters
 from kubedrill.clusters import up
 from kubedrill.clusters.cluster import Cluster, Platform
@@ -24,42 +24,46 @@ from kubedrill.system.wait import until
 from kubedrill.terminal.console import Reporter
 
 # Seconds until HAProxy has read its new configuration.
-_RELOADED = 10
+_RELOAD_SECONDS = 10
 
 
-def create(platform: Platform, cluster: Cluster, grown: ClusterSpec, console: Reporter) -> None:
+def create(platform: Platform, cluster: Cluster, new_spec: ClusterSpec, console: Reporter) -> None:
     """Create a load balancer in front of the only control plane, and move the API endpoint there."""
-    provider, name = platform.provider, grown.name
+    provider, name = platform.provider, new_spec.name
     addresses = clusters.addresses(provider, name)
-    before = record.load(provider, name)
-    published = grown.kind.publishes_ports and not cluster.proxy
-    host, port = (LOCALHOST, facts.free_port()) if published else (addresses.endpoint(grown), 0)
-    known = replace(
-        before,
-        first_api=before.first_api or before.api,
-        balancer_port=before.balancer_port or port or before.api.port,  # the port of an interrupted run wins
-        unfinished={**before.unfinished, "add-node": "control-plane-2"},
+    old_record = record.load(provider, name)
+    is_published = new_spec.kind.publishes_ports and not cluster.proxy
+    host, port = (LOCALHOST, facts.free_port()) if is_published else (addresses.endpoint(new_spec), 0)
+    new_record = replace(
+        old_record,
+        first_api=old_record.first_api or old_record.api,
+        balancer_port=old_record.balancer_port or port or old_record.api.port,  # the port of an interrupted run wins
+        unfinished={**old_record.unfinished, "add-node": "control-plane-2"},
     )
-    record.save(provider, before, known)
-    there = {node.name: node for node in of_role(cluster.nodes, "load-balancer")}
-    ahead = Cluster(grown, cluster.nodes, known.balancer_port, host, proxy=cluster.proxy)
-    balancer = up.bring_up(platform, ahead, up.ensure_node_images(platform, grown, console), console, there).balancer()
+    record.save(provider, old_record, new_record)
+    existing = {node.name: node for node in of_role(cluster.nodes, "load-balancer")}
+    future_cluster = Cluster(new_spec, cluster.nodes, new_record.balancer_port, host, proxy=cluster.proxy)
+    balancer = up.bring_up(
+        platform, future_cluster, up.ensure_node_images(platform, new_spec, console), console, existing
+    ).start_balancer()
     # The second control plane does not exist yet.
-    _configure(balancer, {kubeadm_config.node_name(grown, "control-plane-1"): addresses.node("control-plane-1")})
-    planes, workers = of_role(cluster.nodes, "control-plane"), of_role(cluster.nodes, "worker")
-    old, new = addresses.endpoint(cluster.spec), addresses.endpoint(grown)
-    endpoint.move(planes, workers, old, new, console, flannel=grown.network == "flannel")
-    record.save(provider, known, replace(known, api=replace(known.api, port=known.balancer_port, host=host)))
+    _reload(balancer, {kubeadm_config.node_name(new_spec, "control-plane-1"): addresses.node("control-plane-1")})
+    control_planes, workers = of_role(cluster.nodes, "control-plane"), of_role(cluster.nodes, "worker")
+    old_address, new_address = addresses.endpoint(cluster.spec), addresses.endpoint(new_spec)
+    endpoint.move(control_planes, workers, old_address, new_address, console, flannel=new_spec.network == "flannel")
+    record.save(
+        provider, new_record, replace(new_record, api=replace(new_record.api, port=new_record.balancer_port, host=host))
+    )
 
 
-def without(known: ClusterRecord) -> ClusterRecord:
+def record_without(stored: ClusterRecord) -> ClusterRecord:
     """Return the record of a cluster as it is without its load balancer.
 
     Raises:
         InvalidSpec: the cluster has had a load balancer from the beginning.
     """
-    if known.first_api is None:
-        name = known.spec.name
+    if stored.first_api is None:
+        name = stored.spec.name
         raise InvalidSpec(
             f"{name} was created with several control planes, and must keep two of them",
             todo=[
@@ -68,15 +72,15 @@ def without(known: ClusterRecord) -> ClusterRecord:
                 f"or remove the cluster: invoke down --name {name}",
             ],
         )
-    return replace(known, api=known.first_api, first_api=None, balancer_port=0)
+    return replace(stored, api=stored.first_api, first_api=None, balancer_port=0)
 
 
 def require_no_registry(node: Node, name: str) -> None:
-    """Raise if the lab's registry is on the load balancer, which is about to be removed with its disk."""
-    if found := registry.registries_on(node):
+    """Raise if a registry is on the load balancer, which is about to be removed with its disk."""
+    if registries := registry.registries_on(node):
         raise KubedrillError(
             f"the load balancer of {name} has registries with images, and would be removed; nothing was changed",
-            evidence=[f"registry: {item.name}" for item in found],
+            evidence=[f"registry: {entry.name}" for entry in registries],
             todo=[
                 "keep two control planes",
                 f"or delete these images: invoke remove-node control-plane-2 --name {name} --delete-data",
@@ -84,44 +88,48 @@ def require_no_registry(node: Node, name: str) -> None:
         )
 
 
-def leave(provider: Provider, cluster: Cluster, others: Sequence[Node], console: Reporter) -> None:
+def bypass(provider: Provider, cluster: Cluster, staying_nodes: Sequence[Node], console: Reporter) -> None:
     """Move the API endpoint to the control plane that stays. The load balancer serves until it is removed."""
     addresses = clusters.addresses(provider, cluster.spec.name)
-    stays, workers = of_role(others, "control-plane"), of_role(others, "worker")
-    alone = cluster.spec.model_copy(update={"control_planes": 1})
-    old, new = addresses.endpoint(cluster.spec), addresses.endpoint(alone)
-    endpoint.move(stays, workers, old, new, console, flannel=alone.network == "flannel")
+    control_planes, workers = of_role(staying_nodes, "control-plane"), of_role(staying_nodes, "worker")
+    single_spec = cluster.spec.model_copy(update={"control_planes": 1})
+    old_address, new_address = addresses.endpoint(cluster.spec), addresses.endpoint(single_spec)
+    endpoint.move(control_planes, workers, old_address, new_address, console, flannel=single_spec.network == "flannel")
 
 
-def balance(cluster: Cluster, spec: ClusterSpec, provider: Provider) -> None:
+def configure(cluster: Cluster, spec: ClusterSpec, provider: Provider) -> None:
     """Configure the load balancer for all control planes of a spec, including those that have not joined yet."""
     addresses = clusters.addresses(provider, spec.name)
     keys = [key for key in spec.node_keys() if key.startswith("control-plane")]
-    planes = {kubeadm_config.node_name(spec, key): addresses.node(key) for key in keys}
-    balancer, absent = cluster.node("load-balancer"), planes.keys() - joined(cluster.nodes).keys()
-    before = loadbalancer.process(balancer.run(loadbalancer.ask()).stdout)
-    _configure(balancer, planes, absent)
-    for name in absent:
-        _admit(balancer, name, before)
-    if absent:  # for the next start of HAProxy
-        balancer.write([File(loadbalancer.CONFIG_PATH, loadbalancer.haproxy_config(planes))])
+    control_planes = {kubeadm_config.node_name(spec, key): addresses.node(key) for key in keys}
+    balancer, unjoined_names = cluster.node("load-balancer"), control_planes.keys() - find_joined(cluster.nodes).keys()
+    old_process = loadbalancer.process(balancer.run(loadbalancer.ask()).stdout)
+    _reload(balancer, control_planes, unjoined_names)
+    for name in unjoined_names:
+        _admit(balancer, name, old_process)
+    if unjoined_names:  # for the next start of HAProxy
+        balancer.write([File(loadbalancer.CONFIG_PATH, loadbalancer.haproxy_config(control_planes))])
 
 
-def _admit(balancer: Node, name: str, before: str) -> None:
+def _admit(balancer: Node, name: str, old_process: str) -> None:
     """Let the load balancer use a control plane as soon as that is running.
 
     The command must reach the HAProxy process that the reload starts, because the process before it ends.
     """
     until(
         lambda: balancer.run(loadbalancer.admit(name)),
-        lambda said: (not before or loadbalancer.process(said.stdout) not in ("", before), said.output[-200:]),
-        within=_RELOADED,
+        lambda result: (
+            not old_process or loadbalancer.process(result.stdout) not in ("", old_process),
+            result.output[-200:],
+        ),
+        within=_RELOAD_SECONDS,
         every=0.02,
         what=f"the reload of the load balancer, with {name}",
     )
 
 
-def _configure(balancer: Node, planes: Mapping[str, str], closed: Collection[str] = ()) -> None:
-    balancer.write([File(loadbalancer.CONFIG_PATH, loadbalancer.haproxy_config(planes, closed))])
+def _reload(balancer: Node, control_planes: Mapping[str, str], closed_servers: Collection[str] = ()) -> None:
+    """Give HAProxy these servers, each a name and an address, and reload it. Closed servers get no requests yet."""
+    balancer.write([File(loadbalancer.CONFIG_PATH, loadbalancer.haproxy_config(control_planes, closed_servers))])
     # Open connections stay with the old process until they end.
     balancer.run(["systemctl", "reload-or-restart", "haproxy"], timeout=60)

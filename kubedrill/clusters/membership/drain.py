@@ -19,50 +19,50 @@ _DNS = "k8s-app=kube-dns"
 _REASONS = re.compile(r"pending nodes to be drained:\n \S+\n(.+)", re.DOTALL)
 
 
-def budgets(first: Node) -> list[Budget]:
+def list_budgets(leader: Node) -> list[Budget]:
     """Return all disruption budgets of a cluster."""
-    return [Budget(item) for item in _items(first, "poddisruptionbudgets", "--all-namespaces")]
+    return [Budget(item) for item in _get_items(leader, "poddisruptionbudgets", "--all-namespaces")]
 
 
-def require_new_pods(first: Node, api: Kube, again: str) -> None:
+def require_new_pods(leader: Node, api: Kube, retry_command: str) -> None:
     """Raise if the API server refuses new pods in kube-system until somebody changes a setting. Nothing is changed.
 
     Args:
-        again: the command that the error tells the user to run after the fix.
+        retry_command: the command that the error tells the user to run after the fix.
 
     Raises:
         KubedrillError: the API server's reason.
     """
     image = "registry.k8s.io/pause"  # the name alone matters: no pod is created
-    asked = ["kubectl", "run", "kubedrill-asks", f"--image={image}", "--namespace=kube-system", "--dry-run=server"]
-    said = first.run(asked, check=False, show=False, timeout=60)
-    if not said.status or "does not support dry run" in said.output:
+    command = ["kubectl", "run", "kubedrill-asks", f"--image={image}", "--namespace=kube-system", "--dry-run=server"]
+    result = leader.run(command, check=False, show=False, timeout=60)
+    if not result.status or "does not support dry run" in result.output:
         return
-    if todo := refusals.todo(api, said.output, "kube-system"):
-        why = re.sub(r"^Error from server( \(\w+\))?: ", "", said.output.strip().splitlines()[-1])
-        raise KubedrillError(f"the API refuses new pods: {why}", todo=[*todo, f"then: {again}"])
+    if todo := refusals.todo(api, result.output, "kube-system"):
+        reason = re.sub(r"^Error from server( \(\w+\))?: ", "", result.output.strip().splitlines()[-1])
+        raise KubedrillError(f"the API refuses new pods: {reason}", todo=[*todo, f"then: {retry_command}"])
 
 
-def require_drainable(first: Node, name: str, flags: Sequence[str], again: str) -> None:
+def require_drainable(leader: Node, name: str, flags: Sequence[str], retry_command: str) -> None:
     """Raise if a node can never be drained. Nothing is changed.
 
     Args:
         flags: further flags of `kubectl drain`, which choose the pods to evict.
-        again: the command that the error tells the user to run after the fix.
+        retry_command: the command that the error tells the user to run after the fix.
 
     Raises:
         KubedrillError: a disruption budget never allows an eviction, or the node has pods that no controller would
             create again.
     """
     try:
-        held = _held(first, name, flags, hopeless=True)
+        blocked_pods = _find_blocked_pods(leader, name, flags, hopeless=True)
     except CommandFailed as error:
-        raise _failed(first, name, error, again) from error
-    if held:
-        raise _refusal(first, name, held, again)
+        raise _build_kubectl_error(leader, name, error, retry_command) from error
+    if blocked_pods:
+        raise _build_budget_error(leader, name, blocked_pods, retry_command)
 
 
-def drain(first: Node, name: str, flags: Sequence[str], *, within: int, again: str) -> None:
+def drain(leader: Node, name: str, flags: Sequence[str], *, within: int, retry_command: str) -> None:
     """Cordon a node and evict its pods.
 
     Args:
@@ -71,27 +71,31 @@ def drain(first: Node, name: str, flags: Sequence[str], *, within: int, again: s
     Raises:
         KubedrillError: a disruption budget keeps pods on the node, or the API refuses to evict them.
     """
-    require_drainable(first, name, flags, again)
+    require_drainable(leader, name, flags, retry_command)
     try:
-        first.run(["kubectl", "drain", name, *flags, f"--timeout={within}s"], timeout=within + 30)
+        leader.run(["kubectl", "drain", name, *flags, f"--timeout={within}s"], timeout=within + 30)
     except CommandFailed as error:
-        held = _held(first, name, flags, hopeless=False)
-        raise (_refusal(first, name, held, again) if held else _failed(first, name, error, again)) from error
+        blocked_pods = _find_blocked_pods(leader, name, flags, hopeless=False)
+        raise (
+            _build_budget_error(leader, name, blocked_pods, retry_command)
+            if blocked_pods
+            else _build_kubectl_error(leader, name, error, retry_command)
+        ) from error
 
 
-def protect_dns(first: Node, name: str) -> None:
+def protect_dns(leader: Node, name: str) -> None:
     """Keep one pod of CoreDNS running while nodes are drained.
 
     Without a disruption budget, both pods go at once if they share a node. If the user has a budget for CoreDNS
     already, none is added, because a pod with two budgets cannot be evicted.
     """
-    pods = _items(first, "pods", "--namespace=kube-system", f"--selector={_DNS}")
-    others = [budget for budget in budgets(first) if str(budget) != f"kube-system/{name}"]
-    if any(budget.selects(pod) for budget in others for pod in pods):
-        unprotect_dns(first, name)
+    pods = _get_items(leader, "pods", "--namespace=kube-system", f"--selector={_DNS}")
+    users_budgets = [budget for budget in list_budgets(leader) if str(budget) != f"kube-system/{name}"]
+    if any(budget.selects(pod) for budget in users_budgets for pod in pods):
+        unprotect_dns(leader, name)
         return
     # Not --min-available: a budget with it would never let an only pod go.
-    first.run(
+    leader.run(
         [
             "sh",
             "-c",
@@ -102,15 +106,17 @@ def protect_dns(first: Node, name: str) -> None:
     )
 
 
-def unprotect_dns(first: Node, name: str) -> None:
+def unprotect_dns(leader: Node, name: str) -> None:
     """Remove the disruption budget of `protect_dns`, if there is one."""
-    first.run(
+    leader.run(
         ["kubectl", "--namespace", "kube-system", "delete", "poddisruptionbudget", name, "--ignore-not-found"],
         timeout=60,
     )
 
 
-def holding(pods: Iterable[Mapping[str, Any]], known: Sequence[Budget], *, hopeless: bool) -> dict[str, list[Budget]]:
+def select_blocked_pods(
+    pods: Iterable[Mapping[str, Any]], all_budgets: Sequence[Budget], *, hopeless: bool
+) -> dict[str, list[Budget]]:
     """Return the pods that disruption budgets keep from being evicted.
 
     Args:
@@ -119,32 +125,35 @@ def holding(pods: Iterable[Mapping[str, Any]], known: Sequence[Budget], *, hopel
     Returns:
         {namespace/pod: budgets}. A pod that two budgets select cannot be evicted at all.
     """
-    found = {}
+    blocked_pods = {}
     for pod in pods:
         if pod["metadata"].get("deletionTimestamp") or pod["status"].get("phase") != "Running":
             continue
-        its = [budget for budget in known if budget.selects(pod)]
-        if len(its) > 1 or any(budget.keeps(pod, hopeless=hopeless) for budget in its):
-            found[named(pod)] = its
-    return found
+        pod_budgets = [budget for budget in all_budgets if budget.selects(pod)]
+        if len(pod_budgets) > 1 or any(budget.keeps(pod, hopeless=hopeless) for budget in pod_budgets):
+            blocked_pods[named(pod)] = pod_budgets
+    return blocked_pods
 
 
-def _held(first: Node, name: str, flags: Sequence[str], *, hopeless: bool) -> dict[str, list[Budget]]:
-    """Return the pods that `kubectl drain` would evict if disruption budgets allowed it."""
-    planned = first.run(["kubectl", "drain", name, *flags, "--dry-run=client"], timeout=60).stdout
-    evicted = set(re.findall(r"^evicting pod (\S+)", planned, re.MULTILINE))
-    known = budgets(first) if evicted else []
-    if not known:
+def _find_blocked_pods(leader: Node, name: str, flags: Sequence[str], *, hopeless: bool) -> dict[str, list[Budget]]:
+    """Return the pods that `kubectl drain` would evict if disruption budgets allowed it, each with its budgets."""
+    dry_run_output = leader.run(["kubectl", "drain", name, *flags, "--dry-run=client"], timeout=60).stdout
+    evicted_names = set(re.findall(r"^evicting pod (\S+)", dry_run_output, re.MULTILINE))
+    all_budgets = list_budgets(leader) if evicted_names else []
+    if not all_budgets:
         return {}
-    pods = _items(first, "pods", "--all-namespaces", f"--field-selector=spec.nodeName={name}")
-    going = [pod for pod in pods if named(pod) in evicted]
-    return holding(going, known, hopeless=hopeless)
+    pods = _get_items(leader, "pods", "--all-namespaces", f"--field-selector=spec.nodeName={name}")
+    evicted_pods = [pod for pod in pods if named(pod) in evicted_names]
+    return select_blocked_pods(evicted_pods, all_budgets, hopeless=hopeless)
 
 
-def _refusal(first: Node, name: str, held: Mapping[str, Sequence[Budget]], again: str) -> KubedrillError:
-    names = sorted({str(budget) for its in held.values() for budget in its})
+def _build_budget_error(
+    leader: Node, name: str, blocked_pods: Mapping[str, Sequence[Budget]], retry_command: str
+) -> KubedrillError:
+    """Return the error for a drain that disruption budgets block. It names them, and how to remove the first."""
+    names = sorted({str(budget) for pod_budgets in blocked_pods.values() for budget in pod_budgets})
     namespace, _, budget = names[0].partition("/")
-    which = (
+    subject = (
         f"PodDisruptionBudget {names[0]} allows"
         if len(names) == 1
         else f"PodDisruptionBudgets {', '.join(names)} allow"
@@ -153,38 +162,48 @@ def _refusal(first: Node, name: str, held: Mapping[str, Sequence[Budget]], again
         "let it allow an eviction: add ready replicas, or remove the PodDisruptionBudget: "
         f"kubectl --namespace {namespace} delete poddisruptionbudget {budget}"
     )
-    return _error(first, name, f"{which} no eviction", [_why(pod, its) for pod, its in held.items()], [todo], again)
-
-
-def _failed(first: Node, name: str, error: CommandFailed, again: str) -> KubedrillError:
-    """Return the error for a drain that failed, with the reason of kubectl or the API server in its first line."""
-    found = _REASONS.search(error.output)
-    why, *others = found[1].strip().splitlines() if found else (error.what, *error.evidence)
-    return _error(first, name, why, others, refusals.todo(None, why, ""), again)
-
-
-def _error(
-    first: Node, name: str, why: str, evidence: Sequence[str], todo: Sequence[str], again: str
-) -> KubedrillError:
-    cordoned = first.run(["kubectl", "get", "node", name, "-o", "jsonpath={.spec.unschedulable}"]).stdout == "true"
-    state = f"{name} stays cordoned" if cordoned else f"{name} was not cordoned"
-    back = [f"or let {name} take pods again: kubectl uncordon {name}"] if cordoned else []
-    return KubedrillError(
-        f"{name} cannot be drained: {why}", evidence=[*evidence, state], todo=[*todo, f"then continue: {again}", *back]
+    return _build_error(
+        leader,
+        name,
+        f"{subject} no eviction",
+        [_explain_block(pod, pod_budgets) for pod, pod_budgets in blocked_pods.items()],
+        [todo],
+        retry_command,
     )
 
 
-def _why(pod: str, its: Sequence[Budget]) -> str:
-    if len(its) > 1:
-        return f"{pod}: {len(its)} PodDisruptionBudgets select this pod, so Kubernetes refuses to evict it"
-    status = its[0].item.get("status", {})
+def _build_kubectl_error(leader: Node, name: str, error: CommandFailed, retry_command: str) -> KubedrillError:
+    """Return the error for a drain that failed, with the reason of kubectl or the API server in its first line."""
+    match = _REASONS.search(error.output)
+    reason, *other_reasons = match[1].strip().splitlines() if match else (error.what, *error.evidence)
+    return _build_error(leader, name, reason, other_reasons, refusals.todo(None, reason, ""), retry_command)
+
+
+def _build_error(
+    leader: Node, name: str, reason: str, evidence: Sequence[str], todo: Sequence[str], retry_command: str
+) -> KubedrillError:
+    """Return the error for a node that cannot be drained. It says whether the node stays cordoned."""
+    is_cordoned = leader.run(["kubectl", "get", "node", name, "-o", "jsonpath={.spec.unschedulable}"]).stdout == "true"
+    state = f"{name} stays cordoned" if is_cordoned else f"{name} was not cordoned"
+    uncordon_advice = [f"or let {name} take pods again: kubectl uncordon {name}"] if is_cordoned else []
+    return KubedrillError(
+        f"{name} cannot be drained: {reason}",
+        evidence=[*evidence, state],
+        todo=[*todo, f"then continue: {retry_command}", *uncordon_advice],
+    )
+
+
+def _explain_block(pod: str, pod_budgets: Sequence[Budget]) -> str:
+    if len(pod_budgets) > 1:
+        return f"{pod}: {len(pod_budgets)} PodDisruptionBudgets select this pod, so Kubernetes refuses to evict it"
+    status = pod_budgets[0].item.get("status", {})
     return (
-        f"{pod}: {its[0]} needs {status.get('desiredHealthy', 0)} healthy pods, "
+        f"{pod}: {pod_budgets[0]} needs {status.get('desiredHealthy', 0)} healthy pods, "
         f"and has {status.get('currentHealthy', 0)} of {status.get('expectedPods', 0)}"
     )
 
 
-def _items(first: Node, kind: str, *flags: str) -> list[dict[str, Any]]:
-    said = first.run(["kubectl", "get", kind, *flags, "-o", "json"], timeout=60, show=False).stdout
-    items: list[dict[str, Any]] = json.loads(said)["items"]
+def _get_items(leader: Node, kind: str, *flags: str) -> list[dict[str, Any]]:
+    output = leader.run(["kubectl", "get", kind, *flags, "-o", "json"], timeout=60, show=False).stdout
+    items: list[dict[str, Any]] = json.loads(output)["items"]
     return items

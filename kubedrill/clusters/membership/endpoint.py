@@ -24,106 +24,96 @@ from kubedrill.terminal.console import Steps
 
 CONFIG = "/etc/kubernetes/kubeadm-entrance.yaml"
 # Seconds. The API server reloads its certificate as soon as the file changes; the rest is a margin for slow machines.
-_SERVES = 90
+_SERVE_SECONDS = 90
 # Seconds. Nodes restart their pod one after another, each in a second or two.
-_ROLLED = 180
-# Prints the cluster's ClusterConfiguration.
-READ = [
-    "kubectl",
-    "--namespace",
-    "kube-system",
-    "get",
-    "configmap",
-    "kubeadm-config",
-    "-o",
-    "jsonpath={.data.ClusterConfiguration}",
-]
+_ROLLOUT_SECONDS = 180
+# READ prints the cluster's ClusterConfiguration.
+_GET_CONFIG_MAP = ["kubectl", "--namespace", "kube-system", "get", "configmap", "kubeadm-config"]
+READ = [*_GET_CONFIG_MAP, "-o", "jsonpath={.data.ClusterConfiguration}"]
 _FLANNEL = "kube-flannel-ds"
 _UPLOAD = ["kubeadm", "init", "phase", "upload-config", "kubeadm", "--config", CONFIG]
 
 
 def move(
-    planes: Sequence[Node], workers: Sequence[Node], old: str, new: str, console: Steps, *, flannel: bool = True
+    control_planes: Sequence[Node],
+    workers: Sequence[Node],
+    old_address: str,
+    new_address: str,
+    console: Steps,
+    *,
+    flannel: bool = True,
 ) -> None:
     """Move a cluster's API endpoint to another address. Repeating the move is harmless.
 
     If the new address is a load balancer, the first control plane also gets the flags for several control planes,
-    before a second one copies its configuration. On the way back, `wait_until_left` changes the flags at the end,
+    before a second one copies its configuration. On the way back, `finish_move_back` changes the flags at the end,
     because until then there are two control planes.
 
     Args:
-        old: the address until now, which must serve during the move.
+        old_address: the address until now, which must serve during the move.
         flannel: False if the user installs the network plugin, which is left alone.
 
     Raises:
         TimedOut: the API does not answer at the new address with a certificate that names it.
     """
-    first, slow = planes[0], control_plane_flags.slowness_of(planes[0])
-    with console.step(f"adding {new} to kubeadm's configuration and the API's certificate"):
-        configuration = with_endpoint(first.run(READ).stdout, new)
-        balanced = new not in [node.address for node in planes]
-        if balanced:
-            configuration = control_plane_flags.replace_flags(configuration, slow, alone=False)
-        for node in planes:
-            node.write([File(CONFIG, phase_config(configuration, node.name, node.address), 0o600)])
-            # kubeadm does not replace an existing certificate.
-            node.run(
-                [
-                    "sh",
-                    "-c",
-                    "cd /etc/kubernetes/pki && rm -f apiserver.crt apiserver.key && "
-                    f"kubeadm init phase certs apiserver --config {CONFIG}",
-                ],
-                timeout=60,
-            )
-        first.run(_UPLOAD, timeout=60)
-    if balanced:
-        with console.step(f"{first.name}: flags for several control planes"):
-            control_plane_flags.apply(first, configuration, slow)
-    with console.step(f"API responding at {new}"):
-        ask = [
-            "curl",
-            "--silent",
-            "--show-error",
-            "--max-time",
-            "5",
-            "--cacert",
-            "/etc/kubernetes/pki/ca.crt",
-            f"https://{new}:{API_PORT}/readyz",
-        ]
-        until(
-            lambda: first.run(ask, check=False, show=False),
-            lambda said: (said.stdout == "ok", said.output.strip()),
-            within=speed.limit(_SERVES, slow),
-            every=0.5,
-            what=f"the API at {new}",
-        )
-    moving = "kubelets, kubeconfigs, kube-proxy and flannel" if flannel else "kubelets, kubeconfigs and kube-proxy"
-    with console.step(f"moving {moving} to {new}"):
-        edit = f"s#https://{old}:{API_PORT}#https://{new}:{API_PORT}#"
-        for node in planes:
-            # A control plane's kubelet talks to its own API server, so its kubeconfig stays as it is.
-            node.run(
-                ["sh", "-c", f"cd /etc/kubernetes && sed -i '{edit}' $(ls admin.conf super-admin.conf 2>/dev/null)"]
-            )
-        for node in workers:
-            node.run(["sh", "-c", f"sed -i '{edit}' {KUBELET_KUBECONFIG} && systemctl restart kubelet"])
-        for namespace, name in (("kube-public", "cluster-info"), ("kube-system", "kube-proxy")):
-            first.run(
-                [
-                    "sh",
-                    "-c",
-                    f"kubectl -n {namespace} get configmap {name} -o yaml | sed '{edit}' | kubectl replace -f -",
-                ],
-                timeout=60,
-            )
-        first.run(["kubectl", "--namespace", "kube-system", "rollout", "restart", "daemonset", "kube-proxy"])
+    leader, slow = control_planes[0], control_plane_flags.slowness_of(control_planes[0])
+    is_balancer = new_address not in [node.address for node in control_planes]
+    with console.step(f"adding {new_address} to kubeadm's configuration and the API's certificate"):
+        configuration = with_endpoint(leader.run(READ).stdout, new_address)
+        if is_balancer:
+            configuration = control_plane_flags.replace_flags(configuration, slow, is_single=False)
+        for node in control_planes:
+            _renew_api_certificate(node, configuration)
+        leader.run(_UPLOAD, timeout=60)
+    if is_balancer:
+        with console.step(f"{leader.name}: flags for several control planes"):
+            control_plane_flags.apply(leader, configuration, slow)
+    with console.step(f"API responding at {new_address}"):
+        _await_api_at(leader, new_address, speed.limit(_SERVE_SECONDS, slow))
+
+    clients = "kubelets, kubeconfigs, kube-proxy and flannel" if flannel else "kubelets, kubeconfigs and kube-proxy"
+    with console.step(f"moving {clients} to {new_address}"):
+        _point_clients(control_planes, workers, old_address, new_address)
         if flannel:
-            address = f"KUBERNETES_SERVICE_HOST={new}"
-            first.run(["kubectl", "--namespace", FLANNEL_NAMESPACE, "set", "env", "daemonset", _FLANNEL, address])
+            variable = f"KUBERNETES_SERVICE_HOST={new_address}"
+            leader.run(["kubectl", "--namespace", FLANNEL_NAMESPACE, "set", "env", "daemonset", _FLANNEL, variable])
 
 
-def wait_until_left(first: Node, console: Steps, *, flannel: bool = True) -> None:
+def _renew_api_certificate(node: Node, configuration: str) -> None:
+    """Give a control plane's API server a certificate for the names in a ClusterConfiguration."""
+    node.write([File(CONFIG, phase_config(configuration, node.name, node.address), 0o600)])
+    # kubeadm does not replace an existing certificate.
+    remove_old = "cd /etc/kubernetes/pki && rm -f apiserver.crt apiserver.key"
+    node.run(["sh", "-c", f"{remove_old} && kubeadm init phase certs apiserver --config {CONFIG}"], timeout=60)
+
+
+def _await_api_at(leader: Node, address: str, within: float) -> None:
+    """Wait until the API is ready at an address, with a certificate that names this address."""
+    curl = ["curl", "--silent", "--show-error", "--max-time", "5", "--cacert", "/etc/kubernetes/pki/ca.crt"]
+    until(
+        lambda: leader.run([*curl, f"https://{address}:{API_PORT}/readyz"], check=False, show=False),
+        lambda result: (result.stdout == "ok", result.output.strip()),
+        within=within,
+        every=0.5,
+        what=f"the API at {address}",
+    )
+
+
+def _point_clients(control_planes: Sequence[Node], workers: Sequence[Node], old_address: str, new_address: str) -> None:
+    """Replace the API's address in the kubeconfigs of administrators, workers and kube-proxy, and in cluster-info."""
+    edit = f"s#https://{old_address}:{API_PORT}#https://{new_address}:{API_PORT}#"
+    for node in control_planes:
+        # A control plane's kubelet talks to its own API server, so its kubeconfig stays as it is.
+        node.run(["sh", "-c", f"cd /etc/kubernetes && sed -i '{edit}' $(ls admin.conf super-admin.conf 2>/dev/null)"])
+    for node in workers:
+        node.run(["sh", "-c", f"sed -i '{edit}' {KUBELET_KUBECONFIG} && systemctl restart kubelet"])
+    for namespace, name in (("kube-public", "cluster-info"), ("kube-system", "kube-proxy")):
+        script = f"kubectl -n {namespace} get configmap {name} -o yaml | sed '{edit}' | kubectl replace -f -"
+        control_planes[0].run(["sh", "-c", script], timeout=60)
+    control_planes[0].run(["kubectl", "--namespace", "kube-system", "rollout", "restart", "daemonset", "kube-proxy"])
+
+
+def finish_move_back(leader: Node, console: Steps, *, flannel: bool = True) -> None:
     """Finish the move back to a single control plane, after the second one is gone.
 
     Wait until kube-proxy and flannel have restarted on every node, so that none of them needs the old address. One that
@@ -136,16 +126,25 @@ def wait_until_left(first: Node, console: Steps, *, flannel: bool = True) -> Non
     workloads = [("kube-system", "kube-proxy"), *([(FLANNEL_NAMESPACE, _FLANNEL)] if flannel else [])]
     with console.step(f"restarting kube-proxy{' and flannel' if flannel else ''} on all nodes"):
         for namespace, name in workloads:
-            first.run(
-                ["kubectl", "--namespace", namespace, "rollout", "status", "daemonset", name, f"--timeout={_ROLLED}s"],
-                timeout=_ROLLED + 30,
+            leader.run(
+                [
+                    "kubectl",
+                    "--namespace",
+                    namespace,
+                    "rollout",
+                    "status",
+                    "daemonset",
+                    name,
+                    f"--timeout={_ROLLOUT_SECONDS}s",
+                ],
+                timeout=_ROLLOUT_SECONDS + 30,
             )
-    with console.step(f"{first.name}: flags for a single control plane"):
-        slow = control_plane_flags.slowness_of(first)
-        configuration = control_plane_flags.replace_flags(first.run(READ).stdout, slow, alone=True)
-        first.write([File(CONFIG, phase_config(configuration, first.name, first.address), 0o600)])
-        first.run(_UPLOAD, timeout=60)
-        control_plane_flags.apply(first, configuration, slow)
+    with console.step(f"{leader.name}: flags for a single control plane"):
+        slow = control_plane_flags.slowness_of(leader)
+        configuration = control_plane_flags.replace_flags(leader.run(READ).stdout, slow, is_single=True)
+        leader.write([File(CONFIG, phase_config(configuration, leader.name, leader.address), 0o600)])
+        leader.run(_UPLOAD, timeout=60)
+        control_plane_flags.apply(leader, configuration, slow)
 
 
 def with_endpoint(configuration: str, address: str) -> str:

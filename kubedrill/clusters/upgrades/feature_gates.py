@@ -13,7 +13,7 @@ from dataclasses import dataclass
 import yaml
 
 from kubedrill.bootstrap import external_etcd
-from kubedrill.bootstrap.component_flags import listed
+from kubedrill.bootstrap.component_flags import as_list
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec, KubedrillError
@@ -154,7 +154,7 @@ def recorded(spec: ClusterSpec) -> list[Setting]:
     values = {name: str(on).lower() for name, on in spec.feature_gates.items()}
     found = [Setting(program, gate, value) for program in _OF_SPEC.values() for gate, value in values.items()]
     for component, program in _OF_SPEC.items():
-        found += _flag(program, ",".join(listed(spec.extra_args.get(component, {}).get(_FLAG, ""))))
+        found += _flag(program, ",".join(as_list(spec.extra_args.get(component, {}).get(_FLAG, ""))))
     return found
 
 
@@ -204,7 +204,7 @@ def without(spec: ClusterSpec, refusals: Mapping[str, str]) -> ClusterSpec:
     arguments = {component: dict(flags) for component, flags in spec.extra_args.items()}
     for flags in arguments.values():
         if _FLAG in flags:
-            kept = [each for each in _flag("", ",".join(listed(flags[_FLAG]))) if each.gate not in bad]
+            kept = [each for each in _flag("", ",".join(as_list(flags[_FLAG]))) if each.gate not in bad]
             flags[_FLAG] = ",".join(f"{each.gate}={each.value}" for each in kept)
     gates = {gate: on for gate, on in spec.feature_gates.items() if gate not in bad}
     return spec.model_copy(update={"feature_gates": gates, "extra_args": arguments})

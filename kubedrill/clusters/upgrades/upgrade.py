@@ -18,7 +18,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from kubedrill.bootstrap import kubeadm_config
-from kubedrill.bootstrap.kubeadm import run_kubeadm, until_none_runs
+from kubedrill.bootstrap.kubeadm import await_no_kubeadm, run_kubeadm
 from kubedrill.clusters import cluster as clusters
 from kubedrill.clusters import lifecycle
 from kubedrill.clusters.add_ons import addon_manager
@@ -187,8 +187,12 @@ class _Steps:
         lifecycle.require_running(self._cluster)
         if self._cluster.upgrading:  # first, because kubeadm may be restarting the API server
             for node in (*self._planes, *self._workers):
-                until_none_runs(
-                    node, self._console, whose=name, within=_KUBEADM + _ENDS, then=f"then continue: {self.command}"
+                await_no_kubeadm(
+                    node,
+                    self._console,
+                    cluster_name=name,
+                    within=_KUBEADM + _ENDS,
+                    then=f"then continue: {self.command}",
                 )
             with contextlib.suppress(TimedOut):  # a kubelet or the only API server may be starting
                 until(
@@ -248,7 +252,7 @@ class _Steps:
                 with self._console.step(f"{node.name}: kubeadm {bundle.version} and its images"):
                     carry_images(node, bundle, directory)
                     bundle.install(node, "kubeadm")
-        own_dns = kubeadm_config.own_dns(self._first.run(endpoint.READ, timeout=60, show=False).stdout)
+        own_dns = kubeadm_config.has_own_dns(self._first.run(endpoint.READ, timeout=60, show=False).stdout)
         if self._to_drain():
             drain.protect_dns(self._first, BUDGET)
         addon_manager.pause(self._cluster)
@@ -268,7 +272,7 @@ class _Steps:
 
     def _kubeadm(self, node: Node, version: str, own_dns: bool) -> None:
         plane = node.role == "control-plane"
-        config = kubeadm_config.upgrade_config(version, own_dns=own_dns, plane=plane)
+        config = kubeadm_config.upgrade_config(version, has_own_dns=own_dns, is_control_plane=plane)
         node.write([File(kubeadm_config.UPGRADE_CONFIG, config)])
         self._console.wrote(node.name, kubeadm_config.UPGRADE_CONFIG, config)
         if node is not self._first:

@@ -58,7 +58,9 @@ class Kubelets:
                 if not found.unschedulable:
                     node.write([File(CORDONED, "")])
                 with self.console.step(f"{node.name}: drained"):
-                    drain.drain(self.first, node.name, self.flags, within=round(self._limit(DRAIN)), again=self.again)
+                    drain.drain(
+                        self.first, node.name, self.flags, within=round(self._limit(DRAIN)), retry_command=self.again
+                    )
             with self.console.step(f"{node.name}: kubelet {bundle.version}"):
                 before = {pod.name: _hash(pod) for pod in self._pods() if pod.owner == f"Node/{node.name}"}
                 bundle.install(node, "kubelet", "kubectl")

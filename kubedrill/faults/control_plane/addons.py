@@ -8,7 +8,16 @@ from dataclasses import dataclass
 from kubedrill.clusters.add_ons import addon_manifests as manifests
 from kubedrill.clusters.add_ons import metrics_server
 from kubedrill.clusters.add_ons.addon_manager import CREDENTIALS, KUBECTL, script_to_write
-from kubedrill.faults.model import ANY_CONTROL_PLANE, ClusterView, Command, NodeRef, Plan, StateIs, named, node_name
+from kubedrill.faults.model import (
+    ANY_CONTROL_PLANE,
+    ClusterView,
+    Command,
+    NodeRef,
+    Plan,
+    StateIs,
+    join_names,
+    node_name,
+)
 from kubedrill.faults.undo.steps import KeepObjects
 from kubedrill.kube.network import to_yaml
 
@@ -47,7 +56,7 @@ class ManageAddOns:
     @property
     def subject(self) -> str:
         """Names of the affected nodes."""
-        return named(*self.control_planes)
+        return join_names(*self.control_planes)
 
     def __str__(self) -> str:
         how = "run the add-on manager on" if self.managed else "apply add-ons once, without a manager, from"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from kubedrill.faults.control_plane.config import as_written
-from kubedrill.faults.model import Action, ClusterView, Command, OnNodes, Plan, StateIs, Text, Together, named
+from kubedrill.faults.model import Action, ClusterView, Command, OnNodes, Plan, StateIs, Text, Together, join_names
 from kubedrill.faults.undo.steps import KeepEdits
 from kubedrill.kube.components import static_manifest
 from kubedrill.kube.components.static_manifest import Manifest, SettingsClash
@@ -49,7 +49,7 @@ class ApiServerFlags(OnNodes):
     exclusive: str = ""
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
-        manifests = [static_manifest.read(cluster.node(named(node)), _API) for node in self.nodes]
+        manifests = [static_manifest.read(cluster.node(join_names(node)), _API) for node in self.nodes]
         for manifest in manifests:
             self._require_no_clash(manifest)
         nodes = [manifest.node for manifest in manifests]

@@ -39,7 +39,7 @@ from kubedrill.faults.model import (
     Plan,
     StateIs,
     Text,
-    named,
+    join_names,
     node_name,
 )
 from kubedrill.faults.pods import MANIFESTS, REMOVED
@@ -146,7 +146,7 @@ class LoseQuorum(Described):
     @property
     def subject(self) -> str:
         """Names of the affected nodes."""
-        return named(*self.lost)
+        return join_names(*self.lost)
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         survivor, lost = node_name(cluster, self.survivor), [node_name(cluster, node) for node in self.lost]
@@ -186,7 +186,7 @@ class RestoreSnapshot(LoseQuorum):
     @property
     def subject(self) -> str:
         """Names of the affected nodes."""
-        return named(self.survivor, *self.lost)
+        return join_names(self.survivor, *self.lost)
 
 
 def data_of(node: NodeView) -> DataDirectory:

@@ -8,16 +8,16 @@ from dataclasses import dataclass, replace
 from kubedrill.faults.model import (
     ClusterView,
     Command,
-    Doing,
     NodeRef,
     OnNode,
     OnNodes,
     Plan,
     Power,
+    PowerChange,
     StateIs,
     Text,
     Together,
-    named,
+    join_names,
     node_name,
 )
 from kubedrill.faults.needs import OWN_MACHINE
@@ -104,7 +104,7 @@ class PowerOff:
     @property
     def subject(self) -> str:
         """Names of the affected nodes."""
-        return named(*(place for group in self.groups for place in group))
+        return join_names(*(place for group in self.groups for place in group))
 
     def __str__(self) -> str:
         return f"shut {self.subject} down" if self.orderly else f"cut the power of {self.subject}"
@@ -112,7 +112,7 @@ class PowerOff:
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         groups = [[node_name(cluster, place) for place in group] for group in self.groups]
         nodes = [name for group in groups for name in group]
-        do: Doing = "stop" if self.orderly else "kill"
+        do: PowerChange = "stop" if self.orderly else "kill"
         off = [Together(tuple(Power(name, do) for name in group)) for group in groups]
         return (outage(nodes, off, [Power(name, "start") for name in reversed(nodes)]),)
 
@@ -146,7 +146,7 @@ def outage(nodes: Sequence[str], inject: Sequence[Command | Power | Together], u
 def nodes_of(fault: OnNode | OnNodes | PowerOff) -> list[str]:
     """Return the nodes that a fault affects, by the names that the drill gave."""
     if isinstance(fault, OnNode):
-        return [named(fault.node)]
+        return [join_names(fault.node)]
     if isinstance(fault, OnNodes):
-        return [named(place) for place in fault.nodes]
-    return [named(place) for group in fault.groups for place in group]
+        return [join_names(place) for place in fault.nodes]
+    return [join_names(place) for group in fault.groups for place in group]

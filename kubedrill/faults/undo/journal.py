@@ -16,7 +16,7 @@ from typing import Any
 
 from kubedrill.clusters import fault_journals
 from kubedrill.errors import Busy
-from kubedrill.faults.model import Action, Check, ClusterUndo, actions_of, checks_of, to_data, whole_of
+from kubedrill.faults.model import Action, Check, ClusterUndo, parse_actions, parse_checks, parse_cluster_undo, to_data
 from kubedrill.system.locks import Owner
 
 _SUFFIX = ".json"
@@ -69,11 +69,11 @@ class Entry:
                 str(data["mark"]),
                 str(data["fault"]),
                 str(data["means"]),
-                actions_of(data["undo"]),
-                checks_of(data["healed"]),
+                parse_actions(data["undo"]),
+                parse_checks(data["healed"]),
                 owner,
                 float(data["at"]),
-                whole_of(data.get("whole")),  # missing in entries of older versions
+                parse_cluster_undo(data.get("whole")),  # missing in entries of older versions
             )
         except (KeyError, TypeError) as error:
             raise ValueError(f"not a journal entry: {type(error).__name__} {error}") from error

@@ -368,14 +368,14 @@ def runner_parts(drill: Scenario | None, *, cluster_goes: bool) -> runner.Parts:
 class _ServiceMonitor(Monitor):
     """Samples the user's Services and reads of the API. Other probes would only take CPU."""
 
-    def _probes(self, way: Access, run: str) -> list[Probe]:
+    def _build_probes(self, api_access: Access, run: str) -> list[Probe]:
         interval = max(self._interval, _API_INTERVAL)
         probe = ProbeInfo("api-read", "API read, new connection each time", interval, "read", "new")
-        return [ApiRead(probe, way.endpoint())]
+        return [ApiRead(probe, api_access.endpoint())]
 
     def doubts(self) -> list[str]:
         """An application that does not start fails, although nothing was sampled."""
         return super().doubts() if self.names() else []
 
-    def _pod_probes(self) -> list[in_pod.PodProbe]:
-        return [probe for probe in super()._pod_probes() if probe.own]
+    def _list_pod_probes(self) -> list[in_pod.PodProbe]:
+        return [probe for probe in super()._list_pod_probes() if probe.own]

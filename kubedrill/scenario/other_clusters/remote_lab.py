@@ -119,16 +119,16 @@ class RemoteLab(Lab):
         with kept, super().fault(*gentle, role=role):
             yield
 
-    def _missing(self, early: bool) -> KubedrillError | None:
+    def _explain_missing_pods(self, is_before_faults: bool) -> KubedrillError | None:
         """Return why pods are missing. What keeps them away is there for others, so nothing says how to remove it."""
-        found = super()._missing(early)
-        if found is None or (found.todo and all(isinstance(hint, ReadOnlyHint) for hint in found.todo)):
-            return found
-        return type(found)(found.what, todo=["others may need it this way: ask the administrator of the cluster"])
+        cause = super()._explain_missing_pods(is_before_faults)
+        if cause is None or (cause.todo and all(isinstance(hint, ReadOnlyHint) for hint in cause.todo)):
+            return cause
+        return type(cause)(cause.what, todo=["others may need it this way: ask the administrator of the cluster"])
 
     def _await_probes(self) -> None:
         def probes() -> tuple[PodSnapshot, ...]:
-            self._awaited.add(POD)
+            self._awaited_workloads.add(POD)
             return self.api.pods(NAMESPACE, f"app={LABEL}")
 
         if isinstance(self.monitor, RemoteMonitor) and self.monitor.without_secret:

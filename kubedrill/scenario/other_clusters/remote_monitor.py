@@ -59,16 +59,16 @@ class RemoteMonitor(Monitor):
         self._logs.look()
         return self._logs.samples(self._started, self._clock)
 
-    def _containers(self) -> list[str]:
+    def _list_containers(self) -> list[str]:
         """Return none: the nodes are not kubedrill's, and Docker may be missing."""
         return []
 
-    def _create(self, pod: str = "") -> None:
+    def _create_objects(self, pod: str = "") -> None:
         objects: list[dict[str, Any]] = [
             {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": manifest.READ}, "data": {}}
         ]
         if pod:
-            objects.append(_deployment(self._with_secret(self._pod_probes()), self._timeout))
+            objects.append(_deployment(self._with_secret(self._list_pod_probes()), self._timeout))
         self._apply(objects)
 
     def _apply(self, objects: Sequence[dict[str, Any]]) -> None:
@@ -87,14 +87,14 @@ class RemoteMonitor(Monitor):
             return [replace(probe, confidential=False) for probe in probes]
         return probes
 
-    def _work(self, took: float) -> float:
+    def _estimate_cpu_seconds(self, took: float) -> float:
         return min(took, _WORK)  # the rest is the way to a cluster elsewhere
 
-    def _of_nodes(self, way: Access, lists: Sequence[str]) -> list[Probe]:
+    def _build_node_probes(self, api_access: Access, lists: Sequence[str]) -> list[Probe]:
         """Return no probe: the addresses of nodes may not be reachable from here."""
         return []
 
-    def _take_from_the_pod(self) -> list[str]:
+    def _fetch_pod_samples(self) -> list[str]:
         if set(self.inside_names()) <= set(self._recordings):
             return []
         self._logs.stop()
@@ -102,10 +102,10 @@ class RemoteMonitor(Monitor):
             found = self.heard()
         except KubedrillError as error:
             return [f"the samples of the pods could not be read: {error.what}"]
-        self._take(found, "a probe in a pod")
+        self._keep_pod_samples(found, "a probe in a pod")
         return []
 
-    def _why_not(self) -> str:
+    def _explain_no_pod(self) -> str:
         try:
             found = MissingPods(self._api, "", (), [manifest.NAMESPACE], since=0, starting=math.inf).why([POD])
             why = (

@@ -11,28 +11,28 @@ def locate(error: BaseException) -> str:
     """Return the file and the line at which a drill called the part of kubedrill that raised."""
     package = Path(__file__).parents[2]
     stack = traceback.extract_tb(error.__traceback__)
-    own = itertools.dropwhile(lambda frame: package in Path(frame.filename).parents, stack)
-    calls = list(itertools.takewhile(lambda frame: package not in Path(frame.filename).parents, own))
-    call = (calls or stack)[-1]
+    from_drill_on = itertools.dropwhile(lambda frame: package in Path(frame.filename).parents, stack)
+    drill_frames = list(itertools.takewhile(lambda frame: package not in Path(frame.filename).parents, from_drill_on))
+    call = (drill_frames or stack)[-1]
     return f"{call.filename}, line {call.lineno}"
 
 
-def traced(error: BaseException, place: Path) -> list[str]:
+def traced(error: BaseException, users_path: Path) -> list[str]:
     """Return the lines of a traceback from the first frame in the user's own code on.
 
     If no frame is in the user's code, return the whole traceback.
 
     Args:
-        place: the user's file, or the directory that contains it.
+        users_path: the user's file, or the directory that contains it.
     """
 
-    def outside(frame: traceback.FrameSummary) -> bool:
+    def is_outside(frame: traceback.FrameSummary) -> bool:
         file = Path(frame.filename)
-        return file != place and place not in file.parents
+        return file != users_path and users_path not in file.parents
 
     stack = traceback.extract_tb(error.__traceback__)
-    own = list(itertools.dropwhile(outside, stack))
-    if not own and not isinstance(error, SyntaxError):  # a SyntaxError names the line itself
-        own = list(stack)
-    text = "".join([*traceback.format_list(own), *traceback.format_exception_only(error)])
+    frames = list(itertools.dropwhile(is_outside, stack))
+    if not frames and not isinstance(error, SyntaxError):  # a SyntaxError names the line itself
+        frames = list(stack)
+    text = "".join([*traceback.format_list(frames), *traceback.format_exception_only(error)])
     return text.rstrip().splitlines()

@@ -1,4 +1,4 @@
-"""Print the story of a run, and keep it for the report."""
+"""Print the event log of a run, and keep it for the report."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import Literal
 
 from kubedrill.results import stored_words
 from kubedrill.results.run import PHASES, Phase, Requirement, Step
-from kubedrill.system import wait_words
+from kubedrill.system import live_line, wait_words
 from kubedrill.terminal.console import Detail, Passing, Waiting
 
 _STATES = {"met": "met", "not met": "NOT MET", "undecided": "UNDECIDED"}
@@ -24,10 +24,10 @@ def describe(requirement: Requirement) -> tuple[str, Literal["say", "fail"]]:
 
 
 def labelled(requirement: Requirement) -> Detail:
-    """Return the line of `--verbose` for a requirement, with what was wanted apart from what was so."""
-    saw = "; ".join(filter(None, (requirement.measured, requirement.excuse)))
-    wanted = requirement.text if requirement.ok else f"expected: {requirement.text}"
-    return Detail(f"{_STATES[requirement.state]}: {wanted}; saw: {saw}")
+    """Return the line of `--verbose` for a requirement: its state, what was expected, and what was seen."""
+    observation = "; ".join(filter(None, (requirement.measured, requirement.excuse)))
+    expectation = requirement.text if requirement.ok else f"expected: {requirement.text}"
+    return Detail(f"{_STATES[requirement.state]}: {expectation}; saw: {observation}")
 
 
 def describe_target(node: str, role: str) -> str:
@@ -52,7 +52,7 @@ class Narrator:
         self._now, self._tell, self._changed = now, tell, changed
         self._lock = threading.Lock()
         self._phase, self._phase_start = PHASES[0], 0.0
-        self._folded = False
+        self._is_folded = False
         self.awaited = ""
         self.steps: list[Step] = []
         self.phases: list[Phase] = []
@@ -67,7 +67,7 @@ class Narrator:
         assert phase in PHASES, phase
         if phase == self._phase:
             return
-        self._close()
+        self._record_phase()
         self._phase, self._phase_start = phase, self._now()
         self.awaited = ""
         self._tell(Detail(f"-- {stored_words.current(phase)}"))
@@ -75,18 +75,18 @@ class Narrator:
 
     def end(self) -> None:
         """End the last phase."""
-        self._close()
+        self._record_phase()
 
     @contextlib.contextmanager
     def folded(self, summary: str = "") -> Iterator[None]:
         """Print one line, or none, in place of the lines of this context. All are kept."""
         if summary:
             self._print(summary)
-        before, self._folded = self._folded, True
+        was_folded, self._is_folded = self._is_folded, True
         try:
             yield
         finally:
-            self._folded = before
+            self._is_folded = was_folded
 
     def step(self, text: str, kind: str = "say", expected: float | None = None, measured: float | None = None) -> None:
         """Add a line to the event log."""
@@ -125,9 +125,31 @@ class Narrator:
         self._changed()
 
     def _print(self, line: str) -> None:
-        self._tell(Detail(line) if self._folded else line)
+        self._tell(Detail(line) if self._is_folded else line)
 
-    def _close(self) -> None:
+    def _record_phase(self) -> None:
         now = self._now()
         if now > self._phase_start:
             self.phases.append(Phase(self._phase, self._phase_start, now))
+
+
+class WaitProgress:
+    """Tells how a long wait goes, without a line in the event log for each change."""
+
+    def __init__(self, what: str, narrator: Narrator, now: Callable[[], float]) -> None:
+        self._what, self._narrator, self._now = what, narrator, now
+        self._logged_at = now()
+        self._causes: set[str] = set()
+
+    def tell_state(self, state: str) -> None:
+        """Show the present state on the screen, and log it if the last entry is more than 5 s old."""
+        live_line.now(state)
+        if self._now() - self._logged_at > 5:
+            self._logged_at = self._now()
+            self._narrator.waiting(self._what, state)
+
+    def tell_cause(self, cause: str) -> None:
+        """Print why the wait goes on, once for each cause."""
+        if cause not in self._causes:
+            self._causes.add(cause)
+            self._narrator.waiting(self._what, cause, is_news=True)

@@ -37,7 +37,7 @@ def show(run: Run, directory: Path, console: Console, where: Sequence[str]) -> N
     Args:
         where: the flags that name the drill's cluster in a command.
     """
-    all_figures = [_all_figures(figures) for figures in run.figures]
+    all_figures = [_build_verbose_row(figures) for figures in run.figures]
     with console.keeping_log(directory / LOG):
         for row in [_ALL_COLUMNS, *all_figures] if all_figures else []:
             console.log("\t".join(row))
@@ -55,7 +55,7 @@ def show(run: Run, directory: Path, console: Console, where: Sequence[str]) -> N
     if run.figures or run.notes:
         console.line()
     show_verdict(run, console)
-    console.next_commands(*_checkups(run, where), ("invoke report", "open the timeline"))
+    console.next_commands(*_suggest_checkups(run, where), ("invoke report", "open the timeline"))
     console.line(f"report: {directory / 'index.html'}")
 
 
@@ -86,49 +86,49 @@ def show_controllers(run: Run, console: Console) -> None:
 
 def _show_probes(run: Run, console: Console) -> None:
     """Print the user's Services, then the probes with failed requests, and count the others."""
-    own = [figures for figures in run.figures if words.is_users(run, figures.lane)]
-    others = [figures for figures in run.figures if figures not in own]
+    users_probes = [figures for figures in run.figures if words.is_users(run, figures.lane)]
+    own_probes = [figures for figures in run.figures if figures not in users_probes]
     for columns, table in (*failovers.list_tables(run), *readings.list_tables(run)):
         console.table(columns, table)
     if run.failovers or run.readings:  # their table says more of kubedrill's probes
-        others = []
-    harmed = [figures for figures in others if figures.bad]
+        own_probes = []
+    harmed_probes = [figures for figures in own_probes if figures.bad]
     rows = []
-    for figures in (*own, *harmed):
-        rows += _rows(run, figures)
+    for figures in (*users_probes, *harmed_probes):
+        rows += _list_rows(run, figures)
     if rows:
         console.table(_COLUMNS, rows)
-    unharmed = len(others) - len(harmed)
-    if unharmed:
-        probes = several(unharmed, "other probe" if rows else "probe")
+    unharmed_count = len(own_probes) - len(harmed_probes)
+    if unharmed_count:
+        probes = several(unharmed_count, "other probe" if rows else "probe")
         console.line(f"No request failed on kubedrill's {probes}.")
 
 
-def _rows(run: Run, figures: ProbeFigures) -> list[tuple[str, ...]]:
+def _list_rows(run: Run, figures: ProbeFigures) -> list[tuple[str, ...]]:
     """Return a probe's row for the whole run, and rows for the parts that have a limit."""
     limits = [requirement for requirement in run.requirements if requirement.rule.get("lane") == figures.lane]
-    of_whole_run = [words.allowed(requirement) for requirement in limits if not requirement.rule.get("between")]
+    whole_run_limits = [words.allowed(requirement) for requirement in limits if not requirement.rule.get("between")]
     failed = figures.bad
-    whole = (
+    whole_run_row = (
         printable(words.subject(run, figures.lane)),
-        _outage(figures, figures.windows),
+        _describe_longest_outage(figures, figures.windows),
         words.describe_recovery(figures),
         f"{failed} of {figures.samples}",
-        ", ".join(of_whole_run) or "no limit",
+        ", ".join(whole_run_limits) or "no limit",
     )
-    of_parts = [
+    part_limits = [
         requirement
         for requirement in limits
         if requirement.kind in ("gap", RECOVERY_TIME) and requirement.rule.get("between")
     ]
-    of_parts.sort(key=lambda requirement: (requirement.ok, -words.outage(run, requirement)))
+    part_limits.sort(key=lambda requirement: (requirement.ok, -words.outage(run, requirement)))
     by_part: dict[str, list[Requirement]] = {}
-    for item in of_parts:
+    for item in part_limits:
         by_part.setdefault(words.when(item), []).append(item)
-    return [whole, *(_part(run, figures, of_part) for of_part in list(by_part.values())[:_PARTS])]
+    return [whole_run_row, *(_build_part_row(run, figures, of_part) for of_part in list(by_part.values())[:_PARTS])]
 
 
-def _part(run: Run, figures: ProbeFigures, limits: Sequence[Requirement]) -> tuple[str, ...]:
+def _build_part_row(run: Run, figures: ProbeFigures, limits: Sequence[Requirement]) -> tuple[str, ...]:
     """Return the row of a part of the run. The limit on its outage comes first."""
     limits = sorted(limits, key=lambda requirement: requirement.kind)
     first, between = limits[0], limits[0].rule["between"]
@@ -137,20 +137,24 @@ def _part(run: Run, figures: ProbeFigures, limits: Sequence[Requirement]) -> tup
     recovery = words.describe_recovery(figures, between)
     if first.kind == RECOVERY_TIME and not words.recoveries_in(figures, between):
         # No fault begins this part, so an outage from before may go on in it.
-        windows, failed, took = overlap(figures.windows, [between]), first.found["failed"], first.found["measured"]
-        recovery = "never" if took is None else words.seconds(took)
+        windows, failed, recovery_seconds = (
+            overlap(figures.windows, [between]),
+            first.found["failed"],
+            first.found["measured"],
+        )
+        recovery = "never" if recovery_seconds is None else words.seconds(recovery_seconds)
     allowed = ", ".join(dict.fromkeys(map(words.allowed, limits)))
-    return f" {words.when(first)}", _outage(figures, windows), recovery, str(failed), allowed
+    return f" {words.when(first)}", _describe_longest_outage(figures, windows), recovery, str(failed), allowed
 
 
-def _outage(figures: ProbeFigures, windows: Sequence[tuple[float, float]]) -> str:
+def _describe_longest_outage(figures: ProbeFigures, windows: Sequence[tuple[float, float]]) -> str:
     start, end = max(windows, key=lambda window: window[1] - window[0], default=(0, 0))
     if start == end:
         return "none"
     return f"{'over ' if figures.is_unfinished(end) else ''}{words.seconds(end - start)}"
 
 
-def _all_figures(figures: ProbeFigures) -> tuple[str, ...]:
+def _build_verbose_row(figures: ProbeFigures) -> tuple[str, ...]:
     return (
         figures.lane,
         str(figures.samples),
@@ -164,7 +168,7 @@ def _all_figures(figures: ProbeFigures) -> tuple[str, ...]:
     )
 
 
-def _checkups(run: Run, where: Sequence[str]) -> list[tuple[str, str]]:
+def _suggest_checkups(run: Run, where: Sequence[str]) -> list[tuple[str, str]]:
     """Return a `checkup` for each namespace in which a Service of the user's lost requests."""
     within_limits = {requirement.rule.get("lane") for requirement in run.requirements if requirement.ok}
     within_limits -= {requirement.rule.get("lane") for requirement in run.requirements if not requirement.ok}

@@ -15,9 +15,9 @@ _RECONNECT = 5
 # Seconds for which the Service default/kubernetes keeps a lost API server. Its lease lasts 15 s, an
 # election in etcd starts that time again, and the others remove expired ones every 10 s (--endpoint-
 # reconciler-type=lease). The rest is for that election, and for kube-proxy.
-_LISTED = 15 + 10 + 7
+_STILL_LISTED = 15 + 10 + 7
 # So many DNS samples take longer than the timeout of any request.
-_ENOUGH = 20
+_ENOUGH_DNS_SAMPLES = 20
 
 
 class ControllerProbes:
@@ -32,7 +32,7 @@ class ControllerProbes:
 
     def __init__(self, lab: Lab) -> None:
         self._lab = lab
-        self._ready_since = lab.read(self._read_workers)
+        self._ready_since = lab.read(self._read_ready_times)
         lab.monitor.api_servers = names(lab.control_planes())
 
     def await_watches(self) -> None:
@@ -41,20 +41,20 @@ class ControllerProbes:
         if not lab.monitor.api_servers:
             return
         # After a fault, a watch without pings may be deaf for good.
-        wanted = [PINGING] if lab.spans else [READS, PINGING, PLAIN]
+        required_probes = [PINGING] if lab.spans else [READS, PINGING, PLAIN]
 
         def are_open(samples: dict[str, Sequence[Sample]]) -> CheckResult:
             if _is_old_probe(samples):
                 return True, "this probe has no watches"
-            for probe in wanted:
-                works, detail = _newest(samples, probe)
+            for probe in required_probes:
+                works, detail = _check_newest_sample(samples, probe)
                 if not works or (probe != READS and detail.split() != lab.monitor.api_servers):
                     return False, f"{probe}: {detail}"
             return True, "all are open"
 
         with lab.folded(""):
-            found = lab.assume("a pod watches each API server", lab.monitor.newest_in_pod, are_open)
-        if _is_old_probe(found):
+            newest_samples = lab.assume("a pod watches each API server", lab.monitor.newest_in_pod, are_open)
+        if _is_old_probe(newest_samples):
             lab.monitor.api_servers = []
             lab.note("the API was not measured from pods: an older kubedrill created this cluster")
 
@@ -64,7 +64,7 @@ class ControllerProbes:
             self._lab.expect(
                 "a pod's watches with pings report changes again",
                 self._lab.monitor.newest_in_pod,
-                lambda samples: _newest(samples, PINGING),
+                lambda samples: _check_newest_sample(samples, PINGING),
                 within=self.NOTICED + 30,
                 predicted=predicted,
                 every=1,
@@ -77,7 +77,7 @@ class ControllerProbes:
         """
         if not self._lab.monitor.api_servers:
             return None
-        return self._lab.require_recovery(READS, _LISTED, between=between, when=when)
+        return self._lab.require_recovery(READS, _STILL_LISTED, between=between, when=when)
 
     def require_resumed(self, *, between: tuple[float, float], when: str) -> None:
         """Require that no watch with pings was deaf for longer than its settings predict."""
@@ -91,13 +91,13 @@ class ControllerProbes:
 
     def require_ready_workers(self) -> None:
         """Require that no worker has been NotReady since this object was created."""
-        changed = []
-        for name, since in self._lab.read(self._read_workers).items():
+        unsteady_workers = []
+        for name, since in self._lab.read(self._read_ready_times).items():
             if not since or since != self._ready_since[name]:
-                changed.append(name)
-        measured = f"NotReady at some time: {', '.join(changed) or 'none'}"
-        requirement = Requirement("no worker becomes NotReady", measured, not changed)
-        if changed:  # a worker's heartbeats are late if the API is
+                unsteady_workers.append(name)
+        measured = f"NotReady at some time: {', '.join(unsteady_workers) or 'none'}"
+        requirement = Requirement("no worker becomes NotReady", measured, not unsteady_workers)
+        if unsteady_workers:  # a worker's heartbeats are late if the API is
             lab = self._lab
             excuses = [lab.excuse([(start, lab.now())]) for start, _ in lab.windows()]
             requirement = requirements.with_excuse(requirement, next(filter(None, excuses), None))
@@ -112,24 +112,24 @@ class ControllerProbes:
         if not self._lab.monitor.api_servers:
             return
         self._lab.note(f"pods reach the API through a Service, not the load balancer, and {cause}")
-        plain = self._lab.figures(PLAIN)
-        start, end = plain.windows[-1] if plain.windows else (0, 0)
-        deaf = end - start
-        if end == plain.until and deaf > _RECONNECT:
-            self._lab.note(f"a watch without pings was still deaf at the end, after {deaf:.0f} s")
+        plain_watch = self._lab.figures(PLAIN)
+        start, end = plain_watch.windows[-1] if plain_watch.windows else (0, 0)
+        deaf_seconds = end - start
+        if end == plain_watch.until and deaf_seconds > _RECONNECT:
+            self._lab.note(f"a watch without pings was still deaf at the end, after {deaf_seconds:.0f} s")
 
-    def _read_workers(self) -> dict[str, str]:
+    def _read_ready_times(self) -> dict[str, str]:
         """Return since when each worker is Ready; '' if it is not."""
-        since = dict.fromkeys(names(self._lab.workers()), "")
+        ready_times = dict.fromkeys(names(self._lab.workers()), "")
         for node in self._lab.api.items("/api/v1/nodes"):
             name = node["metadata"]["name"]
             for condition in node["status"].get("conditions", ()):
-                if name in since and (condition["type"], condition["status"]) == ("Ready", "True"):
-                    since[name] = condition["lastTransitionTime"]
-        return since
+                if name in ready_times and (condition["type"], condition["status"]) == ("Ready", "True"):
+                    ready_times[name] = condition["lastTransitionTime"]
+        return ready_times
 
 
-def _newest(samples: dict[str, Sequence[Sample]], probe: str) -> CheckResult:
+def _check_newest_sample(samples: dict[str, Sequence[Sample]], probe: str) -> CheckResult:
     """Return whether the newest sample of a probe is good, and its detail."""
     if probe not in samples:
         return False, "no sample yet"
@@ -137,4 +137,5 @@ def _newest(samples: dict[str, Sequence[Sample]], probe: str) -> CheckResult:
 
 
 def _is_old_probe(samples: dict[str, Sequence[Sample]]) -> bool:
-    return len(samples.get("pod-dns", ())) >= _ENOUGH and READS not in samples
+    """Return whether the pod has sampled for long enough to show that its binary is too old to use the API."""
+    return len(samples.get("pod-dns", ())) >= _ENOUGH_DNS_SAMPLES and READS not in samples

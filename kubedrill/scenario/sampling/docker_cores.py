@@ -15,7 +15,7 @@ from kubedrill.host import proxy as proxies
 from kubedrill.host.cpu import CpuLog, CpuTime
 from kubedrill.providers.docker.docker_client import Docker
 
-_ANSWER = 2.0
+_TIMEOUT = 2.0
 
 
 def log_of(cluster: Cluster, now: Callable[[], float]) -> CpuLog:
@@ -24,29 +24,33 @@ def log_of(cluster: Cluster, now: Callable[[], float]) -> CpuLog:
         return CpuLog(now, others.reader())
     if not cluster.spec.kind.shares_kernel:
         return CpuLog(now)  # what runs VMs is outside of containers, too
-    return CpuLog(now, functools.partial(_read, cluster.proxy), len(re.findall(r"^cpu\d", _ask(cluster.proxy), re.M)))
+    return CpuLog(
+        now,
+        functools.partial(_read_cpu_time, cluster.proxy),
+        len(re.findall(r"^cpu\d", _fetch_proc_stat(cluster.proxy), re.M)),
+    )
 
 
 def machine_of(cluster: Cluster) -> str:
     """Describe the host that a cluster's nodes run on, or this one if it is unknown."""
-    away = cluster.spec.kind.shares_kernel and not cluster.shares_kernel
-    return surroundings.read_docker_host(Docker(), cluster.spec).words() if away else facts.machine()
+    is_docker_remote = cluster.spec.kind.shares_kernel and not cluster.shares_kernel
+    return surroundings.read_docker_host(Docker(), cluster.spec).words() if is_docker_remote else facts.machine()
 
 
-def _read(proxy: str) -> CpuTime | None:
-    text = _ask(proxy)
+def _read_cpu_time(proxy: str) -> CpuTime | None:
+    text = _fetch_proc_stat(proxy)
     return cpu.parse(text) if text else None
 
 
-def _ask(proxy: str) -> str:
-    """Return the text of /proc/stat on Docker's host, from the cluster's entrance. Empty without an answer."""
-    way = urlsplit(proxy)
+def _fetch_proc_stat(proxy: str) -> str:
+    """Return the text of /proc/stat on Docker's host, through the cluster's proxy; '' without a response."""
+    url = urlsplit(proxy)
     try:
-        connection = http.client.HTTPConnection(way.hostname or "", way.port, timeout=_ANSWER)
+        connection = http.client.HTTPConnection(url.hostname or "", url.port, timeout=_TIMEOUT)
         try:
             connection.request("GET", "/proc/stat", headers=proxies.login(proxy))
-            answer = connection.getresponse()
-            return answer.read().decode() if answer.status == http.client.OK else ""
+            response = connection.getresponse()
+            return response.read().decode() if response.status == http.client.OK else ""
         finally:
             connection.close()
     except (OSError, http.client.HTTPException):

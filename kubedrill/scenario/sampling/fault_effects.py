@@ -15,41 +15,45 @@ from kubedrill.scenario.sampling.monitor import Monitor
 from kubedrill.scenario.user_services.watched import Watched
 
 # Faults that stop all pods of their nodes, and those that let them run, but keep packets from them.
-_OFF = KillNode | StopNode | PauseNode | PowerOff | PowerCut | KernelPanic | StopDocker
-_CUT = Partition | PacketLoss | DropForward | SlowNetwork
+_STOPS_NODE = KillNode | StopNode | PauseNode | PowerOff | PowerCut | KernelPanic | StopDocker
+_CUTS_NETWORK = Partition | PacketLoss | DropForward | SlowNetwork
 
 
 def stops_worker(fault: Fault, cluster: Cluster) -> bool:
     """Return whether a fault stops all pods of a worker."""
-    done = fault.fault if isinstance(fault, NotUndone) else fault
-    names = nodes_of(done) if isinstance(done, _OFF) else ()
+    fault = _unwrap(fault)
+    names = nodes_of(fault) if isinstance(fault, _STOPS_NODE) else ()
     return any(cluster.node(name).role == "worker" for name in names)
 
 
 def list_without_etcd(fault: Fault, cluster: Cluster) -> list[str]:
     """Return the nodes on which a fault stops etcd, if they have a member."""
-    done = fault.fault if isinstance(fault, NotUndone) else fault
-    if isinstance(done, _OFF) or (isinstance(done, RemoveStaticPod) and done.component == "etcd"):
-        return [cluster.node(name).name for name in nodes_of(done)]
+    fault = _unwrap(fault)
+    if isinstance(fault, _STOPS_NODE) or (isinstance(fault, RemoveStaticPod) and fault.component == "etcd"):
+        return [cluster.node(name).name for name in nodes_of(fault)]
     return []
 
 
 def record(
     fault: Fault,
-    lasted: tuple[float, float],
+    window: tuple[float, float],
     cluster: Cluster,
     monitor: Monitor,
     watched: Watched,
 ) -> None:
-    """Record the effect of a fault. `lasted` ends at infinity if the fault was not undone."""
-    done = fault.fault if isinstance(fault, NotUndone) else fault
-    if isinstance(done, _OFF):
-        for name in nodes_of(done):
-            monitor.was_down(name, *lasted)
-    if isinstance(done, _OFF | _CUT):
-        nodes = [cluster.node(name).name for name in nodes_of(done)]
-        watched.struck(nodes, None if isinstance(done, _CUT) else lasted)
-    if isinstance(done, FreezeProcess) and done.program == "kubelet":  # its pods count as not ready
-        watched.struck([cluster.node(done.subject).name], None)
-    if isinstance(done, SlowService | ServiceDown):
-        watched.slowed(done.service)
+    """Tell the monitor and the watched Services what a fault has hit. `window` is endless without an undo."""
+    fault = _unwrap(fault)
+    if isinstance(fault, _STOPS_NODE):
+        for name in nodes_of(fault):
+            monitor.was_down(name, *window)
+    if isinstance(fault, _STOPS_NODE | _CUTS_NETWORK):
+        nodes = [cluster.node(name).name for name in nodes_of(fault)]
+        watched.struck(nodes, None if isinstance(fault, _CUTS_NETWORK) else window)
+    if isinstance(fault, FreezeProcess) and fault.program == "kubelet":  # its pods count as not ready
+        watched.struck([cluster.node(fault.subject).name], None)
+    if isinstance(fault, SlowService | ServiceDown):
+        watched.slowed(fault.service)
+
+
+def _unwrap(fault: Fault) -> Fault:
+    return fault.fault if isinstance(fault, NotUndone) else fault

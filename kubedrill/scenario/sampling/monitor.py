@@ -90,28 +90,28 @@ class Monitor:
         self.node_port, self.address = workload.NODE_PORT, ""
         self.own: list[OwnService] = []
         self.api_servers: list[str] = []
-        self.dense, self._wanted = False, self._interval
+        self.dense, self._dense_interval = False, self._interval
         self.comfort = in_pod.ProbePodTuning()
         self._samplers: dict[str, Sampler] = {}
         self._recordings: dict[str, Recording] = {}
         # Probes that ended before the others: when, and what they recorded.
-        self._ended: dict[str, float] = {}
-        self._early: dict[str, Recording] = {}
-        self._inside, self._pod, self.standby_node = "", POD, ""
+        self._ended_at: dict[str, float] = {}
+        self._early_recordings: dict[str, Recording] = {}
+        self._pod_node, self._pod, self.standby_node = "", POD, ""
         # When the present pod took over, and what the one before it had sampled by then.
         self._handover = 0.0
-        self._of_first_pod: list[in_pod.PodSamples] = []
+        self._first_pod_samples: list[in_pod.PodSamples] = []
         self._end = 0.0
         self._writer: ApiWrite | None = None
         # All reads and writes of the lists of numbers, for the linearizability checker.
         self._history = Operations(now)
-        self._found: dict[str, tuple[int, ...]] | None = None
+        self._stored_writes: dict[str, tuple[int, ...]] | None = None
         self._doubts: list[str] = []
-        self._lacking: list[str] = []
-        self._off: list[tuple[float, float]] = []
+        self._fetch_errors: list[str] = []
+        self._pod_node_downtimes: list[tuple[float, float]] = []
         self.cores = docker_cores.log_of(cluster, now)
         self.waits = wait_log.WaitLog((), now)
-        self._noting: Sampler | None = None
+        self._cpu_sampler: Sampler | None = None
 
     def names(self) -> list[str]:
         """Return the names of the probes that this process samples. The pod's probes are known only at the end."""
@@ -119,8 +119,10 @@ class Monitor:
 
     def list_probes(self) -> list[ProbeInfo]:
         """Return all probes, in the order of the report."""
-        asked = [replace(sampler.probe_info, ended=self._ended.get(name)) for name, sampler in self._samplers.items()]
-        return asked + [probe.probe_info for probe in self._pod_probes()]
+        local_probes = [
+            replace(sampler.probe_info, ended=self._ended_at.get(name)) for name, sampler in self._samplers.items()
+        ]
+        return local_probes + [probe.probe_info for probe in self._list_pod_probes()]
 
     def find_probe(self, name: str) -> ProbeInfo:
         """Return a probe by its name."""
@@ -141,107 +143,110 @@ class Monitor:
         Raises:
             Inconclusive: a probe never answers.
         """
-        self._inside = inside
-        way = access(self._cluster.admin_conf())
-        self.waits = wait_log.of_containers(self._containers(), self._now)
+        self._pod_node = inside
+        api_access = access(self._cluster.admin_conf())
+        self.waits = wait_log.of_containers(self._list_containers(), self._now)
         self.waits.start()
-        why = self._fit(way, every)
-        pod = service_probes.pod(POD, inside, self._pod_probes(), self._timeout, self.comfort) if inside else ""
-        self._create(service_probes.as_daemon_set(pod, [inside, self.standby_node]) if self.standby_node else pod)
-        for probe in self._probes(way, self._run):
-            self._sampler(probe)
-        self._noting = Sampler(CpuProbe(self.cores), RunPace(self._now))
-        self._noting.start()
+        pace = self._choose_interval(api_access, every)
+        pod = service_probes.pod(POD, inside, self._list_pod_probes(), self._timeout, self.comfort) if inside else ""
+        self._create_objects(
+            service_probes.as_daemon_set(pod, [inside, self.standby_node]) if self.standby_node else pod
+        )
+        for probe in self._build_probes(api_access, self._run):
+            self._add_sampler(probe)
+        self._cpu_sampler = Sampler(CpuProbe(self.cores), RunPace(self._now))
+        self._cpu_sampler.start()
         # Start the probes one after another: simultaneous requests would wait for each other.
         for number, sampler in enumerate(self._samplers.values()):
             sampler.start(after=self._interval * number / len(self._samplers))
-        return why
+        return pace
 
-    def _containers(self) -> list[str]:
+    def _list_containers(self) -> list[str]:
         """Return the names of the nodes that are containers on this host."""
         return [node.name for node in self._cluster.nodes] if self._cluster.shares_kernel else []
 
-    def _create(self, pod: str = "") -> None:
+    def _create_objects(self, pod: str = "") -> None:
         """Create the objects that the probes need, and the pod that samples from inside if its manifest is given."""
         objects = manifest.manifest() + (pod and f"---\n{pod}")
         # kubectl would spend a second on the API's schema, which our own objects do not need.
         self._kubectl("apply", "--validate=false", "--openapi-patch=false", "-f", "-", stdin=objects)
 
-    def _fit(self, way: Access, every: float) -> str:
+    def _choose_interval(self, api_access: Access, every: float) -> str:
         """Choose the interval of the probes, and return it with the reason, in words.
 
         The interval is as short as the drill wants and this host can bear, and always longer on slow nodes.
         """
         slow = self._cluster.slow
-        self._create()
-        free = come_to_rest(self.cores, self._now)
-        began = self._now()
-        with closing(Trial(self._probes(way, f"{self._run}-trial"), self._timeout)) as trial:
+        self._create_objects()
+        idle_cpu = come_to_rest(self.cores, self._now)
+        began_at = self._now()
+        with closing(Trial(self._build_probes(api_access, f"{self._run}-trial"), self._timeout)) as trial:
             try:
                 cost = trial.cost(speed.patience(slow))
             except TimedOut as error:
-                why = f"before any fault: {error.what}; {'; '.join(error.evidence)}"
+                reason = f"before any fault: {error.what}; {'; '.join(error.evidence)}"
                 load = wait_log.read_load(self.cores, self.waits, slowdown=1)
-                raise Inconclusive(why, load.excuse((began, self._now()))) from error
+                raise Inconclusive(reason, load.excuse((began_at, self._now()))) from error
             # A probe with kept connections or slow requests sends fewer of them, and costs little.
-            intervals = [pod_probe.probe_info.interval for pod_probe in self._pod_probes()]
+            intervals = [pod_probe.probe_info.interval for pod_probe in self._list_pod_probes()]
             probe_count = len(trial.probes) + sum(seconds <= self._interval for seconds in intervals)
         # Limits on outages are not stretched, so a dense probe stays dense as far as nodes bear that.
-        self._wanted = every * (slow / speed.patience(slow))
-        self._interval = max(interval(self._work(cost), probe_count, free.cores), every * slow)
+        self._dense_interval = every * (slow / speed.patience(slow))
+        self._interval = max(interval(self._estimate_cpu_seconds(cost), probe_count, idle_cpu.cores), every * slow)
         probes = "is 1 probe" if probe_count == 1 else f"are {probe_count} probes"
-        but = f" (the Service: {self._wanted:g} s)" if self._hello_interval() < self._interval else ""
+        service_note = f" (the Service: {self._dense_interval:g} s)" if self._hello_interval() < self._interval else ""
+        load_note = "" if idle_cpu.settled else f", with other work still ending after {REST} s"
         return (
-            f"every {self._interval:g} s{but}: a request takes {1000 * cost:.0f} ms, there {probes}, and "
-            f"{free.cores:.1f} cores are free{'' if free.settled else f', with other work still ending after {REST} s'}"
+            f"every {self._interval:g} s{service_note}: a request takes {1000 * cost:.0f} ms, there {probes}, and "
+            f"{idle_cpu.cores:.1f} cores are free{load_note}"
         )
 
     def _hello_interval(self) -> float:
-        return self._wanted if self.dense else self._interval
+        return self._dense_interval if self.dense else self._interval
 
-    def _work(self, took: float) -> float:
+    def _estimate_cpu_seconds(self, took: float) -> float:
         """Return the seconds of one core of this host that a request takes, from the time until its answer."""
         return took
 
     def add(self, name: str, title: str, server: str) -> None:
         """Start to sample one more way to the API: reads, each over a new connection."""
         probe = ProbeInfo(name, title, self._interval, "read", "new")
-        way = access(self._cluster.admin_conf())
+        api_access = access(self._cluster.admin_conf())
         lists = self._writer.lists() if self._writer else ()
-        self._sampler(ApiRead(probe, way.endpoint(server), lists, self._history)).start()
+        self._add_sampler(ApiRead(probe, api_access.endpoint(server), lists, self._history)).start()
 
     def add_ping(self, name: str, title: str, servers: Sequence[str] = ()) -> None:
         """Start to sample whether these URLs, or else the API's endpoint, lead to an API server."""
-        way = access(self._cluster.admin_conf())
-        endpoints = [way.endpoint(server) for server in servers] or [way.endpoint()]
-        self._sampler(ApiPing(ProbeInfo(name, title, self._interval, "read", "new"), endpoints)).start()
+        api_access = access(self._cluster.admin_conf())
+        endpoints = [api_access.endpoint(server) for server in servers] or [api_access.endpoint()]
+        self._add_sampler(ApiPing(ProbeInfo(name, title, self._interval, "read", "new"), endpoints)).start()
 
     def end(self, name: str) -> None:
         """End a probe before the others, because its target is about to disappear.
 
         This is harmless if the probe has ended or never began.
         """
-        if name in self._samplers and name not in self._ended and not self._recordings:
-            self._ended[name] = self._now()
-            self._early[name] = self._samplers[name].stop()
+        if name in self._samplers and name not in self._ended_at and not self._recordings:
+            self._ended_at[name] = self._now()
+            self._early_recordings[name] = self._samplers[name].stop()
 
-    def _sampler(self, probe: Probe) -> Sampler:
+    def _add_sampler(self, probe: Probe) -> Sampler:
         file = self._directory / "samples" / f"{probe.probe_info.name}.jsonl"
-        made = Sampler(probe, RunPace(self._now), file, timeout=self._timeout)
-        self._samplers[probe.probe_info.name] = made
-        return made
+        sampler = Sampler(probe, RunPace(self._now), file, timeout=self._timeout)
+        self._samplers[probe.probe_info.name] = sampler
+        return sampler
 
     def stop(self) -> None:
         """End all sampling. A second call is harmless."""
         if self._recordings or not self._samplers:
             return
         self._end = self._now()
-        going_on = [sampler for name, sampler in self._samplers.items() if name not in self._ended]
-        self._recordings = {**stop_all(going_on), **self._early}
-        if self._noting is not None:
-            self._noting.stop()
+        running_samplers = [sampler for name, sampler in self._samplers.items() if name not in self._ended_at]
+        self._recordings = {**stop_all(running_samplers), **self._early_recordings}
+        if self._cpu_sampler is not None:
+            self._cpu_sampler.stop()
         for name, recording in self._recordings.items():
-            self._doubts += [f"the probe of {name} broke: {what}" for what in recording.broken]
+            self._doubts += [f"the probe of {name} broke: {error}" for error in recording.broken]
 
     def complete(self) -> None:
         """Fetch the samples of the pod, and read back the writes, once sampling has ended.
@@ -249,22 +254,23 @@ class Monitor:
         A second call repeats only what failed.
         """
         if self._recordings:
-            self._lacking = [*self._take_from_the_pod(), *self._read_back()]
+            self._fetch_errors = [*self._fetch_pod_samples(), *self._read_back()]
 
     def _read_back(self) -> list[str]:
-        if self._writer is None or self._found is not None:
+        """Read which writes the API has stored, and save them. Return the reason if they cannot be read."""
+        if self._writer is None or self._stored_writes is not None:
             return []
         read_back = partial(self._writer.read_back, self._cluster.limit(READ_ALL))
         limit = self._cluster.limit(READ_BACK)
         try:
             # If the API was down when the drill ended, it is on its way back: the fault was undone a moment ago.
             with live_line.running("the API, to read the drill's writes back"):
-                self._found = until(
+                self._stored_writes = until(
                     read_back, lambda _: True, within=limit, what="the writes", transient=(KubedrillError,)
                 )
         except KubedrillError as error:
             return ["; ".join([f"the writes could not be read back in {limit:g} s", *error.evidence])]
-        save_found(self._found, self._directory / "writes-found.json")
+        save_found(self._stored_writes, self._directory / "writes-found.json")
         linearizability.save(self._history.all(), self._directory)
         return []
 
@@ -322,13 +328,13 @@ class Monitor:
             start: in seconds of the run.
             end: when the nodes were started again, in seconds of the run; infinite if they were not.
         """
-        if self._inside in [self._cluster.node(name).name for name in nodes.replace(",", " ").split()]:
-            self._off.append((start, end))
+        if self._pod_node in [self._cluster.node(name).name for name in nodes.replace(",", " ").split()]:
+            self._pod_node_downtimes.append((start, end))
 
     @property
     def pod_node(self) -> str:
         """The node of the pod that samples from inside; '' if there is no such pod."""
-        return self._inside
+        return self._pod_node
 
     def move_pod(self, node: str) -> None:
         """Let a pod on another node take over without a gap, so that the first one's node may go down. Call it once."""
@@ -338,19 +344,19 @@ class Monitor:
             times = [written for lines in logs for written, _ in in_pod.moments(lines)]
             return max(times, default=0) - min(times, default=0)
 
-        self._create(service_probes.pod(SECOND_POD, node, self._pod_probes(), self._timeout, self.comfort))
+        self._create_objects(service_probes.pod(SECOND_POD, node, self._list_pod_probes(), self._timeout, self.comfort))
         limit, what = self._cluster.limit(90), f"samples of a pod on {node}"
         until(count_seconds, lambda seconds: seconds > service_probes.ADMITTED, within=limit, every=1, what=what)
         handover = self._now()
         until(self._now, lambda now: now > handover + 2 * self._timeout, within=limit, what="the end of open requests")
-        self._of_first_pod = self._read_pod()
-        self._inside, self._pod, self._handover = node, SECOND_POD, handover
+        self._first_pod_samples = self._read_pod()
+        self._pod_node, self._pod, self._handover = node, SECOND_POD, handover
         self._kubectl("delete", "pod", f"--namespace={manifest.NAMESPACE}", POD, "--ignore-not-found", "--wait=false")
 
     def unasked(self, name: str) -> str:
         """Return why a probe has no samples for a part of the run; '' if nothing but a busy host explains that."""
-        off = self._off and name in self.inside_names()
-        return f"{self._inside}, whose pod samples this probe, was down" if off else ""
+        was_down = self._pod_node_downtimes and name in self.inside_names()
+        return f"{self._pod_node}, whose pod samples this probe, was down" if was_down else ""
 
     def samples(self) -> dict[str, Sequence[Sample]]:
         """Return all samples, by probe."""
@@ -379,9 +385,9 @@ class Monitor:
         Raises:
             KubedrillError: the writes could not be read back.
         """
-        if self._found is None:
+        if self._stored_writes is None:
             raise KubedrillError("the writes could not be read back", todo=["see the cluster: invoke status"])
-        return lost_writes(ledger(self._recordings["api-write"].samples), self._found, restored)
+        return lost_writes(ledger(self._recordings["api-write"].samples), self._stored_writes, restored)
 
     def linearizable(self, say: Callable[[str], None], restored: Restored | None = None) -> Judgement:
         """Check whether one order explains all reads and writes of each list.
@@ -393,36 +399,40 @@ class Monitor:
 
     def doubts(self) -> list[str]:
         """Return the reasons why the measurements cannot carry a verdict."""
-        return [*self._doubts, *self._lacking] if self._recordings else ["nothing was sampled"]
+        return [*self._doubts, *self._fetch_errors] if self._recordings else ["nothing was sampled"]
 
-    def _probes(self, way: Access, run: str) -> list[Probe]:
+    def _build_probes(self, api_access: Access, run: str) -> list[Probe]:
+        """Return all probes that this process samples. `run` names the objects that they write."""
+
         def api(name: str, title: str, kind: str = "read", connection: str = "new") -> ProbeInfo:
             return ProbeInfo(name, title, self._interval, kind, connection)  # type: ignore[arg-type]
 
         self._history = Operations(self._now)
-        self._writer = ApiWrite(api("api-write", "API write", "write"), way.endpoint(), run, history=self._history)
+        self._writer = ApiWrite(
+            api("api-write", "API write", "write"), api_access.endpoint(), run, history=self._history
+        )
         lists = self._writer.lists()
         return [
-            ApiRead(api("api-read", "API read, new connection each time"), way.endpoint(), lists, self._history),
+            ApiRead(api("api-read", "API read, new connection each time"), api_access.endpoint(), lists, self._history),
             ApiRead(
                 api("api-read-kept", "API read, connection kept open", connection="kept"),
-                way.endpoint(),
+                api_access.endpoint(),
                 lists,
                 self._history,
             ),
             self._writer,
             Watch(
                 api("watch", "API watch", "watch", "kept"),
-                way.endpoint(),
+                api_access.endpoint(),
                 run,
                 self._writer.newest,
                 recent=self._interval + 4 * INTERVAL * self._cluster.slow,
             ),
-            *self._of_nodes(way, lists),
+            *self._build_node_probes(api_access, lists),
             *service_probes.own_probes(self.own, self._interval),
         ]
 
-    def _of_nodes(self, way: Access, lists: Sequence[str]) -> list[Probe]:
+    def _build_node_probes(self, api_access: Access, lists: Sequence[str]) -> list[Probe]:
         """Return the probes that call nodes by their addresses: a node port, and each of several API servers."""
         control_planes = [node for node in self._cluster.nodes if node.role == "control-plane"]
         workers = [node for node in self._cluster.nodes if node.role == "worker"] or control_planes
@@ -439,72 +449,80 @@ class Monitor:
             probes.append(HttpService(probe, [f"http://{host}/"], self._cluster.proxy))
         if len(control_planes) > 1:
             for node in control_planes:
-                short = node.name.removeprefix(f"{self._cluster.spec.name}-control-plane-")
-                probe = ProbeInfo(f"cp-{short}", f"API of {node.name} itself", self._interval, "read", "new")
-                probes.append(ApiRead(probe, way.endpoint(f"https://{node.address}:6443"), lists, self._history))
+                number = node.name.removeprefix(f"{self._cluster.spec.name}-control-plane-")
+                probe = ProbeInfo(f"cp-{number}", f"API of {node.name} itself", self._interval, "read", "new")
+                probes.append(ApiRead(probe, api_access.endpoint(f"https://{node.address}:6443"), lists, self._history))
         return probes
 
-    def _pod_probes(self) -> list[in_pod.PodProbe]:
-        if not self._inside:
+    def _list_pod_probes(self) -> list[in_pod.PodProbe]:
+        if not self._pod_node:
             return []
-        of_api = api_from_pod.probes(self.api_servers, self._run, self._interval) if self.api_servers else []
+        api_probes = api_from_pod.probes(self.api_servers, self._run, self._interval) if self.api_servers else []
         intervals, domain = (self._interval, self._hello_interval()), self._cluster.spec.domain
-        return of_api + service_probes.pod_probes(self.namespace, self.own, *intervals, domain)
+        return api_probes + service_probes.pod_probes(self.namespace, self.own, *intervals, domain)
 
     def inside_names(self) -> list[str]:
         """Return the names of the probes that pods sample."""
-        return [probe.probe_info.name for probe in self._pod_probes()]
+        return [probe.probe_info.name for probe in self._list_pod_probes()]
 
-    def _take_from_the_pod(self) -> list[str]:
+    def _fetch_pod_samples(self) -> list[str]:
+        """Read the pod's samples, unless that is done. Return the reason if they cannot be read."""
         if set(self.inside_names()) <= set(self._recordings):
             return []
         try:
-            found = self._read_pod()
+            processes = self._read_pod()
         except KubedrillError as error:
             return [f"the samples of the pod could not be read: {error.what}"]
-        self._take(found, "the probe in the pod")
+        self._keep_pod_samples(processes, "the probe in the pod")
         return []
 
     def _read_pod(self) -> list[in_pod.PodSamples]:
         """Return the samples of each process of the pod, in seconds of the run."""
-        found = self._place(self._inside, self._pod_logs())
+        processes = self._parse_pod_logs(self._pod_node, self._read_pod_logs())
         if not self.standby_node:
-            return found
+            return processes
         tree = self._cluster.node(self.standby_node).read_tree(in_pod.LOGS)
-        return service_probes.fill_gaps(found, self._place(self.standby_node, in_pod.process_logs(tree, self._pod)))
+        return service_probes.fill_gaps(
+            processes, self._parse_pod_logs(self.standby_node, in_pod.process_logs(tree, self._pod))
+        )
 
-    def _place(self, node: str, logs: Sequence[list[str]]) -> list[in_pod.PodSamples]:
-        shared = self._clock if self._cluster.shares_kernel else None
-        place = pod_time.placing(self._cluster.node(node), shared, self._now, self._started)
-        return [in_pod.placed(in_pod.parse(lines, 0.0), place(lines)) for lines in logs]
+    def _parse_pod_logs(self, node: str, logs: Sequence[list[str]]) -> list[in_pod.PodSamples]:
+        """Return the samples in the logs of a node's pod, with their times converted to seconds of the run."""
+        shared_clock = self._clock if self._cluster.shares_kernel else None
+        fit_clock = pod_time.placing(self._cluster.node(node), shared_clock, self._now, self._started)
+        return [in_pod.placed(in_pod.parse(lines, 0.0), fit_clock(lines)) for lines in logs]
 
-    def _pod_logs(self) -> list[list[str]]:
-        return in_pod.process_logs(self._cluster.node(self._inside).read_tree(in_pod.LOGS), self._pod)
+    def _read_pod_logs(self) -> list[list[str]]:
+        return in_pod.process_logs(self._cluster.node(self._pod_node).read_tree(in_pod.LOGS), self._pod)
 
     def newest_in_pod(self) -> dict[str, Sequence[Sample]]:
         """Return the last few samples of the pod by probe, but for the user's. Times are those of its node."""
-        tail = self._cluster.node(self._inside).run(
+        tail = self._cluster.node(self._pod_node).run(
             in_pod.tail_command(self._pod), show=False, timeout=self._cluster.limit(30)
         )
         return dict(in_pod.parse(tail.stdout.splitlines(keepends=True), 0.0).probes)
 
     def heard(self) -> list[in_pod.PodSamples]:
         """Return what pods have sampled so far. Times are those of their nodes."""
-        return [in_pod.parse(lines, 0.0) for lines in self._pod_logs()]
+        return [in_pod.parse(lines, 0.0) for lines in self._read_pod_logs()]
 
-    def _take(self, found: Sequence[in_pod.PodSamples], whose: str) -> None:
+    def _keep_pod_samples(self, pods: Sequence[in_pod.PodSamples], source: str) -> None:
         """Keep the samples of pods that were sent while the run was sampled."""
-        self._doubts += [f"{whose} logged: {line}" for pod in (*self._of_first_pod, *found) for line in pod.noise[:3]]
+        self._doubts += [
+            f"{source} logged: {line}" for pod in (*self._first_pod_samples, *pods) for line in pod.noise[:3]
+        ]
         for name in self.inside_names():
-            earlier = [sample for pod in self._of_first_pod for sample in service_probes.of_pod(name, pod)]
-            heard = [sample for pod in found for sample in service_probes.of_pod(name, pod)]
-            samples = [sample for sample in earlier if 0 <= sample.start < self._handover]
-            samples += [sample for sample in heard if self._handover <= sample.start <= self._end]
-            mine = tuple(sorted(samples, key=lambda sample: sample.start))
-            self._recordings[name] = Recording(mine, max((pod.overhead for pod in found), default=0.0), ())
-            write_samples(mine, self._directory, name)
-        if not any(pod.probes for pod in found):
-            self._doubts.append(f"no pod has sampled{self._why_not()}")  # also for the next call, which reads nothing
+            first_samples = [sample for pod in self._first_pod_samples for sample in service_probes.of_pod(name, pod)]
+            later_samples = [sample for pod in pods for sample in service_probes.of_pod(name, pod)]
+            samples = [sample for sample in first_samples if 0 <= sample.start < self._handover]
+            samples += [sample for sample in later_samples if self._handover <= sample.start <= self._end]
+            sorted_samples = tuple(sorted(samples, key=lambda sample: sample.start))
+            self._recordings[name] = Recording(sorted_samples, max((pod.overhead for pod in pods), default=0.0), ())
+            write_samples(sorted_samples, self._directory, name)
+        if not any(pod.probes for pod in pods):
+            self._doubts.append(
+                f"no pod has sampled{self._explain_no_pod()}"
+            )  # also for the next call, which reads nothing
 
-    def _why_not(self) -> str:
+    def _explain_no_pod(self) -> str:
         return ""

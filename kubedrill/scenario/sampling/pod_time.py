@@ -16,23 +16,23 @@ _LATE = 1.0
 
 
 def placing(
-    node: Node, shared: RunClock | None, now: Callable[[], float], started: float
+    node: Node, shared_clock: RunClock | None, now: Callable[[], float], started: float
 ) -> Callable[[Sequence[str]], ToRunTime]:
-    """Return a function of a probe's log on a node. It returns what turns the probe's times into seconds of the run.
+    """Return a function that fits a probe's log on a node to the run: its result converts the probe's times.
 
     Args:
-        shared: the clock of the run, if the node is a container, which shares this host's clocks.
+        shared_clock: the clock of the run, if the node is a container, which shares this host's clocks.
         started: start of the run, in seconds since 1970.
     """
-    if shared is not None:
-        return lambda lines: shared.of_process(list(in_pod.moments(lines)) if shared.jumps() else ())
-    ahead = node_clock.ahead(node, lambda: started + now()) if node.state() == "running" else 0.0
+    if shared_clock is not None:
+        return lambda lines: shared_clock.of_process(list(in_pod.moments(lines)) if shared_clock.jumps() else ())
+    clock_offset = node_clock.ahead(node, lambda: started + now()) if node.state() == "running" else 0.0
 
-    def place(lines: Sequence[str]) -> ToRunTime:
+    def fit_log(lines: Sequence[str]) -> ToRunTime:
         # The probe read the node's clock when it began. The times of its last line tell how far it was set since then.
-        last = deque(in_pod.moments(lines), maxlen=1)
-        stepped = sum(written - told for written, told in last)
-        zero = started + ahead - (stepped if abs(stepped) > _LATE else 0.0)
-        return lambda told: told - zero
+        last_line = deque(in_pod.moments(lines), maxlen=1)
+        clock_step = sum(logged_at - probe_time for logged_at, probe_time in last_line)
+        origin = started + clock_offset - (clock_step if abs(clock_step) > _LATE else 0.0)
+        return lambda probe_time: probe_time - origin
 
-    return place
+    return fit_log

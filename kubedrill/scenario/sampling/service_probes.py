@@ -23,47 +23,49 @@ ADMITTED = 2.0
 
 def own_probes(services: Sequence[OwnService], interval: float) -> list[Probe]:
     """Return the probes with which this host asks services of the user's."""
-    return [OwnUrl(_probe(service, interval), service) for service in services if not service.inside]
+    return [OwnUrl(_describe_probe(service, interval), service) for service in services if not service.inside]
 
 
 def pod_probes(
-    namespace: str, services: Sequence[OwnService], interval: float, of_hello: float = 0, domain: str = DOMAIN
+    namespace: str, services: Sequence[OwnService], interval: float, hello_interval: float = 0, domain: str = DOMAIN
 ) -> list[PodProbe]:
     """Return the probes that pods sample: the Service `hello` of a namespace, its name, and services of the user's.
 
     Args:
-        of_hello: the interval for `hello`, if it has one of its own.
+        hello_interval: the interval for `hello`, if it has one of its own.
     """
-    hello = ProbeInfo("pod-service", "Service from inside a pod", of_hello or interval, "service", "new")
+    hello = ProbeInfo("pod-service", "Service from inside a pod", hello_interval or interval, "service", "new")
     host = f"hello.{namespace}.svc.{domain}"
     return [
         PodProbe(hello, f"http://{host}/"),
         PodProbe(ProbeInfo("pod-dns", "DNS from inside a pod", interval, "dns", "new"), f"{host}."),
-        *(_pod_probe(service, interval) for service in services if service.inside),
+        *(_build_pod_probe(service, interval) for service in services if service.inside),
     ]
 
 
 def pod(name: str, node: str, probes: Sequence[PodProbe], timeout: float, comfort: ProbePodTuning | None = None) -> str:
     """Return the manifest of the pod that samples probes, after those of the objects that it needs."""
     secret = in_pod.secret(probes)
-    needed = [secret] if secret else []
+    prerequisites = [secret] if secret else []
     if any(probe.uses_api or probe.reads_endpoints for probe in probes):
-        needed += api_from_pod.permissions()
+        prerequisites += api_from_pod.permissions()
     manifest = in_pod.pod_manifest(name, node, probes, timeout=timeout, comfort=comfort)
-    return f"{to_yaml(needed)}---\n{manifest}" if needed else manifest
+    return f"{to_yaml(prerequisites)}---\n{manifest}" if prerequisites else manifest
 
 
 def as_daemon_set(manifest: str, nodes: Sequence[str]) -> str:
     """Return the result of `pod` with a DaemonSet on some nodes in place of the pod, which would block a drain."""
-    *needed, single = yaml.safe_load_all(manifest)
-    labels, spec = single["metadata"]["labels"], single["spec"]
+    *prerequisites, single_pod = yaml.safe_load_all(manifest)
+    labels, spec = single_pod["metadata"]["labels"], single_pod["spec"]
     del spec["nodeName"]
     terms = [{"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]} for node in nodes]
     spec["affinity"] = {
         "nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}}
     }
-    of_set = {"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}, "spec": spec}}
-    return to_yaml([*needed, single | {"apiVersion": "apps/v1", "kind": "DaemonSet", "spec": of_set}])
+    daemon_set_spec = {"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}, "spec": spec}}
+    return to_yaml(
+        [*prerequisites, single_pod | {"apiVersion": "apps/v1", "kind": "DaemonSet", "spec": daemon_set_spec}]
+    )
 
 
 def fill_gaps(main: Sequence[in_pod.PodSamples], standby: Sequence[in_pod.PodSamples]) -> list[in_pod.PodSamples]:
@@ -71,35 +73,37 @@ def fill_gaps(main: Sequence[in_pod.PodSamples], standby: Sequence[in_pod.PodSam
 
     A process counts from its first success. Before that, its own node may still have been booting.
     """
-    filled, covered = [], dict[str, list[Window]]()
+    processes, covered_windows = [], dict[str, list[Window]]()
     for process in (*main, *standby):
-        kept = {}
+        new_samples = {}
         for probe, samples in process.probes.items():
-            working = list(dropwhile(lambda sample: sample.outcome != "ok", samples))
-            windows = covered.setdefault(probe, [])
-            kept[probe] = tuple(sample for sample in working if not is_within(sample.start, windows))
-            windows += [(working[0].start, working[-1].start)] if working else []
-        filled.append(replace(process, probes=kept))
-    return filled
+            counting_samples = list(dropwhile(lambda sample: sample.outcome != "ok", samples))
+            windows = covered_windows.setdefault(probe, [])
+            new_samples[probe] = tuple(sample for sample in counting_samples if not is_within(sample.start, windows))
+            windows += [(counting_samples[0].start, counting_samples[-1].start)] if counting_samples else []
+        processes.append(replace(process, probes=new_samples))
+    return processes
 
 
-def of_pod(probe: str, found: in_pod.PodSamples) -> Sequence[Sample]:
+def of_pod(probe: str, pod_samples: in_pod.PodSamples) -> Sequence[Sample]:
     """Return a pod's samples of a probe, without requests to the user's Service that failed because the pod was new.
 
     Nodes learn a moment late that a network policy admits a new pod. That is no outage of the Service.
     """
-    samples = found.probes.get(probe, ())
-    first = next((number for number, sample in enumerate(samples) if sample.outcome == "ok"), 0)
-    new = first and probe.startswith(OWN) and samples[first].start - samples[0].start <= ADMITTED
-    return samples[first:] if new else samples
+    samples = pod_samples.probes.get(probe, ())
+    first_success = next((number for number, sample in enumerate(samples) if sample.outcome == "ok"), 0)
+    was_pod_new = (
+        first_success and probe.startswith(OWN) and samples[first_success].start - samples[0].start <= ADMITTED
+    )
+    return samples[first_success:] if was_pod_new else samples
 
 
-def _pod_probe(service: OwnService, interval: float) -> PodProbe:
-    holds = service.held_port is not None
-    return PodProbe(_probe(service, interval), service.question(), True, service.confidential, holds)
+def _build_pod_probe(service: OwnService, interval: float) -> PodProbe:
+    holds_port = service.held_port is not None
+    return PodProbe(_describe_probe(service, interval), service.question(), True, service.confidential, holds_port)
 
 
-def _probe(service: OwnService, interval: float) -> ProbeInfo:
+def _describe_probe(service: OwnService, interval: float) -> ProbeInfo:
     if service.mode == KEPT:  # these requests come on top of those with new connections
         return ProbeInfo(service.probe_name, service.title, max(interval, min(2 * interval, 1)), "service", "kept")
     if service.mode == SLOW:

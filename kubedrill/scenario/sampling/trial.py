@@ -52,21 +52,21 @@ class Free:
     settled: bool
 
 
-def come_to_rest(diary: CpuLog, now: Callable[[], float], clock: Clock = time) -> Free:
+def come_to_rest(cpu_log: CpuLog, now: Callable[[], float], clock: Clock = time) -> Free:
     """Wait until this host's cores are at rest, or get no calmer."""
-    began = now()
+    began_at = now()
     try:
         settled, idle = until(
-            lambda: diary.rest(began),
-            lambda seen: (seen[0], f"{seen[1]:.0%} idle"),
+            lambda: cpu_log.rest(began_at),
+            lambda state: (state[0], f"{state[1]:.0%} idle"),
             within=REST,
             every=1,
             what="cores at rest",
             clock=clock,
         )
     except TimedOut:
-        settled, idle = False, diary.rest(began)[1]
-    return Free(idle * diary.cores, settled)
+        settled, idle = False, cpu_log.rest(began_at)[1]
+    return Free(idle * cpu_log.cores, settled)
 
 
 class Trial:
@@ -93,14 +93,14 @@ class Trial:
             TimedOut: a probe never answers. The evidence names the probe and the reason.
         """
         until(
-            self._ask,
-            lambda silent: (not silent, "; ".join(silent)),
+            self._request_each,
+            lambda failures: (not failures, "; ".join(failures)),
             within=ANSWERED * patience,
             what="a response on each probe",
             clock=self._clock,
         )
         for _ in range(_TRIES):
-            self._ask()
+            self._request_each()
         return fmean(self._fastest.values())
 
     def close(self) -> None:
@@ -108,15 +108,15 @@ class Trial:
         for probe in self.probes:
             probe.close()
 
-    def _ask(self) -> list[str]:
+    def _request_each(self) -> list[str]:
         """Send one request on each probe. Return the probes that did not succeed, with the reason."""
-        silent = []
+        failures = []
         for probe in self.probes:
-            began, name = self._clock.monotonic(), probe.probe_info.name
+            began_at, name = self._clock.monotonic(), probe.probe_info.name
             outcome, detail = probe.ask(self._timeout)
-            took = self._clock.monotonic() - began
+            seconds = self._clock.monotonic() - began_at
             if outcome == "ok":
-                self._fastest[name] = min(took, self._fastest.get(name, took))
+                self._fastest[name] = min(seconds, self._fastest.get(name, seconds))
             else:
-                silent.append(f"{name}: {detail}")
-        return silent
+                failures.append(f"{name}: {detail}")
+        return failures

@@ -16,7 +16,7 @@ from kubedrill.providers.docker.docker_client import Docker
 
 CGROUPS = Path("/sys/fs/cgroup")
 # Where Docker has the cgroup of a container: with cgroup v2, and beside v1.
-_PLACES = (
+_CGROUP_PATTERNS = (
     "system.slice/docker-{}.scope",
     "docker/{}",
     "unified/system.slice/docker-{}.scope",
@@ -43,7 +43,7 @@ class WaitLog:
     def __init__(self, files: Sequence[Path], now: Callable[[], float], limit_files: Sequence[Path] = ()) -> None:
         self._files, self._limit_files = files, limit_files
         self._now = now
-        self._last: dict[Path, float] = {}
+        self._last_seconds: dict[Path, float] = {}
         self._stop = threading.Event()
         self.totals: list[tuple[float, float]] = []
         self.throttled: list[tuple[float, float]] = []
@@ -64,17 +64,20 @@ class WaitLog:
 
     def note(self) -> None:
         """Add the waits since the last call."""
-        self._add(self.totals, self._files, _parse_pressure)
-        self._add(self.throttled, self._limit_files, _parse_throttled)
+        self._add_longest_wait(self.totals, self._files, _parse_pressure)
+        self._add_longest_wait(self.throttled, self._limit_files, _parse_throttled)
 
-    def _add(self, totals: list[tuple[float, float]], files: Sequence[Path], parse: Callable[[str], float]) -> None:
+    def _add_longest_wait(
+        self, totals: list[tuple[float, float]], files: Sequence[Path], parse: Callable[[str], float]
+    ) -> None:
+        """Append a new total: the last one, plus the greatest increase in any of the files."""
         increases = []
         for file in files:
-            before = self._last.pop(file, None)
+            previous_seconds = self._last_seconds.pop(file, None)
             # A dead node has no cgroup, and a kernel may have the file without its content.
             with contextlib.suppress(OSError):
-                self._last[file] = seconds = parse(file.read_text())
-                increases.append(0.0 if before is None else seconds - before)
+                self._last_seconds[file] = seconds = parse(file.read_text())
+                increases.append(0.0 if previous_seconds is None else seconds - previous_seconds)
         if increases:
             total = totals[-1][1] if totals else 0.0
             totals.append((round(self._now(), 3), round(total + max(0, *increases), 3)))
@@ -104,8 +107,8 @@ def find_limit_files(own_cgroups: str, cgroups: Path = CGROUPS) -> list[Path]:
     """
     groups = {Path(name) for name in _OF_DOCKER}
     for line in own_cgroups.splitlines():
-        own = Path(line.split(":", 2)[2].lstrip("/"))
-        groups |= {own, *own.parents}
+        own_group = Path(line.split(":", 2)[2].lstrip("/"))
+        groups |= {own_group, *own_group.parents}
     files = [root / group / "cpu.stat" for root in (cgroups, cgroups / "cpu") for group in groups]
     return sorted(file for file in files if file.exists())
 
@@ -114,7 +117,7 @@ def find_files(container_ids: Sequence[str], cgroups: Path = CGROUPS) -> list[Pa
     """Return the files with the CPU pressure of containers."""
     files = []
     for container in container_ids:
-        files += [cgroups / place.format(container) / "cpu.pressure" for place in _PLACES]
+        files += [cgroups / pattern.format(container) / "cpu.pressure" for pattern in _CGROUP_PATTERNS]
     return [file for file in files if file.exists()]
 
 

@@ -22,7 +22,7 @@ FACTS = NodeFacts(cgroup=1, etcd_tag="3.7.3", dns_tag=None)
 
 
 def files(spec: ClusterSpec, key: str) -> dict[str, str]:
-    found = bare_nodes.files(spec, ADDRESSES, FACTS, Secrets("a.b", "c"), "flannel:x", key)
+    found = bare_nodes.list_files(spec, ADDRESSES, FACTS, Secrets("a.b", "c"), "flannel:x", key)
     return {file.path: file.content for file in found}
 
 

@@ -20,7 +20,7 @@ from kubedrill.system.wait import until
 
 run = bringup_world.run  # a fixture
 
-LAST = init_phases.at_last(other_planes=False)
+LAST = init_phases.last_phases(other_planes=False)
 
 
 class TestEarly:
@@ -150,7 +150,7 @@ class TestEarly:
                 )
                 well.set()
                 until(
-                    lambda: run.ran(" ".join(join_phases.TURN)),
+                    lambda: run.ran(" ".join(join_phases.RELEASE_KUBELET)),
                     lambda told: (len(told) == 2, str(told)),
                     within=SOON,
                     every=0.005,
@@ -171,7 +171,7 @@ class TestEarly:
 
     def test_nobody_is_held_where_all_is_well(self, run: Run) -> None:
         run.up(spec_of(3, 1))
-        assert run.ran(" ".join(join_phases.TURN)) == []
+        assert run.ran(" ".join(join_phases.RELEASE_KUBELET)) == []
         disk = run.node("lab-worker-1").disk
         assert (join_phases.CERTIFICATE_FIRST in disk, join_phases.HELD in disk) == (True, False)
         planes = [run.node(f"lab-control-plane-{number}").disk for number in (1, 2, 3)]

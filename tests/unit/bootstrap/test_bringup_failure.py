@@ -11,7 +11,14 @@ from bringup_world import SECRETS, SOON, Run, fail, spec_of
 from fake_kubernetes import KEYS, ends_init
 from fake_node import Call, FakeNode
 
-from kubedrill.bootstrap import bringup, crash_loops, first_control_plane, init_phases, join_phases, kubeadm_config
+from kubedrill.bootstrap import (
+    crash_loops,
+    first_control_plane,
+    init_phases,
+    join_phases,
+    kubeadm_config,
+    readiness,
+)
 from kubedrill.errors import CommandFailed, KubedrillError, StepFailed
 from kubedrill.kube import client
 from kubedrill.providers.base import NodeSpec
@@ -26,7 +33,7 @@ FAILURES = {
     "init, its kubelet": ("lab-control-plane-1", shlex.join(init_phases.FINALIZE), "lab-control-plane-1: kubeadm init"),
     "init, its end": (
         "lab-control-plane-1",
-        shlex.join(init_phases.at_last(other_planes=True)),
+        shlex.join(init_phases.last_phases(other_planes=True)),
         "lab-control-plane-1: kubeadm init",
     ),
     "init": ("lab-control-plane-1", shlex.join(init_phases.BEGIN), "lab-control-plane-1: kubeadm init"),
@@ -253,7 +260,7 @@ class TestFailure:
         assert run.provider.names() == at_the_end
 
     def test_a_cluster_that_does_not_become_ready(self, run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
-        monkeypatch.setattr(bringup, "_READY", 0.05)
+        monkeypatch.setattr(readiness, "_READY", 0.05)
 
         def answer(node: FakeNode, call: Call) -> Result | None:
             return Result(0, "", "") if node.name == "lab-worker-1" and "join" in call.argv else None

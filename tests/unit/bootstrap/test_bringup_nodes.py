@@ -14,7 +14,7 @@ from fake_kubernetes import ADMIN, KEYS
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
-from kubedrill.bootstrap import bringup, context, init_phases, kubeadm_config, node_specs
+from kubedrill.bootstrap import context, init_phases, kubeadm_config, node_specs, readiness
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.kube.client import ClusterSnapshot
 from kubedrill.kube.network import Addresses
@@ -242,8 +242,8 @@ def test_coredns_waits_until_workers_are_ready(run: Run) -> None:
 
 
 def test_where_coredns_does_not_come_it_is_told_what_else_is_missing(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(bringup, "_SOON", 0)
-    monkeypatch.setattr(bringup, "_READY", 0.05)
+    monkeypatch.setattr(readiness, "_SOON", 0)
+    monkeypatch.setattr(readiness, "_READY", 0.05)
 
     def answer(node: FakeNode, call: Call) -> Result | None:
         if "addon all" in call.line:

@@ -84,7 +84,7 @@ def test_with_docker_desktop_the_gateway_is_not_the_host(away: bool, said: str, 
         def run(self, *_: object, **__: Any) -> Result:
             return Result(0 if said else 2, said, "")
 
-    assert host_name.address(cast(Node, Resolving()), "172.28.0.1", away=away) == expected
+    assert host_name.find_address(cast(Node, Resolving()), "172.28.0.1", away=away) == expected
 
 
 @pytest.mark.parametrize("virtual", [False, True])

@@ -65,9 +65,9 @@ def parts(command: list[str]) -> list[str]:
 
 def all_parts(*, slow: bool = False, other_planes: bool = True, dns: bool = True) -> list[str]:
     """All that `up` runs on the first control plane."""
-    early = init_phases.meanwhile(other_planes=other_planes, dns=dns)
-    quick = [init_phases.HOLD, init_phases.FINALIZE, early, init_phases.at_last(other_planes=other_planes)]
-    rest = [init_phases.afterwards(dns=dns)] if slow else quick
+    early = init_phases.api_phases(other_planes=other_planes, dns=dns)
+    quick = [init_phases.HOLD, init_phases.FINALIZE, early, init_phases.last_phases(other_planes=other_planes)]
+    rest = [init_phases.remaining_phases(dns=dns)] if slow else quick
     rest += [] if dns else [init_phases.coredns()]
     return [part for command in [init_phases.BEGIN, *rest] for part in parts(command)]
 
@@ -90,11 +90,11 @@ def test_who_waits_for_the_control_plane_has_started_it() -> None:
     """kubeadm reads their manifests to know where to ask."""
     assert done(shlex.join(init_phases.HOLD)) == {"control-plane/controller-manager", "control-plane/scheduler"}
     [waits] = [part for part in all_parts() if "wait-control-plane" in done(part)]
-    assert waits == shlex.join(init_phases.at_last(other_planes=True)), "after START_CONTROLLERS"
+    assert waits == shlex.join(init_phases.last_phases(other_planes=True)), "after START_CONTROLLERS"
 
 
 def test_nothing_that_needs_roles_is_asked_for_before_they_are_made() -> None:
-    early = parts(init_phases.meanwhile(other_planes=True, dns=True))
+    early = parts(init_phases.api_phases(other_planes=True, dns=True))
     assert done(early.pop()) == {"mark-control-plane"}, "which asks until it may, and lets admin.conf have its rights"
     assert all("--kubeconfig /etc/kubernetes/super-admin.conf" in part for part in early)
     assert done(shlex.join(init_phases.FINALIZE)) == {"kubelet-finalize"}, "which asks nobody"
@@ -141,7 +141,7 @@ def test_held_manifests_are_not_where_the_kubelet_looks(tmp_path: Path) -> None:
 @pytest.mark.parametrize("asked", [True, False])
 def test_certificates_are_uploaded_where_they_are_asked_for(asked: bool) -> None:
     """Before others know that they may join: cluster-info comes with the tokens."""
-    early = [done(part) for part in parts(init_phases.meanwhile(other_planes=asked, dns=True))]
+    early = [done(part) for part in parts(init_phases.api_phases(other_planes=asked, dns=True))]
     uploading = [{"upload-certs"}] if asked else []
     assert [phases for phases in early if phases & {"upload-config", "upload-certs", "bootstrap-token"}] == [
         {"upload-config"},
@@ -154,7 +154,7 @@ def test_certificates_are_uploaded_where_they_are_asked_for(asked: bool) -> None
 def test_a_part_that_fails_is_told(tmp_path: Path, phase: str) -> None:
     """With a kubeadm that only says what it would do."""
     scripts = paths.repository() / "images/files/usr/local/sbin"
-    command = init_phases.meanwhile(other_planes=True, dns=True)
+    command = init_phases.api_phases(other_planes=True, dns=True)
     [broken] = [part for part in parts(command) if phase in done(part)] if phase else ["kubeadm init nothing"]
     words = broken.removeprefix("kubeadm ")
     (tmp_path / "kubeadm").write_text(

@@ -97,7 +97,7 @@ def test_only_given_flags_override_the_file(request_of: Request, tmp_path: Path)
 def test_a_count_must_be_a_number(flag: str) -> None:
     problem = f"--{flag.replace('_', '-')}: 'many' is not a number"
     with pytest.raises(InvalidSpec, match=re.escape(problem)):
-        clusters.typed({flag: "many"})
+        clusters.convert_flags({flag: "many"})
 
 
 def test_apply_runs_no_hook_for_deletion(request_of: Request, tmp_path: Path, capsys: pytest.CaptureFixture) -> None:

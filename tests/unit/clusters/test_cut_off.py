@@ -9,7 +9,7 @@ import pytest
 from cluster_world import World
 from fake_node import Call, FakeNode
 
-from kubedrill.bootstrap import bringup
+from kubedrill.bootstrap import node_boot
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError
 from kubedrill.providers.base import NetworkSpec
@@ -22,7 +22,7 @@ world = cluster_world.world  # a fixture
 class TestFailure:
     @pytest.mark.parametrize("command", ["kubeadm init", "kubedrill-at-once", "kubeadm join", "systemctl"])
     def test_nodes_are_removed_and_logs_kept(self, world: World, command: str, monkeypatch: pytest.MonkeyPatch) -> None:
-        monkeypatch.setattr(bringup, "_BOOT", 0.05)
+        monkeypatch.setattr(node_boot, "_BOOT", 0.05)
         world.breaks(command)
         with pytest.raises(KubedrillError, match=r"it broke|not within"):
             world.up()

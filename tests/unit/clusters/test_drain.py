@@ -10,7 +10,7 @@ from fake_provider import FakeProvider
 from upgrade_world import budget, pod
 
 from kubedrill.clusters.membership import drain
-from kubedrill.clusters.membership.drain import Budget, holding
+from kubedrill.clusters.membership.drain import Budget, select_blocked_pods
 from kubedrill.errors import KubedrillError
 from kubedrill.providers.base import NetworkSpec, NodeSpec
 from kubedrill.system.shell import Result
@@ -41,7 +41,7 @@ def test_selectors(selector: Any, yes: bool) -> None:
 
 
 def held(*budgets: dict[str, Any], hopeless: bool, one: dict[str, Any] = SHOP) -> list[str]:
-    found = holding([one], [Budget(each) for each in budgets], hopeless=hopeless)
+    found = select_blocked_pods([one], [Budget(each) for each in budgets], hopeless=hopeless)
     return [str(each) for its in found.values() for each in its]
 
 

@@ -122,9 +122,9 @@ class TestNoMajority:
         world.breaks("sh -c crictl exec")
         node = {"lab-control-plane-1": world.provider.node("lab-control-plane-1")}
         with pytest.raises(KubedrillError, match="invoke remove-node control-plane-2 --name lab"):
-            losses.require_majority(world.provider, two, node)
+            losses.require_quorum(world.provider, two, node)
         world.mended()
-        losses.require_majority(world.provider, two, node)
+        losses.require_quorum(world.provider, two, node)
 
 
 def test_a_cluster_whose_disks_went_with_its_nodes_is_not_taken_for_an_interrupted_run(world: World) -> None:

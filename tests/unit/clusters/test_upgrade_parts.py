@@ -47,7 +47,7 @@ def test_what_kubeadm_plans() -> None:
 
 class TestConfiguration:
     def test_with_a_coredns_of_its_own(self) -> None:
-        assert kubeadm_config.own_dns(CONFIGURATION)
+        assert kubeadm_config.has_own_dns(CONFIGURATION)
         config = yaml.safe_load(kubeadm_config.upgrade_config(AFTER, own_dns=True, plane=True))
         assert config["kind"] == "UpgradeConfiguration"
         assert config["plan"]["kubernetesVersion"] == config["apply"]["kubernetesVersion"] == AFTER
@@ -58,7 +58,7 @@ class TestConfiguration:
             assert "CoreDNSMigration" in config[part]["ignorePreflightErrors"]
 
     def test_with_kubeadm_s_coredns_on_a_worker(self) -> None:
-        assert not kubeadm_config.own_dns("kind: ClusterConfiguration\ndns: {}\n")
+        assert not kubeadm_config.has_own_dns("kind: ClusterConfiguration\ndns: {}\n")
         config = yaml.safe_load(kubeadm_config.upgrade_config(AFTER, own_dns=False, plane=False))
         assert "skipPhases" not in config["node"]
         assert "patches" not in config["node"]

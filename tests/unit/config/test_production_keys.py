@@ -171,4 +171,4 @@ def test_a_refused_change_names_the_one_setting() -> None:
 def test_coredns_is_spread_over_several_zones(zones: int) -> None:
     spec = spec_of(zones=zones)
     is_spread = ZONE in str(kubeadm_config.patches_of(spec, "172.28.0.2", 1))
-    assert is_spread == init_phases.dns_later(spec) == (zones > 1)
+    assert is_spread == init_phases.is_dns_delayed(spec) == (zones > 1)

@@ -228,7 +228,7 @@ def test_flags_come_back_from_every_form(seed: int) -> None:
     assert ClusterSpec.from_json(made.to_json()) == made
     for component in args:
         found = made.extra_args[component]
-        assert {name: component_flags.listed(value) for name, value in found.items()} == texts
+        assert {name: component_flags.as_list(value) for name, value in found.items()} == texts
 
 
 def test_one_host_port_may_serve_two_protocols() -> None:

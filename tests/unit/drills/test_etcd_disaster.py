@@ -13,7 +13,7 @@ from fake_provider import FakeProvider
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.faults import EtcdSnapshot, Fault, LoseMember, LoseQuorum
 from kubedrill.faults.control_plane.etcd import rejoin, renewed, restore
-from kubedrill.faults.model import ANY_MEMBER, Plan, actions_of, from_data, to_data
+from kubedrill.faults.model import ANY_MEMBER, Plan, from_data, parse_actions, to_data
 from kubedrill.system.paths import repository
 
 DATA = repository() / "tests" / "data"
@@ -171,7 +171,7 @@ class TestOldJournal:
     UNDO = json.loads((DATA / "golden" / "undo-of-a-lost-member.json").read_text())
 
     def test_the_member_joins_the_others_all_the_same(self, node: Node, cluster: Cluster) -> None:
-        undo = actions_of(self.UNDO)
+        undo = parse_actions(self.UNDO)
         assert undo != rejoin(cluster, THREE)
         assert renewed(cluster, undo) == rejoin(cluster, THREE)
         node.do(*plan(cluster, LoseMember(THREE)).inject)
@@ -182,7 +182,7 @@ class TestOldJournal:
         undo = plan(cluster, QUORUM).undo
         assert renewed(cluster, undo) == undo
         gone = Cluster(cluster.spec, cluster.nodes[:2], 1)
-        assert renewed(gone, actions_of(self.UNDO)) == actions_of(self.UNDO)
+        assert renewed(gone, parse_actions(self.UNDO)) == parse_actions(self.UNDO)
 
 
 class TestRestore:

@@ -49,7 +49,10 @@ def script(tmp_path: Path) -> Run:
 
 def word(folder: Path) -> None:
     """Says that it may go on, as `up` does."""
-    shell.run([text.replace(" /", f" {folder}/").replace(">/", f">{folder}/") for text in join_phases.TURN], timeout=20)
+    shell.run(
+        [text.replace(" /", f" {folder}/").replace(">/", f">{folder}/") for text in join_phases.RELEASE_KUBELET],
+        timeout=20,
+    )
 
 
 def test_it_does_nothing_where_it_is_not_asked_to(script: Run) -> None:

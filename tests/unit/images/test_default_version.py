@@ -124,13 +124,13 @@ def test_an_upgrade_to_the_pinned_patch_gets_no_other() -> None:
 @pytest.mark.parametrize(("kubelet", "version"), [("1.33", "1.34.3"), ("1.36", "1.37")])
 def test_the_default_suits_a_worker_with_its_own_version(kubelet: str, version: str) -> None:
     asked = spec.load(None, {"nodes": {"worker-1": {"kubernetes": kubelet}}})
-    assert up._with_suitable_default(asked).wanted_kubernetes() == version
+    assert up._choose_version_for_workers(asked).wanted_kubernetes() == version
 
 
 def test_a_worker_that_no_default_suits_is_refused() -> None:
     asked = spec.load(None, {"nodes": {"worker-1": {"kubernetes": "1.30"}}})
     with pytest.raises(InvalidSpec, match="does not suit"):
-        up._with_suitable_default(asked)
+        up._choose_version_for_workers(asked)
 
 
 @pytest.mark.parametrize(

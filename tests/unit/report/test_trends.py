@@ -255,7 +255,7 @@ class TestCommand:
         monkeypatch.setattr(drills.webbrowser, "open", opened.append)
         for one in [*values(*USUAL, 20, 20), record(10, 9, name="dns", stolen=0.06)]:
             records.append(one)
-        command_.show(Console())
+        command_.show_trends(Console())
         printed = capsys.readouterr().out.splitlines()
         assert printed[0].startswith("beyond the noise: ha-failover")
         assert printed[1] == "not judged: 1 newest values, since the hypervisor took more than 5% of the cores"
@@ -265,7 +265,7 @@ class TestCommand:
 
     def test_nothing_yet(self, state: Path) -> None:
         with pytest.raises(NotFound, match="nothing is recorded"):
-            command_.show(Console())
+            command_.show_trends(Console())
 
 
 class TestSizes:

@@ -78,7 +78,7 @@ class TestAFieldOfTheWrongType:
         for one in values(*USUAL, 20, 20):
             history.append(one)
         add(line(**odd))
-        drills.show(Console())
+        drills.show_trends(Console())
         assert "slower than 10.0 s" in capsys.readouterr().out
 
 
@@ -135,7 +135,7 @@ class TestAfterAKilledWriter:
 
 class TestWhatIsSaid:
     def show(self, capsys: Capture) -> list[str]:
-        drills.show(Console())
+        drills.show_trends(Console())
         return capsys.readouterr().out.splitlines()
 
     def test_some_lines_were_passed_over(self, state: Path, capsys: Capture) -> None:
@@ -158,7 +158,7 @@ class TestWhatIsSaid:
     def test_all_were(self, state: Path, lines: tuple[str, ...], what: str, evidence: str) -> None:
         add(*lines)
         with pytest.raises(NotFound) as raised:
-            drills.show(Console())
+            drills.show_trends(Console())
         assert raised.value.what == what
         assert raised.value.evidence[0].startswith(f"{evidence} {state / 'history.jsonl'}")
         assert raised.value.todo

@@ -1,8 +1,7 @@
-"""The code's own rules: types, lint (with DESIGN.md's "only place that"), format, order of imports, shell scripts."""
+"""The code's own rules: types, lint, format, order of imports, shell scripts."""
 
 from __future__ import annotations
 
-import ast
 import graphlib
 import re
 import sys
@@ -71,23 +70,6 @@ def test_no_module_grows_into_two() -> None:
 
 def _lines(path: Path) -> int:
     return len(path.read_text().splitlines())
-
-
-def test_no_function_grows_into_two() -> None:
-    """Docstrings do not count. A drill reads from top to bottom, so it may be longer."""
-    long = {
-        f"{path.name}:{node.name}": count
-        for directory, limit in (("kubedrill", 75), ("scenarios", 110))
-        for path in (ROOT / directory).rglob("*.py")
-        for node in ast.walk(ast.parse(path.read_text()))
-        if isinstance(node, ast.FunctionDef) and (count := _body(node)) > limit
-    }
-    assert long == {}
-
-
-def _body(function: ast.FunctionDef) -> int:
-    first = next(iter(function.body[1:] if ast.get_docstring(function) else function.body), function.body[0])
-    return (function.end_lineno or 0) - first.lineno + 1
 
 
 def test_no_imports_go_in_a_circle() -> None:

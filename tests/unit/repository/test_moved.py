@@ -17,7 +17,7 @@ from kubedrill.paths import repository
 import kubedrill
 from kubedrill import api, faults
 from kubedrill._compat.modules import MOVED
-from kubedrill.faults.model import plans_of
+from kubedrill.faults.model import list_plans
 
 DATA = repository() / "tests" / "data"
 
@@ -101,6 +101,6 @@ def test_a_fault_may_override_plans_under_its_released_name() -> None:
             return 2 * super().ways(cluster, mark)
 
     cluster = types.SimpleNamespace(node=lambda name: types.SimpleNamespace(name=name))
-    once = plans_of(api.KillNode("worker-1"), cluster, "")
+    once = list_plans(api.KillNode("worker-1"), cluster, "")
     assert len(once) == 1
-    assert plans_of(api.NotUndone(Twice("worker-1")), cluster, "") == 2 * (replace(once[0], left_out=True),)
+    assert list_plans(api.NotUndone(Twice("worker-1")), cluster, "") == 2 * (replace(once[0], left_out=True),)

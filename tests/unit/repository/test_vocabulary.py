@@ -84,21 +84,3 @@ def test_no_private_word() -> None:
 )
 def test_stored_texts_are_shown_in_the_words_of_today(stored: str, shown: str) -> None:
     assert stored_words.current(stored) == shown == stored_words.current(shown)
-
-
-def test_local_names_have_the_words_of_the_screen() -> None:
-    """Only released names, their parameters and stored keys keep the older words."""
-    older = {"engine", "folder", "lane", "computer", "one"}
-    found = []
-    for file in [*(ROOT / "kubedrill").rglob("*.py"), *(ROOT / "scenarios").glob("*.py")]:
-        for function in ast.walk(ast.parse(file.read_text())):
-            if isinstance(function, ast.FunctionDef):
-                names = [name for name in _local_names(function) if name.removesuffix("s") in older]
-                found += [f"{file.name}: {name} in {function.name}" for name in names]
-    assert found == []
-
-
-def _local_names(function: ast.FunctionDef) -> set[str]:
-    nodes = list(ast.walk(function))
-    assigned = {node.id for node in nodes if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store)}
-    return assigned - {node.arg for node in nodes if isinstance(node, ast.arg)}

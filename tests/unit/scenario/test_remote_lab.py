@@ -134,7 +134,7 @@ def test_nobody_is_told_to_remove_what_others_need(make: Make, monkeypatch: pyte
     monkeypatch.setattr(there.api, "nodes", lambda: (tainted,), raising=False)
     monkeypatch.setattr(there.api, "pods", lambda *_: (pod,))
     there.pods("hello")
-    found = there._missing(early=True)
+    found = there._explain_missing_pods(is_before_faults=True)
     assert type(found) is KubedrillError, "an autoscaler may still announce another node"
     assert found.what == "no node takes the pod hello-1: 0/1: untolerated taint(s) (taints: team=gpu:NoSchedule)"
     assert found.todo == ("others may need it this way: ask the administrator of the cluster",)
@@ -142,7 +142,7 @@ def test_nobody_is_told_to_remove_what_others_need(make: Make, monkeypatch: pyte
     monkeypatch.setattr(
         there.api, "events", lambda *_: (EventSnapshot(1, "ReplicaSet hello-7", "FailedCreate", denied),)
     )
-    found = there._missing(early=True)
+    found = there._explain_missing_pods(is_before_faults=True)
     assert isinstance(found, Hopeless)
     assert "unsigned" in found.what
     assert "delete" not in str(found)
@@ -153,12 +153,12 @@ def test_hints_that_change_nothing_are_kept(make: Make, monkeypatch: pytest.Monk
     pod = PodSnapshot("kubedrill", "hello-1", "a", "", "Pending", False, 0, False, {}, why="Error")
     monkeypatch.setattr(there.api, "pods", lambda *_: (pod,))
     there.pods("hello")
-    assert there._missing(early=True).todo[0].endswith("describe pod hello-1")
+    assert there._explain_missing_pods(is_before_faults=True).todo[0].endswith("describe pod hello-1")
 
     message = "maximum cpu usage per Container is 10m"
     refusal = EventSnapshot(1, "ReplicaSet hello-7", "FailedCreate", message)
     monkeypatch.setattr(there.api, "events", lambda *_: (refusal,))
-    assert there._missing(early=True).todo[0].endswith("describe limitrange")
+    assert there._explain_missing_pods(is_before_faults=True).todo[0].endswith("describe limitrange")
 
 
 class Nodes(FakeKube):

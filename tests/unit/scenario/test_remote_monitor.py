@@ -19,11 +19,11 @@ def test_refused_pods_are_explained(tmp_path: Path, monkeypatch: pytest.MonkeyPa
     event = EventSnapshot(1, "ReplicaSet probe-7d4", "FailedCreate", said)
     monkeypatch.setattr(FakeKube, "events", lambda *_: (event,))
     monitor = RemoteMonitor(foreign(FakeLogin()), "run", lambda: 0.0, 0.0, tmp_path, lambda *_, **__: None)
-    assert monitor._why_not().endswith("unable to validate against any security context constraint")
+    assert monitor._explain_no_pod().endswith("unable to validate against any security context constraint")
 
 
 def test_its_nodes_are_not_looked_up_in_docker(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(remote_monitor, "Kube", FakeKube)
     cluster = foreign(FakeLogin())
     assert cluster.nodes
-    assert RemoteMonitor(cluster, "run", lambda: 0.0, 0.0, tmp_path, lambda *_, **__: None)._containers() == []
+    assert RemoteMonitor(cluster, "run", lambda: 0.0, 0.0, tmp_path, lambda *_, **__: None)._list_containers() == []

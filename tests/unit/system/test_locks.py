@@ -46,7 +46,7 @@ def test_two_clusters_that_come_up_at_once_choose_two_networks() -> None:
     engine: Any = FakeEngine(FakeProvider())
 
     def make(spec: ClusterSpec) -> None:
-        up._make_network(Platform(engine, provider, frozenset()), spec, made_of, {})
+        up._create_network(Platform(engine, provider, frozenset()), spec, made_of, {})
 
     with ThreadPoolExecutor() as pool:
         list(pool.map(make, [ClusterSpec(name=name) for name in ("one", "two")]))
