@@ -43,7 +43,7 @@ Window = tuple[float, float]
 
 
 @dataclass(frozen=True)
-class Setup:
+class FailoverSetup:
     """What the drill knows before the first fault. `lease_holders` has the node of each of COMPONENTS."""
 
     members: list[str]
@@ -78,7 +78,7 @@ def ha_failover(lab: Lab) -> None:
     require_consistent_writes(lab, seconds_without_writes)
 
 
-def prepare(lab: Lab) -> Setup:
+def prepare(lab: Lab) -> FailoverSetup:
     """Run the drill's pods, choose the node to kill first, and measure the healthy cluster."""
     workload.run_hello(lab, 2)
     members = names(etcd.etcd_nodes(lab.cluster.nodes))
@@ -90,13 +90,15 @@ def prepare(lab: Lab) -> Setup:
             lease_holders = {component: _find_lease_holder(lab, component) for component in COMPONENTS}
         leader = _move_etcd_leadership(lab, lab.endpoint.aim(lease_holders[COMPONENTS[0]].node))
     leader = lab.target(leader)
-    setup = Setup(members, has_external_etcd, lease_holders, leader, ControllerProbes(lab), recovery.read_timers(lab))
+    setup = FailoverSetup(
+        members, has_external_etcd, lease_holders, leader, ControllerProbes(lab), recovery.read_timers(lab)
+    )
     lab.baseline(8)
     setup.controllers.await_watches()
     return setup
 
 
-def kill_the_leader(lab: Lab, setup: Setup) -> Window:
+def kill_the_leader(lab: Lab, setup: FailoverSetup) -> Window:
     """Keep etcd's leader dead until the control plane and its clients have recovered. Return when it was down."""
     with lab.fault(KillNode(setup.leader), role=setup.leader.role):
         await_failover(lab, setup)
@@ -108,7 +110,7 @@ def kill_the_leader(lab: Lab, setup: Setup) -> Window:
     return one_member_down
 
 
-def lose_the_quorum(lab: Lab, setup: Setup) -> float:
+def lose_the_quorum(lab: Lab, setup: FailoverSetup) -> float:
     """Kill both followers of etcd, then bring them back. Return for how many seconds no write had succeeded."""
     lab.moments.pause()
     leader = _find_etcd_leader(lab).node
@@ -126,7 +128,7 @@ def lose_the_quorum(lab: Lab, setup: Setup) -> float:
     return seconds_without_writes
 
 
-def require_quick_failover(lab: Lab, setup: Setup, *, during: Window) -> None:
+def require_quick_failover(lab: Lab, setup: FailoverSetup, *, during: Window) -> None:
     """Limit what clients and controllers saw while one member of etcd was down, and write the drill's summary."""
     api_recovery = 0.0
     for probe, seconds in (("api-read", 3), ("api-write", 6)):
@@ -163,7 +165,7 @@ def negative_control(lab: Lab) -> None:
     lab.require_downtime(f"cp-{node_number}", 3, between=one_member_down, when=ONE_DOWN)
 
 
-def await_failover(lab: Lab, setup: Setup) -> None:
+def await_failover(lab: Lab, setup: FailoverSetup) -> None:
     """Wait until the API, etcd, the controller manager and the scheduler work without the dead node."""
     timers, dead_node = setup.timers, setup.leader.node
     recovery.blame_election(lab, timers)
@@ -195,7 +197,7 @@ def await_healthy_control_plane(lab: Lab, timers: Timers) -> None:
         recovery.await_nodes(lab, within=100 + timers.takeover)
 
 
-def _await_new_lease_holder(lab: Lab, setup: Setup, component: str) -> None:
+def _await_new_lease_holder(lab: Lab, setup: FailoverSetup, component: str) -> None:
     takeover = setup.timers.election_of(component).takeover
     lab.expect(
         f"another {component} holds the lease",
@@ -206,7 +208,7 @@ def _await_new_lease_holder(lab: Lab, setup: Setup, component: str) -> None:
     )
 
 
-def _schedule_a_third_pod(lab: Lab, setup: Setup) -> None:
+def _schedule_a_third_pod(lab: Lab, setup: FailoverSetup) -> None:
     """Scale hello up and wait for the new pod, which shows that the controller manager and the scheduler work."""
     takeover = setup.timers.takeover
     # Scale once: kubectl in a loop would take the cores that a new controller manager needs.

@@ -37,7 +37,7 @@ Window = tuple[float, float]
 
 
 @dataclass(frozen=True)
-class Setup:
+class NodeFailureSetup:
     """What the drill knows before the fault.
 
     Args:
@@ -78,7 +78,7 @@ def run(lab: Lab, *, tolerate: int | None, replicas: int = 2) -> None:
     require_timely_replacement(lab, setup, until_replaced)
 
 
-def prepare(lab: Lab, tolerate: int | None, replicas: int) -> Setup:
+def prepare(lab: Lab, tolerate: int | None, replicas: int) -> NodeFailureSetup:
     """Print the prediction, run the pods of hello, choose the worker to kill, and measure the healthy cluster."""
     timers = recovery.read_timers(lab)
     toleration = timers.toleration if tolerate is None else tolerate
@@ -104,10 +104,10 @@ def prepare(lab: Lab, tolerate: int | None, replicas: int) -> Setup:
 
     survivor = next((worker for worker in workers if worker != victim.node), "")
     lab.baseline(5, inside=survivor, dense=True)
-    return Setup(victim, replicas, timers, toleration, announces_address=announcer is not None)
+    return NodeFailureSetup(victim, replicas, timers, toleration, announces_address=announcer is not None)
 
 
-def kill_the_worker(lab: Lab, setup: Setup) -> Window:
+def kill_the_worker(lab: Lab, setup: NodeFailureSetup) -> Window:
     """Keep the worker dead until requests succeed again. Return when it died, and when its pods were replaced."""
     killed_at = lab.now()
     with lab.fault(KillNode(setup.victim), role=setup.victim.role):
@@ -118,7 +118,7 @@ def kill_the_worker(lab: Lab, setup: Setup) -> Window:
     return killed_at, replaced_at
 
 
-def await_the_worker(lab: Lab, setup: Setup) -> None:
+def await_the_worker(lab: Lab, setup: NodeFailureSetup) -> None:
     """Wait until the restarted worker is Ready, and has removed its evicted pods."""
     node = setup.victim.node
     lab.expect(
@@ -132,7 +132,7 @@ def await_the_worker(lab: Lab, setup: Setup) -> None:
     lab.await_watched()
 
 
-def require_timely_replacement(lab: Lab, setup: Setup, until_replaced: Window) -> None:
+def require_timely_replacement(lab: Lab, setup: NodeFailureSetup, until_replaced: Window) -> None:
     """Require that requests recovered and pods were replaced as soon as the timers allow, and write the summary."""
     timers = setup.timers
     killed_at, replaced_at = until_replaced
@@ -179,7 +179,7 @@ def _await_taint(lab: Lab, node: str, timers: Timers) -> None:
     )
 
 
-def _await_replacement(lab: Lab, setup: Setup) -> None:
+def _await_replacement(lab: Lab, setup: NodeFailureSetup) -> None:
     """Wait until the pods on the dead node are evicted, and enough pods are ready on other nodes."""
     node = setup.victim.node
     seconds_to_eviction = setup.timers.not_ready + setup.toleration

@@ -44,6 +44,8 @@ def add_old_names(module: ModuleType) -> None:
             _add_old_members(value, old_names)
         elif isinstance(value, FunctionType) or hasattr(value, "cache_clear"):
             setattr(module, name, _accept_old_keywords(value, old_names))
+    if module.__name__ == "kubedrill.probes.sampler":
+        _accept_old_probes(module.Sampler)
 
 
 def _find_old_name(module: ModuleType, name: str) -> object:
@@ -90,6 +92,19 @@ def _accept_old_keywords(function: Callable[..., Any], old_names: dict[str, str]
 
     vars(call).update(old_keywords=keywords, cache_clear=getattr(function, "cache_clear", None))
     return call
+
+
+def _accept_old_probes(sampler_class: Any) -> None:
+    """Let a sampler take a program's own probe, which has its `probe_info` under the name `lane`."""
+    create = sampler_class.__init__
+
+    @wraps(create)
+    def init(self: object, probe: Any, *values: Any, **named: Any) -> None:
+        if not hasattr(probe, "probe_info"):
+            object.__setattr__(probe, "probe_info", probe.lane)
+        create(self, probe, *values, **named)
+
+    sampler_class.__init__ = init
 
 
 def _list_parameters(function: Any) -> set[str]:

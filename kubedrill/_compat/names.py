@@ -138,7 +138,7 @@ RENAMED: dict[str, dict[str, str]] = {
     "kubedrill.etcd_members": {"of": "etcd_nodes"},
     "kubedrill.faults.model": {
         "Whole": "ClusterUndo",
-        "Computer": "NodeView",
+        "Computer": "NodeHandle",
         "Map": "ClusterView",
         "Place": "NodeRef",
         "LeftOut": "NotUndone",

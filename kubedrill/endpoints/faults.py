@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from kubedrill.endpoints.layout import CARD
-from kubedrill.faults.model import ClusterView, Command, NodeView, Plan, Text, node_name
+from kubedrill.faults.model import ClusterView, Command, NodeHandle, Plan, Text, node_name
 from kubedrill.faults.network import Partition, drop_arriving, join_plans
 from kubedrill.faults.pods import RemoveStaticPod
 
@@ -43,7 +43,7 @@ class CutLinks(Partition):
         return (join_plans(plans),)
 
 
-def _match_senders(nodes: list[NodeView]) -> list[str]:
+def _match_senders(nodes: list[NodeHandle]) -> list[str]:
     matches = []
     for node in nodes:
         card = node.run(["cat", f"/sys/class/net/{CARD}/address"], show=False).stdout.strip()

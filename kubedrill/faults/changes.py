@@ -12,7 +12,7 @@ from kubedrill.faults.model import (
     ClusterView,
     Command,
     Described,
-    NodeView,
+    NodeHandle,
     OnNode,
     Plan,
     StateIs,
@@ -93,7 +93,7 @@ class ChangeFile(OnNode):
             ),
         )
 
-    def _repaired(self, node: NodeView, saved: str) -> str:
+    def _repaired(self, node: NodeHandle, saved: str) -> str:
         """Return the command that succeeds if a static pod runs as before: each restart delays the next one.
 
         The kubelet may have missed that its manifest was repaired, so the process must have all of its flags.

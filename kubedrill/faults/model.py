@@ -168,7 +168,7 @@ class Target:
 NodeRef = str | Target
 
 
-class NodeView(Runs, Protocol):
+class NodeHandle(Runs, Protocol):
     """View of a node, for plans. A plan may run commands that change nothing."""
 
     @property
@@ -180,7 +180,7 @@ class NodeView(Runs, Protocol):
 class ClusterView(Protocol):
     """Read-only view of a cluster, for plans. kubedrill.clusters.cluster.Cluster is one."""
 
-    def node(self, name: str) -> NodeView:
+    def node(self, name: str) -> NodeHandle:
         """Return a node by its full name, or by its name without the cluster's name.
 
         Raises:

@@ -109,7 +109,7 @@ class Place:
             nodes=lambda name: self.clusters[name], clusters=lambda: list(self.clusters), check=lambda: None
         )
         engine = SimpleNamespace(info=lambda: {"ServerVersion": "20.10.24", "Driver": "overlay2"})
-        return SimpleNamespace(provider=provider, engine=engine, missing=frozenset())
+        return SimpleNamespace(provider=provider, docker=engine, missing=frozenset())
 
     def fresh(self, folder: Path) -> Fresh:
         return Fresh(self.lab(), Console(), folder / "kubedrill-bench-test" / "kubeconfig")

@@ -122,12 +122,12 @@ class FakeMonitor:
     def has_worked(self, name: str) -> bool:
         return name not in self.dead
 
-    def lane(self, name: str) -> ProbeInfo:
+    def find_probe(self, name: str) -> ProbeInfo:
         return ProbeInfo(name, f"The {name}", 0.1, "read" if name == "api-read" else "service", "new")
 
     def figures(self, name: str, faults: Sequence[tuple[float, float]]) -> ProbeFigures:
         self.faults = faults
-        found = outages.figures(self.lane(name), self.samples()[name], faults, self.count / 10)
+        found = outages.figures(self.find_probe(name), self.samples()[name], faults, self.count / 10)
         return replace(found, overhead=self.overhead, refused=self.refused.get(name, ()))
 
     def writes_check(self, restored: Restored | None = None) -> WritesCheck:

@@ -127,7 +127,7 @@ def monitor_of(world: World) -> type:
         def names(self) -> list[str]:
             return [LANE.name] if self.sampling else []
 
-        def lane(self, name: str) -> ProbeInfo:
+        def find_probe(self, name: str) -> ProbeInfo:
             return LANE
 
         def unasked(self, name: str) -> str:
@@ -137,7 +137,7 @@ def monitor_of(world: World) -> type:
         def inside_names(self) -> list[str]:
             return []
 
-        def lanes(self) -> list[ProbeInfo]:
+        def list_probes(self) -> list[ProbeInfo]:
             return [LANE]
 
         def works(self, name: str) -> bool:

@@ -17,7 +17,7 @@ from kubedrill.clusters import cluster, lifecycle, surroundings, up
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.clusters.data import lost_volumes
 from kubedrill.clusters.health import outage
-from kubedrill.clusters.membership import endpoint, scaling
+from kubedrill.clusters.membership import endpoint, removal, scaling
 from kubedrill.config.spec import load_mapping
 from kubedrill.host import facts
 from kubedrill.images import build
@@ -145,7 +145,7 @@ def fresh(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> World:
     for module in (lifecycle, lost_volumes, outage):
         monkeypatch.setattr(module, "Kube", api)
     monkeypatch.setattr(lifecycle, "look", lambda api: lifecycle.Seen(api.cluster(), {}, (), {}))
-    for module in (context, lifecycle, endpoint, scaling):
+    for module in (context, lifecycle, endpoint, removal):
         monkeypatch.setattr(module, "until", lambda *args, **named: until(*args, **{**named, "every": 0.005}))
     monkeypatch.setattr(kubeadm_config, "new_secrets", lambda: KEYS)
     return made

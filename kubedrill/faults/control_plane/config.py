@@ -11,7 +11,7 @@ from kubedrill.faults.model import (
     ClusterView,
     Command,
     Described,
-    NodeView,
+    NodeHandle,
     OnNode,
     Plan,
     StateIs,
@@ -186,7 +186,7 @@ def as_written(node: str, component: str) -> RunsAsWritten:
     return RunsAsWritten(node, component)
 
 
-def require_no_edits(node: NodeView, component: str, config: str) -> None:
+def require_no_edits(node: NodeHandle, component: str, config: str) -> None:
     """Raise if kubeadm would drop a setting when it writes a component's manifest again. Nothing is changed.
 
     Args:

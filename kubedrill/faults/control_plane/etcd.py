@@ -33,8 +33,8 @@ from kubedrill.faults.model import (
     ClusterView,
     Command,
     Described,
+    NodeHandle,
     NodeRef,
-    NodeView,
     OnNode,
     Plan,
     StateIs,
@@ -189,7 +189,7 @@ class RestoreSnapshot(LoseQuorum):
         return join_names(self.survivor, *self.lost)
 
 
-def data_of(node: NodeView) -> DataDirectory:
+def data_of(node: NodeHandle) -> DataDirectory:
     """Return where the member of etcd on a node has its data.
 
     Raises:
@@ -202,19 +202,19 @@ def data_of(node: NodeView) -> DataDirectory:
     return DataDirectory.of(manifest)
 
 
-def snapshot_of(node: NodeView) -> str:
+def snapshot_of(node: NodeHandle) -> str:
     """Return the path on a node of the file that `EtcdSnapshot` writes."""
     return f"{data_of(node).on_node}/{_SNAPSHOT}"
 
 
-def snapshot_status(node: NodeView) -> dict[str, Any]:
+def snapshot_status(node: NodeHandle) -> dict[str, Any]:
     """Return what etcdutl says of the snapshot of `EtcdSnapshot`, such as its revision and totalSize."""
     script = f"{ETCDUTL} snapshot status {data_of(node).for_etcdutl(_SNAPSHOT)} -w json"
     status: dict[str, Any] = json.loads(node.run(["sh", "-c", script], show=False, timeout=80).stdout)
     return status
 
 
-def _replaceable_data(node: NodeView) -> DataDirectory:
+def _replaceable_data(node: NodeHandle) -> DataDirectory:
     """Return `data_of` a member, if a new one can take its place under the node's name and address."""
     manifest = static_manifest.read(node, "etcd", moved_to=_AWAY)
     expected = {
@@ -228,7 +228,7 @@ def _replaceable_data(node: NodeView) -> DataDirectory:
     return data_of(node)
 
 
-def _destroy(node: NodeView) -> str:
+def _destroy(node: NodeHandle) -> str:
     """Return the script that stops a member, and deletes its data."""
     return f"{_STOP} && rm -rf {_replaceable_data(node).quote('member')}"
 
@@ -334,7 +334,7 @@ def _belongs(cluster: ClusterView, node: str) -> str:
     )
 
 
-def _others(cluster: ClusterView, node: str) -> list[NodeView]:
+def _others(cluster: ClusterView, node: str) -> list[NodeHandle]:
     """Return the other nodes that may have a member of etcd: those of the same role."""
     role, _, own = node.rpartition("-")
     found = []

@@ -113,8 +113,8 @@ def test_a_replaced_node_gets_its_volumes_and_loaded_images(
     loaded = "kubedrill.local/loaded:1"
     (tmp_path / "version").write_text("1")
     oci.archive(oci.Image(loaded, {"/version": tmp_path / "version"}), platform.machine(), tmp_path / "image.tar")
-    load.load(place.engine, str(tmp_path / "image.tar"), lab.nodes)
-    place.engine.remove_container(name)
+    load.load(place.docker, str(tmp_path / "image.tar"), lab.nodes)
+    place.docker.remove_container(name)
     lost = status.cluster_status(cluster.attach(place.provider, lab.spec.name)).lost_claims
     assert "default/data-db-0" in [one.claim for one in lost]
     now = up.up(place, lab.spec, console)

@@ -26,9 +26,9 @@ def test_in_turn(place: Platform, console: Console, user_config: Path, tmp_path:
     assert figures[memory] / 2 < figures[f"kind: {memory}"] < figures[memory] * 2, figures
     # kind's nodes have images of their own; ours share a store.
     assert figures["kind: disk of 1+2"] > figures["disk of 1+2"], figures
-    assert not place.engine.containers(config.LABEL)
-    assert not place.engine.has_network(clusters.NAME)
-    assert not clusters.is_stand_in(place.engine)
+    assert not place.docker.containers(config.LABEL)
+    assert not place.docker.has_network(clusters.NAME)
+    assert not clusters.is_stand_in(place.docker)
     assert not user_config.exists(), "neither of both touches the user's kubeconfig"
 
 
@@ -39,5 +39,5 @@ def test_an_application_answers_on_both(place: Platform, console: Console, user_
     for tool in ("", "kind: "):
         after = figures[f"{tool}of it, after the cluster's command"]
         assert 0 < after < figures[f"{tool}{application.WHAT}, 1+2"] < 600, figures
-    assert not place.engine.containers(config.LABEL)
+    assert not place.docker.containers(config.LABEL)
     assert not user_config.exists(), "neither of both touches the user's kubeconfig"

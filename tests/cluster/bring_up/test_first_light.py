@@ -158,7 +158,7 @@ def test_the_kubeconfig_is_merged_private_and_current(lab: Cluster, user_config:
 
 
 def test_the_api_is_published_on_the_loopback_address_alone(lab: Cluster, place: Platform) -> None:
-    ports = place.engine.inspect_container(lab.node("control-plane-1").name)["HostConfig"]["PortBindings"]
+    ports = place.docker.inspect_container(lab.node("control-plane-1").name)["HostConfig"]["PortBindings"]
     assert ports == {"6443/tcp": [{"HostIp": "127.0.0.1", "HostPort": str(lab.api_port)}]}
 
 
@@ -201,9 +201,9 @@ def test_a_pod_reaches_the_api_and_finds_names(lab: Cluster, api: Kube) -> None:
 
 
 def test_up_again_changes_nothing(lab: Cluster, place: Platform, console: Console) -> None:
-    before = [place.engine.inspect_container(node.name)["State"]["StartedAt"] for node in lab.nodes]
+    before = [place.docker.inspect_container(node.name)["State"]["StartedAt"] for node in lab.nodes]
     up.up(place, lab.spec, console)
-    assert [place.engine.inspect_container(node.name)["State"]["StartedAt"] for node in lab.nodes] == before
+    assert [place.docker.inspect_container(node.name)["State"]["StartedAt"] for node in lab.nodes] == before
 
 
 def test_up_with_other_settings_says_what_differs(lab: Cluster, place: Platform, console: Console) -> None:
@@ -225,11 +225,11 @@ def test_an_image_of_the_engine_is_loaded_into_every_node(
     image = f"kubedrill.local/loaded:{lab.spec.name}"
     files = tmp_path / "files.tar"
     files.write_bytes(tar_of({"hello": ((_programs() / "hello").read_bytes(), 0o755)}))
-    place.engine.import_image(files, image)
+    place.docker.import_image(files, image)
     try:
-        load.load(place.engine, image, lab.nodes)
+        load.load(place.docker, image, lab.nodes)
     finally:
-        place.engine.remove_image(image)
+        place.docker.remove_image(image)
     _runs_on_both_workers(lab, api, "loaded", image)
 
 
@@ -239,7 +239,7 @@ def test_layers_are_unpacked_once_and_hide_what_they_delete(lab: Cluster, place:
     top = [entry(".wh.deleted"), directory("emptied"), entry("emptied/.wh..wh..opq"), entry("emptied/new")]
     random_layers.write(tmp_path / "image.tar", name, [base, top])
     for _ in range(2):
-        load.load(place.engine, str(tmp_path / "image.tar"), lab.nodes)
+        load.load(place.docker, str(tmp_path / "image.tar"), lab.nodes)
     script = f"""set -e; mkdir /run/layers; ctr -n k8s.io images mount {name} /run/layers >/dev/null
         find /run/layers -type f -printf '%P\\n' | sort; ctr -n k8s.io images unmount --rm /run/layers >/dev/null
         find /var/lib/containerd -name emptied"""
@@ -249,7 +249,7 @@ def test_layers_are_unpacked_once_and_hide_what_they_delete(lab: Cluster, place:
 def test_an_archive_is_loaded_into_every_node(lab: Cluster, place: Platform, api: Kube, tmp_path: Path) -> None:
     image = oci.Image("kubedrill.local/archived:1", {"/hello": _programs() / "hello"}, ["/hello"])
     oci.archive(image, platform.machine(), tmp_path / "image.tar")
-    load.load(place.engine, str(tmp_path / "image.tar"), lab.nodes)
+    load.load(place.docker, str(tmp_path / "image.tar"), lab.nodes)
     _runs_on_both_workers(lab, api, "archived", image.name)
 
 
@@ -259,7 +259,7 @@ def test_an_image_in_the_registry_of_the_lab_is_pulled_by_the_nodes_that_want_it
     """And again from a cache whose upstream is that registry, under the name that this gives it."""
     image = oci.Image("docker.io/kubedrill/brought:1", {"/hello": _programs() / "hello"}, ["/hello"])
     oci.archive(image, platform.machine(), tmp_path / "image.tar")
-    load.load(place.engine, str(tmp_path / "image.tar"), lab.nodes, partial(registry.bring, say=console.say))
+    load.load(place.docker, str(tmp_path / "image.tar"), lab.nodes, partial(registry.bring, say=console.say))
     assert _having(lab, image.name) == []
     pulls = manifest(image.name, "brought").replace("imagePullPolicy: Never", "imagePullPolicy: IfNotPresent")
     kubectl(lab, "apply", "-f", "-", stdin=pulls)
@@ -280,10 +280,10 @@ def _having(lab: Cluster, image: str) -> list[str]:
 
 def test_what_cannot_be_loaded_is_said(lab: Cluster, place: Platform, tmp_path: Path) -> None:
     with pytest.raises(NotFound, match="nobody/knows:it"):
-        load.load(place.engine, "nobody/knows:it", lab.nodes)
+        load.load(place.docker, "nobody/knows:it", lab.nodes)
     (tmp_path / "no.tar").write_text("no archive")
     with pytest.raises(InvalidSpec, match="not an image archive"):
-        load.load(place.engine, str(tmp_path / "no.tar"), lab.nodes)
+        load.load(place.docker, str(tmp_path / "no.tar"), lab.nodes)
 
 
 @pytest.mark.usefixtures("hello")
@@ -348,7 +348,7 @@ def test_a_node_that_is_lost_is_made_anew_by_up(lab: Cluster, place: Platform, a
 
 def test_a_node_is_no_copy_of_the_image_store(lab: Cluster, place: Platform) -> None:
     node = lab.node("worker-2")
-    built = [volume for volume in place.engine.volumes(store.LABEL) if lab.spec.version() in volume["Name"]]
+    built = [volume for volume in place.docker.volumes(store.LABEL) if lab.spec.version() in volume["Name"]]
     assert built
     links = node.run(["sh", "-c", "find /var/lib/containerd/*overlayfs/snapshots -type l | wc -l"]).stdout
     assert int(links) >= len(store.CONTROL_PLANE)

@@ -48,13 +48,13 @@ def manifest(lab: Cluster, place: Platform, tmp_path_factory: pytest.TempPathFac
     told = shell.run([*argv, "mod", "download", "-json", _MODULE], cwd=source.folder, env=env).stdout
     text = Path(json.loads(told)["Dir"], "Documentation", "kube-flannel.yml").read_text()
     (pod,) = (one["spec"]["template"]["spec"] for one in yaml.safe_load_all(text) if one["kind"] == "DaemonSet")
-    base = node_image.ensure_rootfs(place.engine, rootfs.choose(), print)
+    base = node_image.ensure_rootfs(place.docker, rootfs.choose(), print)
     programs = {
         "/flannel": folder / "flannel",
         "/opt/bin/install-conf": folder / "install_conf",
         "/opt/bin/flanneld": components.build("flannel", components.go_version(), print) / "flanneld",
     }
-    layer = store.collect(place.engine, base, [*store.FIREWALL, "cp"])
+    layer = store.collect(place.docker, base, [*store.FIREWALL, "cp"])
     for name in {one["image"] for one in (*pod["initContainers"], *pod["containers"])}:
         oci.archive(oci.Image(name, programs, base=layer), platform.machine(), folder / "image.tar")
         load.archive(folder / "image.tar", cluster.attach(place.provider, lab.spec.name).nodes)

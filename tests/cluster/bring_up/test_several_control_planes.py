@@ -123,7 +123,7 @@ def test_up_replaces_the_first_control_plane_and_loses_nothing(lab: Cluster, pla
     kubectl(lab, "create", "configmap", "from-before", "--from-literal=a=b")
     first = lab.node("control-plane-1")
     before = _daemons(lab, first.name)
-    place.engine.remove_container(first.name)
+    place.docker.remove_container(first.name)
     again = up.up(place, lab.spec, console)
     assert before
     assert before.isdisjoint(_daemons(again, first.name)), "the new node inherits none"
@@ -133,7 +133,7 @@ def test_up_replaces_the_first_control_plane_and_loses_nothing(lab: Cluster, pla
     listed = again.node("control-plane-2").run(["sh", "-c", LIST]).stdout
     assert len(listed.splitlines()) == 3
     assert started(listed, first.name)
-    kept = [one["Name"] for one in place.engine.volumes(LOST)]
+    kept = [one["Name"] for one in place.docker.volumes(LOST)]
     assert f"kubedrill-{lab.spec.name}.lost-control-plane-1-1" in kept, "its old disk"
 
 

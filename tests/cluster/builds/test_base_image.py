@@ -99,7 +99,7 @@ def _proxy(seen: list[str]) -> Iterator[int]:
 @pytest.fixture(scope="module")
 def made(place: Platform, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Made]:
     """Build the rootfs as on a host that has built none. For the rest of the module, it is the one that was built."""
-    folder, engine, seen = tmp_path_factory.mktemp("base"), place.engine, []
+    folder, engine, seen = tmp_path_factory.mktemp("base"), place.docker, []
     with pytest.MonkeyPatch.context() as patch, contextlib.ExitStack() as undo:
         with _registry(folder) as address, _proxy(seen) as port, pytest.MonkeyPatch.context() as first:
             name = f"{address}/debian:bookworm"
@@ -152,9 +152,9 @@ def test_a_cluster_comes_up_on_it(
     monkeypatch.setattr(rootfs, "built", lambda *_: [made.suite])
     asked = spec.load(None, {"workers": 0, "name": f"test-{os.getpid()}"})
     with contextlib.ExitStack() as undo:
-        built = build.ensure(place.engine, asked.wanted_kubernetes(), place.missing, print)
-        undo.callback(place.engine.remove_image, built.node_image)
-        undo.callback(place.engine.remove_volume, built.store.volume)
+        built = build.ensure(place.docker, asked.wanted_kubernetes(), place.missing, print)
+        undo.callback(place.docker.remove_image, built.node_image)
+        undo.callback(place.docker.remove_volume, built.store.volume)
         undo.callback(down.down, place.provider, asked.name, console)
         (node,) = up.up(place, asked, console).nodes
         assert node.run(["cat", "/etc/kubedrill-base-image"]).stdout == f"{made.suite.image}@{made.digest}\n"

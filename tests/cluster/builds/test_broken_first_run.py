@@ -83,7 +83,7 @@ class FirstRun(Console):
     def ends_with(self, outcome: str) -> parts.Parts:
         """Run `up`, or only its build if an earlier test had a cluster with this outcome."""
         if outcome in self.world.proven:
-            built = build.ensure(self.place.engine, versions.DEFAULT, self.place.missing, self.say)
+            built = build.ensure(self.place.docker, versions.DEFAULT, self.place.missing, self.say)
             assert built.store.parts == self.world.proven[outcome]
         else:
             self.world.proven[outcome] = self.up()
@@ -121,7 +121,7 @@ def world(
     tmp_path_factory: pytest.TempPathFactory,
     user_config: Path,
 ) -> Iterator[World]:
-    engine, root, sites = place.engine, tmp_path_factory.mktemp("sites"), official_sites.Sites()
+    engine, root, sites = place.docker, tmp_path_factory.mktemp("sites"), official_sites.Sites()
     build.ensure(engine, VERSION, place.missing, print, build.CONDA_FORGE)
     official_sites.make(root, engine, VERSION)
     suite = rootfs.choose()

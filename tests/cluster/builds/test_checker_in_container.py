@@ -24,7 +24,7 @@ WRITE = Operation("list", "api-write", "cas", 0, 1, "ok", NOTHING, value((1,)), 
 def test_it_judges_without_go(
     place: Platform, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, seen: str, revision: int | None, expected: str
 ) -> None:
-    built = build.ensure(place.engine, versions.DEFAULT, place.missing, print)
+    built = build.ensure(place.docker, versions.DEFAULT, place.missing, print)
     (tmp_path / porcupine.COMPONENT).symlink_to(components.build(porcupine.COMPONENT, components.go_version(), print))
     description = SimpleNamespace(programs=[porcupine.COMPONENT])
     brought = SimpleNamespace(directory=tmp_path, description=description, built=lambda: built)

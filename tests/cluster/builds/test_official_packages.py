@@ -60,7 +60,7 @@ def source(
     with (folder / "images" / "fetch.sh").open("a") as script:
         script.write(f"# for the test {os.getpid()}\n")
     version, compiler = versions.FIXED[versions.PREVIOUS], components.go_version()
-    official_sites.make(folder / "sites", place.engine, version)
+    official_sites.make(folder / "sites", place.docker, version)
     official_sites.make_optional(folder / "sites")
     hello = components.build("kubedrill", compiler, print) / "hello"
     official_sites.publish(folder / "sites", oci.Image(LATER, {"/hello": hello}, ["/hello"]))
@@ -75,13 +75,13 @@ def source(
             patch.setenv(name, value)
         patch.setattr(paths, "repository", lambda: folder)
         patch.setattr(versions, "repository", lambda: folder)
-        made = official_packages.Packages(place.engine, version, rootfs.choose(), compiler, place.missing, print)
+        made = official_packages.Packages(place.docker, version, rootfs.choose(), compiler, place.missing, print)
         before = set(paths.cache().glob("packages/official-*"))
         try:
             yield made
         finally:
-            place.engine.remove_image(made.node_name)
-            place.engine.remove_volume(made.store_name)
+            place.docker.remove_image(made.node_name)
+            place.docker.remove_volume(made.store_name)
             # Never leave a fake under the name of what users get from upstream.
             for left in paths.cache().glob("packages/official-*"):
                 if left not in before:

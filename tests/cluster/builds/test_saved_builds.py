@@ -48,7 +48,7 @@ LIST_FILES = "tar --create --file /listing.tar --sort=name --xattrs --xattrs-inc
 
 @pytest.fixture(scope="module")
 def engine(place: Platform) -> Docker:
-    return place.engine
+    return place.docker
 
 
 @pytest.fixture(scope="module")
@@ -105,7 +105,7 @@ def files_with_attributes() -> bytes:
 @pytest.fixture(scope="module")
 def tiny(place: Platform, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Built]:
     """A build with a few programs of a real node, odd files in its store, and secrets where builds leave them."""
-    engine, directory = place.engine, tmp_path_factory.mktemp("tiny")
+    engine, directory = place.docker, tmp_path_factory.mktemp("tiny")
     node = next((tag for one in engine.images() for tag in one["RepoTags"] or () if "kubedrill/node:" in tag), "")
     node = node or build.ensure(engine, versions.DEFAULT, place.missing, print).node_image
     (directory / "files.tar").write_bytes(store.collect(engine, node, PROGRAMS))

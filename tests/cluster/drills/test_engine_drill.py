@@ -34,11 +34,11 @@ def test_a_node_that_the_engine_does_not_start_again_is_noticed_and_started(
     lab: Cluster, place: Platform, console: Console
 ) -> None:
     plane = lab.node("control-plane-1").name
-    place.engine.act("update_container", plane, restart_policy={"Name": "no"})
+    place.docker.act("update_container", plane, restart_policy={"Name": "no"})
     try:
-        run = fails(lab, console, NAME, lambda one: function(NAME)(one, engine=True), "the API responds")
+        run = fails(lab, console, NAME, lambda one: function(NAME)(one, docker=True), "the API responds")
     finally:
-        place.engine.act("update_container", plane, restart_policy={"Name": "unless-stopped"})
+        place.docker.act("update_container", plane, restart_policy={"Name": "unless-stopped"})
     # Both restarts before were well: those do not depend on the engine.
     returns = [one for one in run.requirements if "the API is back within" in one.text]
     assert [one.ok or one.undecided == "busy" for one in returns] == [True, True]

@@ -40,11 +40,11 @@ def _removed(user_config: Path) -> Iterator[None]:
 @pytest.mark.usefixtures("_removed")
 def test_up_needs_nothing_else(place: Platform, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The usual build counts as loaded here, because a save and a load of a real one take two minutes."""
-    built = build.ensure(place.engine, versions.DEFAULT, place.missing, print)
+    built = build.ensure(place.docker, versions.DEFAULT, place.missing, print)
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     tarfile.open(tmp_path / saved_build.PROGRAMS, "w:gz").close()
     (paths.cache() / loaded.DIRECTORY).mkdir()
-    loading._record(place.engine, saved_builds.description(built), tmp_path, paths.cache() / loaded.DIRECTORY / "v1")
+    loading._record(place.docker, saved_builds.description(built), tmp_path, paths.cache() / loaded.DIRECTORY / "v1")
     assert "from a loaded build" in kubedrill("up", "--name", NAME, "--workers", "0")
     assert in_cache() == {"loaded", "stores"}
 
@@ -64,7 +64,7 @@ def test_from_a_file_with_docker_elsewhere(place: Platform, tmp_path: Path, monk
             there.invoke("add-node", "--name", NAME)
             there.invoke("checkpoint", "first", "--name", NAME)
             (built,) = (one.built() for one in loaded.builds())
-            assert place.engine.inspect_container(f"{NAME}-worker-2")["Config"]["Image"] == built.node_image
+            assert place.docker.inspect_container(f"{NAME}-worker-2")["Config"]["Image"] == built.node_image
             there.invoke("down", "--name", NAME)
             assert built.store.volume not in there.invoke("prune", "--dry-run").output
             assert built.store.volume in there.invoke("prune", "--dry-run", "--all").output
@@ -72,5 +72,5 @@ def test_from_a_file_with_docker_elsewhere(place: Platform, tmp_path: Path, monk
         finally:
             there.invoke("down", "--name", NAME, check=False)
             for one in loaded.builds():
-                place.engine.remove_volume(one.built().store.volume)
-                place.engine.remove_image(one.built().node_image)
+                place.docker.remove_volume(one.built().store.volume)
+                place.docker.remove_image(one.built().node_image)

@@ -40,9 +40,9 @@ def test_down_after_a_kill_in_the_middle_of_up(
     finally:
         down.down(place.provider, NAME, console)
     label = f"kubedrill.cluster={NAME}"
-    assert not place.engine.containers(label)
-    assert not place.engine.volumes(label)
-    assert not place.engine.networks(label)
+    assert not place.docker.containers(label)
+    assert not place.docker.volumes(label)
+    assert not place.docker.networks(label)
     assert NAME not in kubeconfig.entries(user_config)
 
 

@@ -43,9 +43,9 @@ ctr "$1" unmount --rm $place"""
 @pytest.fixture(scope="module")
 def shell_layer(lab: Cluster, place: Platform) -> list[Entry]:
     """A layer with sh and cat. No image of the nodes has the same."""
-    image = place.engine.inspect_container(lab.node("worker-1").name)["Image"]
+    image = place.docker.inspect_container(lab.node("worker-1").name)["Image"]
     entries = {"salt": entry("salt", data=os.urandom(8))}
-    with tarfile.open(fileobj=io.BytesIO(store.collect(place.engine, image, ("sh", "cat", "sleep")))) as tar:
+    with tarfile.open(fileobj=io.BytesIO(store.collect(place.docker, image, ("sh", "cat", "sleep")))) as tar:
         for member in tar:
             content = tar.extractfile(member) if member.isreg() else None
             for parent in map(str, reversed(Path(member.name).parents[:-1])):
@@ -102,7 +102,7 @@ def test_both_ways_give_the_same_tree(lab: Cluster, place: Platform, tmp_path: P
     node.send(file, "/root/image.tar")
     node.run(["ctr", "--namespace", "judge", "images", "import", "--local", "/root/image.tar"])
     before = shared_images.list_linked(node)
-    load.load(place.engine, str(file), [node])
+    load.load(place.docker, str(file), [node])
     assert tree(node, "k8s.io", name) == tree(node, "judge", name)
     if seed % 2 == 0:
         assert len(shared_images.list_linked(node) - before) == len(layers), "tidy layers take the quick way"
@@ -117,7 +117,7 @@ def test_images_with_a_common_base_are_loaded_at_once(lab: Cluster, place: Platf
     for file in files:
         random_layers.write(file, f"kubedrill.local/sibling:{file.stem}", [*base, [entry(file.stem)]])
     with ThreadPoolExecutor(4) as pool:
-        list(pool.map(lambda file: load.load(place.engine, str(file), lab.nodes), files))
+        list(pool.map(lambda file: load.load(place.docker, str(file), lab.nodes), files))
     assert len(shared_images.list_linked(lab.node("worker-1")) - before) == 3 + 4
 
 
@@ -178,7 +178,7 @@ def test_a_line_says_why_containerd_unpacks_an_image(lab: Cluster, place: Platfo
     lines = []
     for path in ("word", "implied/word"):
         random_layers.write(tmp_path / "a.tar", "kubedrill.local/way:1", [[entry("salt")], [entry(path)]])
-        with load.found(place.engine, str(tmp_path / "a.tar")) as archive:
+        with load.found(place.docker, str(tmp_path / "a.tar")) as archive:
             lines.append(load.distribute(archive, lab.nodes))
     assert [line.rpartition(": ")[2] for line in lines] == ["", "a layer is not in the form that Docker writes"]
 

@@ -200,26 +200,26 @@ def test_up_brings_a_worker_back(lab: Cluster, place: Platform, console: Console
 
 
 def test_after_down_nothing_of_a_checkpoint_is_left(place: Platform, console: Console, lab: Cluster) -> None:
-    assert place.engine.images(f"{CLUSTER}={lab.spec.name}"), "what the nodes that were put back are made of"
+    assert place.docker.images(f"{CLUSTER}={lab.spec.name}"), "what the nodes that were put back are made of"
     left = left_by_a_killed_run(place, lab)
     guest = f"guest-of-{lab.spec.name}"
     base = next(
-        tag for one in place.engine.images() for tag in one["RepoTags"] or () if tag.startswith("kubedrill/node:")
+        tag for one in place.docker.images() for tag in one["RepoTags"] or () if tag.startswith("kubedrill/node:")
     )
-    place.engine.create_container(
+    place.docker.create_container(
         guest, base, host={}, network=network(lab.spec.name), address="", entrypoint=["sleep", "600"]
     )
     try:
-        place.engine.act("start", guest)
-        (connection,) = place.engine.inspect_container(guest)["NetworkSettings"]["Networks"].values()
+        place.docker.act("start", guest)
+        (connection,) = place.docker.inspect_container(guest)["NetworkSettings"]["Networks"].values()
         assert connection["IPAddress"].endswith(".64"), "the first address that no node needs"
         down.down(place.provider, lab.spec.name, console)
-        assert place.engine.inspect_container(guest)["State"]["Running"]
+        assert place.docker.inspect_container(guest)["State"]["Running"]
     finally:
-        place.engine.remove_container(guest)
+        place.docker.remove_container(guest)
     assert not left()
     label = f"{CLUSTER}={lab.spec.name}"
-    for found in (place.engine.containers, place.engine.volumes, place.engine.images, place.engine.networks):
+    for found in (place.docker.containers, place.docker.volumes, place.docker.images, place.docker.networks):
         assert list(found(label)) == []
     assert lab.spec.name not in place.provider.clusters()
 
@@ -227,22 +227,22 @@ def test_after_down_nothing_of_a_checkpoint_is_left(place: Platform, console: Co
 def left_by_a_killed_run(place: Platform, lab: Cluster) -> Callable[[], Sequence[object]]:
     """A container that has a node's disk, as one that copies disks when its run is killed; gives what is left of it."""
     name = lab.node("control-plane-1").name
-    image, label = place.engine.inspect_container(name)["Image"], f"{HELPS}={lab.spec.name}"
+    image, label = place.docker.inspect_container(name)["Image"], f"{HELPS}={lab.spec.name}"
     host = {"binds": [f"{disk(name)}:/from:ro"]}
 
     def copy() -> None:
         # It is removed under the one who waits for its end.
         with contextlib.suppress(KubedrillError):
-            place.engine.run_once(image, ["sleep", "600"], host=host, labels={HELPS: lab.spec.name})
+            place.docker.run_once(image, ["sleep", "600"], host=host, labels={HELPS: lab.spec.name})
 
     Thread(target=copy, daemon=True).start()
     until(
-        lambda: [one["State"] for one in place.engine.containers(label)],
+        lambda: [one["State"] for one in place.docker.containers(label)],
         lambda states: (states == ["running"], str(states)),
         within=30,
         what="a helper",
     )
-    return lambda: place.engine.containers(label)
+    return lambda: place.docker.containers(label)
 
 
 def _pod(name: str, node: str) -> str:

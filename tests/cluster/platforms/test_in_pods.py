@@ -28,8 +28,8 @@ SPEC = {"controlPlanes": 1, "workers": 1}
 @pytest.fixture(scope="module")
 def inner(lab: Cluster, place: Platform, console: Console, user_config: Path) -> Iterator[Cluster]:
     """A lab of two nodes, both on the host's only worker."""
-    built = build.ensure(place.engine, lab.spec.kubernetes, place.missing, console.say)
-    load.load(place.engine, pod_image.ensure(place.engine, built, components.go_version(), console.say), lab.nodes)
+    built = build.ensure(place.docker, lab.spec.kubernetes, place.missing, console.say)
+    load.load(place.docker, pod_image.ensure(place.docker, built, components.go_version(), console.say), lab.nodes)
     host = {"context": f"kubedrill-{lab.spec.name}"}
     given = {"name": f"test-{os.getpid()}-in-pods", "provider": "kubernetes", "hostCluster": host, "workers": 1}
     asked = spec.load(None, given)

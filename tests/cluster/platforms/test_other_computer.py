@@ -39,7 +39,7 @@ def test_a_cluster_from_its_first_day_to_its_last(mac: OtherComputer, place: Pla
     mac.invoke("start", "--name", NAME)
     assert mac.run("kubectl", "get", "nodes", "--output=name").stdout.count("node/") == 3
     mac.invoke("down", "--name", NAME)
-    assert not [one for one in place.engine.containers() if NAME in one["Names"][0]]
+    assert not [one for one in place.docker.containers() if NAME in one["Names"][0]]
 
 
 def test_what_it_finds_out_about_the_engine(mac: OtherComputer) -> None:

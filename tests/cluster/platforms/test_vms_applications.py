@@ -119,7 +119,7 @@ def test_a_policy_denies(lab: Cluster) -> None:
 def test_an_image_is_loaded(lab: Cluster, place: Platform, tmp_path: Path) -> None:
     (tmp_path / "version").write_text("1")
     oci.archive(oci.Image(LOADED, {"/version": tmp_path / "version"}), platform.machine(), tmp_path / "image.tar")
-    load.load(place.engine, str(tmp_path / "image.tar"), lab.nodes)
+    load.load(place.docker, str(tmp_path / "image.tar"), lab.nodes)
     for node in lab.nodes:
         node.run(["crictl", "inspecti", "--quiet", LOADED])
 

@@ -129,7 +129,7 @@ class TestHere:
         return made
 
     def here(self, engine: FakeEngine, *, missing: frozenset[str] = MISSING, several: bool = True) -> Any:
-        place: Any = SimpleNamespace(engine=engine, missing=missing)
+        place: Any = SimpleNamespace(docker=engine, missing=missing)
         return clusters.here(place, "1.37", Console(), several=several)
 
     def test_all_helps_and_nothing_is_left(self, engine: FakeEngine) -> None:

@@ -145,7 +145,7 @@ class TestFailure:
     ) -> None:
         """On slow nodes it may end a few times, and come all the same."""
         endless = slow == 1 or times > 3
-        monkeypatch.setattr(first_control_plane, "_CLOSER", 0.1)
+        monkeypatch.setattr(first_control_plane, "_CRASH_CHECK_SECONDS", 0.1)
         monkeypatch.setattr(first_control_plane, "API", 30 if endless else 0.05)
         run.provider.slow = slow
 
@@ -168,7 +168,7 @@ class TestFailure:
         self, run: Run, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         """With each restart of it, say; and where its API is late, it is late."""
-        monkeypatch.setattr(first_control_plane, "_CLOSER", 0.1)
+        monkeypatch.setattr(first_control_plane, "_CRASH_CHECK_SECONDS", 0.1)
         run.up(spec_of(1, 1))
         refusals = iter(range(3))
 

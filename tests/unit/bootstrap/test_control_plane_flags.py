@@ -210,7 +210,7 @@ def test_controllers_come_back_once_the_kubelet_has_forgotten_them_and_nobody_le
 
 
 def test_controllers_come_back_also_where_their_end_was_not_seen(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(control_plane_flags, "_RUNS", 0.01)
+    monkeypatch.setattr(control_plane_flags, "_RUN_SECONDS", 0.01)
 
     def stays(node: FakeNode, call: Call) -> Result:
         return Result(0, "pod/kube-scheduler\n", "") if "pods" in call.argv else answer(node, call)
@@ -223,7 +223,7 @@ def test_controllers_come_back_also_where_their_end_was_not_seen(monkeypatch: py
 
 def test_manifests_that_a_killed_run_took_away_are_put_back(tmp_path: Path) -> None:
     (tmp_path / "there").mkdir()
-    script = control_plane_flags._FINISH.replace(init_phases.HELD, f"{tmp_path}/held").replace(
+    script = control_plane_flags._RESTORE_MANIFESTS.replace(init_phases.HELD, f"{tmp_path}/held").replace(
         MANIFESTS, f"{tmp_path}/there"
     )
     shell.run(["sh", "-c", script], timeout=20)
@@ -236,7 +236,7 @@ def test_manifests_that_a_killed_run_took_away_are_put_back(tmp_path: Path) -> N
 
 
 def test_one_that_does_not_take_its_flags_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(control_plane_flags, "_RUNS", 0.01)
+    monkeypatch.setattr(control_plane_flags, "_RUN_SECONDS", 0.01)
 
     def stuck(node: FakeNode, call: Call) -> Result:
         return Result(1, "", "") if "?kube-scheduler(" in call.line else answer(node, call)

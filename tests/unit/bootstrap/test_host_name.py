@@ -55,7 +55,7 @@ def test_a_refused_change_does_not_fail_up(
         raise ApiUnavailable("denied by a policy")
 
     monkeypatch.setattr(bringup.Kube, "replace_config_map", refuse)
-    monkeypatch.setattr(host_name, "_ACCEPTS", 0.05)
+    monkeypatch.setattr(host_name, "_UPDATE_SECONDS", 0.05)
     run.up(spec_of())
     said = "".join(capsys.readouterr())
     assert f"could not add {NAME} to CoreDNS" in said
@@ -84,7 +84,7 @@ def test_with_docker_desktop_the_gateway_is_not_the_host(away: bool, said: str, 
         def run(self, *_: object, **__: Any) -> Result:
             return Result(0 if said else 2, said, "")
 
-    assert host_name.find_address(cast(Node, Resolving()), "172.28.0.1", away=away) == expected
+    assert host_name.find_address(cast(Node, Resolving()), "172.28.0.1", is_docker_remote=away) == expected
 
 
 @pytest.mark.parametrize("virtual", [False, True])

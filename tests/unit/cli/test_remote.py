@@ -58,8 +58,8 @@ def test_the_image_goes_to_a_registry_or_a_file(target: str, tmp_path: Path, mon
     pushed: list[tuple[object, ...]] = []
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
     monkeypatch.chdir(tmp_path)
-    place = SimpleNamespace(engine=None, missing=frozenset())
-    monkeypatch.setattr(remote, "cluster", SimpleNamespace(lab=lambda _: place))
+    place = SimpleNamespace(docker=None, missing=frozenset())
+    monkeypatch.setattr(remote, "cluster", SimpleNamespace(local_platform=lambda _: place))
     bundle = SimpleNamespace(archive=lambda name, _: built if name == "kubedrill.local/hello:1" else None)
     monkeypatch.setattr(remote.build, "upgrade_bundle", lambda *_: (None, bundle))
     monkeypatch.setattr(remote.push, "push", lambda file, *told: pushed.append((file.read_text(), *told[:3])))

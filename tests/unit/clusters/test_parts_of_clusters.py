@@ -99,8 +99,8 @@ def test_only_parts_that_are_there_get_a_manifest(world: World, monkeypatch: pyt
 
 
 def test_docker_in_a_vm_needs_the_proxy(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(surroundings.engine_host, "is_away", lambda _: True)
-    monkeypatch.setattr(surroundings.engine_host, "place", lambda _: type("Place", (), {"why": "in a VM"}))
+    monkeypatch.setattr(surroundings.daemon_host, "is_away", lambda _: True)
+    monkeypatch.setattr(surroundings.daemon_host, "locate", lambda _: type("Place", (), {"why": "in a VM"}))
     surroundings.require_proxy(world.lab.engine, ClusterSpec(), OFFICIAL)
     with pytest.raises(MissingPrerequisite, match="only reachable through a proxy"):
         surroundings.require_proxy(world.lab.engine, ClusterSpec(), WITHOUT_GO)

@@ -12,7 +12,7 @@ from scaling_world import CONFIGURATION, World
 
 from kubedrill.bootstrap import join_phases
 from kubedrill.clusters import up
-from kubedrill.clusters.membership import endpoint, scaling
+from kubedrill.clusters.membership import endpoint, removal, scaling
 from kubedrill.config.node_kinds import NodeKind
 from kubedrill.config.spec import ClusterSpec, load
 from kubedrill.errors import InvalidSpec, KubedrillError
@@ -195,7 +195,7 @@ class TestControlPlanes:
     @pytest.mark.parametrize("lost", ["remove", "kill"])
     def test_a_dead_second_one_of_two_can_go(self, world: World, monkeypatch: pytest.MonkeyPatch, lost: str) -> None:
         """Without it etcd has no majority, so the member that is left forms a new cluster first."""
-        monkeypatch.setattr(scaling, "_ELECTED", 0.02)
+        monkeypatch.setattr(removal, "_ELECTION_SECONDS", 0.02)
         world.up(workers=1)
         world.add(control_plane=True)
         world.provider.events.clear()

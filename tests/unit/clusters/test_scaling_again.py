@@ -40,7 +40,7 @@ class TestAdd:
         world.up(workers=1)
         world.provider.node("lab-control-plane-1").write([File(HOSTS, "x")])
         with monkeypatch.context() as patch:
-            patch.setattr(bringup.BringUp, "_ready", interrupted)
+            patch.setattr(bringup, "await_ready_cluster", interrupted)
             with pytest.raises(KeyboardInterrupt):
                 world.add(control_plane=plane)
         there = world.add(control_plane=plane)

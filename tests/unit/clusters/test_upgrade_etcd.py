@@ -57,7 +57,7 @@ class TestOrder:
         for one, told in ((world, "2 nodes, 3 etcd nodes, API"), (made(make, 3, 1), "4 nodes, API")):
             monkeypatch.setattr("kubedrill.clusters.cluster.local_platform", lambda _, one=one: one.place)
             upgrade_world.Api.world = one
-            monkeypatch.setattr("kubedrill.images.build.cargo", lambda *_, one=one, **__: (BUILT, one.cargo))
+            monkeypatch.setattr("kubedrill.images.build.upgrade_bundle", lambda *_, one=one, **__: (BUILT, one.cargo))
             operations.upgrade(Console(), NEW, "lab")
             assert f"lab now has Kubernetes {AFTER}: {told}" in capsys.readouterr().out
 

@@ -32,7 +32,7 @@ REPAIR = catalogue.find("no-room")
 
 
 def told(world: World, question: Question) -> tuple[bool, str]:
-    return ask(world.cluster, "local_platform", question, within=0.1)
+    return ask(world.cluster, "lab", question, within=0.1)
 
 
 class TestAsk:

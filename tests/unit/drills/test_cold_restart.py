@@ -176,7 +176,7 @@ class TestEngine:
         self, drill: ModuleType, lab: FakeLab, engine: dict[str, str]
     ) -> None:
         engine["of-yesterday"] = "exited"
-        drill.run(lab, engine=True)
+        drill.run(lab, docker=True)
         assert lab.faults[-1] == StopDocker(tuple(node.name for node in lab.cluster.nodes))
         assert lab.happened[-4:] == ["stopped", "started", "started", "undone"]
         assert len(lab.limits) == 3
@@ -187,7 +187,7 @@ class TestEngine:
     ) -> None:
         engine["somebody-s"] = state
         with pytest.raises(Inconclusive, match="somebody-s"):
-            drill.run(lab, engine=True)
+            drill.run(lab, docker=True)
         assert lab.faults == []
 
     def test_one_that_came_meanwhile_is_seen_before_it_is_stopped(
@@ -195,7 +195,7 @@ class TestEngine:
     ) -> None:
         monkeypatch.setattr(drill.lifecycle, "start", lambda *_: engine.update({"somebody-s": "running"}))
         with pytest.raises(Inconclusive, match="somebody-s"):
-            drill.run(lab, engine=True)
+            drill.run(lab, docker=True)
         assert "stopped" not in lab.happened
 
     def test_an_engine_that_is_not_ours(
@@ -207,7 +207,7 @@ class TestEngine:
         monkeypatch.setattr(dockerd, "find_own_docker", refuse)
         assert drill.why_not(lab.cluster) == "it was not started by `invoke setup`; systemd did"
         with pytest.raises(Inconclusive, match="systemd did"):
-            drill.run(lab, engine=True)
+            drill.run(lab, docker=True)
         assert lab.faults == []
 
     def test_it_runs_again_before_the_undo_whatever_happens(
@@ -219,5 +219,5 @@ class TestEngine:
 
         monkeypatch.setattr(dockerd, "stop_docker", stop)
         with pytest.raises(KeyboardInterrupt):
-            drill.run(lab, engine=True)
+            drill.run(lab, docker=True)
         assert lab.happened[-3:] == ["stopped", "started", "undone"]

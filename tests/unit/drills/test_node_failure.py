@@ -28,7 +28,7 @@ class FakeLab(DrillLab):
         super().__init__(FakeProvider().lab(planes=1, workers=2))
         self.api = SimpleNamespace(nodes=self._nodes, has_namespace=lambda _: metallb, items=self._items)
         self.monitor = SimpleNamespace(address="", names=lambda: ["service"])
-        self.monitor.lane = lambda _: SimpleNamespace(interval=0.1)
+        self.monitor.find_probe = lambda _: SimpleNamespace(interval=0.1)
         self.recoveries: dict[str, float] = {}
         self.applied: list[dict[str, Any]] = []
         self.aimed = aimed
@@ -72,7 +72,7 @@ class FakeLab(DrillLab):
         self.recoveries[lane] = at_most
         return 17.2
 
-    def has_lane(self, _name: str) -> bool:
+    def has_probe(self, _name: str) -> bool:
         return True
 
     def span(self) -> tuple[float, float]:

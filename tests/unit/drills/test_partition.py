@@ -65,7 +65,7 @@ class FakeLab(DrillLab):
         self.etcd = Etcd()
         super().__init__(FakeProvider(script=self.etcd.answer).lab(planes=3))
         self.monitor = SimpleNamespace(silent_for=lambda lane: 0.1, names=lambda: ["api-read", "cp-1", "cp-2", "cp-3"])
-        self.monitor.lane = lambda _: SimpleNamespace(interval=0.1)
+        self.monitor.find_probe = lambda _: SimpleNamespace(interval=0.1)
         self.recoveries: list[tuple[str, float, object]] = []
         self.api = SimpleNamespace(nodes=lambda: [], items=lambda *_, **__: [])
         self.downtimes: list[tuple[str, float, object]] = []

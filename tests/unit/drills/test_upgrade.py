@@ -48,7 +48,7 @@ def drill() -> ModuleType:
 @pytest.fixture
 def told(world: World, drill: ModuleType, monkeypatch: pytest.MonkeyPatch) -> Told:
     made = Told(world)
-    place = SimpleNamespace(provider=world.provider, engine=None, missing=())
+    place = SimpleNamespace(provider=world.provider, docker=None, missing=())
     monkeypatch.setattr("kubedrill.clusters.cluster.local_platform", lambda _: place)
     monkeypatch.setattr(checkpoints, "create", lambda *_: made.do("checkpoint"))
     monkeypatch.setattr(whole_cluster, "put_back", lambda *_: made.do("put back"))

@@ -29,7 +29,7 @@ def as_case(fault: Fault) -> object:
 
 
 def test_no_fault_is_missing_here() -> None:
-    found = {name for name in api.__all__ if hasattr(getattr(api, name), "ways")}
+    found = {getattr(api, name).__name__ for name in api.__all__ if hasattr(getattr(api, name), "plans")}
     assert {type(fault).__name__ for fault in FAULTS} == found - {"Fault", "NotUndone", "OnNode"}
 
 

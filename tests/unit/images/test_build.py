@@ -271,7 +271,7 @@ class TestTask:
     @pytest.fixture
     def built(self, monkeypatch: pytest.MonkeyPatch) -> list[str]:
         made: list[str] = []
-        lab = SimpleNamespace(engine="it", missing=frozenset())
+        lab = SimpleNamespace(docker="it", missing=frozenset())
         monkeypatch.setattr(host.cluster, "local_platform", lambda _: lab)
         monkeypatch.setattr(build, "ensure", lambda *_, **__: build.Built("node-image", record("store")))
         monkeypatch.setattr(components, "build", lambda name, compiler, say: made.append(name))

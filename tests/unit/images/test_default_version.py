@@ -138,5 +138,5 @@ def test_a_worker_that_no_default_suits_is_refused() -> None:
     [("v1.34.3", "latest", "1.35"), ("v1.34.3", "1.35.2", "1.35.2"), (f"v{PINNED}", "1.37.1", "")],
 )
 def test_the_advice_for_an_existing_cluster_is_an_upgrade_that_is_allowed(there: str, asked: str, step: str) -> None:
-    ways = existing._ways(spec.load(None, {"kubernetes": asked}), spec.load(None, {}).with_version(there))
+    ways = existing._suggest_commands(spec.load(None, {"kubernetes": asked}), spec.load(None, {}).with_version(there))
     assert [way.partition("--to ")[2].split()[0] for way in ways] == step.split()

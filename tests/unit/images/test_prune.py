@@ -265,7 +265,7 @@ class TestWanted:
         monkeypatch.setattr(building, "compiler_or_none", lambda: GO)
         monkeypatch.setattr(building.rootfs, "choose", lambda: SUITE)
         monkeypatch.setattr(host.rootfs, "choose", lambda: SUITE)
-        monkeypatch.setattr(host.cluster, "local_platform", lambda _console: type("Lab", (), {"engine": engine}))
+        monkeypatch.setattr(host.cluster, "local_platform", lambda _console: type("Lab", (), {"docker": engine}))
         monkeypatch.setattr(prune, "shelves", lambda *_, **__: [Images(real(engine))])
         current = next(name for name in building.wanted(real(engine), GO) if name.startswith("kubedrill/node:"))
         stored = next(name for name in building.wanted(real(engine), GO) if name.startswith("kubedrill-store-"))

@@ -70,7 +70,7 @@ class FakeProbe:
     """Answers by a script."""
 
     answer: Callable[[], Answered] = lambda: ("ok", "")
-    lane: ProbeInfo = LANE
+    probe_info: ProbeInfo = LANE
     closed: bool = False
 
     def ask(self, timeout: float) -> Answered:
@@ -202,7 +202,9 @@ def test_slow_answers_do_not_stop_those_after_them() -> None:
 
 def test_all_stop_at_once() -> None:
     other = ProbeInfo("y", "Y", 0.1, "read", "new")
-    samplers = [Sampler(probe, FakePace(until=5.95), asker=Inline()) for probe in (FakeProbe(), FakeProbe(lane=other))]
+    samplers = [
+        Sampler(probe, FakePace(until=5.95), asker=Inline()) for probe in (FakeProbe(), FakeProbe(probe_info=other))
+    ]
     for sampler in samplers:
         sampler.start()
     assert {name: len(recording.samples) for name, recording in stop_all(samplers).items()} == {"x": 10, "y": 10}

@@ -32,13 +32,8 @@ def test_drills() -> None:
 
 def test_faults() -> None:
     first_cells = [row.split(" | ")[0] for row in documented.table(DOCS / "faults.md", "fault")]
-    faults = {name for name in api.__all__ if hasattr(getattr(api, name), "plans")}
-    assert set(re.findall(r"`([A-Z]\w+)`", " ".join(first_cells))) == faults - {
-        "EngineOff",
-        "LeftOut",
-        "NotUndone",
-        "OnNode",
-    }
+    faults = {getattr(api, name).__name__ for name in api.__all__ if hasattr(getattr(api, name), "plans")}
+    assert set(re.findall(r"`([A-Z]\w+)`", " ".join(first_cells))) == faults - {"Fault", "NotUndone", "OnNode"}
 
 
 def test_rules_and_events() -> None:

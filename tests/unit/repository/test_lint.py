@@ -5,6 +5,7 @@ from __future__ import annotations
 import graphlib
 import re
 import sys
+from collections import Counter
 from pathlib import Path
 
 import grimp
@@ -70,6 +71,12 @@ def test_no_module_grows_into_two() -> None:
 
 def _lines(path: Path) -> int:
     return len(path.read_text().splitlines())
+
+
+def test_no_two_classes_share_a_name() -> None:
+    files = [*(ROOT / "kubedrill").rglob("*.py"), *(ROOT / "scenarios").glob("*.py")]
+    names = [name for file in files for name in re.findall(r"^class ([A-Z]\w*)", file.read_text(), re.MULTILINE)]
+    assert [name for name, count in Counter(names).items() if count > 1] == []
 
 
 def test_no_imports_go_in_a_circle() -> None:

@@ -10,6 +10,7 @@ import types
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from importlib.machinery import PathFinder
+from pathlib import Path
 
 import pytest
 from kubedrill.paths import repository
@@ -17,7 +18,10 @@ from kubedrill.paths import repository
 import kubedrill
 from kubedrill import api, faults
 from kubedrill._compat.modules import MOVED
+from kubedrill._compat.names import RENAMED
 from kubedrill.faults.model import list_plans
+from kubedrill.probes.sampler import RunPace, Sampler
+from kubedrill.results import run
 
 DATA = repository() / "tests" / "data"
 
@@ -104,3 +108,21 @@ def test_a_fault_may_override_plans_under_its_released_name() -> None:
     once = list_plans(api.KillNode("worker-1"), cluster, "")
     assert len(once) == 1
     assert list_plans(api.NotUndone(Twice("worker-1")), cluster, "") == 2 * (replace(once[0], left_out=True),)
+
+
+def test_renamed_classes_and_functions_keep_their_old_names() -> None:
+    for module, names in RENAMED.items():
+        assert _lacking(module, list(names)) == []
+    assert (api.Engine, api.Map, api.cluster.lab) == (api.Docker, api.ClusterView, api.cluster.local_platform)
+
+
+def test_renamed_parameters_and_attributes_keep_their_old_names(tmp_path: Path) -> None:
+    platform = api.cluster.Platform(engine="Docker", provider=None, missing=frozenset())
+    assert (platform.engine, platform.docker) == ("Docker", "Docker")
+    assert run.samples_file(tmp_path, lane="api-read") == run.samples_file(tmp_path, probe="api-read")
+
+
+def test_a_sampler_takes_the_probe_of_an_older_program() -> None:
+    lane = run.Lane("mine", "my probe", 0.1, "read", "new")
+    sampler = Sampler(types.SimpleNamespace(lane=lane), RunPace(lambda: 0.0))
+    assert sampler.lane is sampler.probe_info is lane

@@ -37,7 +37,7 @@ class FakeProbe:
     """Asks nobody, and is always answered."""
 
     def __init__(self, lane: ProbeInfo, *_: object, **__: object) -> None:
-        self.lane = lane
+        self.probe_info = lane
 
     def ask(self, timeout: float) -> tuple[str, str]:
         return "ok", ""
@@ -60,7 +60,7 @@ class FakeWriter(FakeProbe):
 
     def __call__(self, lane: ProbeInfo, _way: object, run: str, **_: object) -> FakeWriter:
         """Stand for the class, too."""
-        self.lane = lane
+        self.probe_info = lane
         self.runs.append(run)
         return self
 
@@ -130,7 +130,7 @@ def test_the_address_of_a_load_balancer_has_a_lane(monitor: Monitor, monkeypatch
         """Calls URLs."""
 
         def __init__(self, lane: ProbeInfo, urls: list[str], _proxy: str) -> None:
-            self.lane = lane
+            self.probe_info = lane
             asked[lane.name] = urls
 
     monkeypatch.setattr(module, "HttpService", Service)
@@ -138,7 +138,7 @@ def test_the_address_of_a_load_balancer_has_a_lane(monitor: Monitor, monkeypatch
     monitor.start("")
     monitor.stop()
     assert asked["address"] == ["http://172.28.0.200/"]
-    assert "address" in [lane.name for lane in monitor.lanes()]
+    assert "address" in [lane.name for lane in monitor.list_probes()]
 
 
 def test_a_lane_that_comes_later_and_ends_before_the_others(
@@ -150,7 +150,7 @@ def test_a_lane_that_comes_later_and_ends_before_the_others(
         """Asks at a URL."""
 
         def __init__(self, lane: ProbeInfo, endpoint: str, names: list[str], _history: object) -> None:
-            self.lane = lane
+            self.probe_info = lane
             asked.append((endpoint, names))
 
     writer.away = False
@@ -160,10 +160,10 @@ def test_a_lane_that_comes_later_and_ends_before_the_others(
     monitor.add("api-balancer", "API read through the load balancer", "https://127.0.0.1:7000")
     assert asked == [("https://127.0.0.1:7000", ["probe-0"])]
     assert monitor.names() == [*usual, "api-balancer"]
-    assert monitor.lane("api-balancer").ended is None
+    assert monitor.find_probe("api-balancer").ended is None
     until(lambda: monitor.has_worked("api-balancer"), lambda ok: (ok, "asked"), within=5, what="a sample")
     monitor.end("api-balancer")
-    ended = monitor.lane("api-balancer").ended
+    ended = monitor.find_probe("api-balancer").ended
     assert ended is not None
     monitor.end("api-balancer")
     monitor.end("never-began")
@@ -171,7 +171,7 @@ def test_a_lane_that_comes_later_and_ends_before_the_others(
     until(lambda: monitor.has_worked("api-read"), lambda ok: (ok, "asked"), within=5, what="a sample")
     monitor.stop()
     monitor.complete()
-    assert {lane.name: lane.ended for lane in monitor.lanes()} == {**dict.fromkeys(usual), "api-balancer": ended}
+    assert {lane.name: lane.ended for lane in monitor.list_probes()} == {**dict.fromkeys(usual), "api-balancer": ended}
     assert set(monitor.samples()) == {*usual, "api-balancer"}
     assert monitor.figures("api-balancer", ()).samples >= 1
     assert monitor.doubts() == []
@@ -209,7 +209,7 @@ def test_how_often_lanes_are_asked_follows_from_the_cost_of_a_question_and_the_f
     assert monitor.start("worker-1") == told
     monitor.stop()
     assert writer.runs == ["a-run-trial", "a-run"], "what the trial writes is none of what is judged"
-    assert [lane.interval for lane in monitor.lanes()] == pytest.approx([interval] * 7), "those in the pod, too"
+    assert [lane.interval for lane in monitor.list_probes()] == pytest.approx([interval] * 7), "those in the pod, too"
 
 
 def test_a_lane_that_is_never_answered_ends_a_run_before_it_begins(
@@ -232,7 +232,7 @@ def test_a_busy_host_does_not_thin_out_requests_that_fail_by_chance(
     monitor.dense, monitor._cluster.slow = True, slow
     assert monitor.start("worker-1").startswith(f"every {others} s (the Service: 0.1 s): ")
     monitor.stop()
-    assert [lane.name for lane in monitor.lanes() if lane.interval == 0.1] == ["service", "pod-service"]
+    assert [lane.name for lane in monitor.list_probes() if lane.interval == 0.1] == ["service", "pod-service"]
 
 
 @pytest.mark.parametrize("interval", [0.1, 1.0])
@@ -345,5 +345,5 @@ def test_a_users_service_is_awaited_until_its_requests_succeed(
     service = own_service.of_service("shop/cart:80/")
     monitor.own, monitor._pod_node = [service], "worker-1"
     samples = [Sample(time, time, "ok" if mark == "o" else "failed") for time, mark in enumerate(outcomes)]
-    monkeypatch.setattr(monitor, "heard", lambda: [SimpleNamespace(lanes={service.lane: samples})])
+    monkeypatch.setattr(monitor, "heard", lambda: [SimpleNamespace(probes={service.probe_name: samples})])
     assert monitor.list_own_failing() == [service.lane] * is_failing

@@ -48,7 +48,7 @@ class Machine:
 
     # --- what stands for kubedrill.cluster and kubedrill.status
 
-    def lab(self, console: object) -> Any:
+    def local_platform(self, console: object) -> Any:
         self.labs += 1
         return SimpleNamespace(provider=self)
 

@@ -112,7 +112,7 @@ def test_a_state_of_the_cluster_explains_the_failures_of_services_alone(
     whole: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     probes = [ProbeInfo("api-read", "", 0.1, "read", "new"), ProbeInfo("own-web", "", 0.1, "service", "new")]
-    monkeypatch.setattr(whole.monitor, "lanes", lambda: probes, raising=False)
+    monkeypatch.setattr(whole.monitor, "list_probes", lambda: probes, raising=False)
     whole.lab.hold(8)
     recovery.blame_cluster(whole.lab, 2, "no pod was ready")
     assert whole.lab.probe_limits.of_probes == {"own-web": [Explanation(2, whole.lab.now(), "no pod was ready")]}

@@ -213,7 +213,7 @@ def test_a_cluster_that_needs_all_its_nodes_is_left_alone(
 
 def test_a_lane_that_needs_nodes_is_left_out_and_the_report_says_so(make: Make) -> None:
     there, _ = make({})
-    there.monitor.__dict__["lanes"] = lambda: [there.monitor.lane("api-read")]
+    there.monitor.__dict__["list_probes"] = lambda: [there.monitor.find_probe("api-read")]
     there.require_no_failure("service")
     there.require_downtime("service", 5)
     there.require_no_failure("api-read")

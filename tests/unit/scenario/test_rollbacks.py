@@ -92,7 +92,7 @@ def api(world: World, monkeypatch: pytest.MonkeyPatch) -> Api:
     made = Api(world)
     entry = SimpleNamespace(fault="a fault", means="")
     monkeypatch.setattr(lab_module, "inject", lambda *_, **__: contextlib.nullcontext(entry))
-    monkeypatch.setattr(Lab, "_ended", lambda *_: None)
+    monkeypatch.setattr(Lab, "_record_faults", lambda *_: None)
     monkeypatch.setattr(
         rollbacks.node_files,
         "filled",

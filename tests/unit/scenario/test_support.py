@@ -66,9 +66,9 @@ def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Host:
     monkeypatch.setattr(pool.cluster, "local_platform", lambda _: place)
     monkeypatch.setattr(pool.cluster, "attach", lambda _, name: made.clusters[name])
     monkeypatch.setattr(pool, "up", made)
-    monkeypatch.setattr(Pool, "_against", lambda *_: [])
-    monkeypatch.setattr(support, "surroundings", mock.Mock(computer=lambda *_: made.computer))
-    monkeypatch.setattr(support.engine_host, "is_away", lambda _: True)
+    monkeypatch.setattr(pool, "_list_reasons_to_reject", lambda *_: [])
+    monkeypatch.setattr(support, "surroundings", mock.Mock(read_docker_host=lambda *_: made.computer))
+    monkeypatch.setattr(support.daemon_host, "is_away", lambda _: True)
     return made
 
 
@@ -132,7 +132,7 @@ def test_vms_are_advised_only_where_they_work(
     monkeypatch: pytest.MonkeyPatch, is_linux: bool, is_away: bool, no_vms: str, offered: bool
 ) -> None:
     monkeypatch.setattr(support.facts, "is_linux", lambda: is_linux)
-    monkeypatch.setattr(support.engine_host, "is_away", lambda _: is_away)
+    monkeypatch.setattr(support.daemon_host, "is_away", lambda _: is_away)
     monkeypatch.setattr(support.setup_vms, "unavailable", lambda: no_vms)
     assert ("VMs" in " ".join(support.advise(mock.Mock(), ClusterSpec()))) == offered
 

@@ -35,7 +35,7 @@ class Probe:
     """Takes its time, and answers as a test says."""
 
     def __init__(self, clock: Clock, name: str, seconds: list[float], outcomes: Iterator[str]) -> None:
-        self.lane = ProbeInfo(name, name, 0.1, "read", "new")
+        self.probe_info = ProbeInfo(name, name, 0.1, "read", "new")
         self.clock, self.seconds, self.outcomes = clock, itertools.cycle(seconds), outcomes
         self.closed = False
 
