@@ -89,9 +89,6 @@ Standing = Literal["starts", "overtaken", "serves"]
 def standing(log: str) -> Standing:
     """Return how far a new member of etcd has come.
 
-    Args:
-        log: the output of LOG.
-
     Returns:
         'overtaken' if the member has its first snapshot, but has not seen its own registration in etcd's log since.
     """

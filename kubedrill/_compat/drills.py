@@ -67,28 +67,17 @@ def for_cluster(line: str, cluster: str) -> str:
 
 
 def typed(cluster: Cluster, line: str) -> str:
-    """Run a command line of a lab as a learner would, and return what it prints.
-
-    Raises:
-        CommandFailed: its exit status was not 0.
-    """
+    """Run a command line of a lab as a learner would, and return what it prints."""
     return steps.run(cluster, cluster.spec.name, line).output
 
 
 def lacking(find: Callable[[str], Node], needs: Sequence[tuple[str, str]]) -> list[str]:
-    """Return what the nodes lack for a fault, each with the reason.
-
-    Args:
-        needs: pairs of a node's host name and a key of TRIALS.
-    """
+    """Return what the nodes lack for a fault, each with the reason."""
     return [lack.reason for lack in lacks_of_plan(find, needs)]
 
 
 def node_of_pod(cluster: ClusterNodes, selector: str, namespace: str = "default") -> Target:
     """Return the node of a ready pod. If several pods are ready, the first one by name counts.
-
-    Args:
-        selector: labels of the pod, in the syntax of kubectl's -l.
 
     Raises:
         NoTarget: no such pod is ready, or the API does not answer.

@@ -28,11 +28,7 @@ def change(cluster: Cluster, *, managed: bool = True) -> ManageAddOns:
 
 
 def install(cluster: Cluster, say: Say) -> None:
-    """Put CoreDNS, kube-proxy and metrics-server under a manager on all control planes. Another call does no harm.
-
-    Raises:
-        KubedrillError: a control plane is not running, or `kubectl top` does not answer in time.
-    """
+    """Put CoreDNS, kube-proxy and metrics-server under a manager on all control planes. Another call does no harm."""
     bring_image(cluster, say)
     done = change(cluster)
     for action in _plan(cluster, done).inject:
@@ -50,11 +46,7 @@ def install(cluster: Cluster, say: Say) -> None:
 
 
 def remove(cluster: Cluster, say: Say) -> None:
-    """Remove the manager and metrics-server. CoreDNS and kube-proxy stay, with the changes that users made in them.
-
-    Raises:
-        KubedrillError: a control plane is not running, or a part could not be removed in time.
-    """
+    """Remove the manager and metrics-server. CoreDNS and kube-proxy stay, with the changes that users made in them."""
     plan = _plan(cluster, change(cluster))
     for action in plan.undo:
         mend(cluster, action)

@@ -30,9 +30,6 @@ def of_flags(
     Args:
         installed: objects that the cluster gets first. The chart sees the kinds of their CRDs.
         api_versions: further ones, as Helm's flag of that name takes them.
-
-    Raises:
-        InvalidSpec: a flag is not valid, or has no chart.
     """
     flags = {"values": values, "set": settings, "api-versions": api_versions}
     for flag, given in {**flags, "kubernetes": kubernetes, "release-name": release}.items():

@@ -35,9 +35,6 @@ def inventory(
         namespace: that of objects without one, and the only one to examine. With '', objects
             without one are in `default`, and all namespaces are examined.
         omissions: what the reader has left out.
-
-    Raises:
-        InvalidSpec: a field that the model reads has a wrong type, or there are too many objects.
     """
     omissions = list(omissions)
     modelled = []

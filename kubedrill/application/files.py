@@ -70,9 +70,6 @@ def read(
 
     Args:
         namespace: that of the charts' releases.
-
-    Raises:
-        InvalidSpec: a path has no manifest, a file holds something else, or a limit is exceeded.
     """
     if list(paths).count(_STDIN_PATH) > 1:
         raise InvalidSpec("standard input can be read only once", todo=["write '-' once"])

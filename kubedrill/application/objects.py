@@ -141,11 +141,7 @@ class Installation(NamedTuple):
 def read(
     paths: Sequence[str], namespace: str = "", charts: Sequence[HelmChart] = ()
 ) -> Installation:
-    """Read files, directories, standard input and charts. `namespace` is for objects without one.
-
-    Raises:
-        InvalidSpec: a file cannot be read, holds something else, or exceeds a limit.
-    """
+    """Read files, directories, standard input and charts. `namespace` is the default one."""
     omissions: list[Omission] = []
     return install(files.read(paths, omissions.append, charts, namespace), namespace, omissions)
 
@@ -228,11 +224,7 @@ def find_differences(old: Any, new: Any, path: FieldPath = ()) -> Iterator[Field
 
 
 def objects(manifests: Sequence[ManifestFile]) -> list[Located]:
-    """Return all objects of manifests in order, also those in Lists.
-
-    Raises:
-        InvalidSpec: a file cannot be parsed, or an object lacks its kind or its name.
-    """
+    """Return all objects of manifests in order, also those in Lists."""
     items = []
     for manifest in manifests:
         lines = manifest.text.splitlines()

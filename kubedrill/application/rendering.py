@@ -201,11 +201,7 @@ def find_kustomization(path: str) -> Path | None:
 
 
 def render_kustomization(file: Path) -> str:
-    """Return what `kubectl apply --kustomize` would create.
-
-    Raises:
-        InvalidSpec: kubectl refuses the kustomization.
-    """
+    """Return what `kubectl apply --kustomize` would create."""
     from kubedrill.host import kubectl
 
     command = [kubectl.program(), "kustomize", _absolute(str(file.parent))]

@@ -26,9 +26,6 @@ _OFF = ("core.splitIndex", "core.sparseCheckout", "core.fsmonitor")
 class Revision:
     """A commit of the repository that some paths are in. Its copy lasts as long as this object.
 
-    Args:
-        name: as the user wrote it.
-
     Raises:
         InvalidSpec: the first path is in no repository, or that lacks the commit or a submodule.
     """

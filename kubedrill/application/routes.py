@@ -50,11 +50,7 @@ class RouteRule(NamedTuple):
 
 
 def find_rules(route: Object) -> Iterator[RouteRule]:
-    """Yield a request for each host and match of each rule that leads to a Service.
-
-    Raises:
-        shapes.Misshapen: a field has a wrong type.
-    """
+    """Yield a request for each host and match of each rule that leads to a Service."""
     spec = shapes.check_shape(route["spec"], _SHAPE, "spec")
     with_certificate: list[str] = []
     for certificate in spec.get("tls", ()):

@@ -152,9 +152,6 @@ def check_shape(value: Any, shape: Any, path: str) -> Any:
 
     Args:
         path: the name of the value in errors, such as 'spec'.
-
-    Raises:
-        Misshapen: the value has another shape.
     """
     if isinstance(shape, re.Pattern):
         return _check_pattern(value, shape, path)

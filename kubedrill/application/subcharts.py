@@ -87,9 +87,6 @@ def add_to(revision: Revision, chart: Path, depth: int = 0) -> Iterator[str]:
 
     Args:
         chart: its place in the user's checkout, where it need not exist any more.
-
-    Raises:
-        InvalidSpec: a subchart is not available.
     """
     then = Path(revision.find(str(chart)))
     if not then.is_dir() or depth > _DEEPEST:

@@ -60,11 +60,7 @@ class Versions:
 
 
 def read(sources: Sources) -> Versions:
-    """Return the new version, and the old one if `--from` names it.
-
-    Raises:
-        InvalidSpec: one of them cannot be read.
-    """
+    """Return the new version, and the old one if `--from` names it."""
     found = _read_both(sources)
     if found.chart and found.old:
         upgraded = upgrades.read(found.chart, found.namespace, found.old, found.new)

@@ -44,12 +44,7 @@ def manifest() -> str:
 
 
 def start(kubeconfig: Path, *, applied: bool = False) -> None:
-    """Apply the application unless `up` has applied it, and wait for its first answer.
-
-    Raises:
-        CommandFailed: kubectl failed.
-        TimedOut: the application does not answer.
-    """
+    """Apply the application unless `up` has applied it, and wait for its first answer."""
     command = (kubectl.program(), f"--kubeconfig={kubeconfig}")
     if not applied:
         shell.run([*command, "apply", "--filename=-"], stdin=manifest())

@@ -66,11 +66,7 @@ class Compared:
 
 
 def save(bench: Bench, file: Path) -> None:
-    """Write figures to a JSON file. The file keeps its old content until the new content is complete.
-
-    Raises:
-        KubedrillError: the file cannot be written.
-    """
+    """Write figures to a JSON file. The file keeps its old content until the new content is complete."""
     figures = [
         {**asdict(figure), "median": figure.median, "low": figure.low, "high": figure.high} for figure in bench.figures
     ]
@@ -91,11 +87,7 @@ def unwritable(file: Path, why: str) -> KubedrillError:
 
 
 def load(file: Path) -> Bench:
-    """Read the figures that `save` wrote.
-
-    Raises:
-        KubedrillError: the file is missing, or holds no figures of this schema.
-    """
+    """Read the figures that `save` wrote."""
     try:
         content = json.loads(file.read_text())
         if content["schema"] != SCHEMA:

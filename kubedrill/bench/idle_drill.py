@@ -19,11 +19,7 @@ _LOOK = 5
 
 
 def take(fresh: Fresh, runs: int, left_out: Callable[[str], None]) -> list[Figure]:
-    """Run the idle drill several times, and return its figures.
-
-    Raises:
-        KubedrillError: no run passed.
-    """
+    """Run the idle drill several times, and return its figures."""
     takes, begins, ends = [], [], []
     with fresh.cluster(1, 1):
         there = cluster.attach(fresh.platform.provider, NAME)

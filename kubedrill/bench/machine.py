@@ -16,11 +16,7 @@ from kubedrill.system import paths, shell
 
 
 def describe(docker: Mapping[str, Any], kubernetes: str, *, proc: Path = facts.PROC) -> dict[str, str]:
-    """Return the properties of the machine as text, by name.
-
-    Args:
-        docker: the content of `docker info`.
-    """
+    """Return the properties of the machine as text, by name."""
     distribution = facts.distribution()
     return {
         "processor": processor((proc / "cpuinfo").read_text(errors="replace")),

@@ -49,11 +49,7 @@ _FURTHER = 4
 
 
 def groups(only: str) -> tuple[str, ...]:
-    """Return the groups of figures to measure.
-
-    Raises:
-        InvalidSpec: the group does not exist.
-    """
+    """Return the groups of figures to measure."""
     if only and only not in GROUPS:
         raise InvalidSpec(f"there is no group of figures '{only}'{spec.nearest(only, GROUPS)}")
     return (only,) if only else USUAL
@@ -70,14 +66,7 @@ def prepare(platform: Platform, console: Console, wanted: Sequence[str]) -> str:
 
 
 def take(group: str, fresh: Fresh, runs: int, left_out: Callable[[str], None]) -> list[Figure]:
-    """Measure the figures of one group.
-
-    Args:
-        group: one of GROUPS.
-
-    Raises:
-        KubedrillError: a command failed, or nothing could be measured. No cluster is left.
-    """
+    """Measure the figures of one group."""
     if group == application.GROUP:
         return _application(fresh, runs)
     if group == images.GROUP:
@@ -245,11 +234,7 @@ def _hollow(fresh: Fresh, runs: int) -> list[Figure]:
 
 
 def _sizes(leader: Node) -> dict[str, float]:
-    """Return the sizes that grow with the number of nodes, in MiB.
-
-    Raises:
-        KubedrillError: one of the sizes cannot be found.
-    """
+    """Return the sizes that grow with the number of nodes, in MiB."""
     found = {
         "memory of kube-apiserver": usage.program(leader, "kube-apiserver"),
         "memory of etcd": usage.program(leader, "etcd"),

@@ -110,9 +110,6 @@ def sizes(only: str) -> dict[str, tuple[int, int]]:
 
     Args:
         only: one group; '' for 1+2 and 3+2.
-
-    Raises:
-        InvalidSpec: the group is not a cluster size.
     """
     if only and only not in measure.SIZES:
         raise InvalidSpec(
@@ -123,11 +120,7 @@ def sizes(only: str) -> dict[str, tuple[int, int]]:
 
 
 def in_turn(ours: Side, peer: Side, group: str, runs: int, console: Console) -> tuple[list[Figure], list[Figure]]:
-    """Create and remove clusters of one size, in turn ours and the peer's, and return the figures of both.
-
-    Args:
-        group: one of `measure.SIZES`.
-    """
+    """Create and remove clusters of one size, in turn ours and the peer's, and return the figures of both."""
     taken: tuple[list[list[Figure]], list[list[Figure]]] = ([], [])
     for number in range(runs):
         for name, side, into in zip(("kubedrill", "the peer"), (ours, peer), taken, strict=True):

@@ -36,12 +36,7 @@ class Fresh:
     kubeconfig: Path
 
     def run(self, *words: str) -> None:
-        """Run a task to its end.
-
-        Raises:
-            KubedrillError: the exit status is not 0; the evidence is everything that the command printed.
-            CommandFailed: the time limit was reached.
-        """
+        """Run a task to its end."""
         env = {"KUBECONFIG": str(self.kubeconfig)}
         # In a checkout, `python -m` finds the package in the current directory.
         done = shell.run(argv(*words), env=env, cwd=paths.repository(), check=False, timeout=_WITHIN)
@@ -72,11 +67,7 @@ class Fresh:
             self.run("load", image, "--name", NAME)
 
     def down(self) -> None:
-        """Remove the cluster with `kubedrill down`.
-
-        Raises:
-            KubedrillError: `down` failed.
-        """
+        """Remove the cluster with `kubedrill down`."""
         self.run("down", "--name", NAME)
 
     def remove(self) -> None:
@@ -89,11 +80,7 @@ class Fresh:
 
     @contextlib.contextmanager
     def cluster(self, control_planes: int, workers: int, *flags: str) -> Iterator[Reading]:
-        """Create the cluster, and yield how long that took. Whatever happens, the cluster is removed at the end.
-
-        Raises:
-            KubedrillError: a cluster of that name already exists, or `up` failed.
-        """
+        """Create the cluster, and yield how long that took. Whatever happens, the cluster is removed at the end."""
         took = timed(lambda: self.up(control_planes, workers, *flags))
         try:
             yield took

@@ -51,11 +51,7 @@ _PLAIN = {"name", "controlPlanes", "workers", "kubernetes", "podSubnet", "servic
 
 
 def require_plain(spec: ClusterSpec) -> None:
-    """Raise if a cluster has settings that `up --bare` cannot give to the learner's kubeadm.yaml.
-
-    Raises:
-        InvalidSpec: the error names these settings.
-    """
+    """Raise if a cluster has settings that `up --bare` cannot give to the learner's kubeadm.yaml."""
     if spec.provider != ClusterSpec().provider:
         raise InvalidSpec(
             f"--bare does not go with the provider {spec.provider}: only containers can be bare nodes",
@@ -96,11 +92,7 @@ def list_files(
 
 
 def kubeadm_yaml(spec: ClusterSpec, endpoint: str, machine: NodeFacts) -> str:
-    """Return a short configuration for `kubeadm init`, in which a comment explains each setting.
-
-    Args:
-        endpoint: address of the API, without the port.
-    """
+    """Return a short configuration for `kubeadm init`, in which a comment explains each setting."""
     etcd = f"""\
 etcd:
   local:

@@ -73,11 +73,7 @@ def find_crashes(node: Node) -> list[Crash]:
 
 
 def require_no_crash_loop(node: Node, times: int = TIMES) -> None:
-    """Raise if a component of a node keeps crashing.
-
-    Args:
-        times: restarts that are too many.
-    """
+    """Raise if a component of a node keeps crashing."""
     for crash in find_crashes(node)[:1]:
         if crash.times >= times:
             log_path = "journal.txt" if crash.part == "kubelet" else f"pods/kube-system_{crash.part}-*"

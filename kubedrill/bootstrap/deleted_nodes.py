@@ -42,11 +42,7 @@ def register_again(
     console: Steps,
     slow: float,
 ) -> None:
-    """Register the nodes again whose Node objects were deleted, and give control planes their labels and taints.
-
-    Raises:
-        TimedOut: the API does not respond, or a kubelet does not register.
-    """
+    """Register the nodes again whose Node objects were deleted, and give control planes their labels and taints."""
     within = speed.limit(_SECONDS, slow)
     node_objects = _await_nodes(api, [], within)
     known_names = {node.name for node in node_objects}

@@ -81,11 +81,7 @@ def _write_on_error(node: Node) -> Iterator[list[File]]:
 
 @dataclass(frozen=True)
 class FirstControlPlane:
-    """The first control plane of a cluster, and the steps that create it.
-
-    Args:
-        parts: what the nodes are made of. The list may lack the provisioner of volumes.
-    """
+    """The first control plane of a cluster, and the steps that create it."""
 
     context: BringUpContext
     flannel_image: str

@@ -32,9 +32,6 @@ def run_kubeadm(
         name: the log file is NAME + PART + .log. By default, NAME is the first two words of the command.
         then: further advice for the error.
         unwritten_logs: if given, a successful run writes no file at all, but adds its log to this list.
-
-    Raises:
-        CommandFailed: kubeadm failed. The error has all of its output.
     """
     result = node.run(argv, check=False, timeout=timeout)
     output = console.redacted(result.output)
@@ -56,9 +53,6 @@ def await_no_kubeadm(node: Node, console: Reporter, *, cluster_name: str, within
     When the process that started a command in a node dies, the command continues until its own time limit. A second
     kubeadm would change the same files. The first one is not killed here, because halfway it leaves more to repair than
     at its end.
-
-    Raises:
-        KubedrillError: kubeadm still runs after that time.
     """
 
     def list_processes() -> str:

@@ -63,11 +63,7 @@ def role_of(key: str) -> Role:
 def node_spec(
     spec: ClusterSpec, key: str, addresses: network.Addresses, images: NodeImages, api_port: int | None
 ) -> NodeSpec:
-    """Return the description of one node, from which a provider creates it.
-
-    Args:
-        key: load-balancer, control-plane-N, etcd-N or worker-N.
-    """
+    """Return the description of one node, from which a provider creates it."""
     settings = spec.settings(key)
     publish: dict[tuple[int, str], int] = {(port.node_port, port.protocol): port.host_port for port in settings.ports}
     memory, cpus = spec.vm.size(key) if spec.kind.virtual else (0, 0)

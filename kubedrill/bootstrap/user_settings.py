@@ -56,11 +56,7 @@ def add_lines(stored_spec: ClusterSpec, requested_spec: ClusterSpec) -> ClusterS
 
 
 def validate(context: BringUpContext, node: Node) -> None:
-    """Let kubeadm check the user's fields, which `kubeadm init` would drop with a warning.
-
-    Raises:
-        InvalidSpec: kubeadm refuses the configuration, or does not know a field.
-    """
+    """Let kubeadm check the user's fields, which `kubeadm init` would drop with a warning."""
     if not (context.spec.imported.is_kubeadms or {"kubeletConfig", "kubeProxy"} & context.spec.extra_args.keys()):
         return
     result = node.run(

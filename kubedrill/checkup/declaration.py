@@ -203,11 +203,7 @@ def rule(
 
 
 def by_name(rules: Iterable[CheckupRule]) -> dict[str, CheckupRule]:
-    """Return rules by their names, worst first.
-
-    Raises:
-        ValueError: two rules have the same name.
-    """
+    """Return rules by their names, worst first."""
     named_rules: dict[str, CheckupRule] = {}
     for declared in sorted(rules, key=lambda declared: (declared.rank, declared.name)):
         if named_rules.setdefault(declared.name, declared) is not declared:

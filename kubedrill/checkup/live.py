@@ -51,12 +51,7 @@ def read_workloads(kubectl: Kubectl, namespace: str = "") -> list[Workload]:
 
 
 def find_workload(workloads: Sequence[Workload], name: str) -> Workload:
-    """Return the workload NAMESPACE/NAME.
-
-    Raises:
-        InvalidSpec: the name has another form.
-        NotFound: there is no such workload behind a Service.
-    """
+    """Return the workload NAMESPACE/NAME."""
     if name.count("/") != 1:
         todo = ["write NAMESPACE/NAME, such as shop/cart"]
         raise InvalidSpec(f"'{name}' names no workload", todo=todo)

@@ -16,11 +16,7 @@ _LISTS = "kubedrill/terminal/program_name.py"
 
 
 def collect(package: str, path: Iterable[str]) -> dict[str, CommandTask]:
-    """Import all modules of a package, and return their commands by the names of the functions.
-
-    Raises:
-        InvalidDeclaration: two commands have the same name.
-    """
+    """Import all modules of a package, and return their commands by the names of the functions."""
     commands: dict[str, CommandTask] = {}
     for entry in pkgutil.iter_modules(path):
         module = importlib.import_module(f"{package}.{entry.name}")
@@ -37,9 +33,6 @@ def require_known_to_hints(commands: Collection[CommandTask]) -> None:
     """Raise unless the lists of `program_name` agree with the commands.
 
     Hints are also printed where no command is imported, as in pytest. So they need their own lists.
-
-    Raises:
-        InvalidDeclaration: an entry is missing in a list, or should not be there.
     """
     on_one_cluster: set[str] = set()
     others: set[str] = set()

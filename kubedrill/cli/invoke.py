@@ -35,9 +35,6 @@ def flagged(typed: Sequence[str], tasks: Collection, core: ParserContext) -> lis
 
     Args:
         typed: the command line from its first task on.
-
-    Raises:
-        ParseError: a word or flag is unknown or missing, or a task would ignore a part of the line.
     """
     left, before = deque(typed), ""
     done: list[str] = []
@@ -143,11 +140,7 @@ def _is_no_name(word: str, tasks: Collection) -> bool:
 def _known_flag(
     task: Task[Any], own: ParserContext, left: deque[str], flags: Mapping[str, Argument]
 ) -> tuple[str, list[str]]:
-    """Take a flag off the line, as `_flag` does. `-o json` is `--json`.
-
-    Raises:
-        ParseError: the command has no such flag, or its value is missing or no number.
-    """
+    """Take a flag off the line, as `_flag` does. `-o json` is `--json`."""
     if not isinstance(task, CommandTask):
         return _flag(left, flags)
     for size in (1, 2):

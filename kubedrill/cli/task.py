@@ -181,9 +181,6 @@ def task(
         optional: flags whose value may be left out.
         name: the command's name, if not that of the function.
         plan: prints more for `--dry`, given the flags. It must change nothing.
-
-    Raises:
-        InvalidDeclaration: something is missing, or names a flag that the function lacks.
     """
     declaration = Declaration(
         group=group,

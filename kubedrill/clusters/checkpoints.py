@@ -139,13 +139,7 @@ def restore_network(provider: Provider, whose: str, name: str) -> None:
 
 
 def need(provider: Provider, whose: str, name: str) -> Cluster:
-    """Raise if a cluster cannot be restored to a checkpoint. Nothing is changed.
-
-    Raises:
-        InvalidSpec: the checkpoint's name is not valid, or the cluster's name is empty.
-        NotFound: no such cluster or checkpoint exists.
-        KubedrillError: the nodes are pods, so they have no checkpoints.
-    """
+    """Raise if a cluster cannot be restored to a checkpoint. Nothing is changed."""
     valid_name(name)
     if not whose:
         raise InvalidSpec(

@@ -133,11 +133,7 @@ class Cluster:
         return tuple(node for node in self.nodes if node.state() == "running")
 
     def admin_conf(self) -> str:
-        """Return an administrator's kubeconfig that works on this machine.
-
-        Raises:
-            NotFound: no control plane has a kubeconfig.
-        """
+        """Return an administrator's kubeconfig that works on this machine."""
         for node in self.nodes:
             if node.role == "control-plane":
                 with contextlib.suppress(NotFound):

@@ -30,11 +30,7 @@ class LeftFault:
 
 
 def journal_folder(cluster: str) -> Path:
-    """Return the directory of a cluster's fault journal.
-
-    Raises:
-        ValueError: no cluster can have that name.
-    """
+    """Return the directory of a cluster's fault journal."""
     return paths.state() / "journal" / valid_name(cluster)
 
 

@@ -100,10 +100,6 @@ def start(cluster: Cluster, console: Steps) -> bool:
 
     Returns:
         Whether any node had to be started or resumed.
-
-    Raises:
-        NotFound: a node is missing.
-        KubedrillError: a node could not be started, or the last restore did not finish.
     """
     require_no_unfinished_restore(cluster.spec.name, cluster.restoring)
     wanted = cluster.spec.count_nodes()
@@ -162,11 +158,6 @@ def start_and_wait(
 
     Returns:
         Whether any node had to be started or resumed.
-
-    Raises:
-        NotFound: a node is missing.
-        Hopeless: nothing had to be started, and the cluster has a fault that does not go away by waiting.
-        TimedOut: the cluster did not become healthy in time.
     """
     before, began = states(cluster), time.time()
     did = start(cluster, console)
@@ -209,12 +200,7 @@ def _restart_kubelet(node: Node) -> None:
 
 
 def whole_after_pause(cluster: Cluster, console: Steps, *, within: float = _WHOLE) -> bool:
-    """Resume all paused nodes, and wait until the cluster is healthy, unless a learner still installs Kubernetes.
-
-    Raises:
-        KubedrillError: a node is stopped, not paused.
-        TimedOut: the cluster did not become healthy in time.
-    """
+    """Resume all paused nodes, and wait until the cluster is healthy, unless a learner still installs Kubernetes."""
     before, began = states(cluster), time.time()
     did = resume(cluster, console)
     require_running(cluster)
@@ -254,10 +240,6 @@ def wait_until_whole(
         since: time of the start or resume by this host's clock, in seconds since 1970.
         within: seconds to wait at most, or several times as long on slow nodes.
         suspect: returns a reason, known from elsewhere, why the cluster is not healthy.
-
-    Raises:
-        Hopeless: the cluster has a fault that does not go away by waiting.
-        TimedOut: the cluster did not become healthy in time.
     """
     within = cluster.limit(within)
     if (booted or resumed) and not cluster.shares_kernel:
@@ -325,11 +307,7 @@ def is_whole(
 
 
 def require_running(cluster: Cluster, nodes: Sequence[Node] | None = None) -> None:
-    """Raise if nodes that a task needs are not running.
-
-    Raises:
-        KubedrillError: a node is stopped or paused, or the last restore did not finish.
-    """
+    """Raise if nodes that a task needs are not running."""
     require_no_unfinished_restore(cluster.spec.name, cluster.restoring)
     found = {node.name: node.state() for node in (cluster.nodes if nodes is None else nodes)}
     away = {state for state in found.values() if state != "running"}

@@ -47,11 +47,7 @@ class UserManifests:
             self._apply(first, init_phases.SUPER_ADMIN_CONF, _EARLY)
 
     def finish(self, cluster: Cluster) -> None:
-        """Apply the manifests unless that has worked.
-
-        Raises:
-            KubedrillError: the API refuses an object. The cluster and the other objects stay.
-        """
+        """Apply the manifests unless that has worked."""
         if self._done:
             return
         first = of_role(cluster.nodes, "control-plane")[0]

@@ -28,11 +28,7 @@ _PATCH = re.compile(rf"({_TARGETS})([^.+]*)(\+(?:strategic|merge|json))?(\.(?:ya
 
 
 def bring_along(spec: ClusterSpec, file: ConfigFile, directory: Path) -> ClusterSpec:
-    """Return a configuration with the content of its files, which lie beside it in a directory.
-
-    Raises:
-        InvalidSpec: some files are missing or unusable. The error names all of them.
-    """
+    """Return a configuration with the content of its files, which lie beside it in a directory."""
     spec = _with_lines(spec, file)
     if not (spec.imported.is_kubeadms or spec.extra_volumes or spec.patches):
         return spec

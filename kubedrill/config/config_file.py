@@ -113,9 +113,6 @@ def read(config: Path, prepared: Callable[[str], str] = str) -> ConfigFile:
 
     Args:
         prepared: returns the text that is parsed, given that of the file. It has the same lines.
-
-    Raises:
-        InvalidSpec: the file cannot be read, or it does not consist of keys and values.
     """
     name = "standard input" if str(config) == "-" else str(config)
     try:

@@ -25,11 +25,7 @@ def address(ipv4: str) -> str:
 
 
 def valid_subnet(text: str, shortest: int, longest: int, example: str) -> str:
-    """Return a subnet for pods or Services.
-
-    Raises:
-        ValueError: the text is no IPv6 subnet, or the length of its prefix is outside the limits.
-    """
+    """Return a subnet for pods or Services."""
     try:
         network = IPv6Network(text.strip())
     except ValueError as error:

@@ -375,11 +375,7 @@ class ClusterSpec(Frozen):
 
     @classmethod
     def of_metadata(cls, metadata: Mapping[str, str]) -> ClusterSpec:
-        """Return the configuration of an existing cluster, as the metadata of its network has it.
-
-        Raises:
-            InvalidSpec: as for `from_json`.
-        """
+        """Return the configuration of an existing cluster, as the metadata of its network has it."""
         spec, version = cls.from_json(metadata["spec"]), metadata.get("version")
         return spec.with_version(version) if version else spec
 
@@ -415,9 +411,6 @@ def load(config: Path | None, flags: Mapping[str, Any], say: Callable[[str], Non
 
     Args:
         flags: values by alias or by name of the field. None means that the flag was not given.
-
-    Raises:
-        InvalidSpec: the file cannot be read, or the configuration is invalid.
     """
     file = None if config is None else config_file.read(config, foreign.expanded)
     if file and not file.content:
@@ -454,11 +447,7 @@ def load_mapping(
     context: str = "",
     line: Callable[[Sequence[object]], int | None] = lambda _: None,
 ) -> ClusterSpec:
-    """Create a configuration from keys and values; `context` is _THERE for a cluster that exists and may change.
-
-    Raises:
-        InvalidSpec: the configuration is invalid. The evidence lists every reason.
-    """
+    """Create a configuration from keys and values; `context` is _THERE for a cluster that exists and may change."""
     hollow = as_number(given.get("hollow"))
     if isinstance(hollow, int) and hollow > 100 and given.get("podSubnet") is None:
         given = {**given, "podSubnet": MANY_PODS}

@@ -18,11 +18,7 @@ _TRUTHS = {"true": True, "yes": True, "on": True, "false": False, "no": False, "
 
 
 def valid_name(name: str) -> str:
-    """Return the name of a cluster if it is a DNS label (RFC 1123) and short enough to name nodes after it.
-
-    Raises:
-        ValueError: the name is invalid.
-    """
+    """Return the name of a cluster if it is a DNS label (RFC 1123) and short enough to name nodes after it."""
     if not _DNS_LABEL.fullmatch(name) or len(name) > MAX_NAME:
         raise ValueError(
             f"{name!r} is not a valid cluster name: use up to {MAX_NAME} lower-case letters, digits and '-', "
@@ -32,11 +28,7 @@ def valid_name(name: str) -> str:
 
 
 def valid_subnet(text: str) -> str:
-    """Return a subnet for pods or Services.
-
-    Raises:
-        ValueError: it is no IPv4 subnet, or one that is too small or too large.
-    """
+    """Return a subnet for pods or Services."""
     try:
         network = ipaddress.IPv4Network(text)
     except ValueError as error:
@@ -63,11 +55,7 @@ def as_number(value: object) -> object:
 
 
 def as_mebibytes(value: object) -> int:
-    """Return the MiB that '2Gi', '2g', '512MB' or '2048' means. All units are powers of 1024, as in Docker.
-
-    Raises:
-        ValueError: the value is no such size.
-    """
+    """Return the MiB that '2Gi', '2g', '512MB' or '2048' means. All units are powers of 1024, as in Docker."""
     found = re.fullmatch(r"([0-9]{1,6}(?:\.[0-9]{1,6})?) ?(?:([mg])i?b?)?", _typed(str(value)).lower())
     if not found:
         raise ValueError(f"{value!r} is not a size: write 2Gi or 1536Mi")
@@ -75,11 +63,7 @@ def as_mebibytes(value: object) -> int:
 
 
 def as_cores(value: object) -> float:
-    """Return the cores that '2', '0.5' or '500m' means.
-
-    Raises:
-        ValueError: the value is no such number.
-    """
+    """Return the cores that '2', '0.5' or '500m' means."""
     found = re.fullmatch(r"([0-9]{1,3}(?:\.[0-9]{1,3})?)|([0-9]{1,6})m", _typed(str(value)))
     if not found:
         raise ValueError(f"{value!r} is not a number of cores: write 2, 0.5 or 500m")

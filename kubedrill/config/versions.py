@@ -96,9 +96,6 @@ def parse_wanted(written: str, *, oldest: str = "") -> str:
 
     Args:
         oldest: minor version that is not too old; OLDEST_MINOR by default.
-
-    Raises:
-        ValueError: this is no Kubernetes version, or kubedrill cannot run it.
     """
     word = written.strip()
     if word.lower() in _NEWEST:
@@ -199,11 +196,7 @@ def component_version(component: str, module: str) -> str:
 
 
 def required_version(go_mod: Path, module: str) -> str:
-    """Return the version of a module that a go.mod requires.
-
-    Raises:
-        KubedrillError: the file does not require the module.
-    """
+    """Return the version of a module that a go.mod requires."""
     pattern = rf"^(?:require)?\s*{re.escape(module)} (v\S+)"
     found = re.search(pattern, go_mod.read_text(), flags=re.MULTILINE)
     if not found:

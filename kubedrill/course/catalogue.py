@@ -142,20 +142,12 @@ def repairs() -> tuple[Repair, ...]:
 
 
 def read(name: str, text: str) -> Repair:
-    """Read a lab.
-
-    Raises:
-        ValueError: a field is unknown, missing or wrong, or a text is missing in one of the languages.
-    """
+    """Read a lab."""
     return Repair.model_validate({**tomllib.loads(text), "name": name})
 
 
 def find(name: str) -> Repair:
-    """Return a lab by its name.
-
-    Raises:
-        InvalidSpec: the lab does not exist; the message names the nearest one.
-    """
+    """Return a lab by its name."""
     names = [path.stem for path in FOLDER.glob("*.toml")]
     if name not in names:
         near = difflib.get_close_matches(name, names, n=1)

@@ -67,11 +67,7 @@ _IMPATIENT = {
 
 
 def install(node: Node, say: Callable[[str], None]) -> None:
-    """Give a node the binaries of OpenSSH and nano, unless it has them.
-
-    Raises:
-        BuildFailed: the cache lacks the packages, and the node could not download them.
-    """
+    """Give a node the binaries of OpenSSH and nano, unless it has them."""
     system = node.run(["sh", "-c", _DESCRIBE], show=False).stdout
     if not system:
         return

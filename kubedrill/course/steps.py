@@ -52,9 +52,6 @@ def run(
     Args:
         name: of the cluster.
         first: shell code that precedes the step.
-
-    Raises:
-        CommandFailed: with `check`, the exit status was not 0.
     """
     step = on_cluster(step.strip(), name)
     place = _PLACE.match(step)

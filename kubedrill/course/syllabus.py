@@ -82,11 +82,7 @@ class Lesson:
 
 
 def lessons(text: str | None = None) -> tuple[Lesson, ...]:
-    """Return all lessons in order.
-
-    Raises:
-        ValueError: a text of a lesson is missing in one of the languages.
-    """
+    """Return all lessons in order."""
     data = tomllib.loads(LESSONS.read_text("utf-8") if text is None else text)
     return tuple(
         _lesson(lesson, _spoken(part, "title", part["name"])) for part in data["part"] for lesson in part["lesson"]
@@ -94,11 +90,7 @@ def lessons(text: str | None = None) -> tuple[Lesson, ...]:
 
 
 def lesson(name: str) -> Lesson:
-    """Return a lesson by its name.
-
-    Raises:
-        InvalidSpec: the lesson does not exist; the message names the nearest one.
-    """
+    """Return a lesson by its name."""
     all_ = lessons()
     for lesson in all_:
         if lesson.name == name:
@@ -110,11 +102,7 @@ def lesson(name: str) -> Lesson:
 
 
 def language(asked: str, environment: Mapping[str, str] = os.environ) -> str:
-    """Return the language to use: `asked`, else the environment's (LC_ALL, LC_MESSAGES, LANG), else English.
-
-    Raises:
-        InvalidSpec: the course is not available in that language.
-    """
+    """Return the language to use: `asked`, else the environment's (LC_ALL, LC_MESSAGES, LANG), else English."""
     if asked:
         if asked not in LANGUAGES:
             raise InvalidSpec(f"the course is not in '{asked}'", evidence=[f"languages: {', '.join(LANGUAGES)}"])

@@ -56,9 +56,6 @@ def provide(cluster: Cluster, tools: Iterable[str], console: Reporter) -> list[F
     """Fetch or build tools, and copy them to nodes. Return the faults that install those which run in the cluster.
 
     Each lab gets ssh between the nodes, and nano.
-
-    Raises:
-        BuildFailed: a tool is not available.
     """
     for node in of_role(cluster.nodes, *KUBERNETES):
         node.run(["sh", "-c", _AS_NEW_NODES], show=False)

@@ -37,11 +37,7 @@ _PORTS = {"ingress": (8000, 30800), "gateway": (8080, 30880)}
 
 
 def gateway_kinds(say: Callable[[str], None]) -> dict[str, str]:
-    """Return upstream's CustomResourceDefinitions of the Gateway API, by name.
-
-    Raises:
-        BuildFailed: Go cannot fetch the module, or gets another one.
-    """
+    """Return upstream's CustomResourceDefinitions of the Gateway API, by name."""
     argv, env = go_toolchain.go_command(say)
     with tempfile.TemporaryDirectory() as outside:
         said = shell.run([*argv, "mod", "download", "-json", _MODULE], cwd=Path(outside), env=env, check=False)

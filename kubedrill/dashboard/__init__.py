@@ -21,10 +21,6 @@ def show(provider: Provider, name: str, port: int, tell: Callable[[str], None], 
     Args:
         port: a port of 127.0.0.1; 0 for any free one.
         browser: open the page in a browser, if there is a screen.
-
-    Raises:
-        NotFound: the cluster does not exist.
-        KubedrillError: the port is taken.
     """
     cluster.attach(provider, name)
     hub = Hub()

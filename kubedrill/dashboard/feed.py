@@ -57,12 +57,7 @@ class Feed:
         ]
 
     def start(self) -> None:
-        """Start the threads.
-
-        Raises:
-            NotFound: the cluster does not exist.
-            KubedrillError: the provider does not answer.
-        """
+        """Start the threads."""
         cluster.attach(self._provider, self._name)
         for thread in self._threads:
             thread.start()

@@ -26,11 +26,7 @@ class Follower:
         self._tails: dict[str, tuple[ProbeTail, int]] = {}
 
     def look(self, now: float) -> dict[str, Any]:
-        """Return the state of the drill and the active faults, as data for the page.
-
-        Args:
-            now: seconds since 1970.
-        """
+        """Return the state of the drill and the active faults, as data for the page."""
         going_on = self._going_on()
         if going_on is not None:
             directory, self._live = going_on

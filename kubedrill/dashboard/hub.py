@@ -16,11 +16,7 @@ class Hub:
         self._closed = False
 
     def publish(self, section: str, content: object) -> None:
-        """Set the content of a section. Browsers are only notified if the content has changed.
-
-        Args:
-            content: anything that JSON can hold.
-        """
+        """Set the content of a section. Browsers are only notified if the content has changed."""
         text = json.dumps(content, separators=(",", ":"))
         with self._changed:
             if self._sections.get(section, (0, ""))[1] == text:

@@ -47,9 +47,6 @@ class Server(ThreadingHTTPServer):
 
     Args:
         port: a port of 127.0.0.1; 0 for any free one.
-
-    Raises:
-        KubedrillError: the port is taken or invalid.
     """
 
     daemon_threads = True

@@ -38,11 +38,7 @@ class SetUp:
 
 
 def read(name: str) -> SetUp:
-    """Return the set-up of `--endpoint`.
-
-    Raises:
-        InvalidSpec: the directory is missing, too large, or has no file of a known program.
-    """
+    """Return the set-up of `--endpoint`."""
     if not name:
         raise InvalidSpec("--endpoint is empty", todo=[GUIDE])
     directory = SHIPPED / name if name in NAMES else Path(name).expanduser()

@@ -92,11 +92,7 @@ class Layout:
 
 
 def arrange(setup: SetUp, addresses: Addresses = EXAMPLE, workers: int = 1) -> Layout:
-    """Return the layout of a set-up in a cluster.
-
-    Raises:
-        InvalidSpec: the files cannot be mapped.
-    """
+    """Return the layout of a set-up in a cluster."""
     given = [files for files in (*setup.of_nodes, setup.common) if files]
     proxy = proxies.find(given[0])
     first = vrrp.find(given[0], proxy.binds if proxy else ())

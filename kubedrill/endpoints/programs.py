@@ -40,11 +40,7 @@ def fetch(node: Node, say: Callable[[str], None]) -> Path:
 
 
 def fetch_tar(node: Node, say: Callable[[str], None], name: str, script: str, what: str) -> Path:
-    """Return the cached /build/programs.tar that a script makes in a container of a node's image.
-
-    Raises:
-        BuildFailed: the distribution's archive does not respond.
-    """
+    """Return the cached /build/programs.tar that a script makes in the image of nodes."""
     image = Docker().inspect_container(node.name)["Image"]
     target = paths.cache() / "packages" / f"{name}-{digest.content_address(image, script)}.tar"
     report = cache.timed(say, f"fetching {what}", f"fetched {what}")

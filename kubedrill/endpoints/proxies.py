@@ -82,11 +82,7 @@ class Proxy:
 
 
 def find(files: Files) -> Proxy | None:
-    """Return the proxy of the API; None if there is no file of a proxy.
-
-    Raises:
-        InvalidSpec: the files do not tell which servers are the API's.
-    """
+    """Return the proxy of the API; None if there is no file of a proxy."""
     given = [files[name].path for name in (MAIN_FILES[HAPROXY], MAIN_FILES[NGINX]) if name in files]
     if not given:
         return None

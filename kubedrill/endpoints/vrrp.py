@@ -80,11 +80,7 @@ class Instance:
 
 
 def find(files: Files, preferred: Sequence[str] = ()) -> Instance | None:
-    """Return the instance with a preferred address, or 'api' in its name; None without keepalived.
-
-    Raises:
-        InvalidSpec: no instance has an IPv4 address, or the file uses IPVS.
-    """
+    """Return the instance with a preferred address or 'api' in its name; None without a file."""
     if MAIN_FILES[KEEPALIVED] not in files:
         return None
     root = syntax.parse(KEEPALIVED, files)

@@ -307,39 +307,23 @@ def to_data(action: Action | Check | ClusterUndo) -> dict[str, Any]:
 
 
 def from_data(data: Any) -> Action | Check:
-    """Convert data from JSON to an action or a check.
-
-    Raises:
-        ValueError: the data describe neither.
-    """
+    """Convert data from JSON to an action or a check."""
     step: Action | Check = _parse(data, Power, StateIs, Command, *STEPS)
     return step
 
 
 def parse_actions(data: Any) -> tuple[Action, ...]:
-    """Convert a list from JSON to actions.
-
-    Raises:
-        ValueError: the data are no list of actions.
-    """
+    """Convert a list from JSON to actions."""
     return tuple(_parse(action, Power, Command, *STEPS) for action in _require_list(data))
 
 
 def parse_checks(data: Any) -> tuple[Check, ...]:
-    """Convert a list from JSON to checks.
-
-    Raises:
-        ValueError: the data are no list of checks.
-    """
+    """Convert a list from JSON to checks."""
     return tuple(_parse(action, StateIs, Command, RunsAsWritten) for action in _require_list(data))
 
 
 def parse_cluster_undo(data: Any) -> ClusterUndo | None:
-    """Convert data from JSON to an undo of a whole cluster, or null to None.
-
-    Raises:
-        ValueError: the data describe no such undo.
-    """
+    """Convert data from JSON to an undo of a whole cluster, or null to None."""
     return None if data is None else _parse(data, PutBack, ShrinkBack)
 
 
@@ -390,10 +374,6 @@ class NotUndone:
 
 
 def require_safe_name(name: str, what: str) -> None:
-    """Raise if a name is not safe in a command line.
-
-    Raises:
-        ValueError: the name does not start with a letter or digit, or has other characters than those and '@._:-'.
-    """
+    """Raise if a name is not safe in a command line."""
     if not _NAME.fullmatch(name):
         raise ValueError(f"{name!r} is no name of a {what}")

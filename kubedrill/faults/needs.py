@@ -69,11 +69,7 @@ class Lack:
 
 
 def declared(needs: Iterable[str]) -> tuple[str, ...]:
-    """Return the argument `kernel` of an event or a drill.
-
-    Raises:
-        ValueError: a need is unknown.
-    """
+    """Return the argument `kernel` of an event or a drill."""
     names = tuple(needs)
     if not OF_KERNEL.keys() >= set(names):
         raise ValueError(f"kernel takes a list of these: {', '.join(OF_KERNEL)}; not {needs!r}")

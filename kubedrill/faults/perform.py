@@ -92,10 +92,6 @@ def mend(cluster: ClusterNodes, action: Action) -> str:
     """Run an action of an undo, repeat it until it works, and return what `perform` returns.
 
     Nothing happens if the node is missing, or if the node is stopped and the damage ended with that.
-
-    Raises:
-        TimedOut: the action did not work in time. The error tells the last result.
-        KubedrillError: the provider refused the action.
     """
     if _needless(cluster, action):
         return ""
@@ -113,10 +109,6 @@ def verify(cluster: ClusterNodes, check: Check) -> None:
     """Wait until a check holds.
 
     Nothing is checked if the node is missing, or if the node is stopped and the damage ended with that.
-
-    Raises:
-        TimedOut: the check did not hold in time. The error tells the last result.
-        KubedrillError: the check cannot run.
     """
     if _needless(cluster, check):
         return
@@ -146,13 +138,7 @@ def await_before(cluster: ClusterNodes, check: Check) -> CheckResult:
 
 
 def holds(cluster: ClusterNodes, check: Check) -> CheckResult:
-    """Return whether a check holds right now, and what was seen.
-
-    Raises:
-        CommandFailed: the command did not end.
-        NoControlPlane: no node is running that could run the command.
-        NotFound: the node is missing or not running.
-    """
+    """Return whether a check holds right now, and what was seen."""
     if isinstance(check, StateIs):
         state = cluster.node(check.node).state()
         return state == check.state, f"{check.node} is {state}"

@@ -50,11 +50,7 @@ def etcd_leader(cluster: ClusterNodes) -> Target:
 
 
 def leader_address(status: str) -> str:
-    """Return the address of the etcd leader, or '' if the members name none.
-
-    Args:
-        status: output of `etcdctl endpoint status --cluster -w json`.
-    """
+    """Return the address of the etcd leader, or '' if the members name none."""
     try:
         members: list[Any] = json.loads(status or "[]") or []
     except ValueError:
@@ -68,9 +64,6 @@ def leader_address(status: str) -> str:
 def lease_holder(cluster: ClusterNodes, lease: str) -> Target:
     """Return the node whose component holds a lease in kube-system.
 
-    Args:
-        lease: kube-scheduler or kube-controller-manager.
-
     Raises:
         NoTarget: no node of the cluster holds the lease, or the API does not answer.
     """
@@ -82,9 +75,6 @@ def lease_holder(cluster: ClusterNodes, lease: str) -> Target:
 
 def labelled(cluster: ClusterNodes, selector: str) -> tuple[Target, ...]:
     """Return the nodes that have some labels, in the order of the cluster.
-
-    Args:
-        selector: in the syntax of kubectl's -l, such as 'disk=fast'.
 
     Raises:
         NoTarget: no node has them, or the API does not answer.

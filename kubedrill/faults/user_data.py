@@ -21,9 +21,6 @@ def evicted(cluster: ClusterNodes, node: str, pods: Collection[str] | None = Non
 
     Args:
         pods: NAMESPACE/NAME of each pod that is evicted, if not all are.
-
-    Raises:
-        KubedrillError: the API does not respond.
     """
     survey = Survey.of(cluster.nodes, cluster.slow)
     found = node_data.existing(cluster.node(node), list(survey.empty_dirs(node, OWN)))
@@ -51,11 +48,7 @@ def summary(found: Sequence[str]) -> str:
 
 
 def require_evictable(cluster: ClusterNodes, node: str, fault: str) -> None:
-    """Raise if users lose something when all pods of a node are evicted.
-
-    Raises:
-        FaultRefused: they do.
-    """
+    """Raise if users lose something when all pods of a node are evicted."""
     if lost := evicted(cluster, node):
         raise FaultRefused(
             f"this fault would delete data of other pods: {fault}",

@@ -82,9 +82,6 @@ def preflight(
 
     Args:
         beside: the cluster as it is running now, if nodes are to be added. Only the difference must fit.
-
-    Raises:
-        MissingPrerequisite: memory or disk is too small.
     """
     if spec.kind.elsewhere:  # the host cluster's scheduler decides
         return

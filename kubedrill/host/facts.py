@@ -112,11 +112,7 @@ class Kvm:
 
 
 def memory(*, proc: Path = PROC) -> Memory:
-    """Return the memory of this host.
-
-    Raises:
-        MissingPrerequisite: /proc/meminfo is missing.
-    """
+    """Return the memory of this host."""
     text = _read(proc / "meminfo")
     if text is None:
         raise MissingPrerequisite(
@@ -245,9 +241,6 @@ def upstream_nameservers(
         resolv_conf: the file that programs on this host use. It may name only a resolver on loopback: Docker's
             127.0.0.11 or systemd-resolved's 127.0.0.53.
         resolved: the file in which systemd-resolved lists the real nameservers (systemd-resolved.service(8)).
-
-    Returns:
-        The addresses. Empty if no such nameserver is known.
     """
     for file in (resolv_conf, resolved):
         words = re.findall(r"^\s*nameserver\s+(\S+)", _read(file) or "", flags=re.MULTILINE)

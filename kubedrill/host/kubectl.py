@@ -25,11 +25,7 @@ _ELF_MACHINES = {b"\x3e\0": "amd64", b"\xb7\0": "arm64"}
 
 
 def program() -> str:
-    """Return the path of this host's kubectl, or of the newest that kubedrill has built or fetched.
-
-    Raises:
-        MissingPrerequisite: there is none.
-    """
+    """Return the path of this host's kubectl, or of the newest that kubedrill has built or fetched."""
     if found := shutil.which("kubectl"):
         return found
     # Nodes may have another processor or system than this host.

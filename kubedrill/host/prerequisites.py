@@ -123,10 +123,6 @@ def candidates(policy: str) -> dict[str, str]:
 
 
 def apt(command: Sequence[str], run: Callable[..., shell.Result] = shell.run) -> None:
-    """Run a command that begins with APT.
-
-    Raises:
-        CommandFailed: apt failed.
-    """
+    """Run a command that begins with APT."""
     variable, _, value = command[0].partition("=")
     run(list(command[1:]), env={variable: value}, timeout=_APT_SECONDS)

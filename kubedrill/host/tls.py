@@ -18,9 +18,6 @@ def client(authority: str | None = None, *, verify: bool = True) -> ssl.SSLConte
 
     Args:
         authority: a file with the only certificates to trust. None: those of the system, or of SSL_CERT_FILE.
-
-    Raises:
-        OSError: the file is missing or has no certificate.
     """
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     tls.minimum_version = ssl.TLSVersion.TLSv1_2

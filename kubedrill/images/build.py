@@ -82,12 +82,6 @@ def ensure(
         reachable: returns whether the official sites answer. Called only if the choice depends on it.
         prefer: the source that 'auto' tries before all others: that of an existing cluster.
         settings: as for `first_clusters.suspects`.
-
-    Raises:
-        KubedrillError: the source is unknown.
-        InvalidSpec: no source has the version.
-        MissingPrerequisite: the source needs a Go toolchain, and none is usable.
-        BuildFailed: a build failed. The evidence is the end of its output.
     """
     suspects = first_clusters.Suspects() if prefer else first_clusters.suspects(settings)
     if source != AUTO:  # the user may want to try the same build again
@@ -149,15 +143,8 @@ def upgrade_bundle(
 ) -> tuple[Built, Bundle]:
     """Build or fetch what is missing for an upgrade of running nodes to a Kubernetes version.
 
-    Args:
-        source: see `ensure`.
-
     Returns:
         What new nodes are made of, and what running nodes get.
-
-    Raises:
-        InvalidSpec: no source has the version.
-        BuildFailed: a build failed. The evidence is the end of its output.
     """
     attempts = Attempts(AvailableSources(docker, missing, say, reachable))
     return attempts.make(kubernetes, source, prefer, lambda name, made: (_built(name, made), made.upgrade_bundle()))

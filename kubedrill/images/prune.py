@@ -53,11 +53,7 @@ class Shelf(Protocol):
         ...
 
     def remove(self, build: Build) -> None:
-        """Remove a build.
-
-        Raises:
-            KubedrillError: the build is in use.
-        """
+        """Remove a build."""
         ...
 
 

@@ -44,9 +44,6 @@ def image(docker: Docker, say: Callable[[str], None], wanted: str = BASE) -> str
     """Return the name under which Docker has a distribution's image for its processor. Pull the image if it is missing.
 
     The pull goes by digest, so that no tag of the user moves.
-
-    Raises:
-        BuildFailed: Docker cannot pull the image, or has it only for another processor.
     """
     own = base_images.inspect(wanted)
     if base_images.fits(own):
@@ -103,9 +100,6 @@ def run(
 
     Returns:
         A tar of what was made; nothing with `into`.
-
-    Raises:
-        CommandFailed: the command failed.
     """
     docker = Docker()
     settings, network = base_images.apt_settings(), isolation.ONLINE
@@ -144,11 +138,7 @@ def _tar(files: Mapping[str, bytes]) -> bytes:
 
 
 def output(program: Path, *arguments: str) -> str:
-    """Run a program for nodes, and return what it prints.
-
-    Raises:
-        CommandFailed: the program failed.
-    """
+    """Run a program for nodes, and return what it prints."""
     if processor.is_the_same():
         return shell.run([str(program), *arguments]).stdout
     docker = Docker()

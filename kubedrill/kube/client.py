@@ -198,11 +198,7 @@ class Kube:
         return tuple(snapshots.event(item) for item in self.items(path))
 
     def pods(self, namespace: str | None = None, selector: str = "") -> tuple[PodSnapshot, ...]:
-        """Return the pods of a namespace, or of all namespaces.
-
-        Args:
-            selector: labels in the form of kubectl's -l.
-        """
+        """Return the pods of a namespace, or of all namespaces."""
         path = "/api/v1/pods" if namespace is None else f"/api/v1/namespaces/{namespace}/pods"
         items = self.items(path, labelSelector=selector)
         return tuple(sorted((snapshots.pod(item) for item in items), key=lambda pod: (pod.namespace, pod.name)))

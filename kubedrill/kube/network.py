@@ -134,9 +134,6 @@ def flannel_manifest(spec: ClusterSpec, image: str, endpoint: str) -> str:
     It is the flannel project's own (Documentation/kube-flannel.yml), but without the installer of CNI files:
     kubedrill-cni writes these on the node. KUBERNETES_SERVICE_HOST names the API endpoint, so that flannel need not
     wait for kube-proxy.
-
-    Args:
-        endpoint: address of the API inside the cluster.
     """
     labels = {"app": "flannel", "tier": "node", "k8s-app": "flannel"}
     account = {"name": "flannel", "namespace": FLANNEL_NAMESPACE}

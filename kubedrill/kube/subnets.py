@@ -97,9 +97,6 @@ def free_subnet(
         taken: Docker's networks, pod and service subnets, name servers.
         pools: the subnets from which Docker was told to take its networks. Empty: POOL, or other private addresses
             if a route leads to all of POOL.
-
-    Raises:
-        KubedrillError: no /24 is free.
     """
     taken = list(taken)
     near = [route for route in routes if route.prefixlen >= _WIDEST]

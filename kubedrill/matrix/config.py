@@ -120,12 +120,7 @@ def matches(where: Mapping[str, Any], cell: Cell) -> bool:
 
 
 def load(text: str | None = None, *, drills: Collection[str]) -> Table:
-    """Read the matrix.
-
-    Raises:
-        InvalidSpec: the matrix has mistakes, such as an unknown key or drill, or a value that its axis lacks. The
-            evidence lists all of them.
-    """
+    """Read the matrix."""
     content = (resources.files(__package__) / "matrix.toml").read_text() if text is None else text
     try:
         table = Table.model_validate(tomllib.loads(content))

@@ -125,9 +125,6 @@ def from_data(data: Any) -> tuple[Job, ...]:
 
     A host that runs one of these jobs must not make its own plan: its history may be longer, and lead to other
     jobs.
-
-    Raises:
-        InvalidSpec: the data is not such a plan.
     """
     try:
         if (schema := data["schema"]) != SCHEMA:

@@ -77,9 +77,6 @@ def read(job: str, drills: Sequence[str], junit: Path, ending: TerminalExit) -> 
     """Return the results of drills from a JUnit file.
 
     A drill that is missing in the file did not run. It counts as failed, or as inconclusive if pytest was interrupted.
-
-    Args:
-        junit: the file, which may be missing.
     """
     cases: dict[str, DrillResult] = {}
     try:

@@ -86,11 +86,7 @@ class SocketAddress:
 
     @classmethod
     def of(cls, url: str, tls: ssl.SSLContext | None = None) -> SocketAddress:
-        """Return the endpoint of a URL.
-
-        Raises:
-            ValueError: the URL is not http or https, or `tls` does not match its scheme.
-        """
+        """Return the endpoint of a URL."""
         parts = urlsplit(url)
         if parts.scheme not in ("http", "https") or not parts.hostname:
             raise ValueError(f"'{url}' is no http or https URL")
@@ -256,12 +252,7 @@ class _Parser:
         self._connection.receive_data(data)
 
     def next(self) -> object:
-        """Return h11's next event.
-
-        Raises:
-            Unanswered: the connection was closed in the middle of the response.
-            ValueError: the response is not valid.
-        """
+        """Return h11's next event."""
         try:
             return self._connection.next_event()
         except h11.RemoteProtocolError as error:
@@ -328,11 +319,7 @@ class Head(NamedTuple):
 
 
 def parse_head(data: bytes) -> Head | None:
-    """Return the head of the final response, or None while it is incomplete. Informational responses are skipped.
-
-    Raises:
-        ValueError: the data is not an HTTP response.
-    """
+    """Return the head of the final response, or None while it is incomplete. Informational responses are skipped."""
     parser = _Parser("GET")
     if data:
         parser.feed(data)
@@ -349,9 +336,6 @@ def dechunk(data: bytes) -> tuple[bytes, bytes, bool]:
 
     Returns:
         (content of these chunks, remaining data, whether the last chunk was among them).
-
-    Raises:
-        ValueError: the body is not chunked.
     """
     parts: list[bytes] = []
     at = 0

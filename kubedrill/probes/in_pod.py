@@ -105,11 +105,7 @@ class PodSamples:
 
 
 def arguments(probes: Sequence[PodProbe], timeout: float) -> list[str]:
-    """Return the arguments with which the program `probe` samples probes.
-
-    Args:
-        timeout: seconds for each request.
-    """
+    """Return the arguments with which the program `probe` samples probes."""
     return ["-timeout", f"{timeout:g}s", *(probe.argument() for probe in probes if not probe.uses_api)]
 
 

@@ -136,9 +136,6 @@ def of_url(text: str, good: str = "", headers: Iterable[str] = (), host: str = "
     Args:
         good: status codes, such as '200-299,401'; '' for 200 to 299.
         headers: 'NAME: VALUE'.
-
-    Raises:
-        InvalidSpec: one of the texts is not valid.
     """
     from requests import PreparedRequest, RequestException
 
@@ -160,11 +157,7 @@ def of_url(text: str, good: str = "", headers: Iterable[str] = (), host: str = "
 
 
 def of_service(text: str, good: str = "", headers: Iterable[str] = (), host: str = "") -> OwnService:
-    """Return a Service of the cluster that pods ask. `located` completes its address.
-
-    Raises:
-        InvalidSpec: one of the texts is not valid.
-    """
+    """Return a Service of the cluster that pods ask. `located` completes its address."""
     if not _SERVICE.fullmatch(text):
         raise InvalidSpec(
             f"'{shown(text)}' names no Service",
@@ -179,11 +172,7 @@ def of_request(
     headers: Iterable[str] = (),
     host: str = "",
 ) -> OwnService:
-    """Return the Service of a request that was derived from its pods, changed by the user's flags.
-
-    Raises:
-        InvalidSpec: one of the texts is not valid.
-    """
+    """Return the Service of a request that was derived from its pods, changed by the user's flags."""
     all_headers = [f"{name}: {value}" for name, value in request.headers]
     all_headers += headers
     service = of_service(request.address, good or GOOD, all_headers, host or request.host)
@@ -216,9 +205,6 @@ def located(service: OwnService, found: Mapping[str, Any] | None) -> OwnService:
 
     Args:
         found: the Service object; None if the user may not read it. Then the port is 80 unless the text names one.
-
-    Raises:
-        InvalidSpec: the Service has no such port.
     """
     parts = _SERVICE.fullmatch(service.text)
     assert parts, service.name
@@ -259,11 +245,7 @@ class OwnUrl(Probe):
 
 
 def require_good(service: OwnService) -> None:
-    """Raise if a URL has no good answer even before anything is broken.
-
-    Raises:
-        KubedrillError: the reason, and what to do about it.
-    """
+    """Raise if a URL has no good answer even before anything is broken."""
     last: list[KubedrillError] = []
 
     def ask() -> bool:

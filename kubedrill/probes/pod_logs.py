@@ -67,11 +67,7 @@ class PodLogs:
         self._thread.join()
 
     def look(self) -> None:
-        """Read the new lines of all pods.
-
-        Raises:
-            KubedrillError: the API does not answer, or a pod has no log.
-        """
+        """Read the new lines of all pods."""
         with self._turn:
             for pod in self._pods():
                 self._take(self._logs.setdefault(pod, _Log()), pod)

@@ -113,9 +113,6 @@ class HttpService(Probe):
     Args:
         urls: called in turn: the node port on one or several nodes, as http://ADDRESS:PORT/path.
         proxy: URL of an HTTP proxy on the way; '' for none.
-
-    Raises:
-        ValueError: one of the URLs is not http.
     """
 
     def __init__(self, probe_info: ProbeInfo, urls: Sequence[str], proxy: str = "") -> None:

@@ -123,9 +123,6 @@ class Sampler:
 
         Args:
             after: seconds until the first request is due.
-
-        Raises:
-            OSError: the file cannot be opened.
         """
         if self._file is not None:
             self._file.parent.mkdir(parents=True, exist_ok=True)
@@ -144,11 +141,7 @@ class Sampler:
         self._stop.set()
 
     def stop(self) -> Recording:
-        """Send no more requests, wait for the open ones, and close the probe and the file.
-
-        Raises:
-            KubedrillError: the sampler was never started.
-        """
+        """Send no more requests, wait for the open ones, and close the probe and the file."""
         if self._thread.ident is None:
             raise KubedrillError(f"the sampler of {self.probe_info.name} was never started")
         self.halt()
@@ -234,14 +227,7 @@ class Sampler:
 
 
 def stop_all(samplers: Sequence[Sampler]) -> dict[str, Recording]:
-    """Stop all samplers at the same moment. A watch must not outlive the writes that it is measured by.
-
-    Returns:
-        {probe: its recording}.
-
-    Raises:
-        KubedrillError: one of the samplers was never started.
-    """
+    """Stop all samplers at the same moment. A watch must not outlive the writes that it is measured by."""
     for sampler in samplers:
         sampler.halt()
     return {sampler.probe_info.name: sampler.stop() for sampler in samplers}

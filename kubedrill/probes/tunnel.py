@@ -39,9 +39,6 @@ def connect(host: str, port: int, proxy: str, deadline: float, *, fresh_port: bo
         proxy: URL of an HTTP proxy; '' for none.
         deadline: the time.monotonic() by which the connection must be open.
         fresh_port: whether to avoid the source ports of recent connections. A proxy chooses its own.
-
-    Raises:
-        OSError: the connection could not be opened.
     """
     if not proxy:
         return _connect(host, port, deadline, fresh_port=fresh_port)

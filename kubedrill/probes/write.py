@@ -270,11 +270,7 @@ def _outcome(status: int) -> Outcome:
 
 
 def ledger(samples: Iterable[Sample]) -> tuple[Write, ...]:
-    """Return the writes that the samples of an ApiWrite probe describe, for `writes.lost_writes`.
-
-    Raises:
-        ValueError: the samples belong to another probe.
-    """
+    """Return the writes that the samples of an ApiWrite probe describe, for `writes.lost_writes`."""
     writes = []
     for sample in samples:
         found = _DETAIL.match(sample.detail)

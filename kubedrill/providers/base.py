@@ -229,11 +229,7 @@ class Provider(Protocol):
         ...
 
     def create_network(self, cluster: str, network: NetworkSpec) -> None:
-        """Create the cluster's network.
-
-        Raises:
-            KubedrillError: the subnet is taken.
-        """
+        """Create the cluster's network."""
         ...
 
     def network(self, cluster: str) -> NetworkSpec | None:

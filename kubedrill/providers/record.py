@@ -158,22 +158,14 @@ def stored(provider: Provider, name: str) -> Mapping[str, str]:
 
 
 def change(provider: Provider, name: str, strings: Mapping[str, str]) -> None:
-    """Replace all strings that are stored with a cluster.
-
-    Raises:
-        KubedrillError: the provider cannot change them.
-    """
+    """Replace all strings that are stored with a cluster."""
     if not isinstance(provider, Resizable):
         raise KubedrillError("this cluster cannot change its size or version", todo=[OF_CONTAINERS])
     provider.change(name, strings)
 
 
 def require_finished(name: str, unfinished: Mapping[Task, str], but: Collection[Task] = ()) -> None:
-    """Raise if a task of a cluster was interrupted.
-
-    Raises:
-        KubedrillError: another task is unfinished. The error has the command that continues it.
-    """
+    """Raise if a task of a cluster was interrupted."""
     for task, what in unfinished.items():
         if what and task not in but:
             half = task == "restore"

@@ -30,9 +30,6 @@ class EventKind:
     Args:
         default_limit: the longest outage that passes, in seconds. With 0, no request may fail.
         disruption: selects the findings of a check-up that may explain a failed cell.
-
-    Raises:
-        ValueError: a planned event or a crash has no default limit, so it could never fail.
     """
 
     name: str

@@ -371,12 +371,7 @@ def save(evidence: Evidence, directory: Path) -> None:
 
 
 def load(directory: Path) -> Evidence:
-    """Return the evidence of a run.
-
-    Raises:
-        OSError: the file cannot be read.
-        ValueError: the file holds no evidence.
-    """
+    """Return the evidence of a run."""
     content = json.loads((directory / FILE).read_text())
     try:
         old_rehearsals.upgrade_evidence(content)

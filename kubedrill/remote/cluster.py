@@ -87,10 +87,6 @@ def attach(login: Login, image: str, pull_secret: str = "") -> ForeignCluster:
     """Return the handle of the cluster that a login leads to.
 
     A user who may not list nodes gets a handle without nodes.
-
-    Raises:
-        CommandFailed: the API does not answer, or refuses the login.
-        KubedrillError: the same, if a login plugin has told the user why.
     """
     login.begin()
     version = json.loads(login.kubectl("version", "--output=json").stdout)["serverVersion"]["gitVersion"]
@@ -115,11 +111,7 @@ def attach(login: Login, image: str, pull_secret: str = "") -> ForeignCluster:
 
 
 def remember(login: Login, image: str, pull_secret: str = "") -> None:
-    """Keep which context a cluster's short name stands for, so that `invoke heal` finds the cluster. No secret is kept.
-
-    Raises:
-        OSError: the file cannot be written.
-    """
+    """Keep which context a cluster's short name stands for, so that `invoke heal` finds it. No secret is kept."""
     kept = {
         "context": login.context,
         "files": [str(file) for file in login.files],
@@ -134,10 +126,6 @@ def recall(name: str) -> tuple[Login, str, str] | None:
 
     Returns:
         None if no such cluster was used here.
-
-    Raises:
-        NotFound: the user's kubeconfig no longer has the context.
-        KubedrillError: the file with the login is damaged.
     """
     file = _contexts() / f"{name}.json"
     if not file.exists():

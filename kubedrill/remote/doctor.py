@@ -26,9 +26,6 @@ def examine(kubectl: Kubectl, where: str, *, on_nodes: bool) -> list[DoctorFindi
     Args:
         where: the flags that name the cluster, for hints.
         on_nodes: whether the user allows faults on nodes.
-
-    Raises:
-        CommandFailed: the API does not answer.
     """
     needed = {**rights.BY_API, **(rights.ON_NODES if on_nodes else {})}
     lacking = rights.missing(kubectl, (rule for rules in needed.values() for rule in rules))
@@ -39,11 +36,7 @@ def examine(kubectl: Kubectl, where: str, *, on_nodes: bool) -> list[DoctorFindi
 
 
 def list_nodes(kubectl: Kubectl) -> list[Object]:
-    """Return all Node objects.
-
-    Raises:
-        CommandFailed: the API does not answer, or the user may not list nodes.
-    """
+    """Return all Node objects."""
     found: list[Object] = json.loads(kubectl("get", "nodes", "-o", "json").stdout)["items"]
     return found
 

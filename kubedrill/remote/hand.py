@@ -152,9 +152,6 @@ def remove(kubectl: Kubectl) -> None:
     """Remove the pod of this host's drills, and the namespace if kubedrill created it.
 
     The pod undoes whatever is still armed on its node.
-
-    Raises:
-        CommandFailed: the API does not answer, or refuses.
     """
     where = ("--namespace", rights.NODES, "--ignore-not-found")
     said = kubectl("get", "pod", POD, *where, "-o", "json", check=False).stdout

@@ -42,11 +42,7 @@ def rules(kubectl: Kubectl) -> tuple[Rule, ...]:
 
 
 def examine(kubectl: Kubectl, spec: ClusterSpec) -> list[DoctorFinding]:
-    """Return whether a lab fits, and what an administrator must allow. This changes nothing.
-
-    Raises:
-        CommandFailed: the API does not answer.
-    """
+    """Return whether a lab fits, and what an administrator must allow. This changes nothing."""
     lacking = rights.missing(kubectl, rules(kubectl))
     nodes = [] if Right("list", "", "nodes") in lacking else list_nodes(kubectl)
     home = kubectl(

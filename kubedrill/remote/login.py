@@ -50,10 +50,6 @@ class Login:
         Args:
             context: '' for the current context.
             file: a kubeconfig; '' for the files that kubectl reads.
-
-        Raises:
-            NotFound: there is no such file or context.
-            BrokenKubeconfig: a file is no kubeconfig, or the context's cluster is incomplete.
         """
         if file and not Path(file).expanduser().exists():
             raise NotFound(f"there is no kubeconfig {file}", todo=["name another file: --kubeconfig FILE"])
@@ -108,12 +104,7 @@ class Login:
         return any((user.get("user") or {}).get("exec") for user in users)
 
     def kubectl(self, *arguments: str, stdin: str | None = None, check: bool = True, timeout: float = 90) -> Result:
-        """Run kubectl on this host, with the user's own kubeconfigs.
-
-        Raises:
-            CommandFailed: kubectl's exit status was not 0 (only with `check`), or it ran out of time.
-            MissingPrerequisite: there is no kubectl.
-        """
+        """Run kubectl on this host, with the user's own kubeconfigs."""
         return shell.run(
             [kubectl.program(), f"--context={self.context}", *arguments],
             env=kubectl.environment(self.files),

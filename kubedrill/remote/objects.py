@@ -56,11 +56,7 @@ def own_pods(app: str) -> str:
 
 
 def remove(kubectl: Kubectl) -> None:
-    """Remove all objects of kubedrill, and their namespace if kubedrill created it.
-
-    Raises:
-        CommandFailed: the API does not answer, or refuses.
-    """
+    """Remove all objects of kubedrill, and their namespace if kubedrill created it."""
     said = kubectl("get", "namespace", NAMESPACE, "--ignore-not-found", "--output=json", check=False)
     if not said.status and not said.stdout:
         return

@@ -20,12 +20,7 @@ _TARGET = re.compile(rf"--target[= ]\S*deployment/{_DEPLOYMENT}\b", re.IGNORECAS
 
 
 def require_none(kubectl: Kubectl, drill: str) -> None:
-    """Raise if something in the cluster keeps a drill from running. Nothing is changed.
-
-    Raises:
-        KubedrillError: something does; the message says what.
-        CommandFailed: the API does not answer, or the user lacks a right.
-    """
+    """Raise if something in the cluster keeps a drill from running. Nothing is changed."""
     nodes = json.loads(kubectl("get", "nodes", "-o", "json").stdout)["items"]
     if why := obstacle(kubectl, drill, nodes):
         raise KubedrillError(
@@ -35,11 +30,7 @@ def require_none(kubectl: Kubectl, drill: str) -> None:
 
 
 def obstacle(kubectl: Kubectl, drill: str, nodes: Sequence[Object]) -> str:
-    """Return what keeps a drill from running; '' if nothing does.
-
-    Raises:
-        CommandFailed: the API does not answer, or the user lacks a right.
-    """
+    """Return what keeps a drill from running; '' if nothing does."""
     known = [snapshots.node(node) for node in nodes if HOLLOW not in (node["metadata"].get("labels") or {})]
     there = hosts(known)
     if drill == "hello":

@@ -29,11 +29,7 @@ class Kubectl(Protocol):
     """Runs kubectl with a user's credentials: `Login.kubectl`."""
 
     def __call__(self, *arguments: str, stdin: str | None = None, check: bool = True, timeout: float = 90) -> Result:
-        """Run kubectl.
-
-        Raises:
-            CommandFailed: the exit status was not 0 (only with `check`), or the command ran out of time.
-        """
+        """Run kubectl."""
         ...
 
 
@@ -148,9 +144,6 @@ def drills(allow: str) -> Mapping[str, tuple[Rule, ...]]:
 
     Args:
         allow: 'api' or '' for drills that only call the API, 'nodes' for those that break nodes, too.
-
-    Raises:
-        InvalidSpec: there is no such level.
     """
     if allow not in ("", "api", BREAK_NODES):
         raise InvalidSpec(f"--allow takes api or nodes, not '{allow}'", todo=["write --allow nodes, or leave it out"])
@@ -158,11 +151,7 @@ def drills(allow: str) -> Mapping[str, tuple[Rule, ...]]:
 
 
 def missing(kubectl: Kubectl, rules: Iterable[Rule]) -> list[Right]:
-    """Return the rights that the user lacks. The API decides, whatever grants the rights.
-
-    Raises:
-        CommandFailed: the API does not answer.
-    """
+    """Return the rights that the user lacks. The API decides, whatever grants the rights."""
     rights = list(dict.fromkeys(right for rule in rules for right in rule.rights()))
     batches = [rights[start : start + _BATCH] for start in range(0, len(rights), _BATCH)]
     with ThreadPoolExecutor(_PROCESSES) as pool:
@@ -171,12 +160,7 @@ def missing(kubectl: Kubectl, rules: Iterable[Rule]) -> list[Right]:
 
 
 def require(kubectl: Kubectl, drill: str) -> None:
-    """Raise if the user lacks a right that a drill needs. Nothing is changed.
-
-    Raises:
-        KubedrillError: a right is missing; the message names it.
-        CommandFailed: the API does not answer.
-    """
+    """Raise if the user lacks a right that a drill needs. Nothing is changed."""
     if lacking := missing(kubectl, {**BY_API, **ON_NODES}[drill]):
         level = "nodes" if drill in ON_NODES else "api"
         raise KubedrillError(

@@ -34,12 +34,7 @@ class SelfHealing(Journal):
         self._cluster, self._limit = cluster, limit
 
     def write(self, entry: Entry) -> None:
-        """Write an entry to the disk, then arm its undo on each of its nodes.
-
-        Raises:
-            OSError: the file cannot be written.
-            CommandFailed: a node could not arm the undo.
-        """
+        """Write an entry to the disk, then arm its undo on each of its nodes."""
         super().write(entry)
         for node, script in scripts(entry.undo).items():
             self._cluster.node(node).run(arm(entry.mark, script, self._limit))

@@ -31,9 +31,6 @@ def render(run: Run, samples: Mapping[str, Sequence[Sample]]) -> str:
     """Return the page of a run.
 
     The page has about 5 MB. Nearly all of it is the library that draws the timeline.
-
-    Args:
-        samples: the samples of each probe, by the probe's name; a probe may be missing.
     """
     # A run lists its faults as they ended. The page numbers them as they began.
     run = replace(run, faults=tuple(sorted(run.faults, key=lambda fault: fault.injected)))

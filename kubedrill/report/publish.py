@@ -14,9 +14,6 @@ def share(runs: Path) -> int:
 
     The content security policy of these pages then also allows scripts from their own server. A second call does no
     harm.
-
-    Returns:
-        The number of pages that became smaller.
     """
     text = library()
     held = f"<script>{text}</script>"

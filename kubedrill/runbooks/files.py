@@ -74,11 +74,7 @@ class RunbookFiles:
 
 
 def collect(runbook: Runbook) -> RunbookFiles:
-    """Return the files of a runbook's directory.
-
-    Raises:
-        InvalidSpec: the runbook is missing or holds a secret, or its directory is too large.
-    """
+    """Return the files of a runbook's directory."""
     try:
         file = runbook.file.resolve()
         if not file.is_file():

@@ -65,11 +65,7 @@ class Scenario:
         return replace(self, needs={key: value for key, value in self.needs.items() if key not in self.prefers})
 
     def spec(self, name: str) -> ClusterSpec:
-        """Return the configuration of a new cluster for this drill.
-
-        Raises:
-            InvalidSpec: the drill asks for an impossible cluster.
-        """
+        """Return the configuration of a new cluster for this drill."""
         return load(None, {**self.needs, "name": name})
 
     def misfits(self, spec: ClusterSpec) -> list[str]:
@@ -151,9 +147,6 @@ def scenario(
         endpoint: whether the drill can run behind the set-up of `--endpoint`, as drills of controllers can.
         runbook: whether its function takes the `runbook` of that flag. Such a drill runs only if it is named.
         settings: further keys of a cluster configuration, as in its file (extraArgs, proxyMode).
-
-    Raises:
-        ValueError: `kernel` names an unknown need.
     """
     from kubedrill.faults.needs import declared  # slow to import, and pytest always loads this module
 

@@ -62,11 +62,7 @@ def _words(key: str, value: object) -> list[str]:
 
 
 def drills(folder: Path) -> list[Scenario]:
-    """Return the drills that the files of a directory declare, sorted by name.
-
-    Raises:
-        KubedrillError: a file cannot be imported.
-    """
+    """Return the drills that the files of a directory declare, sorted by name."""
     found = []
     for file in sorted(folder.glob("*.py")):
         try:

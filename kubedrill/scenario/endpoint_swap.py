@@ -45,11 +45,7 @@ def with_fault(drill: Scenario, name: str) -> Scenario:
 
 
 def behind(drill: Scenario, name: str) -> Scenario:
-    """Return the drill with a set-up as its endpoint, and with the nodes that the set-up needs.
-
-    Raises:
-        InvalidSpec: the set-up cannot be read or mapped.
-    """
+    """Return the drill with a set-up as its endpoint, and with the nodes that the set-up needs."""
     setup = directory.read(name)
     needs = layout.arrange(setup).needs
     prefers = tuple(key for key in drill.prefers if key not in needs)

@@ -19,11 +19,7 @@ _SILENT = 1.0
 
 
 def duration(text: str) -> float:
-    """Return the seconds of a duration such as 90s, 10m or 1h30m.
-
-    Raises:
-        InvalidSpec: the text is no duration.
-    """
+    """Return the seconds of a duration such as 90s, 10m or 1h30m."""
     parts = re.findall(r"(\d+(?:\.\d+)?)(ms|[hms])", text)
     if not parts or "".join(map("".join, parts)) != text:
         raise InvalidSpec(f"'{text}' is not a duration", todo=["write 0.5s, 90s, 10m or 1h30m"])

@@ -166,9 +166,6 @@ class Pool:
 
         The restore comes before the check whether the cluster fits a drill, because the cluster may have grown since
         the checkpoint.
-
-        Raises:
-            KubedrillError: the restore failed, or another process is working on the cluster.
         """
         checkpoints.need(platform.provider, self._name, self._checkpoint)  # refuse an unknown name before locking it
         with only_one(self._name):

@@ -58,10 +58,6 @@ def build(drill: Scenario, console: Console) -> None:
     """Build the programs that a drill uses, if they are missing.
 
     A build takes minutes, so it is done before the drill's own time begins.
-
-    Raises:
-        MissingPrerequisite: there is no Go toolchain.
-        BuildFailed: a program could not be built.
     """
     for name in drill.builds:
         loaded.program(name, console.say)

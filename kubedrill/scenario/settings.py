@@ -16,9 +16,6 @@ def parse(pairs: Sequence[str]) -> dict[str, Any]:
 
     Keys may be written like the flags of `invoke up`, and values in any case. The result has their usual form.
     Dots lead to a key below another: 'extraArgs.etcd.election-timeout=5000'.
-
-    Raises:
-        InvalidSpec: a word has no '=', its key is unknown, or the key does not allow its value.
     """
     only_in_files = ("name", "extra_volumes", "patches", "imported")
     fields = [field.alias or name for name, field in ClusterSpec.model_fields.items() if name not in only_in_files]

@@ -50,11 +50,7 @@ def known_home() -> Path | None:
 
 
 def home() -> Path:
-    """Return this user's home directory.
-
-    Raises:
-        KubedrillError: the user has none.
-    """
+    """Return this user's home directory."""
     if (found := known_home()) is None:
         raise KubedrillError(
             "this user has no home directory",

@@ -304,9 +304,6 @@ def start_daemon(argv: Sequence[str], log: Path, *, tied: bool = False) -> Daemo
     Args:
         log: a file to which both output streams are appended.
         tied: give it a standard input that ends with this process.
-
-    Raises:
-        MissingPrerequisite: the program is missing.
     """
     try:
         with log.open("a") as sink:

@@ -78,11 +78,7 @@ def unwritable() -> tuple[str, ...]:
 
 
 def require_writable(*folders: Path) -> None:
-    """Raise if a directory cannot be written. Called before work that would be in vain.
-
-    Raises:
-        MissingPrerequisite: a directory is read-only or full, or belongs to another user.
-    """
+    """Raise if a directory cannot be written. Called before work that would be in vain."""
     if problems := [problem for directory in folders if (problem := problem_with(directory))]:
         raise MissingPrerequisite(
             "kubedrill cannot write to its directories",

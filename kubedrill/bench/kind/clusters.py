@@ -129,11 +129,7 @@ class Kind:
         return Used(sum(self._number(name, MEMORY) for name in names), sum(self._number(name, DISK) for name in nodes))
 
     def down(self) -> None:
-        """Remove the cluster as kind's users do.
-
-        Raises:
-            CommandFailed: kind failed.
-        """
+        """Remove the cluster as kind's users do."""
         self._run("delete", "cluster", within=_DELETE)
 
     def remove(self) -> None:
@@ -219,11 +215,6 @@ def here(platform: Platform, kubernetes: str, console: Console, *, several: bool
     Args:
         kubernetes: as for `build.ensure`.
         several: whether there will be clusters with several control planes.
-
-    Raises:
-        MissingPrerequisite: the program `docker` or a Go toolchain is missing.
-        BuildFailed: a build failed; the evidence is the end of its output.
-        Busy: another process is using kind.
     """
     docker_cli = shutil.which("docker")
     if docker_cli is None:

@@ -77,9 +77,6 @@ def ensure(
     Args:
         planned: the image store of our nodes.
         cargo: its programs and images.
-
-    Raises:
-        BuildFailed: a build failed; the evidence is the end of its output.
     """
     tag = name(planned.volume, suite, compiler)
     if docker.has_image(tag):
@@ -127,11 +124,7 @@ def balancer_name(suite: rootfs.Suite) -> str:
 
 
 def ensure_balancer(docker: Docker, suite: rootfs.Suite, say: Callable[[str], None]) -> str:
-    """Build the image that stands in for Envoy unless it exists, and return its name.
-
-    Raises:
-        BuildFailed: the build failed; the evidence is the end of its output.
-    """
+    """Build the image that stands in for Envoy unless it exists, and return its name."""
     directory, tag = _directory() / "balancer", balancer_name(suite)
     if not docker.has_image(tag):
         say("building the replacement for Envoy")
@@ -158,11 +151,7 @@ def _directory() -> Path:
 
 
 def _module() -> Path:
-    """Return the directory of kind's Go module. Download the module, and verify it by go.sum, if it is missing.
-
-    Raises:
-        BuildFailed: the download failed.
-    """
+    """Return the directory of kind's Go module. Download the module, and verify it by go.sum, if it is missing."""
     argv, env = go_toolchain.go_command()
     fetched = shell.run(
         [*argv, "mod", "download", "-json", MODULE],

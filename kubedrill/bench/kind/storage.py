@@ -33,9 +33,6 @@ class Driver:
 def read(source: str) -> Driver:
     """Return the storage driver that a version of kind has.
 
-    Args:
-        source: the content of SOURCE.
-
     Raises:
         BuildFailed: this version of kind defines its driver in another way.
     """

@@ -62,11 +62,7 @@ def by_object(findings: Sequence[Finding]) -> dict[tuple[str, ...], Object]:
 
 
 def write(file: Path, content: str) -> Path | None:
-    """Write a file that only its owner may read. If it had other content, return where a copy is.
-
-    Raises:
-        KubedrillError: the file cannot be written.
-    """
+    """Write a file that only its owner may read. If it had other content, return its copy."""
     try:
         kept = _keep(file, content)
         with os.fdopen(os.open(file, os.O_WRONLY | os.O_CREAT, 0o600), "w") as sink:

@@ -30,11 +30,6 @@ def bench(console: Console, *, runs: int, only: str, json_file: str, against: Se
 
     Returns:
         The exit status: 1 if something could not be measured. All other figures are still printed and saved.
-
-    Raises:
-        InvalidSpec: more than two files or less than one run is asked for, or the group or the peer does not exist.
-        KubedrillError: a file holds no figures or cannot be written, or a cluster with the name that the benchmark
-            needs already exists.
     """
     if len(against) > 2:
         raise InvalidSpec(
@@ -89,11 +84,7 @@ class Sheet:
         self._to_do, self._file = list(wanted), file
 
     def add(self, group: str, take: Callable[[], Sequence[Figure]]) -> None:
-        """Measure the figures of a group, or record why they are missing.
-
-        Raises:
-            KubedrillError: the file cannot be written.
-        """
+        """Measure the figures of a group, or record why they are missing."""
         try:
             self.figures += take()
         except KubedrillError as error:

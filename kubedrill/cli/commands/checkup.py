@@ -64,10 +64,6 @@ def checkup(
         patch: a file for all safe changes; '' for none.
         prove: NAMESPACE/NAME of the workload for the drill; '' for none.
         delete_data: let the drill evict pods that have local data.
-
-    Raises:
-        InvalidSpec: the flags contradict each other.
-        KubedrillError: the file cannot be written, or the drill would lose data.
     """
     if name and (context or kubeconfig):
         raise InvalidSpec("--name is a cluster of kubedrill's own, --context any other", todo=["use one of them"])

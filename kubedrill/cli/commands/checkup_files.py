@@ -44,10 +44,6 @@ def checkup(
     Args:
         patch: a directory for the kustomize component; '' for none.
         old: the values of `--from`.
-
-    Raises:
-        KubedrillError: a file cannot be read or is no manifest, has nothing to examine, or the
-            directory has other content.
     """
     formats.writer(form)
     if Path(patch).suffix in (".yaml", ".yml", ".json"):

@@ -190,11 +190,7 @@ def logs(console: Console, name: str, out: str | None) -> None:
 
 
 def convert_flags(flags: Mapping[str, Any]) -> dict[str, Any]:
-    """Convert flags to the types of the spec: counts become numbers.
-
-    Raises:
-        InvalidSpec: a count is not a number.
-    """
+    """Convert flags to the types of the spec: counts become numbers."""
     values: dict[str, Any] = {}
     problems = []
     for key, value in flags.items():

@@ -27,11 +27,7 @@ from kubedrill.terminal.program_name import CLUSTER_VARIABLE, DEFAULT_CLUSTER
 
 
 def course(console: Console, name: str | None, language: str, cluster_name: str = DEFAULT_CLUSTER) -> None:
-    """Print the course's first page, a domain, the list of lessons, a lab, or a lesson with its commands for a cluster.
-
-    Raises:
-        InvalidSpec: nothing has that name, or the course is not available in that language.
-    """
+    """Print the course's first page, a domain, the list of lessons, a lab, or a lesson with its commands."""
     spoken, all_lessons = syllabus.language(language), syllabus.lessons()
     labs = {repair.name: repair for repair in catalogue.repairs()}
     known = [*(lesson.name for lesson in all_lessons), *labs, *curriculum.domains(), overview.LESSONS]

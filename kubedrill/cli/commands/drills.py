@@ -128,11 +128,7 @@ def list_drills(console: Console) -> int:
 
 
 def load_drills(directories: Sequence[Path]) -> list[Scenario]:
-    """Return the drills of some directories. A drill of the user replaces kubedrill's own of the same name.
-
-    Raises:
-        KubedrillError: a file cannot be imported; the evidence is the traceback from that file on.
-    """
+    """Return the drills of some directories. A drill of the user replaces kubedrill's own of the same name."""
     drills = []
     for directory in directories:
         try:
@@ -169,10 +165,6 @@ def scenario(
     Returns:
         The exit status: 0, 1 (a drill failed) or 3 (none failed, one is inconclusive). Negative if a signal ended
         pytest.
-
-    Raises:
-        InvalidSpec: a drill or a setting does not exist, or no drill was named.
-        KubedrillError: drills are to begin from a checkpoint, and it does not exist, or no cluster was named.
     """
     cluster_settings.parse(settings)
     directories = discovery.folders()
@@ -272,9 +264,6 @@ def report(console: Console, drill: str, *, index: bool, again: bool) -> None:
     """Print the path of the newest report or of the index, and open the page in a browser.
 
     If `again` is set, judge the newest run again first.
-
-    Raises:
-        NotFound: there is no report, or none of this drill.
     """
     runs = paths.state() / "runs"
     # CI collects the runs of several machines, each in its own directory.
@@ -318,11 +307,7 @@ def publish(console: Console) -> None:
 
 
 def show_trends(console: Console) -> None:
-    """Write the page of trends, print its path and each change beyond the noise, and open the page in a browser.
-
-    Raises:
-        NotFound: nothing is recorded yet, or no record can be read.
-    """
+    """Write the page of trends, print its path and each change beyond the noise, and open the page in a browser."""
     records, skipped_count = history.kept()
     if not records:
         raise _build_no_history_error(skipped_count)

@@ -13,9 +13,6 @@ def for_each(names: Sequence[str], act: Callable[[str], object], what: str, todo
     Args:
         what: the first line of the error.
         todo: returns what to try next for a cluster whose error does not say it.
-
-    Raises:
-        KubedrillError: it failed for some clusters; the evidence says which, and why.
     """
     left: list[str] = []
     hints: dict[str, None] = {}

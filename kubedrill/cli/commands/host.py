@@ -71,11 +71,7 @@ def doctor(
 
 
 def setup(console: Console, provider: str) -> None:
-    """Install and start what this host lacks for a provider.
-
-    Raises:
-        InvalidSpec: the provider does not exist.
-    """
+    """Install and start what this host lacks for a provider."""
     # VMs need Docker too: it builds what nodes are made of.
     setups: dict[str, Callable[[], list[str]]] = {
         CONTAINERS: set_up_containers,
@@ -134,15 +130,7 @@ def list_versions(console: Console) -> None:
 
 
 def pod_image(console: Console, kubernetes: str | None, source: str, target: str) -> None:
-    """Build the image of nodes that are pods, and write it to an archive or push it to a registry.
-
-    Args:
-        target: a file that ends with .tar, or the name of an image.
-
-    Raises:
-        InvalidSpec: the target is neither.
-        CommandFailed: the registry refuses the image.
-    """
+    """Build the image of nodes that are pods, and write it to an archive or push it to a registry."""
     asked = spec.load(None, {"kubernetes": kubernetes})
 
     def write(file: Path) -> None:

@@ -18,12 +18,7 @@ from kubedrill.terminal.console import Console, raw
 
 
 def dashboard(console: Console, name: str, port: str, *, browser: bool) -> None:
-    """Serve the live page of a cluster until Ctrl-C.
-
-    Raises:
-        InvalidSpec: the port is not a number up to 65535.
-        NotFound: the cluster does not exist.
-    """
+    """Serve the live page of a cluster until Ctrl-C."""
     if not port.isdecimal() or int(port) > 65535:
         raise InvalidSpec(f"'{port}' is not a port", todo=["use a number up to 65535; 0 takes any free port"])
     platform = cluster.local_platform(console)
@@ -33,12 +28,7 @@ def dashboard(console: Console, name: str, port: str, *, browser: bool) -> None:
 
 
 def components(console: Console, name: str, node: str | None, component: str, *, as_json: bool, explained: bool) -> int:
-    """Print the components of a cluster; return 1 if one of them is unhealthy, else 0.
-
-    Raises:
-        NotFound: the cluster or the node does not exist.
-        InvalidSpec: the component does not exist.
-    """
+    """Print the components of a cluster; return 1 if one of them is unhealthy, else 0."""
     if component and component not in inspect.NAMES:
         raise InvalidSpec(
             f"there is no component '{component}'{spec.nearest(component, inspect.NAMES)}",

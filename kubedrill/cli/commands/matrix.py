@@ -104,9 +104,6 @@ def run(console: Console, *, shard: str, job: str, plan: str = "", night: str = 
 
     Returns:
         The exit status: 0, 1 (a drill failed) or 3 (none failed, one is inconclusive).
-
-    Raises:
-        InvalidSpec: the file is not a plan, or there is no job to run.
     """
     if plan:
         jobs = _read(Path(plan))
@@ -243,11 +240,7 @@ def _plan(table: Table, drills: Sequence[Scenario]) -> MatrixPlan:
 
 
 def _night(rota: Rota, which: str) -> Night:
-    """Return a night. It has its jobs in VMs also if this host has none: another one runs them.
-
-    Raises:
-        InvalidSpec: `which` is neither a number nor 'all'.
-    """
+    """Return a night. It has its jobs in VMs also if this host has none: another one runs them."""
     if which == _ALL:
         return rota.everything(_measured())
     if not re.fullmatch(r"[0-9]{1,18}", which):
@@ -257,12 +250,7 @@ def _night(rota: Rota, which: str) -> Night:
 
 
 def _chosen(jobs: Sequence[Job], shard: str, job: str) -> Sequence[Job]:
-    """Return the jobs of a shard, or the job of a name; without either, all jobs.
-
-    Raises:
-        InvalidSpec: the shard is not K/N.
-        NotFound: the job does not exist.
-    """
+    """Return the jobs of a shard, or the job of a name; without either, all jobs."""
     if job:
         found = [item for item in jobs if item.name == job]
         if not found:

@@ -44,11 +44,7 @@ def start(console: Console, name: str) -> None:
 
 
 def pause(console: Console, name: str) -> None:
-    """Freeze all nodes of a cluster.
-
-    Raises:
-        KubedrillError: no node is running or paused.
-    """
+    """Freeze all nodes of a cluster."""
     with alone(console, name) as (_, there):
         did = lifecycle.pause(there, console)
         if not did and "paused" not in lifecycle.states(there).values():
@@ -57,11 +53,7 @@ def pause(console: Console, name: str) -> None:
 
 
 def resume(console: Console, name: str) -> None:
-    """Resume a paused cluster, and wait until it is healthy.
-
-    Raises:
-        KubedrillError: a node is stopped, not paused.
-    """
+    """Resume a paused cluster, and wait until it is healthy."""
     with alone(console, name) as (_, there):
         did = lifecycle.whole_after_pause(there, console)
     console.say(f"{name} {'goes on' if did else 'was not paused'}: {_access(there)}")
@@ -75,12 +67,7 @@ def _access(there: Cluster) -> str:
 
 
 def checkpoint(console: Console, checkpoint: str | None, name: str, *, listing: bool, remove: str) -> None:
-    """Create a checkpoint of a cluster, list its checkpoints, or remove one.
-
-    Raises:
-        InvalidSpec: none of the three is asked for, or more than one.
-        NotFound: the checkpoint to remove does not exist.
-    """
+    """Create a checkpoint of a cluster, list its checkpoints, or remove one."""
     if [bool(checkpoint), listing, bool(remove)].count(True) != 1:
         raise InvalidSpec(
             "name a new checkpoint, or use one of --list and --remove",
@@ -125,13 +112,7 @@ def restore(console: Console, checkpoint: str, name: str) -> None:
 
 
 def require_checkpoint(console: Console, checkpoint: str, name: str) -> None:
-    """Raise if drills cannot begin from a checkpoint. Called before the first drill begins.
-
-    Raises:
-        InvalidSpec: no cluster was named.
-        NotFound: the cluster or the checkpoint does not exist.
-        KubedrillError: the nodes are pods, which have no checkpoints.
-    """
+    """Raise if drills cannot begin from a checkpoint. Called before the first drill begins."""
     platform = cluster.local_platform(console)
     platform.provider.check()
     checkpoints.need(platform.provider, name, checkpoint)

@@ -24,11 +24,7 @@ from kubedrill.terminal.terminal_text import printable
 
 
 def rehearse(console: Console, settings: Settings, *, name: str, keep: bool, out: str) -> int:
-    """Rehearse, and return the exit status for the manifests as they are.
-
-    Raises:
-        KubedrillError: the input is not valid, or there is no usable cluster.
-    """
+    """Rehearse, and return the exit status for the manifests as they are."""
     if keep and name:
         what = "--keep is for a new cluster, and the one of --name stays anyway"
         raise InvalidSpec(what, todo=["leave one out"])
@@ -47,11 +43,7 @@ def rehearse(console: Console, settings: Settings, *, name: str, keep: bool, out
 
 
 def preview(console: Console, flags: Mapping[str, Any]) -> None:
-    """Print the plan of a rehearsal, if the flags or a file name an application.
-
-    Raises:
-        KubedrillError: the input is not valid.
-    """
+    """Print the plan of a rehearsal, if the flags or a file name an application."""
     if not (flags["filename"] or flags["chart"] or find_file(flags["config"], flags)):
         return
     settings = load(flags["config"], {key: flags[key] for key in KEYS if key in flags})

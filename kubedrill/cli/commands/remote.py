@@ -27,15 +27,7 @@ STATUS = {"passed": 0, "failed": 1, "inconclusive": 3}
 
 
 def image(console: Console, target: str) -> None:
-    """Write the image of measurements to an archive, or push it to a registry.
-
-    Args:
-        target: a file that ends with .tar, or the name of an image.
-
-    Raises:
-        InvalidSpec: the target is neither.
-        CommandFailed: the registry refuses the image.
-    """
+    """Write the image of measurements to an archive, or push it to a registry."""
 
     def write(file: Path) -> None:
         platform = cluster.local_platform(console)
@@ -60,11 +52,7 @@ def measure(
     pull_secret: str,
     watching: Watching | None = None,
 ) -> int:
-    """Measure a cluster while somebody changes it by other means. Return the exit status.
-
-    Raises:
-        InvalidSpec: both a cluster of kubedrill's and a context were named, or the duration is none.
-    """
+    """Measure a cluster while somebody changes it by other means. Return the exit status."""
     drill = measuring.measurement(measuring.duration(seconds))
     if name and (context or kubeconfig):
         raise InvalidSpec("--name is a cluster of kubedrill's own, --context any other", todo=["use one of them"])

@@ -19,11 +19,7 @@ from kubedrill.terminal.program_name import hinted
 
 
 def examine(console: Console, context: str, kubeconfig: str, *, allow: str, as_json: bool) -> int:
-    """Print what is possible in a cluster that kubedrill did not create; return 0 if nothing is missing.
-
-    Raises:
-        InvalidSpec: `allow` is no level.
-    """
+    """Print what is possible in a cluster that kubedrill did not create; return 0 if nothing is missing."""
     rights.drills(allow)
     login = _login(context, kubeconfig)
     where = shlex.join(["--context", login.context, *(["--kubeconfig", kubeconfig] if kubeconfig else [])])
@@ -55,9 +51,6 @@ def print_rbac(context: str, kubeconfig: str, *, allow: str, user: str, hosting_
     Args:
         hosting_labs: print the rights for labs whose nodes are pods of this cluster instead.
         user: the name by which the API knows the user, or group:NAME; '' for the user of the context.
-
-    Raises:
-        InvalidSpec: `allow` is no level.
     """
     needed, kubectl = {**rights.drills(allow), "optional": rights.OPTIONAL}, None
     if hosting_labs or not user:

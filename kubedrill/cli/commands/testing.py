@@ -37,10 +37,6 @@ def test(
 
     Returns:
         pytest's exit status.
-
-    Raises:
-        MissingPrerequisite: kubedrill does not run from a checkout, or a tool of the tests is missing.
-        InvalidSpec: `turn` is not a number, or cannot be combined with the tests that were asked for.
     """
     if turn is not None and (not turn.isdecimal() or unit or everything or vagrant):
         raise InvalidSpec(
@@ -75,10 +71,6 @@ def in_emulated_host(processor: str, keyword: str, others: Mapping[str, bool]) -
 
     Args:
         others: whether each flag that chooses other tests was given.
-
-    Raises:
-        InvalidSpec: the processor is unknown, or other tests were asked for, too.
-        MissingPrerequisite: kubedrill does not run from a checkout.
     """
     if processor not in _HOSTS:
         raise InvalidSpec(

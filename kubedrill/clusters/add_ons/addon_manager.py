@@ -47,21 +47,12 @@ _TIMEOUT = 60
 
 
 def bring_image(cluster: Cluster, say: Say) -> None:
-    """Load the image of metrics-server into the nodes that lack it. A new cluster lacks it.
-
-    Raises:
-        BuildFailed: the image could not be built.
-        KubedrillError: a node refused the image.
-    """
+    """Load the image of metrics-server into the nodes that lack it. A new cluster lacks it."""
     spare_images.bring(cluster, spare_images.METRICS_SERVER, say)
 
 
 def pause(cluster: Cluster) -> None:
-    """Stop the manager on all control planes, so that others may change its add-ons.
-
-    Raises:
-        TimedOut: a manager did not end.
-    """
+    """Stop the manager on all control planes, so that others may change its add-ons."""
     for node in _control_planes(cluster):
         if has_file(node, manifests.STATIC_POD):
             node.run(["mv", "-f", manifests.STATIC_POD, PAUSED])
@@ -76,11 +67,7 @@ def pause(cluster: Cluster) -> None:
 
 
 def resume(cluster: Cluster, say: Say) -> None:
-    """Start the managers that `pause` stopped, with manifests of the add-ons as they are now.
-
-    Raises:
-        KubedrillError: the API does not respond, or an add-on is missing.
-    """
+    """Start the managers that `pause` stopped, with manifests of the add-ons as they are now."""
     paused = [node for node in _control_planes(cluster) if has_file(node, PAUSED)]
     if not paused:
         return
@@ -97,11 +84,7 @@ def resume(cluster: Cluster, say: Say) -> None:
 
 
 def renew(cluster: Cluster, say: Say) -> None:
-    """Give managers new credentials if theirs have expired, or if the API has a new address.
-
-    Raises:
-        KubedrillError: the API does not respond, or a manager did not end.
-    """
+    """Give managers new credentials if theirs have expired, or if the API has a new address."""
     outdated = [node for node in _managed(cluster) if not _has_valid_credentials(node)]
     if not outdated:
         return
@@ -116,9 +99,6 @@ def spread(cluster: Cluster, say: Say = lambda _: None) -> None:
 
     The manager works on the node whose controller manager holds the lease, and this may be any
     control plane.
-
-    Raises:
-        KubedrillError: a control plane is not running, or the API does not respond.
     """
     managed = _managed(cluster)
     if not managed:
@@ -133,9 +113,6 @@ def survey(cluster: Cluster) -> ObjectsByFile:
     """Return the objects that the manager takes over, by file.
 
     If an object was deleted from the cluster, the result has the copy in the manager's directory.
-
-    Raises:
-        KubedrillError: the API does not respond, or an object is missing in both places.
     """
     objects: dict[str, list[dict[str, Any]]] = {}
     for file, adopted in manifests.ADOPTED.items():

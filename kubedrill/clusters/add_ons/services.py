@@ -11,11 +11,7 @@ PROGRAMS = "/usr/local/lib/kubedrill"
 
 
 def place(node: Node, program: Path) -> str:
-    """Copy a program into a node, unless the node has it, and return the program's path there.
-
-    Args:
-        program: a file on this machine, in a directory that is named after its content.
-    """
+    """Copy a program into a node, unless the node has it, and return the program's path there."""
     path = f"{PROGRAMS}/{program.parent.name}"
     if node.run(["test", "-x", path], check=False, show=False).status != 0:
         node.run(["mkdir", "-p", PROGRAMS], show=False)

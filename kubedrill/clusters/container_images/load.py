@@ -125,10 +125,6 @@ def archive(file: Path, nodes: Sequence[Node]) -> None:
 
     Args:
         nodes: load balancers and nodes of an external etcd are skipped.
-
-    Raises:
-        InvalidSpec: the file is not an image archive, or the image has no name.
-        KubedrillError: a node refused the image.
     """
     with _converted(file) as converted:
         import_into_each(converted, of_role(nodes, *KUBERNETES))

@@ -145,11 +145,6 @@ def serve(node: Node, registry: Registry, say: Callable[[str], None], binary: Pa
 
     Args:
         binary: upstream's binary. None: it is compiled.
-
-    Raises:
-        MissingPrerequisite: there is no Go toolchain to build the registry.
-        BuildFailed: the registry could not be built.
-        KubedrillError: the registry does not answer. A cache does not even start if its upstream cannot be reached.
     """
     built = binary or push.program("registry", say)
     path = services.place(node, built)
@@ -180,11 +175,7 @@ def serve(node: Node, registry: Registry, say: Callable[[str], None], binary: Pa
 
 
 def point(nodes: Sequence[Node], source: str, lab: Registry | None, mirror: Registry | None) -> None:
-    """Make nodes ask registries in the cluster for images first. containerd reads this setting at each pull.
-
-    Raises:
-        InvalidSpec: `source` is not the name of a registry.
-    """
+    """Make nodes ask registries in the cluster for images first. containerd reads this setting at each pull."""
     if not push.is_registry(source):
         raise InvalidSpec(f"'{source}' is not the name of a registry", todo=["write it as in images: docker.io"])
     for node in nodes:
@@ -263,15 +254,7 @@ def mirror(
 
 
 def bring(nodes: Sequence[Node], file: Path, say: Callable[[str], None], proxy: str = "") -> push.Reference:
-    """Push an image to the cluster's registry, and make all nodes look for the image there.
-
-    Args:
-        proxy: URL of the HTTP proxy through which this host reaches the nodes; '' for none.
-
-    Raises:
-        InvalidSpec: the file is not an image archive.
-        KubedrillError: the registry could not be started, or refused the image.
-    """
+    """Push an image to the cluster's registry, and make all nodes look for the image there."""
     image = push.name_of(file)
     registry = lab_registry(nodes, say)
     push.push(file, registry.url, f"{image.host}/{image.path}", image.tag, say, proxy)

@@ -39,11 +39,7 @@ def named(image: str, kubernetes: str, docker: Docker) -> str | None:
 
 @contextlib.contextmanager
 def built(spare: str, kubernetes: str, say: Callable[[str], None]) -> Iterator[Path]:
-    """Build a spare image, and remove its archive at the end of the `with` block.
-
-    Raises:
-        BuildFailed: the program does not compile.
-    """
+    """Build a spare image, and remove its archive at the end of the `with` block."""
     component = METRICS_SERVER if spare == METRICS_SERVER else f"kubernetes-{kubernetes}+{AGNHOST}"
     program = loaded.program(component, say) / spare
     image = oci.Image(full_name(spare, kubernetes), {f"/{spare}": program}, [f"/{spare}"])
@@ -64,12 +60,7 @@ def full_name(spare: str, kubernetes: str) -> str:
 
 
 def bring(cluster: Cluster, spare: str, say: Callable[[str], None]) -> None:
-    """Load a spare image into the nodes that lack it. Nodes from official packages pull it themselves.
-
-    Raises:
-        BuildFailed: the program does not compile.
-        KubedrillError: a node refused the image.
-    """
+    """Load a spare image into the nodes that lack it. Nodes from official packages pull it themselves."""
     if cluster.pulls and not loaded.programs_of(spare):
         return
     image = full_name(spare, cluster.spec.kubernetes)

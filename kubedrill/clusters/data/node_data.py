@@ -69,9 +69,6 @@ class Survey:
 
         Args:
             missing: names of nodes that no longer exist.
-
-        Raises:
-            KubedrillError: no API responds.
         """
         get = [
             "kubectl",

@@ -87,9 +87,6 @@ def renew(cluster: Cluster, console: Steps) -> bool:
 
     Returns:
         Whether any certificate had expired.
-
-    Raises:
-        KubedrillError: a CA has expired, or a certificate could not be renewed.
     """
     found = expired(cluster.nodes)
     if not found:

@@ -113,11 +113,7 @@ def texts_of(tree: bytes) -> dict[str, str]:
 
 
 def text_of(tree: bytes) -> str:
-    """Return the text of a tar's only file.
-
-    Raises:
-        NotFound: the tar has no file.
-    """
+    """Return the text of a tar's only file."""
     for text in texts_of(tree).values():
         return text
     raise NotFound("the archive contains no file")

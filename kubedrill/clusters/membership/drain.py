@@ -29,9 +29,6 @@ def require_new_pods(leader: Node, api: Kube, retry_command: str) -> None:
 
     Args:
         retry_command: the command that the error tells the user to run after the fix.
-
-    Raises:
-        KubedrillError: the API server's reason.
     """
     image = "registry.k8s.io/pause"  # the name alone matters: no pod is created
     command = ["kubectl", "run", "kubedrill-asks", f"--image={image}", "--namespace=kube-system", "--dry-run=server"]
@@ -49,10 +46,6 @@ def require_drainable(leader: Node, name: str, flags: Sequence[str], retry_comma
     Args:
         flags: further flags of `kubectl drain`, which choose the pods to evict.
         retry_command: the command that the error tells the user to run after the fix.
-
-    Raises:
-        KubedrillError: a disruption budget never allows an eviction, or the node has pods that no controller would
-            create again.
     """
     try:
         blocked_pods = _find_blocked_pods(leader, name, flags, hopeless=True)
@@ -121,9 +114,6 @@ def select_blocked_pods(
 
     Args:
         hopeless: count only budgets that never allow an eviction, not those that only block one now.
-
-    Returns:
-        {namespace/pod: budgets}. A pod that two budgets select cannot be evicted at all.
     """
     blocked_pods = {}
     for pod in pods:

@@ -52,9 +52,6 @@ def move(
     Args:
         old_address: the address until now, which must serve during the move.
         flannel: False if the user installs the network plugin, which is left alone.
-
-    Raises:
-        TimedOut: the API does not answer at the new address with a certificate that names it.
     """
     leader, slow = control_planes[0], control_plane_flags.slowness_of(control_planes[0])
     is_balancer = new_address not in [node.address for node in control_planes]
@@ -148,11 +145,7 @@ def finish_move_back(leader: Node, console: Steps, *, flannel: bool = True) -> N
 
 
 def with_endpoint(configuration: str, address: str) -> str:
-    """Return a ClusterConfiguration with another endpoint, whose address is also added to the certificate's names.
-
-    Args:
-        address: the new endpoint, without the port.
-    """
+    """Return a ClusterConfiguration with another endpoint, whose address is also added to the certificate's names."""
     cluster = yaml.safe_load(configuration)
     server = cluster.setdefault("apiServer", None) or {}
     cluster["controlPlaneEndpoint"] = f"{address}:{API_PORT}"

@@ -115,11 +115,7 @@ def remove(
 
 
 def _remove_from_spec(spec: ClusterSpec, key: str) -> ClusterSpec:
-    """Return the spec without a node and without that node's own settings.
-
-    Raises:
-        InvalidSpec: the node is not the last of its role, or the cluster cannot do without it.
-    """
+    """Return the spec without a node and without that node's own settings."""
     role, _, number = key.rpartition("-")
     count = getattr(spec, _COUNTS[role]) if role in _COUNTS else 0
     if role == "control-plane" and count == 1:
@@ -149,11 +145,7 @@ def _remove_from_spec(spec: ClusterSpec, key: str) -> ClusterSpec:
 
 
 def _add_to_spec(spec: ClusterSpec, role: str) -> ClusterSpec:
-    """Return the spec with one more node of a role.
-
-    Raises:
-        InvalidSpec: the cluster has the most nodes of that role, or its settings leave no room for another one.
-    """
+    """Return the spec with one more node of a role."""
     count = getattr(spec, _COUNTS[role])
     if count >= (MAX_WORKERS if role == "worker" else MAX_CONTROL_PLANES):
         raise InvalidSpec(
@@ -174,8 +166,5 @@ def _validate(spec: ClusterSpec) -> ClusterSpec:
     """Return a changed spec as later commands will read it from the cluster's metadata.
 
     This check comes before the spec is stored, because no command works on a cluster whose spec is refused.
-
-    Raises:
-        InvalidSpec: the changed spec is not valid.
     """
     return ClusterSpec.from_json(spec.to_json())

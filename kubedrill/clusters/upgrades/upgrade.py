@@ -66,9 +66,6 @@ def target_version(there: str, to: str) -> str:
 
     Returns:
         '1.37', or '1.34.3' (see versions.parse_wanted). Its minor version may be that which the cluster has already.
-
-    Raises:
-        InvalidSpec: the requested version is older, more than one minor version newer, or no version.
     """
     try:
         wanted = versions.parse_wanted(to)
@@ -223,12 +220,7 @@ class _Steps:
         self._etcd.need_healthy()
 
     def need_drainable(self, version: str) -> None:
-        """Raise if a node that needs the new version cannot be drained. Called before anything is changed.
-
-        Raises:
-            KubedrillError: a disruption budget never allows an eviction, the API refuses new pods, or a node has pods
-                that no controller would create again.
-        """
+        """Raise if a node that needs the new version cannot be drained. Called before anything is changed."""
         if self._cluster.upgrading:  # an interrupted run may have left it, and a pod with two cannot be evicted
             drain.unprotect_dns(self._first, BUDGET)
         drain.require_new_pods(self._first, self._api, self.command)

@@ -32,9 +32,6 @@ def translated(file: ConfigFile, say: Callable[[str], None]) -> ConfigFile:
 
     Args:
         say: gets a line for each setting that has no counterpart.
-
-    Raises:
-        InvalidSpec: the file is for a tool that is not supported, or has values of the wrong kind.
     """
     tool = _tool(file)
     if not tool:
@@ -50,11 +47,7 @@ def translated(file: ConfigFile, say: Callable[[str], None]) -> ConfigFile:
 
 
 def _tool(file: ConfigFile) -> str:
-    """Return the name of the tool that the file is for; '' for kubedrill.
-
-    Raises:
-        InvalidSpec: the tool is not supported.
-    """
+    """Return the name of the tool that the file is for; '' for kubedrill."""
     if file.is_kubeadms:
         return "kubeadm"
     content = file.content

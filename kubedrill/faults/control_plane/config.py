@@ -189,9 +189,6 @@ def as_written(node: str, component: str) -> RunsAsWritten:
 def require_no_edits(node: NodeHandle, component: str, config: str) -> None:
     """Raise if kubeadm would drop a setting when it writes a component's manifest again. Nothing is changed.
 
-    Args:
-        config: as for `Reconfigure`, with the ClusterConfiguration that the cluster has now.
-
     Raises:
         SettingsClash: the manifest has a flag, a volume or a variable that this configuration does not give it.
     """

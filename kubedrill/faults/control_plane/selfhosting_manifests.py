@@ -97,9 +97,6 @@ def node_label(component: str) -> str:
 def daemon_set(manifest: str) -> dict[str, Any]:
     """Build a DaemonSet from a static pod's manifest, for the control planes that have the component's node label.
 
-    Args:
-        manifest: YAML of kube-apiserver, kube-controller-manager or kube-scheduler, with the flag that shares its port.
-
     Raises:
         ValueError: the manifest lacks that flag, so a second process could not start.
     """

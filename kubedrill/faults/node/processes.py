@@ -64,11 +64,7 @@ class KillProcess(OnNode):
 
 @dataclass(frozen=True)
 class FreezeProcess(OnNode):
-    """A process that stands still (SIGSTOP), with all others of the same name. The undo lets them go on.
-
-    Args:
-        program: as for `KillProcess`.
-    """
+    """A process that stands still (SIGSTOP), with all others of the same name. The undo lets them go on."""
 
     name = Text("freeze {self.program}")
     sentence = Text("freeze the process {self.program} on {self.node}")

@@ -56,11 +56,7 @@ class Entry:
 
     @classmethod
     def from_json(cls, text: str) -> Entry:
-        """Read an entry from the text of its file.
-
-        Raises:
-            ValueError: the text is no journal entry.
-        """
+        """Read an entry from the text of its file."""
         data: Any = json.loads(text)
         try:
             owner = Owner(int(data["owner"]["pid"]), int(data["owner"]["started"]), str(data["owner"]["boot"]))
@@ -105,11 +101,7 @@ class Journal:
         return Entry(number, mark, fault, means, undo, healed, self.owner, time.time(), whole)
 
     def write(self, entry: Entry) -> None:
-        """Write an entry so that it survives a power cut right after this call.
-
-        Raises:
-            OSError: the file cannot be written.
-        """
+        """Write an entry so that it survives a power cut right after this call."""
         self.folder.mkdir(parents=True, exist_ok=True)
         unfinished = self.folder / f".{entry.id}-{secrets.token_hex(4)}"
         try:
@@ -140,11 +132,7 @@ class Journal:
         return [path.stem for path in self._files()]
 
     def drop(self, entry_id: str) -> None:
-        """Remove an entry, readable or not, without undoing its fault.
-
-        Raises:
-            OSError: the file cannot be removed.
-        """
+        """Remove an entry, readable or not, without undoing its fault."""
         for path in self._files():
             if path.stem == entry_id:
                 path.unlink()

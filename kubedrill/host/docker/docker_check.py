@@ -142,9 +142,6 @@ def require_usable(info: Mapping[str, Any], gateways: Iterable[str], found: Dock
 
     Args:
         found: the result of `locate`, if it is known.
-
-    Raises:
-        MissingPrerequisite: Docker cannot run nodes, or no port that it publishes can be reached.
     """
     if why := unsuitable(info):
         raise MissingPrerequisite("this Docker daemon cannot run nodes", evidence=[why], todo=SETTINGS)

@@ -199,9 +199,6 @@ def take_over(path: Path, request: str, body: str, timeout: float) -> socket.soc
     """Send a POST request that turns the connection into a stream in both directions. None if Docker refuses.
 
     https://docs.docker.com/reference/api/engine/version/v1.41/#tag/Exec/operation/ExecStart
-
-    Args:
-        timeout: seconds to wait for the answer.
     """
     client = socket.socket(socket.AF_UNIX)
     try:

@@ -42,9 +42,6 @@ def ensure_docker(
 ) -> str:
     """Start Docker if it does not answer, and wait until it does. Return what was done.
 
-    Args:
-        within: seconds to wait until Docker answers.
-
     Raises:
         DaemonUnavailable: Docker does not answer in time, it ended, or DOCKER_HOST names a remote Docker daemon, which
             kubedrill cannot start.
@@ -93,13 +90,6 @@ def stop_docker(*, within: float = SECONDS, pid_file: Path | None = None, system
     """Stop a dockerd that `ensure_docker` started, and with it all containers.
 
     dockerd remembers which containers were running.
-
-    Args:
-        within: seconds to wait until dockerd has ended.
-
-    Raises:
-        MissingPrerequisite: kubedrill may not stop Docker: systemd started it, it is remote, or it is not running.
-        TimedOut: dockerd did not end in time.
     """
     pid = find_own_docker(pid_file=pid_file, systemd=systemd)
     os.kill(pid, signal.SIGTERM)
@@ -133,9 +123,6 @@ def find_own_docker(*, pid_file: Path | None = None, systemd: bool | None = None
 
 def clear_pid_files(files: dict[Path, str], *, proc: Path = facts.PROC) -> tuple[list[str], bool]:
     """Remove pid files whose process is gone or is another program.
-
-    Args:
-        files: pid files, each with the name of its program.
 
     Returns:
         The removed files, and whether a dockerd that one of the files names is running.

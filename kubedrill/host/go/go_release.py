@@ -27,12 +27,7 @@ _INDEX, _PACKAGE = 120, 1800
 
 
 def ensure(say: Callable[[str], None]) -> Path:
-    """Return the path of a go command. Fetch its toolchain if the cache lacks it.
-
-    Raises:
-        MissingPrerequisite: there is no toolchain for this host.
-        BuildFailed: the toolchain could not be fetched.
-    """
+    """Return the path of a go command. Fetch its toolchain if the cache lacks it."""
     if (name := _platform()) is None:
         todo = ["install Go 1.21 or newer: https://go.dev/doc/install"]
         raise MissingPrerequisite("there is no Go toolchain for your machine", todo=todo)

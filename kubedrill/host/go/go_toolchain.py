@@ -140,10 +140,6 @@ def command_for(choice: Choice, required: Version) -> tuple[list[str], dict[str,
     builds. An older toolchain is told which release to fetch, and needs GOPROXY and GOSUMDB for it. A toolchain before
     Go 1.21 does not understand that setting: this function lets it fetch the release as an ordinary module, unless the
     release is in Go's cache.
-
-    Raises:
-        MissingPrerequisite: no installed toolchain is usable.
-        CommandFailed: the required release could not be fetched.
     """
     if choice.kind == "enough" and choice.found:
         return [choice.found.path], {"GOTOOLCHAIN": _LOCAL}
@@ -159,12 +155,6 @@ def fetched(path: str, release: str) -> str:
     """Fetch another Go release with a toolchain that is older than Go 1.21, and return the path of its go command.
 
     The release goes to Go's module cache, where a newer go command would put it too.
-
-    Args:
-        release: the release to fetch, such as 'go1.26.6'.
-
-    Raises:
-        CommandFailed: the release could not be fetched.
     """
     here = f"{platform.system().lower()}-{facts.architecture()}"
     argv = [path, "mod", "download", "-json", f"golang.org/toolchain@v0.0.1-{release}.{here}"]
@@ -195,11 +185,6 @@ def go_command(say: Callable[[str], None] = lambda _: None) -> tuple[list[str], 
     """Return the go command that builds components: the beginning of its argv, and the environment variables for it.
 
     A host without a usable Go toolchain gets one in kubedrill's cache.
-
-    Raises:
-        MissingPrerequisite: there is no such release for this host.
-        BuildFailed: the Go toolchain could not be fetched.
-        CommandFailed: the installed toolchain could not fetch the required release.
     """
     required = required_version()
     choice = choose(required, installed(), {}, may_install=False)
@@ -212,13 +197,7 @@ def go_command(say: Callable[[str], None] = lambda _: None) -> tuple[list[str], 
 
 
 def compiler() -> str:
-    """Return the `go version` of `go_command`, such as 'go version go1.26.8 linux/amd64'.
-
-    Raises:
-        MissingPrerequisite: there is no Go toolchain for this host.
-        BuildFailed: the required release could not be fetched.
-        CommandFailed: `go version` failed.
-    """
+    """Return the `go version` of `go_command`, such as 'go version go1.26.8 linux/amd64'."""
     argv, env = go_command()
     return answer(argv[0], env["GOTOOLCHAIN"])
 
@@ -238,15 +217,7 @@ def _ask(path: str) -> Version | None:
 
 
 def answer(path: str, toolchain: str = _LOCAL) -> str:
-    """Return the output of `go version`, such as 'go version go1.26.8 linux/amd64'. Cached until the file changes.
-
-    Args:
-        toolchain: the value of GOTOOLCHAIN.
-
-    Raises:
-        CommandFailed: `go version` failed.
-        MissingPrerequisite: the go command is missing.
-    """
+    """Return the output of `go version`, such as 'go version go1.26.8 linux/amd64'. Cached until the file changes."""
     try:
         there = Path(path).stat()
     except OSError as error:

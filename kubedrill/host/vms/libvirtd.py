@@ -57,12 +57,7 @@ def ensure(
     root: bool | None = None,
     conf: Path = QEMU_CONF,
 ) -> str:
-    """Start libvirt if it does not answer, and create its storage pool if that is missing. Return what was done.
-
-    Raises:
-        DaemonUnavailable: libvirt does not answer in time, or libvirtd ended.
-        MissingPrerequisite: libvirt does not answer, and this process is not root and cannot start it.
-    """
+    """Start libvirt if it does not answer, and create its storage pool if that is missing. Return what was done."""
     said = "libvirt responds"
     if not answers(run):
         systemd = facts.systemd_runs() if systemd is None else systemd

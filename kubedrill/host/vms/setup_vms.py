@@ -80,14 +80,7 @@ def setup(
     root: bool | None = None,
     has_apt: bool | None = None,
 ) -> list[str]:
-    """Install and start what VMs need. Return a line for each thing that was done or was right already.
-
-    Raises:
-        MissingPrerequisite: the distribution lacks a package (see `unavailable`), or this process may not install what
-            is missing (it is not root, or there is no apt).
-        DaemonUnavailable: libvirt does not start.
-        CommandFailed: apt failed.
-    """
+    """Install and start what VMs need. Return a line for each thing that was done or was right already."""
     uses_virtualbox = _driver_to_set_up() == VIRTUALBOX
     wanted = missing()
     lines = ["packages for VMs: nothing is missing"]

@@ -46,12 +46,7 @@ def choose(driver: str) -> str:
 
 
 def require(driver: str) -> None:
-    """Raise if the hypervisor of a chosen driver is not available.
-
-    Raises:
-        MissingPrerequisite: VirtualBox is not installed.
-        DaemonUnavailable: libvirt does not respond.
-    """
+    """Raise if the hypervisor of a chosen driver is not available."""
     if driver == VIRTUALBOX:
         if not has_virtualbox():
             raise MissingPrerequisite(

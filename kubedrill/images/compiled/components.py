@@ -102,12 +102,7 @@ def key(component: GoComponent, go_version: str) -> str:
 
 
 def go_version() -> str:
-    """Return the `go version` of the toolchain that builds for nodes, such as 'go version go1.26.8 linux/amd64'.
-
-    Raises:
-        MissingPrerequisite: no Go toolchain is usable.
-        CommandFailed: `go version` failed.
-    """
+    """Return the `go version` of the toolchain that builds for nodes, such as 'go version go1.26.8 linux/amd64'."""
     return f"{go_version_here().rpartition(' ')[0]} linux/{processor.of_nodes()}"
 
 
@@ -126,9 +121,6 @@ def build(name: str, compiler: str, say: Say) -> Path:
 
     Args:
         compiler: the result of `go_version`, whose end names the platform that the programs are for.
-
-    Raises:
-        BuildFailed: the build failed. The evidence is the end of Go's output.
     """
     if kubernetes := _kubernetes(name):
         kubernetes_modules.ensure(kubernetes)

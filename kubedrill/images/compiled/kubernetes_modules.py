@@ -40,22 +40,14 @@ def releases() -> tuple[str, ...]:
 
 
 def folder(kubernetes: str) -> Path:
-    """Return the directory with the go.mod of a Kubernetes version. It may not exist yet: see `ensure`.
-
-    Args:
-        kubernetes: '1.37', or an exact version such as '1.35.4'.
-    """
+    """Return the directory with the go.mod of a Kubernetes version. It may not exist yet: see `ensure`."""
     if kubernetes in versions.kubernetes_minors():
         return versions.components_dir() / f"{versions.PREFIX}{kubernetes}"
     return paths.cache() / "modules" / f"{versions.PREFIX}{kubernetes}-{key(kubernetes)}"
 
 
 def ensure(kubernetes: str) -> Path:
-    """Return the directory with the go.mod of a Kubernetes version. Write it if it is missing.
-
-    Raises:
-        BuildFailed: Go cannot find the version, or one of its modules.
-    """
+    """Return the directory with the go.mod of a Kubernetes version. Write it if it is missing."""
     try:
         return cache.ensure(folder(kubernetes), lambda target: _write(target, f"v{kubernetes}"))
     except CommandFailed as error:

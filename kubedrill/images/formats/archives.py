@@ -80,10 +80,6 @@ def convert_with_digests(
 
     Returns:
         The full names, each with the digests by which a pod may name that image.
-
-    Raises:
-        InvalidSpec: the source is no image archive, or has no image for the platform, or an image has no name.
-        KubedrillError: the disk is full.
     """
     wanted = _full_name(name) if name else ""
     try:

@@ -42,11 +42,7 @@ class Image:
 
 
 def archive(image: Image, machine: str, target: Path) -> None:
-    """Write an image as an OCI archive.
-
-    Args:
-        machine: the architecture as `uname -m` prints it.
-    """
+    """Write an image as an OCI archive."""
     layers = [_layer(image.files)]
     if image.base is not None:
         layers.insert(0, [image.base])

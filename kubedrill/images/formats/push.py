@@ -42,11 +42,7 @@ class Reference:
 
     @classmethod
     def of(cls, name: str) -> Reference:
-        """Return the full name for a short one: 'nginx' gives docker.io/library/nginx:latest.
-
-        Raises:
-            InvalidSpec: the text is no name of an image.
-        """
+        """Return the full name for a short one: 'nginx' gives docker.io/library/nginx:latest."""
         first, _, rest = name.partition("/")
         is_host = bool(rest) and ("." in first or ":" in first or first == "localhost")
         host, path = (first, rest) if is_host else ("docker.io", name)
@@ -65,11 +61,7 @@ def is_registry(name: str) -> bool:
 
 
 def name_of(archive: Path) -> Reference:
-    """Return the name of the image in an archive.
-
-    Raises:
-        InvalidSpec: the file is no such archive, or does not contain exactly one name of an image.
-    """
+    """Return the name of the image in an archive."""
     try:
         with tarfile.open(archive) as tar:
             listed = _read(tar, "manifest.json")
@@ -102,10 +94,6 @@ def push(archive: Path, url: str, path: str, tag: str, say: Callable[[str], None
         url: the registry, as http://ADDRESS:PORT, or https:// for one whose certificate must be right.
         path: the image's path in the registry, without the tag.
         proxy: URL of the HTTP proxy on the way; '' for the one that this host uses.
-
-    Raises:
-        CommandFailed: the registry does not answer or refuses the image.
-        BuildFailed: crane could not be built.
     """
     with _as_crane_reads(archive) as source:
         scheme, _, host = url.partition("://")
@@ -120,10 +108,6 @@ def deliver(target: str, write: Callable[[Path], None], say: Callable[[str], Non
     Args:
         target: a file that ends with .tar, or the name that the image gets in a registry.
         write: writes the image's archive to a file. Called only if the target is valid.
-
-    Raises:
-        InvalidSpec: the target is neither.
-        CommandFailed: the registry refuses the image.
     """
     if target.endswith(".tar"):
         with new_file.written(Path(target), overwrite=True) as file:
@@ -138,22 +122,12 @@ def deliver(target: str, write: Callable[[Path], None], say: Callable[[str], Non
 
 
 def catalog(url: str, say: Callable[[str], None], proxy: str = "") -> list[str]:
-    """Return the paths of all images in a registry. `proxy` as for `push`.
-
-    Raises:
-        CommandFailed: the registry does not answer.
-        BuildFailed: crane could not be built.
-    """
+    """Return the paths of all images in a registry. `proxy` as for `push`."""
     return sorted(_crane(say, "catalog", url.removeprefix("http://"), "--insecure", proxy=proxy).split())
 
 
 def program(name: str, say: Callable[[str], None]) -> Path:
-    """Return the path of the program 'registry' or 'crane'. Build the program if it is missing.
-
-    Raises:
-        MissingPrerequisite: no Go toolchain is usable.
-        BuildFailed: the program could not be built.
-    """
+    """Return the path of the program 'registry' or 'crane'. Build the program if it is missing."""
     return loaded.program(COMPONENT, say, here=name == CRANE) / name
 
 

@@ -29,20 +29,12 @@ data = {{data}}
 
 
 def print_objects(programs: Path) -> str:
-    """Return requests for all objects of a Kubernetes version, as a configuration for curl.
-
-    Raises:
-        CommandFailed: the program that lists the objects failed.
-    """
+    """Return requests for all objects of a Kubernetes version, as a configuration for curl."""
     return requests(workshop.output(programs / PROGRAM))
 
 
 def requests(lines: str) -> str:
-    """Return a configuration for curl that creates objects.
-
-    Args:
-        lines: one JSON object a line: {"path": the URL path to create the object at, "object": the object}.
-    """
+    """Return a configuration for curl that creates objects."""
     found = [json.loads(line) for line in lines.splitlines()]
     # Encode as JSON twice, because curl reads a quoted string. curl's escapes are the same as those that occur in JSON
     # without line breaks.

@@ -68,9 +68,6 @@ def require_drivers(
         list_initramfs: returns the files in the initramfs that has this path inside the box.
         early: the modules that must be in the kernel or in the initramfs.
         later: the modules that may also be on the disk.
-
-    Raises:
-        BuildFailed: a module is missing, or the initramfs has no /init.
     """
     directory = root / "lib/modules" / kernel.version
     built_in = _module_names(_lines(directory / "modules.builtin"))

@@ -31,10 +31,6 @@ def built(say: Callable[[str], None]) -> Iterator[Path]:
 
     Returns:
         The archive, for `load.archive`.
-
-    Raises:
-        MissingPrerequisite: no Go toolchain is usable.
-        BuildFailed: a program does not compile.
     """
     directory = loaded.program(COMPONENT, say)
     image = oci.Image(image_name(), {f"/{name}": directory / name for name in ("controller", "speaker")})

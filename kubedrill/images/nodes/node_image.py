@@ -67,9 +67,6 @@ def assemble(
         programs: directories with the programs for /usr/local/bin: containerd, its shim, ctr, crictl. runc goes to
             /usr/local/sbin.
         plugins: the directory with the plugins for /opt/cni/bin.
-
-    Raises:
-        BuildFailed: the build failed. The evidence is the end of its output.
     """
     say("building the node image")
     docker.build_image(_context(programs, plugins), tag, {"ROOTFS": base})

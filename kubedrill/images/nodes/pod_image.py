@@ -44,11 +44,7 @@ def names(suite: rootfs.Suite, compiler: str) -> list[str]:
 
 
 def ensure(docker: Docker, built: Built, compiler: str, say: Callable[[str], None]) -> str:
-    """Return the name of the image. Build the image if it is missing.
-
-    Raises:
-        BuildFailed: the build failed.
-    """
+    """Return the name of the image. Build the image if it is missing."""
     tag = name(built.node_image, built.store.volume, compiler)
     if docker.has_image(tag):
         return tag

@@ -238,9 +238,6 @@ def build(suite: Suite, say: Callable[[str], None], *, extra: Sequence[str] = ()
     Args:
         extra: packages in addition to the list.
         hooks: further arguments for mmdebstrap.
-
-    Raises:
-        BaseFailed: the build failed. The evidence is the end of its output.
     """
     wanted = [*packages(recipe().read_text()), *extra]
     origin = f"the image {suite.image}" if suite.image else f"{suite.distribution} {suite.codename} by mmdebstrap"
@@ -287,11 +284,7 @@ def bootstrap(
     hooks: Sequence[str],
     say: Callable[[str], None] = lambda _: None,
 ) -> None:
-    """Write a tar with a small system of the distribution and the wanted packages.
-
-    Raises:
-        BaseFailed: mmdebstrap is missing, or failed. The evidence is the end of its output.
-    """
+    """Write a tar with a small system of the distribution and the wanted packages."""
     if suite.image:
         suite = of_mmdebstrap()
     if not workshop.has_mmdebstrap():

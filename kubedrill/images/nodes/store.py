@@ -191,9 +191,6 @@ def fill(
         node_image: an image with containerd, which unpacks the images.
         pull: names of further images, which are pulled from their registries.
         objects: the result of bootstrap_objects.print_objects for this version. Empty if unknown.
-
-    Raises:
-        BuildFailed: an image could not be pulled or unpacked. The evidence is the end of the output.
     """
     say(f"filling the image store of Kubernetes {store.kubernetes}")
     started = time.monotonic()
@@ -296,11 +293,7 @@ def _record(volume: str) -> Path:
 
 
 def sandbox_among(images: Sequence[str]) -> str:
-    """Return the sandbox image among those that kubeadm lists.
-
-    Raises:
-        BuildFailed: the list has none.
-    """
+    """Return the sandbox image among those that kubeadm lists."""
     for image in images:
         if "/pause:" in image:
             return image
@@ -352,9 +345,6 @@ def collect(docker: Docker, image: str, wanted: Sequence[str]) -> bytes:
 
     Args:
         wanted: names of programs, and patterns of directories.
-
-    Raises:
-        BuildFailed: a program could not be collected. The evidence is the end of the output.
     """
     script = (paths.repository() / "images" / "collect.sh").read_bytes()
     result, fetched = docker.run_once(

@@ -44,11 +44,6 @@ def ensure(
 
     Args:
         refresh: lets libvirt see new files in its pool.
-
-    Raises:
-        MissingPrerequisite: this user is not root, and cannot read volumes.
-        KubedrillError: the volume is not on this host.
-        CommandFailed: mke2fs failed.
     """
     target = _of_virtualbox(store) if virtualbox else path(store)
     with FileLock(paths.cache() / f"{target.name}.lock"):

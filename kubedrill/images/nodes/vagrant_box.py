@@ -75,11 +75,7 @@ class Box:
 
 
 def packages(suite: rootfs.Suite, machine: str) -> tuple[str, ...]:
-    """Return the packages that a VM needs in addition to those of a container.
-
-    Raises:
-        MissingPrerequisite: boxes cannot be built for this architecture.
-    """
+    """Return the packages that a VM needs in addition to those of a container."""
     architecture = _ARCHITECTURES.get(machine)
     if architecture is None:
         raise MissingPrerequisite(
@@ -125,12 +121,7 @@ def find(suite: rootfs.Suite, compiler: str, machine: str | None = None, kind: K
 
 
 def ensure(suite: rootfs.Suite, compiler: str, say: Say, kind: Kind = "libvirt") -> Box:
-    """Return the box. Build the box if it is missing.
-
-    Raises:
-        MissingPrerequisite: this user is not root, or this host lacks a program or has the wrong architecture.
-        BuildFailed: a build failed. The evidence is the end of its output.
-    """
+    """Return the box. Build the box if it is missing."""
     machine = platform.machine()
     suite = _for_vms(suite, machine)
     name = f"kubedrill-{key(suite, compiler, machine, kind)}"

@@ -68,11 +68,7 @@ def pin(part: str, version: str) -> pinned.Pin:
 
 
 def binaries(part: str, version: str, say: Callable[[str], None]) -> Path:
-    """Return the directory with the binaries of Kubernetes, runc or a tool. Fetch them if the cache lacks them.
-
-    Raises:
-        BuildFailed: the channel lacks the version or does not respond, or a package has another checksum.
-    """
+    """Return the directory with the binaries of Kubernetes, runc or a tool. Fetch them if the cache lacks them."""
     what = f"{'Kubernetes' if part == parts.KUBERNETES else part} {version}"
 
     def fetch(target: Path) -> None:

@@ -49,11 +49,7 @@ def key(part: str = "") -> str:
 
 
 def binaries(part: str, say: Callable[[str], None]) -> Path:
-    """Return the directory with the binaries of a part. Fetch its packages if the cache lacks them.
-
-    Raises:
-        BuildFailed: the archive lacks a package, does not respond, or sends one with another checksum.
-    """
+    """Return the directory with the binaries of a part. Fetch its packages if the cache lacks them."""
     pin = pinned.of(parts.DEBIAN)[part]
     what = f"{part} {pin.version}"
     target = paths.cache() / "packages" / f"debian-{part}-{pin.version}-{key(part)}"

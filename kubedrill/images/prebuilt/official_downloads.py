@@ -37,11 +37,7 @@ _URL = re.compile(r"https?://[A-Za-z0-9.-]+(:[0-9]+)?(/[A-Za-z0-9._~-]+)*")
 
 
 def mirror() -> str:
-    """Return the URL of the mirror, which has a directory for each official site. Empty if no mirror is set.
-
-    Raises:
-        InvalidSpec: KUBEDRILL_MIRROR is not a URL.
-    """
+    """Return the URL of the mirror, which has a directory for each official site. Empty if no mirror is set."""
     url = os.environ.get(MIRROR, "").rstrip("/")
     if url and not _URL.fullmatch(url):
         raise InvalidSpec(f"{MIRROR} is not the URL of a mirror", todo=["set it like https://mirror.example/sites"])
@@ -63,9 +59,6 @@ def binaries(docker: Docker, base: str, part: NodePart, say: Callable[[str], Non
     """Return the directory with the binaries of a part. Fetch them in a container of `base` if the cache lacks them.
 
     Beside the directory of Kubernetes lies the file `images`, with the names of the images that its kubeadm uses.
-
-    Raises:
-        BuildFailed: a file is not available, or differs from its published checksum.
     """
     what = f"{part.name} {part.version}"
 
@@ -96,11 +89,7 @@ def binaries(docker: Docker, base: str, part: NodePart, say: Callable[[str], Non
 
 
 def pinned_text(name: str) -> str:
-    """Return the text of a file that images/pinned.toml pins at an official site.
-
-    Raises:
-        BuildFailed: the site does not respond, or sends another file.
-    """
+    """Return the text of a file that images/pinned.toml pins at an official site."""
     ((path, sha256),) = pinned.of(parts.OFFICIAL)[name].files.items()
     url = f"{mirror() or 'https:/'}/{path}"
     try:

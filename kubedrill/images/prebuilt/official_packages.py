@@ -40,14 +40,7 @@ def _answers(site: str) -> bool:
 
 
 def newest_patch(minor: str) -> str | None:
-    """Return the newest release of a Kubernetes minor version: '1.34' gives 'v1.34.9'.
-
-    Returns:
-        The version. None if dl.k8s.io does not respond, or has no such minor version.
-
-    Raises:
-        InvalidSpec: KUBEDRILL_MIRROR is not a URL.
-    """
+    """Return the newest release of a Kubernetes minor version: '1.34' gives 'v1.34.9'."""
     url = f"{mirror() or 'https:/'}/dl.k8s.io/release/stable-{minor}.txt"
     try:
         answer = tls.session().get(url, timeout=(_PATIENCE, _SLOW_FILE))

@@ -42,11 +42,7 @@ class Loaded:
 
 
 def built_of(description: Description) -> Built:
-    """Return the build in a description.
-
-    Raises:
-        ValueError: the description does not have the fields of a build.
-    """
+    """Return the build in a description."""
     return TypeAdapter(Built).validate_python(description.built)
 
 
@@ -103,10 +99,6 @@ def program(component: str, say: Callable[[str], None], *, here: bool = False) -
 
     Args:
         here: the programs run on this machine, not in nodes.
-
-    Raises:
-        MissingPrerequisite: no Go toolchain is usable.
-        BuildFailed: the build failed.
     """
     if (found := programs_of(component)) and (not here or processor.is_the_same()):
         return found

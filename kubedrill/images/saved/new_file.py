@@ -33,11 +33,7 @@ def require_free(file: Path, *, overwrite: bool) -> None:
 
 @contextlib.contextmanager
 def written(file: Path, *, overwrite: bool) -> Iterator[Path]:
-    """Yield a hidden path to write to. The result gets the file's name when the `with` block succeeds.
-
-    Raises:
-        InvalidSpec: as for `require_free`, before or after the block.
-    """
+    """Yield a hidden path to write to. The result gets the file's name when the `with` block succeeds."""
     require_free(file, overwrite=overwrite)
     unfinished = file.with_name(f".unfinished-{secrets.token_hex(4)}")
     try:

@@ -80,9 +80,6 @@ def write(description: Description, directory: Path, sink: IO[bytes]) -> None:
 def read(source: IO[bytes], directory: Path, name: str) -> tuple[Description, Mapping[str, str]]:
     """Check a saved build, and copy its files into a directory.
 
-    Args:
-        name: what the user calls the build.
-
     Returns:
         The description, and the SHA-256 of each file.
 

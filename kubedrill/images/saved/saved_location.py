@@ -46,11 +46,7 @@ class InRegistry:
 
 
 def to_save(text: str, kubernetes: str) -> BuildFile | InRegistry:
-    """Return where `--save` writes to.
-
-    Raises:
-        InvalidSpec: the text is neither FILE.tar nor an address, or it has a digest.
-    """
+    """Return where `--save` writes to."""
     found = _parse(text, kubernetes)
     if found.digest:
         raise InvalidSpec("--save takes no digest: it prints one", todo=["leave out @sha256:..."])
@@ -60,11 +56,7 @@ def to_save(text: str, kubernetes: str) -> BuildFile | InRegistry:
 
 
 def to_load(text: str, kubernetes: str) -> BuildFile | InRegistry:
-    """Return where `--load` reads from.
-
-    Raises:
-        InvalidSpec: the file is missing, or the address is invalid.
-    """
+    """Return where `--load` reads from."""
     found = _parse(text, kubernetes)
     if isinstance(found, BuildFile) and not found.path.is_file():
         name, _, digits = text.rpartition("@")

@@ -83,9 +83,6 @@ def save(
 
     Returns:
         The location with its digest, for `--load`, and the description.
-
-    Raises:
-        KubedrillError: the target exists or refuses the build, or the build contains a login.
     """
     with cache.workplace(paths.cache()) as directory:
         description = _pack(docker, built, directory)

@@ -46,9 +46,6 @@ def choose(source: str, reachable: bool, built: Collection[str], *, ready_made: 
     Args:
         built: the sources from which everything is built already.
         ready_made: whether conda-forge has the version.
-
-    Raises:
-        KubedrillError: the source is unknown.
     """
     if source not in SOURCES:
         raise KubedrillError(

@@ -51,9 +51,6 @@ def lists(source: str, kubernetes: str, suite: rootfs.Suite) -> Iterator[Parts]:
     """Yield the lists of parts that a source can give, the best first. Needs neither Go nor the network.
 
     The official sites alone give a cluster, too: their last lists lack all that is compiled.
-
-    Args:
-        kubernetes: '1.37' or '1.34.3'.
     """
     version = versions.kubernetes_version(kubernetes).removeprefix("v")
     column = NAMES.index(source)

@@ -92,14 +92,7 @@ def standalone(cluster: str, admin: str, server: str, proxy: str = "") -> str:
 
 
 def authority(cluster: str, text: str) -> str:
-    """Return the CA certificate (PEM) of the only cluster in a kubeconfig.
-
-    Args:
-        text: a kubeconfig from kubeadm or `standalone`.
-
-    Raises:
-        KubedrillError: the kubeconfig holds no CA certificate.
-    """
+    """Return the CA certificate (PEM) of the only cluster in a kubeconfig."""
     try:
         first = next(iter(kubeconfig_yaml.items(kubeconfig_yaml.parse(text), "clusters")), None)
         data = kubeconfig_yaml.scalar(

@@ -99,11 +99,7 @@ class DataDirectory:
 
 
 def votes(log: str) -> bool:
-    """Return whether a new member of etcd has been promoted from a learner to a voting member.
-
-    Args:
-        log: the output of LOG.
-    """
+    """Return whether a new member of etcd has been promoted from a learner to a voting member."""
     return any(
         re.search(rf'"promoted-member-id":"{found[1]}"', line) is not None
         for line in log.splitlines()
@@ -112,11 +108,7 @@ def votes(log: str) -> bool:
 
 
 def started(members: str, name: str) -> bool:
-    """Return whether etcd lists the member of a node as started.
-
-    Args:
-        members: the output of LIST.
-    """
+    """Return whether etcd lists the member of a node as started."""
     return any(line.split(", ")[1:3] == ["started", name] for line in members.splitlines())
 
 
@@ -156,9 +148,6 @@ for id in $(echo "$members" | {its}); do {ETCDCTL} member remove $id; done"""
 def wait_until_serving(node: Node, within: float) -> None:
     """Wait until the etcd member on a node serves reads and writes, which needs a majority.
 
-    Args:
-        within: seconds to wait at most.
-
     Raises:
         TimedOut: the member does not serve, or was started to form a new cluster.
     """
@@ -185,10 +174,6 @@ def form_new_cluster(node: Node, patience: float = 1.0) -> None:
 
     Args:
         patience: factor for all limits, for slow nodes.
-
-    Raises:
-        CommandFailed: the manifest could not be changed, or the kubelet could not be restarted.
-        TimedOut: etcd does not serve afterwards.
     """
     limit = round(_RESTARTED * patience)
     normal = static_manifest.read(node, "etcd").with_flags([], without=[_FORCED.lstrip("-")])
@@ -250,12 +235,7 @@ def leads(node: Node) -> bool:
 
 
 def move_leader(cluster: ClusterNodes, leader: str, to: str) -> None:
-    """Move etcd's leadership to another member, without an election.
-
-    Raises:
-        CommandFailed: etcd refuses.
-        NotFound: etcd has no member on the node `to`.
-    """
+    """Move etcd's leadership to another member, without an election."""
     node = cluster.node(leader)
     listed = json.loads(node.run(["sh", "-c", f"{ETCDCTL} member list -w json"], timeout=20).stdout)
     identity = next((member["ID"] for member in listed["members"] if member["name"] == to), None)

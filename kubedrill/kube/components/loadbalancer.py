@@ -152,11 +152,7 @@ def ask() -> tuple[str, ...]:
 
 
 def process(said: str) -> str:
-    """Return the PID of the HAProxy process that answered; '' if the load balancer has no socket.
-
-    Args:
-        said: the output of the command of `ask` or `admit`.
-    """
+    """Return the PID of the HAProxy process that answered; '' if the load balancer has no socket."""
     found = re.search(r"^Pid: (\d+)", said, re.MULTILINE)
     return found[1] if found else ""
 

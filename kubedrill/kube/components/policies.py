@@ -12,11 +12,7 @@ HEALTH_PORT = 10266
 
 
 def policies_manifest(image: str, pod_subnet: str) -> str:
-    """Return the manifest of the program in images/components/network-policies.
-
-    Args:
-        image: the name that essentials.policies_image returns.
-    """
+    """Return the manifest of the program in images/components/network-policies."""
     container = {
         "name": NAME,
         "image": image,

@@ -67,10 +67,6 @@ class MissingPods:
         Args:
             node: a control plane.
             within: seconds to wait at most.
-
-        Raises:
-            Hopeless: Kubernetes refuses the new pods.
-            TimedOut: some pods are not available in time.
         """
         ask = ["kubectl", "--namespace", self.namespaces[0], "rollout", "status", kind, name, f"--timeout={_LOOK}s"]
         until(

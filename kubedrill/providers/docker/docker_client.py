@@ -145,11 +145,7 @@ class Docker(ImageCalls):
         address6: str = "",
         **settings: Any,
     ) -> None:
-        """Create a container with static addresses. The container does not start yet.
-
-        Args:
-            name: also becomes the host name.
-        """
+        """Create a container with static addresses. The container does not start yet."""
         endpoint = self._api.create_endpoint_config(ipv4_address=address, ipv6_address=address6 or None)
         with translated():
             self._api.create_container(
@@ -235,12 +231,7 @@ class Docker(ImageCalls):
             return dict(self._api.inspect_container(name))
 
     def act(self, action: str, name: str, **arguments: Any) -> None:
-        """Start, stop, kill, pause, unpause or restart a container.
-
-        Raises:
-            NotFound: the container is missing.
-            KubedrillError: Docker refuses.
-        """
+        """Start, stop, kill, pause, unpause or restart a container."""
         with translated():
             getattr(self._api, action)(name, **arguments)
 

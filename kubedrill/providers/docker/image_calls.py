@@ -45,11 +45,7 @@ class ImageCalls(Connection):
             return list(self._api.inspect_image(tag).get("RepoDigests") or ())
 
     def pull(self, tag: str) -> None:
-        """Pull an image by its tag or digest. The user's login is looked up only if the pull fails without it.
-
-        Raises:
-            KubedrillError: the registry does not respond, refuses, or lacks the image.
-        """
+        """Pull an image by its tag or digest. The user's login is looked up only if the pull fails without it."""
         try:
             self._transfer("pull", tag, logins.RegistryLogin())
         except DaemonUnavailable:
@@ -61,11 +57,7 @@ class ImageCalls(Connection):
             self._transfer("pull", tag, login)
 
     def push(self, tag: str) -> str:
-        """Push an image to the registry in its name, with the user's login if there is one. Return the image's digest.
-
-        Raises:
-            KubedrillError: the registry does not respond, or refuses.
-        """
+        """Push an image to the registry in its name, with the user's login if there is one. Return its digest."""
         login = logins.find(tag)
         try:
             return self._transfer("push", tag, login)
@@ -73,12 +65,7 @@ class ImageCalls(Connection):
             raise login.added_to(error) from error
 
     def digest_in_registry(self, tag: str) -> str:
-        """Return the digest that an image's name has in its registry. Nothing is pulled.
-
-        Raises:
-            NotFound: the registry lacks the image, or does not show it to this user.
-            KubedrillError: the registry does not respond.
-        """
+        """Return the digest that an image's name has in its registry. Nothing is pulled."""
         login = logins.find(tag)
         try:
             with translated():
@@ -165,11 +152,7 @@ class ImageCalls(Connection):
             self._api.import_image(src=str(tar), repository=tag)
 
     def build_image(self, context: bytes | IO[bytes], tag: str, arguments: Mapping[str, str]) -> None:
-        """Build an image from a context: a tar with a Dockerfile, or an open file with such a tar.
-
-        Raises:
-            BuildFailed: the build failed. The evidence is the end of its output.
-        """
+        """Build an image from a context: a tar with a Dockerfile, or an open file with such a tar."""
         lines: list[str] = []
         with translated():
             stream = self._api.build(

@@ -170,12 +170,7 @@ class DockerNode(NamedNode):
         self._docker.act("stop", self._name, timeout=_STOP_SECONDS)
 
     def start(self) -> None:
-        """Start the node again after `stop` or `kill`.
-
-        Raises:
-            InvalidSpec: the host path of a mount has vanished.
-            KubedrillError: Docker refuses.
-        """
+        """Start the node again after `stop` or `kill`."""
         self._shells.forget(self._name)
         found = self._docker.inspect_container(self._name)
         mounted = {self._name: mounts.of_container(found["HostConfig"])}

@@ -13,11 +13,7 @@ _HEADER = struct.Struct(">BxxxL")
 
 
 def split(data: bytes) -> tuple[bytes, bytes]:
-    """Return standard output and standard error of a multiplexed stream that has ended.
-
-    Raises:
-        KubedrillError: the stream is invalid, or was cut off.
-    """
+    """Return standard output and standard error of a multiplexed stream that has ended."""
     found, left = frames(data)
     if left:
         raise KubedrillError(
@@ -32,9 +28,6 @@ def frames(data: bytes) -> tuple[list[tuple[int, bytes]], bytes]:
 
     Each frame has a header of 8 bytes: the stream, three zeros, and the length (big-endian) of the content.
     https://docs.docker.com/reference/api/engine/version/v1.41/#tag/Container/operation/ContainerAttach
-
-    Raises:
-        KubedrillError: the stream is invalid.
     """
     found: list[tuple[int, bytes]] = []
     at = 0

@@ -62,11 +62,7 @@ class HostCluster:
     def kubectl(
         self, *arguments: str, stdin: str | None = None, check: bool = True, timeout: float | None = 90
     ) -> Result:
-        """Run kubectl.
-
-        Raises:
-            CommandFailed: the exit status was not 0 (with `check`), or the command ran out of time.
-        """
+        """Run kubectl."""
         return shell.run(self.argv(*arguments), env=self.environment(), stdin=stdin, check=check, timeout=timeout)
 
     def get(self, *arguments: str) -> list[dict[str, Any]]:

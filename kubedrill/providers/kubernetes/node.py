@@ -177,13 +177,7 @@ class PodNode(NamedNode):
     def _exec(
         self, command: Sequence[str], *, stdin: str | None = None, check: bool = True, timeout: float | None = None
     ) -> Result:
-        """Run a command in the node's pod.
-
-        Raises:
-            NotFound: the pod is missing.
-            NoAnswer: the pod's container does not run.
-            KubedrillError: the host cluster does not answer.
-        """
+        """Run a command in the node's pod."""
         told = ["--stdin"] if stdin is not None else []
         result = self._lab.kubectl("exec", *told, self._name, "--", *command, stdin=stdin, check=False, timeout=timeout)
         ending = _ended(result.status)

@@ -228,12 +228,7 @@ class KubernetesProvider:
 
 
 def _create(lab: ClusterLocation, each: Object) -> None:
-    """Create an object in the namespace of a lab.
-
-    Raises:
-        _Refused: the host cluster refuses it.
-        KubedrillError: the host cluster does not answer.
-    """
+    """Create an object in the namespace of a lab."""
     what = [] if each["kind"] == "Namespace" else [f"--namespace={lab.namespace}"]
 
     def create() -> Result:
@@ -262,13 +257,7 @@ def _create(lab: ClusterLocation, each: Object) -> None:
 
 
 def _wait_for(lab: ClusterLocation, which: str, given_up: threading.Event) -> None:
-    """Wait until a pod runs.
-
-    Raises:
-        Hopeless: its image is missing, no host has room for it, or the host cluster refuses it.
-        TimedOut: it does not run in time.
-        KubedrillError: it was given up.
-    """
+    """Wait until a pod runs."""
     lacks, since, last = "", 0.0, ""
 
     def read() -> list[Object]:

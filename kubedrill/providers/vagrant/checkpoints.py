@@ -58,12 +58,7 @@ class Stored:
         return Checkpoint(self.name, index["taken"], nodes, index["mebibytes"], network)
 
     def save(self, cluster: VmCluster, hypervisor: Hypervisor) -> Checkpoint:
-        """Copy the disks of a stopped cluster. If that fails, nothing is left.
-
-        Raises:
-            NotFound: the cluster has no nodes.
-            KubedrillError: a node is not stopped, the checkpoint exists already, or a disk could not be copied.
-        """
+        """Copy the disks of a stopped cluster. If that fails, nothing is left."""
         if not cluster.vms:
             raise NotFound(f"the cluster {cluster.name} has no nodes", todo=["see: invoke status"])
         if self.index.exists():

@@ -27,12 +27,7 @@ class Hypervisor(Protocol):
         ...
 
     def act(self, what: Verb, domain: str) -> None:
-        """Start, switch off, suspend or resume a VM.
-
-        Raises:
-            NotFound: the VM is missing.
-            KubedrillError: the hypervisor refuses.
-        """
+        """Start, switch off, suspend or resume a VM."""
         ...
 
     def disk(self, domain: str) -> Path:
@@ -64,11 +59,7 @@ class Hypervisor(Protocol):
         ...
 
     def create_network(self, xml: str, name: str) -> None:
-        """Create a network and start it, unless Vagrant does so.
-
-        Raises:
-            KubedrillError: the name or the subnet is taken.
-        """
+        """Create a network and start it, unless Vagrant does so."""
         ...
 
     def start_network(self, name: str) -> None:

@@ -42,12 +42,7 @@ class Offline:
         self._run = partial(run, env=prerequisites.with_system_path())
 
     def tree(self, path: str) -> bytes:
-        """Return a tar of a file or directory, named after the last part of the path.
-
-        Raises:
-            NotFound: the path is missing.
-            KubedrillError: the disk cannot be read.
-        """
+        """Return a tar of a file or directory, named after the last part of the path."""
         return b"".join(self.stream_tree(path))
 
     def stream_tree(self, path: str) -> Iterator[bytes]:

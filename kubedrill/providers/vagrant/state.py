@@ -39,11 +39,7 @@ class StoredCluster:
         self.cluster = cluster
 
     def add(self, vm: Vm) -> None:
-        """Add a VM.
-
-        Raises:
-            KubedrillError: the VM's name or address is taken, or the address is not in the cluster's network.
-        """
+        """Add a VM."""
         if IPv4Address(vm.address) not in IPv4Network(self.cluster.subnet):
             raise KubedrillError(f"{vm.address} is not in the network {self.cluster.subnet}")
         for other in self.cluster.vms:

@@ -43,11 +43,7 @@ _VERBS: dict[Verb, tuple[str, ...]] = {
 
 
 def allowed_ranges() -> list[IPv4Network]:
-    """Return the IPv4 ranges in which VirtualBox creates host-only networks.
-
-    Raises:
-        KubedrillError: the file with the ranges cannot be read.
-    """
+    """Return the IPv4 ranges in which VirtualBox creates host-only networks."""
     try:
         lines = [line.strip() for line in RANGES.read_text(errors="replace").splitlines()]
     except FileNotFoundError:

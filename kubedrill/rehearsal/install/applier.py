@@ -77,11 +77,7 @@ class Applier:
     def install_first(
         self, start: Startup, versions: Sequence[FittedVersion], fitted: fitting.Fit, name: str
     ) -> Deployer:
-        """Prepare the cluster for all versions of an application, and install the first.
-
-        Args:
-            name: of Helm's release, unless a chart has one.
-        """
+        """Prepare the cluster for all versions of an application, and install the first."""
         with_chart = [version.manifests for version in versions if version.manifests.chart]
         written = [item for found in with_chart for item in found.with_later_hooks().placed]
         written = [item for item in written if item.is_of_chart]

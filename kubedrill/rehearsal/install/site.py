@@ -165,11 +165,7 @@ def _adjust_early(control_plane: Node, *, moves_dns: bool) -> None:
 
 
 def cluster_needs(plan: RehearsalPlan, *, borrowed: bool, kept: bool) -> Scenario:
-    """Return the cluster requirements of all events, as a drill without a body.
-
-    Raises:
-        InvalidSpec: no new cluster fits all drills.
-    """
+    """Return the cluster requirements of all events, as a drill without a body."""
     workers = int(plan.settings.workers)
     arguments = TUNED if kept or plan.drills else _WITHOUT_ELECTIONS
     if plan.tests_controllers:  # a node would be NotReady before its kubelet can find the API again

@@ -37,9 +37,6 @@ def parse_within(
 
     Args:
         more_rows: whether Services may still appear, so that an unknown one is no mistake.
-
-    Raises:
-        InvalidSpec: a text names no Service or no limit.
     """
     given = []
     for text in texts:
@@ -70,9 +67,6 @@ def parse_accept(
 
     Args:
         workers: by NAMESPACE/NAME of a workload, its row; '' if its requests judge it.
-
-    Raises:
-        InvalidSpec: a text names no kind of failure, or no workload.
     """
     todo = ["write killed:NAMESPACE/NAME or crashed:NAMESPACE/NAME"]
     accepted = []
@@ -88,11 +82,7 @@ def parse_accept(
 
 
 def read_baseline(path: Path) -> tuple[Cell, ...]:
-    """Return the cells in a report.json, or in the directory that holds it.
-
-    Raises:
-        InvalidSpec: the file cannot be read, or is not the report of a rehearsal.
-    """
+    """Return the cells in a report.json, or in the directory that holds it."""
     with _open_report(path) as report:
         cells = map(old_rehearsals.upgrade_cell, report["cells"])
         return TypeAdapter(tuple[Cell, ...]).validate_python(list(cells))

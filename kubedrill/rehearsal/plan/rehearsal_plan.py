@@ -140,11 +140,7 @@ class RehearsalPlan:
         return replace(self, manifests=self.manifests.fixed(), release=release)
 
     def aimed_at(self, inventory: Inventory, *, more_rows: bool) -> RehearsalPlan:
-        """Return the plan with the rows, doors and limits of an application's objects.
-
-        Raises:
-            InvalidSpec: a Service or a limit is not valid.
-        """
+        """Return the plan with the rows, doors and limits of an application's objects."""
         needed = list(map(named, self.needs.inventory.services))
         found = rows.of_application(inventory, self.settings, operators=more_rows, needed=needed)
         if not self.events and {drill.controllers for drill in self.drills} == {True}:
@@ -205,12 +201,7 @@ class RehearsalPlan:
 
 
 def read(settings: Settings, drills: Sequence[Scenario]) -> RehearsalPlan:
-    """Return the plan of a rehearsal.
-
-    Raises:
-        InvalidSpec: a file, a Service, a limit or the baseline is not valid.
-        NothingToRelease: `--event` asks for a release, and the files show that there is none.
-    """
+    """Return the plan of a rehearsal."""
     plan = _read(settings, drills)
     if not plan.may_get_services:
         plan.require_rows_for_limits()

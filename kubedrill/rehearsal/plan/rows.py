@@ -108,9 +108,6 @@ def of_application(
     Args:
         operators: whether further Services may appear, so that unknown names are no mistake.
         needed: the Services of `--needs`.
-
-    Raises:
-        InvalidSpec: a setting names none of the Services, or there is nothing to measure.
     """
     found, notes = service_probes.of(inventory, settings, operators=operators)
     with_client = {client.service for client in settings.clients if not client.is_for_workload}

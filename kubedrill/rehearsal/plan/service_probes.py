@@ -38,9 +38,6 @@ def of(
 
     Args:
         operators: whether the files have custom resources, from which further Services may come.
-
-    Raises:
-        InvalidSpec: `--service` names none of the Services, or there are too many.
     """
     services = {named(service): service for service in inventory.services}
     given = read_given(settings)
@@ -107,11 +104,7 @@ def read_given(settings: Settings) -> Sequence[OwnService]:
 
 
 def parse_request(text: str, settings: Settings) -> OwnService:
-    """Return the probe of '[METHOD] NAMESPACE/NAME:PORT/PATH [BODY]'.
-
-    Raises:
-        InvalidSpec: the text is not valid.
-    """
+    """Return the probe of '[METHOD] NAMESPACE/NAME:PORT/PATH [BODY]'."""
     parts = _REQUEST.fullmatch(text.strip())
     assert parts, "each part may be empty"
     probe = own_service.of_service(parts["address"], settings.good, settings.header, settings.host)
@@ -163,11 +156,7 @@ def list_secrets(settings: Settings) -> set[str]:
 
 
 def read_slow(inventory: Inventory, settings: Settings, *, operators: bool) -> list[OwnService]:
-    """Return the probes of `--slow`.
-
-    Raises:
-        InvalidSpec: one is no HTTP request to a Service of the application, or there are too many.
-    """
+    """Return the probes of `--slow`."""
     if len(settings.slow) > MAX_SLOW:
         todo = [f"keep the {MAX_SLOW} slowest of --slow, and rehearse the others afterwards"]
         raise InvalidSpec(f"a rehearsal takes up to {MAX_SLOW} slow requests", todo=todo)

@@ -110,9 +110,6 @@ def load(config: str, flags: Mapping[str, Any]) -> Settings:
     """Return the settings of a file, with flags in place of its keys.
 
     If neither a file nor manifests are named, the file is SETTINGS.
-
-    Raises:
-        InvalidSpec: the file cannot be read, or a setting is not valid.
     """
     config = find_file(config, flags)
     values = _read(Path(config).expanduser()) if config else {}

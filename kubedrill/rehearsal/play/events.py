@@ -81,11 +81,7 @@ def event(
     disruption: Disruption,
     kernel: Sequence[str] = (),
 ) -> Callable[[Player], Player]:
-    """Declare an event. `EventKind` and `Event` explain the arguments.
-
-    Raises:
-        ValueError: an argument is not valid, or the function has no docstring or no `yield`.
-    """
+    """Declare an event. `EventKind` and `Event` explain the arguments."""
     if not re.fullmatch(r"[a-z0-9]+(-[a-z0-9]+)*", name):
         raise ValueError(f"the event '{name}' needs a name of lowercase words with hyphens")
     if not isinstance(nature, EventCategory) or not isinstance(disruption, Disruption):

@@ -29,9 +29,6 @@ def pick_places(app: Application, places: Mapping[str, Sequence[str]]) -> Iterat
     """Pick nodes or zones until each row and each workload has lost its worst one.
 
     The worst place is one with most of its pods. Pods move, so each pick looks anew.
-
-    Args:
-        places: the nodes of each place.
     """
     done: set[str] = set()
     while True:

@@ -45,11 +45,7 @@ class RehearsalResult:
 
 @contextlib.contextmanager
 def reserve(out: Path | None) -> Iterator[None]:
-    """Create and lock the directory of `--out` now, so that no rehearsal is lost at its end.
-
-    Raises:
-        KubedrillError: the directory cannot be created, is in use, or has a report already.
-    """
+    """Create and lock the directory of `--out` now, so that no rehearsal is lost at its end."""
     if out is None:
         yield
         return

@@ -45,9 +45,6 @@ def ask(
     Args:
         asking: the pods of the Service.
         dns: the CoreDNS pods.
-
-    Raises:
-        CommandFailed: the API, a pod or CoreDNS did not answer.
     """
     ready = [pod for pod in asking if pod.ready and not pod.deleting]
     if not ready:

@@ -55,14 +55,7 @@ class Elsewhere:
     def run(
         self, drill: Scenario, console: Console, *, slow: bool = False, watching: Watching | None = None
     ) -> tuple[Run, Path]:
-        """Run a drill there. See `runner.run`.
-
-        Raises:
-            InvalidSpec: the drill needs a cluster of kubedrill's own.
-            NotFound: there is no such context.
-            KubedrillError: the API does not answer, the user lacks a right that the drill needs, or the cluster lacks
-                something else.
-        """
+        """Run a drill there. See `runner.run`."""
         require_shared([drill], self.allow)
         services = watching.services if watching else ()
         limit = Limit.of(self.stop_when, services) if self.stop_when else None
@@ -79,14 +72,7 @@ class Elsewhere:
 
 
 def require_shared(drills: Sequence[Scenario], allow: str = "") -> None:
-    """Raise if a drill cannot run on a cluster that others use, too.
-
-    Args:
-        allow: see `Elsewhere`.
-
-    Raises:
-        InvalidSpec: a drill breaks nodes without the user's leave, the control plane, or what all pods need.
-    """
+    """Raise if a drill cannot run on a cluster that others use, too."""
     if breaking := [drill.name for drill in drills if drill.name in rights.ON_NODES and allow != rights.BREAK_NODES]:
         raise InvalidSpec(
             f"{', '.join(breaking)} breaks a node, which others use, too",

@@ -68,11 +68,7 @@ class RemoteLab(Lab):
         return [node for node in self.cluster_nodes.nodes if isinstance(node, RemoteNode) and node.name in workers]
 
     def kubectl(self, *arguments: str, stdin: str | None = None, check: bool = True, timeout: float = 90) -> Result:
-        """Run the user's kubectl on this host.
-
-        Raises:
-            CommandFailed: kubectl's exit status was not 0 (only with `check`).
-        """
+        """Run the user's kubectl on this host."""
         return self._foreign.login.kubectl(*arguments, stdin=stdin, check=check, timeout=timeout)
 
     def apply(self, *made: dict[str, Any]) -> None:

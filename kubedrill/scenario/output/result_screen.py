@@ -32,11 +32,7 @@ _PARTS = 2
 
 
 def show(run: Run, directory: Path, console: Console, where: Sequence[str]) -> None:
-    """Print the result of a drill.
-
-    Args:
-        where: the flags that name the drill's cluster in a command.
-    """
+    """Print the result of a drill."""
     all_figures = [_build_verbose_row(figures) for figures in run.figures]
     with console.keeping_log(directory / LOG):
         for row in [_ALL_COLUMNS, *all_figures] if all_figures else []:

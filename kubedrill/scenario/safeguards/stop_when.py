@@ -58,9 +58,6 @@ class Limit:
 
         Args:
             services: those of the user's that are sampled, too.
-
-        Raises:
-            InvalidSpec: the text names no probe or no duration.
         """
         name, _, seconds = text.strip().partition(" ")
         meant = [service for service in services if service.text == name] or [

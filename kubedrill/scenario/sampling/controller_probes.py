@@ -104,11 +104,7 @@ class ControllerProbes:
         self._lab.add_requirement(requirement)
 
     def explain(self, cause: str) -> None:
-        """Note why these probes differ from the others, and whether a watch is still deaf.
-
-        Args:
-            cause: what the fault has done to the connections of pods, as a sentence.
-        """
+        """Note why these probes differ from the others, and whether a watch is still deaf."""
         if not self._lab.monitor.api_servers:
             return
         self._lab.note(f"pods reach the API through a Service, not the load balancer, and {cause}")

@@ -367,11 +367,7 @@ class Monitor:
         return self._samplers[name].samples()
 
     def figures(self, name: str, faults: Sequence[tuple[float, float]]) -> ProbeFigures:
-        """Return the figures of a probe, calculated from its samples.
-
-        Raises:
-            KubedrillError: the probe has no samples.
-        """
+        """Return the figures of a probe, calculated from its samples."""
         recording = self._recordings.get(name)
         if recording is None:
             known = ", ".join(self._recordings)
@@ -380,21 +376,13 @@ class Monitor:
         return outages.figures(self.find_probe(name), recording.samples, faults, self._end, overhead=recording.overhead)
 
     def writes_check(self, restored: Restored | None = None) -> WritesCheck:
-        """Compare the acknowledged writes with those that were read back.
-
-        Raises:
-            KubedrillError: the writes could not be read back.
-        """
+        """Compare the acknowledged writes with those that were read back."""
         if self._stored_writes is None:
             raise KubedrillError("the writes could not be read back", todo=["see the cluster: invoke status"])
         return lost_writes(ledger(self._recordings["api-write"].samples), self._stored_writes, restored)
 
     def linearizable(self, say: Callable[[str], None], restored: Restored | None = None) -> Judgement:
-        """Check whether one order explains all reads and writes of each list.
-
-        Raises:
-            KubedrillError: the checker could not be built, or failed.
-        """
+        """Check whether one order explains all reads and writes of each list."""
         return porcupine.check(self._history.all(), restored, self._directory, say)
 
     def doubts(self) -> list[str]:

@@ -70,11 +70,7 @@ def come_to_rest(cpu_log: CpuLog, now: Callable[[], float], clock: Clock = time)
 
 
 class Trial:
-    """A few requests on each probe, one after another, to measure what they cost.
-
-    Args:
-        timeout: seconds for each request.
-    """
+    """A few requests on each probe, one after another, to measure what they cost."""
 
     def __init__(self, probes: Sequence[Probe], timeout: float, clock: Clock = time) -> None:
         self.probes, self._timeout, self._clock = probes, timeout, clock

@@ -101,9 +101,6 @@ def find_limit_files(own_cgroups: str, cgroups: Path = CGROUPS) -> list[Path]:
     """Return the cpu.stat of Docker's cgroups, and of this process's and those above it.
 
     The limit of a single node is a setting of its cluster, and no part of the host's load.
-
-    Args:
-        own_cgroups: the text of /proc/self/cgroup.
     """
     groups = {Path(name) for name in _OF_DOCKER}
     for line in own_cgroups.splitlines():

@@ -38,11 +38,7 @@ class Watching:
         host: str = "",
         target: str = "",
     ) -> Watching:
-        """Return what the flags of a command mean.
-
-        Raises:
-            InvalidSpec: a flag is not valid, or useless without another one.
-        """
+        """Return what the flags of a command mean."""
         found = [own_service.of_url(text, good, headers, host) for text in urls]
         found += [own_service.of_service(text, good, headers, host) for text in services]
         if not found and (good or headers or host):
@@ -57,11 +53,7 @@ class Watching:
         return made
 
     def judged(self) -> list[Limit]:
-        """Return the limits with the probes that they mean.
-
-        Raises:
-            InvalidSpec: a limit names no probe or no duration.
-        """
+        """Return the limits with the probes that they mean."""
         return [Limit.within(text, self.services) for text in self.limits]
 
     def require_good(self) -> None:
