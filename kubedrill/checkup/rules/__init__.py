@@ -18,9 +18,6 @@ from kubedrill.application.workloads import Inventory
 from kubedrill.checkup import renames
 from kubedrill.checkup.declaration import CheckupRule, by_name
 from kubedrill.checkup.findings import SEVERITIES, Finding
-from kubedrill.checkup.placement import takes_pods
-
-__all__ = ["RULES", "Finding", "findings_of", "takes_pods"]
 
 
 def _declared_rules() -> Iterator[CheckupRule]:

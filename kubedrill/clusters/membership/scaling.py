@@ -23,8 +23,6 @@ from kubedrill.providers.base import Provider, ProviderHooks
 from kubedrill.providers.nodes import of_role
 from kubedrill.terminal.console import Reporter
 
-__all__ = ["MAX_CONTROL_PLANES", "add", "remove"]
-
 MAX_CONTROL_PLANES = 5
 # The field of ClusterSpec that counts the nodes of a role.
 _COUNTS = {"control-plane": "control_planes", "worker": "workers"}
