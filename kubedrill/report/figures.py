@@ -45,7 +45,7 @@ class Row:
 
 def table(run: Run) -> tuple[Row, ...]:
     """Return a row for each probe, even if it has no figures, and for all figures, even if they have no probe."""
-    return tuple(_row(name, probe, figures) for name, probe, figures in paired(run))
+    return tuple(_build_row(name, probe, figures) for name, probe, figures in paired(run))
 
 
 def paired(run: Run) -> Iterator[tuple[str, ProbeInfo | None, ProbeFigures | None]]:
@@ -61,7 +61,7 @@ def titles(run: Run) -> dict[str, str]:
     return {probe.name: probe.title for probe in run.lanes}
 
 
-def _row(name: str, probe: ProbeInfo | None, figures: ProbeFigures | None) -> Row:
+def _build_row(name: str, probe: ProbeInfo | None, figures: ProbeFigures | None) -> Row:
     note = f"every {seconds(probe.interval)}, {probe.connection} connection" if probe else ""
     title = probe.title if probe else name
     if figures is None:
@@ -71,35 +71,35 @@ def _row(name: str, probe: ProbeInfo | None, figures: ProbeFigures | None) -> Ro
         f"{figures.bad:,}",
         f"{figures.unknown:,}",
         seconds(figures.downtime),
-        _longest(figures),
+        _describe_longest_outage(figures),
         describe_recovery(figures) or NOTHING,
-        *(_latency(figures, period) for period in PERIODS),
+        *(_describe_latency(figures, period) for period in PERIODS),
         f"{seconds(figures.stalled)}, {percent(figures.overhead)}",
     )
-    recoveries = tuple(_recovery(recovery) for recovery in figures.recoveries if recovery.failed)
-    return Row(name, title, note, cells, tuple(_windows(figures)), bool(figures.downtime), recoveries)
+    recoveries = tuple(_describe_one_recovery(recovery) for recovery in figures.recoveries if recovery.failed)
+    return Row(name, title, note, cells, tuple(_list_outages(figures)), bool(figures.downtime), recoveries)
 
 
-def _longest(figures: ProbeFigures) -> str:
+def _describe_longest_outage(figures: ProbeFigures) -> str:
     start, end = max(figures.windows, key=lambda window: window[1] - window[0], default=(0, 0))
     if end > start and figures.is_unfinished(end):
         return f"over {seconds(figures.longest)}"
     return bounded(figures.longest, figures.at_most)
 
 
-def _recovery(recovery: Recovery) -> str:
-    since = {"fault": f"F{recovery.fault}", "undo": f"the undo of F{recovery.fault}", "failure": "a failure"}
-    failed = f"{recovery.failed:,} of {recovery.samples:,} requests failed"
+def _describe_one_recovery(recovery: Recovery) -> str:
+    causes = {"fault": f"F{recovery.fault}", "undo": f"the undo of F{recovery.fault}", "failure": "a failure"}
+    failures_text = f"{recovery.failed:,} of {recovery.samples:,} requests failed"
     if recovery.stray:
-        failed += f", of which {recovery.stray} timed out alone, outside the recovery"
-    took = f"still failing after {seconds(recovery.lasted)}"
+        failures_text += f", of which {recovery.stray} timed out alone, outside the recovery"
+    duration_text = f"still failing after {seconds(recovery.lasted)}"
     if recovery.seconds is not None:
-        most = "" if recovery.at_most is None else f", at most {seconds(recovery.at_most)}"
-        took = f"{seconds(recovery.seconds)} (at least {seconds(recovery.at_least)}{most})"
-    return f"After {since[recovery.after]} at {moment(recovery.start)}: {took}; {failed}"
+        upper_bound = "" if recovery.at_most is None else f", at most {seconds(recovery.at_most)}"
+        duration_text = f"{seconds(recovery.seconds)} (at least {seconds(recovery.at_least)}{upper_bound})"
+    return f"After {causes[recovery.after]} at {moment(recovery.start)}: {duration_text}; {failures_text}"
 
 
-def _windows(figures: ProbeFigures) -> Iterator[tuple[str, str, str]]:
+def _list_outages(figures: ProbeFigures) -> Iterator[tuple[str, str, str]]:
     if not figures.gaps:  # reports of older versions have no bounds
         yield from ((moment(start), moment(end), seconds(end - start)) for start, end in figures.windows)
     for gap in figures.gaps:
@@ -115,8 +115,8 @@ def _windows(figures: ProbeFigures) -> Iterator[tuple[str, str, str]]:
             )
 
 
-def _latency(figures: ProbeFigures, period: str) -> str:
-    measured = figures.latency.get(period)
-    if not measured:
+def _describe_latency(figures: ProbeFigures, period: str) -> str:
+    percentiles = figures.latency.get(period)
+    if not percentiles:
         return NOTHING
-    return f"{milliseconds(measured.get('p50'))} / {milliseconds(measured.get('p95'))}"
+    return f"{milliseconds(percentiles.get('p50'))} / {milliseconds(percentiles.get('p95'))}"

@@ -57,18 +57,24 @@ class Intended:
 def first_figures(run: Run) -> list[KeyFigure]:
     """Return up to four figures that explain the verdict; none if nothing was measured."""
     if run.cells:
-        return _of_rehearsal(run)
+        return _show_rehearsal(run)
     if not any(probe.samples for probe in run.figures):
         return []
-    outages = [*_limits(run), *_outages_without_limit(run)]
-    outages = [*outages[:1], *_own_failures(run), *outages[1:]]
-    others = [*_on_purpose(run), *_lost_writes(run)]
+    outages = [*_show_limits(run), *_show_unlimited_outages(run)]
+    outages = [*outages[:1], *_show_users_failures(run), *outages[1:]]
+    other_figures = [*_show_intended_outage(run), *_show_lost_writes(run)]
     if run.verdict == "passed":
-        spare = _requirements(run)
+        fillers = _tally_requirements(run)
     else:
-        others = [*others, *_requirements(run)][-2:]
-        spare = []
-    return [*_of_controllers(run), *outages[: MOST - len(others)], *others, *spare, _duration(run)][:MOST]
+        other_figures = [*other_figures, *_tally_requirements(run)][-2:]
+        fillers = []
+    return [
+        *_tally_controllers(run),
+        *outages[: MOST - len(other_figures)],
+        *other_figures,
+        *fillers,
+        _show_duration(run),
+    ][:MOST]
 
 
 def intended_outages(run: Run) -> list[Intended]:
@@ -80,18 +86,18 @@ def intended_outages(run: Run) -> list[Intended]:
     """
     if run.cells or run.ended:
         return []
-    found = []
+    outages = []
     for probe in run.figures:
-        limits = _limits_of(run, probe)
+        limits = _list_limits(run, probe)
         allowances = [limit.rule["at_most"] for limit in limits if limit.kind == "gap"]
         if probe.lane.startswith(OWN) or not allowances:
             continue
         for gap in probe.gaps:
             if gap.measured <= max(allowances) or any(_covers(limit, gap) for limit in limits):
                 continue
-            if faults := _faults_at_start(run, gap):
-                found.append(Intended(subject(run, probe.lane), gap.start, gap.end, faults))
-    return sorted(found, key=lambda intended: intended.start - intended.end)
+            if faults := _list_faults_at_start(run, gap):
+                outages.append(Intended(subject(run, probe.lane), gap.start, gap.end, faults))
+    return sorted(outages, key=lambda intended: intended.start - intended.end)
 
 
 def _covers(limit: Requirement, gap: Gap) -> bool:
@@ -100,7 +106,8 @@ def _covers(limit: Requirement, gap: Gap) -> bool:
     return not between or bool(gap.start < between[1] and gap.begun >= between[0])
 
 
-def _faults_at_start(run: Run, gap: Gap) -> tuple[int, ...]:
+def _list_faults_at_start(run: Run, gap: Gap) -> tuple[int, ...]:
+    """Return the numbers of the faults that were in place when an outage began."""
     numbers = []
     for number, fault in enumerate(run.faults, 1):
         is_over = fault.healed is not None and fault.healed <= gap.start
@@ -109,24 +116,26 @@ def _faults_at_start(run: Run, gap: Gap) -> tuple[int, ...]:
     return tuple(numbers)
 
 
-def _limits(run: Run) -> list[KeyFigure]:
+def _show_limits(run: Run) -> list[KeyFigure]:
     """Return a figure for each probe with a limit: missed limits first, then the user's own, then longer outages."""
-    deciding = []
+    worst_limits = []
     for probe in run.figures:
-        limits = _limits_of(run, probe)
+        limits = _list_limits(run, probe)
         if limits and probe.samples:
-            limits.sort(key=lambda limit: (_rank(limit), -_seconds(run, limit)))
-            deciding.append((probe, limits[0]))
-    deciding.sort(key=lambda pair: (_rank(pair[1]), not pair[0].lane.startswith(OWN), -_seconds(run, pair[1])))
-    return [_limit(run, probe, limit) for probe, limit in deciding]
+            limits.sort(key=lambda limit: (_rank(limit), -_measure_seconds(run, limit)))
+            worst_limits.append((probe, limits[0]))
+    worst_limits.sort(
+        key=lambda pair: (_rank(pair[1]), not pair[0].lane.startswith(OWN), -_measure_seconds(run, pair[1]))
+    )
+    return [_show_limit(run, probe, limit) for probe, limit in worst_limits]
 
 
-def _limits_of(run: Run, probe: ProbeFigures) -> list[Requirement]:
-    of_probes = [limit for limit in run.requirements if limit.kind in _LIMITS]
-    return [limit for limit in of_probes if limit.rule.get("lane") == probe.lane]
+def _list_limits(run: Run, probe: ProbeFigures) -> list[Requirement]:
+    probe_limits = [limit for limit in run.requirements if limit.kind in _LIMITS]
+    return [limit for limit in probe_limits if limit.rule.get("lane") == probe.lane]
 
 
-def _seconds(run: Run, limit: Requirement) -> float:
+def _measure_seconds(run: Run, limit: Requirement) -> float:
     """Return the recovery or the longest outage that a limit is about."""
     if limit.kind != RECOVERY_TIME:
         return outage(run, limit)
@@ -137,7 +146,8 @@ def _rank(limit: Requirement) -> int:
     return figures.STATES.index(limit.state)
 
 
-def _limit(run: Run, probe: ProbeFigures, limit: Requirement) -> KeyFigure:
+def _show_limit(run: Run, probe: ProbeFigures, limit: Requirement) -> KeyFigure:
+    """Return the key figure for one limit of a probe: what was measured, and what was allowed."""
     title = subject(run, probe.lane)
     tone = _TONES[limit.state]
     if limit.kind == "no-failure":
@@ -145,83 +155,83 @@ def _limit(run: Run, probe: ProbeFigures, limit: Requirement) -> KeyFigure:
         return KeyFigure(value, "requests failed", title, "allowed: none", tone)
     note = f"allowed: {allowed(limit)}{when(limit)}"
     if limit.kind == "gap":
-        value = _length(outage(run, limit), limit.rule["at_most"])
+        value = _format_length(outage(run, limit), limit.rule["at_most"])
         return KeyFigure(value, "outage", title, note, tone)
-    found = read_found(limit)
-    measured = found.get("measured")
+    values = read_found(limit)
+    measurement = values.get("measured")
     if limit.kind == RECOVERY_TIME:
         note = f"allowed: {limit.rule['at_most']:g} s{when(limit)}"
-        return KeyFigure("none" if measured is None else _length(measured), "recovery", title, note, tone)
+        return KeyFigure("none" if measurement is None else _format_length(measurement), "recovery", title, note, tone)
     if limit.kind == "failures":
-        value = f"{found['failed']:.0f} of {found['sent']:.0f}" if found else "unknown"
+        value = f"{values['failed']:.0f} of {values['sent']:.0f}" if values else "unknown"
         return KeyFigure(value, "requests failed", title, note, tone)
-    return KeyFigure("unknown" if measured is None else milliseconds(measured), "p99 latency", title, note, tone)
+    return KeyFigure("unknown" if measurement is None else milliseconds(measurement), "p99 latency", title, note, tone)
 
 
-def _outages_without_limit(run: Run) -> list[KeyFigure]:
+def _show_unlimited_outages(run: Run) -> list[KeyFigure]:
     """Return the outages of the user's Services that have no limit.
 
     If no probe has a limit and none is the user's, return that of the probe that was down longest.
     """
-    sampled = [probe for probe in run.figures if probe.samples]
-    free = [probe for probe in sampled if not _limits_of(run, probe)]
-    chosen = [probe for probe in free if probe.lane.startswith(OWN)]
-    if not chosen and free == sampled:
-        chosen = [max(sampled, key=lambda probe: probe.longest)]
-    return [_longest_outage(run, probe) for probe in chosen]
+    sampled_probes = [probe for probe in run.figures if probe.samples]
+    unlimited_probes = [probe for probe in sampled_probes if not _list_limits(run, probe)]
+    chosen_probes = [probe for probe in unlimited_probes if probe.lane.startswith(OWN)]
+    if not chosen_probes and unlimited_probes == sampled_probes:
+        chosen_probes = [max(sampled_probes, key=lambda probe: probe.longest)]
+    return [_show_longest_outage(run, probe) for probe in chosen_probes]
 
 
-def _longest_outage(run: Run, probe: ProbeFigures) -> KeyFigure:
+def _show_longest_outage(run: Run, probe: ProbeFigures) -> KeyFigure:
     longest = max(probe.gaps, key=lambda gap: gap.measured, default=None)
-    faults = _faults_at_start(run, longest) if longest and longest.bad else ()
+    faults = _list_faults_at_start(run, longest) if longest and longest.bad else ()
     title = subject(run, probe.lane)
-    return KeyFigure(_length(probe.longest), "longest outage", title, _no_limit(faults))
+    return KeyFigure(_format_length(probe.longest), "longest outage", title, _explain_no_limit(faults))
 
 
-def _own_failures(run: Run) -> list[KeyFigure]:
+def _show_users_failures(run: Run) -> list[KeyFigure]:
     """Return the failed requests of the user's Services, unless a limit has that figure already."""
-    found = []
+    key_figures = []
     for probe in run.figures:
-        kinds = {limit.kind for limit in _limits_of(run, probe)}
-        failed = probe.bad
-        if probe.lane.startswith(OWN) and failed and not kinds & {"no-failure", "failures"}:
-            value = f"{failed:,} of {probe.samples:,}"
+        kinds = {limit.kind for limit in _list_limits(run, probe)}
+        failed_count = probe.bad
+        if probe.lane.startswith(OWN) and failed_count and not kinds & {"no-failure", "failures"}:
+            value = f"{failed_count:,} of {probe.samples:,}"
             title = subject(run, probe.lane)
-            found.append(KeyFigure(value, "requests failed", title, "in the whole run"))
-    return found
+            key_figures.append(KeyFigure(value, "requests failed", title, "in the whole run"))
+    return key_figures
 
 
-def _on_purpose(run: Run) -> list[KeyFigure]:
+def _show_intended_outage(run: Run) -> list[KeyFigure]:
     outages = intended_outages(run)
     if not outages:
         return []
     longest = outages[0]
-    value = _length(longest.end - longest.start)
-    return [KeyFigure(value, "outage on purpose", longest.title, _no_limit(longest.faults))]
+    value = _format_length(longest.end - longest.start)
+    return [KeyFigure(value, "outage on purpose", longest.title, _explain_no_limit(longest.faults))]
 
 
-def _no_limit(faults: Sequence[int]) -> str:
+def _explain_no_limit(faults: Sequence[int]) -> str:
     if not faults:
         return "no limit applies"
     names = " and ".join(f"F{number}" for number in faults)
     return f"began with {names}; no limit"
 
 
-def _lost_writes(run: Run) -> list[KeyFigure]:
+def _show_lost_writes(run: Run) -> list[KeyFigure]:
     for requirement in run.requirements:
         # A restore loses newer writes on purpose, which one number cannot say.
         if requirement.kind != "writes" or "restored" in requirement.rule:
             continue
-        if found := read_found(requirement):
-            among = f"of {found['acknowledged']:,.0f} that the API acknowledged"
+        if counts := read_found(requirement):
+            total_text = f"of {counts['acknowledged']:,.0f} that the API acknowledged"
             tone = "passed" if requirement.ok else ""
-            if found["lost"]:
+            if counts["lost"]:
                 tone = "failed"
-            return [KeyFigure(f"{found['lost']:.0f}", "writes lost", among, "allowed: none", tone)]
+            return [KeyFigure(f"{counts['lost']:.0f}", "writes lost", total_text, "allowed: none", tone)]
     return []
 
 
-def _requirements(run: Run) -> list[KeyFigure]:
+def _tally_requirements(run: Run) -> list[KeyFigure]:
     if not run.requirements:
         return []
     states = [requirement.state for requirement in run.requirements]
@@ -236,31 +246,32 @@ def _tally(states: Sequence[str], noun: str, *, bad: str, good: str) -> KeyFigur
     return KeyFigure(f"{states.count(good)} of {len(states)}", f"{noun} {good}")
 
 
-def _duration(run: Run) -> KeyFigure:
+def _show_duration(run: Run) -> KeyFigure:
     extent = f"{count(len(run.faults), 'fault')}, {count(len(run.lanes), 'probe')}"
     return KeyFigure(f"{run.duration:,.0f} s", "run time", extent)
 
 
-def _of_rehearsal(run: Run) -> list[KeyFigure]:
+def _show_rehearsal(run: Run) -> list[KeyFigure]:
+    """Return the key figures of a rehearsal: its checks, its longest outage, and its failed requests."""
     # A deaf operator's pod is ready, so its figures would read like a pass.
     drills = controllers.group_by_drill(run)
-    others = [cell for cell in run.cells if not (cell.event in drills and _tells_nothing(cell))]
-    found = [*_of_controllers(run), *_checks(others, "")]
-    measured = [cell for cell in others if cell.requests and cell.state != "not measured"]
-    if measured:
-        worst = max(measured, key=lambda cell: (cell.downtime, cell.failed))
-        found.append(_outage_of(worst))
-        sent = sum(cell.requests for cell in measured)
-        failed = sum(cell.failed for cell in measured)
-        found.append(KeyFigure(f"{failed:,} of {sent:,}", "requests failed", "in all events"))
-    return [*found, *_checks(run.with_fixes, "with the fixes")][:MOST]
+    service_cells = [cell for cell in run.cells if not (cell.event in drills and _tells_nothing(cell))]
+    key_figures = [*_tally_controllers(run), *_tally_cells(service_cells, "")]
+    measured_cells = [cell for cell in service_cells if cell.requests and cell.state != "not measured"]
+    if measured_cells:
+        worst = max(measured_cells, key=lambda cell: (cell.downtime, cell.failed))
+        key_figures.append(_show_cell_outage(worst))
+        sent_count = sum(cell.requests for cell in measured_cells)
+        failed_count = sum(cell.failed for cell in measured_cells)
+        key_figures.append(KeyFigure(f"{failed_count:,} of {sent_count:,}", "requests failed", "in all events"))
+    return [*key_figures, *_tally_cells(run.with_fixes, "with the fixes")][:MOST]
 
 
 def _tells_nothing(cell: Cell) -> bool:
     return cell.kind in SHALLOW and not cell.failed
 
 
-def _of_controllers(run: Run) -> list[KeyFigure]:
+def _tally_controllers(run: Run) -> list[KeyFigure]:
     states = []
     for requirements in controllers.group_by_drill(run).values():
         verdicts = controllers.list_verdicts(requirements)
@@ -270,7 +281,7 @@ def _of_controllers(run: Run) -> list[KeyFigure]:
     return [replace(_tally(states, "checks", bad="failed", good="passed"), subject="of controllers")]
 
 
-def _checks(table: Sequence[Cell], about: str) -> list[KeyFigure]:
+def _tally_cells(table: Sequence[Cell], about: str) -> list[KeyFigure]:
     states = [_JUDGED[cell.state] for cell in table if cell.state in _JUDGED]
     if not states:
         return []
@@ -279,7 +290,7 @@ def _checks(table: Sequence[Cell], about: str) -> list[KeyFigure]:
     return [replace(figure, subject=about or events)]
 
 
-def _outage_of(cell: Cell) -> KeyFigure:
+def _show_cell_outage(cell: Cell) -> KeyFigure:
     if not cell.failed:
         return KeyFigure("0 s", "longest outage", "of any Service")
     note = "no limit applies"
@@ -289,8 +300,8 @@ def _outage_of(cell: Cell) -> KeyFigure:
         note = f"allowed: {cell.allowed}"
     tone = "failed" if cell.state == "failed" else ""
     where = f"{cell.service} during {cell.event}"
-    return KeyFigure(_length(cell.downtime), "longest outage", where, note, tone)
+    return KeyFigure(_format_length(cell.downtime), "longest outage", where, note, tone)
 
 
-def _length(value: float, limit: float | None = None) -> str:
+def _format_length(value: float, limit: float | None = None) -> str:
     return seconds(value, limit) if value else "0 s"

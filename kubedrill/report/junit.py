@@ -34,24 +34,24 @@ def xml(run: Run) -> bytes:
         skipped="0",
         time=f"{run.duration:.3f}",
     )
-    if when := parsed(run.started):
-        suite.set("timestamp", when.isoformat(timespec="seconds"))
+    if start_time := parsed(run.started):
+        suite.set("timestamp", start_time.isoformat(timespec="seconds"))
     # The properties belong to the suite, because the schema of most servers has none for a test case.
     properties = ElementTree.SubElement(suite, "properties")
-    for name, value in _properties(run):
+    for name, value in _list_properties(run):
         ElementTree.SubElement(properties, "property", name=_clean(name), value=_clean(value))
     case = ElementTree.SubElement(
         suite, "testcase", classname="kubedrill.drills", name=_clean(run.drill), time=f"{run.duration:.3f}"
     )
     if element := ELEMENT.get(run.verdict):
         problem = ElementTree.SubElement(case, element, message=_clean(run.reason), type=run.verdict)
-        unmet = [
+        unmet_lines = [
             f"{requirement.state}: {requirement.text} (measured: {requirement.measured})"
             for requirement in run.requirements
             if not requirement.ok
         ]
-        problem.text = _clean("\n".join([run.reason, *unmet]))
-    ElementTree.SubElement(case, "system-out").text = _clean("\n".join(map(_line, run.steps)))
+        problem.text = _clean("\n".join([run.reason, *unmet_lines]))
+    ElementTree.SubElement(case, "system-out").text = _clean("\n".join(map(_format_step, run.steps)))
     for cell in run.cells:
         _add_case(suite, (cell.service, cell.event), cell.state, ", ".join(cells.lines(cell)), cell.notes)
     for drill, requirements in controllers.group_by_drill(run).items():
@@ -65,16 +65,16 @@ def xml(run: Run) -> bytes:
 
 
 def _add_case(
-    suite: ElementTree.Element, names: tuple[str, str], state: CellState, said: str, notes: Sequence[str]
+    suite: ElementTree.Element, names: tuple[str, str], state: CellState, message: str, notes: Sequence[str]
 ) -> None:
     """Add the test case of a cell or of a controller. `names` are those of its class and its own."""
     elements = {"failed": "failure", "undecided": "error", "not hit": "skipped", "not played": "skipped"}
     elements["not measured"] = "skipped"
     case = ElementTree.SubElement(suite, "testcase", classname=_clean(names[0]), name=_clean(names[1]))
     if element := elements.get(state):
-        ElementTree.SubElement(case, element, message=_clean(said)).text = _clean("\n".join(notes))
+        ElementTree.SubElement(case, element, message=_clean(message)).text = _clean("\n".join(notes))
     else:
-        ElementTree.SubElement(case, "system-out").text = _clean(said)
+        ElementTree.SubElement(case, "system-out").text = _clean(message)
     for count in ("tests", {"failure": "failures", "error": "errors"}.get(element or "", element)):
         if count:
             suite.set(count, str(int(suite.attrib[count]) + 1))
@@ -89,7 +89,7 @@ def _add_left_out(suite: ElementTree.Element, run: Run) -> None:
             suite.set(count, str(int(suite.attrib[count]) + 1))
 
 
-def _properties(run: Run) -> Iterator[tuple[str, str]]:
+def _list_properties(run: Run) -> Iterator[tuple[str, str]]:
     yield "verdict", run.verdict
     yield "reason", run.reason
     if run.cause:
@@ -102,7 +102,7 @@ def _properties(run: Run) -> Iterator[tuple[str, str]]:
             yield f"{item.lane}.{key}", str(getattr(item, key))
         for key in ("downtime", "longest", "at_most", "stalled", "overhead"):
             yield f"{item.lane}.{key}", f"{getattr(item, key):.3f}"
-        yield from _recoveries(item)
+        yield from _list_recoveries(item)
         for period in PERIODS:
             for key, value in item.latency.get(period, {}).items():
                 yield f"{item.lane}.latency.{period}.{key}", f"{value:.4f}"
@@ -113,7 +113,7 @@ def _properties(run: Run) -> Iterator[tuple[str, str]]:
             yield f"{prefix}.{key}", text
 
 
-def _recoveries(figures: ProbeFigures) -> Iterator[tuple[str, str]]:
+def _list_recoveries(figures: ProbeFigures) -> Iterator[tuple[str, str]]:
     """Yield the recoveries of a probe, such as `api-read.recovery.fault.1`, with their bounds."""
     for number, recovery in enumerate(figures.recoveries, 1):
         name = f"{figures.lane}.recovery.{recovery.after}.{recovery.fault or number}"
@@ -124,7 +124,7 @@ def _recoveries(figures: ProbeFigures) -> Iterator[tuple[str, str]]:
             yield f"{name}.failed", str(recovery.failed)
 
 
-def _line(step: Step) -> str:
+def _format_step(step: Step) -> str:
     line = f"{step.time:8.1f} s  {step.phase:<11}  {step.text}"
     if step.measured is not None:
         line += f" (after {step.measured:.1f} s"

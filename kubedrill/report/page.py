@@ -34,15 +34,15 @@ def render(run: Run, samples: Mapping[str, Sequence[Sample]]) -> str:
     """
     # A run lists its faults as they ended. The page numbers them as they began.
     run = replace(run, faults=tuple(sorted(run.faults, key=lambda fault: fault.injected)))
-    drawn = timeline(run, samples)
-    scripts = [library(), _script(asset("timeline.js"))]
+    drawing = timeline(run, samples)
+    scripts = [library(), _as_script(asset("timeline.js"))]
     return template("page.html").render(
         run=run,
         said=sentences.headline(run),
         details=[*sentences.details(run), *run.notes],
         first_figures=glance.first_figures(run),
         badges={"met": "passed", "not met": "failed", "undecided": "inconclusive"},
-        tables=_tables(run),
+        tables=_list_cell_tables(run),
         drill_tables=[
             *controllers.list_tables(run),
             *failovers.list_tables(run),
@@ -54,16 +54,16 @@ def render(run: Run, samples: Mapping[str, Sequence[Sample]]) -> str:
         legend=cells.legend([*run.cells, *run.with_fixes]),
         causes=cells.causes(run.cells),
         causes_with_fixes=cells.causes(run.with_fixes),
-        about=_about(run),
+        about=_list_properties(run),
         columns=figures.COLUMNS,
         rows=figures.table(run),
-        steps=[(step, _judged(step)) for step in run.steps],
-        faults=[_fault(fault) for fault in run.faults],
-        views=_views(run, extent(run, samples)),
+        steps=[(step, _describe_lateness(step)) for step in run.steps],
+        faults=[_describe_fault(fault) for fault in run.faults],
+        views=_list_zoom_ranges(run, extent(run, samples)),
         cluster=formatting.plain(run.cluster),
         facts=formatting.plain(run.facts),
-        merged=drawn.merged,
-        data={"figure": drawn.figure, "narrow": drawn.narrow, "latency": latency(run, samples, drawn)},
+        merged=drawing.merged,
+        data={"figure": drawing.figure, "narrow": drawing.narrow, "latency": latency(run, samples, drawing)},
         style=Markup(asset("style.css")),  # our own file needs no escaping
         scripts=scripts,
         policy=policy(scripts),
@@ -76,8 +76,8 @@ def policy(scripts: Sequence[str]) -> str:
     All text is escaped when it is put into the page. If that ever fails, a script in a pod's name would still not run.
     """
     digests = [base64.b64encode(hashlib.sha256(script.encode()).digest()).decode() for script in scripts]
-    allowed = " ".join(f"'sha256-{digest}'" for digest in digests) or "'none'"
-    return f"default-src 'none'; script-src {allowed}; style-src 'unsafe-inline'; img-src data: blob:"
+    script_sources = " ".join(f"'sha256-{digest}'" for digest in digests) or "'none'"
+    return f"default-src 'none'; script-src {script_sources}; style-src 'unsafe-inline'; img-src data: blob:"
 
 
 @cache
@@ -91,14 +91,14 @@ def _environment() -> Environment:
         undefined=StrictUndefined,
         trim_blocks=True,
         lstrip_blocks=True,
-        finalize=_finalized,
+        finalize=_adapt_commands,
     )
     environment.filters |= {"seconds": formatting.seconds, "moment": formatting.moment, "calendar": formatting.calendar}
     environment.filters["current"] = stored_words.current
     return environment
 
 
-def _finalized(value: object) -> object:
+def _adapt_commands(value: object) -> object:
     # Only plain str: text of the type Markup holds scripts, whose digests are in the policy.
     return hinted(value) if type(value) is str else value
 
@@ -117,10 +117,10 @@ def asset(name: str) -> str:
 @cache
 def library() -> Markup:
     """Return the source of the library that draws timelines, exactly as each page has it."""
-    return _script(get_plotlyjs())
+    return _as_script(get_plotlyjs())
 
 
-def _script(source: str) -> Markup:
+def _as_script(source: str) -> Markup:
     # Browsers turn CRLF into LF before they compare a script with the policy's digest.
     text = source.replace("\r\n", "\n")
     if "</script" in text.lower():
@@ -128,46 +128,46 @@ def _script(source: str) -> Markup:
     return Markup(text)  # a file of the library or our own needs no escaping
 
 
-def _tables(run: Run) -> list[tuple[str, cells.CellTable]]:
-    found = (("Each Service in each event", run.cells), (cells.change(run).capitalize(), run.with_fixes))
-    return [(title, cells.CellTable.of(table)) for title, table in found if table]
+def _list_cell_tables(run: Run) -> list[tuple[str, cells.CellTable]]:
+    titled_cells = (("Each Service in each event", run.cells), (cells.change(run).capitalize(), run.with_fixes))
+    return [(title, cells.CellTable.of(table)) for title, table in titled_cells if table]
 
 
-def _about(run: Run) -> list[tuple[str, str]]:
+def _list_properties(run: Run) -> list[tuple[str, str]]:
     parts = stored_words.current(", ".join(part.words() for part in run.parts))
-    listed = f"{parts}; in trends: parts={fingerprint(run.parts)}"
+    parts_text = f"{parts}; in trends: parts={fingerprint(run.parts)}"
     return [
         ("Drill", run.drill),
         ("Started", formatting.calendar(run.started)),
         ("Took", formatting.seconds(run.duration)),
         ("Kubernetes", run.kubernetes),
         ("Machine", run.machine),
-        *([("Parts", listed)] if run.parts else []),
+        *([("Parts", parts_text)] if run.parts else []),
     ]
 
 
-def _judged(step: Step) -> str:
+def _describe_lateness(step: Step) -> str:
     if step.expected is None:
         return ""
     if step.measured is None:
         return "not seen"
-    late = step.measured - step.expected
-    return f"late by {formatting.seconds(late)}" if late > 0 else "in time"
+    delay = step.measured - step.expected
+    return f"late by {formatting.seconds(delay)}" if delay > 0 else "in time"
 
 
-def _fault(fault: FaultSpan) -> dict[str, str]:
-    healed = fault.healed
+def _describe_fault(fault: FaultSpan) -> dict[str, str]:
+    healed_at = fault.healed
     return {
         "name": fault.name,
         "target": fault.target,
         "role": fault.role,
         "injected": formatting.moment(fault.injected),
-        "healed": "not healed" if healed is None else formatting.moment(healed),
-        "lasted": "to the end" if healed is None else formatting.seconds(healed - fault.injected),
+        "healed": "not healed" if healed_at is None else formatting.moment(healed_at),
+        "lasted": "to the end" if healed_at is None else formatting.seconds(healed_at - fault.injected),
     }
 
 
-def _views(run: Run, end: float) -> list[tuple[str, float, float]]:
+def _list_zoom_ranges(run: Run, end: float) -> list[tuple[str, float, float]]:
     """Return the ranges that the timeline can zoom to with a click: each event or fault, with a margin."""
     if events := rehearsed_events(run):
         return [(event.name, max(0.0, event.start - 2), min(end, event.end + 2)) for event in events]

@@ -50,48 +50,52 @@ def segments(samples: Sequence[Sample], interval: float, limit: int = LIMIT) -> 
         interval: seconds between two requests. If much more time passed, a gap is left.
         limit: the approximate maximum of stretches. Beyond it, neighbours are merged, and the worst outcome wins.
     """
-    stretches = _stretches(sorted(samples, key=lambda sample: sample.start), interval or 1.0)
+    stretches = _split_into_stretches(sorted(samples, key=lambda sample: sample.start), interval or 1.0)
     if len(stretches) > limit:
-        stretches = _merged(stretches, limit)
-    return tuple(_segment(part, end) for part, end in stretches)
+        stretches = _merge_stretches(stretches, limit)
+    return tuple(_build_segment(part, end) for part, end in stretches)
 
 
-def _stretches(ordered: Sequence[Sample], interval: float) -> list[tuple[list[Sample], float]]:
-    done: list[tuple[list[Sample], float]] = []
+def _split_into_stretches(sorted_samples: Sequence[Sample], interval: float) -> list[tuple[list[Sample], float]]:
+    """Split samples where the outcome changes or requests pause. Return each stretch with its end."""
+    stretches: list[tuple[list[Sample], float]] = []
     current: list[Sample] = []
-    reach = 0.0
-    for sample in ordered:
-        gap = sample.start > max(reach, current[-1].start + interval) + PATIENCE * interval if current else False
-        if current and (gap or sample.outcome != current[-1].outcome):
-            done.append((current, reach if gap else sample.start))
+    latest_end = 0.0
+    for sample in sorted_samples:
+        follows_gap = (
+            sample.start > max(latest_end, current[-1].start + interval) + PATIENCE * interval if current else False
+        )
+        if current and (follows_gap or sample.outcome != current[-1].outcome):
+            stretches.append((current, latest_end if follows_gap else sample.start))
             current = []
         current.append(sample)
-        reach = max(reach, sample.end)
+        latest_end = max(latest_end, sample.end)
     if current:
-        done.append((current, reach))
-    return done
+        stretches.append((current, latest_end))
+    return stretches
 
 
-def _merged(stretches: list[tuple[list[Sample], float]], limit: int) -> list[tuple[list[Sample], float]]:
-    first = stretches[0][0][0].start
-    width = (stretches[-1][1] - first) / limit or 1.0
+def _merge_stretches(stretches: list[tuple[list[Sample], float]], limit: int) -> list[tuple[list[Sample], float]]:
+    """Divide the time into `limit` equal bins, and join the stretches that begin in the same one."""
+    first_start = stretches[0][0][0].start
+    width = (stretches[-1][1] - first_start) / limit or 1.0
     bins: dict[int, tuple[list[Sample], float]] = {}
     for part, end in stretches:
-        key = int((part[0].start - first) / width)
-        before = bins[key][0] if key in bins else []
-        bins[key] = ([*before, *part], end)
+        key = int((part[0].start - first_start) / width)
+        earlier_samples = bins[key][0] if key in bins else []
+        bins[key] = ([*earlier_samples, *part], end)
     return list(bins.values())
 
 
-def _segment(part: Sequence[Sample], end: float) -> Segment:
+def _build_segment(part: Sequence[Sample], end: float) -> Segment:
     counts = Counter(sample.outcome for sample in part)
-    took = sorted(sample.end - sample.start for sample in part)
+    latencies = sorted(sample.end - sample.start for sample in part)
     return Segment(
         start=part[0].start,
         end=end,
         outcome=next(outcome for outcome in WORST if counts[outcome]),
         counts=tuple((outcome, counts[outcome]) for outcome in WORST if counts[outcome]),
-        median=took[len(took) // 2],
-        slowest=took[-1],
+        median=latencies[len(latencies) // 2],
+        slowest=latencies[-1],
         details=tuple(Counter(sample.detail for sample in part if sample.detail).most_common(3)),
     )

@@ -69,46 +69,46 @@ def timeline(run: Run, samples: Mapping[str, Sequence[Sample]]) -> Timeline:
     end = extent(run, samples)
     events = rehearsed_events(run)
     phases = [replace(phase, name=stored_words.current(phase.name)) for phase in events or run.phases]
-    rows = [_phases("Rehearsed events" if events else "Phases", phases, 0)]
+    rows = [_draw_phases("Rehearsed events" if events else "Phases", phases, 0)]
     if run.tasks:
-        rows.append(_phases("Tasks of the runbook", run.tasks, 1))
+        rows.append(_draw_phases("Tasks of the runbook", run.tasks, 1))
     if run.cells and run.faults:
         # A rehearsal has so many faults that a row for each would push the Services out of sight.
-        bars = [_fault(fault, number, 1, end) for number, fault in enumerate(run.faults, 1)]
-        healed = all(fault.healed is not None for fault in run.faults)
-        rows.append(_Row("Faults", str(len(bars)) if healed else "NOT HEALED", bars))
+        bars = [_draw_fault(fault, number, 1, end) for number, fault in enumerate(run.faults, 1)]
+        are_all_healed = all(fault.healed is not None for fault in run.faults)
+        rows.append(_Row("Faults", str(len(bars)) if are_all_healed else "NOT HEALED", bars))
     else:
         for number, fault in enumerate(run.faults, 1):
-            bar = _fault(fault, number, len(rows), end)
-            rows.append(_Row(f"F{number} {fault_name(fault)}", _lasted(fault), [bar]))
-    if intended := intended_outages(run):
-        rows.append(_on_purpose(intended, len(rows)))
+            bar = _draw_fault(fault, number, len(rows), end)
+            rows.append(_Row(f"F{number} {fault_name(fault)}", _describe_duration(fault), [bar]))
+    if outages_on_purpose := intended_outages(run):
+        rows.append(_draw_intended_outages(outages_on_purpose, len(rows)))
     for node in sorted({holder.node for holder in run.holders}):
-        rows.append(_holder(run, node, len(rows)))
+        rows.append(_draw_address_holder(run, node, len(rows)))
 
-    merged = []
+    merged_titles = []
     for name, probe, figures in sorted(paired(run), key=lambda entry: not entry[0].startswith(OWN)):
         stretches = segments(samples.get(name, ()), probe.interval if probe else 0.0)
         title = stored_words.current(probe.title) if probe else name
-        bars = [_probe(title, probe, stretches, outcome, len(rows)) for outcome in WORST]
-        rows.append(_Row(title, _said(stretches, figures), bars))
+        bars = [_draw_outcome(title, probe, stretches, outcome, len(rows)) for outcome in WORST]
+        rows.append(_Row(title, _sum_up_probe(stretches, figures), bars))
         if any(len(stretch.counts) > 1 for stretch in stretches):
-            merged.append(title)
-    rows.append(_Row("Cluster events", str(len(run.events) or "none"), [_events(run, len(rows))]))
+            merged_titles.append(title)
+    rows.append(_Row("Cluster events", str(len(run.events) or "none"), [_draw_events(run, len(rows))]))
 
-    marks = [] if run.cells else _marks(run, end)
-    beside = [label for number, row in enumerate(rows) for label in _labels_beside(row, number)]
+    marks = [] if run.cells else _draw_fault_marks(run, end)
+    side_labels = [label for number, row in enumerate(rows) for label in _labels_beside(row, number)]
     above_results = {"x": 1, "xshift": 8, "yref": "paper", "yanchor": "bottom"}
-    beside.append(_label("in total", 1) | above_results)
+    side_labels.append(_label("in total", 1) | above_results)
     traces = [trace for row in rows for trace in row.traces]
-    figure = {"data": traces, "layout": _layout(run, len(rows), end, beside + marks)}
-    narrow = {
+    figure = {"data": traces, "layout": _build_layout(run, len(rows), end, side_labels + marks)}
+    narrow_layout = {
         "annotations": [_label_above(row, number) for number, row in enumerate(rows)] + marks,
         "height": len(rows) * NARROW_ROW + MARGIN["t"] + MARGIN["b"],
         "margin": MARGIN,
         "yaxis": _y_axis(len(rows), 0),
     }
-    return Timeline(figure, narrow, tuple(merged))
+    return Timeline(figure, narrow_layout, tuple(merged_titles))
 
 
 def rehearsed_events(run: Run) -> list[Phase]:
@@ -133,16 +133,16 @@ def fault_name(fault: FaultSpan) -> str:
     return f"{fault.name} {fault.target}" + (f" ({fault.role})" if fault.role else "")
 
 
-def _phases(title: str, phases: Sequence[Phase], row: int) -> _Row:
+def _draw_phases(title: str, phases: Sequence[Phase], row: int) -> _Row:
     lines = [[phase.name, f"{moment(phase.start)} to {moment(phase.end)}"] for phase in phases]
     spans = [(phase.start, phase.end) for phase in phases]
-    bars = _bars("tasks" if row else "phases", spans, lines, row, _NAMED, "$phase")
+    bars = _draw_bars("tasks" if row else "phases", spans, lines, row, _NAMED, "$phase")
     bars["marker"]["color"] = ["$phase" if number % 2 else "$phase-other" for number in range(len(phases))]
-    named = _with_texts(bars, [phase.name for phase in phases])
-    return _Row(title, "" if phases else "none", [named])
+    named_bars = _with_texts(bars, [phase.name for phase in phases])
+    return _Row(title, "" if phases else "none", [named_bars])
 
 
-def _on_purpose(outages: Sequence[Intended], row: int) -> _Row:
+def _draw_intended_outages(outages: Sequence[Intended], row: int) -> _Row:
     """Return the row that marks the outages that the drill causes on purpose."""
     spans: list[tuple[float, float]] = []
     for outage in sorted(outages, key=lambda outage: outage.start):
@@ -151,24 +151,24 @@ def _on_purpose(outages: Sequence[Intended], row: int) -> _Row:
         else:
             spans.append((outage.start, outage.end))
     lines = [["Outage on purpose", f"{moment(start)} to {moment(end)}"] for start, end in spans]
-    bars = _bars("on purpose", spans, lines, row, _NAMED, "$phase")
+    bars = _draw_bars("on purpose", spans, lines, row, _NAMED, "$phase")
     bars["marker"]["line"] = {"color": "$rule", "width": 1}
-    named = _with_texts(bars, ["on purpose"] * len(spans))
-    return _Row("Outage on purpose", "no limit", [named])
+    named_bars = _with_texts(bars, ["on purpose"] * len(spans))
+    return _Row("Outage on purpose", "no limit", [named_bars])
 
 
-def _holder(run: Run, node: str, row: int) -> _Row:
+def _draw_address_holder(run: Run, node: str, row: int) -> _Row:
     """Return the row that shows when a node held the API's floating address."""
     title = f"Address held by {node}"
     spans = [(holder.start, holder.end) for holder in run.holders if holder.node == node]
     lines = [[title, f"{moment(start)} to {moment(end)}"] for start, end in spans]
-    bars = _bars(f"holder {node}", spans, lines, row, 0.4, "$event")
+    bars = _draw_bars(f"holder {node}", spans, lines, row, 0.4, "$event")
     return _Row(title, seconds(sum(end - start for start, end in spans)), [bars])
 
 
 def _with_texts(bars: Part, texts: Sequence[str]) -> Part:
     return bars | {
-        "text": [_safe(text) for text in texts],
+        "text": [_escape(text) for text in texts],
         "textposition": "inside",
         "insidetextanchor": "middle",
         "textangle": 0,
@@ -176,22 +176,32 @@ def _with_texts(bars: Part, texts: Sequence[str]) -> Part:
     }
 
 
-def _fault(fault: FaultSpan, number: int, row: int, end: float) -> Part:
+def _draw_fault(fault: FaultSpan, number: int, row: int, end: float) -> Part:
     until = end if fault.healed is None else fault.healed
-    healed = "not healed" if fault.healed is None else f"healed at {moment(fault.healed)}"
-    lines = [f"F{number} {fault_name(fault)}", f"injected at {moment(fault.injected)}, {healed}"]
-    return _bars(f"fault {number}", [(fault.injected, until)], [lines], row, 0.4, "$fault")
+    undo_text = "not healed" if fault.healed is None else f"healed at {moment(fault.healed)}"
+    lines = [f"F{number} {fault_name(fault)}", f"injected at {moment(fault.injected)}, {undo_text}"]
+    return _draw_bars(f"fault {number}", [(fault.injected, until)], [lines], row, 0.4, "$fault")
 
 
-def _lasted(fault: FaultSpan) -> str:
+def _describe_duration(fault: FaultSpan) -> str:
     return "NOT HEALED" if fault.healed is None else seconds(fault.healed - fault.injected)
 
 
-def _probe(title: str, probe: ProbeInfo | None, stretches: Sequence[Segment], outcome: Outcome, row: int) -> Part:
-    mine = [stretch for stretch in stretches if stretch.outcome == outcome]
-    spans = [(stretch.start, stretch.end) for stretch in mine]
+def _draw_outcome(
+    title: str, probe: ProbeInfo | None, stretches: Sequence[Segment], outcome: Outcome, row: int
+) -> Part:
+    """Return the bars of those stretches of a probe that have one outcome."""
+    matching_stretches = [stretch for stretch in stretches if stretch.outcome == outcome]
+    spans = [(stretch.start, stretch.end) for stretch in matching_stretches]
     name = f"{probe.name if probe else title} {outcome}"
-    part = _bars(name, spans, [_hover(title, stretch) for stretch in mine], row, HEIGHT[outcome], f"${outcome}")
+    part = _draw_bars(
+        name,
+        spans,
+        [_describe_stretch(title, stretch) for stretch in matching_stretches],
+        row,
+        HEIGHT[outcome],
+        f"${outcome}",
+    )
     # The outline keeps trouble of 0.1 s visible in a run of 4 minutes.
     part["marker"]["line"] = {"color": f"${outcome}", "width": 1 if outcome == "ok" else 2}
     if PATTERN[outcome]:
@@ -200,7 +210,7 @@ def _probe(title: str, probe: ProbeInfo | None, stretches: Sequence[Segment], ou
     return part
 
 
-def _said(stretches: Sequence[Segment], figures: ProbeFigures | None) -> str:
+def _sum_up_probe(stretches: Sequence[Segment], figures: ProbeFigures | None) -> str:
     if not stretches:
         return "no samples"
     if figures is None:
@@ -210,18 +220,18 @@ def _said(stretches: Sequence[Segment], figures: ProbeFigures | None) -> str:
     return "partly unseen" if any(gap.silent > UNSEEN for gap in figures.gaps) else "never down"
 
 
-def _hover(title: str, stretch: Segment) -> list[str]:
-    took = f"responded in {milliseconds(stretch.median)} (median), {milliseconds(stretch.slowest)} (slowest)"
+def _describe_stretch(title: str, stretch: Segment) -> list[str]:
+    latency_text = f"responded in {milliseconds(stretch.median)} (median), {milliseconds(stretch.slowest)} (slowest)"
     return [
         title,
         f"{stretch.outcome}: {moment(stretch.start)} to {moment(stretch.end)} ({seconds(stretch.end - stretch.start)})",
         ", ".join(f"{number:,} {outcome}" for outcome, number in stretch.counts),
-        took,
+        latency_text,
         *(f"{number:,} x {shortened(detail, 160)}" for detail, number in stretch.details),
     ]
 
 
-def _events(run: Run, row: int) -> Part:
+def _draw_events(run: Run, row: int) -> Part:
     lines = [
         [f"{moment(event.time)} {event.subject}", event.reason, shortened(event.message, 300)] for event in run.events
     ]
@@ -233,24 +243,24 @@ def _events(run: Run, row: int) -> Part:
         # Events come in bursts, so neighbouring marks have different heights.
         "y": [row + BAR + 0.16 * (number % 3 - 1) for number in range(len(run.events))],
         "marker": {"symbol": "diamond", "size": 9, "color": "$event", "line": {"color": "$paper", "width": 1}},
-        "hovertext": [_tooltip(line) for line in lines],
+        "hovertext": [_format_tooltip(line) for line in lines],
         "hovertemplate": "%{hovertext}<extra></extra>",
     }
 
 
-def _bars(
+def _draw_bars(
     name: str, spans: Sequence[tuple[float, float]], lines: Sequence[list[str]], row: int, height: float, colour: str
 ) -> Part:
     return {
         "type": "bar",
         "orientation": "h",
-        "name": _safe(name),
+        "name": _escape(name),
         "base": [round(start, 3) for start, _ in spans],
         "x": [round(max(end - start, 0.0), 3) for start, end in spans],
         "y": [row + BAR] * len(spans),
         "width": height,
         "marker": {"color": colour, "line": {"width": 0}},
-        "hovertext": [_tooltip(line) for line in lines],
+        "hovertext": [_format_tooltip(line) for line in lines],
         "hovertemplate": "%{hovertext}<extra></extra>",
     }
 
@@ -258,11 +268,11 @@ def _bars(
 def _labels_beside(row: _Row, number: int) -> list[Part]:
     """Return the title left of the bars, in up to two lines, and the result right of them."""
     lines = textwrap.wrap(row.title, _LINE, max_lines=2, placeholder=" …")
-    title = _label("<br>".join(map(_safe, lines)), number + BAR)
+    title = _label("<br>".join(map(_escape, lines)), number + BAR)
     title |= {"xanchor": "right", "xshift": -8, "align": "right"}
     if len(lines) > 1:
         title["font"]["size"] = 11
-    result = _label(_safe(row.result), number + BAR) | {"x": 1, "xshift": 8}
+    result = _label(_escape(row.result), number + BAR) | {"x": 1, "xshift": 8}
     return [title, result] if row.result else [title]
 
 
@@ -270,7 +280,7 @@ def _label_above(row: _Row, number: int) -> Part:
     text = shortened(row.title, 44 - len(row.result))
     if row.result:
         text += f": {row.result}"
-    return _label(_safe(text), number + LABEL) | {"bgcolor": "$paper", "opacity": 0.95}
+    return _label(_escape(text), number + LABEL) | {"bgcolor": "$paper", "opacity": 0.95}
 
 
 def _label(markup: str, y: float) -> Part:
@@ -292,7 +302,8 @@ def _y_axis(rows: int, top: float) -> Part:
     return {"range": [rows + top, top], "fixedrange": True, "visible": False}
 
 
-def _marks(run: Run, end: float) -> list[Part]:
+def _draw_fault_marks(run: Run, end: float) -> list[Part]:
+    """Return the labels F1, F2 and so on above the timeline. Faults that are close to each other share one."""
     groups: list[tuple[float, list[str]]] = []
     for number, fault in sorted(enumerate(run.faults, 1), key=lambda pair: pair[1].injected):
         if groups and fault.injected - groups[-1][0] < CLOSE * end:
@@ -315,7 +326,7 @@ def _marks(run: Run, end: float) -> list[Part]:
     ]
 
 
-def _layout(run: Run, rows: int, end: float, annotations: list[Part]) -> Part:
+def _build_layout(run: Run, rows: int, end: float, annotations: list[Part]) -> Part:
     shades = [
         {
             "type": "rect",
@@ -385,11 +396,11 @@ def _layout(run: Run, rows: int, end: float, annotations: list[Part]) -> Part:
     }
 
 
-def _tooltip(lines: Sequence[str]) -> str:
-    wrapped = [_safe(part) for line in lines for part in textwrap.wrap(line, 46) or [""]]
-    return "<br>".join([f"<b>{wrapped[0]}</b>", *wrapped[1:]]) if wrapped else ""
+def _format_tooltip(lines: Sequence[str]) -> str:
+    wrapped_lines = [_escape(part) for line in lines for part in textwrap.wrap(line, 46) or [""]]
+    return "<br>".join([f"<b>{wrapped_lines[0]}</b>", *wrapped_lines[1:]]) if wrapped_lines else ""
 
 
-def _safe(text: str) -> str:
+def _escape(text: str) -> str:
     # Plotly interprets some HTML in texts, such as links.
     return html.escape(text, quote=False)

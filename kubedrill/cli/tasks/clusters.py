@@ -114,14 +114,14 @@ def up(
         "zones": zones,
         "ip_family": ip_family,
     }
-    given: dict[str, Any] = {key: value for key, value in settings.items() if value is not None}
+    given_settings: dict[str, Any] = {key: value for key, value in settings.items() if value is not None}
     host_cluster = {"context": context, "image": image}
     if context or image:
-        given["host_cluster"] = {key: value for key, value in host_cluster.items() if value}
+        given_settings["host_cluster"] = {key: value for key, value in host_cluster.items() if value}
     clusters.up(
         console(show_commands),
         config,
-        given,
+        given_settings,
         source=source,
         keep=keep,
         bare=bare,

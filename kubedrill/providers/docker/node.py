@@ -42,10 +42,10 @@ class DockerNode(NamedNode):
 
     def state(self) -> State:
         """Return whether the node is running, paused or stopped."""
-        found = self._docker.inspect_container(self._name)["State"]
-        if found["Paused"]:
+        container_state = self._docker.inspect_container(self._name)["State"]
+        if container_state["Paused"]:
             return "paused"
-        return "running" if found["Running"] else "stopped"
+        return "running" if container_state["Running"] else "stopped"
 
     def run(
         self,
@@ -59,24 +59,25 @@ class DockerNode(NamedNode):
         """Run a command in the node and wait until it ends."""
         if show:
             self._observer(self._name, argv, stdin)
-        command, began = limited(argv, timeout), time.monotonic()
-        given = None if stdin is None else stdin.encode()
-        result = self._through_shell(command, given)
+        command, began_at = limited(argv, timeout), time.monotonic()
+        input_bytes = None if stdin is None else stdin.encode()
+        result = self._run_in_open_shell(command, input_bytes)
         if result is None:
-            result = self._execute(command, stdin)
-        if ran_out(result.status, timeout, began):
+            result = self._run_with_docker_exec(command, stdin)
+        if ran_out(result.status, timeout, began_at):
             raise CommandFailed(self._pasteable(argv), None, result.output, self._name)
         if check and result.status != 0:
             raise CommandFailed(self._pasteable(argv), result.status, result.output, self._name)
         return result
 
-    def _through_shell(self, command: Sequence[str], stdin: bytes | None) -> Result | None:
-        result = self._shells.run(self._name, command, self._environment(), stdin, self._need_running)
+    def _run_in_open_shell(self, command: Sequence[str], stdin: bytes | None) -> Result | None:
+        """Run a command in a shell that stays open in the node; None if there is no such shell."""
+        result = self._shells.run(self._name, command, self._environment(), stdin, self._require_running)
         if result is not None and result.status == KILLED:
             self.state()  # raises an error of its own if Docker has ended
         return result
 
-    def _need_running(self) -> None:
+    def _require_running(self) -> None:
         """Raise if the node is not running.
 
         Raises:
@@ -84,26 +85,27 @@ class DockerNode(NamedNode):
             KubedrillError: the node is paused. A command that has begun continues when the node is resumed.
         """
         if (state := self.state()) == "paused":
-            raise self._paused()
+            raise self._build_paused_error()
         if state == "stopped":
             raise NotFound(f"the node {self._name} is not running", todo=["see: invoke status"])
 
-    def _paused(self) -> KubedrillError:
+    def _build_paused_error(self) -> KubedrillError:
         return KubedrillError(f"the node {self._name} is paused", todo=["see: invoke status"])
 
-    def _execute(self, command: list[str], stdin: str | None) -> Result:
+    def _run_with_docker_exec(self, command: list[str], stdin: str | None) -> Result:
+        """Run a command through Docker's API. Standard input goes through a file in the node."""
         if stdin is not None:
-            self._need_running()  # in a stopped node, nobody would remove the file
+            self._require_running()  # in a stopped node, nobody would remove the file
             path = f"/var/lib/kubedrill/stdin-{uuid.uuid4().hex}"
             self.write([File(path, stdin, 0o600)])
             command = ["sh", "-c", f'exec <{path}; rm {path}; exec "$@"', "sh", *command]
         try:
             result = self._docker.execute(self._name, command, self._environment())
         except NotFound as error:
-            raise self._not_running(error) from error
+            raise self._build_stopped_error(error) from error
         except KubedrillError as error:
             if any("is paused" in line for line in error.evidence):
-                raise self._paused() from error
+                raise self._build_paused_error() from error
             raise
         if result.status == 0:
             self._shells.has_booted(self._name)
@@ -114,7 +116,7 @@ class DockerNode(NamedNode):
         files = [file for file in files if self._may_write(file.path, is_needed=file.is_needed)]
         archive = tar_of({file.path: (file.content.encode(), file.mode) for file in files})
         unpack = ["tar", "--extract", "--file", "-", "--directory", "/"]
-        result = self._through_shell(unpack, archive)
+        result = self._run_in_open_shell(unpack, archive)
         if result is None:
             # Files in /run cannot be written this way: Docker unpacks under the tmpfs that covers it.
             self._docker.put_archive(self._name, "/", archive)
@@ -147,10 +149,10 @@ class DockerNode(NamedNode):
         if self.state() == "running":
             return self.run(command, show=False, check=False, timeout=120).stdout
         # A stopped node cannot read its own disk, so another container does.
-        found = self._docker.inspect_container(self._name)
+        container = self._docker.inspect_container(self._name)
         host = {"binds": [f"{docker_labels.disk(self._name)}:/var:ro"]}
-        labels = {BUILDER: "journal", docker_labels.HELPS: found["Config"]["Labels"][CLUSTER]}
-        return self._docker.run_once(found["Image"], command, host=host, labels=labels)[0].stdout
+        labels = {BUILDER: "journal", docker_labels.HELPS: container["Config"]["Labels"][CLUSTER]}
+        return self._docker.run_once(container["Image"], command, host=host, labels=labels)[0].stdout
 
     def console(self) -> str:
         """Return what the node's first process printed."""
@@ -172,15 +174,15 @@ class DockerNode(NamedNode):
     def start(self) -> None:
         """Start the node again after `stop` or `kill`."""
         self._shells.forget(self._name)
-        found = self._docker.inspect_container(self._name)
-        mounted = {self._name: mounts.of_container(found["HostConfig"])}
-        mounts.require_usable(self._docker, mounted, "the node was not started")
+        container = self._docker.inspect_container(self._name)
+        mounts_by_node = {self._name: mounts.of_container(container["HostConfig"])}
+        mounts.require_usable(self._docker, mounts_by_node, "the node was not started")
         try:
             self._docker.act("start", self._name)
         except (NotFound, DaemonUnavailable):
             raise
         except KubedrillError as error:
-            cluster, what = found["Config"]["Labels"][CLUSTER], f"the node {self._name} could not be started"
+            cluster, what = container["Config"]["Labels"][CLUSTER], f"the node {self._name} could not be started"
             raise refusals.explained(self._docker, cluster, self._address, what, error) from error
 
     def kill(self) -> None:
@@ -216,13 +218,13 @@ class DockerNode(NamedNode):
         """Run a command in the node on this process's standard streams, and return its exit status."""
         return attached.run(docker_socket.local_socket(), self._name, command, self._environment(), terminal=terminal)
 
-    def _not_running(self, error: KubedrillError) -> NotFound:
-        printed: list[str] = []
+    def _build_stopped_error(self, error: KubedrillError) -> NotFound:
+        console_lines: list[str] = []
         with contextlib.suppress(NotFound):
-            printed = [f"console: {line}" for line in self.console().splitlines()[-5:]]
+            console_lines = [f"console: {line}" for line in self.console().splitlines()[-5:]]
         return NotFound(
             f"the node {self._name} is not running",
-            evidence=[*(error.evidence or [error.what]), *printed],
+            evidence=[*(error.evidence or [error.what]), *console_lines],
             todo=["see: invoke status"],
         )
 

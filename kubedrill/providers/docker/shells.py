@@ -33,12 +33,12 @@ class Shell:
     def __init__(self, stream: socket.socket) -> None:
         self._stream = stream
         self._stream.settimeout(_SILENCE)
-        self._left = b""
-        self._well = True
+        self._unparsed = b""
+        self._is_usable = True
 
     def idle(self) -> bool:
         """Return whether the shell can take a command: it is still open, and has no output left to read."""
-        if not self._well or self._left:
+        if not self._is_usable or self._unparsed:
             return False
         try:
             self._stream.setblocking(False)
@@ -71,43 +71,43 @@ class Shell:
         """
         mark = secrets.token_hex(16)
         try:
-            self._stream.sendall(_script(argv, stdin, mark) + (stdin or b""))
+            self._stream.sendall(_build_script(argv, stdin, mark) + (stdin or b""))
         except OSError:
-            self._well = False
+            self._is_usable = False
             return None
-        return self._until(mark.encode(), look)
+        return self._read_result(mark.encode(), look)
 
     def close(self) -> None:
         """End the shell. A command that is still running continues to its own end."""
-        self._well = False
+        self._is_usable = False
         with contextlib.suppress(OSError):
             self._stream.shutdown(socket.SHUT_RDWR)
         self._stream.close()
 
-    def _until(self, mark: bytes, look: Callable[[], object]) -> Result | None:
+    def _read_result(self, mark: bytes, look: Callable[[], object]) -> Result | None:
         """Return the result of a command: what both streams contain between the marks."""
-        whole = re.compile(rb"%b<(.*)%b>(\d+);(.*)" % (mark, mark), flags=re.DOTALL)
+        pattern = re.compile(rb"%b<(.*)%b>(\d+);(.*)" % (mark, mark), flags=re.DOTALL)
         texts = {STDOUT: bytearray(), STDERR: bytearray()}
-        ended: set[int] = set()
-        while piece := self._piece(look):
-            found, self._left = frames(self._left + piece)
-            for stream, more in found:
-                texts[stream] += more
-                if mark + b">" in texts[stream][-len(more) - len(mark) - 1 :]:
-                    ended.add(stream)
-            if len(ended) == len(texts) and all(ends := [whole.search(text) for text in texts.values()]):
+        ended_streams: set[int] = set()
+        while piece := self._receive(look):
+            new_frames, self._unparsed = frames(self._unparsed + piece)
+            for stream, chunk in new_frames:
+                texts[stream] += chunk
+                if mark + b">" in texts[stream][-len(chunk) - len(mark) - 1 :]:
+                    ended_streams.add(stream)
+            if len(ended_streams) == len(texts) and all(ends := [pattern.search(text) for text in texts.values()]):
                 (out, status, more_out), (err, _, more_err) = (end.groups() for end in ends if end)
                 # This output is from a process that the command left behind. The process may print more.
-                self._well = not (more_out or more_err)
-                return _result(int(status), out, err)
-        self._well = False
-        begun = [text.partition(mark + b"<") for text in texts.values()]
-        if not any(middle for _, middle, _ in begun):
+                self._is_usable = not (more_out or more_err)
+                return _decode_result(int(status), out, err)
+        self._is_usable = False
+        parts = [text.partition(mark + b"<") for text in texts.values()]
+        if not any(middle for _, middle, _ in parts):
             return None
-        out, err = (text.partition(mark + b">")[0] for _, _, text in begun)
-        return _result(KILLED, out, err.rstrip(b"\n") + b"\nthe connection to its shell was lost\n")
+        out, err = (text.partition(mark + b">")[0] for _, _, text in parts)
+        return _decode_result(KILLED, out, err.rstrip(b"\n") + b"\nthe connection to its shell was lost\n")
 
-    def _piece(self, look: Callable[[], object]) -> bytes:
+    def _receive(self, look: Callable[[], object]) -> bytes:
         while True:
             try:
                 return self._stream.recv(_PIECE)
@@ -125,9 +125,9 @@ class Shells:
     """
 
     def __init__(self, opened: Callable[[str, Mapping[str, str]], socket.socket | None]) -> None:
-        self._opened = opened
+        self._open_shell = opened
         self._lock = threading.Lock()
-        self._keepers = 0
+        self._open_contexts = 0
         self._booted: set[str] = set()
         self._idle: dict[str, list[Shell]] = {}
 
@@ -135,14 +135,14 @@ class Shells:
     def kept(self) -> Iterator[None]:
         """Keep shells open during this context."""
         with self._lock:
-            self._keepers += 1
+            self._open_contexts += 1
         try:
             yield
         finally:
             with self._lock:
-                self._keepers -= 1
-                over = [] if self._keepers else [*self._booted, *self._idle]
-            for name in over:
+                self._open_contexts -= 1
+                container_names = [] if self._open_contexts else [*self._booted, *self._idle]
+            for name in container_names:
                 self.forget(name)
 
     def has_booted(self, name: str) -> None:
@@ -151,7 +151,7 @@ class Shells:
         A shell that exists while systemd creates its cgroups could be in a cgroup that may hold no processes.
         """
         with self._lock:
-            if self._keepers:
+            if self._open_contexts:
                 self._booted.add(name)
 
     def forget(self, name: str) -> None:
@@ -176,24 +176,25 @@ class Shells:
             The exit status and output. None if the command did not begin, because shells are not kept open or cannot be
             opened.
         """
-        shell = self._take(name, environment)
+        shell = self._take_shell(name, environment)
         if shell is None:
             return None
-        keep = False
+        is_kept = False
         try:
             result = shell.run(argv, stdin, look)
             with self._lock:
-                if keep := name in self._booted and shell.idle():
+                if is_kept := name in self._booted and shell.idle():
                     self._idle.setdefault(name, []).append(shell)
         finally:
-            if not keep:
+            if not is_kept:
                 shell.close()
         if result is None:
             # Whatever ended the shell, the container may be booting again.
             self.forget(name)
         return result
 
-    def _take(self, name: str, environment: Mapping[str, str]) -> Shell | None:
+    def _take_shell(self, name: str, environment: Mapping[str, str]) -> Shell | None:
+        """Return an idle shell of a container, or else a new one; None before the container has booted."""
         with self._lock:
             if name not in self._booted:
                 return None
@@ -202,11 +203,11 @@ class Shells:
                 if (shell := idle.pop()).idle():
                     return shell
                 shell.close()
-        stream = self._opened(name, environment)
+        stream = self._open_shell(name, environment)
         return Shell(stream) if stream is not None else None
 
 
-def _script(argv: Sequence[str], stdin: bytes | None, mark: str) -> bytes:
+def _build_script(argv: Sequence[str], stdin: bytes | None, mark: str) -> bytes:
     """Return the lines that make a shell run a command.
 
     Braces enclose them, so that the shell does nothing if only a part arrives.
@@ -230,5 +231,5 @@ def _script(argv: Sequence[str], stdin: bytes | None, mark: str) -> bytes:
     return f"{{ printf '%s<' {mark}; printf '%s<' {mark} >&2; {body}; }}\n".encode()
 
 
-def _result(status: int, out: bytes | bytearray, err: bytes | bytearray) -> Result:
+def _decode_result(status: int, out: bytes | bytearray, err: bytes | bytearray) -> Result:
     return Result(status, out.decode(errors="replace"), err.decode(errors="replace"))
