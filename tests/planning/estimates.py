@@ -1,15 +1,18 @@
-"""Guesses of seconds on two idle cores. Nothing here is measured: see measured.json for that."""
+"""Seconds that tests take on two idle cores. `pytest --durations=0` measures them."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from kubedrill.course import catalogue
+from planning.names import matches
 
 # Before the first planned test of a run: installation, unit tests and the first build.
 PREPARATION = 10 * 60
-# A part of a file may have to bring up the cluster that another test was measured with.
+# Each turn in tests/cluster brings up a cluster.
 CLUSTER = 30
 
-# What a turn builds first on a new machine. Tests are measured where that is built already.
+# What a turn builds first on a new machine. TESTS does not include that.
 BUILDS = {
     "contract/*[vagrant": 480,
     "test_address_drill.py": 120,
@@ -30,7 +33,7 @@ BUILDS = {
 }
 
 
-def _guess_lab(lab: catalogue.Repair) -> float:
+def _estimate_lab(lab: catalogue.Repair) -> float:
     needs_own_cluster = lab.checkpoint or lab.level == 4
     if needs_own_cluster:
         return 240
@@ -39,21 +42,22 @@ def _guess_lab(lab: catalogue.Repair) -> float:
 
 _SHORT_DRILLS = ("hello", "drain", "ha-failover", "cold-restart", "images", "network-policy", "pod-network")
 
-# For each test that was never measured. The first pattern that means a test counts.
+# For each test that the pattern matches; the mean if they differ. The first match counts.
 TESTS: dict[str, float] = {
-    "browser/": 3,
+    "browser/": 4,
     "ci/": 0.5,
     "contract/*[docker": 1.5,
     "contract/*[kubernetes": 4,
     "contract/*[vagrant": 6,
     "contract/": 0.1,
-    "packaging/*dependencies_alone": 45,
+    "packaging/*dependencies_alone": 75,
     "packaging/": 2,
     "test_applications.py": 30,
+    "test_apply_at_creation.py": 5,
     "test_broken_first_run.py": 60,
     "test_checker_in_container.py": 10,
-    "test_checkup.py*nothing_old": 15,
-    "test_checkup.py": 130,
+    "test_checkup.py*nothing_old": 55,
+    "test_checkup.py": 160,
     "test_checkup_charts.py": 2,
     "test_components_of_nodes.py": 8,
     "test_containerd_store.py": 90,
@@ -71,16 +75,17 @@ TESTS: dict[str, float] = {
     "test_course_commands.py*invoke scenario": 230,
     "test_course_commands.py": 15,
     "test_dashboard_live.py": 20,
-    "test_down.py": 15,
+    "test_down.py": 4,
     "test_drills.py*a_saved_run": 3,
-    "test_drills.py*on_itself": 600,
-    "test_drills.py": 70,
+    "test_drills.py*on_itself": 460,
+    "test_drills.py*passes[ha-failover]": 150,
+    "test_drills.py": 75,
     "test_exam_of_repairs.py": 240,
     "test_external_etcd_upgrade.py": 240,
     "test_failing_nodes.py*logind": 1,
     "test_failing_nodes.py": 190,
-    "test_faults_on_nodes.py": 18,
-    "test_first_light.py": 7,
+    "test_faults_on_nodes.py": 9,
+    "test_first_light.py": 6,
     "test_frozen_leader.py": 300,
     "test_hardened_cluster.py*[selfhosting]": 620,
     "test_hardened_cluster.py*the_drill_passes": 150,
@@ -92,18 +97,18 @@ TESTS: dict[str, float] = {
     "test_lost_members.py": 210,
     "test_maintenance.py*the_drill_passes": 400,
     "test_maintenance.py*the_guard": 160,
-    "test_maintenance.py": 120,
     "test_manual.py": 25,
     "test_minikube.py": 60,
-    "test_newest_version.py": 120,
     "test_node_ssh.py": 150,
     "test_official_packages.py": 40,
+    "test_probe_pod.py": 30,
+    "test_production_cluster.py": 70,
     "test_reboots.py": 40,
+    "test_refusals.py": 10,
     "test_refused_releases.py": 4,
-    "test_rehearse.py*planted": 420,
-    "test_rehearse.py": 170,
-    "test_rehearse_applications.py*a_webhook": 90,
-    "test_rehearse_applications.py": 60,
+    "test_rehearse.py*planted": 240,
+    "test_rehearse.py": 145,
+    "test_rehearse_applications.py": 107,
     "test_rehearse_charts.py*the_chart_itself": 150,
     "test_rehearse_charts.py*repeats_keys": 150,
     "test_rehearse_charts.py": 70,
@@ -112,8 +117,8 @@ TESTS: dict[str, float] = {
     "test_operator_shapes.py": 390,
     "test_rehearse_operators.py": 420,
     "test_rehearse_release.py": 80,
-    "test_rehearse_verdicts.py": 180,
-    **{f"test_repairs.py::test_a_lab[{lab.name}: ": _guess_lab(lab) for lab in catalogue.repairs()},
+    "test_rehearse_verdicts.py": 70,
+    **{f"test_repairs.py::test_a_lab[{lab.name}: ": _estimate_lab(lab) for lab in catalogue.repairs()},
     "test_repairs.py*an_exam": 480,
     "test_repairs.py": 30,
     "test_rolling_reboot.py*the_drill_passes": 360,
@@ -126,7 +131,7 @@ TESTS: dict[str, float] = {
     "test_slow_disk.py": 60,
     "test_comparison.py": 150,
     "test_slow_drills.py": 400,
-    "test_stock_kernel.py": 20,
+    "test_stock_kernel.py": 9,
     "test_stop_and_restore.py": 40,
     "test_transcripts.py": 180,
     "test_upgrade_behind_balancer.py": 900,
@@ -136,5 +141,25 @@ TESTS: dict[str, float] = {
     **{f"test_used_cluster.py*passes[{name}]": 100 for name in _SHORT_DRILLS},
     "test_used_cluster.py": 360,
 }
-# For all others: most are drills.
+# For all other tests. Most of them are drills.
 USUAL = 120
+
+
+def estimate_turn(tests: Sequence[str]) -> dict[str, float]:
+    """Return the seconds of each test of a turn. The first includes the cluster and the builds."""
+    seconds = {test: _estimate_test(test) for test in tests}
+    first_test = tests[0]
+    # Only the short names of tests in tests/cluster have no directory.
+    if first_test.startswith("test_"):
+        seconds[first_test] += CLUSTER
+    for pattern, build_seconds in BUILDS.items():
+        if any(matches(test, [pattern]) for test in tests):
+            seconds[first_test] += build_seconds
+    return seconds
+
+
+def _estimate_test(test: str) -> float:
+    for pattern, seconds in TESTS.items():
+        if matches(test, [pattern]):
+            return seconds
+    return USUAL

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from planning import estimates, tables, times
+from planning import estimates, tables
 from planning.names import file_of, matches, shorten
 
 # CI ends a run after 90 minutes, and nothing of it counts then.
@@ -28,12 +28,10 @@ class Turn:
 
     Args:
         tests: the seconds of each, in their order. The first one includes the turn's builds.
-        estimated: whether one of the tests was never measured.
     """
 
     name: str
     tests: Mapping[str, float]
-    estimated: bool
 
     @property
     def seconds(self) -> float:
@@ -62,12 +60,12 @@ class Plan:
         return self.required + self.slice + self.later
 
 
-def group_tests(tests: Iterable[str], measured: Mapping[str, float]) -> list[Turn]:
+def group_tests(tests: Iterable[str]) -> list[Turn]:
     """Give each test one turn."""
     groups: dict[str, list[str]] = {}
     for test in tests:
         groups.setdefault(_name_turn(test), []).append(test)
-    return [_make_turn(name, members, measured) for name, members in groups.items()]
+    return [Turn(name, estimates.estimate_turn(members)) for name, members in groups.items()]
 
 
 def _name_turn(test: str) -> str:
@@ -75,16 +73,6 @@ def _name_turn(test: str) -> str:
         if matches(test, patterns):
             return name
     return file_of(test)
-
-
-def _make_turn(name: str, tests: Sequence[str], measured: Mapping[str, float]) -> Turn:
-    seconds = {test: measured.get(test, times.estimate_test(test)) for test in tests}
-    estimated = any(test not in measured for test in tests)
-    seconds[tests[0]] += times.estimate_builds(tests)
-    in_tests_cluster = "/" not in file_of(tests[0])
-    if in_tests_cluster and (estimated or name in tables.PARTS):
-        seconds[tests[0]] += estimates.CLUSTER
-    return Turn(name, seconds, estimated)
 
 
 def select(turns: Sequence[Turn], patterns: Iterable[str]) -> list[Turn]:

@@ -1,15 +1,14 @@
-"""Make pytest follow the plan, print the plan, and record how long tests take."""
+"""Make pytest follow the plan, and print the plan."""
 
 from __future__ import annotations
 
 import os
-from collections import defaultdict
 from collections.abc import Generator, Iterable, Sequence
 
 import annotations
 import pytest
 
-from planning import changes, estimates, times
+from planning import changes, estimates
 from planning.names import shorten
 from planning.plan import SLICES, MissingTests, Plan, Turn, group_tests, make_plan, total
 
@@ -30,11 +29,6 @@ def add_options(parser: pytest.Parser) -> None:
         metavar="COMMIT",
         help="print what CI would run for this commit, and run nothing",
     )
-    parser.addoption(
-        "--record-times",
-        action="store_true",
-        help="store the seconds of the tests that pass in tests/planning/measured.json",
-    )
 
 
 def register(config: pytest.Config) -> None:
@@ -49,8 +43,6 @@ def register(config: pytest.Config) -> None:
         config.option.ignore = [str(config.rootpath / "tests" / "unit")]
     changed_paths = changes.read_changed_paths(config.rootpath, commit) if commit else set()
     config.pluginmanager.register(Planner(number, changed_paths))
-    if config.getoption("record_times"):
-        config.pluginmanager.register(Recorder())
 
 
 def has_turn(item: pytest.Item) -> bool:
@@ -82,7 +74,7 @@ class Planner:
         collected = list(items)
         yield
         planned = {shorten(item.nodeid): item for item in collected if has_turn(item)}
-        turns = group_tests(planned, times.load())
+        turns = group_tests(planned)
         for turn in turns:
             for test, seconds in turn.tests.items():
                 planned[test].stash[SECONDS] = seconds
@@ -149,24 +141,6 @@ class Planner:
             terminalreporter.write_line(line)
 
 
-class Recorder:
-    """Stores the seconds of the tests that passed."""
-
-    def __init__(self) -> None:
-        self._reports: dict[str, list[pytest.TestReport]] = defaultdict(list)
-
-    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
-        self._reports[shorten(report.nodeid)].append(report)
-
-    def pytest_sessionfinish(self, session: pytest.Session) -> None:
-        seconds = {}
-        for test, reports in self._reports.items():
-            passed = [report.when for report in reports if report.passed]
-            if passed == ["setup", "call", "teardown"]:
-                seconds[test] = sum(report.duration for report in reports)
-        times.record(seconds, session.config.rootpath / "tests" / "planning" / times.MEASURED.name)
-
-
 def describe_plan(plan: Plan, number: int) -> list[str]:
     """Return the plan, with a line for each turn that is to run."""
     minutes = (estimates.PREPARATION + total(plan.turns)) / 60
@@ -178,8 +152,7 @@ def describe_plan(plan: Plan, number: int) -> list[str]:
     ):
         lines.append(f"{title}:")
         for turn in turns:
-            source = "estimated" if turn.estimated else "measured"
-            lines.append(f"{turn.seconds:6.0f} s {source:9}  {turn.name}")
+            lines.append(f"{turn.seconds:6.0f} s  {turn.name}")
     lines.append(f"No time in the plan: {_join(turn.name for turn in plan.no_time)}")
     return lines
 

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 import deadline
 import pytest
-from planning import estimates, plan, plugin, tables, times
+from planning import estimates, plan, plugin, tables
 from planning.names import matches, shorten
 from planning.plan import Turn
 
@@ -39,7 +39,7 @@ def test_the_plans_of_this_repository(pytester: pytest.Pytester) -> None:
     assert pytester.inline_run(*options, *tests, plugins=[collector]).ret == 0
     collected = [shorten(item.nodeid) for item in collector.items]
     planned = [shorten(item.nodeid) for item in collector.items if plugin.has_turn(item)]
-    turns = plan.group_tests(planned, times.load())
+    turns = plan.group_tests(planned)
 
     assert [test for test in set(collected) - set(planned) if not matches(test, ELSEWHERE)] == []
     everything = [*tables.CHANGES, *(f"tests/{test.partition('::')[0]}" for test in planned)]
@@ -126,11 +126,14 @@ ALWAYS_NAMES = ["the drills of the mission", "selfhosting-single", "test_rehears
 
 
 def make_turns(**minutes_of_files: float) -> list[Turn]:
-    """Return the 10 minutes that always run, and a file with one test for each argument."""
+    """Return the 8.5 minutes that always run, and a file with one test for each argument."""
     minutes = dict(ALWAYS)
     for file, length in minutes_of_files.items():
         minutes[f"test_{file}.py::test_a"] = length
-    return plan.group_tests(minutes, {test: 60 * length for test, length in minutes.items()})
+    turns = []
+    for turn in plan.group_tests(minutes):
+        turns.append(Turn(turn.name, {test: 60 * minutes[test] for test in turn.tests}))
+    return turns
 
 
 def names(turns: Sequence[Turn]) -> list[str]:
@@ -162,7 +165,7 @@ def test_a_changed_path_asks_for_its_tests(path: str, changed: list[str]) -> Non
 
 
 def test_the_slice_goes_before_changed_paths_and_those_before_the_basics() -> None:
-    turns = make_turns(long_pause=20, rehearse=19, addon_drill=14, bench_peer=2, down=10)
+    turns = make_turns(long_pause=20, rehearse=19, addon_drill=14, bench_peer=2, down=11)
     changed = ["kubedrill/bench/a.py", "kubedrill/addons/a.py", "kubedrill/rehearsal/a.py"]
     run = plan.make_plan(turns, 0, changed)
     assert names(run.turns[3:]) == ["long_pause", "rehearse", "bench_peer"]
@@ -192,15 +195,18 @@ def test_a_required_test_must_be_collected() -> None:
 def test_a_file_is_one_turn_but_for_its_parts() -> None:
     network, drain = "test_drills.py::test_passes[pod-network]", "test_drills.py::test_passes[drain]"
     control, saved = "test_drills.py::test_fails[hello: a]", "test_drills.py::test_a_saved_run"
-    turns = plan.group_tests([network, drain, control, saved], {})
+    turns = plan.group_tests([network, drain, control, saved])
     assert [list(turn.tests) for turn in turns] == [[network, control], [drain, saved]]
 
 
-def test_a_measured_time_replaces_the_estimate_but_not_the_builds() -> None:
+def test_the_first_test_of_a_turn_includes_the_cluster_and_the_builds() -> None:
     first, second = "test_shop.py::test_a", "test_shop.py::test_b"
-    (measured,) = plan.group_tests([first, second], {first: 7, second: 9})
-    assert measured.tests == {first: 7 + estimates.BUILDS["test_shop.py"], second: 9}
-    assert not measured.estimated
-    (mixed,) = plan.group_tests([first, second], {first: 7})
-    assert mixed.tests[second] == estimates.TESTS["test_shop.py"]
-    assert mixed.estimated
+    seconds = estimates.TESTS["test_shop.py"]
+    preparation = estimates.CLUSTER + estimates.BUILDS["test_shop.py"]
+    (turn,) = plan.group_tests([first, second])
+    assert turn.tests == {first: seconds + preparation, second: seconds}
+
+
+def test_an_unknown_test_outside_tests_cluster_gets_the_usual_seconds() -> None:
+    (turn,) = plan.group_tests(["new/test_a.py::test_a"])
+    assert turn.seconds == estimates.USUAL

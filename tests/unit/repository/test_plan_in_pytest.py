@@ -9,7 +9,7 @@ from pathlib import Path
 import annotations
 import deadline
 import pytest
-from planning import changes, plugin, times
+from planning import changes, estimates, plugin
 
 from kubedrill.system import paths, shell
 
@@ -102,7 +102,7 @@ def test_after_a_late_test_no_other_of_its_file_begins(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     seconds = {"test_manual.py::test_a": 1e12, "test_manual.py::test_b": 1}
-    monkeypatch.setattr(times, "load", lambda: seconds)
+    monkeypatch.setattr(estimates, "TESTS", seconds)
     monkeypatch.setenv(deadline.VARIABLE, "1e11")
     monkeypatch.setenv("GITHUB_ACTIONS", "true")
     result = checkout.run()
@@ -142,27 +142,8 @@ def test_the_plan_is_printed_and_nothing_runs(checkout: Checkout) -> None:
     result = checkout.run("--plan", EMPTY)
     assert result.ret == 0
     assert "passed" not in result.stdout.str()
-    lines = ["Plan for slice 20: *", "For changed paths*", "* s *  test_manual.py"]
+    lines = ["Plan for slice 20: *", "For changed paths*", "* s  test_manual.py"]
     result.stdout.fnmatch_lines(lines)
-
-
-def test_only_tests_that_passed_are_recorded_and_junit_gives_the_same(checkout: Checkout) -> None:
-    measured = checkout.tests / "planning" / "measured.json"
-    measured.parent.mkdir()
-    measured.write_text('{"test_old.py::test_a": 5, "test_new.py::TestA::test_passes[a.b]": 99}')
-    checkout.write(
-        "cluster/test_new.py",
-        "class TestA:\n"
-        "    @pytest.mark.parametrize('name', ['a.b'])\n"
-        "    def test_passes(self, name): pass\n"
-        "def test_fails(): assert False\n"
-        "def test_skips(): pytest.skip()",
-    )
-    checkout.run("--record-times", "--junitxml=junit.xml", "-k", "test_new")
-    seconds = times.load(measured)
-    assert seconds.pop("test_old.py::test_a") == 5
-    assert list(seconds) == ["test_new.py::TestA::test_passes[a.b]"]
-    assert times.read_junit(Path("junit.xml")) == pytest.approx(seconds, abs=0.2)
 
 
 def commit(repository: Path, hour: float, file: str) -> None:
