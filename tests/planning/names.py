@@ -1,4 +1,4 @@
-"""Short names of tests, and the patterns by which the tables mean them."""
+"""Short names of tests, and the patterns that match them."""
 
 from __future__ import annotations
 
@@ -11,18 +11,13 @@ def shorten(node_id: str) -> str:
     return re.sub(r"^cluster/(\w+/)?", "", node_id.removeprefix("tests/"))
 
 
-def file_of(test: str) -> str:
-    """Return the file in the name of a test."""
-    return test.partition("::")[0]
-
-
 def matches(test: str, patterns: Iterable[str]) -> bool:
-    """Return whether a pattern means the test.
+    """Return whether one of the patterns matches the test.
 
     A pattern is the start of a name. It may have one `*`, which stands for any text.
     """
     for pattern in patterns:
-        start, _, later = pattern.partition("*")
-        if test.startswith(start) and later in test[len(start) :]:
+        prefix, _, fragment = pattern.partition("*")
+        if test.startswith(prefix) and fragment in test.removeprefix(prefix):
             return True
     return False

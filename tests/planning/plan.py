@@ -1,34 +1,24 @@
-"""Compute the plan of a CI run from the tests, their seconds and the changed paths. Pure."""
+"""Compute the plan of a CI run from the names of tests and the changed paths."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from planning import estimates, tables
-from planning.names import file_of, matches, shorten
+import pytest
 
-# CI ends a run after 90 minutes, and nothing of it counts then.
-_PLANNED = 70 * 60
-# Seconds for all planned tests.
-BUDGET = _PLANNED - estimates.PREPARATION
-# Seconds for a slice. A longer turn is a slice by itself.
-SLICE_BUDGET = 20 * 60
+from planning import estimates, tables
+from planning.names import matches, shorten
+
+# Seconds for the planned tests. CI ends a run after 90 minutes, and nothing of it counts then.
+BUDGET = 70 * 60 - estimates.PREPARATION
 # kubedrill/matrix/matrix.toml has this number, too.
 SLICES = 70
 
 
-class MissingTests(Exception):
-    """Tests that a run must not leave out were not collected."""
-
-
 @dataclass(frozen=True)
 class Turn:
-    """Tests that run together, since they share a cluster or depend on one another.
-
-    Args:
-        tests: the seconds of each, in their order. The first one includes the turn's builds.
-    """
+    """Tests that share a cluster or depend on one another, in their order, with their seconds."""
 
     name: str
     tests: Mapping[str, float]
@@ -38,30 +28,25 @@ class Turn:
         return sum(self.tests.values())
 
 
-@dataclass(frozen=True)
+@dataclass
 class Plan:
-    """The turns of one run.
+    """The turns of one run."""
 
-    Args:
-        required: those of which no test may be skipped.
-        slice: the run's share of all others, whatever has changed.
-        later: what changed paths ask for, then the basics, as far as they fit.
-        no_time: those of them that do not fit.
-    """
-
+    slice_number: int
     required: list[Turn]
     slice: list[Turn]
-    later: list[Turn]
-    no_time: list[Turn]
+    # The turns for changed paths and the basics: `extra` has those that fit, `left_out` the rest.
+    extra: list[Turn]
+    left_out: list[Turn]
 
     @property
     def turns(self) -> list[Turn]:
-        """All that are to run, in their order."""
-        return self.required + self.slice + self.later
+        """The turns that run, in their order."""
+        return self.required + self.slice + self.extra
 
 
 def group_tests(tests: Iterable[str]) -> list[Turn]:
-    """Give each test one turn."""
+    """Group tests into turns: one for each entry of PARTS, and one for the rest of each file."""
     groups: dict[str, list[str]] = {}
     for test in tests:
         groups.setdefault(_name_turn(test), []).append(test)
@@ -72,71 +57,55 @@ def _name_turn(test: str) -> str:
     for name, patterns in tables.PARTS.items():
         if matches(test, patterns):
             return name
-    return file_of(test)
-
-
-def select(turns: Sequence[Turn], patterns: Iterable[str]) -> list[Turn]:
-    """Return the turns that the patterns mean, in the order of the patterns."""
-    selected: list[Turn] = []
-    for pattern in patterns:
-        for turn in _without(turns, selected):
-            if any(matches(test, [pattern]) for test in turn.tests):
-                selected.append(turn)
-    return selected
-
-
-def total(turns: Iterable[Turn]) -> float:
-    """Return the seconds of all these turns."""
-    return sum(turn.seconds for turn in turns)
-
-
-def make_slices(turns: Sequence[Turn]) -> list[list[Turn]]:
-    """Divide the turns that do not run each time into slices of about the same length."""
-    each_time = select(turns, tables.ALWAYS)
-    slices: list[list[Turn]] = [[] for _ in range(SLICES)]
-    for turn in sorted(_without(turns, each_time), key=lambda turn: -turn.seconds):
-        shortest = min(slices, key=total)
-        shortest.append(turn)
-    return slices
+    return test.partition("::")[0]
 
 
 def make_plan(turns: Sequence[Turn], number: int, changed_paths: Collection[str]) -> Plan:
-    """Plan a run.
-
-    Args:
-        number: chooses the slice. Numbers that follow one another give all slices.
+    """Plan a run. Consecutive numbers go through all slices.
 
     Raises:
-        MissingTests: a required test is not among the turns.
+        pytest.UsageError: a required test was not collected.
     """
-    required = _select_required(turns, changed_paths)
-    sliced = _without(make_slices(turns)[number % SLICES], required)
-    wanted = select(turns, [*_patterns_for(changed_paths), *tables.BASICS])
-    later: list[Turn] = []
-    no_time = []
-    for turn in _without(wanted, required + sliced):
-        if total([*required, *sliced, *later, turn]) <= BUDGET:
-            later.append(turn)
+    slice_number = number % SLICES
+    required = _select_required_turns(turns, changed_paths)
+    sliced = [turn for turn in _make_slices(turns)[slice_number] if turn not in required]
+    plan = Plan(slice_number, required, sliced, extra=[], left_out=[])
+    for turn in _select_turns(turns, [*_find_patterns(changed_paths), *tables.BASICS]):
+        if turn in plan.turns:
+            continue
+        if sum_seconds(plan.turns) + turn.seconds <= BUDGET:
+            plan.extra.append(turn)
         else:
-            no_time.append(turn)
-    return Plan(required, sliced, later, no_time)
+            plan.left_out.append(turn)
+    return plan
 
 
-def _select_required(turns: Sequence[Turn], changed_paths: Collection[str]) -> list[Turn]:
+def _select_required_turns(turns: Sequence[Turn], changed_paths: Collection[str]) -> list[Turn]:
     patterns = list(tables.ALWAYS)
     if any(path.startswith(tables.BUILDER_PATHS) for path in changed_paths):
         patterns += tables.BUILDER
     for pattern in patterns:
-        if not select(turns, [pattern]):
-            raise MissingTests(f"{pattern} is required, but was not collected")
-    return select(turns, patterns)
+        if not _select_turns(turns, [pattern]):
+            raise pytest.UsageError(f"{pattern} is required, but was not collected")
+    return _select_turns(turns, patterns)
 
 
-def _patterns_for(changed_paths: Collection[str]) -> list[str]:
+def _make_slices(turns: Sequence[Turn]) -> list[list[Turn]]:
+    """Divide the turns that do not always run into slices of about the same length."""
+    constant_turns = _select_turns(turns, tables.ALWAYS)
+    slices: list[list[Turn]] = [[] for _ in range(SLICES)]
+    for turn in sorted(turns, key=lambda turn: turn.seconds, reverse=True):
+        if turn not in constant_turns:
+            shortest_slice = min(slices, key=sum_seconds)
+            shortest_slice.append(turn)
+    return slices
+
+
+def _find_patterns(changed_paths: Collection[str]) -> list[str]:
     """Return the patterns of the tests that these paths ask for, the most important first."""
     patterns: list[str] = []
-    for start, tests in tables.CHANGES.items():
-        if any(path.startswith(start) for path in changed_paths):
+    for prefix, tests in tables.CHANGES.items():
+        if any(path.startswith(prefix) for path in changed_paths):
             patterns += tests
     for path in sorted(changed_paths):
         if path.startswith("tests/") and path.endswith(".py"):
@@ -144,6 +113,33 @@ def _patterns_for(changed_paths: Collection[str]) -> list[str]:
     return patterns
 
 
-def _without(turns: Iterable[Turn], others: Iterable[Turn]) -> list[Turn]:
-    names = {turn.name for turn in others}
-    return [turn for turn in turns if turn.name not in names]
+def _select_turns(turns: Sequence[Turn], patterns: Iterable[str]) -> list[Turn]:
+    """Return the turns in which a pattern matches a test, in the order of the patterns."""
+    selection: list[Turn] = []
+    for pattern in patterns:
+        for turn in turns:
+            if any(matches(test, [pattern]) for test in turn.tests) and turn not in selection:
+                selection.append(turn)
+    return selection
+
+
+def sum_seconds(turns: Iterable[Turn]) -> float:
+    """Return the seconds of all these turns."""
+    return sum(turn.seconds for turn in turns)
+
+
+def list_tests(turns: Iterable[Turn]) -> list[str]:
+    """Return the tests of all these turns, in their order."""
+    return [test for turn in turns for test in turn.tests]
+
+
+def describe_plan(plan: Plan) -> str:
+    """Return the plan as text, with a line for each turn that runs."""
+    minutes = (estimates.PREPARATION + sum_seconds(plan.turns)) / 60
+    lines = [f"Plan for slice {plan.slice_number}: {minutes:.0f} min with unit tests and build"]
+    sections = {"required": plan.required, "slice": plan.slice, "extra": plan.extra}
+    for title, turns in sections.items():
+        lines += [f"{title:8} {turn.seconds:5.0f} s  {turn.name}" for turn in turns]
+    left_out = ", ".join(turn.name for turn in plan.left_out) or "nothing"
+    lines.append(f"No time in the plan: {left_out}")
+    return "\n".join(lines)

@@ -17,6 +17,8 @@ from kubedrill.system import paths
 
 pytest_plugins = ["pytester"]
 ROOT = paths.repository()
+# Seconds for a slice. A longer turn is a slice by itself.
+SLICE_BUDGET = 20 * 60
 # Tests that take too long for CI. docs/contributing.md has their commands.
 ELSEWHERE = ("host/", "test_vms", "contract/*[vagrant")
 
@@ -69,7 +71,7 @@ def assert_that_each_test_runs_in_time(
     ran = set()
     for number in range(plan.SLICES):
         run = plan.make_plan(turns, number, changed_paths)
-        fits = plan.total(run.slice) <= plan.SLICE_BUDGET or len(run.slice) == 1
+        fits = plan.sum_seconds(run.slice) <= SLICE_BUDGET or len(run.slice) == 1
         assert fits, f"slice {number} does not fit: add slices"
         now = estimates.PREPARATION
         for turn in run.turns:
@@ -92,7 +94,7 @@ def assert_that_the_tables_mean_tests(planned: Sequence[str]) -> None:
 
 def assert_that_the_required_tests_surely_fit(turns: Sequence[Turn]) -> None:
     required = plan.make_plan(turns, 0, ["images/base.sh"]).required
-    assert 2 * (estimates.PREPARATION + plan.total(required)) <= 70 * 60
+    assert 2 * (estimates.PREPARATION + plan.sum_seconds(required)) <= 70 * 60
     for drill in ("[ha-failover]", "[node-failure]", "[drain]", "it_fails["):
         assert any(drill in test for test in required[0].tests), drill
     assert required[1].name == "selfhosting-single"
@@ -161,7 +163,7 @@ def test_one_slice_and_the_basics_follow_what_always_runs() -> None:
 )
 def test_a_changed_path_asks_for_its_tests(path: str, changed: list[str]) -> None:
     run = plan.make_plan(make_turns(addon_drill=2, rehearse=1, long_pause=1), 9, [path])
-    assert names(run.later) == changed
+    assert names(run.extra) == changed
 
 
 def test_the_slice_goes_before_changed_paths_and_those_before_the_basics() -> None:
@@ -169,7 +171,7 @@ def test_the_slice_goes_before_changed_paths_and_those_before_the_basics() -> No
     changed = ["kubedrill/bench/a.py", "kubedrill/addons/a.py", "kubedrill/rehearsal/a.py"]
     run = plan.make_plan(turns, 0, changed)
     assert names(run.turns[3:]) == ["long_pause", "rehearse", "bench_peer"]
-    assert names(run.no_time) == ["addon_drill", "down"]
+    assert names(run.left_out) == ["addon_drill", "down"]
 
 
 def test_no_turn_is_planned_twice() -> None:
@@ -188,7 +190,7 @@ def test_a_changed_builder_requires_its_tests_however_long_they_take(path: str) 
 
 
 def test_a_required_test_must_be_collected() -> None:
-    with pytest.raises(plan.MissingTests, match=r"test_containerd_store\.py"):
+    with pytest.raises(pytest.UsageError, match=r"test_containerd_store\.py"):
         plan.make_plan(make_turns(stock_kernel=1), 0, ["images/base.sh"])
 
 

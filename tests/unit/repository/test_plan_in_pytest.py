@@ -78,6 +78,11 @@ def test_tests_run_in_the_order_of_the_plan(checkout: Checkout) -> None:
     assert files_with("PASSED", result) == [*ALWAYS, *builder, "test_manual.py", "test_down.py"]
 
 
+def test_a_keyword_removes_tests_from_the_plan(checkout: Checkout) -> None:
+    result = checkout.run(EMPTY, "-k", "test_down or test_manual")
+    assert files_with("PASSED", result) == ["test_down.py"]
+
+
 def test_late_only_required_tests_begin_and_the_last_lines_say_so(
     checkout: Checkout, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -85,15 +90,8 @@ def test_late_only_required_tests_begin_and_the_last_lines_say_so(
     checkout.change("kubedrill/cli/main.py")
     result = checkout.run(EMPTY)
     assert result.ret == 0
-    *_, late, first, sliced, later, no_time, closing = result.stdout.lines
+    *_, late, closing = result.stdout.lines
     assert late.startswith("Not begun, since CI's time ran out: test_manual.py::test_a")
-    assert first == (
-        "Ran as required: the drills of the mission (4 of 4), selfhosting-single (1 of 1), "
-        "test_rehearse_verdicts.py (1 of 1)"
-    )
-    assert sliced == "Ran as the slice: nothing"
-    assert later == "Ran after those: test_manual.py (0 of 2), test_down.py (0 of 1)"
-    assert no_time == "No time in the plan: nothing"
     assert "6 passed, 3 skipped" in closing
 
 
@@ -142,8 +140,8 @@ def test_the_plan_is_printed_and_nothing_runs(checkout: Checkout) -> None:
     result = checkout.run("--plan", EMPTY)
     assert result.ret == 0
     assert "passed" not in result.stdout.str()
-    lines = ["Plan for slice 20: *", "For changed paths*", "* s  test_manual.py"]
-    result.stdout.fnmatch_lines(lines)
+    turns = ["required * s  selfhosting-single", "extra * s  test_manual.py"]
+    result.stdout.fnmatch_lines(["Plan for slice 20: *", *turns, "No time in the plan: nothing"])
 
 
 def commit(repository: Path, hour: float, file: str) -> None:
