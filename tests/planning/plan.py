@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from pathlib import Path
 
 import pytest
 
@@ -70,7 +71,7 @@ def make_plan(turns: Sequence[Turn], number: int, changed_paths: Collection[str]
     required = _select_required_turns(turns, changed_paths)
     sliced = [turn for turn in _make_slices(turns)[slice_number] if turn not in required]
     plan = Plan(slice_number, required, sliced, extra=[], left_out=[])
-    for turn in _select_turns(turns, [*_find_patterns(changed_paths), *tables.BASICS]):
+    for turn in _select_turns(turns, [*find_patterns(changed_paths), *tables.BASICS]):
         if turn in plan.turns:
             continue
         if sum_seconds(plan.turns) + turn.seconds <= BUDGET:
@@ -101,14 +102,18 @@ def _make_slices(turns: Sequence[Turn]) -> list[list[Turn]]:
     return slices
 
 
-def _find_patterns(changed_paths: Collection[str]) -> list[str]:
+def find_patterns(changed_paths: Collection[str]) -> list[str]:
     """Return the patterns of the tests that these paths ask for, the most important first."""
     patterns: list[str] = []
     for prefix, tests in tables.CHANGES.items():
         if any(path.startswith(prefix) for path in changed_paths):
             patterns += tests
     for path in sorted(changed_paths):
-        if path.startswith("tests/") and path.endswith(".py"):
+        if path.startswith("scenarios/"):
+            module = Path(path).stem
+            name = module.replace("_", "-")
+            patterns += [pattern.format(module=module, name=name) for pattern in tables.DRILL_TESTS]
+        elif path.startswith("tests/") and path.endswith(".py"):
             patterns.append(f"{shorten(path)}::")
     return patterns
 

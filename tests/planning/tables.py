@@ -20,25 +20,16 @@ MISSION = (
 # The fourth. With three control planes it takes twice as long, and five times that on busy cores.
 _SELFHOSTING = "test_selfhosting_single.py*the_drill_passes"
 # First in each run. The run fails if one of these tests is skipped.
-ALWAYS = (
-    *MISSION,
-    _SELFHOSTING,
-    "test_rehearse_verdicts.py",
-)
+ALWAYS = (*MISSION, _SELFHOSTING, "test_rehearse_verdicts.py")
 
 # One kernel and one Docker can hide a fault of the build. So if one of these paths changed, the
 # tests of the builder follow, and must not be skipped either.
 BUILDER_PATHS = (
     "images/",
     "kubedrill/images/",
-    "kubedrill/host/base_images.py",
-    "tests/cluster/fake_hosts/debian_13.py",
-    "tests/cluster/fake_hosts/second_docker.py",
-    "tests/cluster/fake_hosts/stock_kernel",
-    "tests/cluster/fake_hosts/tiny_inputs.py",
-    "tests/cluster/builds/test_broken_first_run.py",
-    "tests/cluster/builds/test_containerd_store.py",
-    "tests/cluster/builds/test_stock_kernel.py",
+    "kubedrill/host/",
+    "tests/cluster/builds/",
+    "tests/cluster/fake_hosts/",
 )
 BUILDER = ("test_stock_kernel.py", "test_containerd_store.py")
 
@@ -62,7 +53,7 @@ _LESSON = "test_course_commands.py*[{}: "
 _LAB = "test_repairs.py*[{}: "
 _WEBHOOK = "test_rehearse_applications.py*a_webhook"
 _APPLICATION = "test_rehearse_applications.py*[{}-"
-_CONTROLLERS = "test_controller_drills.py*[{}]"
+_SILENT_CONNECTIONS = "test_controller_drills.py*[silent-connections]"
 _HELM = "test_rehearse_charts.py*the_chart_itself"
 _KOPF = "test_rehearse_operators.py*kopf"
 _USED = "test_used_cluster.py*passes[{}]"
@@ -82,25 +73,22 @@ _USED_GROUPS = (
     ("rolling-reboot",),
 )
 _HARDENED = "test_hardened_cluster.py*{}"
-_FAILING = "test_failing_nodes.py*[{}]"
 _GUARD = "test_endpoints.py*the_guard"
 _RUNBOOK_GUARD = "test_maintenance.py*the_guard"
 _LOST = "test_controller_drills.py*control_plane_lost"
 
-# The start of a changed path, and the tests that it asks for; the most important first. A changed
-# test file asks for its own tests, after all these.
+# The start of a changed path, and the tests that it asks for; the most important first. After
+# these, a changed drill asks for DRILL_TESTS, and a changed test file for its own tests.
 CHANGES: dict[str, tuple[str, ...]] = {
     "kubedrill/endpoints/": (_GUARD,),
     "kubedrill/runbooks/": (_RUNBOOK_GUARD,),
     "kubedrill/faults/": ("test_faults_on_nodes.py", "test_used_cluster.py*kill_9"),
-    "kubedrill/kube/static_manifest.py": ("test_used_cluster.py*kill_9",),
-    "kubedrill/clusters/container_images/load": ("test_loaded_images.py",),
-    "kubedrill/clusters/container_images/shared_images.py": ("test_loaded_images.py",),
+    "kubedrill/clusters/container_images/": ("test_loaded_images.py",),
     "kubedrill/images/formats/plain_layers.py": ("test_loaded_images.py",),
     "kubedrill/providers/docker/node.py": ("contract/*[docker",),
     "kubedrill/bootstrap/": ("test_first_light.py", "test_several_control_planes.py"),
     "kubedrill/clusters/": ("test_stop_and_restore.py", "test_applications.py", "test_down.py"),
-    "kubedrill/scenario/controllers/": ("test_operator_shapes.py", _CONTROLLERS.format("silent-connections"), _KOPF),
+    "kubedrill/scenario/controllers/": ("test_operator_shapes.py", _SILENT_CONNECTIONS, _KOPF),
     "kubedrill/scenario/": ("test_probe_pod.py", "test_released_drills.py"),
     "kubedrill/results/": ("test_checker_in_container.py",),
     "kubedrill/judge/": ("test_drills.py*fails[drain", "test_released_drills.py"),
@@ -136,8 +124,11 @@ CHANGES: dict[str, tuple[str, ...]] = {
     "kubedrill/clusters/membership/scaling.py": ("test_scale_drill.py", "test_lost_members.py"),
     "kubedrill/clusters/add_ons/hollow_": ("test_many_nodes_drill.py",),
     "kubedrill/config/": (_HARDENED.format("unreadable"), "test_production_cluster.py"),
-    "kubedrill/kube/timers.py": (_HARDENED.format("long_election"),),
-    "kubedrill/kube/": ("test_applications.py",),
+    "kubedrill/kube/": (
+        "test_applications.py",
+        _HARDENED.format("long_election"),
+        "test_used_cluster.py*kill_9",
+    ),
     "kubedrill/host/": ("test_slow_computer.py",),
     "kubedrill/comparison/": ("test_comparison.py",),
     "kubedrill/system/": ("test_down.py",),
@@ -150,7 +141,6 @@ CHANGES: dict[str, tuple[str, ...]] = {
     "kubedrill/inspect/": ("test_components_of_nodes.py",),
     "kubedrill/dashboard/": ("test_dashboard_live.py",),
     "kubedrill/addons/": ("test_addon_drill.py",),
-    "kubedrill/faults/addons.py": ("test_addon_drill.py",),
     "kubedrill/bench/": ("test_bench_peer.py",),
     "kubedrill/matrix/": ("ci/test_nightly.py", "ci/test_nightly_scripts.py"),
     "kubedrill/course/": ("test_repairs.py*an_exam", "test_exam_of_repairs.py", _LESSON.format("up")),
@@ -158,46 +148,24 @@ CHANGES: dict[str, tuple[str, ...]] = {
     "README.md": ("test_transcripts.py*[readme]",),
     "examples/": ("test_transcripts.py*[readme]",),
     "docs/quick-start.md": ("test_transcripts.py*[quick-start]",),
-    "scenarios/access.py": ("test_operations_drills.py",),
     "scenarios/addon_manager.py": ("test_addon_drill.py",),
-    "scenarios/api_outage.py": (_CONTROLLERS.format("api-outage"),),
-    "scenarios/certificates.py": ("test_operations_drills.py",),
     "scenarios/cold_restart.py": ("test_stop_and_restore.py", "test_engine_drill.py"),
-    "scenarios/configuration_change.py": ("test_control_plane_drills.py*[configuration-change",),
     "scenarios/control_plane_lost.py": (_LOST,),
-    "scenarios/database_node.py": ("test_application_drills.py",),
-    "scenarios/dns.py": ("test_control_plane_drills.py*[dns",),
-    "scenarios/drain.py": ("test_drills.py*fails[drain",),
     "scenarios/endpoint_failover.py": ("test_endpoints.py*the_drill_passes",),
-    "scenarios/etcd_disaster.py": ("test_etcd_drills.py",),
-    "scenarios/etcd_restore.py": (_CONTROLLERS.format("etcd-restore"),),
-    "scenarios/frozen_leader.py": ("test_frozen_leader.py",),
     "scenarios/ha_failover.py": ("test_drills.py*slow_load_balancer", "test_external_etcd.py"),
-    "scenarios/hello.py": ("test_drills.py*fails[hello",),
-    "scenarios/images.py": ("test_operations_drills.py",),
-    "scenarios/lost_heartbeats.py": (_FAILING.format("lost-heartbeats"),),
-    "scenarios/maintenance.py": ("test_maintenance.py",),
-    "scenarios/many_nodes.py": ("test_many_nodes_drill.py",),
-    "scenarios/memory_pressure.py": ("test_production_cluster.py",),
-    "scenarios/network_policy.py": ("test_application_drills.py",),
-    "scenarios/node_failure.py": ("test_drills.py*fails[node-failure", "test_slow_drills.py"),
-    "scenarios/partition.py": ("test_etcd_drills.py",),
-    "scenarios/pod_network.py": ("test_drills.py*[pod-network",),
-    "scenarios/rolling_reboot.py": ("test_rolling_reboot.py",),
-    "scenarios/scale.py": ("test_scale_drill.py",),
-    "scenarios/selfhosting.py": ("test_drills.py*on_itself", "test_selfhosting_single.py"),
-    "scenarios/sick_node.py": (_FAILING.format("sick-node"),),
-    "scenarios/silent_connections.py": (_CONTROLLERS.format("silent-connections"),),
-    "scenarios/slow_disk.py": ("test_slow_disk.py",),
-    "scenarios/slow_network.py": ("test_slow_network.py",),
-    "scenarios/static_pods.py": ("test_control_plane_drills.py*[static-pods",),
-    "scenarios/upgrade.py": ("test_upgrade_drill.py",),
-    "scenarios/zone_failure.py": ("test_production_cluster.py",),
+    "scenarios/node_failure.py": ("test_slow_drills.py",),
+    "scenarios/selfhosting.py": ("test_drills.py*on_itself",),
     **{f"kubedrill/course/labs/{lab}.toml": (_LAB.format(lab),) for lab in _LABS},
 }
+# The tests of a drill, found by its module (`slow_disk`) or its name (`slow-disk`).
+DRILL_TESTS = (
+    "test_{module}",
+    "test_*without_its_remedy_it_fails[{name}",
+    "test_*drills.py::test_the_drill_passes[{name}]",
+)
 
 
-def _lessons(*lessons: str) -> tuple[str, ...]:
+def _match_lessons(*lessons: str) -> tuple[str, ...]:
     return tuple(_LESSON.format(lesson) for lesson in lessons)
 
 
@@ -230,12 +198,12 @@ PARTS: dict[str, tuple[str, ...]] = {
         "test_checkup.py*[no-budget]",
     ),
     "configuration-change": ("test_control_plane_drills.py*[configuration-change",),
-    "sick-node": (_FAILING.format("sick-node"),),
-    "lost-heartbeats": (_FAILING.format("lost-heartbeats"),),
+    "sick-node": ("test_failing_nodes.py*[sick-node]",),
+    "lost-heartbeats": ("test_failing_nodes.py*[lost-heartbeats]",),
     "dns": ("test_control_plane_drills.py*[dns",),
     "static-pods": ("test_control_plane_drills.py*[static-pods",),
-    "silent-connections": (_CONTROLLERS.format("silent-connections"),),
-    "api-outage": (_CONTROLLERS.format("api-outage"),),
+    "silent-connections": (_SILENT_CONNECTIONS,),
+    "api-outage": ("test_controller_drills.py*[api-outage]",),
     "control-plane-lost": (_LOST,),
     "operators on kopf": (_KOPF,),
     "Helm releases a chart": (_HELM,),
@@ -245,10 +213,10 @@ PARTS: dict[str, tuple[str, ...]] = {
     "the provider docker": ("contract/*[docker",),
     "the provider kubernetes": ("contract/*[kubernetes",),
     "the provider vagrant": ("contract/*[vagrant",),
-    "lessons from static-pods": _lessons("static-pods", "dns", "add-ons", "dashboard"),
-    "lessons from ha-up": _lessons("ha-up", "ha-failover", "selfhosting"),
-    "lessons from scale": _lessons("scale", "drain", "node-failure", "configuration-change"),
-    "lessons from api": _lessons(
+    "lessons from static-pods": _match_lessons("static-pods", "dns", "add-ons", "dashboard"),
+    "lessons from ha-up": _match_lessons("ha-up", "ha-failover", "selfhosting"),
+    "lessons from scale": _match_lessons("scale", "drain", "node-failure", "configuration-change"),
+    "lessons from api": _match_lessons(
         "api",
         "images",
         "access",

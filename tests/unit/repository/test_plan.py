@@ -48,6 +48,7 @@ def test_the_plans_of_this_repository(pytester: pytest.Pytester) -> None:
     for changed_paths in ([], everything):
         assert_that_each_test_runs_in_time(turns, planned, changed_paths)
     assert_that_the_tables_mean_tests(planned)
+    assert_that_each_drill_on_containers_asks_for_tests(turns)
     assert_that_the_required_tests_surely_fit(turns)
     slow = {shorten(item.nodeid) for item in collector.items if item.get_closest_marker("slow")}
     assert_that_nights_count_each_slice(turns, slow)
@@ -92,6 +93,15 @@ def assert_that_the_tables_mean_tests(planned: Sequence[str]) -> None:
         assert any(matches(test, [pattern]) for test in planned), f"{pattern} means no test"
 
 
+def assert_that_each_drill_on_containers_asks_for_tests(turns: Sequence[Turn]) -> None:
+    for drill in discovery.drills(ROOT / "scenarios"):
+        if drill.needs.get("provider") != "vagrant":
+            file = drill.body.__globals__["__file__"].removeprefix(f"{ROOT}/")
+            patterns = plan.find_patterns([file])
+            has_tests = any(matches(test, patterns) for test in plan.list_tests(turns))
+            assert has_tests, f"enter {file} in CHANGES"
+
+
 def assert_that_the_required_tests_surely_fit(turns: Sequence[Turn]) -> None:
     required = plan.make_plan(turns, 0, ["images/base.sh"]).required
     assert 2 * (estimates.PREPARATION + plan.sum_seconds(required)) <= 70 * 60
@@ -110,13 +120,6 @@ def test_each_package_asks_for_tests() -> None:
     for module in (ROOT / "kubedrill").glob("*/__init__.py"):
         package = f"kubedrill/{module.parent.name}/"
         assert any(start.startswith(package) for start in tables.CHANGES), package
-
-
-def test_each_drill_on_containers_asks_for_tests() -> None:
-    for drill in discovery.drills(ROOT / "scenarios"):
-        if drill.needs.get("provider") != "vagrant":
-            file = drill.body.__globals__["__file__"].removeprefix(f"{ROOT}/")
-            assert file in tables.CHANGES, drill.name
 
 
 ALWAYS = {
@@ -157,6 +160,7 @@ def test_one_slice_and_the_basics_follow_what_always_runs() -> None:
         ("kubedrill/rehearsal/play/events.py", ["rehearse"]),
         ("tests/cluster/operations/test_long_pause.py", ["long_pause"]),
         ("tests/cluster/rehearsal/test_rehearse.py", ["rehearse"]),
+        ("scenarios/long_pause.py", ["long_pause"]),
         ("tests/cluster/test_deleted.py", []),
         ("docs/kubedrill/addons/a.md", []),
     ],
