@@ -17,7 +17,7 @@ BUDGET = 70 * 60 - estimates.PREPARATION
 SLICES = 70
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, eq=False)
 class Turn:
     """Tests that share a cluster or depend on one another, in their order, with their seconds."""
 
@@ -123,7 +123,7 @@ def _select_turns(turns: Sequence[Turn], patterns: Iterable[str]) -> list[Turn]:
     selection: list[Turn] = []
     for pattern in patterns:
         for turn in turns:
-            if any(matches(test, [pattern]) for test in turn.tests) and turn not in selection:
+            if turn not in selection and any(matches(test, [pattern]) for test in turn.tests):
                 selection.append(turn)
     return selection
 
