@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 import deadline
 import pytest
-from planning import estimates, plan, plugin, tables, times
+from planning import estimates, plan, plugin, tables
 from planning.names import matches, shorten
 from planning.plan import Turn
 
@@ -17,6 +17,8 @@ from kubedrill.system import paths
 
 pytest_plugins = ["pytester"]
 ROOT = paths.repository()
+# Seconds for a slice. A longer turn is a slice by itself.
+SLICE_BUDGET = 20 * 60
 # Tests that take too long for CI. docs/contributing.md has their commands.
 ELSEWHERE = ("host/", "test_vms", "contract/*[vagrant")
 
@@ -39,13 +41,14 @@ def test_the_plans_of_this_repository(pytester: pytest.Pytester) -> None:
     assert pytester.inline_run(*options, *tests, plugins=[collector]).ret == 0
     collected = [shorten(item.nodeid) for item in collector.items]
     planned = [shorten(item.nodeid) for item in collector.items if plugin.has_turn(item)]
-    turns = plan.group_tests(planned, times.load())
+    turns = plan.group_tests(planned)
 
     assert [test for test in set(collected) - set(planned) if not matches(test, ELSEWHERE)] == []
     everything = [*tables.CHANGES, *(f"tests/{test.partition('::')[0]}" for test in planned)]
     for changed_paths in ([], everything):
         assert_that_each_test_runs_in_time(turns, planned, changed_paths)
     assert_that_the_tables_mean_tests(planned)
+    assert_that_each_drill_on_containers_asks_for_tests(turns)
     assert_that_the_required_tests_surely_fit(turns)
     slow = {shorten(item.nodeid) for item in collector.items if item.get_closest_marker("slow")}
     assert_that_nights_count_each_slice(turns, slow)
@@ -69,7 +72,7 @@ def assert_that_each_test_runs_in_time(
     ran = set()
     for number in range(plan.SLICES):
         run = plan.make_plan(turns, number, changed_paths)
-        fits = plan.total(run.slice) <= plan.SLICE_BUDGET or len(run.slice) == 1
+        fits = plan.sum_seconds(run.slice) <= SLICE_BUDGET or len(run.slice) == 1
         assert fits, f"slice {number} does not fit: add slices"
         now = estimates.PREPARATION
         for turn in run.turns:
@@ -90,9 +93,18 @@ def assert_that_the_tables_mean_tests(planned: Sequence[str]) -> None:
         assert any(matches(test, [pattern]) for test in planned), f"{pattern} means no test"
 
 
+def assert_that_each_drill_on_containers_asks_for_tests(turns: Sequence[Turn]) -> None:
+    for drill in discovery.drills(ROOT / "scenarios"):
+        if drill.needs.get("provider") != "vagrant":
+            file = drill.body.__globals__["__file__"].removeprefix(f"{ROOT}/")
+            patterns = plan.find_patterns([file])
+            has_tests = any(matches(test, patterns) for test in plan.list_tests(turns))
+            assert has_tests, f"enter {file} in CHANGES"
+
+
 def assert_that_the_required_tests_surely_fit(turns: Sequence[Turn]) -> None:
     required = plan.make_plan(turns, 0, ["images/base.sh"]).required
-    assert 2 * (estimates.PREPARATION + plan.total(required)) <= 70 * 60
+    assert 2 * (estimates.PREPARATION + plan.sum_seconds(required)) <= 70 * 60
     for drill in ("[ha-failover]", "[node-failure]", "[drain]", "it_fails["):
         assert any(drill in test for test in required[0].tests), drill
     assert required[1].name == "selfhosting-single"
@@ -110,13 +122,6 @@ def test_each_package_asks_for_tests() -> None:
         assert any(start.startswith(package) for start in tables.CHANGES), package
 
 
-def test_each_drill_on_containers_asks_for_tests() -> None:
-    for drill in discovery.drills(ROOT / "scenarios"):
-        if drill.needs.get("provider") != "vagrant":
-            file = drill.body.__globals__["__file__"].removeprefix(f"{ROOT}/")
-            assert file in tables.CHANGES, drill.name
-
-
 ALWAYS = {
     **{pattern.replace("*", "::"): 1 for pattern in tables.MISSION},
     "test_selfhosting_single.py::test_the_drill_passes": 1.5,
@@ -126,11 +131,14 @@ ALWAYS_NAMES = ["the drills of the mission", "selfhosting-single", "test_rehears
 
 
 def make_turns(**minutes_of_files: float) -> list[Turn]:
-    """Return the 10 minutes that always run, and a file with one test for each argument."""
+    """Return the 8.5 minutes that always run, and a file with one test for each argument."""
     minutes = dict(ALWAYS)
     for file, length in minutes_of_files.items():
         minutes[f"test_{file}.py::test_a"] = length
-    return plan.group_tests(minutes, {test: 60 * length for test, length in minutes.items()})
+    turns = []
+    for turn in plan.group_tests(minutes):
+        turns.append(Turn(turn.name, {test: 60 * minutes[test] for test in turn.tests}))
+    return turns
 
 
 def names(turns: Sequence[Turn]) -> list[str]:
@@ -152,21 +160,22 @@ def test_one_slice_and_the_basics_follow_what_always_runs() -> None:
         ("kubedrill/rehearsal/play/events.py", ["rehearse"]),
         ("tests/cluster/operations/test_long_pause.py", ["long_pause"]),
         ("tests/cluster/rehearsal/test_rehearse.py", ["rehearse"]),
+        ("scenarios/long_pause.py", ["long_pause"]),
         ("tests/cluster/test_deleted.py", []),
         ("docs/kubedrill/addons/a.md", []),
     ],
 )
 def test_a_changed_path_asks_for_its_tests(path: str, changed: list[str]) -> None:
     run = plan.make_plan(make_turns(addon_drill=2, rehearse=1, long_pause=1), 9, [path])
-    assert names(run.later) == changed
+    assert names(run.extra) == changed
 
 
 def test_the_slice_goes_before_changed_paths_and_those_before_the_basics() -> None:
-    turns = make_turns(long_pause=20, rehearse=19, addon_drill=14, bench_peer=2, down=10)
+    turns = make_turns(long_pause=20, rehearse=19, addon_drill=14, bench_peer=2, down=11)
     changed = ["kubedrill/bench/a.py", "kubedrill/addons/a.py", "kubedrill/rehearsal/a.py"]
     run = plan.make_plan(turns, 0, changed)
     assert names(run.turns[3:]) == ["long_pause", "rehearse", "bench_peer"]
-    assert names(run.no_time) == ["addon_drill", "down"]
+    assert names(run.left_out) == ["addon_drill", "down"]
 
 
 def test_no_turn_is_planned_twice() -> None:
@@ -185,22 +194,25 @@ def test_a_changed_builder_requires_its_tests_however_long_they_take(path: str) 
 
 
 def test_a_required_test_must_be_collected() -> None:
-    with pytest.raises(plan.MissingTests, match=r"test_containerd_store\.py"):
+    with pytest.raises(pytest.UsageError, match=r"test_containerd_store\.py"):
         plan.make_plan(make_turns(stock_kernel=1), 0, ["images/base.sh"])
 
 
 def test_a_file_is_one_turn_but_for_its_parts() -> None:
     network, drain = "test_drills.py::test_passes[pod-network]", "test_drills.py::test_passes[drain]"
     control, saved = "test_drills.py::test_fails[hello: a]", "test_drills.py::test_a_saved_run"
-    turns = plan.group_tests([network, drain, control, saved], {})
+    turns = plan.group_tests([network, drain, control, saved])
     assert [list(turn.tests) for turn in turns] == [[network, control], [drain, saved]]
 
 
-def test_a_measured_time_replaces_the_estimate_but_not_the_builds() -> None:
+def test_the_first_test_of_a_turn_includes_the_cluster_and_the_builds() -> None:
     first, second = "test_shop.py::test_a", "test_shop.py::test_b"
-    (measured,) = plan.group_tests([first, second], {first: 7, second: 9})
-    assert measured.tests == {first: 7 + estimates.BUILDS["test_shop.py"], second: 9}
-    assert not measured.estimated
-    (mixed,) = plan.group_tests([first, second], {first: 7})
-    assert mixed.tests[second] == estimates.TESTS["test_shop.py"]
-    assert mixed.estimated
+    seconds = estimates.TESTS["test_shop.py"]
+    preparation = estimates.CLUSTER + estimates.BUILDS["test_shop.py"]
+    (turn,) = plan.group_tests([first, second])
+    assert turn.tests == {first: seconds + preparation, second: seconds}
+
+
+def test_an_unknown_test_outside_tests_cluster_gets_the_usual_seconds() -> None:
+    (turn,) = plan.group_tests(["new/test_a.py::test_a"])
+    assert turn.seconds == estimates.USUAL
