@@ -52,7 +52,7 @@ def run_pods(lab: Lab, replicas: int, at_least: int, linger: str) -> Target:
     lab.probe_limits.linger = float(linger.removesuffix("s"))
     lab.apply(*objects)
     pods = workload.await_hello(lab, replicas, "the pods of hello are ready")
-    return lab.target(victim or Target(pods[0].node, "runs a pod of hello", ""))
+    return lab.target(victim or Target(pods[0].node, "runs a pod of hello"))
 
 
 def drain_the_node(lab: Lab, victim: Target, replicas: int, *, has_budget: bool) -> None:
@@ -107,10 +107,9 @@ def _choose_worker(lab: Lab) -> Target | None:
         return watched_worker
     safe_workers = [worker for worker in workers if not bystanders.lost_by_drain(lab, worker)]
     if not safe_workers:
-        bystanders.assume_drainable(lab, workers[0])  # ends the drill, and names the data at risk
-    if not safe_workers or safe_workers == workers:
+        bystanders.assume_drainable(lab, workers[0])  # raises, and names the data at risk, unless that has just gone
         return None
-    return Target(safe_workers[0], "has no data of other pods", "")
+    return None if safe_workers == workers else Target(safe_workers[0], "has no data of other pods")
 
 
 def _require_budget_stops_drain(lab: Lab, node: str, replicas: int) -> None:

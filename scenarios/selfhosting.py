@@ -36,7 +36,7 @@ AGENT = "kubedrill-selfhosted"
 FLAG = "--event-ttl=55m0s"
 CONTROLLERS = ("kube-scheduler", "kube-controller-manager")
 # Seconds. The checkpoint checks every 3 s, and a component then starts in about 5 s.
-LOOK, START = 3, 5
+CHECK_SECONDS, START_SECONDS = 3, 5
 # Seconds of downtime that the only API server may cost: the old one ends, and a kubelet and the new one start slowly.
 SINGLE_RESTART = 60
 # Seconds between two checks whether a process itself serves. Each check starts a dozen processes on the node, and five
@@ -60,21 +60,21 @@ def selfhosting_single(lab: Lab) -> None:
 
 def run(lab: Lab, *, checkpoint: bool = True) -> None:
     """Run the drill. Its negative control removes the checkpoint before the cold boot."""
-    nodes = names(lab.control_planes())
-    self_hosted = SelfHosted(tuple(nodes), "load-balancer" if len(nodes) > 1 else "")
-    takeover = prepare(lab, self_hosted)
+    control_planes = names(lab.control_planes())
+    self_hosted = SelfHosted(tuple(control_planes), "load-balancer" if len(control_planes) > 1 else "")
+    lease_seconds = prepare(lab, self_hosted)
     with lab.fault(self_hosted):
         began_at = lab.from_now()
-        pivot_to_daemon_sets(lab, nodes, takeover)
+        pivot_to_daemon_sets(lab, control_planes, lease_seconds)
         lab.fact("the pivot of all three components took", f"{lab.now() - began_at:.0f} s")
-        delete_pods(lab, nodes, takeover)
-        roll_out_a_flag(lab, nodes, takeover)
-        require_started_by_daemon_sets(lab, nodes[0])
+        delete_pods(lab, control_planes, lease_seconds)
+        roll_out_a_flag(lab, control_planes, lease_seconds)
+        require_started_by_daemon_sets(lab, control_planes[0])
         rolled_out_at = lab.now()
-        reboot_one_of_several(lab, nodes)
-        booted_at = boot_cold(lab, nodes, takeover, has_checkpoint=checkpoint)
+        reboot_one_of_several(lab, control_planes)
+        booted_at = boot_cold(lab, control_planes, lease_seconds, has_checkpoint=checkpoint)
     undo_seconds = lab.now() - booted_at
-    await_static_pods(lab, nodes)
+    await_static_pods(lab, control_planes)
     lab.verify()
     require_short_outages(lab, (began_at, rolled_out_at), booted_at, undo_seconds)
 
@@ -83,34 +83,34 @@ def prepare(lab: Lab, self_hosted: SelfHosted) -> float:
     """Run the drill's pods, and measure the healthy cluster. Return the seconds that a new leader waits for a Lease."""
     require_no_clash(lab.cluster, self_hosted)
     workload.run_hello(lab, 2, spread=False)
-    takeover = recovery.read_timers(lab).takeover
+    lease_seconds = recovery.read_timers(lab).takeover
     # Ten requests a second on each probe would take half of the CPU time that starting components have on two cores.
     lab.baseline(5, every=0.5)
-    return takeover
+    return lease_seconds
 
 
-def pivot_to_daemon_sets(lab: Lab, nodes: Sequence[str], takeover: float) -> None:
+def pivot_to_daemon_sets(lab: Lab, control_planes: Sequence[str], lease_seconds: float) -> None:
     """Replace the static pods of the control plane by DaemonSets: first the controllers, then each API server."""
     lab.say(f"switch on the checkpoint, which starts components when the API is down: systemctl enable --now {TIMER}")
-    for node in nodes:
+    for node in control_planes:
         lab.node(node).run(["systemctl", "enable", "--quiet", "--now", TIMER])
-    _share_ports(lab, nodes)
-    _pivot(lab, CONTROLLERS, [nodes])
+    _share_ports(lab, control_planes)
+    _pivot(lab, CONTROLLERS, [control_planes])
     pivoted_at = time.time()
-    _pivot(lab, ["kube-apiserver"], [[node] for node in nodes])
+    _pivot(lab, ["kube-apiserver"], [[node] for node in control_planes])
     lab.expect(
         f"instances of the DaemonSets renew the leases of {' and '.join(CONTROLLERS)}",
         lab.api.leaders,
         lambda renewals: (all(renewals.get(name, 0) > pivoted_at for name in CONTROLLERS), str(renewals)),
-        within=45 + takeover,
+        within=45 + lease_seconds,
     )
 
 
-def delete_pods(lab: Lab, nodes: Sequence[str], takeover: float) -> None:
+def delete_pods(lab: Lab, control_planes: Sequence[str], lease_seconds: float) -> None:
     """Delete the components' pods on the last control plane, and wait until their DaemonSets have replaced them."""
-    victims = [pod for pod in lab.read(partial(_list_hosted_pods, lab)) if pod.node == nodes[-1]]
+    victims = [pod for pod in lab.read(partial(_list_hosted_pods, lab)) if pod.node == control_planes[-1]]
     # The only API server must outlive the deletion of the others' pods.
-    batches = [victims] if len(nodes) > 1 else [[pod] for pod in reversed(victims)]
+    batches = [victims] if len(control_planes) > 1 else [[pod] for pod in reversed(victims)]
     for batch in batches:
         pod_names = [pod.name for pod in batch]
         command = f"kubectl -n kube-system delete pod {' '.join(pod_names)}"
@@ -121,15 +121,15 @@ def delete_pods(lab: Lab, nodes: Sequence[str], takeover: float) -> None:
             lab.expect(
                 f"{component} has a new pod on {pod.node}, and serves everywhere",
                 partial(_list_hosted_pods, lab, component),
-                partial(_does_one_serve_on_each, nodes, old_uids={pod.uid}),
-                within=160 + takeover,
+                partial(_does_one_serve_on_each, control_planes, old_uids={pod.uid}),
+                within=160 + lease_seconds,
                 every=LOOK_API,
-                predicted=START + LOOK if len(nodes) > 1 else 9 + START,
+                predicted=START_SECONDS + CHECK_SECONDS if len(control_planes) > 1 else 9 + START_SECONDS,
             )
-        _await_end_of_checkpoints(lab, nodes)
+        _await_end_of_checkpoints(lab, control_planes)
 
 
-def roll_out_a_flag(lab: Lab, nodes: Sequence[str], takeover: float) -> None:
+def roll_out_a_flag(lab: Lab, control_planes: Sequence[str], lease_seconds: float) -> None:
     """Roll out new pods of all components: the API servers get another flag, and the others restart."""
     patch = json.dumps([{"op": "add", "path": "/spec/template/spec/containers/0/command/-", "value": FLAG}])
     commands = {
@@ -147,15 +147,15 @@ def roll_out_a_flag(lab: Lab, nodes: Sequence[str], takeover: float) -> None:
         lab.expect(
             f"every pod of {component} is new, and serves",
             partial(_list_hosted_pods, lab, component),
-            partial(_does_one_serve_on_each, nodes, old_uids=old_uids),
-            within=250 + len(nodes) * takeover,
+            partial(_does_one_serve_on_each, control_planes, old_uids=old_uids),
+            within=250 + len(control_planes) * lease_seconds,
             every=LOOK_API,
-            predicted=(START + LOOK) * len(nodes),
+            predicted=(START_SECONDS + CHECK_SECONDS) * len(control_planes),
         )
 
-    command_lines = [lab.node(node).run(["pgrep", "-a", "-f", "^kube-apiserver "]).stdout for node in nodes]
+    command_lines = [lab.node(node).run(["pgrep", "-a", "-f", "^kube-apiserver "]).stdout for node in control_planes]
     count = sum(FLAG in line for line in command_lines)
-    lab.require(f"every API server runs with {FLAG}", count == len(nodes), f"{count} of {len(nodes)}")
+    lab.require(f"every API server runs with {FLAG}", count == len(control_planes), f"{count} of {len(control_planes)}")
 
 
 def require_started_by_daemon_sets(lab: Lab, node: str) -> None:
@@ -170,46 +170,51 @@ def require_started_by_daemon_sets(lab: Lab, node: str) -> None:
     lab.require("`invoke components` finds each started by a DaemonSet", are_all_hosted, f"{count} of {len(starters)}")
 
 
-def reboot_one_of_several(lab: Lab, nodes: Sequence[str]) -> None:
+def reboot_one_of_several(lab: Lab, control_planes: Sequence[str]) -> None:
     """Reboot the last control plane, unless it is the only one, and wait until its DaemonSets' pods serve again."""
-    if len(nodes) == 1:
+    if len(control_planes) == 1:
         return
-    lab.say(f"a control plane reboots: {nodes[-1]}")
-    with lab.fault(StopNode(nodes[-1]), role="a self-hosted control plane"):
+    lab.say(f"a control plane reboots: {control_planes[-1]}")
+    with lab.fault(StopNode(control_planes[-1]), role="a self-hosted control plane"):
         pass
-    _await_hosted_pods(lab, nodes[-1:], within=120, predicted=15)
-    _await_end_of_checkpoints(lab, nodes)
+    _await_hosted_pods(lab, control_planes[-1:], within=120, predicted=15)
+    _await_end_of_checkpoints(lab, control_planes)
 
 
-def boot_cold(lab: Lab, nodes: Sequence[str], takeover: float, *, has_checkpoint: bool) -> float:
-    """Cut the power of all nodes, and wait until the cluster works again. Return that time of the run."""
+def boot_cold(lab: Lab, control_planes: Sequence[str], lease_seconds: float, *, has_checkpoint: bool) -> float:
+    """Cut the power of all nodes for 2 s, and wait until the cluster works again. Return the run's time then.
+
+    Without a checkpoint, the API must stay down: that is the negative control.
+    """
     if not has_checkpoint:
-        _remove_checkpoint(lab, nodes)
+        _remove_checkpoint(lab, control_planes)
     all_nodes = names(lab.cluster.nodes)
     lab.say(f"cut the power of {', '.join(all_nodes)}: at boot, no API can tell the kubelets what to run")
     with lab.fault(*(KillNode(node) for node in all_nodes), role="all nodes at once"):
         lab.hold(2)
     powered_at = lab.from_now()
-    recovery.await_api(lab, "the API responds: the checkpoint started it", within=90, predicted=LOOK + 3 * START)
+    recovery.await_api(
+        lab, "the API responds: the checkpoint started it", within=90, predicted=CHECK_SECONDS + 3 * START_SECONDS
+    )
     responded_at = lab.now()
 
-    _await_hosted_pods(lab, nodes, within=180, predicted=40)
-    _await_end_of_checkpoints(lab, nodes)
-    recovery.await_nodes(lab, within=100 + takeover, predicted=40)
-    recovery.await_answer(lab, "hello responds", ["service"], within=100 + takeover, predicted=40)
+    _await_hosted_pods(lab, control_planes, within=180, predicted=40)
+    _await_end_of_checkpoints(lab, control_planes)
+    recovery.await_nodes(lab, within=100 + lease_seconds, predicted=40)
+    recovery.await_answer(lab, "hello responds", ["service"], within=100 + lease_seconds, predicted=40)
     recovery.await_apis(lab, within=60, predicted=40)
     lab.require_within("after the cold boot the API was back", powered_at, responded_at, 60)
     lab.hold(2)
     return lab.now()
 
 
-def await_static_pods(lab: Lab, nodes: Sequence[str]) -> None:
+def await_static_pods(lab: Lab, control_planes: Sequence[str]) -> None:
     """Wait until the undo has brought kubeadm's static pods back, and require that no pod of a DaemonSet is left."""
     for component in hosted.COMPONENTS:
         lab.expect(
             f"{component} is kubeadm's static pod again",
-            partial(_list_static_pods, lab, component, nodes),
-            lambda pods: (len(pods) == len(nodes) and all(pod.ready for pod in pods), _describe(pods)),
+            partial(_list_static_pods, lab, component, control_planes),
+            lambda pods: (len(pods) == len(control_planes) and all(pod.ready for pod in pods), _describe(pods)),
             within=90,
             predicted=15,
         )
@@ -263,7 +268,7 @@ def _share_ports(lab: Lab, nodes: Sequence[str]) -> None:
                 has_flag = f"pgrep -a -f '^{component} ' | grep -q -e '{hosted.SHARE}'"
                 command = ["sh", "-c", f"{has_flag} && {AGENT} static-serves {component}"]
                 what = f"3/9: the static pod of {component} on {node} serves again, and can share its port"
-                _await_command(lab, what, node, command, within=180, predicted=2 * START)
+                _await_command(lab, what, node, command, within=180, predicted=2 * START_SECONDS)
 
 
 def _pivot(lab: Lab, components: Sequence[str], groups: Sequence[Sequence[str]]) -> None:
@@ -305,7 +310,7 @@ def _start_hosted_pods(lab: Lab, components: Sequence[str], group: Sequence[str]
             partial(_does_one_serve_on_each, all_nodes),
             within=180,
             every=LOOK_API,
-            predicted=START + LOOK,
+            predicted=START_SECONDS + CHECK_SECONDS,
         )
 
 

@@ -260,7 +260,7 @@ class BringUp:
             )
 
     def _join_control_planes(self, state: _State) -> None:
-        """Begin the joins of further control planes, which take longest. They run in the background."""
+        """Begin to join the further control planes, each once it has booted. This runs in the background."""
         if not state.further_keys:
             return
         boots = {key: state.nodes[key] for key in state.further_keys}

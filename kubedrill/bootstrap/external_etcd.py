@@ -104,7 +104,7 @@ class Members:
         node.write([File(JOINED, "")])
 
     def _write_config(self, key: str, *, replaces: bool = False) -> None:
-        """Write the configuration files of a node."""
+        """Write a node's files for kubeadm and for a kubelet without an API. `replaces`: its member was lost before."""
         config = member_config(self.spec, key, self.addresses, self.machine, replaces=replaces)
         self.nodes[key].write(
             [

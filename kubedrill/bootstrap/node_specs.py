@@ -136,15 +136,15 @@ def closed_services(spec: ClusterSpec) -> File:
 
 
 def require_ipv6(node: Node) -> None:
-    """Raise if a new node lacks what pods and Services need for IPv6. kube-proxy would go on without, in silence."""
-    trials = {
+    """Raise if a new node lacks what pods and Services need for IPv6. kube-proxy would not report that."""
+    scripts_by_problem = {
         "it got no IPv6 address": f"ip -6 address show | grep -F {ipv6.address(node.address)}",
         "the kernel lacks NAT for IPv6": "unshare --net ip6tables -w -t nat -A POSTROUTING -j MASQUERADE",
     }
-    for lack, script in trials.items():
+    for problem, script in scripts_by_problem.items():
         if (result := node.run(["sh", "-c", script], check=False, show=False)).status != 0:
             raise MissingPrerequisite(
-                f"{node.name} cannot have IPv6: {lack}",
+                f"{node.name} cannot have IPv6: {problem}",
                 evidence=result.output.splitlines(),
                 todo=["use ipFamily: ipv4, or a host whose kernel has IPv6 and ip6tables"],
             )

@@ -61,9 +61,10 @@ def up(
         source: what nodes are built from: 'auto', 'modules' or 'packages' (see images/build.py).
         merge: add the cluster to the user's kubeconfig and make it the current context.
         bare: only create the nodes, and leave kubeadm to the user. The cluster must be new.
-        delete_data: create nodes that have not joined again, even if volumes are on their disks.
+        keep: keep the nodes of a new cluster after a failure.
+        delete_data: replace nodes whose join is unfinished, even if volumes are on their disks.
         manifests: the user's, to apply as soon as the API serves.
-        once_serving: gets the only control plane of a new cluster then, in place of the manifests.
+        once_serving: called then instead, with the control plane, if the cluster is new and has only one.
         plane_files: returns files that each control plane gets before kubeadm runs, such as patches.
 
     Raises:
@@ -82,7 +83,7 @@ def up(
         leftover_error = None
         if fault_journals.find_left(spec.name) and spec.name in platform.provider.clusters():
             leftover_error = fault_journals.announce_left(spec.name, console.say)
-        return finish(
+        return up_while_locked(
             platform,
             spec,
             console,
@@ -109,7 +110,7 @@ def _require_new(provider: Provider, spec: ClusterSpec) -> None:
         )
 
 
-def finish(
+def up_while_locked(
     platform: Platform,
     spec: ClusterSpec,
     console: Reporter,
@@ -124,7 +125,7 @@ def finish(
     plane_files: Callable[[ClusterSpec], Sequence[File]] | None = None,
     leftover_error: Hopeless | None = None,
 ) -> Cluster:
-    """Do the work of `up`. The caller must hold the cluster's lock (`only_one`).
+    """Create or repair a cluster as `up` does. The caller must hold the cluster's lock (`only_one`).
 
     Args:
         leftover_error: the error for faults that a drill has left, in case the cluster does not become ready.

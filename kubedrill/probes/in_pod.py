@@ -1,7 +1,7 @@
 """Read the samples of the probe that runs inside a pod.
 
 The pod's log is a file on its node. So it can be read while the API is down, and after the pod is gone from the API.
-The probe reads its node's wall clock once, when it begins, and counts on from there (cmd/probe/main.go). `placed` turns
+The probe reads its node's wall clock once, when it begins, and counts on from there (cmd/probe/main.go). `convert_times` turns
 its times into those of the run.
 """
 
@@ -278,7 +278,7 @@ def moments(lines: Iterable[str]) -> Iterator[tuple[float, float]]:
             continue  # no sample, or a part of one
 
 
-def placed(samples: PodSamples, place: Callable[[float], float]) -> PodSamples:
+def convert_times(samples: PodSamples, place: Callable[[float], float]) -> PodSamples:
     """Return the samples with other times.
 
     Args:

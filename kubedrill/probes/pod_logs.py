@@ -84,7 +84,7 @@ class PodLogs:
             for log in self._logs.values():
                 place = run.of_neighbour(list(in_pod.moments(log.lines))) if run and run.jumps() else None
                 parsed = in_pod.parse(log.lines, 0.0 if place else started + log.ahead)
-                found.append(in_pod.placed(parsed, place) if place else parsed)
+                found.append(in_pod.convert_times(parsed, place) if place else parsed)
             return found
 
     def silent_for(self, probe: str) -> float:

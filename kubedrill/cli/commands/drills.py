@@ -286,7 +286,8 @@ def report(console: Console, drill: str, *, index: bool, again: bool) -> None:
 
 
 def _judge_again(directory: Path) -> tuple[Run, Run]:
-    # Imported late: it needs all of the check-up.
+    """Judge a saved rehearsal or drill with today's judge. Return the run as it was, and as it is now."""
+    # Imported late, since rehearsals import all rules of `checkup`.
     from kubedrill.rehearsal.report import again
 
     if again.has_evidence(directory):

@@ -55,7 +55,7 @@ def add(platform: Platform, cluster: Cluster, console: Reporter, *, control_plan
         if cluster.adding in ("", *spec.node_keys()):
             if of_role(cluster.nodes, "load-balancer"):
                 balancer.configure(cluster, spec, platform.provider)
-            return up.finish(platform, spec, console, source="auto", keep=True, merge=False)
+            return up.up_while_locked(platform, spec, console, source="auto", keep=True, merge=False)
         control_plane = True  # of the second control plane, only the load balancer was begun
 
     new_spec = _add_to_spec(spec, "control-plane" if control_plane else "worker")
@@ -70,7 +70,7 @@ def add(platform: Platform, cluster: Cluster, console: Reporter, *, control_plan
     record.save(platform.provider, stored, replace(stored, spec=new_spec, unfinished={"add-node": new_key}))
     if new_spec.control_planes > 1:
         balancer.configure(clusters.attach(platform.provider, spec.name), new_spec, platform.provider)
-    cluster = up.finish(platform, new_spec, console, source="auto", keep=True, merge=False)
+    cluster = up.up_while_locked(platform, new_spec, console, source="auto", keep=True, merge=False)
     if control_plane and new_spec.control_planes == 2 and new_spec.etcd == "stacked":
         console.say("with two control planes, etcd tolerates no failure: add a third one")
     return cluster

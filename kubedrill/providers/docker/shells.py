@@ -127,7 +127,7 @@ class Shells:
     def __init__(self, opened: Callable[[str, Mapping[str, str]], socket.socket | None]) -> None:
         self._open_shell = opened
         self._lock = threading.Lock()
-        self._open_contexts = 0
+        self._active_with_blocks = 0
         self._booted: set[str] = set()
         self._idle: dict[str, list[Shell]] = {}
 
@@ -135,13 +135,13 @@ class Shells:
     def kept(self) -> Iterator[None]:
         """Keep shells open during this context."""
         with self._lock:
-            self._open_contexts += 1
+            self._active_with_blocks += 1
         try:
             yield
         finally:
             with self._lock:
-                self._open_contexts -= 1
-                container_names = [] if self._open_contexts else [*self._booted, *self._idle]
+                self._active_with_blocks -= 1
+                container_names = [] if self._active_with_blocks else [*self._booted, *self._idle]
             for name in container_names:
                 self.forget(name)
 
@@ -151,11 +151,11 @@ class Shells:
         A shell that exists while systemd creates its cgroups could be in a cgroup that may hold no processes.
         """
         with self._lock:
-            if self._open_contexts:
+            if self._active_with_blocks:
                 self._booted.add(name)
 
     def forget(self, name: str) -> None:
-        """End the shells of a container that is about to stop. It gets no new ones until it has booted again."""
+        """Close the idle shells of a container that is about to stop, and open none until it has booted again."""
         with self._lock:
             self._booted.discard(name)
             idle = self._idle.pop(name, [])

@@ -104,14 +104,14 @@ class ControllerProbes:
         self._lab.add_requirement(requirement)
 
     def explain(self, cause: str) -> None:
-        """Note why these probes differ from the others, and whether a watch is still deaf."""
+        """If pods have used the API, note why they fared otherwise, and whether a watch still gets no events."""
         if not self._lab.monitor.api_servers:
             return
         self._lab.note(f"pods reach the API through a Service, not the load balancer, and {cause}")
-        plain_watch = self._lab.figures(PLAIN)
-        start, end = plain_watch.windows[-1] if plain_watch.windows else (0, 0)
-        deaf_seconds = end - start
-        if end == plain_watch.until and deaf_seconds > _RECONNECT:
+        watch_without_pings = self._lab.figures(PLAIN)
+        outage_start, outage_end = watch_without_pings.windows[-1] if watch_without_pings.windows else (0, 0)
+        deaf_seconds = outage_end - outage_start
+        if outage_end == watch_without_pings.until and deaf_seconds > _RECONNECT:
             self._lab.note(f"a watch without pings was still deaf at the end, after {deaf_seconds:.0f} s")
 
     def _read_ready_times(self) -> dict[str, str]:

@@ -216,7 +216,7 @@ class Monitor:
         self._add_sampler(ApiRead(probe, api_access.endpoint(server), lists, self._history)).start()
 
     def add_ping(self, name: str, title: str, servers: Sequence[str] = ()) -> None:
-        """Start to sample whether these URLs, or else the API's endpoint, lead to an API server."""
+        """Start to sample whether these URLs in turn, or else the API's endpoint, lead to an API server."""
         api_access = access(self._cluster.admin_conf())
         endpoints = [api_access.endpoint(server) for server in servers] or [api_access.endpoint()]
         self._add_sampler(ApiPing(ProbeInfo(name, title, self._interval, "read", "new"), endpoints)).start()
@@ -477,8 +477,8 @@ class Monitor:
     def _parse_pod_logs(self, node: str, logs: Sequence[list[str]]) -> list[in_pod.PodSamples]:
         """Return the samples in the logs of a node's pod, with their times converted to seconds of the run."""
         shared_clock = self._clock if self._cluster.shares_kernel else None
-        fit_clock = pod_time.placing(self._cluster.node(node), shared_clock, self._now, self._started)
-        return [in_pod.placed(in_pod.parse(lines, 0.0), fit_clock(lines)) for lines in logs]
+        fit_clock = pod_time.make_clock_fitter(self._cluster.node(node), shared_clock, self._now, self._started)
+        return [in_pod.convert_times(in_pod.parse(lines, 0.0), fit_clock(lines)) for lines in logs]
 
     def _read_pod_logs(self) -> list[list[str]]:
         return in_pod.process_logs(self._cluster.node(self._pod_node).read_tree(in_pod.LOGS), self._pod)

@@ -15,7 +15,7 @@ ToRunTime = Callable[[float], float]
 _LATE = 1.0
 
 
-def placing(
+def make_clock_fitter(
     node: Node, shared_clock: RunClock | None, now: Callable[[], float], started: float
 ) -> Callable[[Sequence[str]], ToRunTime]:
     """Return a function that fits a probe's log on a node to the run: its result converts the probe's times.

@@ -73,14 +73,16 @@ def fill_gaps(main: Sequence[in_pod.PodSamples], standby: Sequence[in_pod.PodSam
 
     A process counts from its first success. Before that, its own node may still have been booting.
     """
-    processes, covered_windows = [], dict[str, list[Window]]()
+    processes = []
+    covered_windows: dict[str, list[Window]] = {}
     for process in (*main, *standby):
         new_samples = {}
         for probe, samples in process.probes.items():
             counting_samples = list(dropwhile(lambda sample: sample.outcome != "ok", samples))
             windows = covered_windows.setdefault(probe, [])
             new_samples[probe] = tuple(sample for sample in counting_samples if not is_within(sample.start, windows))
-            windows += [(counting_samples[0].start, counting_samples[-1].start)] if counting_samples else []
+            if counting_samples:
+                windows.append((counting_samples[0].start, counting_samples[-1].start))
         processes.append(replace(process, probes=new_samples))
     return processes
 

@@ -35,9 +35,10 @@ def interval(cost: float, probes: int, free: float) -> float:
         cost: seconds of one core that a request takes.
         free: number of cores that nothing else uses.
     """
-    if cost * probes >= LONGEST * SHARE * free:
+    if cost * probes >= LONGEST * SHARE * free:  # also if no core is free
         return LONGEST
-    return max(SHORTEST, math.ceil(20 * cost * probes / (SHARE * free)) / 20)
+    twentieths_of_a_second = math.ceil(20 * cost * probes / (SHARE * free))
+    return max(SHORTEST, twentieths_of_a_second / 20)
 
 
 @dataclass(frozen=True)

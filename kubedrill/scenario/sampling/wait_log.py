@@ -49,7 +49,7 @@ class WaitLog:
         self.throttled: list[tuple[float, float]] = []
 
     def start(self) -> None:
-        """Note the waits several times a second, until `stop`."""
+        """Log several times a second how long the nodes have waited for a core, until `stop`."""
 
         def follow() -> None:
             while not self._stop.wait(_EVERY):

@@ -27,6 +27,6 @@ def test_a_vm_with_another_clock_that_was_set_meanwhile(ahead: float, stepped: f
     told = STARTED + ahead + 50
     written = datetime.fromtimestamp(told + stepped + 0.01, UTC).isoformat()
     log = [f"{written} stdout F {json.dumps({'end': told})}\n"]
-    place = pod_time.placing(node, None, lambda: 60.0, STARTED)(log)
+    place = pod_time.make_clock_fitter(node, None, lambda: 60.0, STARTED)(log)
     assert place(told) == pytest.approx(50, abs=0.02)
     assert place(told - 40) == pytest.approx(10, abs=0.02)
