@@ -20,6 +20,9 @@ def fill_old_module(module: ModuleType) -> None:
     """Fill an old module with the contents of the modules that have replaced it."""
     successors = [import_module(name) for name in MOVED[module.__name__]]
     for successor in successors:
+        for old, new in RENAMED.get(successor.__name__, {}).items():  # `import *` does not ask __getattr__
+            if new in vars(successor):
+                setattr(successor, old, getattr(successor, new))
         vars(module).update({name: value for name, value in vars(successor).items() if not name.startswith("__")})
     vars(module)["__getattr__"] = partial(_find_old_name, module)
     if len(successors) == 1:
@@ -46,6 +49,8 @@ def add_old_names(module: ModuleType) -> None:
             setattr(module, name, _accept_old_keywords(value, old_names))
     if module.__name__ == "kubedrill.probes.sampler":
         _accept_old_probes(module.Sampler)
+    if module.__name__ == "kubedrill.faults.model":  # for a program's own faults, which define `plans` themselves
+        module.Described.ways = _Alias("plans")
 
 
 def _find_old_name(module: ModuleType, name: str) -> object:

@@ -81,7 +81,6 @@ OLD_MEMBERS = {
 # For each module, old or current: from the old name to the new one.
 RENAMED: dict[str, dict[str, str]] = {
     "kubedrill.anatomy": {"of": "components_of"},
-    "kubedrill.anatomy.files": {"of": "files_of"},
     "kubedrill.bench.fresh": {"need_no_other": "require_no_other_cluster"},
     "kubedrill.bench.kind.config": {"Image": "KindImage"},
     "kubedrill.bootstrap.bare_nodes": {"files": "list_files"},
@@ -185,6 +184,7 @@ RENAMED: dict[str, dict[str, str]] = {
     "kubedrill.images.prebuilt.official_packages": {"SITES": "OFFICIAL"},
     "kubedrill.inspect": {"File": "ComponentFile"},
     "kubedrill.inspect.facts": {"NodeFacts": "InspectedNode"},
+    "kubedrill.inspect.files": {"of": "files_of"},
     "kubedrill.inspect.known": {"Place": "Placement", "Kind": "ComponentKind"},
     "kubedrill.inspect.model": {"File": "ComponentFile"},
     "kubedrill.inspect.parse": {"Answer": "UrlResponse"},

@@ -1,8 +1,8 @@
 """Read the samples of the probe that runs inside a pod.
 
 The pod's log is a file on its node. So it can be read while the API is down, and after the pod is gone from the API.
-The probe reads its node's wall clock once, when it begins, and counts on from there (cmd/probe/main.go). `convert_times` turns
-its times into those of the run.
+The probe reads its node's wall clock once, when it begins, and counts on from there (cmd/probe/main.go).
+`convert_times` turns its times into those of the run.
 """
 
 from __future__ import annotations

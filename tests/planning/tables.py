@@ -122,7 +122,7 @@ CHANGES: dict[str, tuple[str, ...]] = {
     "images/files/": ("test_reboots.py",),
     "images/": ("test_broken_first_run.py", "test_official_packages.py"),
     "kubedrill/clusters/upgrades/": ("test_upgrade_drill.py",),
-    "kubedrill/clusters/membership/scaling.py": ("test_scale_drill.py", "test_lost_members.py"),
+    "kubedrill/clusters/membership/": ("test_scale_drill.py", "test_lost_members.py"),
     "kubedrill/clusters/add_ons/hollow_": ("test_many_nodes_drill.py",),
     "kubedrill/config/": (_HARDENED.format("unreadable"), "test_production_cluster.py"),
     "kubedrill/kube/": (

@@ -19,7 +19,7 @@ import kubedrill
 from kubedrill import api, faults
 from kubedrill._compat.modules import MOVED
 from kubedrill._compat.names import RENAMED
-from kubedrill.faults.model import list_plans
+from kubedrill.faults.model import OnNodes, list_plans
 from kubedrill.probes.sampler import RunPace, Sampler
 from kubedrill.results import run
 
@@ -126,3 +126,18 @@ def test_a_sampler_takes_the_probe_of_an_older_program() -> None:
     lane = run.Lane("mine", "my probe", 0.1, "read", "new")
     sampler = Sampler(types.SimpleNamespace(lane=lane), RunPace(lambda: 0.0))
     assert sampler.lane is sampler.probe_info is lane
+
+
+def test_a_star_import_of_an_old_module_has_the_old_names() -> None:
+    names: dict[str, object] = {}
+    exec("from kubedrill.providers.docker.engine import *", names)
+    assert names["Engine"] is api.Docker
+
+
+def test_a_fault_with_its_own_plans_has_them_under_the_released_name() -> None:
+    @dataclass(frozen=True)
+    class Nothing(OnNodes):
+        def plans(self, cluster: api.ClusterView, mark: str) -> tuple[api.Plan, ...]:
+            return ()
+
+    assert Nothing(("worker-1",)).ways(None, "") == ()
