@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Mapping
-from dataclasses import asdict, dataclass, field, is_dataclass
+from dataclasses import asdict, dataclass, field, is_dataclass, replace
 from functools import cache
 from pathlib import Path
 from typing import Any, Literal, get_args, get_origin, get_type_hints
@@ -476,18 +476,15 @@ def load(folder: Path) -> Run:
     if "bare_reason" not in content:
         _migrate_sentences(content)
     parts = from_plain(content.pop("parts", ()))
-    return Run(**_convert_fields(Run, content), parts=parts)
-
-
-def cells(saved: Iterable[Mapping[str, Any]]) -> tuple[Cell, ...]:
-    """Return the cells of a saved table."""
-    return tuple(from_json(Cell, old_rehearsals.upgrade_cell(cell)) for cell in saved)
+    run: Run = from_json(Run, content)
+    return replace(run, parts=parts)
 
 
 def from_json(kind: Any, value: Any) -> Any:
     """Return parsed JSON as a dataclass or tuple. It checks no value: a user's drill may have stored any."""
     if isinstance(kind, type) and is_dataclass(kind):
-        return kind(**_convert_fields(kind, value))
+        types = _list_fields(kind)
+        return kind(**{key: from_json(types.get(key), value[key]) for key in value})
     if get_origin(kind) is tuple:
         return tuple(from_json(get_args(kind)[0], item) for item in value)
     if get_origin(kind) is Mapping:
@@ -496,10 +493,6 @@ def from_json(kind: Any, value: Any) -> Any:
 
 
 _list_fields = cache(get_type_hints)
-
-
-def _convert_fields(kind: type, values: Mapping[str, Any]) -> dict[str, Any]:
-    return {key: from_json(_list_fields(kind).get(key), values[key]) for key in values}
 
 
 def _migrate_rule(requirement: dict[str, Any]) -> None:

@@ -12,7 +12,7 @@ from kubedrill.rehearsal.report import again
 from kubedrill.results import run as runs
 from kubedrill.results.run import Sample
 from kubedrill.system import paths, shell
-from rehearsed import CART
+from rehearsed import CART, read_cells
 
 ARCHIVE = paths.repository() / "tests" / "data" / "rehearsal-e8bfc682.tar.gz"
 
@@ -51,7 +51,7 @@ def test_it_is_a_baseline(directory: Path) -> None:
     ],
 )
 def test_the_kind_of_a_failed_check(row: str, note: str, problem: str) -> None:
-    (cell,) = runs.cells([{"service": row, "event": "drain", "state": "failed", "notes": [note]}])
+    (cell,) = read_cells([{"service": row, "event": "drain", "state": "failed", "notes": [note]}])
     assert (cell.kind, cell.problem) == ("check", problem)
 
 
@@ -59,7 +59,7 @@ def test_the_limits_and_both_kinds_of_connection() -> None:
     allowed = "at most 1.5 % of requests fail, and p99 of at most 200 ms"
     figures = {"requests": 100, "failed": 3, "kept_requests": 50, "kept_failed": 1}
     saved = {"service": CART, "event": "drain", "state": "ok", "allowed": allowed, **figures}
-    (cell,) = runs.cells([saved])
+    (cell,) = read_cells([saved])
     assert (cell.limits, cell.requests, cell.failed) == ({"failures": 1.5, "latency": 0.2}, 150, 4)
 
 

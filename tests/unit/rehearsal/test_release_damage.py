@@ -10,8 +10,8 @@ import pytest
 from kubedrill.rehearsal.evidence import EventFailure
 from kubedrill.rehearsal.install.release_damage import ReleaseDamage, StoredState, list_harms
 from kubedrill.results import old_rehearsals
-from kubedrill.results.run import Cell, Run, cells
-from rehearsed import event, judge, requests
+from kubedrill.results.run import Cell, Run
+from rehearsed import event, judge, read_cells, requests
 
 CLAIM = ("PersistentVolumeClaim", "shop/data")
 VARIABLE = {"containers": [{"envFrom": [{"secretRef": {"name": "login"}}]}]}
@@ -56,7 +56,7 @@ def test_a_baseline_excuses_only_the_same_harm_to_the_same_object(is_old: bool) 
     saved = [asdict(cell) for cell in judge_harms(change_secret("password", "web-1")).cells]
     for cell in saved if is_old else ():
         del cell["harms"]
-    baseline = cells(saved)
+    baseline = read_cells(saved)
     again = change_secret("password", "web-2")
     lost = list_harms(with_claim("1"), with_claim("1"), with_claim(""))
     assert judge_harms(again, baseline).verdict == "passed"
