@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import contextlib
 import json
-import os
 import threading
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import asdict, dataclass, replace
@@ -15,6 +14,7 @@ from pathlib import Path
 from typing import NamedTuple, cast
 
 from kubedrill.results.run import ProbeInfo, Step, from_json
+from kubedrill.system import paths
 from kubedrill.system.locks import Owner
 
 FILE = "live.json"
@@ -65,9 +65,7 @@ def going_on(folder: Path, about: Live, present: Callable[[], Present]) -> Itera
             phase, steps, waiting, probes, started = present()
             content = replace(about, phase=phase, waiting=waiting, started=started or about.started)
             content = replace(content, steps=tuple(steps[-_STEPS:]), lanes=tuple(probes))
-            unfinished = folder / f".{FILE}-{os.getpid()}"
-            unfinished.write_text(json.dumps(asdict(content)) + "\n")
-            unfinished.replace(file)
+            paths.write_whole(file, json.dumps(asdict(content)) + "\n")
 
     try:
         yield tell
