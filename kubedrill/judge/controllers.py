@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
-from typing import ClassVar, NamedTuple, get_args
+from typing import ClassVar, get_args
 
 from pydantic import TypeAdapter
 
@@ -223,16 +223,9 @@ def read(requirements: Iterable[Requirement]) -> list[Observation]:
     return [TypeAdapter(_TYPES[item.kind]).validate_python(item.rule) for item in requirements if item.kind in _TYPES]
 
 
-class ControllerVerdict(NamedTuple):
-    """An observation with its state. Every output takes its words from these."""
-
-    observation: Observation
-    state: CellState
-
-
-def list_verdicts(requirements: Iterable[Requirement]) -> list[ControllerVerdict]:
+def list_verdicts(requirements: Iterable[Requirement]) -> list[tuple[Observation, CellState]]:
     """Return the observations among the requirements of a run, each with its state."""
-    verdicts = []
+    verdicts: list[tuple[Observation, CellState]] = []
     for requirement in requirements:
         for item in read([requirement]):
             state: CellState = "ok"
@@ -242,7 +235,7 @@ def list_verdicts(requirements: Iterable[Requirement]) -> list[ControllerVerdict
                 state = "not measured"
             elif not isinstance(item, RestartCount) and (item.after or 0) > item.limit:
                 state = "known"
-            verdicts.append(ControllerVerdict(item, state))
+            verdicts.append((item, state))
     return verdicts
 
 

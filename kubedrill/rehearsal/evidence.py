@@ -9,6 +9,7 @@ import json
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field
 from enum import StrEnum
+from functools import cached_property
 from pathlib import Path
 
 from pydantic import TypeAdapter
@@ -281,8 +282,9 @@ class Conditions:
     unwatched: tuple[Window, ...] = ()
     throttled: tuple[tuple[float, float], ...] = ()
 
-    def read_load(self) -> HostLoad:
-        """Return the load of the host."""
+    @cached_property
+    def load(self) -> HostLoad:
+        """The load of the host."""
         return HostLoad(LoadLog(self.cpu, self.waits, self.throttled, self.slowdown))
 
 

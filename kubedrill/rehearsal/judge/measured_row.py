@@ -68,7 +68,7 @@ def measure_rows(
     begin = min((event.window[0] for event in played.events if event.parts), default=0)
     periods = recoveries.list_periods(run.faults, run.steps, run.phases)
     faults = [period for period in periods if period.after == "fault"]
-    api_stalls = list_api_stalls(samples, played.conditions.read_load())
+    api_stalls = list_api_stalls(samples, played.conditions.load)
     for row in evidence.rows:
         pods = [pod for pod in played.pods if row.name in pod.rows]
         has_kept = row.kept_lane and played.conditions.kept_connections

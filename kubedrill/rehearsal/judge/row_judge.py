@@ -10,7 +10,6 @@ from typing import NamedTuple
 from kubedrill.judge import limits as judge
 from kubedrill.judge import recoveries
 from kubedrill.judge.limits import DOWNTIME, RECOVERY, RECOVERY_TIME, Doubt, RequestLimit
-from kubedrill.judge.load import HostLoad
 from kubedrill.judge.outages import UNSEEN, is_within
 from kubedrill.judge.quorum import Explanation
 from kubedrill.judge.recoveries import Period
@@ -44,12 +43,10 @@ class LimitWindow(NamedTuple):
 class RowJudge:
     """Has the requests of one row during one event judged."""
 
-    def __init__(
-        self, measured: MeasuredRow, event: PlayedEvent, evidence: Evidence, load: HostLoad
-    ) -> None:
+    def __init__(self, measured: MeasuredRow, event: PlayedEvent, evidence: Evidence) -> None:
         self.measured, self.row, self._event = measured, measured.row, event
         self.parts = dependencies.list_parts_for(self.row.name, event)
-        self._conditions, self._load = evidence.played.conditions, load
+        self._conditions = evidence.played.conditions
         self._users_limits = limits.list_users(evidence.limits, self.row.name, event.kind)
         self._before = limits.find_baseline(evidence.limits, self.row.name, event.kind)
         # After a crash, requests go to dead and living pods by chance until the dead are evicted.
@@ -119,7 +116,7 @@ class RowJudge:
             until=span.window[1],
             first_fault=span.window[0],
             unseen=UNSEEN * self._conditions.slowdown,
-            load=self._load,
+            load=self._conditions.load,
             explained=[Explanation(*window) for window in self._without_pod],
             api_stalls=self.measured.api_stalls,
             by_chance=self._by_chance,
@@ -149,7 +146,7 @@ class RowJudge:
             # Timeouts that a wait explains may be all that sets this run apart from the baseline.
             lenient = self._allow(kind, wanted, judge.without_waits(seen, sampling))
             if lenient > strict and hold(lenient).state != "not met":
-                result = judge.excuse_result(result, 0, self._load.blame([span.window]))
+                result = judge.excuse_result(result, 0, self._conditions.load.blame([span.window]))
         is_known = result.state == "met" and strict > wanted and hold(wanted).state != "met"
         return Claim(kind, self._as_requirement(result, series, span), is_known)
 

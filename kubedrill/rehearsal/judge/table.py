@@ -14,7 +14,6 @@ from typing import NamedTuple
 from kubedrill.checkup.findings import Disruption
 from kubedrill.judge import failures, outages, recoveries
 from kubedrill.judge.limits import FAILURES, Doubt
-from kubedrill.judge.load import HostLoad
 from kubedrill.judge.requirements import excused, with_excuse
 from kubedrill.judge.words import cell_sentences, limit_words
 from kubedrill.judge.words.cell_sentences import CHECK, COMPLETES, CONTAINERS, VERIFY
@@ -44,9 +43,8 @@ class JudgedCell(NamedTuple):
 
 def judge_table(rows: Sequence[MeasuredRow], evidence: Evidence) -> Iterator[JudgedCell]:
     """Yield the cells of each event: one for each row, then those of the checks."""
-    load = evidence.played.conditions.read_load()
     for event in evidence.played.events:
-        judge = _EventJudge(event, rows, evidence, load)
+        judge = _EventJudge(event, rows, evidence)
         yield from map(judge.judge_row, judge.rows)
         yield from (*judge.judge_missing_rows(), *judge.judge_checks())
 
@@ -72,11 +70,9 @@ def _decide(cell: Cell, claims: Sequence[Claim]) -> JudgedCell:
 class _EventJudge:
     """Makes the cells of one event."""
 
-    def __init__(
-        self, event: PlayedEvent, rows: Sequence[MeasuredRow], evidence: Evidence, load: HostLoad
-    ) -> None:
-        self.rows = [RowJudge(measured, event, evidence, load) for measured in rows]
-        self._event, self._kind, self._load = event, event.kind, load
+    def __init__(self, event: PlayedEvent, rows: Sequence[MeasuredRow], evidence: Evidence) -> None:
+        self.rows = [RowJudge(measured, event, evidence) for measured in rows]
+        self._event, self._kind = event, event.kind
         self._evidence, self._limits = evidence, evidence.limits
         self._conditions = evidence.played.conditions
         self._is_dependency = event.kind.nature is EventCategory.DEPENDENCY
@@ -156,10 +152,11 @@ class _EventJudge:
         text, rule = f"{row}: {wanted} ({self._kind.name})", {EVENT: self._kind.name}
         requirement = Requirement(text, problem or "yes", not (problem or doubt), rule)
         if doubt is Doubt.BUSY:
-            return Claim(kind, with_excuse(requirement, self._load.blame([self._event.window])))
-        return Claim(
-            kind, excused(requirement, limit_words.DOUBTS[doubt]) if doubt else requirement
-        )
+            excuse = self._conditions.load.blame([self._event.window])
+            requirement = with_excuse(requirement, excuse)
+        elif doubt:
+            requirement = excused(requirement, limit_words.DOUBTS[doubt])
+        return Claim(kind, requirement)
 
     def _add_causes(
         self, cell: Cell, measured: MeasuredRow, failed: Sequence[Sample], impacts: Sequence[str]
@@ -237,7 +234,7 @@ class _EventJudge:
             if is_failing and not all(map(judge.is_excused, self._list_failed(judge, _LAST))):
                 return None
         since = start if setback is EventFailure.NOT_READY else end - _LAST
-        return Doubt.BUSY if self._load.explains((since, end)) else None
+        return Doubt.BUSY if self._conditions.load.explains((since, end)) else None
 
 
 def _accept(claim: Claim, *, has_failed: bool) -> Claim:

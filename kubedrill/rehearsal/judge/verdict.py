@@ -98,7 +98,7 @@ def _show_controller(cell: Cell, of_drill: Sequence[Requirement], evidence: Evid
     names = [row.service for row in evidence.rows if row.name == cell.service]
     own = controllers.list_verdicts(item for item in of_drill if item.rule.get("name") in names)
     for state in ("failed", "undecided", "known", "not measured"):
-        for text in (verdict.observation.describe() for verdict in own if verdict.state == state):
+        for text in (item.describe() for item, its_state in own if its_state == state):
             missed = (CONTROLLER,) if state in ("failed", "known") else ()
             doubt = text if state == "undecided" else ""
             return replace(cell, state=state, missed=missed, doubt=doubt, notes=(text, *cell.notes))
@@ -157,7 +157,7 @@ def _describe_pace(rows: Sequence[MeasuredRow], evidence: Evidence) -> Iterator[
         yield f"to spare the host, each row got {fewer}, so a short outage may have gone unseen"
     slow = [measured.usual_latency for measured in probed if measured.usual_latency > _SLOW]
     # A handler that waits for something takes no core.
-    if sum(slow) > new.probe.interval and conditions.read_load().explains((begin - _REST, begin)):
+    if sum(slow) > new.probe.interval and conditions.load.explains((begin - _REST, begin)):
         yield f"{_OVERLOAD}; to send fewer: --interval"
 
 

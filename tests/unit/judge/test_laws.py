@@ -28,7 +28,7 @@ WORST_FIRST = ("not met", "undecided", "met")
 
 
 def rank(limit: RequestLimit, samples: list[Sample], busy: float = 0) -> int:
-    load = waiting(busy).read_load()
+    load = waiting(busy).load
     return WORST_FIRST.index(require(LANE, limit, samples, until=60, first_fault=10, load=load).state)
 
 

@@ -146,7 +146,7 @@ def test_a_blind_time_is_shown_beside_the_figure() -> None:
 def test_many_timeouts_on_a_busy_host_are_no_failure_and_no_pass() -> None:
     samples = requests([100, *range(200, 500, 30)], failure="timeout")
     assert limit(samples, 5).state == "not met"
-    assert limit(samples, 5, load=waiting(0.7).read_load()).undecided == "busy"
+    assert limit(samples, 5, load=waiting(0.7).load).undecided == "busy"
 
 
 def test_without_a_fault_each_series_of_failures_counts_from_its_first() -> None:

@@ -57,7 +57,7 @@ BUSY = waiting(0.6)
 def test_a_wait_explains_a_timeout_if_it_took_half_of_the_time(
     share: float, seconds: float, *, is_explained: bool
 ) -> None:
-    assert waiting(share).read_load().explains((0, seconds)) == is_explained
+    assert waiting(share).load.explains((0, seconds)) == is_explained
 
 
 class TestFigures:
