@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import sys
 from collections.abc import Callable
 from functools import partial, wraps
@@ -61,8 +60,8 @@ def _find_old_name(module: ModuleType, name: str) -> object:
     is_optional = name.startswith(("_", "pytest"))
     if not is_optional and not ("__path__" in vars(module) and find_spec(f"{module.__name__}.{name}")):
         for successor in MOVED.get(module.__name__) or ALSO_IN.get(module.__name__, ()):
-            with contextlib.suppress(AttributeError):
-                return getattr(import_module(successor), name)
+            if hasattr(holder := import_module(successor), name):
+                return getattr(holder, name)
     raise AttributeError(f"module {module.__name__!r} has no attribute {name!r}")
 
 
@@ -95,7 +94,7 @@ def _accept_old_keywords(function: Callable[..., Any], old_names: dict[str, str]
         renamed = {new: named.pop(old) for old, new in keywords.items() if old in named}
         return function(*values, **(named | renamed))
 
-    vars(call).update(old_keywords=keywords, cache_clear=getattr(function, "cache_clear", None))
+    vars(call)["cache_clear"] = getattr(function, "cache_clear", None)
     return call
 
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import platform
 import shutil
 from collections.abc import Callable, Iterable, Mapping
-from importlib import import_module
 from typing import Any, Literal
 
 from kubedrill.clusters.cluster import Cluster
@@ -75,11 +74,6 @@ def factor(seconds: float) -> float:
     """Return how many times slower than real hardware a node is that took this many seconds for the work."""
     times = seconds / REFERENCE
     return 1.0 if times < _WORTH_IT else round(min(times, _MOST), 1)
-
-
-def preload() -> None:
-    """Import the kubernetes library before it is needed. The import takes a fifth of a second of a core."""
-    import_module("kubernetes")
 
 
 BEGINS = "ls -d /var/log/pods/kube-system_etcd-*/etcd"

@@ -300,3 +300,8 @@ def _entry(config: dict[str, Any], kind: str) -> dict[str, Any]:
 
 def _named(config: dict[str, Any], key: str, kind: str, name: str) -> dict[str, Any]:
     return next(entry[kind] or {} for entry in config[key] if entry["name"] == name)
+
+
+def preload() -> None:
+    """Import the kubernetes library before it is needed. The import takes a fifth of a second of a core."""
+    import kubernetes  # noqa: F401
