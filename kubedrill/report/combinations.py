@@ -7,10 +7,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from markupsafe import Markup
-
 from kubedrill.report import formatting
-from kubedrill.report.page import asset, policy, template
+from kubedrill.report.page import write_static
 from kubedrill.results.history import Record
 
 PAGE = "combinations.html"
@@ -40,16 +38,13 @@ def write(combinations: Sequence[Combination], folder: Path) -> Path:
         row = tables.setdefault(title, {}).setdefault(combination.drill, {})
         row[version] = combination
     versions = [str(combination.cluster["kubernetes"]) for combination in combinations]
-    html = template(PAGE).render(
+    return write_static(
+        PAGE,
+        folder / PAGE,
         tables=tables,
         versions=list(dict.fromkeys(versions)),
         total=len(combinations),
         ran=sum(combination.last is not None for combination in combinations),
         verdicts=formatting.VERDICTS,
         calendar=formatting.calendar,
-        style=Markup(asset("style.css")),
-        policy=policy([]),
     )
-    page = folder / PAGE
-    page.write_bytes(html.encode("utf-8", "replace"))
-    return page

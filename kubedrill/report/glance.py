@@ -15,7 +15,7 @@ from kubedrill.results.old_requirements import read_found
 from kubedrill.results.run import OWN, Cell, Gap, ProbeFigures, Requirement, Run
 
 MOST = 4
-_TONES = {"met": "passed", "not met": "failed", "undecided": "inconclusive"}
+TONES = {"met": "passed", "not met": "failed", "undecided": "inconclusive"}
 _LIMITS = ("gap", "no-failure", "failures", "latency", RECOVERY_TIME)
 # States of cells that a limit has judged.
 _JUDGED = {"ok": "passed", "failed": "failed", "undecided": "undecided", "known": "passed"}
@@ -149,7 +149,7 @@ def _rank(limit: Requirement) -> int:
 def _show_limit(run: Run, probe: ProbeFigures, limit: Requirement) -> KeyFigure:
     """Return the key figure for one limit of a probe: what was measured, and what was allowed."""
     title = subject(run, probe.lane)
-    tone = _TONES[limit.state]
+    tone = TONES[limit.state]
     if limit.kind == "no-failure":
         value = f"{probe.bad:,} of {probe.samples:,}"
         return KeyFigure(value, "requests failed", title, "allowed: none", tone)

@@ -8,12 +8,10 @@ from datetime import UTC, datetime
 from pathlib import Path
 from urllib.parse import quote
 
-from markupsafe import Markup
-
 from kubedrill.errors import KubedrillError
 from kubedrill.judge.words import sentences
 from kubedrill.report import combinations, formatting
-from kubedrill.report.page import asset, policy, template
+from kubedrill.report.page import write_static
 from kubedrill.results import run as history
 
 
@@ -55,16 +53,13 @@ def index(folder: Path) -> Path:
     folder.mkdir(parents=True, exist_ok=True)
     found = sorted((entry(file, folder) for file in folder.rglob("report.json")), key=lambda item: item.folder)
     found.sort(key=lambda item: item.when, reverse=True)
-    page = folder / "index.html"
-    html = template("index.html").render(
+    return write_static(
+        "index.html",
+        folder / "index.html",
         entries=found,
         trends=(folder / "trends.html").exists(),
         combinations=(folder / combinations.PAGE).exists(),
-        style=Markup(asset("style.css")),
-        policy=policy([]),
     )
-    page.write_bytes(html.encode("utf-8", "replace"))
-    return page
 
 
 def entry(file: Path, folder: Path) -> IndexEntry:

@@ -58,7 +58,8 @@ def xml(run: Run) -> bytes:
         for item, state in controllers.list_verdicts(requirements):
             kind = "controller" if isinstance(item, controllers.Unmeasured) else item.KIND
             _add_case(suite, (item.name, f"{drill}: {kind}"), state, item.describe(), ())
-    _add_left_out(suite, run)
+    for event, reason in run.left_out.items():
+        _add_case(suite, ("kubedrill.events", event), "not played", f"left out: {reason}", ())
     ElementTree.indent(suites, " ")
     document: bytes = ElementTree.tostring(suites, encoding="utf-8", xml_declaration=True)
     return document + b"\n"
@@ -67,7 +68,7 @@ def xml(run: Run) -> bytes:
 def _add_case(
     suite: ElementTree.Element, names: tuple[str, str], state: CellState, message: str, notes: Sequence[str]
 ) -> None:
-    """Add the test case of a cell or of a controller. `names` are those of its class and its own."""
+    """Add the test case of a cell, a controller or an event. `names` are those of its class and its own."""
     elements = {"failed": "failure", "undecided": "error", "not hit": "skipped", "not played": "skipped"}
     elements["not measured"] = "skipped"
     case = ElementTree.SubElement(suite, "testcase", classname=_clean(names[0]), name=_clean(names[1]))
@@ -77,15 +78,6 @@ def _add_case(
         ElementTree.SubElement(case, "system-out").text = _clean(message)
     for count in ("tests", {"failure": "failures", "error": "errors"}.get(element or "", element)):
         if count:
-            suite.set(count, str(int(suite.attrib[count]) + 1))
-
-
-def _add_left_out(suite: ElementTree.Element, run: Run) -> None:
-    """Add a skipped test case for each event that a rehearsal has left out."""
-    for event, reason in run.left_out.items():
-        case = ElementTree.SubElement(suite, "testcase", classname="kubedrill.events", name=_clean(event))
-        ElementTree.SubElement(case, "skipped", message=_clean(f"left out: {reason}"))
-        for count in ("tests", "skipped"):
             suite.set(count, str(int(suite.attrib[count]) + 1))
 
 

@@ -8,6 +8,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import cache
 from importlib import resources
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from markupsafe import Markup
@@ -41,7 +42,7 @@ def render(run: Run, samples: Mapping[str, Sequence[Sample]]) -> str:
         said=sentences.headline(run),
         details=[*sentences.details(run), *run.notes],
         first_figures=glance.first_figures(run),
-        badges={"met": "passed", "not met": "failed", "undecided": "inconclusive"},
+        badges=glance.TONES,
         tables=_list_cell_tables(run),
         drill_tables=[
             *controllers.list_tables(run),
@@ -68,6 +69,13 @@ def render(run: Run, samples: Mapping[str, Sequence[Sample]]) -> str:
         scripts=scripts,
         policy=policy(scripts),
     )
+
+
+def write_static(name: str, file: Path, **values: object) -> Path:
+    """Write a page without scripts from one of our templates, and return its path."""
+    html = template(name).render(values, style=Markup(asset("style.css")), policy=policy([]))
+    file.write_bytes(html.encode("utf-8", "replace"))
+    return file
 
 
 def policy(scripts: Sequence[str]) -> str:

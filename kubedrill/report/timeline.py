@@ -327,14 +327,11 @@ def _draw_fault_marks(run: Run, end: float) -> list[Part]:
 
 
 def _build_layout(run: Run, rows: int, end: float, annotations: list[Part]) -> Part:
+    behind_all_rows = {"layer": "below", "xref": "x", "yref": "paper", "y0": 0, "y1": 1}
     shades = [
         {
             "type": "rect",
-            "layer": "below",
-            "xref": "x",
-            "yref": "paper",
-            "y0": 0,
-            "y1": 1,
+            **behind_all_rows,
             "x0": fault.injected,
             "x1": end if fault.healed is None else fault.healed,
             "fillcolor": "$shade",
@@ -346,11 +343,7 @@ def _build_layout(run: Run, rows: int, end: float, annotations: list[Part]) -> P
     borders = [
         {
             "type": "line",
-            "layer": "below",
-            "xref": "x",
-            "yref": "paper",
-            "y0": 0,
-            "y1": 1,
+            **behind_all_rows,
             "x0": phase.start,
             "x1": phase.start,
             "line": {"color": "$rule", "width": 1, "dash": "dot"},

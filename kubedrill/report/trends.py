@@ -8,13 +8,11 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 
-from markupsafe import Markup
-
 from kubedrill.host.cpu import DISTURBED
 from kubedrill.report import changes as noise
 from kubedrill.report import formatting
 from kubedrill.report.changes import Change, Key, Point, Series
-from kubedrill.report.page import asset, policy, template
+from kubedrill.report.page import write_static
 from kubedrill.results.history import Record
 
 # Size of a chart in the units of its viewBox. Lines differ in colour and dash: the classes line-0 to line-3 of
@@ -71,7 +69,9 @@ def write(records: Sequence[Record], file: Path) -> list[Change]:
     """Write the page, and return the changes that it names."""
     found = noise.changes(records)
     file.parent.mkdir(parents=True, exist_ok=True)
-    html = template("trends.html").render(
+    write_static(
+        "trends.html",
+        file,
         blocks=blocks(records, found),
         changes=[str(change) for change in found],
         runs=len(records),
@@ -80,10 +80,7 @@ def write(records: Sequence[Record], file: Path) -> list[Change]:
         count=noise.counted(records),
         fewest=noise.FEWEST,
         most=round(100 * DISTURBED),
-        style=Markup(asset("style.css")),
-        policy=policy([]),
     )
-    file.write_bytes(html.encode("utf-8", "replace"))
     return found
 
 
