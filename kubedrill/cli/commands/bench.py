@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import os
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 
 from kubedrill.bench import compare, images, machine, measure, peer, user_commands
@@ -61,7 +62,7 @@ def bench(console: Console, *, runs: int, only: str, json_file: str, against: Se
         else:
             sheet.machine["kubernetes"] = measure.prepare(platform, console, wanted)
             for group in wanted:
-                sheet.add(group, lambda group=group: measure.take(group, commands, runs, sheet.left_out))  # type: ignore[misc]
+                sheet.add(group, partial(measure.take, group, commands, runs, sheet.left_out))
             _table(console, sheet.bench())
     if given:
         _compare(console, given[0], sheet.bench())
@@ -122,7 +123,7 @@ def _beside_kind(
             return [*mine, *peer.named("kind", others)]
 
         for group in wanted:
-            sheet.add(group, lambda group=group: take(group))  # type: ignore[misc]
+            sheet.add(group, partial(take, group))
     _machine(console, sheet.machine)
     for text in helps:
         console.line(f"kind needed help here: {text}")
@@ -168,6 +169,7 @@ def _table(console: Console, bench: Bench) -> None:
 def _compare(console: Console, old: Bench, new: Bench) -> None:
     names = [bench.machine.get("kubedrill", "?") for bench in (old, new)]
     console.line(f"{names[0]}, and now {names[1]}:")
+    comparisons = compare.compare(old.figures, new.figures)
     rows = [
         (
             comparison.what,
@@ -177,12 +179,12 @@ def _compare(console: Console, old: Bench, new: Bench) -> None:
             comparison.word,
             comparison.taken,
         )
-        for comparison in compare.compare(old.figures, new.figures)
+        for comparison in comparisons
     ]
     _print(console, ("figure", "before", "now", "ratio", "beyond the spread", "hypervisor took over 5 %"), rows)
     for line in compare.unlike(old.machine, new.machine):
         console.line(f"the machines differ, so ratios say little: {line}")
-    for line in compare.explained(compare.compare(old.figures, new.figures)):
+    for line in compare.explained(comparisons):
         console.line(line)
     for what in compare.only_in_one(old.figures, new.figures):
         console.line(f"not in both: {what}")

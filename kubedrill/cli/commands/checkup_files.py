@@ -23,27 +23,11 @@ from kubedrill.terminal.console import Console, raw
 _SLEEPS = 30
 
 
-def checkup(
-    console: Console,
-    paths: Sequence[str],
-    *,
-    namespace: str,
-    patch: str,
-    form: str,
-    gate: CheckupGate,
-    chart: str = "",
-    values: Sequence[str] = (),
-    old: Sequence[str] = (),
-    settings: Sequence[str] = (),
-    api_versions: Sequence[str] = (),
-    kubernetes: str = "",
-    release: str = "",
-) -> int:
+def checkup(console: Console, sources: Sources, *, patch: str, form: str, gate: CheckupGate) -> int:
     """Examine the objects in files, and return the exit status.
 
     Args:
         patch: a directory for the kustomize component; '' for none.
-        old: the values of `--from`.
     """
     formats.writer(form)
     if Path(patch).suffix in (".yaml", ".yml", ".json"):
@@ -51,7 +35,7 @@ def checkup(
             "with --filename, --patch names a new directory for a kustomize component; nothing was changed",
             todo=["for example: --patch fixes"],
         )
-    read = versions.read(Sources(paths, chart, values, namespace, old, (), settings, api_versions, kubernetes, release))
+    read = versions.read(sources)
     namespace = read.namespace
     inventory = _list_inventory(read.upgraded or read.new, namespace)
     if read.old:
@@ -64,7 +48,7 @@ def checkup(
     shown = [finding for finding in findings if not (finding.known and gate.only_new)]
     fixes = _find_values(read, gate, findings)
     advice = [
-        *scope.describe_comparison(inventory, old, read.chart.release if read.chart else ""),
+        *scope.describe_comparison(inventory, sources.old, read.chart.release if read.chart else ""),
         *fixes.describe(),
         *_advice(findings if patch else shown, patch),
         *unknown,

@@ -33,10 +33,10 @@ _ALL = "all"
 
 def show(console: Console, *, shard: str, job: str, as_json: bool, night: str = "") -> int:
     """Print the jobs, their hours, and which drills do not run and why; return 0."""
-    table, drills = _load()
     if night:
-        _show_night(console, table, drills, night, shard=shard, job=job, as_json=as_json)
+        _show_night(console, night, shard=shard, job=job, as_json=as_json)
         return 0
+    table, drills = _load()
     planned = _plan(table, drills)
     jobs = _chosen(planned.jobs, shard, job)
     if as_json:
@@ -50,18 +50,9 @@ def show(console: Console, *, shard: str, job: str, as_json: bool, night: str = 
     return 0
 
 
-def _show_night(
-    console: Console,
-    table: Table,
-    drills: Sequence[Scenario],
-    which: str,
-    *,
-    shard: str,
-    job: str,
-    as_json: bool,
-) -> None:
-    rota = Rota(table, drills)
-    night = _night(rota, which)
+def _show_night(console: Console, which: str, *, shard: str, job: str, as_json: bool) -> None:
+    table, drills = _load()
+    night = _night(Rota(table, drills), which)
     jobs = _chosen(night.jobs, shard, job)
     if as_json:
         data = as_data(jobs, planning.plan(table, drills).skipped, _compiler(), table.builds)

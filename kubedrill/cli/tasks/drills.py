@@ -429,12 +429,10 @@ def report(
 
     if trends:
         drills.show_trends(console())
-        return
-    if publish:
+    elif publish:
         drills.publish(console())
-        return
-
-    drills.report(console(), drill, index=list, again=again)
+    else:
+        drills.report(console(), drill, index=list, again=again)
 
 
 @task(

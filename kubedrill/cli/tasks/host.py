@@ -155,23 +155,19 @@ def build(
         more = {"save": save is not None, "source": source != "auto", "overwrite": overwrite, "extras": extras}
         saved_builds.require_without("load", others | more)
         saved_builds.load(console(), kubernetes, load)
-        return
-    if save is not None:
+    elif save is not None:
         saved_builds.require_without("save", others)
         saved_builds.save(console(), kubernetes, source, save, overwrite=overwrite, extras=extras)
-        return
-    if list:
+    elif list:
         host.list_versions(console())
-        return
-    if pod_image:
+    elif pod_image:
         host.pod_image(console(), kubernetes, source, pod_image)
-        return
-    if image:
+    elif image:
         from kubedrill.cli.commands import remote
 
         remote.image(console(), image)
-        return
-    host.build(console(), kubernetes, source, box=box, extras=extras)
+    else:
+        host.build(console(), kubernetes, source, box=box, extras=extras)
 
 
 @task(

@@ -191,6 +191,7 @@ def checkup(
     if from_ and not filename and not chart:
         raise InvalidSpec("--from needs a new version", todo=["add --filename PATH, or --chart PATH"])
     if filename or chart or values or set or api_versions or kubernetes or release_name:
+        from kubedrill.application.versions import Sources
         from kubedrill.cli.commands import checkup_files
 
         if context or kubeconfig or name or prove or image or pull_secret or delete_emptydir_data:
@@ -198,13 +199,9 @@ def checkup(
             if name:
                 todo.insert(0, "-n and --name choose a cluster; for a namespace, write --namespace")
             raise InvalidSpec(f"{'--filename' if filename else '--chart'} examines files, and no cluster", todo=todo)
-        return checkup_files.checkup(
-            console(),
-            filename or (),
+        sources = Sources(
+            filename=filename or (),
             namespace=namespace,
-            patch=patch,
-            form=format,
-            gate=gate,
             chart=chart,
             values=values or (),
             old=from_ or (),
@@ -213,6 +210,7 @@ def checkup(
             kubernetes=kubernetes,
             release=release_name,
         )
+        return checkup_files.checkup(console(), sources, patch=patch, form=format, gate=gate)
     from kubedrill.cli.commands import checkup as command
 
     return command.checkup(
