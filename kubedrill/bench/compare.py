@@ -11,7 +11,7 @@ from __future__ import annotations
 import json
 import math
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any, Literal
 
@@ -119,10 +119,7 @@ def compare(old: Sequence[Figure], new: Sequence[Figure]) -> list[Compared]:
     before = {(figure.what, figure.unit): figure for figure in old}
     pairs = [(before[figure.what, figure.unit], figure) for figure in new if (figure.what, figure.unit) in before]
     tries = sum(min(len(comparison.values), len(other.values)) >= FEWEST for comparison, other in pairs)
-    return [
-        _doubted(_compared(comparison, other), tries * chance(len(comparison.values), len(other.values)))
-        for comparison, other in pairs
-    ]
+    return [_compared(earlier, later, tries) for earlier, later in pairs]
 
 
 def chance(old: int, new: int) -> float:
@@ -149,14 +146,6 @@ def explained(found: Sequence[Compared]) -> list[str]:
     ]
 
 
-def _doubted(compared: Compared, likely: float) -> Compared:
-    """Add 'perhaps' to the word of a difference that chance may explain."""
-    if likely <= FALSE:
-        return compared
-    doubts: dict[Word, Word] = {"less": "perhaps less", "more": "perhaps more"}
-    return replace(compared, word=doubts.get(compared.word, compared.word))
-
-
 def only_in_one(old: Sequence[Figure], new: Sequence[Figure]) -> list[str]:
     """Return the names of figures that only one side has."""
     names = {(figure.what, figure.unit) for figure in old}, {(figure.what, figure.unit) for figure in new}
@@ -168,14 +157,16 @@ def unlike(old: Mapping[str, str], new: Mapping[str, str]) -> list[str]:
     return [f"{key}: {old.get(key)}, now {new.get(key)}" for key in ALIKE if old.get(key) != new.get(key)]
 
 
-def _compared(old: Figure, new: Figure) -> Compared:
+def _compared(old: Figure, new: Figure, tries: int) -> Compared:
+    """Compare one of `tries` figures. A difference that chance may explain gets the word 'perhaps'."""
+    may_be_chance = tries * chance(len(old.values), len(new.values)) > FALSE
     word: Word = "within the spread"
     if min(len(old.values), len(new.values)) < FEWEST:
         word = "too few runs"
     elif new.high < old.low:
-        word = "less"
+        word = "perhaps less" if may_be_chance else "less"
     elif new.low > old.high:
-        word = "more"
+        word = "perhaps more" if may_be_chance else "more"
     ratio = new.median / old.median if old.median else None
     return Compared(new.what, new.unit, old.median, new.median, ratio, word, disturbed(old, new))
 

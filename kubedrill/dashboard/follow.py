@@ -70,10 +70,8 @@ class Follower:
         edge = newest if status != "running" or now - told.started - newest < 3 else now - told.started
         probes = []
         for probe in told.lanes:
-            if probe.name in self._tails:
-                probes.append(
-                    {"name": probe.name, "title": probe.title, **asdict(self._tails[probe.name][0].now(edge))}
-                )
+            tail, _ = self._tails[probe.name]
+            probes.append({"name": probe.name, "title": probe.title, **asdict(tail.now(edge))})
         return {
             "drill": told.drill,
             "title": told.title,

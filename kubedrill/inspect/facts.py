@@ -10,9 +10,6 @@ from typing import Any
 from kubedrill.inspect import parse
 from kubedrill.inspect.parse import Process
 
-# The kinds of workloads that api.sh lists.
-_WORKLOADS = ("DaemonSet", "Deployment", "ReplicaSet")
-
 
 @dataclass(frozen=True)
 class Pod:
@@ -129,7 +126,7 @@ class ApiFacts:
 
     def with_container(self, container: str) -> tuple[str, dict[str, Any]] | None:
         """Return the kind and the facts of the DaemonSet or Deployment whose pods have a container of that name."""
-        for kind in _WORKLOADS[:2]:
+        for kind in ("DaemonSet", "Deployment"):
             for each in self._listed(kind):
                 if container in each["containers"]:
                     return kind, each

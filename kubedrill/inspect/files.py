@@ -55,11 +55,10 @@ def files_of(
     pid = found.process.pid if found.process else 0
     inside = parse.paths(node.sections.get(f"{pid} inside", ""), f"/proc/{pid}/root") if found.pod else {}
     named: dict[str, str] = {}
-    for path, purpose in [*_of_start(found, node), *_of_flags(flags), *_of_config(found, sources)]:
+    fixed = _FIXED.get(found.kind.name, ())
+    for path, purpose in [*_of_start(found, node), *_of_flags(flags), *_of_config(found, sources), *fixed]:
         named.setdefault(path, purpose)
-    for path, purpose in _FIXED.get(found.kind.name, ()):
-        named.setdefault(path, purpose)
-    result = [_file(path, purpose, node.files, inside, in_pod=found.pod is not None) for path, purpose in named.items()]
+    result = [_file(path, purpose, node.files, inside) for path, purpose in named.items()]
     if found.kind.name in _CONFIG_MAPS:
         section, name = _CONFIG_MAPS[found.kind.name]
         answer = parse.answer(api.sections.get(section))
@@ -68,8 +67,8 @@ def files_of(
     return (*result, *_logs(found, node))
 
 
-def _file(path: str, purpose: str, on_node: dict[str, str], inside: dict[str, str], *, in_pod: bool) -> ComponentFile:
-    if in_pod and path in inside and inside[path] != on_node.get(path):
+def _file(path: str, purpose: str, on_node: dict[str, str], inside: dict[str, str]) -> ComponentFile:
+    if path in inside and inside[path] != on_node.get(path):
         return ComponentFile(path, purpose, "container", True)
     return ComponentFile(path, purpose, "node", path in on_node)
 

@@ -140,11 +140,9 @@ def _is_and_default(gate: Gate) -> tuple[str, str]:
 def _there(exists: bool | None, place: str) -> str:
     if exists is None:
         return f"unknown: no response from the {place}"
-    return (
-        {"node": "yes", "container": "yes, mounted into its container", "API": "yes, in the API"}[place]
-        if exists
-        else "no"
-    )
+    if not exists:
+        return "no"
+    return {"node": "yes", "container": "yes, mounted into its container", "API": "yes, in the API"}[place]
 
 
 def _values_of(what: str, place: str, values: Sequence[tuple[str, str, str]], *, explained: bool) -> Iterator[Block]:

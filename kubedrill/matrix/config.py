@@ -125,8 +125,10 @@ def load(text: str | None = None, *, drills: Collection[str]) -> Table:
     try:
         table = Table.model_validate(tomllib.loads(content))
         problems = list(_problems(table, sorted(drills)))
-    except (tomllib.TOMLDecodeError, ValidationError) as error:
-        problems = _explained(error)
+    except tomllib.TOMLDecodeError as error:
+        problems = [str(error)]
+    except ValidationError as error:
+        problems = [f"{'.'.join(map(str, item['loc']))}: {item['msg']}" for item in error.errors()]
     if problems:
         raise InvalidSpec("the matrix cannot be read", evidence=problems, todo=["correct kubedrill/matrix/matrix.toml"])
     return table
@@ -155,9 +157,3 @@ def _problems(table: Table, drills: Sequence[str]) -> Iterator[str]:
     for count in table.axes.get("controlPlanes", ()):
         if str(count) not in table.minutes.up:
             yield f"minutes.up: the time for {count} control planes is missing"
-
-
-def _explained(error: tomllib.TOMLDecodeError | ValidationError) -> list[str]:
-    if isinstance(error, tomllib.TOMLDecodeError):
-        return [str(error)]
-    return [f"{'.'.join(map(str, item['loc']))}: {item['msg']}" for item in error.errors()]

@@ -114,9 +114,8 @@ def _wanting(rules: Sequence[Rule], lacking: Sequence[Right]) -> list[Right]:
 
 def _by_api(lacking: Sequence[Right]) -> DoctorFinding:
     """Return which faults the API allows."""
-    faults = {name: {right for rule in rules for right in rule.rights()} for name, rules in rights.FAULTS.items()}
-    possible = [name for name, needed in faults.items() if not needed & set(lacking)]
-    rest = [name for name in faults if name not in possible]
+    possible = [name for name, rules in rights.FAULTS.items() if not _wanting(rules, lacking)]
+    rest = [name for name in rights.FAULTS if name not in possible]
     return DoctorFinding(
         "faults by the API",
         ", ".join(possible) or "none",

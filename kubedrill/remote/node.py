@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import base64
-import os
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -95,13 +94,8 @@ class LocalKubectl(ForeignNode):
             raise self.refusal()
         known = f"{shlex.quote(kubectl.program())} --context={shlex.quote(self.login.context)}"
         script = f'kubectl() {{ {known} "$@"; }}\n{arguments[1]}'
-        return shell.run(
-            ["sh", "-c", script],
-            env={"KUBECONFIG": os.pathsep.join(map(str, self.login.files))},
-            stdin=stdin,
-            check=check,
-            timeout=timeout,
-        )
+        env = kubectl.environment(self.login.files)
+        return shell.run(["sh", "-c", script], env=env, stdin=stdin, check=check, timeout=timeout)
 
 
 @dataclass(frozen=True)

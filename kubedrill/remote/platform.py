@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from kubedrill.kube import objects
 from kubedrill.kube.client import HOLLOW
 from kubedrill.kube.objects import Object
-from kubedrill.kube.snapshots import CONTROL_PLANE as CONTROL_PLANE
+from kubedrill.kube.snapshots import CONTROL_PLANE
 
 
 @dataclass(frozen=True)
@@ -130,19 +130,16 @@ def platforms(nodes: Sequence[Object]) -> Mapping[str, NodePlatform]:
 
     Workers of kubeadm carry no sign of their own. They are recognised by the control planes of their cluster.
     """
-    found = {node["metadata"]["name"]: _platform(_Signs.of(node)) for node in nodes}
+    signs = [_Signs.of(node) for node in nodes]
+    found = {node.name: _platform(node) for node in signs}
     rest = next((kind for kind in found.values() if kind in (KUBEDRILL, KUBEADM)), UNKNOWN)
-    machines = {
-        node["metadata"]["name"] for node in nodes if _MACHINES & (node["metadata"].get("annotations") or {}).keys()
-    }
-
-    def known(name: str, platform: NodePlatform) -> NodePlatform:
-        if platform == UNKNOWN:
-            platform = rest
-        hints = [platform.besides, _HEALTH_CHECK] if name in machines else [platform.besides]
-        return replace(platform, besides="; ".join(filter(None, hints)))
-
-    return {name: known(name, platform) for name, platform in found.items()}
+    known = {}
+    for node in signs:
+        platform = rest if found[node.name] == UNKNOWN else found[node.name]
+        if _MACHINES & node.annotations.keys():
+            platform = replace(platform, besides="; ".join(filter(None, [platform.besides, _HEALTH_CHECK])))
+        known[node.name] = platform
+    return known
 
 
 def _platform(node: _Signs) -> NodePlatform:

@@ -8,8 +8,8 @@ from kubedrill.config.node_settings import CONTROL_PLANE_TAINT
 from kubedrill.host import facts
 from kubedrill.kube import snapshots
 from kubedrill.kube.objects import Object
-from kubedrill.kube.snapshots import NodeSnapshot
-from kubedrill.remote.platform import CONTROL_PLANE, platforms
+from kubedrill.kube.snapshots import CONTROL_PLANE, NodeSnapshot
+from kubedrill.remote.platform import platforms
 
 
 def refusals(nodes: Sequence[Object]) -> Mapping[str, str]:

@@ -126,7 +126,9 @@ class Kind:
         """Return the memory of all containers, and the disk (/var) of all nodes. The load balancer has no own /var."""
         names = [container["Names"][0].lstrip("/") for container in self._containers()]
         nodes = [name for name in names if not name.endswith(config.BALANCER)]
-        return Used(sum(self._number(name, MEMORY) for name in names), sum(self._number(name, DISK) for name in nodes))
+        memory = sum(float(self._execute(name, MEMORY)) for name in names)
+        disk = sum(float(self._execute(name, DISK)) for name in nodes)
+        return Used(memory, disk)
 
     def down(self) -> None:
         """Remove the cluster as kind's users do."""
@@ -189,17 +191,15 @@ class Kind:
         )
         manifest = network.flannel_manifest(asked, self.image.flannel, config.entrance(asked))
         self.docker.put_archive(first, "/", tar_of({_MANIFEST: (manifest.encode(), 0o644)}))
-        argv = ["kubectl", "--kubeconfig", _RIGHTS, "apply", "-f", _MANIFEST]
-        applied = self.docker.execute(first, argv)
-        if applied.status != 0:
-            raise CommandFailed(shell.pasteable(argv), applied.status, applied.output, first)
+        self._execute(first, ["kubectl", "--kubeconfig", _RIGHTS, "apply", "-f", _MANIFEST])
         return api
 
-    def _number(self, name: str, argv: tuple[str, ...]) -> float:
-        found = self.docker.execute(name, list(argv))
-        if found.status != 0:
-            raise CommandFailed(shell.pasteable(argv), found.status, found.output, name)
-        return float(found.stdout)
+    def _execute(self, container: str, argv: Sequence[str]) -> str:
+        """Return the output of a command in a container. Raise CommandFailed if the command fails."""
+        result = self.docker.execute(container, list(argv))
+        if result.status != 0:
+            raise CommandFailed(shell.pasteable(argv), result.status, result.output, container)
+        return result.stdout
 
     def _logs(self) -> Path:
         directory = paths.new_folder(paths.state() / "logs", f"{NAME}-")
