@@ -53,8 +53,7 @@ def await_control_plane(cluster: Cluster, console: Reporter) -> None:
         node.run(["systemctl", "restart", "kubelet"], check=False, timeout=120)
 
     def tell(part: str) -> None:
-        if part:
-            console.say(Waiting(f"waiting for {part}: up to 2 minutes after an outage of the API"))
+        console.say(Waiting(f"waiting for {part}: up to 2 minutes after an outage of the API"))
 
     with contextlib.suppress(TimedOut):
         until(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import partial
 
 import yaml
 
@@ -76,12 +77,9 @@ def send(tool: str, path: str, nodes: Sequence[Node], console: Reporter) -> None
             node.run(["sh", "-c", f"chmod 755 {path}.new && mv {path}.new {path}"])
 
 
-def _binary(tool: str) -> Callable[[Cluster, Reporter], Sequence[Fault]]:
-    def install(cluster: Cluster, console: Reporter) -> Sequence[Fault]:
-        send(tool, f"/usr/local/bin/{tool}", of_role(cluster.nodes, "control-plane"), console)
-        return ()
-
-    return install
+def _binary(tool: str, cluster: Cluster, console: Reporter) -> Sequence[Fault]:
+    send(tool, f"/usr/local/bin/{tool}", of_role(cluster.nodes, "control-plane"), console)
+    return ()
 
 
 def _metrics_server(cluster: Cluster, console: Reporter) -> Sequence[Fault]:
@@ -123,8 +121,8 @@ def _packages(cluster: Cluster, console: Reporter) -> Sequence[Fault]:
 
 
 _TOOLS: Mapping[str, Callable[[Cluster, Reporter], Sequence[Fault]]] = {
-    "helm": _binary("helm"),
-    "yq": _binary("yq"),
+    "helm": partial(_binary, "helm"),
+    "yq": partial(_binary, "yq"),
     "metrics-server": _metrics_server,
     "traefik": _traefik,
     "metallb": _metallb,

@@ -99,23 +99,19 @@ def _run(
     old_version_failed = False
 
     def body(lab: Lab) -> None:
-        nonlocal old_version_failed
+        nonlocal plan, installed, played, more_samples, old_version_failed
         try:
-            install_and_play(lab)
+            with (
+                player.prepare_drill(lab, plan, drill, borrowed=site.borrowed),
+                installation.install(lab, plan, site, kept, stays=stays) as installed,  # 2. install
+            ):
+                plan = installed.plan
+                played, more_samples = player.play(lab, installed, drill)  # 3. play
+                if drill is None and not stays:
+                    adjustments.begin_clean_up(lab)
         except OldVersionFailed:
             old_version_failed = True
             raise
-
-    def install_and_play(lab: Lab) -> None:
-        nonlocal plan, installed, played, more_samples
-        with (
-            player.prepare_drill(lab, plan, drill, borrowed=site.borrowed),
-            installation.install(lab, plan, site, kept, stays=stays) as installed,  # 2. install
-        ):
-            plan = installed.plan
-            played, more_samples = player.play(lab, installed, drill)  # 3. play
-            if drill is None and not stays:
-                adjustments.begin_clean_up(lab)
 
     scenario = player.as_drill(body, drill)
     parts = player.runner_parts(drill, cluster_goes=stays and is_last and not site.kept)

@@ -32,7 +32,7 @@ from kubedrill.probes.in_pod import ACCOUNT, ProbePodTuning
 from kubedrill.providers.base import File, Node, names
 from kubedrill.rehearsal.install.fitting import CONTROL_PLANE, Offer
 from kubedrill.rehearsal.install.guards import ObjectKey
-from kubedrill.rehearsal.plan.manifests import stub
+from kubedrill.rehearsal.plan.manifests import stub_of
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.user_services.diagnosis import PROBES, pods_of
 from kubedrill.system.wait import CheckResult
@@ -100,17 +100,13 @@ done"""
 @contextlib.contextmanager
 def add_objects(lab: Lab, console: Console, objects: Sequence[Object]) -> Iterator[None]:
     """Add objects of kubedrill's own for the time of a block."""
-    with remove_afterwards(
-        lab, [stub(item["apiVersion"], *ObjectKey.of(item)) for item in objects]
-    ):
+    with remove_afterwards(lab, [stub_of(item) for item in objects]):
         with console.keeping_no_commands():  # one may be a Secret
             lab.kubectl_retrying("apply", "--filename=-", stdin=as_yaml(objects))
         yield
 
 
-def let_probes_watch_endpoints(
-    lab: Lab, console: Console
-) -> contextlib.AbstractContextManager[None]:
+def let_probes_watch_endpoints(lab: Lab, console: Console) -> AbstractContextManager[None]:
     """Let the probe pod see which pods are stopping, for the time of a block."""
     rule = rbac.rule("discovery.k8s.io", "endpointslices", "watch")
     subject = {"kind": "ServiceAccount", "name": ACCOUNT, "namespace": manifest.NAMESPACE}

@@ -25,7 +25,7 @@ from kubedrill.rehearsal.install.guards import ObjectKey
 from kubedrill.rehearsal.install.helm import Helm
 from kubedrill.rehearsal.install.site import Site
 from kubedrill.rehearsal.install.startup import Startup
-from kubedrill.rehearsal.plan.manifests import Manifests, stub
+from kubedrill.rehearsal.plan.manifests import Manifests, stub_of
 from kubedrill.rehearsal.plan.rehearsal_plan import RehearsalPlan
 from kubedrill.rehearsal.plan.service_probes import list_secrets
 from kubedrill.rehearsal.play.application import Application
@@ -86,8 +86,7 @@ class Applier:
         created = [claim for version in versions for claim in version.manifests.claims()]
         created += helm.list_records() if helm else []
         # A chart's own StorageClass is not among the fitted objects if a cloud has its driver.
-        classes = [item for item in written if item["kind"] == "StorageClass"]
-        created += [stub(item["apiVersion"], *ObjectKey.of(item)) for item in classes]
+        created += [stub_of(item) for item in written if item["kind"] == "StorageClass"]
         objects = [item for version in versions for item in version.objects]
         everything = self._reserve([*fakes, *objects], created, written, helm)
         self._prepare_cluster(fitted)

@@ -10,10 +10,10 @@ from kubedrill.application.metadata import annotations_of, key_of
 from kubedrill.application.objects import OF_KUBEDRILL, Located, list_hooks
 from kubedrill.checkup.fixes import component
 from kubedrill.judge.verdict import Unmet
-from kubedrill.rehearsal.install import adjustments, guards, refusals
+from kubedrill.rehearsal.install import adjustments, refusals
 from kubedrill.rehearsal.install.helm import Helm
 from kubedrill.rehearsal.install.startup import Startup
-from kubedrill.rehearsal.plan.manifests import Manifests, stub
+from kubedrill.rehearsal.plan.manifests import Manifests, stub_of
 from kubedrill.scenario.lab import Lab
 
 _CRD = "CustomResourceDefinition"
@@ -172,7 +172,7 @@ class Deployer:
 
     def _delete(self, items: Sequence[Located], *, wait: bool) -> None:
         if items:
-            stubs = [stub(item["apiVersion"], *guards.ObjectKey.of(item)) for item in items]
+            stubs = [stub_of(item) for item in items]
             flags = ("--ignore-not-found", f"--wait={str(wait).lower()}", "--filename=-")
             self._lab.kubectl_retrying("delete", *flags, stdin=adjustments.as_yaml(stubs))
 

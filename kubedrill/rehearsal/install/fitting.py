@@ -5,7 +5,6 @@ That is the labels of node pools, priority classes, storage classes, and room fo
 
 from __future__ import annotations
 
-import copy
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -18,6 +17,7 @@ from kubedrill.config.quantities import is_quantity, parse_quantity
 from kubedrill.kube.components import storage
 from kubedrill.kube.objects import Object
 from kubedrill.kube.selectors import Labels
+from kubedrill.rehearsal.plan.manifests import copy_objects
 
 CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
 _LABEL = re.compile(r"([a-z0-9.-]{1,253}/)?[a-zA-Z0-9][\w.-]{0,62}=[\w.-]{0,63}", re.ASCII)
@@ -73,7 +73,7 @@ def fit(objects: Sequence[Located], inventory: Inventory, offer: Offer) -> Fit:
 
     For the objects of a chart, admission.py makes the same changes to their pods instead.
     """
-    fitted = Fit([item.like(copy.deepcopy(dict(item))) for item in objects])
+    fitted = Fit(copy_objects(objects))
     _fit_labels(fitted, inventory, offer)
     _add_priority_classes(fitted, offer)
     _add_storage_classes(fitted, offer)
@@ -87,7 +87,7 @@ def fit(objects: Sequence[Located], inventory: Inventory, offer: Offer) -> Fit:
 
 def spare_from_events(objects: Sequence[Located]) -> list[Located]:
     """Return copies whose pods run on the control plane, which no event hits."""
-    spared = [item.like(copy.deepcopy(dict(item))) for item in objects]
+    spared = copy_objects(objects)
     for item in spared:
         match item:
             case {"kind": "Deployment" | "StatefulSet", "spec": {"template": {"spec": dict(pod)}}}:

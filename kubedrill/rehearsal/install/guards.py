@@ -11,7 +11,7 @@ from kubedrill.application.objects import Located, of_kubedrill
 from kubedrill.application.pods import find_containers
 from kubedrill.judge.verdict import Inconclusive
 from kubedrill.kube.objects import Object
-from kubedrill.rehearsal.plan.manifests import stub
+from kubedrill.rehearsal.plan.manifests import stub, stub_of
 
 _NEW_CLUSTER = "without --name, a rehearsal has a cluster of its own"
 _NAMED_AT_MOST = 5
@@ -120,8 +120,7 @@ def stubs_of(objects: Sequence[Located], served_groups: Collection[str]) -> list
 
     The others are of the application's own CRDs, and are deleted with them.
     """
-    served = [item for item in objects if api_group(item) in served_groups]
-    return [stub(item["apiVersion"], *ObjectKey.of(item)) for item in served]
+    return [stub_of(item) for item in objects if api_group(item) in served_groups]
 
 
 def exists(item: Object, existing: Collection[ObjectKey]) -> bool:

@@ -22,7 +22,7 @@ from kubedrill.rehearsal.install import (
 from kubedrill.rehearsal.install.applier import Applier
 from kubedrill.rehearsal.install.deployer import Deployer, FittedVersion
 from kubedrill.rehearsal.install.startup import Startup
-from kubedrill.rehearsal.plan.manifests import Manifests, stub
+from kubedrill.rehearsal.plan.manifests import Manifests, stub, stub_of
 from kubedrill.rehearsal.plan.new_version import OLD_FAILED
 from kubedrill.rehearsal.plan.rehearsal_plan import RehearsalPlan
 from kubedrill.rehearsal.play.application import Application
@@ -141,9 +141,7 @@ class Release:
 
     def _read_routes(self, version: FittedVersion) -> str:
         """Return a text that changes with the user's own routes."""
-        stubs = []
-        for route in version.manifests.inventory.routes:
-            stubs.append(stub(route["apiVersion"], *guards.ObjectKey.of(route)))
+        stubs = [stub_of(route) for route in version.manifests.inventory.routes]
         flags = ("--ignore-not-found", "--no-headers", "--output=custom-columns=:spec", "-f", "-")
         return self._lab.kubectl(
             "get", *flags, stdin=adjustments.as_yaml(stubs), check=False

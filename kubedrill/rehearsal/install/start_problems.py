@@ -35,7 +35,7 @@ class StartProblem:
     """A reason why a part of the application does not start.
 
     Args:
-        subject: the same as long as the start_problem lasts.
+        subject: the same as long as the problem lasts.
         patience: seconds after which it is final.
         is_own_fault: whether the application is to blame, and not the rehearsal's cluster.
         pods: those whose logs tell more.

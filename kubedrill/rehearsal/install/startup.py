@@ -19,8 +19,8 @@ from kubedrill.kube.network import to_yaml
 from kubedrill.kube.objects import Object
 from kubedrill.rehearsal.evidence import EventFailure
 from kubedrill.rehearsal.install import start_problems
-from kubedrill.rehearsal.install.start_problems import StartOutlook, StartupCrash
-from kubedrill.rehearsal.plan.manifests import stub
+from kubedrill.rehearsal.install.start_problems import StartOutlook
+from kubedrill.rehearsal.plan.manifests import stub_of
 from kubedrill.rehearsal.play import quotes, readiness
 from kubedrill.rehearsal.play.application import Application
 from kubedrill.rehearsal.play.setbacks import Unsettled
@@ -225,16 +225,14 @@ class Startup:
         allowed = _CRASHES_BESIDE_OTHERS if others else _CRASHES_ALONE
         for crash in crashes:
             if crash.count - self._crashes_before.get(crash.subject, 0) >= allowed:
-                raise _GivenUp(self._describe(crash), is_own_fault=True)
+                text = f"{crash.subject} has crashed {crash.count} times"
+                raise _GivenUp(self._with_logs(text, [crash.pod]), is_own_fault=True)
 
     def _may_help(self, item: Object) -> bool:
         """Return whether an object is a pod that has never crashed."""
         if item["kind"] != "Pod" or item.get("status", {}).get("phase") == "Failed":
             return False
         return f"the pod {named(item)}" not in self._crashed
-
-    def _describe(self, crash: StartupCrash) -> str:
-        return self._with_logs(f"{crash.subject} has crashed {crash.count} times", [crash.pod])
 
     def _are_ready(self, items: _Items, *, needs_pods: bool) -> CheckResult:
         ready, why = readiness.all_ready(workloads.inventory(items))
@@ -254,12 +252,7 @@ class Startup:
         return not unready, "; ".join(unready) or why
 
     def _find_unready_custom_objects(self) -> list[str]:
-        stubs = []
-        for item in self._custom:
-            metadata = item["metadata"]
-            stubs.append(
-                stub(item["apiVersion"], item["kind"], metadata["name"], metadata["namespace"])
-            )
+        stubs = [stub_of(item) for item in self._custom]
         arguments = ("get", "--output=json", "--filename=-")
         response = json.loads(self._lab.kubectl(*arguments, stdin=to_yaml(stubs)).stdout)
         unready = []

@@ -51,7 +51,7 @@ class Manifests:
     @cached_property
     def placed(self) -> list[Located]:
         """The objects, each with a name and a namespace. Cluster-wide kinds ignore the latter."""
-        placed = _copy(self.objects)
+        placed = copy_objects(self.objects)
         for item in placed:
             # A YAML anchor may share the metadata with a pod template.
             metadata = dict(item["metadata"])
@@ -121,7 +121,7 @@ class Manifests:
 
     def to_apply(self, loaded: Collection[str]) -> list[Located]:
         """Return the objects for a cluster that has these images, by their full names."""
-        objects = _copy(self.placed)
+        objects = copy_objects(self.placed)
         for container in find_containers(objects):
             # Kubernetes would pull the tag `latest` even if the node has it.
             if archives.full_name(container["image"]) in loaded:
@@ -146,7 +146,14 @@ def stub(api_version: str, kind: str, name: str, namespace: str = "") -> Object:
     return {"apiVersion": api_version, "kind": kind, "metadata": metadata}
 
 
-def _copy(objects: Sequence[Located]) -> list[Located]:
+def stub_of(item: Object) -> Object:
+    """Return the `stub` of a whole object."""
+    metadata = item["metadata"]
+    return stub(item["apiVersion"], item["kind"], metadata["name"], metadata.get("namespace", ""))
+
+
+def copy_objects(objects: Sequence[Located]) -> list[Located]:
+    """Return deep copies that keep their places in the files."""
     return [item.like(copy.deepcopy(dict(item))) for item in objects]
 
 

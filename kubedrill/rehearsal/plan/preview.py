@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections import Counter
 from collections.abc import Iterator, Sequence
 
 from kubedrill.application import schemas
@@ -88,8 +89,8 @@ def _describe_installation(manifests: Manifests, objects: Sequence[Located]) -> 
 
 
 def _count(objects: Sequence[Located]) -> str:
-    kinds = [item["kind"] for item in objects]
-    return ", ".join(f"{kinds.count(kind)} {kind}" for kind in dict.fromkeys(kinds))
+    kinds = Counter(item["kind"] for item in objects)
+    return ", ".join(f"{number} {kind}" for kind, number in kinds.items())
 
 
 def _predict_offer(plan: RehearsalPlan) -> fitting.Offer:

@@ -178,14 +178,9 @@ def read_slow(inventory: Inventory, settings: Settings, *, operators: bool) -> l
 def _require_service(probe: OwnService, services: Mapping[str, Object], *, operators: bool) -> None:
     """Raise if a probe names a Service or a port that the application will not have."""
     name = service_of(probe)
-    require_known(name, list(services), operators=operators)
     if name in services:
         own_service.located(probe, services[name])  # raises if the Service has no such port
-
-
-def require_known(name: str, services: Sequence[str], *, operators: bool) -> None:
-    """Raise InvalidSpec if NAMESPACE/NAME is no Service, and no operator may create it."""
-    if name not in services and not operators:
+    elif not operators:
         guess = nearest(name, list(services)) if services else ""
         todo = ["name one of their Services as NAMESPACE/NAME, or add the missing one"]
         raise InvalidSpec(f"the manifests have no Service {name}{guess}", todo=todo)

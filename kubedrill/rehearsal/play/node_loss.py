@@ -56,15 +56,10 @@ def _effect(
     pods_by_row: Mapping[str, Sequence[Object]], lost: Sequence[str]
 ) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Return the rows that lose a pod with some nodes, and those that lose all their pods."""
-    hit = []
-    wiped = []
-    for row, pods in pods_by_row.items():
-        lost_pods = _on(pods, lost)
-        if lost_pods:
-            hit.append(row)
-        if lost_pods and len(lost_pods) == len(pods):
-            wiped.append(row)
-    return tuple(hit), tuple(wiped)
+    losses = {row: len(_on(pods, lost)) for row, pods in pods_by_row.items()}
+    hit = tuple(row for row in losses if losses[row])
+    wiped = tuple(row for row in hit if losses[row] == len(pods_by_row[row]))
+    return hit, wiped
 
 
 def lose(

@@ -73,9 +73,9 @@ def _describe_waiting(workload: Workload) -> str:
     for condition in workload.item.get("status", {}).get("conditions") or ():
         if condition["type"] == "ReplicaFailure":
             reasons.append(condition.get("message"))
-    reasons += [objects.find_obstacle(pod).why for pod in workload.pods if not is_deleting(pod)]
-    text = f"{workload}: {len(workload.ready())} of {_wanted_pods(workload)} pods ready"
     living = [pod for pod in workload.pods if not is_deleting(pod)]
+    reasons += [objects.find_obstacle(pod).why for pod in living]
+    text = f"{workload}: {len(workload.ready())} of {_wanted_pods(workload)} pods ready"
     if len(workload.ready()) >= _wanted_pods(workload):  # these are the old pods
         unready = [pod["metadata"]["name"] for pod in living if not objects.is_ready(pod)]
         text = f"{workload}: its pods are being replaced"

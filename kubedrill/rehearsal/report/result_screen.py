@@ -122,16 +122,13 @@ def _explain_rows(found: Sequence[Cell]) -> Iterator[str]:
                 by_row.setdefault(cell.service, []).append(cell)
     # If an event did not complete, the failed requests mostly follow from that.
     for name, bad in sorted(by_row.items(), key=lambda row: row[0] != cell_sentences.COMPLETES):
-        told: set[str] = set()
         hows = [
             f"{failures.describe(cell.failures)} in {cell.event}" for cell in bad if cell.failures
         ]
         events = ", ".join(cell.event for cell in bad)
         yield f"{_NAMES.get(name, name)}: {'; '.join(hows) or events}"
-        for cause in (text for cell in bad for text in (cell.doubt, *cell.causes)):
-            if cause and cause not in told:
-                told.add(cause)
-                yield f"- {cause}"
+        causes = dict.fromkeys(text for cell in bad for text in (cell.doubt, *cell.causes))
+        yield from (f"- {cause}" for cause in causes if cause)
         if any(cell_sentences.CONTAINERS in cell.missed for cell in bad):
             yield "- if that loses no work, --accept turns it into a warning"
 
