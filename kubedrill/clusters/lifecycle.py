@@ -302,8 +302,7 @@ def is_whole(
         checks.started_since(on_them, since) if fresh else (True, "no node was off"),
         checks.led_since(seen.leaders, since) if resumed else (True, "no node was paused"),
     ]
-    failing = [why for ok, why in verdicts if not ok]
-    return not failing, "; ".join(failing or [why for _, why in verdicts])
+    return checks.combine(verdicts)
 
 
 def require_running(cluster: Cluster, nodes: Sequence[Node] | None = None) -> None:

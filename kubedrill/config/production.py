@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable
 from typing import Any
 
 import yaml
@@ -111,7 +111,8 @@ def _prune(value: Any, path: tuple[str, ...], is_unwanted: IsUnwanted, removed: 
     if not isinstance(value, dict | list):
         return _GONE if isinstance(value, str) and is_unwanted(key, value) else value
     kept = {}
-    for name, item in _list_children(value):
+    children: Iterable[tuple[Any, Any]] = value.items() if isinstance(value, dict) else enumerate(value)
+    for name, item in children:
         place = (*path, str(name))
         item = _GONE if name == "image" else _prune(item, place, is_unwanted, removed)
         if item is not _GONE:
@@ -123,7 +124,3 @@ def _prune(value: Any, path: tuple[str, ...], is_unwanted: IsUnwanted, removed: 
     if isinstance(value, dict):
         return kept
     return _GONE if value and not kept and key in _NEEDED_LISTS else list(kept.values())
-
-
-def _list_children(value: dict[Any, Any] | list[Any]) -> Iterator[tuple[Any, Any]]:
-    return iter(value.items()) if isinstance(value, dict) else enumerate(value)

@@ -94,28 +94,15 @@ def _control_planes(count: int, info: ValidationInfo) -> int:
     raise ValueError(f"{count} control planes: use 1, 3 or 5")
 
 
-def _workers(count: int) -> int:
-    if 0 <= count <= MAX_WORKERS:
-        return count
-    raise ValueError(f"{count} workers: use 0 to {MAX_WORKERS}")
+def _at_most(most: int, unit: str) -> Callable[[int], int]:
+    """Return a validator for a number from 0 to `most`."""
 
+    def check(count: int) -> int:
+        if 0 <= count <= most:
+            return count
+        raise ValueError(f"{count} {unit}: use 0 to {most}")
 
-def _hollow(count: int) -> int:
-    if 0 <= count <= MAX_HOLLOW:
-        return count
-    raise ValueError(f"{count} hollow nodes: use 0 to {MAX_HOLLOW}")
-
-
-def _zones(count: int) -> int:
-    if 0 <= count <= len(ZONES):
-        return count
-    raise ValueError(f"{count} zones: use 0 to {len(ZONES)}")
-
-
-def _reboot_seconds(seconds: int) -> int:
-    if 0 <= seconds <= MAX_REBOOT_SECONDS:
-        return seconds
-    raise ValueError(f"{seconds} seconds: use 0 to {MAX_REBOOT_SECONDS}")
+    return check
 
 
 def _count(data: Mapping[str, Any]) -> int:
@@ -143,8 +130,8 @@ class ClusterSpec(Frozen):
 
     name: Annotated[str, AfterValidator(valid_name)] = "lab"
     control_planes: Annotated[Number, AfterValidator(_control_planes)] = Field(default=1, alias="controlPlanes")
-    workers: Annotated[Number, AfterValidator(_workers)] = 2
-    hollow: Annotated[Number, AfterValidator(_hollow)] = 0
+    workers: Annotated[Number, AfterValidator(_at_most(MAX_WORKERS, "workers"))] = 2
+    hollow: Annotated[Number, AfterValidator(_at_most(MAX_HOLLOW, "hollow nodes"))] = 0
     kubernetes: Annotated[str, AfterValidator(_kubernetes)] = Field(default_factory=versions.newest_minor)
     provider: Annotated[Literal["docker", "vagrant", "kubernetes"], Word] = "docker"
     host_cluster: HostSettings = Field(default_factory=HostSettings, alias="hostCluster")
@@ -159,12 +146,14 @@ class ClusterSpec(Frozen):
     load_balancer: Truth = Field(default=False, alias="loadBalancer")
     feature_gates: Gates = Field(default_factory=dict, alias="featureGates")
     extra_args: dict[str, Arguments] = Field(default_factory=dict, alias="extraArgs")
-    zones: Annotated[Number, AfterValidator(_zones)] = 0
+    zones: Annotated[Number, AfterValidator(_at_most(len(ZONES), "zones"))] = 0
     ip_family: Annotated[Literal["ipv4", "dual", "ipv6"], Word] = Field(default="ipv4", alias="ipFamily")
     pod_subnet_v6: str = Field(default=ipv6.PODS, alias="podSubnetV6")
     service_subnet_v6: str = Field(default=ipv6.SERVICES, alias="serviceSubnetV6")
     # The default exposes a missing wait, and is so short that the node stays Ready.
-    reboot_seconds: Annotated[Number, AfterValidator(_reboot_seconds)] = Field(default=20, alias="rebootSeconds")
+    reboot_seconds: Annotated[Number, AfterValidator(_at_most(MAX_REBOOT_SECONDS, "seconds"))] = Field(
+        default=20, alias="rebootSeconds"
+    )
     nodes: dict[str, NodeSettings] = Field(default_factory=dict)
     extra_volumes: ExtraVolumes = Field(default_factory=dict, alias="extraVolumes")
     # A directory of kubeadm's patches beside the file. `load` puts their content into `imported`.
@@ -492,10 +481,8 @@ def _explain(problem: Any) -> Iterator[tuple[tuple[object, ...], str]]:
     elif location == "kubernetes" and isinstance(got, int | float):
         yield path, f'kubernetes: write it in quotes, else it is a number: kubernetes: "{got}"'
     elif problem["type"] in ("dict_type", "model_type"):
-        yield (
-            path,
-            f"{location}: write keys and values below it, not {'a list' if isinstance(got, list) else repr(got)}",
-        )
+        given = "a list" if isinstance(got, list) else repr(got)
+        yield path, f"{location}: write keys and values below it, not {given}"
     else:
         yield path, f"{location}: {problem['msg'][0].lower()}{problem['msg'][1:]}, not {got!r}"
 

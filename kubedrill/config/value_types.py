@@ -99,12 +99,10 @@ def _argument(value: object) -> object:
 
 def as_arguments(given: object) -> object:
     """Return flags by name, without dashes. Accept lists, too: of '--v=4', or of kubeadm's {name: v, value: "4"}."""
+    if isinstance(given, Mapping):
+        return {str(name).lstrip("-"): value for name, value in given.items()}
     if not isinstance(given, list):
-        return (
-            {str(name).lstrip("-"): value for name, value in given.items()}
-            if isinstance(given, Mapping)
-            else given or {}
-        )
+        return given or {}
     found: dict[str, list[object]] = {}
     for item in given:
         if isinstance(item, Mapping) and item.keys() == {"name", "value"}:

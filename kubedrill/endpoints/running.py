@@ -154,10 +154,8 @@ class ApiEndpoint:
         instance, lines = vrrp.find(host.files, self.layout.floating[:1]), []
         for script in instance.scripts if instance else ():
             shell = ["env", *node_files.ENVIRONMENT, "timeout", "10", "sh"]
-            argv, command = (
-                ["runuser", "-u", script.user, "--", *shell],
-                script.block.value("script"),
-            )
+            argv = ["runuser", "-u", script.user, "--", *shell]
+            command = script.block.value("script")
             result = self._cluster.node(host.node).run(argv, stdin=command, check=False, show=False)
             output = " | ".join(install.quote(result.output, KEEPALIVED, host)[-3:])[-300:]
             ending = f"ends with {result.status}, and prints: {output or 'nothing'}"

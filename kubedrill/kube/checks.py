@@ -78,7 +78,7 @@ def available(workload: WorkloadSnapshot | None, name: str, at_least: int) -> Ch
 
 def nodes_able(wanted: Collection[str]) -> Callable[[Sequence[NodeSnapshot]], CheckResult]:
     """Return a check that all wanted nodes are Ready and have a lease of flannel."""
-    return lambda nodes: _all([nodes_ready(nodes, wanted), nodes_routed(nodes, wanted)])
+    return lambda nodes: combine([nodes_ready(nodes, wanted), nodes_routed(nodes, wanted)])
 
 
 def goal(*, flannel: bool) -> str:
@@ -101,7 +101,7 @@ def cluster_ready(wanted: Collection[str], *, flannel: bool = True) -> Callable[
         nowhere = bool(cluster.nodes) and all(node.unschedulable for node in cluster.nodes)
         waiting = not flannel and without_plugin(cluster.nodes, wanted)
         network = [available(cluster.flannel, "flannel", len(wanted)), nodes_routed(cluster.nodes, wanted)]
-        return _all(
+        return combine(
             [
                 (True, "no network plugin yet") if waiting else nodes_ready(cluster.nodes, wanted),
                 *(network if flannel else []),
@@ -114,7 +114,8 @@ def cluster_ready(wanted: Collection[str], *, flannel: bool = True) -> Callable[
     return check
 
 
-def _all(verdicts: Sequence[CheckResult]) -> CheckResult:
+def combine(verdicts: Sequence[CheckResult]) -> CheckResult:
+    """Check that all verdicts hold. If some fail, give only their reasons."""
     failing = [why for ok, why in verdicts if not ok]
     return not failing, "; ".join(failing or [why for _, why in verdicts])
 
@@ -138,10 +139,9 @@ def heard_since(heartbeats: Mapping[str, float], wanted: Collection[str], since:
         since: the moment, in seconds since 1970.
     """
     silent = sorted(name for name in wanted if heartbeats.get(name, 0) < since)
-    return (
-        not silent,
-        f"no new heartbeat: {', '.join(silent)}" if silent else f"{several(len(wanted), 'node')} with new heartbeats",
-    )
+    if silent:
+        return False, f"no new heartbeat: {', '.join(silent)}"
+    return True, f"{several(len(wanted), 'node')} with new heartbeats"
 
 
 def led_since(leaders: Mapping[str, float], since: float) -> CheckResult:

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from kubedrill.errors import KubedrillError
-from kubedrill.kube import objects, snapshots
+from kubedrill.kube import namespaces, objects, snapshots
 from kubedrill.kube.access.certificate_login import CertificateLogin
 from kubedrill.kube.access.credentials import Credentials
 from kubedrill.kube.snapshots import ClusterSnapshot as ClusterSnapshot
@@ -41,6 +41,7 @@ _NO_ANSWER = (
     'User "kubernetes-admin" cannot ',
 )
 _LEASES = "/apis/coordination.k8s.io/v1/namespaces"
+_WRITE_HEADERS = {"Content-Type": "application/json", "User-Agent": "kubedrill"}
 _LED = ("kube-controller-manager", "kube-scheduler")
 
 
@@ -66,12 +67,8 @@ class Kube:
 
     def cluster(self) -> ClusterSnapshot:
         """Return the nodes, CoreDNS, flannel and kube-proxy."""
-        from kubedrill.kube.network import FLANNEL_NAMESPACE
-
-        daemon_sets = self.items(f"/apis/apps/v1/namespaces/{FLANNEL_NAMESPACE}/daemonsets")
-        proxies = self.items(
-            "/apis/apps/v1/namespaces/kube-system/daemonsets", fieldSelector="metadata.name=kube-proxy"
-        )
+        daemon_sets = self.items(f"/apis/apps/v1/namespaces/{namespaces.FLANNEL}/daemonsets")
+        proxies = self._named("/apis/apps/v1/namespaces/kube-system/daemonsets", "kube-proxy")
         return ClusterSnapshot(
             nodes=self.nodes(),
             coredns=self.coredns(),
@@ -81,7 +78,7 @@ class Kube:
 
     def coredns(self) -> WorkloadSnapshot | None:
         """Return CoreDNS, or None if the cluster has none."""
-        found = self.items("/apis/apps/v1/namespaces/kube-system/deployments", fieldSelector="metadata.name=coredns")
+        found = self._named("/apis/apps/v1/namespaces/kube-system/deployments", "coredns")
         return next((snapshots.deployment(item) for item in found), None)
 
     def readyz(self, *without: str) -> str:
@@ -103,11 +100,11 @@ class Kube:
 
     def has_config_map(self, namespace: str, name: str) -> bool:
         """Return whether a ConfigMap exists."""
-        return bool(self.items(f"/api/v1/namespaces/{namespace}/configmaps", fieldSelector=f"metadata.name={name}"))
+        return bool(self._named(f"/api/v1/namespaces/{namespace}/configmaps", name))
 
     def config_map(self, namespace: str, name: str) -> dict[str, Any]:
         """Return a ConfigMap as the API writes it; empty if there is none."""
-        found = self.items(f"/api/v1/namespaces/{namespace}/configmaps", fieldSelector=f"metadata.name={name}")
+        found = self._named(f"/api/v1/namespaces/{namespace}/configmaps", name)
         return found[0] if found else {}
 
     def replace_config_map(self, changed: Mapping[str, Any]) -> None:
@@ -117,15 +114,14 @@ class Kube:
             ApiUnavailable: the API does not respond, or refuses because the ConfigMap has changed since it was read.
         """
         path = f"/api/v1/namespaces/{changed['metadata']['namespace']}/configmaps/{changed['metadata']['name']}"
-        headers = {"Content-Type": "application/json", "User-Agent": "kubedrill"}
         body = json.dumps({"apiVersion": "v1", "kind": "ConfigMap", **changed})
-        answer = self._request("PUT", path, body=body, headers=headers)
+        answer = self._request("PUT", path, body=body, headers=_WRITE_HEADERS)
         if answer.status != 200:
             raise _refused(path, answer)
 
     def has_namespace(self, name: str) -> bool:
         """Return whether a namespace exists."""
-        return bool(self.items("/api/v1/namespaces", fieldSelector=f"metadata.name={name}"))
+        return bool(self._named("/api/v1/namespaces", name))
 
     def make_priority_class(self, made: Mapping[str, Any]) -> None:
         """Create a PriorityClass, unless one of that name exists.
@@ -145,16 +141,13 @@ class Kube:
             ApiUnavailable: the API does not answer, or refuses the object.
         """
         path = f"/apis/{made['apiVersion']}/{made['kind'].lower()}es"
-        headers = {"Content-Type": "application/json", "User-Agent": "kubedrill"}
-        answer = self._request("POST", path, body=json.dumps(made), headers=headers)
+        answer = self._request("POST", path, body=json.dumps(made), headers=_WRITE_HEADERS)
         if answer.status not in (201, 409):
             raise _refused(path, answer)
 
     def has_cluster_role(self, name: str) -> bool:
         """Return whether a ClusterRole exists."""
-        return bool(
-            self.items("/apis/rbac.authorization.k8s.io/v1/clusterroles", fieldSelector=f"metadata.name={name}")
-        )
+        return bool(self._named("/apis/rbac.authorization.k8s.io/v1/clusterroles", name))
 
     def nodes(self) -> tuple[NodeSnapshot, ...]:
         """Return all nodes except hollow ones, sorted by name."""
@@ -188,7 +181,7 @@ class Kube:
 
     def find_leader(self, component: str) -> str:
         """Return the node whose controller manager or scheduler holds its Lease; '' if none does."""
-        leases = self.items(f"{_LEASES}/kube-system/leases", fieldSelector=f"metadata.name={component}")
+        leases = self._named(f"{_LEASES}/kube-system/leases", component)
         identity: str = leases[0]["spec"].get("holderIdentity", "") if leases else ""
         return identity.rpartition("_")[0]  # client-go writes NODE_UUID
 
@@ -255,6 +248,9 @@ class Kube:
             for piece in answer.stream(None):
                 *lines, rest = (rest + piece).split(b"\n")
                 yield from map(json.loads, lines)
+
+    def _named(self, path: str, name: str) -> list[dict[str, Any]]:
+        return self.items(path, fieldSelector=f"metadata.name={name}")
 
     def _get(self, path: str, patience: float = 1, query: Mapping[str, str] | None = None) -> bytes:
         """Return the body of the API's answer to a GET."""

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 import yaml
 
 from kubedrill.config.spec import ClusterSpec
+from kubedrill.kube.access.rbac import identity, rule
 from kubedrill.kube.go_yaml import NEEDS_QUOTES
 from kubedrill.kube.subnets import POOL as POOL
 
@@ -136,7 +137,6 @@ def flannel_manifest(spec: ClusterSpec, image: str, endpoint: str) -> str:
     wait for kube-proxy.
     """
     labels = {"app": "flannel", "tier": "node", "k8s-app": "flannel"}
-    account = {"name": "flannel", "namespace": FLANNEL_NAMESPACE}
     net_conf = {
         **({"EnableIPv4": False} if spec.ip_family == "ipv6" else {"Network": spec.pod_subnet}),
         **({} if spec.ip_family == "ipv4" else {"EnableIPv6": True, "IPv6Network": spec.pod_subnet_v6}),
@@ -144,30 +144,10 @@ def flannel_manifest(spec: ClusterSpec, image: str, endpoint: str) -> str:
         "Backend": {"Type": spec.flannel_backend},
     }
     pod = _flannel_pod(image, endpoint)
-    rules = [
-        {"apiGroups": [""], "resources": ["pods"], "verbs": ["get"]},
-        {"apiGroups": [""], "resources": ["nodes"], "verbs": ["get", "list", "watch"]},
-        {"apiGroups": [""], "resources": ["nodes/status"], "verbs": ["patch"]},
-    ]
-    rbac = "rbac.authorization.k8s.io"
-    documents = [
-        {
-            "apiVersion": "v1",
-            "kind": "Namespace",
-            "metadata": {
-                "name": FLANNEL_NAMESPACE,
-                "labels": dict(PRIVILEGED),
-            },
-        },
-        {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": account},
-        {"apiVersion": f"{rbac}/v1", "kind": "ClusterRole", "metadata": {"name": "flannel"}, "rules": rules},
-        {
-            "apiVersion": f"{rbac}/v1",
-            "kind": "ClusterRoleBinding",
-            "metadata": {"name": "flannel"},
-            "roleRef": {"apiGroup": rbac, "kind": "ClusterRole", "name": "flannel"},
-            "subjects": [{"kind": "ServiceAccount", **account}],
-        },
+    rules = [rule("", "pods", "get"), rule("", "nodes", "get list watch"), rule("", "nodes/status", "patch")]
+    documents: list[object] = [
+        {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": FLANNEL_NAMESPACE, "labels": PRIVILEGED}},
+        *identity("flannel", FLANNEL_NAMESPACE, rules),
         {
             "apiVersion": "v1",
             "kind": "ConfigMap",

@@ -8,8 +8,7 @@ from dataclasses import dataclass
 from pathlib import PurePosixPath
 from typing import Any
 
-from kubedrill.kube.selectors import Labels as Labels
-from kubedrill.kube.selectors import match_expression
+from kubedrill.kube.selectors import Labels, match_expression
 
 Item = Mapping[str, Any]
 

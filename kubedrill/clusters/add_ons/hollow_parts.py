@@ -10,6 +10,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterable
 
+from kubedrill.kube.access import rbac
 from kubedrill.kube.client import HOLLOW as LABEL
 from kubedrill.kube.network import to_yaml
 
@@ -70,45 +71,19 @@ def stages(version: str) -> str:
 
     https://kwok.sigs.k8s.io/docs/user/stages-configuration/
     """
+    ready_status = '.status.conditions.[] | select( .type == "Ready" ) | .status'
+    not_ready = {"key": ready_status, "operator": "NotIn", "values": ["True"]}
+    deleted = {"key": ".metadata.deletionTimestamp", "operator": "Exists"}
+    not_deleted = {**deleted, "operator": "DoesNotExist"}
+    has_address = {"key": ".status.podIP", "operator": "Exists"}
+    no_address = {**has_address, "operator": "DoesNotExist"}
     return to_yaml(
         [
             {"apiVersion": "config.kwok.x-k8s.io/v1alpha1", "kind": "KwokConfiguration", "options": _OPTIONS},
-            _stage(
-                "node-ready",
-                "Node",
-                _unless('.status.conditions.[] | select( .type == "Ready" ) | .status', "True"),
-                {
-                    "statusTemplate": _NODE.replace("VERSION", version),
-                },
-            ),
-            _stage(
-                "pod-runs",
-                "Pod",
-                [
-                    {"key": ".metadata.deletionTimestamp", "operator": "DoesNotExist"},
-                    {"key": ".status.podIP", "operator": "DoesNotExist"},
-                ],
-                {"statusTemplate": _POD},
-            ),
-            _stage(
-                "pod-is-ready-again",
-                "Pod",
-                [
-                    {"key": ".metadata.deletionTimestamp", "operator": "DoesNotExist"},
-                    {"key": ".status.podIP", "operator": "Exists"},
-                    *_unless('.status.conditions.[] | select( .type == "Ready" ) | .status', "True"),
-                ],
-                {"statusTemplate": _READY},
-            ),
-            _stage(
-                "pod-ends",
-                "Pod",
-                [{"key": ".metadata.deletionTimestamp", "operator": "Exists"}],
-                {
-                    "finalizers": {"empty": True},
-                    "delete": True,
-                },
-            ),
+            _stage("node-ready", "Node", [not_ready], {"statusTemplate": _NODE.replace("VERSION", version)}),
+            _stage("pod-runs", "Pod", [not_deleted, no_address], {"statusTemplate": _POD}),
+            _stage("pod-is-ready-again", "Pod", [not_deleted, has_address, not_ready], {"statusTemplate": _READY}),
+            _stage("pod-ends", "Pod", [deleted], {"finalizers": {"empty": True}, "delete": True}),
         ]
     )
 
@@ -116,45 +91,14 @@ def stages(version: str) -> str:
 def rights() -> str:
     """Return the RBAC objects for kwok's own user, which allow only what kwok does."""
     rules = [
-        {"apiGroups": [""], "resources": ["nodes"], "verbs": ["get", "list", "watch"]},
-        {"apiGroups": [""], "resources": ["nodes/status", "pods/status"], "verbs": ["patch", "update"]},
-        {"apiGroups": [""], "resources": ["pods"], "verbs": ["get", "list", "watch", "patch", "update", "delete"]},
+        rbac.rule("", "nodes", "get list watch"),
+        rbac.rule("", "nodes/status pods/status", "patch update"),
+        rbac.rule("", "pods", "get list watch patch update delete"),
         {"apiGroups": ["", "events.k8s.io"], "resources": ["events"], "verbs": ["create", "patch", "update"]},
     ]
-    leases = [
-        {
-            "apiGroups": ["coordination.k8s.io"],
-            "resources": ["leases"],
-            "verbs": ["get", "list", "watch", "create", "patch", "update"],
-        }
-    ]
-    group = "rbac.authorization.k8s.io"
-    subject = [{"kind": "User", "name": USER, "apiGroup": group}]
-    return to_yaml(
-        [
-            {"apiVersion": f"{group}/v1", "kind": "ClusterRole", "metadata": {"name": USER}, "rules": rules},
-            {
-                "apiVersion": f"{group}/v1",
-                "kind": "ClusterRoleBinding",
-                "metadata": {"name": USER},
-                "roleRef": {"apiGroup": group, "kind": "ClusterRole", "name": USER},
-                "subjects": subject,
-            },
-            {
-                "apiVersion": f"{group}/v1",
-                "kind": "Role",
-                "metadata": {"name": USER, "namespace": _LEASES},
-                "rules": leases,
-            },
-            {
-                "apiVersion": f"{group}/v1",
-                "kind": "RoleBinding",
-                "metadata": {"name": USER, "namespace": _LEASES},
-                "roleRef": {"apiGroup": group, "kind": "Role", "name": USER},
-                "subjects": subject,
-            },
-        ]
-    )
+    leases = [rbac.rule("coordination.k8s.io", "leases", "get list watch create patch update")]
+    user = {"kind": "User", "name": USER, "apiGroup": rbac.GROUP}
+    return to_yaml([*rbac.grant(USER, rules, user), *rbac.grant(USER, leases, user, namespace=_LEASES)])
 
 
 def unit(path: str) -> str:
@@ -178,11 +122,7 @@ WantedBy=multi-user.target
 """
 
 
-def _unless(key: str, value: str) -> list[dict[str, object]]:
-    return [{"key": key, "operator": "NotIn", "values": [value]}]
-
-
-def _stage(name: str, kind: str, expressions: list[dict[str, object]], then: dict[str, object]) -> dict[str, object]:
+def _stage(name: str, kind: str, expressions: list[object], then: dict[str, object]) -> dict[str, object]:
     return {
         "apiVersion": "kwok.x-k8s.io/v1alpha1",
         "kind": "Stage",

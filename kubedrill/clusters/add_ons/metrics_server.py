@@ -5,28 +5,25 @@ from __future__ import annotations
 from typing import Any
 
 from kubedrill.images.nodes.store import metrics_server
+from kubedrill.kube.access import rbac
 
 NAME = "metrics-server"
 API_SERVICE = "v1beta1.metrics.k8s.io"
 FILE = "metrics-server.yaml"
 RESOLUTION = 10
 _PORT = 10250
-_RBAC = "rbac.authorization.k8s.io"
 _SUBJECTS = [{"kind": "ServiceAccount", "name": NAME, "namespace": "kube-system"}]
 
 
 def objects() -> list[dict[str, Any]]:
     """Return all objects of metrics-server, in the order in which they can be applied."""
-    readers = {f"{_RBAC}/aggregate-to-{role}": "true" for role in ("view", "edit", "admin")}
+    readers = {f"{rbac.GROUP}/aggregate-to-{role}": "true" for role in ("view", "edit", "admin")}
+    read_metrics = rbac.rule("metrics.k8s.io", "nodes pods", "get list watch")
+    read_objects = rbac.rule("", "nodes pods", "get list watch")
     return [
         {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": _named()},
-        _role(
-            "system:aggregated-metrics-reader", [_rule("metrics.k8s.io", ["nodes", "pods"], "get list watch")], readers
-        ),
-        _role(
-            "system:metrics-server",
-            [_rule("", ["nodes/metrics"], "get"), _rule("", ["nodes", "pods"], "get list watch")],
-        ),
+        _role("system:aggregated-metrics-reader", [read_metrics], readers),
+        _role("system:metrics-server", [rbac.rule("", "nodes/metrics", "get"), read_objects]),
         _binding("ClusterRoleBinding", "system:metrics-server", "ClusterRole", "system:metrics-server"),
         # metrics-server asks the API server whether a client may read metrics.
         _binding("ClusterRoleBinding", "metrics-server:system:auth-delegator", "ClusterRole", "system:auth-delegator"),
@@ -115,13 +112,9 @@ def _named() -> dict[str, Any]:
     return {"name": NAME, "namespace": "kube-system", "labels": {"k8s-app": NAME}}
 
 
-def _rule(group: str, resources: list[str], verbs: str) -> dict[str, Any]:
-    return {"apiGroups": [group], "resources": resources, "verbs": verbs.split()}
-
-
 def _role(name: str, rules: list[dict[str, Any]], labels: dict[str, str] | None = None) -> dict[str, Any]:
     metadata = {"name": name, "labels": {"k8s-app": NAME, **(labels or {})}}
-    return {"apiVersion": f"{_RBAC}/v1", "kind": "ClusterRole", "metadata": metadata, "rules": rules}
+    return {"apiVersion": f"{rbac.GROUP}/v1", "kind": "ClusterRole", "metadata": metadata, "rules": rules}
 
 
 def _binding(kind: str, name: str, role_kind: str, role: str) -> dict[str, Any]:
@@ -129,9 +122,9 @@ def _binding(kind: str, name: str, role_kind: str, role: str) -> dict[str, Any]:
     if kind == "RoleBinding":
         metadata["namespace"] = "kube-system"
     return {
-        "apiVersion": f"{_RBAC}/v1",
+        "apiVersion": f"{rbac.GROUP}/v1",
         "kind": kind,
         "metadata": metadata,
-        "roleRef": {"apiGroup": _RBAC, "kind": role_kind, "name": role},
+        "roleRef": {"apiGroup": rbac.GROUP, "kind": role_kind, "name": role},
         "subjects": _SUBJECTS,
     }

@@ -178,13 +178,11 @@ def point(nodes: Sequence[Node], source: str, lab: Registry | None, mirror: Regi
     """Make nodes ask registries in the cluster for images first. containerd reads this setting at each pull."""
     if not push.is_registry(source):
         raise InvalidSpec(f"'{source}' is not the name of a registry", todo=["write it as in images: docker.io"])
-    for node in nodes:
-        if node.role in KUBERNETES:
-            before = _texts(node, f"{CERTS}/{source}").get(f"{source}/hosts.toml", "")
-            text = _with_hosts(
-                before, hosts(source, lab, mirror), [registry.address for registry in (lab, mirror) if registry]
-            )
-            node.write([File(f"{CERTS}/{source}/hosts.toml", text)])
+    addresses = [registry.address for registry in (lab, mirror) if registry]
+    for node in of_role(nodes, *KUBERNETES):
+        before = _texts(node, f"{CERTS}/{source}").get(f"{source}/hosts.toml", "")
+        text = _with_hosts(before, hosts(source, lab, mirror), addresses)
+        node.write([File(f"{CERTS}/{source}/hosts.toml", text)])
 
 
 def _with_hosts(text: str, ours: str, addresses: Sequence[str]) -> str:
@@ -242,14 +240,12 @@ def mirror(
     node = host(nodes)
     there = registries_on(node)
     url = upstream or _DOCKER.get(source, f"https://{source}")
-    port = next(
-        (registry.port for registry in there if registry.name == source),
-        max([PORT, *(registry.port for registry in there)]) + 1,
-    )
+    known = _find(there, source)
+    port = known.port if known else max([PORT, *(registry.port for registry in there)]) + 1
     registry = Registry(source, node.address, port, url)
     if registry not in there or not _is_enabled(node, registry):
         serve(node, registry, say, binary)
-    point(nodes, source, next((registry for registry in there if registry.name == LAB), None), registry)
+    point(nodes, source, _find(there, LAB), registry)
     return registry
 
 
@@ -258,13 +254,12 @@ def bring(nodes: Sequence[Node], file: Path, say: Callable[[str], None], proxy: 
     image = push.name_of(file)
     registry = lab_registry(nodes, say)
     push.push(file, registry.url, f"{image.host}/{image.path}", image.tag, say, proxy)
-    point(
-        nodes,
-        image.host,
-        registry,
-        next((registry for registry in registries_on(host(nodes)) if registry.name == image.host), None),
-    )
+    point(nodes, image.host, registry, _find(registries_on(host(nodes)), image.host))
     return image
+
+
+def _find(registries: Sequence[Registry], name: str) -> Registry | None:
+    return next((registry for registry in registries if registry.name == name), None)
 
 
 def _is_enabled(node: Node, registry: Registry) -> bool:

@@ -66,11 +66,8 @@ def bring(cluster: Cluster, spare: str, say: Callable[[str], None]) -> None:
     image = full_name(spare, cluster.spec.kubernetes)
     nodes = of_role(cluster.nodes, *KUBERNETES)
     with ThreadPoolExecutor(max_workers=8) as pool:
-        lacking = [
-            node
-            for node, there in zip(nodes, pool.map(lambda node: _has(node, image), nodes), strict=True)
-            if not there
-        ]
+        present = pool.map(lambda node: _has(node, image), nodes)
+        lacking = [node for node, there in zip(nodes, present, strict=True) if not there]
     if not lacking:
         return
     with built(spare, cluster.spec.kubernetes, say) as file:

@@ -17,7 +17,7 @@ from kubedrill.kube import volumes
 from kubedrill.kube.components import storage
 from kubedrill.kube.volumes import Item, Volume, is_below
 from kubedrill.providers import speed
-from kubedrill.providers.base import KUBERNETES, Node
+from kubedrill.providers.base import KUBERNETES, Node, names
 from kubedrill.providers.nodes import of_role
 from kubedrill.terminal.console import Reporter
 from kubedrill.terminal.terminal_text import printable
@@ -70,15 +70,8 @@ class Survey:
         Args:
             missing: names of nodes that no longer exist.
         """
-        get = [
-            "kubectl",
-            "get",
-            KINDS,
-            "--all-namespaces",
-            f"--request-timeout={speed.limit(30, slow):g}s",
-            "-o",
-            "json",
-        ]
+        timeout = f"--request-timeout={speed.limit(30, slow):g}s"
+        get = ["kubectl", "get", KINDS, "--all-namespaces", timeout, "-o", "json"]
         evidence = ["no control plane is running"]
         for plane in of_role(nodes, "control-plane"):
             if plane.state() == "running":
@@ -87,9 +80,7 @@ class Survey:
                 except CommandFailed as error:
                     evidence = [f"{plane.name}: {line}" for line in error.output.strip().splitlines()[-1:]]
                 else:
-                    return cls(
-                        json.loads(said)["items"], [*(node.name for node in of_role(nodes, *KUBERNETES)), *missing]
-                    )
+                    return cls(json.loads(said)["items"], [*names(of_role(nodes, *KUBERNETES)), *missing])
         raise NoSurvey(
             "cannot tell which volumes are on the nodes, because the API does not respond; nothing was deleted",
             evidence=evidence,

@@ -110,18 +110,8 @@ def require_known_gates(docker: Docker, built: Built, cluster: Cluster, again: s
 
 def live(first: Node, nodes: Iterable[Node]) -> list[Setting]:
     """Return the feature gates that a cluster will give to its programs after an upgrade."""
-    ask = [
-        "kubectl",
-        "--namespace",
-        "kube-system",
-        "get",
-        "configmap",
-        *CONFIG_MAPS,
-        "--ignore-not-found",
-        "-o",
-        "json",
-    ]
-    said = first.run(ask, timeout=60, show=False).stdout
+    get = ["kubectl", "--namespace", "kube-system", "get", "configmap", *CONFIG_MAPS]
+    said = first.run([*get, "--ignore-not-found", "-o", "json"], timeout=60, show=False).stdout
     items = json.loads(said)["items"] if said.strip() else []
     found = [each for item in items for each in of_config_map(item["metadata"]["name"], item.get("data") or {})]
     for node in nodes:

@@ -168,7 +168,10 @@ class _Steps:
 
     def __init__(self, cluster: Cluster, console: Reporter, stay: str, command: str) -> None:
         self._cluster, self._console, self.command = cluster, console, command
-        self._planes, self._workers = of_role(cluster.nodes, "control-plane"), of_role(cluster.nodes, "worker")
+        self._planes = of_role(cluster.nodes, "control-plane")
+        self._nodes = [*self._planes, *of_role(cluster.nodes, "worker")]
+        # The only node of a cluster is not drained, because no other could take its pods.
+        self._to_drain = self._nodes if len(self._nodes) > 1 else []
         self._balancer = next(iter(of_role(cluster.nodes, "load-balancer")), None)
         self._first = self._planes[0]
         members = of_role(cluster.nodes, "etcd")
@@ -180,10 +183,10 @@ class _Steps:
 
     def need_ready(self) -> None:
         """Raise unless the cluster is complete and healthy. Called before anything is changed."""
-        name, wanted = self._cluster.spec.name, names([*self._planes, *self._workers])
+        name, wanted = self._cluster.spec.name, names(self._nodes)
         lifecycle.require_running(self._cluster)
         if self._cluster.upgrading:  # first, because kubeadm may be restarting the API server
-            for node in (*self._planes, *self._workers):
+            for node in self._nodes:
                 await_no_kubeadm(
                     node,
                     self._console,
@@ -224,13 +227,13 @@ class _Steps:
         if self._cluster.upgrading:  # an interrupted run may have left it, and a pod with two cannot be evicted
             drain.unprotect_dns(self._first, BUDGET)
         drain.require_new_pods(self._first, self._api, self.command)
-        for node in self._to_drain():
+        for node in self._to_drain:
             if self._kubelets.node(node.name).version != version:
                 drain.require_drainable(self._first, node.name, self._flags, self.command)
 
     def evicted_data(self, version: str) -> list[node_data.Data]:
         """Return the emptyDir volumes with files on the nodes that have yet to be drained."""
-        nodes = [node for node in self._to_drain() if self._kubelets.node(node.name).version != version]
+        nodes = [node for node in self._to_drain if self._kubelets.node(node.name).version != version]
         if not nodes:
             return []
         survey = node_data.Survey.of(self._cluster.nodes, self._cluster.slow)
@@ -240,26 +243,26 @@ class _Steps:
         """Copy the new version to all nodes, then upgrade them one after another."""
         mark = DONE.format(version=bundle.version)
         with cache.workplace(paths.cache()) as directory:
-            for node in (*self._planes, *self._workers):
+            for node in self._nodes:
                 with self._console.step(f"{node.name}: kubeadm {bundle.version} and its images"):
                     carry_images(node, bundle, directory)
                     bundle.install(node, "kubeadm")
         own_dns = kubeadm_config.has_own_dns(self._first.run(endpoint.READ, timeout=60, show=False).stdout)
-        if self._to_drain():
+        if self._to_drain:
             drain.protect_dns(self._first, BUDGET)
         addon_manager.pause(self._cluster)
         for node in self._planes:
             self._balance(node, "ready")  # an interrupted run may have left it out
-        for node in (*self._planes, *self._workers):
+        for node in self._nodes:
             with self._out_of_balancer(node):
                 if not has_file(node, mark):
                     self._kubeadm(node, bundle.version, own_dns)
                     node.write([File(mark, "")])
-                self._kubelets.upgrade(node, bundle, alone=not self._to_drain())
+                self._kubelets.upgrade(node, bundle, alone=not self._to_drain)
             done(node)
         self._etcd.upgrade(bundle.version, lambda node: bundle.install(node, "kubeadm", "kubelet", "kubectl"))
         addon_manager.resume(self._cluster, self._console.say)
-        if self._to_drain():
+        if self._to_drain:
             drain.unprotect_dns(self._first, BUDGET)
 
     def _kubeadm(self, node: Node, version: str, own_dns: bool) -> None:
@@ -269,10 +272,10 @@ class _Steps:
         self._console.wrote(node.name, kubeadm_config.UPGRADE_CONFIG, config)
         if node is not self._first:
             with self._console.step(f"{node.name}: kubeadm upgrade node"):
-                self._run_kubeadm(node, version, "node")
+                self._run_kubeadm(node, "node")
         else:
             with self._console.step(f"{node.name}: kubeadm upgrade plan"):
-                plan = self._run_kubeadm(node, version, "plan")
+                plan = self._run_kubeadm(node, "plan")
             for line in planned(plan.stdout):
                 self._console.say(f"  {line}")
             if own_dns:
@@ -280,17 +283,16 @@ class _Steps:
                     "  but CoreDNS and etcd keep their versions; etcd is restarted, with renewed certificates"
                 )
             with self._console.step(f"{node.name}: kubeadm upgrade apply {version}"):
-                self._run_kubeadm(node, version, "apply", "--yes")
+                self._run_kubeadm(node, "apply", "--yes")
         if plane:
             until_api_serves(node, self._serves)
         if node is self._planes[-1]:  # kubeadm upgrades add-ons with the last control plane
-            nodes = [node.name for node in (*self._planes, *self._workers)]
-            missing = MissingPods(self._api, self._cluster.spec.name, nodes, ["kube-system"])
+            missing = MissingPods(self._api, self._cluster.spec.name, names(self._nodes), ["kube-system"])
             with self._console.step(f"kube-proxy {version} on every node"):
                 for kind, name in (("daemonset", "kube-proxy"), ("deployment", "coredns")):
                     missing.until_rolled_out(self._first, kind, name, within=self._serves)
 
-    def _run_kubeadm(self, node: Node, version: str, *words: str) -> Result:
+    def _run_kubeadm(self, node: Node, *words: str) -> Result:
         argv = ["kubeadm", "upgrade", words[0], "--config", kubeadm_config.UPGRADE_CONFIG, *words[1:]]
         restarts = node.role == "control-plane" and words[0] != "plan"
         if restarts:
@@ -302,11 +304,6 @@ class _Steps:
         finally:
             if restarts:
                 node.run(etcd.UNFOLLOW, check=False)
-
-    def _to_drain(self) -> list[Node]:
-        """Return the nodes to drain; none if the cluster has only one node, because no other could take the pods."""
-        nodes = [*self._planes, *self._workers]
-        return nodes if len(nodes) > 1 else []
 
     @contextlib.contextmanager
     def _out_of_balancer(self, node: Node) -> Iterator[None]:

@@ -62,7 +62,8 @@ class Kubelets:
                         self.first, node.name, self.flags, within=round(self._limit(DRAIN)), retry_command=self.again
                     )
             with self.console.step(f"{node.name}: kubelet {bundle.version}"):
-                before = {pod.name: _hash(pod) for pod in self._pods() if pod.owner == f"Node/{node.name}"}
+                pods = self._until(lambda: self.api.pods("kube-system"))
+                before = {pod.name: _hash(pod) for pod in pods if pod.owner == f"Node/{node.name}"}
                 bundle.install(node, "kubelet", "kubectl")
                 node.run(["sh", "-c", "systemctl daemon-reload && systemctl restart kubelet"], timeout=120)
                 self._until(
@@ -86,9 +87,6 @@ class Kubelets:
 
     def _limit(self, seconds: float) -> float:
         return speed.limit(seconds, self.slow)
-
-    def _pods(self) -> tuple[PodSnapshot, ...]:
-        return self._until(lambda: self.api.pods("kube-system"))
 
     def _settled(self, node: Node, before: Mapping[str, str]) -> None:
         """Wait until a new kubelet has dealt with the static pods of its node.

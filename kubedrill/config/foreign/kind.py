@@ -28,7 +28,7 @@ _REASONS = {
 # Flags of a kubelet, with the place where each comes from.
 Flags = dict[str, tuple[Any, Keys]]
 # Components in a ClusterConfiguration of kubeadm.
-_COMPONENTS = {"apiServer": "apiserver", "controllerManager": "controllerManager", "scheduler": "scheduler"}
+COMPONENTS = {"apiServer": "apiserver", "controllerManager": "controllerManager", "scheduler": "scheduler"}
 # Fields of a KubeletConfiguration, and the kubelet's flags for them: cmd/kubelet/app/options/options.go.
 _KUBELET = {
     "allowedUnsafeSysctls": "allowed-unsafe-sysctls",
@@ -180,7 +180,7 @@ def _patch(to: Translation, patch: Part, nodes: Sequence[str], kubelet: dict[str
         register(to, registration, reads, kubelet)
         to.leave_out_rest(registration, {}, {})
     elif kind == "ClusterConfiguration":
-        for part, component in _COMPONENTS.items():
+        for part, component in COMPONENTS.items():
             _component(to, patch.part(part), component)
         etcd = patch.part("etcd")
         _component(to, etcd.part("local"), "etcd")

@@ -22,7 +22,6 @@ _KINDS = {
     "kubelet.config.k8s.io": "KubeletConfiguration CredentialProviderConfig",
     "kubeproxy.config.k8s.io": "KubeProxyConfiguration",
 }
-_COMPONENTS = {"apiServer": "apiserver", "controllerManager": "controllerManager", "scheduler": "scheduler"}
 # By IP version, the prefixes that spec.py accepts, and that have room for the five nodes of a drill.
 _PREFIXES = {
     ("podSubnet", 4): range(8, 22),
@@ -48,7 +47,7 @@ _FIELDS = {
 }
 _REASONS = {field: reason for fields, reason in _FIELDS.items() for field in fields.split()}
 _TRANSLATED = "networking podSubnet serviceSubnet dnsDomain kubernetesVersion etcd local external extraArgs"
-_KNOWN = [*_REASONS, *_COMPONENTS, *_TRANSLATED.split(), "extraVolumes", "nodeRegistration", "kubeletExtraArgs"]
+_KNOWN = [*_REASONS, *kind.COMPONENTS, *_TRANSLATED.split(), "extraVolumes", "nodeRegistration", "kubeletExtraArgs"]
 _USUAL = {
     "certificatesDir": "/etc/kubernetes/pki",
     "clusterName": "kubernetes",
@@ -126,7 +125,7 @@ def _translate_cluster(to: Translation, cluster: Part) -> None:
     if etcd.take("external"):
         to.put(("etcd",), "external", (*etcd.path, "external"))
         to.tell((*etcd.path, "external"), "three new nodes of this cluster replace the external etcd")
-    parts = {component: cluster.part(key) for key, component in _COMPONENTS.items()} | {"etcd": etcd.part("local")}
+    parts = {component: cluster.part(key) for key, component in kind.COMPONENTS.items()} | {"etcd": etcd.part("local")}
     for component, part in parts.items():
         for flag, value in part.flags("extraArgs").items():
             to.put(("extraArgs", component, flag), "" if value is None else value, (*part.path, "extraArgs", flag))

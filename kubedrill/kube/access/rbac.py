@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-_GROUP = "rbac.authorization.k8s.io"
+GROUP = "rbac.authorization.k8s.io"
 
 
 def rule(group: str, resources: str, verbs: str) -> dict[str, Any]:
@@ -20,15 +20,19 @@ def identity(name: str, namespace: str, rules: Sequence[dict[str, Any]]) -> list
     return [{"apiVersion": "v1", "kind": "ServiceAccount", "metadata": account}, *permission]
 
 
-def grant(name: str, rules: Sequence[dict[str, Any]], subject: dict[str, str]) -> list[dict[str, Any]]:
-    """Return a cluster role, and its binding to a subject."""
+def grant(
+    name: str, rules: Sequence[dict[str, Any]], subject: dict[str, str], *, namespace: str = ""
+) -> list[dict[str, Any]]:
+    """Return a cluster role, or a role in a namespace, and its binding to a subject."""
+    kind = "Role" if namespace else "ClusterRole"
+    metadata = {"name": name, "namespace": namespace} if namespace else {"name": name}
     return [
-        {"apiVersion": f"{_GROUP}/v1", "kind": "ClusterRole", "metadata": {"name": name}, "rules": list(rules)},
+        {"apiVersion": f"{GROUP}/v1", "kind": kind, "metadata": metadata, "rules": list(rules)},
         {
-            "apiVersion": f"{_GROUP}/v1",
-            "kind": "ClusterRoleBinding",
-            "metadata": {"name": name},
-            "roleRef": {"apiGroup": _GROUP, "kind": "ClusterRole", "name": name},
+            "apiVersion": f"{GROUP}/v1",
+            "kind": f"{kind}Binding",
+            "metadata": dict(metadata),
+            "roleRef": {"apiGroup": GROUP, "kind": kind, "name": name},
             "subjects": [subject],
         },
     ]

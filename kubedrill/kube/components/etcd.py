@@ -30,10 +30,7 @@ ETCDCTL = (
 ETCDUTL = "$(command -v etcdutl || echo crictl exec $(crictl ps --quiet --name '^etcd$') etcdutl)"
 
 # Prints the log lines that show how far the new etcd member of a control plane has come. `*` stands for the pod's UID.
-LOG = (
-    """grep -h '"promote member"' """
-    "/var/log/pods/kube-system_etcd-*/etcd/*.log"
-)
+LOG = """grep -h '"promote member"' /var/log/pods/kube-system_etcd-*/etcd/*.log"""
 # Lists the members that the member on the same node knows.
 LIST = f"{ETCDCTL} member list"
 # Stops the API server of a node, which would take a minute to end by itself after it has lost its etcd.
@@ -101,7 +98,7 @@ class DataDirectory:
 def votes(log: str) -> bool:
     """Return whether a new member of etcd has been promoted from a learner to a voting member."""
     return any(
-        re.search(rf'"promoted-member-id":"{found[1]}"', line) is not None
+        f'"promoted-member-id":"{found[1]}"' in line
         for line in log.splitlines()
         if '"promote member"' in line and (found := re.search(r'"local-member-id":"(\w+)"', line))
     )
@@ -205,12 +202,8 @@ def healthy(cluster: ClusterNodes) -> list[str]:
     if node is None:
         raise NotFound("no node with an etcd member is running", todo=["see the nodes: invoke status"])
     # etcdctl exits with 1 as soon as one member is unhealthy; its output tells which.
-    answer = node.run(
-        ["sh", "-c", f"{ETCDCTL} endpoint health --cluster --command-timeout=2s -w json"],
-        check=False,
-        timeout=20,
-        show=False,
-    )
+    script = f"{ETCDCTL} endpoint health --cluster --command-timeout=2s -w json"
+    answer = node.run(["sh", "-c", script], check=False, timeout=20, show=False)
     try:
         members = json.loads(answer.stdout)
     except ValueError:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 
-from kubedrill.kube.access.rbac import identity, rule
+from kubedrill.kube.access.rbac import grant, identity, rule
 from kubedrill.kube.network import PRIVILEGED, to_yaml
 
 # As in kind and minikube.
@@ -48,26 +48,13 @@ def volumes_manifest(image: str, helper_image: str = "") -> str:
         rule("", "events", "create patch"),
         rule("storage.k8s.io", "storageclasses", "get list watch"),
     ]
-    rbac = "rbac.authorization.k8s.io"
-    named = {"name": _NAME, "namespace": NAMESPACE}
+    account = {"kind": "ServiceAccount", "name": _NAME, "namespace": NAMESPACE}
     return to_yaml(
         [
             # The helper pod mounts a directory of its node.
             {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE, "labels": PRIVILEGED}},
             *identity(_NAME, NAMESPACE, rules),
-            {
-                "apiVersion": f"{rbac}/v1",
-                "kind": "Role",
-                "metadata": named,
-                "rules": [rule("", "pods", "create delete")],
-            },
-            {
-                "apiVersion": f"{rbac}/v1",
-                "kind": "RoleBinding",
-                "metadata": named,
-                "roleRef": {"apiGroup": rbac, "kind": "Role", "name": _NAME},
-                "subjects": [{"kind": "ServiceAccount", **named}],
-            },
+            *grant(_NAME, [rule("", "pods", "create delete")], account, namespace=NAMESPACE),
             {
                 "apiVersion": "v1",
                 "kind": "ConfigMap",
