@@ -167,9 +167,10 @@ def _predict_status(budget: Budget, pod_count: int) -> dict[str, Any]:
     """Return a budget's status as pkg/controller/disruption in Kubernetes calculates it."""
     spec = budget.item["spec"]
     if "maxUnavailable" in spec:
-        desired = max(0, pod_count - _resolve_percent(spec["maxUnavailable"], pod_count))
+        unavailable = math.ceil(pods.resolve_percent(spec["maxUnavailable"], pod_count))
+        desired = max(0, pod_count - unavailable)
     elif "minAvailable" in spec:
-        desired = _resolve_percent(spec["minAvailable"], pod_count)
+        desired = math.ceil(pods.resolve_percent(spec["minAvailable"], pod_count))
     else:
         desired = pod_count
     return {
@@ -178,11 +179,3 @@ def _predict_status(budget: Budget, pod_count: int) -> dict[str, Any]:
         "disruptionsAllowed": max(0, pod_count - desired),
         "observedGeneration": 1,
     }
-
-
-def _resolve_percent(amount: int | str, total: int) -> int:
-    """Return a number as it is, and a percentage as that part of the total, rounded up."""
-    text = str(amount)
-    if text.endswith("%"):
-        return math.ceil(total * int(text.removesuffix("%")) / 100)
-    return int(text)

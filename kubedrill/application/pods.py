@@ -1,4 +1,4 @@
-"""Find the pod spec in an object, and the containers in a pod spec. Pure."""
+"""Read pod specs, their containers, and numbers of pods. Pure."""
 
 from __future__ import annotations
 
@@ -26,18 +26,13 @@ def all_containers(spec: Object) -> list[Object]:
 
 def running_containers(spec: Object) -> list[Object]:
     """Return the containers that run while a pod serves: regular ones, then native sidecars."""
-    return [*regular_containers(spec), *sidecars(spec)]
+    sidecars = [init for init in _init_containers(spec) if init.get("restartPolicy") == "Always"]
+    return [*regular_containers(spec), *sidecars]
 
 
 def regular_containers(spec: Object) -> list[Object]:
     """Return the entries of a pod spec's `containers`."""
     return list(spec.get("containers") or ())
-
-
-def sidecars(spec: Object) -> list[Object]:
-    """Return the native sidecars of a pod spec: init containers that keep running."""
-    containers = _init_containers(spec)
-    return [container for container in containers if container.get("restartPolicy") == "Always"]
 
 
 def _init_containers(spec: Object) -> list[Object]:
@@ -67,3 +62,11 @@ def _names_image(entry: object) -> bool:
 def grace_period(pod: Object) -> int:
     """Return the seconds that a pod's spec gives it to end, or else Kubernetes' default."""
     return int(pod.get("terminationGracePeriodSeconds", 30))
+
+
+def resolve_percent(amount: int | str, total: int) -> float:
+    """Return a number of pods as it is, and a percentage as that part of the total, not rounded."""
+    text = str(amount)
+    if text.endswith("%"):
+        return total * int(text.removesuffix("%")) / 100
+    return int(text)

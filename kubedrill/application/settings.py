@@ -33,8 +33,9 @@ def _read_environment(container: Object, workload: Workload, inventory: Inventor
     return variables
 
 
-def list_mounted_files(workload: Workload, inventory: Inventory) -> Iterator[str]:
-    """Yield the text of each file of the ConfigMaps that a pod mounts."""
+def list_settings_and_files(workload: Workload, inventory: Inventory) -> Iterator[str]:
+    """Yield a pod's settings, then the text of each file of the ConfigMaps that it mounts."""
+    yield from list_settings(workload, inventory)
     for volume in volumes.mounted(workload.template):
         if volume.type == "configMap":
             data = _read_config_map(str(volume.source.get("name")), workload, inventory)

@@ -10,11 +10,11 @@ from typing import Any
 from kubedrill.application import charts, files, objects, rendering
 from kubedrill.application.objects import FieldPath, Installation, Located
 from kubedrill.application.rendering import HelmChart
+from kubedrill.application.workloads import CONTROLLERS
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.objects import Object
 
 _DATA = ("data", "stringData")
-_RESTARTING = ("Deployment", "StatefulSet", "DaemonSet")
 _Key = tuple[str, str, str]
 
 
@@ -79,7 +79,7 @@ def _find_random_fields(
 
 
 def _restarts_pods(item: Located, field: FieldPath) -> bool:
-    return item["kind"] in _RESTARTING and field[:2] == ("spec", "template")
+    return item["kind"] in CONTROLLERS and field[:2] == ("spec", "template")
 
 
 def _identify(item: Located, namespace: str) -> _Key:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from kubedrill.application.pods import all_containers, running_containers
 from kubedrill.kube.objects import Object
 from kubedrill.kube.volumes import is_below, normal
 
@@ -79,17 +80,11 @@ class PodVolume:
 
 @dataclass(frozen=True)
 class VolumeMount:
-    """One container's use of a volume.
-
-    Args:
-        path: the directory or block device in the container.
-        running: False for an init container that ends before the application starts.
-    """
+    """One container's use of a volume. `path` is the directory or block device in the container."""
 
     volume: PodVolume
     path: str
     writable: bool
-    running: bool
 
 
 def declared(spec: Object) -> list[PodVolume]:
@@ -97,27 +92,15 @@ def declared(spec: Object) -> list[PodVolume]:
     return [_read_volume(entry) for entry in spec.get("volumes") or ()]
 
 
-def mounts(spec: Object) -> list[VolumeMount]:
-    """Return the mounts of all containers of a pod, those of init containers last."""
-    by_name = {volume.name: volume for volume in declared(spec)}
-    all_mounts = []
-    for container in spec.get("containers") or ():
-        all_mounts += _read_mounts(container, by_name, running=True)
-    for container in spec.get("initContainers") or ():
-        is_sidecar = container.get("restartPolicy") == "Always"
-        all_mounts += _read_mounts(container, by_name, running=is_sidecar)
-    return all_mounts
-
-
 def mounted(spec: Object) -> list[PodVolume]:
     """Return the volumes that any container mounts, also read-only."""
-    used = [mount.volume for mount in mounts(spec)]
+    used = [mount.volume for mount in _list_mounts(spec, all_containers(spec))]
     return [volume for volume in declared(spec) if volume in used]
 
 
 def written(spec: Object) -> list[PodVolume]:
     """Return the volumes that any container can write to, also an init container."""
-    used = [mount.volume for mount in mounts(spec) if mount.writable]
+    used = [mount.volume for mount in _list_mounts(spec, all_containers(spec)) if mount.writable]
     return [volume for volume in declared(spec) if volume in used]
 
 
@@ -126,7 +109,7 @@ def written_while_running(spec: Object) -> list[VolumeMount]:
 
     Init containers do not count: in a new pod they write their files again.
     """
-    return [mount for mount in mounts(spec) if mount.writable and mount.running]
+    return [mount for mount in _list_mounts(spec, running_containers(spec)) if mount.writable]
 
 
 def is_system_path(path: str) -> bool:
@@ -151,15 +134,17 @@ def _read_volume(entry: Object) -> PodVolume:
     return PodVolume(entry["name"], EMPTY_DIR, {})
 
 
-def _read_mounts(
-    container: Object, by_name: dict[str, PodVolume], *, running: bool
-) -> list[VolumeMount]:
-    entries = [*(container.get("volumeMounts") or ()), *(container.get("volumeDevices") or ())]
-    container_mounts = []
+def _list_mounts(spec: Object, containers: list[Object]) -> list[VolumeMount]:
+    by_name = {volume.name: volume for volume in declared(spec)}
+    entries: list[Object] = []
+    for container in containers:
+        entries += container.get("volumeMounts") or ()
+        entries += container.get("volumeDevices") or ()
+    mounts = []
     for entry in entries:
         volume = by_name.get(entry["name"])
         if volume:
             path = entry.get("mountPath") or entry.get("devicePath", "")
             writable = not (volume.read_only or entry.get("readOnly"))
-            container_mounts.append(VolumeMount(volume, path, writable, running))
-    return container_mounts
+            mounts.append(VolumeMount(volume, path, writable))
+    return mounts

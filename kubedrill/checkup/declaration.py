@@ -81,15 +81,11 @@ class Problem:
 
     def why_no_patch(self) -> str:
         """Return the hazard, and the tool that would undo a change; '' if there is neither."""
-        owner = self._owner()
+        may_be_changed = self.changes or isinstance(self.subject, Workload)
+        owner = owners.first_owner([self.item, self.touches]) if may_be_changed else ""
         if self.hazard and owner and self.hazard != owner:
             return f"{self.hazard}; also, {owner}"
         return self.hazard or owner
-
-    def _owner(self) -> str:
-        if not self.changes and not isinstance(self.subject, Workload):
-            return ""
-        return owners.first_owner([self.item, self.touches])
 
 
 Check = Callable[[Inventory], Iterable[Problem]]

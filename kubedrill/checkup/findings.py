@@ -90,7 +90,8 @@ class Finding:
     @property
     def adds_pods(self) -> bool:
         """Whether the patch sets the number of pods, in the workload or in its autoscaler."""
-        return self._patches_field("replicas") or self._patches_field("minReplicas")
+        specs = [patch["spec"] for patch in self.patches]
+        return any("replicas" in spec or "minReplicas" in spec for spec in specs)
 
     @property
     def note(self) -> bool:
@@ -130,9 +131,6 @@ class Finding:
     def yaml(self) -> str:
         """Return the patch as text; '' if there is none."""
         return to_yaml([dict(patch) for patch in self.patches])
-
-    def _patches_field(self, name: str) -> bool:
-        return any(name in patch["spec"] for patch in self.patches)
 
 
 def listed_rules(item: Object, annotation: str) -> list[str]:

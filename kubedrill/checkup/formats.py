@@ -77,8 +77,8 @@ class Checked:
         """Return a line that counts the findings."""
         counts = Counter(finding.severity for finding in self.shown)
         kinds = ", ".join(several(counts[name], name) for name in SEVERITIES if counts[name])
+        known = sum(finding.known for finding in self.findings)
         if self.is_harmless_release:
-            known = sum(finding.known for finding in self.findings)
             notes = len(self.findings) - known
             but = f" but {several(notes, 'note')}" if notes else ""
             return f"nothing new{but}; {several(known, 'finding')} known from the old version"
@@ -92,7 +92,6 @@ class Checked:
         noun = "new finding" if self.only_new and self.inventory.previous else "finding"
         line = f"{several(len(self.shown), noun)} ({kinds}), {patched} with a patch"
         if self.inventory.previous and not self.only_new:
-            known = sum(finding.known for finding in self.findings)
             line += f"; {len(self.findings) - known} new, {known} known from the old version"
         return line
 

@@ -9,7 +9,7 @@ import base64
 from collections.abc import Iterator
 from typing import Any
 
-from kubedrill.application import exports, shapes
+from kubedrill.application import exports
 from kubedrill.application.metadata import annotations_of
 from kubedrill.application.objects import FieldPath, Located, find_differences
 from kubedrill.config.quantities import is_quantity, parse_quantity
@@ -109,7 +109,7 @@ def _find_special_cases(old: Located, new: Located) -> Iterator[FieldPath]:
             if types == {"LoadBalancer"} and read(new, _CLASS) and not read(old, _CLASS):
                 yield _CLASS
         case "PersistentVolumeClaim":
-            if _as_number(read(new, _SIZE)) < _as_number(read(old, _SIZE)):
+            if parse_quantity(read(new, _SIZE)) < parse_quantity(read(old, _SIZE)):
                 yield _SIZE
         case "ConfigMap" | "Secret" if old.get("immutable"):
             if read_data(old) != read_data(new):
@@ -148,7 +148,7 @@ def read(item: object, path: FieldPath) -> Any:
             item = item[key]
         else:
             item = item.get(key) if isinstance(item, dict) else None
-    return _drop_empty(shapes.drop_nulls(item))
+    return _drop_empty(item)
 
 
 def read_compared(item: Located, path: FieldPath) -> Any:
@@ -168,7 +168,7 @@ def _drop_empty(value: Any) -> Any:
     if not isinstance(value, dict):
         return value
     fields = {key: _drop_empty(field) for key, field in value.items()}
-    return {key: field for key, field in fields.items() if field not in ({}, [])}
+    return {key: field for key, field in fields.items() if field not in (None, {}, [])}
 
 
 def differs(old: Located, new: Located, path: FieldPath) -> bool:
@@ -202,12 +202,8 @@ def read_data(item: Located) -> dict[str, str]:
 
 
 def _read_claim_templates(item: Located) -> list[object]:
-    templates = []
+    templates: list[object] = []
     for template in read_compared(item, ("spec", "volumeClaimTemplates")):
-        spec = {**template["spec"], "resources": _as_number(read(template, _SIZE))}
+        spec = {**template["spec"], "resources": parse_quantity(read(template, _SIZE))}
         templates.append((template["metadata"], spec))
-    return list(templates)
-
-
-def _as_number(quantity: Any) -> float:
-    return parse_quantity(quantity) if is_quantity(quantity) else 0.0
+    return templates

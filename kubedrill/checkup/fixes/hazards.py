@@ -6,6 +6,7 @@ import math
 import re
 
 from kubedrill.application import settings
+from kubedrill.application.pods import resolve_percent
 from kubedrill.application.workloads import AUTOSCALERS, Inventory, Workload
 from kubedrill.checkup import capacity, placement, state
 
@@ -118,15 +119,8 @@ def count_unavailable(workload: Workload) -> int:
         return 0
     rolling = strategy.get("rollingUpdate", {})
     if workload.kind != "Deployment":
-        return math.ceil(_count_pods(rolling.get("maxUnavailable", 1), workload))
-    unavailable = math.floor(_count_pods(rolling.get("maxUnavailable", "25%"), workload))
+        return math.ceil(resolve_percent(rolling.get("maxUnavailable", 1), workload.fewest))
+    unavailable = math.floor(resolve_percent(rolling.get("maxUnavailable", "25%"), workload.fewest))
     if rolling.get("maxSurge") in _NONE:  # the update could not begin otherwise
         return max(unavailable, 1)
     return unavailable
-
-
-def _count_pods(amount: int | str, workload: Workload) -> float:
-    text = str(amount)
-    if text.endswith("%"):
-        return workload.fewest * int(text.removesuffix("%")) / 100
-    return int(text)

@@ -97,9 +97,8 @@ def not_owned(inventory: Inventory) -> Iterator[Problem]:
         item = new.get(key_of(before))
         policy = annotations_of(before).get("helm.sh/hook-delete-policy", "")
         expires = immutable.read(before, ("spec", "ttlSecondsAfterFinished")) is not None
-        is_gone = ("hook-succeeded" in policy or expires) and before[
-            "kind"
-        ] != "CustomResourceDefinition"
+        is_crd = before["kind"] == "CustomResourceDefinition"
+        is_gone = ("hook-succeeded" in policy or expires) and not is_crd
         if item is None or not item.template or key_of(item) in owned or is_gone:
             continue
         hooks = list_hooks(before)
@@ -186,9 +185,7 @@ def _comes_later(item: Located, hook: Located, moment: str) -> bool:
     if moment not in list_hooks(item):
         # A file beside a chart is there before Helm begins.
         return item.is_of_chart or not hook.is_of_chart
-    return _read_weight(item) > _read_weight(hook) or (
-        _read_weight(item) == _read_weight(hook) and item.name > hook.name
-    )
+    return (_read_weight(item), item.name) > (_read_weight(hook), hook.name)
 
 
 def _read_weight(hook: Located) -> int:
@@ -249,11 +246,8 @@ def new_password(inventory: Inventory) -> Iterator[Problem]:
         keys = list(secret.random_keys)
         if keys and not secret.get("immutable"):
             data = immutable.read_data(secret)
-            keys = [
-                key
-                for key in keys
-                if not _CERTIFICATE.search(key) and not _is_salted(data.get(key, ""))
-            ]
+            keys = [key for key in keys if not _CERTIFICATE.search(key)]
+            keys = [key for key in keys if not _is_salted(data.get(key, ""))]
         if not keys:
             continue
         harm = _find_harm(secret, keys, inventory)

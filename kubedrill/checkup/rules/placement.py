@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from kubedrill.application.metadata import labels_of
 from kubedrill.application.workloads import Inventory, Workload
 from kubedrill.checkup import placement, state
 from kubedrill.checkup.declaration import ANY_PROGRAM, POD_SPEC, Problem, rule
@@ -11,7 +12,7 @@ from kubedrill.checkup.findings import Disruption
 from kubedrill.checkup.fixes import hazards
 from kubedrill.checkup.fixes.changes import change_pods
 from kubedrill.checkup.placement import HOST, PLACE, ZONE
-from kubedrill.checkup.rules.updates import template_hazard
+from kubedrill.checkup.rules.updates import add_template_hazards, template_hazard
 from kubedrill.checkup.teams import Team, speaks_for_team, team_of, with_clients
 from kubedrill.kube.objects import Object
 
@@ -61,9 +62,7 @@ def _shares_node(workload: Workload, inventory: Inventory) -> Iterator[Problem]:
 
 
 def _shares_zone(workload: Workload, inventory: Inventory) -> Iterator[Problem]:
-    zone_of = {}
-    for node in inventory.nodes:
-        zone_of[node["metadata"]["name"]] = node["metadata"].get("labels", {}).get(ZONE)
+    zone_of = {node["metadata"]["name"]: labels_of(node).get(ZONE) for node in inventory.nodes}
     nodes = _nodes_of(team_of(workload, inventory))
     zone = _only_place([zone_of.get(name) for name in nodes])
     if not zone or not speaks_for_team(workload, inventory):
@@ -95,9 +94,8 @@ def _shared_place(workload: Workload, inventory: Inventory, key: str, where: str
     if reason:
         return Problem(workload, what, _impact(key), hazard=reason)
     change = change_pods(workload, placement.spread_fields(workload, inventory, key))
-    hazard = template_hazard(workload, inventory)
-    guess = hazards.guess_against_restart(workload, inventory)
-    return Problem(workload, what, _impact(key), [change], hazard, safe_if=ANY_PROGRAM, guess=guess)
+    problem = Problem(workload, what, _impact(key), [change], safe_if=ANY_PROGRAM)
+    return add_template_hazards(problem, inventory)
 
 
 def _why_no_spread(workload: Workload, inventory: Inventory, key: str) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterator
+from dataclasses import replace
 
 from kubedrill.application import autoscalers, ports
 from kubedrill.application.metadata import named
@@ -185,21 +186,16 @@ def _single_server(workload: Workload, inventory: Inventory) -> Problem:
     what = _describe_single_pod(workload)
     hurts = "the Service is down at each drain or crash, until the pod runs on another node"
     hazard = hazards.second_pod(workload, inventory) or _find_stray_autoscaler(workload, inventory)
-    culprit = _find_number_of_pods(workload)
     guess = hazards.guess_against_second_pod(workload, inventory)
+    culprit = _find_number_of_pods(workload)
+    problem = Problem(workload, what, hurts, field=_REPLICAS, culprit=culprit)
     if hazard or (guess and not one_replica.is_allowed_for(workload.item)):
-        return Problem(
-            workload, what, hurts, hazard=hazard, field=_REPLICAS, culprit=culprit, guess=guess
-        )
-    return Problem(
-        workload,
-        what,
-        hurts,
+        return replace(problem, hazard=hazard, guess=guess)
+    return replace(
+        problem,
         changes=_add_second_pod(workload, inventory),
         touches=workload.autoscaler or workload.rollout,
         safe_if="it keeps no data in memory and needs no leader",
-        field=_REPLICAS,
-        culprit=culprit,
         # If nothing speaks against a second pod, a rolling update starts the new one first.
         harmless_if_patchable={Disruption.ROLLOUT},
     )

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from kubedrill.application import ports, routes
-from kubedrill.application.metadata import APPLIED, named
+from kubedrill.application.metadata import APPLIED, annotations_of, named
 from kubedrill.application.objects import FieldPath
 from kubedrill.application.workloads import (
     CONTROLLERS,
@@ -160,8 +160,7 @@ def _manifest_sets_replicas(workload: Workload, inventory: Inventory) -> bool:
 
 def _last_applied(item: Object) -> object:
     """Return the manifest that `kubectl apply` has recorded in an object; None if there is none."""
-    annotations = item["metadata"].get("annotations") or {}
     try:
-        return json.loads(annotations[APPLIED])
+        return json.loads(annotations_of(item)[APPLIED])
     except (KeyError, ValueError):
         return None

@@ -280,14 +280,11 @@ def _find_service_changes(
             continue
         before = (old, ("spec", "ports", number))
         if name not in entries:
-            what = f"its {name} is removed or renumbered"
-            hurts = "that port is gone at once"
-            hazard = "keep it for one release, until its clients have moved"
             yield Problem(
                 new,
-                what,
-                hurts,
-                hazard=hazard,
+                what=f"its {name} is removed or renumbered",
+                hurts="that port is gone at once",
+                hazard="keep it for one release, until its clients have moved",
                 field=("spec", "ports"),
                 before=before,
                 unknown=_CALLED,

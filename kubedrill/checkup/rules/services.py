@@ -209,6 +209,5 @@ def _mentions(workload: Workload, port: Port, inventory: Inventory) -> bool:
     """Return whether the number of a port stands in a pod's ports, probes, settings or files."""
     own = Port(port.service, port.port, workload.template)
     texts = [str(declared["containerPort"]) for declared in _list_ports(workload)]
-    texts += settings.list_settings(workload, inventory)
-    texts += settings.list_mounted_files(workload, inventory)
+    texts += settings.list_settings_and_files(workload, inventory)
     return own.probed or any(re.search(rf"\b{port.target}\b", text) for text in texts)

@@ -196,12 +196,11 @@ def _missing_probe(workload: Workload, inventory: Inventory) -> Problem:
         safe_if += f" ({doubt})"
     elif port.probed or (port.container and not has_peers):
         safe_if = ANY_PROGRAM
-    return _replace_pods(
-        Problem(workload, what, hurts, [change], safe_if=safe_if, field=field), inventory
-    )
+    problem = Problem(workload, what, hurts, [change], safe_if=safe_if, field=field)
+    return add_template_hazards(problem, inventory)
 
 
-def _replace_pods(problem: Problem, inventory: Inventory) -> Problem:
+def add_template_hazards(problem: Problem, inventory: Inventory) -> Problem:
     """Return a problem with what speaks against a new pod template."""
     workload = problem.subject
     assert isinstance(workload, Workload), "only a workload has a pod template"
@@ -246,8 +245,7 @@ def abrupt_end(inventory: Inventory) -> Iterator[Problem]:
 
 def _lingers(workload: Workload, inventory: Inventory) -> bool:
     """Return whether the program is set up to go on serving after SIGTERM."""
-    texts = list(settings.list_settings(workload, inventory))
-    texts += settings.list_mounted_files(workload, inventory)
+    texts = list(settings.list_settings_and_files(workload, inventory))
     has_time = pods.grace_period(workload.template) > _LINGER
     return workload.is_dns or (has_time and any(_OWN_DELAY.search(text) for text in texts))
 
@@ -290,9 +288,8 @@ def _early_end(workload: Workload, inventory: Inventory) -> Problem:
     safe_if = ANY_PROGRAM
     if workload.fewest == 1 and hazards.why_no_leader(workload, inventory):
         safe_if = "an old pod may act beside a new one for 5 s longer"
-    return _replace_pods(
-        Problem(workload, what, hurts, [change], safe_if=safe_if, field=field), inventory
-    )
+    problem = Problem(workload, what, hurts, [change], safe_if=safe_if, field=field)
+    return add_template_hazards(problem, inventory)
 
 
 @rule(
