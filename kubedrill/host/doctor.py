@@ -13,42 +13,18 @@ from pathlib import Path
 from typing import Any
 
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.config.versions import OFFICIAL
 from kubedrill.errors import CommandFailed, DaemonUnavailable
 from kubedrill.host import apparmor, prerequisites
 from kubedrill.host import facts as host
-from kubedrill.host.capacity import (
-    describe,
-    docker_root,
-    free_for_cluster,
-    inotify_needs,
-    limits,
-    lower,
-    needs,
-    preflight,
-)
+from kubedrill.host.capacity import describe, docker_root, free_for_cluster, inotify_needs, limits, lower, needs
 from kubedrill.host.docker import base_images, docker_check, docker_socket
+from kubedrill.host.docker.capabilities import missing_docker_capabilities
 from kubedrill.host.docker.docker_host import DockerHost
-from kubedrill.host.finding import DoctorFinding
-from kubedrill.host.finding import Level as Level
+from kubedrill.host.finding import DoctorFinding as DoctorFinding
 from kubedrill.host.go import go_toolchain
 from kubedrill.host.kernel import Feature
 from kubedrill.host.vms import setup_vms, vm_drivers
 from kubedrill.system import shell, system_errors
-
-__all__ = [
-    "OFFICIAL",
-    "DockerInfo",
-    "DoctorFinding",
-    "Facts",
-    "examine",
-    "exit_code",
-    "inotify_needs",
-    "judge",
-    "look",
-    "needs",
-    "preflight",
-]
 
 # systemd in a node mounts file systems, configures the network and creates devices.
 NODE_CAPABILITIES = frozenset({"SYS_ADMIN", "NET_ADMIN", "NET_RAW", "MKNOD", "SETUID", "SETGID", "SYS_CHROOT"})
@@ -150,7 +126,7 @@ def look(
         docker=info,
         kernel=platform.release(),
         cgroup=nodes.cgroup_version(),
-        missing_capabilities=host.missing_docker_capabilities() if nodes.is_this_one else tuple(nodes.lacking()),
+        missing_capabilities=missing_docker_capabilities() if nodes.is_this_one else tuple(nodes.lacking()),
         inotify=host.inotify_limits(proc=nodes.proc),
         memory=nodes.memory(),
         disk=free_for_cluster(docker_root(info), nodes.free_disk()),

@@ -1,7 +1,4 @@
-"""Facts about this host: memory, disk, routes, nameservers, distribution.
-
-Capabilities and kernel features have modules of their own. Their functions can be imported from here too.
-"""
+"""Facts about this host: memory, disk, routes, nameservers, distribution."""
 
 from __future__ import annotations
 
@@ -12,50 +9,14 @@ import re
 import socket
 import sys
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
 from kubedrill.errors import CommandFailed, MissingPrerequisite
-from kubedrill.host.docker.capabilities import missing_capabilities, missing_docker_capabilities, pid_from, process_name
-from kubedrill.host.kernel import Feature, kernel_features
+from kubedrill.host.docker.capabilities import process_name
 from kubedrill.system import shell
-
-__all__ = [
-    "DefaultRoute",
-    "Distribution",
-    "Feature",
-    "Inotify",
-    "Kvm",
-    "Memory",
-    "architecture",
-    "as_root",
-    "cgroup_version",
-    "cores",
-    "default_route",
-    "distribution",
-    "free_disk",
-    "free_port",
-    "host_networks",
-    "inotify_limits",
-    "is_linux",
-    "is_root",
-    "keep_inotify_limits",
-    "kernel_features",
-    "kvm",
-    "machine",
-    "memory",
-    "missing_capabilities",
-    "missing_docker_capabilities",
-    "mtu",
-    "pid_from",
-    "process_name",
-    "raise_inotify_limits",
-    "sysctl_command",
-    "systemd_runs",
-    "upstream_nameservers",
-]
 
 PROC = Path("/proc")
 MIB = 2**20
@@ -276,7 +237,7 @@ def kvm(*, device: Path = Path("/dev/kvm"), run: Callable[..., shell.Result] = s
     """
     if not device.exists():
         return Kvm(False, f"there is no {device}")
-    argv: Sequence[str] = [sys.executable, "-m", "kubedrill.host.vms.kvm_probe"]
+    argv = [sys.executable, "-m", "kubedrill.host.vms.kvm_probe"]
     try:
         result = run(argv, check=False, timeout=_KVM_PROBE_SECONDS)
     except CommandFailed:

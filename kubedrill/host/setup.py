@@ -13,30 +13,16 @@ from dataclasses import dataclass, replace
 from typing import Literal
 
 from kubedrill.errors import MissingPrerequisite
-from kubedrill.host import facts
+from kubedrill.host import facts, kernel
 from kubedrill.host.capacity import INOTIFY, lower
-from kubedrill.host.docker import docker_socket, dockerd
+from kubedrill.host.docker import capabilities, docker_socket, dockerd
 from kubedrill.host.docker.docker_check import CONTEXT, ELSEWHERE, START
 from kubedrill.host.docker.docker_socket import docker_responds
 from kubedrill.host.docker.dockerd import ensure_docker
 from kubedrill.host.go import go_toolchain
-from kubedrill.host.prerequisites import APT, CLIENT, DOCKER, INSTALL, Prerequisite, apt, path_exists, program_path
+from kubedrill.host.prerequisites import APT, CLIENT, DOCKER, INSTALL, apt, path_exists, program_path
 from kubedrill.host.prerequisites import FOR_CONTAINERS as PREREQUISITES
 from kubedrill.system import shell
-
-__all__ = [
-    "INOTIFY",
-    "PREREQUISITES",
-    "Machine",
-    "Prerequisite",
-    "SetupStep",
-    "docker_responds",
-    "ensure_docker",
-    "lacking",
-    "look",
-    "plan",
-    "setup",
-]
 
 DockerState = Literal["answers", "forbidden", "silent", "remote", "elsewhere"]
 
@@ -274,9 +260,9 @@ def _bridge_filter_waits() -> bool:
     active = (facts.PROC / "sys/net/bridge/bridge-nf-call-iptables").exists()
     if active or not program_path("modprobe"):
         return False
-    if facts.missing_docker_capabilities() == ():  # privileged nodes load the module themselves
+    if capabilities.missing_docker_capabilities() == ():  # privileged nodes load the module themselves
         return False
-    found = next(feature for feature in facts.kernel_features() if feature.name == "br_netfilter")
+    found = next(feature for feature in kernel.kernel_features() if feature.name == "br_netfilter")
     return found.state == "present"
 
 

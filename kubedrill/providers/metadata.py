@@ -4,12 +4,8 @@ from __future__ import annotations
 
 from kubedrill.errors import NoAnswer, NotFound
 from kubedrill.providers.base import Node
-from kubedrill.providers.record import RESTORING as RESTORING
 from kubedrill.providers.record import WAS_READY as WAS_READY
-from kubedrill.providers.record import (
-    require_finished,
-    resume_command,
-)
+from kubedrill.providers.record import require_finished, resume_command
 
 # This file exists in nodes that have joined the cluster.
 JOINED = "/var/lib/kubedrill/joined"

@@ -12,7 +12,7 @@ from typing import Any
 
 from kubedrill.errors import MissingPrerequisite
 from kubedrill.host import facts
-from kubedrill.host.docker import docker_socket
+from kubedrill.host.docker import capabilities, docker_socket
 
 HERE = (
     "run kubedrill on Docker's host",
@@ -113,7 +113,7 @@ def _is_served_here() -> bool:
     path = docker_socket.socket_path()
     pid = docker_socket.peer(path) if path else None
     # Under socket activation, systemd has made the socket.
-    return pid is not None and facts.process_name(pid) in ("dockerd", "systemd")
+    return pid is not None and capabilities.process_name(pid) in ("dockerd", "systemd")
 
 
 def _is_contained() -> bool:

@@ -78,7 +78,7 @@ class DockerHost:
 
     def kernel_features(self) -> tuple[kernel.Feature, ...]:
         """Return which features its kernel has."""
-        return facts.kernel_features() if self.is_this_one else kernel.features_in_copy(self.proc)
+        return kernel.kernel_features() if self.is_this_one else kernel.features_in_copy(self.proc)
 
     def has(self, path: str) -> bool:
         """Return whether it has a file or directory: /lib/modules, /dev/mapper or /dev/kmsg."""

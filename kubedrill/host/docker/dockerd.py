@@ -12,7 +12,7 @@ from pathlib import Path
 
 from kubedrill.errors import DaemonUnavailable, MissingPrerequisite
 from kubedrill.host import daemon, facts
-from kubedrill.host.docker import docker_socket
+from kubedrill.host.docker import capabilities, docker_socket
 from kubedrill.system import paths, shell
 from kubedrill.system.wait import Clock, until
 
@@ -94,7 +94,7 @@ def stop_docker(*, within: float = SECONDS, pid_file: Path | None = None, system
     pid = find_own_docker(pid_file=pid_file, systemd=systemd)
     os.kill(pid, signal.SIGTERM)
     until(
-        lambda: facts.process_name(pid),
+        lambda: capabilities.process_name(pid),
         lambda name: (name != "dockerd", f"process {pid} is {name}"),
         within=within,
         what="the end of Docker",
@@ -108,9 +108,9 @@ def find_own_docker(*, pid_file: Path | None = None, systemd: bool | None = None
         MissingPrerequisite: kubedrill may not stop Docker: systemd started it, it is remote, or it is not running.
     """
     file = pid_file or next(path for path, program in PID_FILES.items() if program == "dockerd")
-    pid = facts.pid_from(file)
+    pid = capabilities.pid_from(file)
     ours = not (facts.systemd_runs() if systemd is None else systemd) and docker_socket.socket_path() is not None
-    if not ours or pid is None or facts.process_name(pid) != "dockerd":
+    if not ours or pid is None or capabilities.process_name(pid) != "dockerd":
         raise MissingPrerequisite(
             "`invoke setup` did not start Docker, so kubedrill does not stop it",
             evidence=[f"{file}: {pid or 'no process'}", f"DOCKER_HOST={os.environ.get('DOCKER_HOST', '')}"],
@@ -131,8 +131,8 @@ def clear_pid_files(files: dict[Path, str], *, proc: Path = facts.PROC) -> tuple
     for file, program in files.items():
         if not file.exists():
             continue
-        pid = facts.pid_from(file)
-        if pid is not None and facts.process_name(pid, proc=proc) == program:
+        pid = capabilities.pid_from(file)
+        if pid is not None and capabilities.process_name(pid, proc=proc) == program:
             alive = alive or program == "dockerd"
         else:
             file.unlink(missing_ok=True)

@@ -22,7 +22,8 @@ from kubedrill.providers.docker import daemon_host, guests, mounts
 from kubedrill.providers.docker import labels as docker_labels
 from kubedrill.providers.docker.docker_client import BUILDER, Docker
 from kubedrill.providers.docker.labels import ADDRESS, CHECKPOINT, CLUSTER, HELPS, disk, network
-from kubedrill.providers.metadata import RESTORING, require_no_unfinished_restore
+from kubedrill.providers.metadata import require_no_unfinished_restore
+from kubedrill.providers.record import RESTORING
 
 # Label of the volume that completes a checkpoint.
 INDEX = "kubedrill.checkpoint.index"

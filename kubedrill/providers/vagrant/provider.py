@@ -16,8 +16,9 @@ from kubedrill.host import facts
 from kubedrill.host.vms import libvirtd, vm_drivers
 from kubedrill.providers import speed
 from kubedrill.providers.base import Checkpoint, NetworkSpec, Node, NodeSpec, Observer
-from kubedrill.providers.metadata import RESTORING, require_no_unfinished_restore
+from kubedrill.providers.metadata import require_no_unfinished_restore
 from kubedrill.providers.nodes import in_order
+from kubedrill.providers.record import RESTORING
 from kubedrill.providers.vagrant import checkpoints, state
 from kubedrill.providers.vagrant.hypervisor import Hypervisor
 from kubedrill.providers.vagrant.node import VagrantNode

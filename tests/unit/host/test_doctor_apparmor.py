@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from kubedrill.config.spec import load_mapping
-from kubedrill.host import apparmor, doctor, facts
+from kubedrill.host import apparmor, doctor, facts, kernel
 from kubedrill.host.docker.docker_host import DockerHost
 from kubedrill.host.finding import DoctorFinding
 from kubedrill.host.vms import setup_vms, vm_drivers
@@ -21,7 +21,7 @@ def loaded(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """Return the directory of loaded profiles. The list that only root can read is missing."""
     monkeypatch.setattr(apparmor, "LOADED", tmp_path / "policy" / "profiles")
     monkeypatch.setattr(vm_drivers, "kvm", lambda: facts.Kvm(True, "it ran"))
-    monkeypatch.setattr(facts, "kernel_features", tuple)
+    monkeypatch.setattr(kernel, "kernel_features", tuple)
     monkeypatch.setattr(setup_vms, "unavailable", str)
     return apparmor.LOADED
 

@@ -227,11 +227,11 @@ def status(bounding: str) -> str:
 )
 def test_missing_capabilities(tmp_path: Path, bounding: str, last: str, expected: tuple[str]) -> None:
     proc = put(tmp_path, **{"7__status": status(bounding), "sys__kernel__cap_last_cap": f"{last}\n"})
-    assert facts.missing_capabilities(7, proc=proc) == expected
+    assert capabilities.missing_capabilities(7, proc=proc) == expected
 
 
 def test_missing_capabilities_of_no_process(tmp_path: Path) -> None:
-    assert facts.missing_capabilities(7, proc=tmp_path) is None
+    assert capabilities.missing_capabilities(7, proc=tmp_path) is None
 
 
 def engine_proc(root: Path) -> Path:

@@ -16,7 +16,7 @@ from lab_world import Clock
 
 from kubedrill.errors import DaemonUnavailable, MissingPrerequisite, TimedOut
 from kubedrill.host import facts, prerequisites, setup
-from kubedrill.host.docker import docker_socket, dockerd
+from kubedrill.host.docker import capabilities, docker_socket, dockerd
 from kubedrill.host.go.go_toolchain import Choice, Toolchain
 from kubedrill.host.setup import Machine
 from kubedrill.system import shell
@@ -348,7 +348,7 @@ def test_a_dockerd_is_told_to_end_and_waited_for(tmp_path: Path, monkeypatch: py
     file.write_text("4711\n")
     monkeypatch.delenv("DOCKER_HOST", raising=False)
     monkeypatch.setattr(os, "kill", lambda pid, number: sent.append((pid, number)))
-    monkeypatch.setattr(facts, "process_name", lambda pid: None if sent and ends else "dockerd")
+    monkeypatch.setattr(capabilities, "process_name", lambda pid: None if sent and ends else "dockerd")
     monkeypatch.setattr(facts, "is_root", lambda: False)
     with pytest.raises(MissingPrerequisite, match="only root"):
         dockerd.stop_docker(pid_file=file, systemd=False, within=0.05)
@@ -412,5 +412,5 @@ def test_root_gets_mmdebstrap_even_if_a_base_image_is_available(monkeypatch: pyt
     monkeypatch.setattr(base_images, "usable", lambda: base_images.UBUNTU)
     monkeypatch.setattr(facts, "is_root", lambda: True)
     monkeypatch.setattr(facts, "distribution", lambda: facts.Distribution("debian", (), "bookworm"))
-    monkeypatch.setattr(setup.Prerequisite, "installed", lambda self, *_: self.package != "mmdebstrap")
+    monkeypatch.setattr(prerequisites.Prerequisite, "installed", lambda self, *_: self.package != "mmdebstrap")
     assert setup.look(lambda: True).packages == ("mmdebstrap",)
