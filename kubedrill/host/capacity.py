@@ -45,19 +45,17 @@ def needs(spec: ClusterSpec, *, built: bool = False) -> tuple[int, int]:
     A cluster with several control planes also has a load balancer.
     """
     balancers = int(spec.control_planes > 1)
+    build_disk = 0 if built else BUILD_DISK_MIB
     if spec.kind.virtual:
         asked = [
             spec.settings(key).memory or spec.vm.size(key)[0] or SIZES[key.rpartition("-")[0]][0]
             for key in spec.node_keys()
         ]
         asked += [SIZES["load-balancer"][0]] * balancers
-        return sum(each + VM_MIB for each in asked) + HOST_MIB, len(asked) * VM_DISK_MIB + (
-            0 if built else BUILD_DISK_MIB
-        )
+        return sum(each + VM_MIB for each in asked) + HOST_MIB, len(asked) * VM_DISK_MIB + build_disk
     memory = spec.control_planes * CONTROL_PLANE_MIB + spec.workers * WORKER_MIB + balancers * BALANCER_MIB + HOST_MIB
     memory += len(spec.etcd_keys()) * ETCD_MIB + math.ceil(spec.hollow * HOLLOW_MIB)
-    nodes = spec.count_nodes()
-    return memory, nodes * NODE_DISK_MIB + (0 if built else BUILD_DISK_MIB)
+    return memory, spec.count_nodes() * NODE_DISK_MIB + build_disk
 
 
 def inotify_needs(nodes: int) -> facts.Inotify:

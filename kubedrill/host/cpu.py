@@ -209,16 +209,12 @@ class CpuLog:
 
     def _share(self, start: float, end: float) -> float:
         """Return the share of the cores that others took in a period that covers at least start to end."""
-        before, after = self._around(start, end)
+        if not self._notes:
+            return 0.0
+        earlier = [seen for at, seen in self._notes if at <= start] or [self._notes[0][1]]
+        later = [seen for at, seen in self._notes if at >= end] or [self._notes[-1][1]]
+        before, after = earlier[-1], later[0]
         known = shares(before, after)
-        if known is None or before is None or after is None:
+        if known is None:
             return 0.0
         return known[1] + (after.others - before.others) / (after.total - before.total)
-
-    def _around(self, start: float, end: float) -> tuple[CpuTime | None, CpuTime | None]:
-        """Return the nearest notes before and after a period."""
-        if not self._notes:
-            return None, None
-        before = [seen for at, seen in self._notes if at <= start] or [self._notes[0][1]]
-        after = [seen for at, seen in self._notes if at >= end] or [self._notes[-1][1]]
-        return before[-1], after[0]

@@ -109,12 +109,13 @@ def run(
         else:
             network = isolation.OF_HOST
     text = "".join(f'{key} "{value}";\n' for key, value in settings.items())
+    contents = {"/etc/apt/apt.conf": text.encode(), **files}
     result, made = docker.run_once(
         base or image(docker, say),
         argv,
         host=network,
         labels={BUILDER: "workshop"},
-        archives=[("/", _tar({"/etc/apt/apt.conf": text.encode(), **files}))],
+        archives=[("/", tar_of({path: (content, 0o644) for path, content in contents.items()}))],
         fetch=fetch,
         into=into,
     )
@@ -131,10 +132,6 @@ def reaches_archive(wanted: str) -> bool:
     except (BuildFailed, CommandFailed):
         return False
     return True
-
-
-def _tar(files: Mapping[str, bytes]) -> bytes:
-    return tar_of({path: (content, 0o644) for path, content in files.items()})
 
 
 def output(program: Path, *arguments: str) -> str:

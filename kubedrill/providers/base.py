@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Literal, Protocol, runtime_checkable
 
+from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.system.shell import Result
 
 if TYPE_CHECKING:
@@ -212,6 +213,12 @@ class NamedNode:
         """IPv4 address in the cluster's network."""
         return self._address
 
+    def _build_state_error(self, state: str) -> KubedrillError:
+        """Return the error for a node whose state does not allow what was requested."""
+        if state == "stopped":
+            return NotFound(f"the node {self._name} is not running", todo=["see: invoke status"])
+        return KubedrillError(f"the node {self._name} is {state}", todo=["see: invoke status"])
+
 
 class Provider(Protocol):
     """Source of nodes: containers or VMs."""
@@ -333,7 +340,7 @@ class CheckpointStore(Protocol):
         """Replace all nodes of a cluster, whatever their state, by the stopped nodes of a checkpoint.
 
         An interrupted restore is finished by running it again, because the checkpoint is only read. Until the restore
-        has finished, the metadata of the cluster's network contain the name of the checkpoint as `metadata.RESTORING`.
+        has finished, the metadata of the cluster's network contain the name of the checkpoint as `record.RESTORING`.
 
         Raises:
             NotFound: the checkpoint is missing. Nothing was changed.

@@ -173,18 +173,10 @@ def call(
         OSError: Docker does not answer.
     """
     content = b"" if body is None else json.dumps(body).encode()
-    head = [
-        f"{method} {request} HTTP/1.0",
-        "Host: docker",
-        "Content-Type: application/json",
-        f"Content-Length: {len(content)}",
-        "",
-        "",
-    ]
     with socket.socket(socket.AF_UNIX) as client:
         client.settimeout(timeout or _CALL)
         client.connect(str(path))
-        client.sendall("\r\n".join(head).encode() + content)
+        client.sendall(_http_request(f"{method} {request} HTTP/1.0", content))
         with client.makefile("rb") as stream:
             answer = stream.read()
     first, _, text = answer.partition(b"\r\n\r\n")
@@ -204,17 +196,7 @@ def take_over(path: Path, request: str, body: str, timeout: float) -> socket.soc
     try:
         client.settimeout(timeout)
         client.connect(str(path))
-        head = [
-            f"POST {request} HTTP/1.1",
-            "Host: docker",
-            "Content-Type: application/json",
-            "Connection: Upgrade",
-            "Upgrade: tcp",
-            f"Content-Length: {len(body)}",
-            "",
-            "",
-        ]
-        client.sendall("\r\n".join(head).encode() + body.encode())
+        client.sendall(_http_request(f"POST {request} HTTP/1.1", body.encode(), "Connection: Upgrade", "Upgrade: tcp"))
         answer = b""
         # Read byte by byte up to the end of the headers. The bytes after them belong to the stream.
         while not answer.endswith(b"\r\n\r\n") and (byte := client.recv(1)):
@@ -226,6 +208,11 @@ def take_over(path: Path, request: str, body: str, timeout: float) -> socket.soc
         pass
     client.close()
     return None
+
+
+def _http_request(first_line: str, body: bytes, *headers: str) -> bytes:
+    head = [first_line, "Host: docker", "Content-Type: application/json", *headers, f"Content-Length: {len(body)}"]
+    return "\r\n".join(head).encode() + b"\r\n\r\n" + body
 
 
 def docker_responds() -> bool:

@@ -20,12 +20,12 @@ import threading
 from collections import deque
 from collections.abc import Callable
 from pathlib import Path
-from urllib.parse import unquote, urlsplit
+from urllib.parse import SplitResult, unquote, urlsplit
 
-from kubedrill.errors import DaemonUnavailable, TimedOut
+from kubedrill.errors import DaemonUnavailable
 from kubedrill.host import tls as host_tls
+from kubedrill.host.docker import ssh_ports
 from kubedrill.system import connection_errors, shell
-from kubedrill.system.wait import until
 
 _PIECE, _PILE = 1 << 16, 1 << 20
 _LATER = (ssl.SSLWantReadError, ssl.SSLWantWriteError)
@@ -33,8 +33,6 @@ _CONNECT = 10.0
 # A connection ends after a minute without a sign of life. Otherwise a command would wait for ever for a host that
 # was switched off. macOS calls the first limit TCP_KEEPALIVE. The last one is in milliseconds.
 _GONE = {"TCP_KEEPIDLE": 15, "TCP_KEEPALIVE": 15, "TCP_KEEPINTVL": 15, "TCP_KEEPCNT": 3, "TCP_USER_TIMEOUT": 60_000}
-# Seconds until ssh has logged in.
-_LOGIN = 30.0
 _PORT = 2375
 _DOCKER = "/var/run/docker.sock"
 # Why the latest connection to a Docker daemon failed, if it did. A relay's client sees only that its own connection
@@ -72,7 +70,7 @@ def opened(address: str, certificates: Path | None = None, verify: bool = True) 
         remote = unquote(where.path) if where.path.strip("/") else _DOCKER
         if ":" in remote:  # ssh would read it as HOST:PORT
             raise _unavailable(f"ssh cannot forward a socket with a colon in its path: {remote}")
-        _forward_by_ssh(where.username or "", where.hostname, port, path, remote)
+        _forward_by_ssh(where, path, remote)
     elif where.scheme in ("tcp", "http", "https") and where.hostname:
         target = (where.hostname, port or _PORT)
         tls = _tls(certificates, verify) if certificates or where.scheme == "https" or not verify else None
@@ -171,14 +169,13 @@ def _tls(certificates: Path | None, verify: bool) -> ssl.SSLContext:
     return tls
 
 
-def _forward_by_ssh(user: str, host: str, port: int | None, path: Path, remote: str) -> None:
+def _forward_by_ssh(where: SplitResult, path: Path, remote: str) -> None:
     """Let ssh forward the socket. Its settings for the host count, as for the docker command."""
     settings = ("BatchMode=yes", "ExitOnForwardFailure=yes", "ControlPath=none", "ServerAliveInterval=15")
-    options = ["-T", *(word for setting in settings for word in ("-o", setting))]
-    login = [*(["-l", user] if user else []), *(["-p", str(port)] if port else [])]
+    options = ssh_ports.login_options(where, settings)
     log = path.with_name("ssh.log")
     # `cat` ends with its input, and so with this process, even if that is killed.
-    command = ["ssh", *options, *login, "-L", f"{path}:{remote}", "--", host, "cat"]
+    command = ["ssh", "-T", *options, "-L", f"{path}:{remote}", "--", where.hostname or "", "cat"]
     process = shell.start_daemon(command, log, tied=True)
 
     def end() -> None:
@@ -186,14 +183,7 @@ def _forward_by_ssh(user: str, host: str, port: int | None, path: Path, remote: 
             os.kill(process.pid, signal.SIGTERM)
 
     atexit.register(end)
-    with contextlib.suppress(TimedOut):
-        until(
-            lambda: path.exists() or process.poll() is not None,
-            lambda done: (done, "it is logging in"),
-            within=_LOGIN,
-            every=0.05,
-            what="ssh",
-        )
+    ssh_ports.await_login(lambda: path.exists() or process.poll() is not None)
     if not path.exists():
         raise _unavailable(*log.read_text(errors="replace").splitlines()[-3:])
 

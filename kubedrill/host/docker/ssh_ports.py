@@ -8,9 +8,9 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
-from collections.abc import Collection
+from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
-from urllib.parse import urlsplit
+from urllib.parse import SplitResult, urlsplit
 
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.system import locks, paths, shell
@@ -43,20 +43,12 @@ def ensure(address: str, cluster: str, ports: Collection[int]) -> None:
         for stale in (control, log):
             stale.unlink(missing_ok=True)
         where = urlsplit(address)
-        login = [*(["-l", where.username] if where.username else []), *(["-p", str(where.port)] if where.port else [])]
-        options = [word for setting in _SETTINGS for word in ("-o", setting)]
         forwards = [word for port in sorted(ports) for word in ("-L", f"127.0.0.1:{port}:127.0.0.1:{port}")]
-        command = ["ssh", "-N", "-M", "-S", control.name, *options, *login, *forwards, "--", where.hostname or ""]
+        options = login_options(where, _SETTINGS)
+        command = ["ssh", "-N", "-M", "-S", control.name, *options, *forwards, "--", where.hostname or ""]
         # A socket's path may have about 100 bytes, so ssh gets a relative one.
         process = shell.start_daemon(["sh", "-c", 'cd "$0" && exec "$@"', str(control.parent), *command], log)
-        with contextlib.suppress(TimedOut):
-            until(
-                lambda: process.poll() is not None or _ask(control, "check"),
-                lambda done: (done, "it is logging in"),
-                within=_LOGIN,
-                every=0.05,
-                what="ssh",
-            )
+        await_login(lambda: process.poll() is not None or _ask(control, "check"))
         if not _ask(control, "check"):
             raise KubedrillError(
                 f"ssh cannot forward the ports of {cluster} from {where.hostname}",
@@ -70,6 +62,19 @@ def end(address: str, cluster: str) -> None:
     control = _control(address, cluster)
     _ask(control, "exit")
     control.with_suffix(".log").unlink(missing_ok=True)
+
+
+def login_options(where: SplitResult, settings: Sequence[str]) -> list[str]:
+    """Return ssh's options for some settings, and for the user and the port of an ssh:// address."""
+    user = ["-l", where.username] if where.username else []
+    port = ["-p", str(where.port)] if where.port else []
+    return [*(word for setting in settings for word in ("-o", setting)), *user, *port]
+
+
+def await_login(is_done: Callable[[], bool]) -> None:
+    """Wait until ssh has logged in or ended. If that takes too long, return without an error."""
+    with contextlib.suppress(TimedOut):
+        until(is_done, lambda done: (done, "it is logging in"), within=_LOGIN, every=0.05, what="ssh")
 
 
 def _control(address: str, cluster: str) -> Path:

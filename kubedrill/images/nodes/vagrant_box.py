@@ -180,7 +180,7 @@ def metadata(kind: Kind = "libvirt") -> str:
 
 
 def _check(kind: Kind) -> None:
-    if kind == "virtualbox" and not _which("VBoxManage"):
+    if kind == "virtualbox" and not prerequisites.program_path("VBoxManage"):
         raise MissingPrerequisite(
             "VirtualBox is not installed",
             evidence=["there is no VBoxManage"],
@@ -192,15 +192,10 @@ def _check(kind: Kind) -> None:
             evidence=["files of all owners are written into its file system"],
             todo=[f"run: {paths.as_root('invoke build --box')}"],
         )
-    tools = [
-        "grub-mkimage",
-        "grub-fstest",
-        "sfdisk",
-        "mke2fs",
-        "ssh-keygen",
-        *(["qemu-img"] if kind == "libvirt" else []),
-    ]
-    lacking = [name for name in tools if not _which(name)]
+    tools = ["grub-mkimage", "grub-fstest", "sfdisk", "mke2fs", "ssh-keygen"]
+    if kind == "libvirt":
+        tools.append("qemu-img")
+    lacking = [name for name in tools if not prerequisites.program_path(name)]
     if lacking or not (GRUB / "boot.img").exists():
         raise MissingPrerequisite(
             "tools that build a box are missing",
@@ -332,7 +327,3 @@ def _write_disk(root: Path, disk: Path, kernel: box_kernel.Kernel) -> None:
         opened.write(begin[:440])
         opened.seek(_SECTOR)
         opened.write(begin[_SECTOR:])
-
-
-def _which(program: str) -> str | None:
-    return prerequisites.program_path(program)

@@ -10,20 +10,18 @@ import contextlib
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from pydantic import TypeAdapter
 
 from kubedrill.config import versions
 from kubedrill.host import processor
 from kubedrill.images.compiled import components
+from kubedrill.images.nodes import store
 from kubedrill.images.nodes.store import Built
 from kubedrill.images.saved import saved_build
 from kubedrill.images.saved.saved_build import Description
+from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.system import paths
-
-if TYPE_CHECKING:
-    from kubedrill.providers.docker.docker_client import Docker
 
 # Directory of the cache.
 DIRECTORY = "loaded"
@@ -74,8 +72,6 @@ def _is_current(loaded: Loaded) -> bool:
 
 def find(docker: Docker, wanted: str, source: str = "auto") -> Built | None:
     """Return the loaded build of a Kubernetes version. None if there is none, or if Docker no longer has it."""
-    from kubedrill.images.nodes import store
-
     for build in builds():
         if source in ("auto", build.description.source) and is_wanted(wanted, build.description.kubernetes):
             built = build.built()

@@ -6,6 +6,7 @@ import contextlib
 import json
 import socket
 from collections.abc import Iterator, Mapping, Sequence
+from functools import cached_property
 from pathlib import Path
 from typing import IO, Any
 
@@ -32,22 +33,17 @@ BUILDER = "kubedrill.builder"
 class Docker(ImageCalls):
     """Connection to Docker, which the first call opens."""
 
-    def __init__(self) -> None:
-        super().__init__()
-        self._overrides: Mapping[str, Any] | None = None
-
     def _host_config(self, host: Mapping[str, Any]) -> Any:
         # The library has no arguments for some of Docker's own keys. These begin with a capital: MaskedPaths.
-        known = {**self._instead(), **{key: value for key, value in host.items() if not key[0].isupper()}}
+        known = {**self._overrides, **{key: value for key, value in host.items() if not key[0].isupper()}}
         config = self._api.create_host_config(**known)
         config.update({key: value for key, value in host.items() if key[0].isupper()})
         return config
 
-    def _instead(self) -> Mapping[str, Any]:
-        """Return arguments of Docker's HostConfig that replace unsuitable defaults of Docker's daemon.json."""
-        if self._overrides is None:
-            self._overrides = isolation.overrides(self.info())
-        return self._overrides
+    @cached_property
+    def _overrides(self) -> Mapping[str, Any]:
+        """Arguments of Docker's HostConfig that replace unsuitable defaults of Docker's daemon.json."""
+        return isolation.overrides(self.info())
 
     def networks(self, label: str) -> Sequence[Mapping[str, Any]]:
         """Return the networks with a label ('key' or 'key=value')."""

@@ -84,13 +84,8 @@ class DockerNode(NamedNode):
             NotFound: the node is stopped. Its disk could still be written to.
             KubedrillError: the node is paused. A command that has begun continues when the node is resumed.
         """
-        if (state := self.state()) == "paused":
-            raise self._build_paused_error()
-        if state == "stopped":
-            raise NotFound(f"the node {self._name} is not running", todo=["see: invoke status"])
-
-    def _build_paused_error(self) -> KubedrillError:
-        return KubedrillError(f"the node {self._name} is paused", todo=["see: invoke status"])
+        if (state := self.state()) != "running":
+            raise self._build_state_error(state)
 
     def _run_with_docker_exec(self, command: list[str], stdin: str | None) -> Result:
         """Run a command through Docker's API. Standard input goes through a file in the node."""
@@ -105,7 +100,7 @@ class DockerNode(NamedNode):
             raise self._build_stopped_error(error) from error
         except KubedrillError as error:
             if any("is paused" in line for line in error.evidence):
-                raise self._build_paused_error() from error
+                raise self._build_state_error("paused") from error
             raise
         if result.status == 0:
             self._shells.has_booted(self._name)

@@ -234,7 +234,7 @@ class DockerProvider:
         # Docker may still be working on requests of a killed run. A container that it creates now keeps its volume
         # and its network in use until the next round removes the container.
         until(
-            lambda: self._remove_all(f"{CLUSTER}={cluster}", removed),
+            lambda: self._remove_all(cluster, removed),
             lambda left: (not left, "; ".join(left)),
             within=_REMOVE_SECONDS,
             every=0.3,
@@ -271,10 +271,10 @@ class DockerProvider:
         """Remove a checkpoint."""
         return self._checkpoints.forget(cluster, checkpoint)
 
-    def _remove_all(self, label: str, removed: list[str]) -> list[str]:
-        """Try once to remove everything with a label, and return what could not be removed."""
+    def _remove_all(self, cluster: str, removed: list[str]) -> list[str]:
+        """Try once to remove everything with a cluster's label, and return what could not be removed."""
         docker, left = self._docker, list[str]()
-        cluster = label.partition("=")[2]
+        label = f"{CLUSTER}={cluster}"
         self._checkpoints.drop_helpers(cluster)
         entrance.remove(docker, cluster)
 
@@ -302,8 +302,7 @@ class DockerProvider:
         for found in docker.networks(label):
             with contextlib.suppress(KubedrillError):  # the network's removal then says what is in the way
                 removed += guests.disconnect(docker, cluster)
-            identity = found["Id"]
-            remove("network", found["Name"], lambda identity=identity: docker.remove_network(identity))  # type: ignore[misc]
+            remove("network", found["Name"], functools.partial(docker.remove_network, found["Id"]))
         return left
 
     def _host(self, spec: NodeSpec, metadata: Mapping[str, str]) -> dict[str, Any]:

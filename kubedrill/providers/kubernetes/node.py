@@ -29,7 +29,7 @@ _ACTION = 120
 # What kubectl says of a pod that is gone, and of one whose container does not run.
 _GONE = ('pods "{}" not found', "namespaces ", "cannot exec into a deleted pod", "does not have a host assigned")
 _DOWN = ("container not found", "completed pod", "is not running")
-
+# The line that kubectl adds if the command failed, and not kubectl itself.
 _ENDED = "command terminated with exit code {}\n"
 
 
@@ -62,7 +62,7 @@ class PodNode(NamedNode):
         began = time.monotonic()
         result = self._exec(self._inside(limited(argv, timeout)), stdin=stdin, check=False)
         if result.status == _WRONG_STATE and result.stderr.startswith("computer: "):
-            raise self._wrong_state(result.stderr.split()[-1])
+            raise self._build_state_error(result.stderr.split()[-1])
         late = ran_out(result.status, timeout, began)
         if late or (check and result.status != 0):
             line = pasteable(["kubectl", "exec", self._name, "--", *argv])
@@ -139,17 +139,17 @@ class PodNode(NamedNode):
 
     def shell_argv(self, command: Sequence[str]) -> Sequence[str]:
         """Return the command for this machine that opens a terminal in the node and runs `command` there."""
-        return self._kubectl_exec(["--stdin", "--tty"], command)
+        return self._kubectl_exec(["--stdin", "--tty"], self._inside(command))
 
     def attach(self, command: Sequence[str], *, terminal: bool) -> int:
         """Run a command in the node on this process's standard streams, and return its exit status."""
         if terminal:
             return shell.attached(self.shell_argv(command))
-        return shell.attached(self._kubectl_exec(["--stdin"], command), added=_ENDED)
+        return shell.attached(self._kubectl_exec(["--stdin"], self._inside(command)), added=_ENDED)
 
     def _kubectl_exec(self, flags: Sequence[str], command: Sequence[str]) -> list[str]:
         settings = [f"{key}={value}" for key, value in self._lab.host.environment().items()]
-        return ["env", *settings, *self._argv("exec", *flags, self._name, "--", *self._inside(command))]
+        return ["env", *settings, *self._argv("exec", *flags, self._name, "--", *command)]
 
     def _inside(self, command: Sequence[str]) -> list[str]:
         kubeconfig = ["env", "KUBECONFIG=/etc/kubernetes/admin.conf"] if self._role == "control-plane" else []
@@ -160,16 +160,11 @@ class PodNode(NamedNode):
         around = ["sh", "-c", script, "sh"] if script else []
         result = self._exec([*around, *_MACHINE, action], check=False, timeout=_ACTION)
         if result.status == _WRONG_STATE:
-            raise self._wrong_state(result.stderr.split()[-1])
+            raise self._build_state_error(result.stderr.split()[-1])
         if result.status != 0:
             raise KubedrillError(
                 f"{self._name} did not {action}", evidence=result.output.splitlines()[-5:], todo=["see: invoke status"]
             )
-
-    def _wrong_state(self, state: str) -> KubedrillError:
-        if state == "stopped":
-            return NotFound(f"the node {self._name} is not running", todo=["see: invoke status"])
-        return KubedrillError(f"the node {self._name} is {state}", todo=["see: invoke status"])
 
     def _argv(self, *arguments: str) -> list[str]:
         return self._lab.host.argv(f"--namespace={self._lab.namespace}", *arguments)
@@ -180,7 +175,7 @@ class PodNode(NamedNode):
         """Run a command in the node's pod."""
         told = ["--stdin"] if stdin is not None else []
         result = self._lab.kubectl("exec", *told, self._name, "--", *command, stdin=stdin, check=False, timeout=timeout)
-        ending = _ended(result.status)
+        ending = _ENDED.format(result.status)
         if result.status != 0 and not result.stderr.endswith(ending):
             raise self._failed(result)
         result = Result(result.status, result.stdout, result.stderr.removesuffix(ending))
@@ -190,13 +185,8 @@ class PodNode(NamedNode):
 
     def _pipe(self, command: Sequence[str], *, source: Path | None = None, sink: Path | None = None) -> None:
         told = ["--stdin"] if source else []
-        argv = [
-            "env",
-            *(f"{key}={value}" for key, value in self._lab.host.environment().items()),
-            *self._argv("exec", *told, self._name, "--", *command),
-        ]
-        result = shell.pipe(argv, source=source, sink=sink)
-        if result.stderr.endswith(_ended(result.status)):
+        result = shell.pipe(self._kubectl_exec(told, command), source=source, sink=sink)
+        if result.stderr.endswith(_ENDED.format(result.status)):
             raise CommandFailed(pasteable(command), result.status, result.stderr, self._name)
         if result.status != 0:
             raise self._failed(result)
@@ -212,8 +202,3 @@ class PodNode(NamedNode):
             evidence=evidence,
             todo=[f"see: {pasteable(['kubectl', *self._argv('get', 'pods')[1:]])}"],
         )
-
-
-def _ended(status: int) -> str:
-    """Return the line that kubectl adds if the command failed, and not kubectl itself."""
-    return _ENDED.format(status)

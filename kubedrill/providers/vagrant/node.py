@@ -236,11 +236,8 @@ class VagrantNode(NamedNode):
             raise TimedOut(error.what, evidence=[*error.evidence, *self._console.last_lines()]) from error
 
     def _running(self) -> None:
-        now = self.state()
-        if now == "stopped":
-            raise NotFound(f"the node {self.name} is not running", todo=["see: invoke status"])
-        if now == "paused":
-            raise KubedrillError(f"the node {self.name} is paused", todo=["see: invoke status"])
+        if (now := self.state()) != "running":
+            raise self._build_state_error(now)
 
     @contextlib.contextmanager
     def _answering(self) -> Iterator[None]:

@@ -150,15 +150,13 @@ def network_xml(cluster: VmCluster) -> str:
 
 
 def _machine(cluster: VmCluster, vm: Vm, directory: Path) -> dict[str, Any]:
-    common = {
+    of_driver = _virtualbox(vm, directory) if cluster.driver == "virtualbox" else _libvirt(cluster, vm, directory)
+    return {
         "name": vm.name,
         "box": vm.box,
         "box_url": f"file://{directory / (vm.box + '.box')}",
         "keys": [str(directory / "id_ed25519"), str(directory / "box.key")],
-    }
-    return {
-        **common,
-        **(_virtualbox(vm, directory) if cluster.driver == "virtualbox" else _libvirt(cluster, vm, directory)),
+        **of_driver,
     }
 
 

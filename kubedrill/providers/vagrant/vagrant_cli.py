@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import contextlib
 import os
 import subprocess
-from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
-from typing import IO, Any
+from typing import Any
 
 from kubedrill.errors import KubedrillError, MissingPrerequisite
 from kubedrill.system import locales
@@ -35,12 +34,7 @@ class Machines:
         import vagrant
 
         log = self._directory / f"vagrant-{name}.log"
-
-        @contextlib.contextmanager
-        def output() -> Iterator[IO[bytes]]:
-            with log.open("ab") as sink:
-                yield sink
-
+        output = partial(log.open, "ab")
         # Vagrant reads the output of VBoxManage and other programs.
         env = locales.untranslated(os.environ)
         env |= {"VAGRANT_CHECKPOINT_DISABLE": "1", "VAGRANT_NO_COLOR": "1"}

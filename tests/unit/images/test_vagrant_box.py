@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from kubedrill.errors import BuildFailed, MissingPrerequisite
+from kubedrill.host import prerequisites
 from kubedrill.images.nodes import rootfs, vagrant_box
 from kubedrill.system import paths, shell
 
@@ -50,7 +51,7 @@ def test_none_is_made_where_computers_are_no_pcs() -> None:
 
 def test_a_missing_virtualbox_is_not_left_to_setup(monkeypatch: pytest.MonkeyPatch) -> None:
     """`setup` installs only libvirt."""
-    monkeypatch.setattr(vagrant_box, "_which", lambda name: None)
+    monkeypatch.setattr(prerequisites, "program_path", lambda name: None)
     with pytest.raises(MissingPrerequisite, match="VirtualBox is not installed") as refused:
         vagrant_box._check("virtualbox")
     assert "invoke setup" not in str(refused.value)
