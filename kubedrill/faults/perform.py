@@ -110,31 +110,27 @@ def verify(cluster: ClusterNodes, check: Check) -> None:
 
     Nothing is checked if the node is missing, or if the node is stopped and the damage ended with that.
     """
-    if _needless(cluster, check):
-        return
-    until(
-        lambda: holds(cluster, check),
-        lambda verdict: verdict,
-        within=speed.limit(_WITHIN, cluster.slow),
-        every=_AGAIN,
-        what=f"after the undo ({check})",
-        transient=(CommandFailed, NoControlPlane),
-    )
+    if not _needless(cluster, check):
+        _await_check(cluster, check, _WITHIN, f"after the undo ({check})")
 
 
 def await_before(cluster: ClusterNodes, check: Check) -> CheckResult:
     """Return whether a check holds before a fault. A component may just be starting, so it gets some seconds."""
     try:
-        return until(
-            lambda: holds(cluster, check),
-            lambda verdict: verdict,
-            within=speed.limit(_BEFORE, cluster.slow),
-            every=_AGAIN,
-            what=str(check),
-            transient=(CommandFailed, NoControlPlane),
-        )
+        return _await_check(cluster, check, _BEFORE, str(check))
     except TimedOut as error:
         return False, "; ".join(error.evidence).removeprefix("last seen: ")
+
+
+def _await_check(cluster: ClusterNodes, check: Check, seconds: float, what: str) -> CheckResult:
+    return until(
+        lambda: holds(cluster, check),
+        lambda verdict: verdict,
+        within=speed.limit(seconds, cluster.slow),
+        every=_AGAIN,
+        what=what,
+        transient=(CommandFailed, NoControlPlane),
+    )
 
 
 def holds(cluster: ClusterNodes, check: Check) -> CheckResult:
@@ -197,14 +193,7 @@ def _needless(cluster: ClusterNodes, action: Action | Check) -> bool:
     if action.node in (ANY_CONTROL_PLANE, ANY_MEMBER, CONTROL_PLANES):
         return False
     try:
-        state = _state(cluster.node(action.node))
+        state = cluster.node(action.node).state()
     except NotFound:
         return True
-    return state is None or (isinstance(action, Command) and action.until_boot and state == "stopped")
-
-
-def _state(node: Node) -> str | None:
-    try:
-        return node.state()
-    except NotFound:
-        return None
+    return isinstance(action, Command) and action.until_boot and state == "stopped"

@@ -25,6 +25,7 @@ class ServiceDown(Described):
     """
 
     name = "Service down"
+    subject = Text("{self.service}")
     sentence = Text("close and refuse connections to the Service {self.service}")
     service: str
     nodes: tuple[NodeRef, ...]
@@ -39,11 +40,6 @@ class ServiceDown(Described):
         """
         nodes = tuple(node.name for node in cluster.nodes if node.role in KUBERNETES)
         return cls(service, nodes, targets.service(cluster, service))
-
-    @property
-    def subject(self) -> str:
-        """Name of the Service."""
-        return self.service
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         nodes, chain = [node_name(cluster, node) for node in self.nodes], f"KUBEDRILL-DOWN-{mark}"

@@ -40,18 +40,8 @@ class Operations:
             start: in seconds of the run.
         """
         version, numbers = content
-        self._add(
-            Operation(
-                key,
-                client,
-                "read",
-                start,
-                self.now(),
-                "ok",
-                seen=value(numbers),
-                revision=int(version) if version else None,
-            )
-        )
+        revision = int(version) if version else None
+        self._add(Operation(key, client, "read", start, self.now(), "ok", seen=value(numbers), revision=revision))
 
     def write(
         self, key: str, client: str, start: float, outcome: Outcome, before: tuple[int, ...], number: int, version: str
@@ -63,19 +53,10 @@ class Operations:
             before: the numbers to which the write appends, on the condition that nobody has changed them.
             version: the acknowledged revision; '' if it is not known.
         """
-        self._add(
-            Operation(
-                key,
-                client,
-                "cas",
-                start,
-                self.now(),
-                outcome,
-                value(before),
-                value((*before, number)),
-                revision=int(version) if version else None,
-            )
-        )
+        end = self.now()
+        old, new = value(before), value((*before, number))
+        revision = int(version) if version else None
+        self._add(Operation(key, client, "cas", start, end, outcome, old, new, revision=revision))
 
     def _add(self, operation: Operation) -> None:
         with self._lock:

@@ -285,7 +285,7 @@ def _head(service: OwnService) -> Head:
     try:
         link.send("GET", path, deadline, headers={**dict(service.headers), "Connection": "close"})
         data = b""
-        while (head := parse_head(data) if data else None) is None:
+        while (head := parse_head(data)) is None:
             received = link.receive(deadline)
             if not received:
                 raise Unanswered("the connection was closed without a response", sent=True)

@@ -134,7 +134,7 @@ class Watch(Probe):
                 return
             link.send("GET", self._path + since, deadline)
             data = b""
-            while (head := parse_head(data) if data else None) is None:
+            while (head := parse_head(data)) is None:
                 data += self._receive(link)
             rest, lines = data[head.body_at :], b""
             if head.status != 200:

@@ -29,19 +29,16 @@ NOT_BUILT = "a binary that the drill uses could not be built"
 class Scenario:
     """A drill: its function, and the cluster that it needs.
 
+    `scenario` describes the fields that are not listed here.
+
     Args:
         name: its name on the command line: 'ha-failover'.
         title: the first line of the function's docstring.
         text: the rest of that docstring.
         needs: keys of a cluster configuration. Node counts are minima.
-        builds: directories of images/components whose programs the drill uses. They are built before the drill begins.
-        shared: whether the drill can run on a cluster that others use, too (see `Lab.shared`).
-        prefers: keys of `needs` that a new cluster gets, and that a cluster with the user's application may lack.
         controllers: whether the drill tests controllers. A rehearsal then leaves them on workers, and Kubernetes'
             timing as it is.
         kernel: what the drill needs of its nodes' kernel: keys of `OF_KERNEL` in faults/needs.py.
-        reuse: whether the drill may take a running cluster that the user has not named.
-        endpoint: whether the drill can run behind the set-up of `--endpoint`.
         runbook: whether the drill runs the file of `--runbook`, and so changes its cluster for good.
     """
 

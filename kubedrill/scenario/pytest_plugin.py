@@ -221,8 +221,15 @@ class DrillItem(pytest.Item):
         return self.path, None, f"drill {self.drill.name}"
 
 
-# Options for a cluster that kubedrill did not create, as the arguments of `Elsewhere`.
-_ELSEWHERE = ("context", "kubeconfig", "image", "pull-secret", "stop-when", "allow")
+# Options for a cluster that kubedrill did not create, in the order of the arguments of `Elsewhere`.
+_ELSEWHERE = {
+    "context": "context of a cluster that kubedrill did not create",
+    "kubeconfig": "file with that context",
+    "image": "name of the drill's image",
+    "pull-secret": "Secret with which nodes pull the image",
+    "stop-when": "undo faults when a probe is silent: 'service 10s'",
+    "allow": "api, or nodes for drills that break nodes, too",
+}
 _POOL = pytest.StashKey["Pool"]()
 
 
@@ -241,18 +248,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption(
         "--drill-with", action="append", default=[], help="KEY=VALUE: run on clusters with this setting; repeatable"
     )
-    for name, what in zip(
-        _ELSEWHERE,
-        (
-            "context of a cluster that kubedrill did not create",
-            "file with that context",
-            "name of the drill's image",
-            "Secret with which nodes pull the image",
-            "undo faults when a probe is silent: 'service 10s'",
-            "api, or nodes for drills that break nodes, too",
-        ),
-        strict=True,
-    ):
+    for name, what in _ELSEWHERE.items():
         group.addoption(f"--drill-{name}", default="", help=what)
     group.addoption("--drill-config", default="", help="file with the settings of new clusters")
     group.addoption("--drill-endpoint", default="", help="name or directory of the API's load balancer")
@@ -271,11 +267,12 @@ def pytest_collect_file(
     pytest itself collects the files that are named on its command line.
     """
     collectors = yield
-    if _is_drill_file(file_path):
-        discovery.allow_imports(file_path.parent)
-    if _is_drill_file(file_path) and file_path.parent == discovery.own():
+    if not _is_drill_file(file_path):
+        return collectors
+    discovery.allow_imports(file_path.parent)
+    if file_path.parent == discovery.own():
         return [OwnDrills.from_parent(parent, path=file_path)]
-    if _is_drill_file(file_path) and not any(type(collector) is pytest.Module for collector in collectors):
+    if not any(type(collector) is pytest.Module for collector in collectors):
         return [*collectors, pytest.Module.from_parent(parent, path=file_path)]
     return collectors
 

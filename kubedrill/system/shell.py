@@ -187,12 +187,8 @@ class TerminalExit:
     interrupted: bool = False
 
 
-def attended(argv: Sequence[str]) -> TerminalExit:
+def attended(argv: Sequence[str], *, stdin: int | None = None, stderr: int | None = None) -> TerminalExit:
     """Run a command as `interactive` does, and also return whether the user interrupted it."""
-    return _attended(argv)
-
-
-def _attended(argv: Sequence[str], stdin: int | None = None, stderr: int | None = None) -> TerminalExit:
     process: subprocess.Popen[bytes] | None = None
     interrupted = passed_on = False
 
@@ -238,14 +234,14 @@ def attached(argv: Sequence[str], *, added: str = "") -> int:
     """
     stdin = None if may_read(0) else subprocess.DEVNULL
     if not added:
-        return _as_of_shell(_attended(argv, stdin=stdin).status)
+        return _as_of_shell(attended(argv, stdin=stdin).status)
     ours, theirs = os.pipe()
     held: list[bytes] = []
     begin = added.partition("{}")[0].encode()
     copier = threading.Thread(target=lambda: held.append(_copied(ours, 2, begin)), daemon=True)
     copier.start()
     try:
-        status = _as_of_shell(_attended(argv, stdin=stdin, stderr=theirs).status)
+        status = _as_of_shell(attended(argv, stdin=stdin, stderr=theirs).status)
     finally:
         os.close(theirs)
         copier.join()

@@ -108,11 +108,9 @@ class RemoteMonitor(Monitor):
     def _explain_no_pod(self) -> str:
         try:
             found = MissingPods(self._api, "", (), [manifest.NAMESPACE], since=0, starting=math.inf).why([POD])
-            why = (
-                found.what
-                if found
-                else checks.pods_running(self._api.pods(manifest.NAMESPACE, f"app={LABEL}"), _PODS)[1]
-            )
+            if found:
+                return f": {found.what}"
+            _, why = checks.pods_running(self._api.pods(manifest.NAMESPACE, f"app={LABEL}"), _PODS)
         except KubedrillError as error:
             why = error.what
         return f": {why}"

@@ -51,31 +51,28 @@ class Narrator:
     ) -> None:
         self._now, self._tell, self._changed = now, tell, changed
         self._lock = threading.Lock()
-        self._phase, self._phase_start = PHASES[0], 0.0
+        self.phase, self._phase_start = PHASES[0], 0.0
         self._is_folded = False
         self.awaited = ""
         self.steps: list[Step] = []
         self.phases: list[Phase] = []
 
-    @property
-    def phase(self) -> str:
-        """The current phase of the run."""
-        return self._phase
-
     def enter(self, phase: str) -> None:
         """Enter a phase, one of PHASES."""
         assert phase in PHASES, phase
-        if phase == self._phase:
+        if phase == self.phase:
             return
-        self._record_phase()
-        self._phase, self._phase_start = phase, self._now()
+        self.end()
+        self.phase, self._phase_start = phase, self._now()
         self.awaited = ""
         self._tell(Detail(f"-- {stored_words.current(phase)}"))
         self._changed()
 
     def end(self) -> None:
-        """End the last phase."""
-        self._record_phase()
+        """End the current phase."""
+        now = self._now()
+        if now > self._phase_start:
+            self.phases.append(Phase(self.phase, self._phase_start, now))
 
     @contextlib.contextmanager
     def folded(self, summary: str = "") -> Iterator[None]:
@@ -91,7 +88,7 @@ class Narrator:
     def step(self, text: str, kind: str = "say", expected: float | None = None, measured: float | None = None) -> None:
         """Add a line to the event log."""
         with self._lock:
-            self.steps.append(Step(self._now(), self._phase, text, kind, expected, measured))  # type: ignore[arg-type]
+            self.steps.append(Step(self._now(), self.phase, text, kind, expected, measured))  # type: ignore[arg-type]
         self.awaited = ""
         line = f"fault: {text}" if kind == "fault" else text
         if measured is not None:
@@ -109,7 +106,7 @@ class Narrator:
         """Add a judged requirement to the event log."""
         text, kind = describe(requirement)
         with self._lock:
-            self.steps.append(Step(self._now(), self._phase, text, kind))
+            self.steps.append(Step(self._now(), self.phase, text, kind))
         self.awaited = ""
         self._tell(labelled(requirement))
         self._changed()
@@ -126,11 +123,6 @@ class Narrator:
 
     def _print(self, line: str) -> None:
         self._tell(Detail(line) if self._is_folded else line)
-
-    def _record_phase(self) -> None:
-        now = self._now()
-        if now > self._phase_start:
-            self.phases.append(Phase(self._phase, self._phase_start, now))
 
 
 class WaitProgress:

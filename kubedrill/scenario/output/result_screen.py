@@ -133,11 +133,8 @@ def _build_part_row(run: Run, figures: ProbeFigures, limits: Sequence[Requiremen
     recovery = words.describe_recovery(figures, between)
     if first.kind == RECOVERY_TIME and not words.recoveries_in(figures, between):
         # No fault begins this part, so an outage from before may go on in it.
-        windows, failed, recovery_seconds = (
-            overlap(figures.windows, [between]),
-            first.found["failed"],
-            first.found["measured"],
-        )
+        windows = overlap(figures.windows, [between])
+        failed, recovery_seconds = first.found["failed"], first.found["measured"]
         recovery = "never" if recovery_seconds is None else words.seconds(recovery_seconds)
     allowed = ", ".join(dict.fromkeys(map(words.allowed, limits)))
     return f" {words.when(first)}", _describe_longest_outage(figures, windows), recovery, str(failed), allowed

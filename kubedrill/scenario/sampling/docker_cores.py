@@ -6,6 +6,7 @@ import functools
 import http.client
 import re
 from collections.abc import Callable
+from contextlib import closing
 from urllib.parse import urlsplit
 
 from kubedrill.clusters import surroundings
@@ -46,12 +47,9 @@ def _fetch_proc_stat(proxy: str) -> str:
     """Return the text of /proc/stat on Docker's host, through the cluster's proxy; '' without a response."""
     url = urlsplit(proxy)
     try:
-        connection = http.client.HTTPConnection(url.hostname or "", url.port, timeout=_TIMEOUT)
-        try:
+        with closing(http.client.HTTPConnection(url.hostname or "", url.port, timeout=_TIMEOUT)) as connection:
             connection.request("GET", "/proc/stat", headers=proxies.login(proxy))
             response = connection.getresponse()
             return response.read().decode() if response.status == http.client.OK else ""
-        finally:
-            connection.close()
     except (OSError, http.client.HTTPException):
         return ""

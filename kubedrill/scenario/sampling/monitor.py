@@ -67,6 +67,7 @@ class Monitor:
         api_servers: the control-plane nodes whose API servers the pod watches; empty if it does not use the API.
         dense: whether `hello` is requested as often as the drill wants, even on a busy host. That costs little.
         comfort: of the pod that samples from inside.
+        pod_node: the node of that pod; '' if there is no such pod.
         standby_node: the node of a second pod, which counts while the first does not sample; '' for none.
         waits: for how long the nodes waited for a core. Its log goes on until the run ends.
     """
@@ -97,7 +98,7 @@ class Monitor:
         # Probes that ended before the others: when, and what they recorded.
         self._ended_at: dict[str, float] = {}
         self._early_recordings: dict[str, Recording] = {}
-        self._pod_node, self._pod, self.standby_node = "", POD, ""
+        self.pod_node, self._pod, self.standby_node = "", POD, ""
         # When the present pod took over, and what the one before it had sampled by then.
         self._handover = 0.0
         self._first_pod_samples: list[in_pod.PodSamples] = []
@@ -143,7 +144,7 @@ class Monitor:
         Raises:
             Inconclusive: a probe never answers.
         """
-        self._pod_node = inside
+        self.pod_node = inside
         api_access = access(self._cluster.admin_conf())
         self.waits = wait_log.of_containers(self._list_containers(), self._now)
         self.waits.start()
@@ -328,13 +329,8 @@ class Monitor:
             start: in seconds of the run.
             end: when the nodes were started again, in seconds of the run; infinite if they were not.
         """
-        if self._pod_node in [self._cluster.node(name).name for name in nodes.replace(",", " ").split()]:
+        if self.pod_node in [self._cluster.node(name).name for name in nodes.replace(",", " ").split()]:
             self._pod_node_downtimes.append((start, end))
-
-    @property
-    def pod_node(self) -> str:
-        """The node of the pod that samples from inside; '' if there is no such pod."""
-        return self._pod_node
 
     def move_pod(self, node: str) -> None:
         """Let a pod on another node take over without a gap, so that the first one's node may go down. Call it once."""
@@ -350,13 +346,13 @@ class Monitor:
         handover = self._now()
         until(self._now, lambda now: now > handover + 2 * self._timeout, within=limit, what="the end of open requests")
         self._first_pod_samples = self._read_pod()
-        self._pod_node, self._pod, self._handover = node, SECOND_POD, handover
+        self.pod_node, self._pod, self._handover = node, SECOND_POD, handover
         self._kubectl("delete", "pod", f"--namespace={manifest.NAMESPACE}", POD, "--ignore-not-found", "--wait=false")
 
     def unasked(self, name: str) -> str:
         """Return why a probe has no samples for a part of the run; '' if nothing but a busy host explains that."""
         was_down = self._pod_node_downtimes and name in self.inside_names()
-        return f"{self._pod_node}, whose pod samples this probe, was down" if was_down else ""
+        return f"{self.pod_node}, whose pod samples this probe, was down" if was_down else ""
 
     def samples(self) -> dict[str, Sequence[Sample]]:
         """Return all samples, by probe."""
@@ -391,31 +387,21 @@ class Monitor:
 
     def _build_probes(self, api_access: Access, run: str) -> list[Probe]:
         """Return all probes that this process samples. `run` names the objects that they write."""
-
-        def api(name: str, title: str, kind: str = "read", connection: str = "new") -> ProbeInfo:
-            return ProbeInfo(name, title, self._interval, kind, connection)  # type: ignore[arg-type]
+        read = ProbeInfo("api-read", "API read, new connection each time", self._interval, "read", "new")
+        kept_read = ProbeInfo("api-read-kept", "API read, connection kept open", self._interval, "read", "kept")
+        write = ProbeInfo("api-write", "API write", self._interval, "write", "new")
+        watch = ProbeInfo("watch", "API watch", self._interval, "watch", "kept")
+        endpoint = api_access.endpoint()
+        recent = self._interval + 4 * INTERVAL * self._cluster.slow
 
         self._history = Operations(self._now)
-        self._writer = ApiWrite(
-            api("api-write", "API write", "write"), api_access.endpoint(), run, history=self._history
-        )
+        self._writer = ApiWrite(write, endpoint, run, history=self._history)
         lists = self._writer.lists()
         return [
-            ApiRead(api("api-read", "API read, new connection each time"), api_access.endpoint(), lists, self._history),
-            ApiRead(
-                api("api-read-kept", "API read, connection kept open", connection="kept"),
-                api_access.endpoint(),
-                lists,
-                self._history,
-            ),
+            ApiRead(read, endpoint, lists, self._history),
+            ApiRead(kept_read, endpoint, lists, self._history),
             self._writer,
-            Watch(
-                api("watch", "API watch", "watch", "kept"),
-                api_access.endpoint(),
-                run,
-                self._writer.newest,
-                recent=self._interval + 4 * INTERVAL * self._cluster.slow,
-            ),
+            Watch(watch, endpoint, run, self._writer.newest, recent=recent),
             *self._build_node_probes(api_access, lists),
             *service_probes.own_probes(self.own, self._interval),
         ]
@@ -443,7 +429,7 @@ class Monitor:
         return probes
 
     def _list_pod_probes(self) -> list[in_pod.PodProbe]:
-        if not self._pod_node:
+        if not self.pod_node:
             return []
         api_probes = api_from_pod.probes(self.api_servers, self._run, self._interval) if self.api_servers else []
         intervals, domain = (self._interval, self._hello_interval()), self._cluster.spec.domain
@@ -466,7 +452,7 @@ class Monitor:
 
     def _read_pod(self) -> list[in_pod.PodSamples]:
         """Return the samples of each process of the pod, in seconds of the run."""
-        processes = self._parse_pod_logs(self._pod_node, self._read_pod_logs())
+        processes = self._parse_pod_logs(self.pod_node, self._read_pod_logs())
         if not self.standby_node:
             return processes
         tree = self._cluster.node(self.standby_node).read_tree(in_pod.LOGS)
@@ -481,11 +467,11 @@ class Monitor:
         return [in_pod.convert_times(in_pod.parse(lines, 0.0), fit_clock(lines)) for lines in logs]
 
     def _read_pod_logs(self) -> list[list[str]]:
-        return in_pod.process_logs(self._cluster.node(self._pod_node).read_tree(in_pod.LOGS), self._pod)
+        return in_pod.process_logs(self._cluster.node(self.pod_node).read_tree(in_pod.LOGS), self._pod)
 
     def newest_in_pod(self) -> dict[str, Sequence[Sample]]:
         """Return the last few samples of the pod by probe, but for the user's. Times are those of its node."""
-        tail = self._cluster.node(self._pod_node).run(
+        tail = self._cluster.node(self.pod_node).run(
             in_pod.tail_command(self._pod), show=False, timeout=self._cluster.limit(30)
         )
         return dict(in_pod.parse(tail.stdout.splitlines(keepends=True), 0.0).probes)
@@ -508,9 +494,8 @@ class Monitor:
             self._recordings[name] = Recording(sorted_samples, max((pod.overhead for pod in pods), default=0.0), ())
             write_samples(sorted_samples, self._directory, name)
         if not any(pod.probes for pod in pods):
-            self._doubts.append(
-                f"no pod has sampled{self._explain_no_pod()}"
-            )  # also for the next call, which reads nothing
+            # Also for the next call, which reads nothing.
+            self._doubts.append(f"no pod has sampled{self._explain_no_pod()}")
 
     def _explain_no_pod(self) -> str:
         return ""

@@ -158,11 +158,8 @@ class Watched:
         told = []
         for seen in self._seen.values():
             if seen.pods is None or (seen.pods and not seen.hit and not seen.compared):
-                why = (
-                    "it has no selector"
-                    if seen.found and not seen.found["spec"].get("selector")
-                    else "cannot list pods"
-                )
+                lacks_selector = seen.found and not seen.found["spec"].get("selector")
+                why = "it has no selector" if lacks_selector else "cannot list pods"
                 told.append(f"it is unknown whether a pod of {seen.name} was hit ({why})")
             elif seen.pods and not seen.hit and not only_unknown:
                 told.append(f"no pod of {seen.name} was hit (none was stopped, evicted or cut off)")

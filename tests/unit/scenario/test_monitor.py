@@ -288,7 +288,7 @@ def test_an_outage_after_a_sleep_is_seen_from_inside_a_pod(monitor: Monitor) -> 
         member.size = len(log)
         tar.addfile(member, io.BytesIO(log.encode()))
     cast(Any, monitor._cluster).node = lambda _: SimpleNamespace(read_tree=lambda _: buffer.getvalue())
-    monitor._clock, monitor._started, monitor._pod_node, monitor._end = clock, clock.started, "worker-1", clock.now()
+    monitor._clock, monitor._started, monitor.pod_node, monitor._end = clock, clock.started, "worker-1", clock.now()
     assert monitor._fetch_pod_samples() == []
     found = monitor.figures("pod-service", ())
     assert (found.samples, found.longest) == (300, pytest.approx(10, abs=0.2))
@@ -311,7 +311,7 @@ def test_a_second_pod_takes_over_without_a_gap_and_without_doubles(monitor: Moni
     logs = {"first": log_of(module.POD, range(13)), "second": log_of(module.SECOND_POD, range(6, 20))}
     cast(Any, monitor._cluster).node = lambda name: SimpleNamespace(name=name, read_tree=lambda _: logs[name])
     clock = SimpleNamespace(jumps=tuple, of_process=lambda _: float)
-    monitor._clock, monitor._pod_node, monitor._end = cast(RunClock, clock), "first", 20
+    monitor._clock, monitor.pod_node, monitor._end = cast(RunClock, clock), "first", 20
     monitor._now = partial(next, itertools.count(10, 3))
 
     monitor.move_pod("second")
@@ -329,7 +329,7 @@ def test_a_pod_that_never_sampled_is_no_good_news(monitor: Monitor) -> None:
     with tarfile.open(fileobj=buffer, mode="w"):
         pass
     cast(Any, monitor._cluster).node = lambda _: SimpleNamespace(read_tree=lambda _: buffer.getvalue())
-    monitor._clock, monitor._pod_node = RunClock(), "worker-1"
+    monitor._clock, monitor.pod_node = RunClock(), "worker-1"
     assert monitor._fetch_pod_samples() == []
     assert monitor._doubts == ["no pod has sampled"]
 
@@ -343,7 +343,7 @@ def test_a_users_service_is_awaited_until_its_requests_succeed(
     monitor: Monitor, monkeypatch: pytest.MonkeyPatch, outcomes: str, is_failing: bool
 ) -> None:
     service = own_service.of_service("shop/cart:80/")
-    monitor.own, monitor._pod_node = [service], "worker-1"
+    monitor.own, monitor.pod_node = [service], "worker-1"
     samples = [Sample(time, time, "ok" if mark == "o" else "failed") for time, mark in enumerate(outcomes)]
     monkeypatch.setattr(monitor, "heard", lambda: [SimpleNamespace(probes={service.probe_name: samples})])
     assert monitor.list_own_failing() == [service.lane] * is_failing

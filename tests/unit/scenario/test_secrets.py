@@ -100,7 +100,7 @@ def test_a_user_who_may_not_create_secrets_can_measure(
 
     monkeypatch.setattr(remote_monitor, "Kube", FakeKube)
     monitor = remote_monitor.RemoteMonitor(foreign(FakeLogin()), "run", lambda: 0.0, 0.0, tmp_path, kubectl)
-    monitor.own, monitor._pod_node = [CART], "any"
+    monitor.own, monitor.pod_node = [CART], "any"
     monitor._create_objects("a pod")
     assert ("secretRef" in applied[-1], TOKEN in applied[-1]) == (allowed, not allowed)
     assert monitor.without_secret != allowed
