@@ -1,13 +1,41 @@
-"""Describe what a command would change, for `--dry`. Imports nothing slow."""
+"""Run a command up to its first change, and print its plan: `--dry`. Imports nothing slow."""
 
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from kubedrill.cli.declaration import READS_ONLY, ByFlag
+from kubedrill.cli.declaration import READS_ONLY, ByFlag, Declaration
+from kubedrill.cli.exit_status import friendly
+from kubedrill.system import dry_run
 from kubedrill.terminal.program_name import CLUSTER_VARIABLE, DEFAULT_CLUSTER
+
+
+def run(command: Callable[[], object], declaration: Declaration, flags: Mapping[str, Any]) -> object:
+    """Run a command until it calls `dry_run.stop_before_change`, and print what it would change."""
+    declared_change = describe_change(declaration.effect, flags)
+    if not declared_change:
+        return command()
+    if declaration.group is None:  # a user's own task does not stop by itself
+        _print_plan(declared_change, ())
+        return None
+    try:
+        with dry_run.enabled():
+            return command()
+    except dry_run.Stopped as stop:
+        _print_plan(stop.change or declared_change, stop.details)
+        return None
+
+
+@friendly
+def _print_plan(change: str, details: Sequence[str]) -> None:
+    from kubedrill.terminal.console import Console
+
+    console = Console()
+    console.line(f"dry run, nothing was changed: this would {change}")
+    for line in details:
+        console.line(line)
 
 
 def describe_change(effect: ByFlag[str], flags: Mapping[str, Any]) -> str:
@@ -16,17 +44,6 @@ def describe_change(effect: ByFlag[str], flags: Mapping[str, Any]) -> str:
     if template == READS_ONLY:
         return ""
     return template.format_map({**flags, "cluster": _describe_cluster(flags)})
-
-
-def print_config_changes(flags: Mapping[str, Any], say: Callable[[str], None]) -> None:
-    """Print what a cluster would lack of the file of `--config`. Raise InvalidSpec if the file is refused."""
-    if flags["config"]:
-        from pathlib import Path
-
-        from kubedrill.config import spec
-
-        overrides = {key: flags.get(key) for key in ("control_planes", "workers", "kubernetes", "provider", "etcd")}
-        spec.load(Path(flags["config"]), overrides, say)
 
 
 def _describe_cluster(flags: Mapping[str, Any]) -> str:

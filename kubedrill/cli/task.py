@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import inspect
 import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -41,8 +42,6 @@ class CommandTask(Task):  # type: ignore[type-arg]
     word = ""
     # The exit status after an error.
     error_status = 1
-    # Prints the details for `--dry`, given the flags.
-    plan: Callable[[Mapping[str, Any]], None] | None = None
 
     def __init__(self, *args: Any, declaration: Declaration | None = None, **options: Any) -> None:
         super().__init__(*args, **options)
@@ -79,7 +78,7 @@ class CommandTask(Task):  # type: ignore[type-arg]
         return arguments
 
     def __call__(self, *args: Any, **kwargs: Any) -> Any:
-        """Run the command on its cluster. With `--dry`, only describe what it would change."""
+        """Run the command on its cluster. With `--dry`, stop it before its first change."""
         sys.dont_write_bytecode = bool(sys.flags.dont_write_bytecode)  # see `friendly`
         settings = args[0].config.run
         call = inspect.signature(self.body).bind(*args, **kwargs)
@@ -91,15 +90,12 @@ class CommandTask(Task):  # type: ignore[type-arg]
         for flag, wanted in (("show_commands", settings.echo), ("dry_run", settings.dry)):
             if wanted and flag in flags:
                 flags[flag] = True
-        if settings.dry:
-            change = dry.describe_change(self.declaration.effect, flags)
-            if change:
-                line = f"dry run, nothing was changed: this would {change}"
-                friendly(console().line)(line)
-                return friendly(self.plan, self.error_status)(flags) if self.plan else None
         program_name.about(flags.get("name") or "")
         try:
-            return super().__call__(*call.args, **call.kwargs)
+            run = functools.partial(super().__call__, *call.args, **call.kwargs)
+            if not settings.dry:
+                return run()
+            return dry.run(run, self.declaration, flags)
         finally:
             program_name.about("")
 
@@ -165,14 +161,13 @@ def task(
     iterable: Sequence[str] = (),
     optional: Sequence[str] = (),
     name: str | None = None,
-    plan: Callable[[Mapping[str, Any]], None] | None = None,
 ) -> Callable[[Callable[..., int | None]], CommandTask]:
     """Declare a command. The parameters of its function are its flags, and it returns its status.
 
     Args:
         rank: the command's place within its group in `kubedrill --help`.
         effect: the end of 'this would ...' for `--dry`, or READS_ONLY. It may show `{cluster}` and
-            the value of a `{flag}`.
+            the value of a `{flag}`. The function must call `dry_run.stop_before_change`.
         help: a text for each flag, or a function that returns one if that needs a slow import.
         values: the word for what a flag takes, such as FILE, if not the flag's name in capitals.
         command_may_follow: read `up test` as two commands even if a cluster is named test. Else
@@ -180,7 +175,6 @@ def task(
         iterable: flags that may be repeated.
         optional: flags whose value may be left out.
         name: the command's name, if not that of the function.
-        plan: prints more for `--dry`, given the flags. It must change nothing.
     """
     declaration = Declaration(
         group=group,
@@ -200,7 +194,6 @@ def task(
             iterable=iterable,
             optional=optional,
         )
-        command.plan = plan
         problems = list(_find_problems(command))
         if problems:
             raise InvalidDeclaration(command.typed_name, "; ".join(problems))

@@ -8,7 +8,6 @@ from typing import Any
 from invoke.context import Context
 
 from kubedrill.cli.declaration import READS_ONLY, ByFlag, DefaultCluster, HelpGroup
-from kubedrill.cli.dry import print_config_changes
 from kubedrill.cli.task import (
     NAME,
     NO_GUESS,
@@ -31,7 +30,6 @@ _REMOVED = "nodes, disks with all volumes, checkpoints, network and kubeconfig e
     effect="create or repair {cluster}, and make it the current context of your kubeconfig",
     klass=MayNameCluster,
     command_may_follow=True,
-    plan=lambda flags: print_config_changes(flags, console().line),
     iterable=["apply"],
     help={
         "name": "name of the cluster (default: that in --config, else $KUBEDRILL_NAME, else lab)",

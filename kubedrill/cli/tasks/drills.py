@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from typing import Any
+from collections.abc import Sequence
 
 from invoke.context import Context
 
 from kubedrill.cli.declaration import READS_ONLY, ByFlag, DefaultCluster, HelpGroup
-from kubedrill.cli.dry import print_config_changes
 from kubedrill.cli.task import (
     ANY_CLUSTER,
     ANY_CLUSTER_VALUES,
@@ -42,21 +40,6 @@ def _explain_event() -> str:
     return f"play only this: {', '.join(EVENTS)}, or any drill; repeatable"
 
 
-def _print_set_up(flags: Mapping[str, Any]) -> None:
-    print_config_changes(flags, console().line)
-    if flags["runbook"] is not None:
-        from kubedrill.cli.commands import runbook
-
-        runbook.show(console(), flags)
-    if flags["endpoint"] is not None or flags["fault"] is not None:
-        from kubedrill.cli.commands import endpoint
-
-        name = "default" if flags["endpoint"] is None else flags["endpoint"]
-        if flags["fault"] is not None:
-            endpoint.check_fault(flags["fault"], flags["drill"], [name])
-        endpoint.show(console(), name, flags["name"])
-
-
 @task(
     group=HelpGroup.DAILY,
     rank=5,
@@ -79,7 +62,6 @@ def _print_set_up(flags: Mapping[str, Any]) -> None:
         runbook="create a cluster, and run {runbook} on it",
     ),
     klass=DrillNames,
-    plan=_print_set_up,
     iterable=["drill", "setting", "variable", "group", *_REPEATED],
     help={
         "drill": "names of drills",
@@ -271,12 +253,6 @@ def measure(
     )
 
 
-def _print_plan(flags: Mapping[str, Any]) -> None:
-    from kubedrill.cli.commands import rehearse as command
-
-    command.preview(console(), flags)
-
-
 @task(
     group=HelpGroup.APPLICATIONS,
     rank=5,
@@ -286,7 +262,6 @@ def _print_plan(flags: Mapping[str, Any]) -> None:
         name="apply the application to {cluster}, drain and kill its workers, and remove the application",
     ),
     klass=Gating,
-    plan=_print_plan,
     iterable=[
         *("filename", "image", "event", "service", "within", "header", "allow", "values", "needs", "slow", "from_"),
         *("accept", "set"),

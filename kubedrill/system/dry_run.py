@@ -1,0 +1,49 @@
+"""End a command right before its first change, for `--dry`.
+
+A dry run executes the code of the real run, so it refuses what the real run would refuse by then.
+Each command calls `stop_before_change` where its checks end and its changes begin.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator, Sequence
+
+_is_on = False
+
+
+class Stopped(BaseException):
+    """A dry run has reached its first change. This is no error, so no handler of errors gets it.
+
+    Args:
+        change: the end of 'this would ...'; '' for the effect that the command has declared.
+        details: further lines of the plan.
+    """
+
+    def __init__(self, change: str, details: Sequence[str]) -> None:
+        super().__init__(change)
+        self.change = change
+        self.details = tuple(details)
+
+
+@contextlib.contextmanager
+def enabled() -> Iterator[None]:
+    """Make this context a dry run."""
+    global _is_on
+    was_on = _is_on
+    _is_on = True
+    try:
+        yield
+    finally:
+        _is_on = was_on
+
+
+def is_on() -> bool:
+    """Return whether this is a dry run. Use it only to skip work that serves the plan alone."""
+    return _is_on
+
+
+def stop_before_change(change: str = "", details: Sequence[str] = ()) -> None:
+    """Raise `Stopped` in a dry run. In a real run, do nothing."""
+    if _is_on:
+        raise Stopped(change, details)
