@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Sequence
+from dataclasses import dataclass, field
 
 from kubedrill.bootstrap import kubeadm_config, losses, reset_nodes
 from kubedrill.config import versions
@@ -13,9 +14,30 @@ from kubedrill.providers import record
 from kubedrill.providers.base import Node, Provider
 from kubedrill.providers.metadata import JOINED, has_file
 from kubedrill.providers.record import Task, require_finished
+from kubedrill.system import dry_run
 from kubedrill.terminal.console import Reporter
 
 Guard = Callable[[Sequence[Node]], None]
+
+
+@dataclass(frozen=True)
+class ExistingNodes:
+    """The nodes that `up` finds of a cluster. Dictionaries have host names as keys.
+
+    Args:
+        is_new: the cluster must be created from scratch.
+        has_remains: an interrupted run left parts that never became a cluster.
+        was_cluster: users could have stored something in the cluster.
+        vanished: nodes that only their provider still knows.
+    """
+
+    is_new: bool = True
+    has_remains: bool = False
+    was_cluster: bool = False
+    joined: dict[str, Node] = field(default_factory=dict)
+    reset: dict[str, Node] = field(default_factory=dict)
+    unjoined: Sequence[Node] = ()
+    vanished: Sequence[Node] = ()
 
 
 def find_existing(
@@ -35,12 +57,21 @@ def find_existing(
         KubedrillError: the cluster lost too much to be repaired, or another command must first continue its
             interrupted task. Nothing was changed.
     """
+    found = examine(provider, spec, guard)
+    remove_remains(provider, spec.name, found, console)
+    prepare_repair(provider, spec, found, console)
+    return found.is_new, found.joined
+
+
+def examine(provider: Provider, spec: ClusterSpec, guard: Guard) -> ExistingNodes:
+    """Return what exists of a cluster, and remove nothing. Arguments and errors as for `find_existing`."""
     network = provider.network(spec.name)
     if network is None:
-        if spec.name in provider.clusters():
-            losses.require_nothing_lost(provider, spec.name)
-            _remove_remains(provider, spec.name, console, guard)
-        return True, {}
+        if spec.name not in provider.clusters():
+            return ExistingNodes()
+        losses.require_nothing_lost(provider, spec.name)
+        guard(_split_off_vanished(provider.nodes(spec.name))[0])
+        return ExistingNodes(has_remains=True)
 
     stored = record.read(network.metadata, spec.name)
     nodes, vanished_nodes = _split_off_vanished(provider.nodes(spec.name))
@@ -52,21 +83,44 @@ def find_existing(
     reset_nodes.require_no_etcd(spec.name, reset.values())
 
     lacks_first = kubeadm_config.node_name(spec, "control-plane-1") not in joined_nodes
-    if reset or losses.was_cluster(provider, spec, nodes, joined_nodes):
+    was_cluster = bool(reset) or losses.was_cluster(provider, spec, nodes, joined_nodes)
+    if was_cluster:
         losses.require_quorum(provider, spec, joined_nodes, reset)
-        losses.mark_cluster(joined_nodes)
     elif lacks_first or any(node.role in ("control-plane", "etcd") for node in unjoined_nodes):
         # A control plane that joined halfway may hold half of etcd's votes. While there is nothing to lose, a new start
         # is safer.
-        _remove_remains(provider, spec.name, console, guard)
-        return True, {}
+        guard(nodes)
+        return ExistingNodes(has_remains=True)
 
     guard(unjoined_nodes)
-    _remove_unjoined(spec, unjoined_nodes, joined_nodes.values(), console)
-    for node in vanished_nodes:
+    return ExistingNodes(
+        is_new=False,
+        was_cluster=was_cluster,
+        joined=joined_nodes,
+        reset=reset,
+        unjoined=unjoined_nodes,
+        vanished=vanished_nodes,
+    )
+
+
+def remove_remains(provider: Provider, name: str, found: ExistingNodes, console: Reporter) -> None:
+    """Remove the nodes of an interrupted run, if they never became a cluster."""
+    if found.has_remains:
+        dry_run.stop_before_change(f"remove what an interrupted run left of {name}")
+        console.say(f"removing what an interrupted run left of {name}")
+        provider.remove_cluster(name)
+
+
+def prepare_repair(provider: Provider, spec: ClusterSpec, found: ExistingNodes, console: Reporter) -> None:
+    """Clear the way for the nodes that an existing cluster lacks."""
+    if found.is_new:
+        return
+    if found.was_cluster:
+        losses.mark_cluster(found.joined)
+    _remove_unjoined(spec, found.unjoined, found.joined.values(), console)
+    for node in found.vanished:
         node.remove()  # removes what its provider still has on record
     losses.keep_disks(provider, spec.name, console)
-    return False, joined_nodes
 
 
 def _require_no_other_task(stored: record.ClusterRecord, joined_count: int) -> None:
@@ -118,17 +172,11 @@ def _split_off_vanished(nodes: Sequence[Node]) -> tuple[list[Node], list[Node]]:
     return existing, vanished_nodes
 
 
-def _remove_remains(provider: Provider, name: str, console: Reporter, guard: Guard) -> None:
-    guard(_split_off_vanished(provider.nodes(name))[0])
-    console.say(f"removing what an interrupted run left of {name}")
-    provider.remove_cluster(name)
-
-
 def _suggest_commands(requested_spec: ClusterSpec, stored_spec: ClusterSpec) -> list[str]:
     """Return the commands that turn the existing cluster into the requested one, if there are such commands."""
     commands = []
-    for field, flag in (("workers", ""), ("control_planes", " --control-plane")):
-        if getattr(requested_spec, field) > getattr(stored_spec, field):
+    for key, flag in (("workers", ""), ("control_planes", " --control-plane")):
+        if getattr(requested_spec, key) > getattr(stored_spec, key):
             commands.append(f"for one more, as often as needed: invoke add-node{flag} --name {stored_spec.name}")
     version = requested_spec.wanted_kubernetes().removeprefix(versions.ABOUT)
     if version[0].isdigit() and versions.number(version) > versions.number(stored_spec.version()):

@@ -12,6 +12,7 @@ from kubedrill.kube.components.etcd import ETCDCTL
 from kubedrill.kube.network import FLANNEL_NAMESPACE
 from kubedrill.providers.base import KUBERNETES, CheckpointStore, DiskKeeper, File, Node, Provider
 from kubedrill.providers.metadata import READY, WAS_READY, has_file
+from kubedrill.system import dry_run
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Reporter
 
@@ -179,6 +180,7 @@ def _have_quorum(members: Sequence[Node]) -> bool:
     """Return whether these members of etcd are a majority. Stopped ones are started, because only etcd knows."""
     for node in members:
         if (state := node.state()) != "running":
+            dry_run.stop_before_change(f"start {node.name}, and go on if etcd has its quorum then")
             (node.resume if state == "paused" else node.start)()
     health = f"{ETCDCTL} endpoint health --command-timeout=3s"
     try:

@@ -13,9 +13,9 @@ from dataclasses import replace
 from kubedrill.application.files import ManifestFile
 from kubedrill.bootstrap import bare_nodes, losses, node_specs, user_settings
 from kubedrill.bootstrap.bringup import BringUp
-from kubedrill.bootstrap.existing import find_existing, find_reset
+from kubedrill.bootstrap.existing import examine, prepare_repair, remove_remains
 from kubedrill.bootstrap.node_specs import NodeImages
-from kubedrill.clusters import fault_journals, publishing, surroundings, unproven_builds
+from kubedrill.clusters import fault_journals, publishing, surroundings, unproven_builds, up_plan
 from kubedrill.clusters.cluster import Cluster, Platform, addresses, attach, log_folder
 from kubedrill.clusters.health import logs
 from kubedrill.clusters.user_manifests import UserManifests
@@ -33,7 +33,7 @@ from kubedrill.providers import record
 from kubedrill.providers.base import File, NetworkSpec, Node, Provider, ProviderHooks
 from kubedrill.providers.record import Endpoint, Task
 from kubedrill.providers.vagrant.provider import driver_of
-from kubedrill.system import paths, system_errors
+from kubedrill.system import dry_run, paths, system_errors
 from kubedrill.system.locks import in_turn, only_one
 from kubedrill.terminal.console import Reporter
 
@@ -72,7 +72,9 @@ def up(
         InvalidSpec: a cluster of that name exists with other settings.
         Busy: another process is changing the cluster.
         KubedrillError: a step failed.
+        dry_run.Stopped: this is a dry run, and all checks have passed. It has the plan.
     """
+    build.require_known_source(source)
     platform.provider.check()
     if isinstance(platform.provider, ProviderHooks):
         platform.provider.check_for(spec)
@@ -136,10 +138,18 @@ def up_while_locked(
     surroundings.require_usable_docker(platform.docker, spec)
 
     guard = functools.partial(_require_no_data, provider, spec, console, delete_data)
-    is_new, existing = find_existing(provider, spec, console, guard)
-    requested_spec = spec = _with_stored_version(platform, spec) if existing else _fit_to_host(platform, spec, console)
-    reset = find_reset(provider.nodes(spec.name), existing) if existing else {}
-    images = _prepare_images(platform, spec, console, source, {**existing, **reset})
+    found = examine(provider, spec, guard)
+    is_new, existing, reset = found.is_new, found.joined, found.reset
+    spec = _with_stored_version(platform, spec) if existing else _choose_version_for_workers(spec)
+    plan = functools.partial(up_plan.describe, spec, found, merge=merge, bare=bare)
+    wanted_version = spec.version() if existing else spec.wanted_kubernetes()
+    with dry_run.preparing(lambda: plan(version=wanted_version)):
+        remove_remains(provider, spec.name, found, console)
+        requested_spec = spec = spec if existing else _fit_to_host(platform, spec, console)
+        images = _prepare_images(platform, spec, console, source, {**existing, **reset})
+    if dry_run.is_on():
+        dry_run.stop_before_change(*plan(version=next(iter(images.stores))))
+    prepare_repair(provider, spec, found, console)
 
     stopwatch = cpu.Stopwatch()
     kubeconfig_errors: list[KubedrillError] = []
@@ -196,7 +206,6 @@ def _with_stored_version(platform: Platform, spec: ClusterSpec) -> ClusterSpec:
 
 def _fit_to_host(platform: Platform, spec: ClusterSpec, console: Reporter) -> ClusterSpec:
     """Raise if the host cannot run a new cluster. Return its spec with subnets that are free."""
-    spec = _choose_version_for_workers(spec)
     surroundings.require_limits(platform.docker, spec, console)
     surroundings.require_image(platform.docker, spec, console)
     surroundings.tell_vm_driver(spec, console)
@@ -281,7 +290,7 @@ def _start_existing(
     elif leftover_error and not outage.has_api_manifest(cluster) and not outage.answers(cluster):
         raise leftover_error
     elif are_all_running and all(node.role == "worker" for node in reset.values()):
-        # A reset takes a member out of etcd. `find_existing` has asked etcd for its quorum then.
+        # A reset takes a member out of etcd. `examine` has asked etcd for its quorum then.
         outage.require_api(cluster)
     old_volumes = lost_volumes.before_replacement(cluster, kept_nodes)
     return lambda repaired_cluster: lost_volumes.after_replacement(

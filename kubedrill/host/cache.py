@@ -11,6 +11,7 @@ import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
+from kubedrill.system import dry_run
 from kubedrill.system.locks import file_lock
 
 # Prefix of a locked working directory. `invoke prune` looks for leftovers among names that begin with a dot.
@@ -58,6 +59,7 @@ def ensure(
     """
     if target.exists():
         return target
+    dry_run.stop_before_change(f"build or download {target}")
     target.parent.mkdir(parents=True, exist_ok=True)
     with file_lock(f"{target}.lock"):
         if target.exists():

@@ -22,7 +22,9 @@ from kubedrill.images.selection.choices import AUTO as AUTO
 from kubedrill.images.selection.choices import SOURCES as SOURCES
 from kubedrill.images.selection.choices import AvailableSources
 from kubedrill.images.selection.choices import SourceChoice as Choice
+from kubedrill.images.selection.choices import require_known_source as require_known_source
 from kubedrill.providers.docker.docker_client import Docker
+from kubedrill.system import dry_run
 
 MODULES, PACKAGES, CONDA_FORGE = sources.MODULES, sources.PACKAGES, sources.CONDA_FORGE
 
@@ -107,6 +109,7 @@ def ensure_base(docker: Docker, say: Callable[[str], None]) -> str:
     Raises:
         KubedrillError: all bases failed. This is the error of the last one.
     """
+    dry_run.stop_before_change("build the base image of nodes")
     last: Exception | None = None
     for suite in bases.in_order():
         if last:
@@ -147,7 +150,7 @@ def upgrade_bundle(
         What new nodes are made of, and what running nodes get.
     """
     attempts = Attempts(AvailableSources(docker, missing, say, reachable))
-    return attempts.make(kubernetes, source, prefer, lambda name, made: (_built(name, made), made.upgrade_bundle()))
+    return attempts.make(kubernetes, source, prefer, lambda name, made: (_built(name, made), _bundle(made)))
 
 
 def binaries(
@@ -155,7 +158,12 @@ def binaries(
 ) -> Bundle:
     """Build or fetch the binaries of a Kubernetes version, without filling an image store. Errors as for `ensure`."""
     attempts = Attempts(AvailableSources(docker, missing, say))
-    return attempts.make(kubernetes, AUTO, prefer, lambda _, made: made.upgrade_bundle())
+    return attempts.make(kubernetes, AUTO, prefer, lambda _, made: _bundle(made))
+
+
+def _bundle(source: ImageSource) -> Bundle:
+    dry_run.stop_before_change("collect the binaries for running nodes, and fetch missing ones")
+    return source.upgrade_bundle()
 
 
 def _built(name: str, source: ImageSource) -> Built:

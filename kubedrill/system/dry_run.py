@@ -7,7 +7,7 @@ Each command calls `stop_before_change` where its checks end and its changes beg
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 
 _is_on = False
 
@@ -47,3 +47,20 @@ def stop_before_change(change: str = "", details: Sequence[str] = ()) -> None:
     """Raise `Stopped` in a dry run. In a real run, do nothing."""
     if _is_on:
         raise Stopped(change, details)
+
+
+@contextlib.contextmanager
+def preparing(describe: Callable[[], tuple[str, Sequence[str]]]) -> Iterator[None]:
+    """Run steps that may have to change something first, such as a build, for a larger change.
+
+    If a dry run stops in these steps, its plan names the larger change, and then the step.
+
+    Args:
+        describe: returns the larger change and its details. A real run never calls it.
+    """
+    try:
+        yield
+    except Stopped as step:
+        change, details = describe()
+        first = [f"first it would {step.change}"] if step.change else []
+        raise Stopped(change, [*details, *first, *step.details]) from None

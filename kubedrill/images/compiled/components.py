@@ -116,6 +116,11 @@ def cached(name: str, compiler: str) -> Path:
     return paths.cache() / "components" / f"{name}-{key(load(name), compiler)}"
 
 
+def was_ever_built(name: str) -> bool:
+    """Return whether the cache has a component, from whatever sources and compiler."""
+    return any(path.is_dir() for path in (paths.cache() / "components").glob(f"{name}-*"))
+
+
 def build(name: str, compiler: str, say: Say) -> Path:
     """Return the directory with a component's programs. Build them if the cache lacks them.
 

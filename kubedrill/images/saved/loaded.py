@@ -15,13 +15,14 @@ from pydantic import TypeAdapter
 
 from kubedrill.config import versions
 from kubedrill.host import processor
+from kubedrill.host.go import go_toolchain
 from kubedrill.images.compiled import components
 from kubedrill.images.nodes import store
 from kubedrill.images.nodes.store import Built
 from kubedrill.images.saved import saved_build
 from kubedrill.images.saved.saved_build import Description
 from kubedrill.providers.docker.docker_client import Docker
-from kubedrill.system import paths
+from kubedrill.system import dry_run, paths
 
 # Directory of the cache.
 DIRECTORY = "loaded"
@@ -98,7 +99,20 @@ def program(component: str, say: Callable[[str], None], *, here: bool = False) -
     """
     if (found := programs_of(component)) and (not here or processor.is_the_same()):
         return found
+    if dry_run.is_on() and not is_available(component, here=here):
+        dry_run.stop_before_change(f"compile {component}")
     return components.build(component, components.go_version_here() if here else components.go_version(), say)
+
+
+def is_available(component: str, *, here: bool = False) -> bool:
+    """Return whether `program` would need no build and no download."""
+    if programs_of(component) and (not here or processor.is_the_same()):
+        return True
+    # Asking Go for its version may download a toolchain, unless it has compiled here before.
+    if not components.was_ever_built(component) or not go_toolchain.is_at_hand():
+        return False
+    compiler = components.go_version_here() if here else components.go_version()
+    return components.cached(component, compiler).exists()
 
 
 def needed_by(in_use: Collection[str]) -> list[str]:

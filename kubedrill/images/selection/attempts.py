@@ -15,7 +15,8 @@ from kubedrill.host import facts
 from kubedrill.images.builder import Builder
 from kubedrill.images.nodes import rootfs
 from kubedrill.images.selection import bases, failures, sources
-from kubedrill.images.selection.choices import AUTO, BUILT, AvailableSources, SourceChoice, choose
+from kubedrill.images.selection.choices import AUTO, BUILT, AvailableSources, SourceChoice, require_known_source
+from kubedrill.system import dry_run
 
 # Minutes of one core that it takes to compile Kubernetes.
 _COMPILING = 18
@@ -43,10 +44,12 @@ class Attempts:
             InvalidSpec: no source has the version.
             KubedrillError: all attempts failed. This is the error of the last one.
         """
-        choose(source, False, ())  # fail on an unknown name before doing anything else
+        require_known_source(source)
         for choice in self._sources.choices(wanted, source, prefer):
             for builder in self._builders(choice):
                 self._announce(choice, builder)
+                if dry_run.is_on() and not builder.ready():
+                    dry_run.stop_before_change(f"build nodes of Kubernetes {choice.version()} from {choice.name}")
                 try:
                     return make(choice.name, builder)
                 except failures.FAILURES as error:

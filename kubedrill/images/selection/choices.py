@@ -40,6 +40,15 @@ class SourceChoice:
         return versions.kubernetes_version(self.kubernetes)
 
 
+def require_known_source(source: str) -> None:
+    """Raise if a word of `--source` names no source."""
+    if source not in SOURCES:
+        raise KubedrillError(
+            f"there is no source '{source}' to make nodes from",
+            todo=[f"choose one of: {', '.join(SOURCES)}"],
+        )
+
+
 def choose(source: str, reachable: bool, built: Collection[str], *, ready_made: bool = False) -> SourceChoice:
     """Choose the source that nodes are made from.
 
@@ -47,10 +56,7 @@ def choose(source: str, reachable: bool, built: Collection[str], *, ready_made: 
         built: the sources from which everything is built already.
         ready_made: whether conda-forge has the version.
     """
-    if source not in SOURCES:
-        raise KubedrillError(
-            f"there is no source '{source}' to make nodes from", todo=[f"choose one of: {', '.join(SOURCES)}"]
-        )
+    require_known_source(source)
     if source != AUTO:
         return SourceChoice(source, "as requested")
     for name in sources.NAMES:

@@ -16,6 +16,7 @@ from kubedrill.providers import way
 from kubedrill.providers.docker import labels as docker_labels
 from kubedrill.providers.docker import refusals
 from kubedrill.providers.docker.docker_client import Docker
+from kubedrill.system import dry_run
 
 # Label of the container: the cluster's name. It is not a node, and so lacks the label of nodes.
 LABEL = docker_labels.ENTRANCE
@@ -77,6 +78,7 @@ def reopen(docker: Docker, cluster: str) -> bool:
     there = docker.containers(f"{LABEL}={cluster}")
     for container in there:
         if container["State"] != "running":
+            dry_run.stop_before_change(details=[f"first it would start the proxy of {cluster}"])
             try:
                 docker.act("start", container["Id"])
             except KubedrillError as error:

@@ -11,6 +11,7 @@ from typing import Any
 from kubedrill.errors import DaemonUnavailable, KubedrillError
 from kubedrill.providers.docker import daemon_host
 from kubedrill.providers.docker.docker_client import BUILDER, Docker
+from kubedrill.system import dry_run
 
 _IMAGE = "kubedrill/trial:empty"
 # The image has no files. Docker looks for the program when the container is ready otherwise.
@@ -39,6 +40,8 @@ def mount_refusal(docker: Docker, mounts: Sequence[Mapping[str, Any]]) -> str:
 def _refusal(docker: Docker, host: Mapping[str, Any]) -> str:
     try:
         if not docker.has_image(_IMAGE):
+            if dry_run.is_on():
+                return ""  # the image would stay
             with tempfile.TemporaryDirectory(prefix="kubedrill-") as directory:
                 with tarfile.open(Path(directory, "empty.tar"), "w") as tar:
                     tar.addfile(tarfile.TarInfo("empty"))

@@ -1,0 +1,59 @@
+"""Describe what `up` would do, for `--dry`."""
+
+from __future__ import annotations
+
+from kubedrill.bootstrap.existing import ExistingNodes
+from kubedrill.config import versions
+from kubedrill.config.spec import ClusterSpec
+from kubedrill.terminal.console import several
+
+
+def describe(
+    spec: ClusterSpec,
+    found: ExistingNodes,
+    *,
+    version: str,
+    merge: bool,
+    bare: bool,
+) -> tuple[str, list[str]]:
+    """Return the end of 'this would ...', and the further lines of the plan.
+
+    Args:
+        version: the Kubernetes version, as far as it is known. DEFAULT if the build will decide.
+    """
+    verb = "create" if found.is_new else "repair"
+    change = f"{verb} the cluster {spec.name}: {_describe_nodes(spec)}"
+    if version != versions.DEFAULT:
+        change += f", Kubernetes {version.removeprefix(versions.ABOUT)}"
+    details = [] if found.is_new else _describe_repairs(spec, found)
+    if bare:
+        details.append("it would not run kubeadm")
+    elif merge:
+        details.append(f"it would make {spec.name} the current context of your kubeconfig")
+    return change, details
+
+
+def _describe_nodes(spec: ClusterSpec) -> str:
+    counts = [several(spec.control_planes, "control plane"), several(spec.workers, "worker")]
+    if spec.etcd_keys():
+        counts.append(several(len(spec.etcd_keys()), "etcd node"))
+    if spec.control_planes > 1:
+        counts.append("a load balancer")
+    if spec.hollow:
+        counts.append(several(spec.hollow, "hollow node"))
+    return f"{', '.join(counts[:-1])} and {counts[-1]} ({spec.kind.plural})"
+
+
+def _describe_repairs(spec: ClusterSpec, found: ExistingNodes) -> list[str]:
+    keys = [*spec.etcd_keys(), *spec.node_keys()]
+    if spec.control_planes > 1:
+        keys.insert(0, "load-balancer")
+    names = [f"{spec.name}-{key}" for key in keys]
+    kept_nodes = {**found.joined, **found.reset}
+    repairs = {
+        "create again": [name for name in names if name not in kept_nodes],
+        "join again": list(found.reset),
+        "start": [name for name, node in kept_nodes.items() if node.state() != "running"],
+    }
+    lines = [f"it would {verb}: {', '.join(nodes)}" for verb, nodes in repairs.items() if nodes]
+    return lines or ["all nodes have joined and are running, so it would replace none"]
