@@ -141,6 +141,7 @@ MOVED: dict[str, tuple[str, ...]] = {
     "kubedrill.machine_commands": ("kubedrill.cli.commands.host",),
     "kubedrill.marks": ("kubedrill.providers.metadata",),
     "kubedrill.matrix.command": ("kubedrill.cli.commands.matrix",),
+    "kubedrill.matrix.run": ("kubedrill._compat.matrix_run",),
     "kubedrill.matrix.table": ("kubedrill.matrix.config",),
     "kubedrill.operation_tasks": ("kubedrill.cli.tasks.operations",),
     "kubedrill.probes.cores": ("kubedrill.probes.cpu",),

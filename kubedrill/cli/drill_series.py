@@ -1,6 +1,6 @@
 """Pytest plugin for `--repeat` and `--compare`: one item for each run, and one table at the end.
 
-`invoke scenario` loads it in place of drill_summary.py. Each run takes the way of a single drill.
+It takes the place of drill_summary.py. Each run takes the way of a single drill.
 """
 
 from __future__ import annotations
@@ -8,23 +8,25 @@ from __future__ import annotations
 import math
 import secrets
 import statistics
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from kubedrill.cli import drill_summary
-from kubedrill.cli.drill_summary import Line, Summary
+from kubedrill.cli.drill_summary import Summary
 from kubedrill.comparison import attempts, page, series, wording
 from kubedrill.comparison.series import RunSeries
 from kubedrill.judge import ranking
 from kubedrill.judge.ranking import Attempt
 from kubedrill.matrix import config as matrix
+from kubedrill.results.outcomes import DrillOutcome
 from kubedrill.scenario import Scenario, discovery, runner
 from kubedrill.scenario.lab import Lab
-from kubedrill.scenario.pytest_plugin import DrillItem
-from kubedrill.system import paths
+from kubedrill.scenario.pytest_plugin import DrillItem, get_request
+from kubedrill.scenario.request import DrillRequest
+from kubedrill.system import dry_run, paths
 from kubedrill.terminal.console import Console, several
 from kubedrill.terminal.terminal_text import printable
 
@@ -32,8 +34,8 @@ from kubedrill.terminal.terminal_text import printable
 class SeriesSummary(Summary):
     """Plugin that multiplies the only drill of a session, and saves the result after each run."""
 
-    def __init__(self, console: Console, planned: RunSeries) -> None:
-        super().__init__(console)
+    def __init__(self, console: Console, planned: RunSeries, reply: Callable[[object], None]) -> None:
+        super().__init__(console, reply)
         self._series, self._turns = planned, planned.list_turns()
         self._seeds = [secrets.randbelow(10**6) for _ in self._turns]
         self._attempts: list[Attempt] = []
@@ -56,17 +58,20 @@ class SeriesSummary(Summary):
             item = DrillItem.from_parent(parent, name=name, drill=_seeded(drill, seed))
             item.settings, item.endpoint = variant.settings, variant.endpoint
             item.shows_result = False
+            item.run_number = number
             items.append(item)
 
     def pytest_runtest_setup(self, item: DrillItem) -> None:
         """Say how long the rest takes. Remove the last run's cluster if each run gets its own."""
-        done = len(self._attempts)
+        done = item.run_number - 1
+        if done and self._series.changes_clusters:
+            item.pool.close()
+        if dry_run.is_on():
+            return
         variant = self._turns[done]
         title = f", {self._series.key}={variant.name}" if self._series.key else ""
         left = several(math.ceil(self._estimate_minutes(item.drill)), "minute")
         self._console.line(printable(f"run {done + 1} of {len(self._turns)}{title}; about {left} left"))
-        if done and self._series.changes_clusters:
-            item.pool.close()
 
     def _estimate_minutes(self, drill: Scenario) -> float:
         done = [attempt.seconds / 60 for attempt in self._attempts]
@@ -78,28 +83,35 @@ class SeriesSummary(Summary):
         of_drills = minutes.drills.get(drill.name, minutes.drill) * len(self._turns)
         return of_drills * minutes.margin + clusters
 
-    def _record(self, item: pytest.Item, line: Line) -> None:
+    def _after_drill(self, item: pytest.Item, outcome: DrillOutcome) -> None:
         assert isinstance(item, DrillItem)
-        number = len(self._attempts)
-        if not number and not item.ended and line.verdict == "inconclusive":
+        if item.plan:
+            return
+        number = item.run_number - 1
+        if not number and not item.ended and outcome.verdict == "inconclusive":
             item.session.shouldfail = "the first run did not begin"
             return
-        attempt = Attempt(self._turns[number].name, line.verdict, line.reason)
-        attempt = replace(attempt, seed=self._seeds[number], seconds=round(line.with_cluster, 1))
+        if dry_run.is_on():
+            return
+        # comparison.json has always called a crash of the drill 'failed'.
+        verdict = "failed" if outcome.verdict == "error" else outcome.verdict
+        attempt = Attempt(self._turns[number].name, verdict, outcome.reason)
+        attempt = replace(attempt, seed=self._seeds[number], seconds=round(outcome.with_cluster, 1))
         if item.ended:
             run, directory = item.ended
             attempt = replace(attempt, report=directory.name, placement=run.placement)
             attempt = replace(attempt, figures=attempts.list_figures(run))
-            self._console.line(printable(f"{line.verdict.upper()}: {line.reason}") + "\n")
+            self._console.line(printable(f"{outcome.verdict.upper()}: {outcome.reason}") + "\n")
         self._attempts.append(attempt)
         if self._directory is None:
             self._directory = paths.new_folder(runner.runs(), after=f"-{item.drill.name}-series")
         page.write(item.drill.name, self._series, self._rank(), self._directory)
+        self._reply(self._directory / page.JSON)
         if not item.ended or item.ended[0].cause == "other":
             item.pool.close()  # broken clusters must not pile up beside their successors
-        self._stop_at_mistake(item, line, attempt.variant)
+        self._stop_at_mistake(item, outcome, attempt.variant)
 
-    def _stop_at_mistake(self, item: DrillItem, line: Line, variant: str) -> None:
+    def _stop_at_mistake(self, item: DrillItem, outcome: DrillOutcome, variant: str) -> None:
         """End the series if no run of a variant reaches a fault, and no busy host explains that."""
         if item.ended:
             run = item.ended[0]
@@ -107,7 +119,7 @@ class SeriesSummary(Summary):
                 self._working.add(variant)
             is_mistake = run.cause != "busy"
         else:
-            is_mistake = line.verdict == "inconclusive" and line.cause != "busy"
+            is_mistake = outcome.verdict == "inconclusive" and outcome.cause != "busy"
         if is_mistake and variant not in self._working:
             self._why_stopped = f"run {len(self._attempts)} ended before any fault; fix that first"
             item.session.shouldfail = self._why_stopped
@@ -115,7 +127,7 @@ class SeriesSummary(Summary):
     def _rank(self) -> ranking.Ranking:
         return ranking.rank([variant.name for variant in self._series.variants], self._attempts)
 
-    def _show(self, lines: Sequence[Line]) -> None:
+    def _show(self, lines: Sequence[DrillOutcome]) -> None:
         console, ranked = self._console, self._rank()
         if len(self._attempts) < len(self._turns):
             stopped = f"stopped after {len(self._attempts)} of {several(len(self._turns), 'run')}"
@@ -140,12 +152,17 @@ def _seeded(drill: Scenario, seed: int) -> Scenario:
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    """Add the flags of `invoke scenario` that make a series."""
+    """Add the options of a series, for people who load this plugin with `-p`."""
     parser.addoption("--drill-repeat")
     parser.addoption("--drill-compare")
 
 
 def pytest_configure(config: pytest.Config) -> None:
     """Register the plugin."""
-    flags = [config.getoption(f"--drill-{name}") for name in ("repeat", "compare", "with", "endpoint")]
-    drill_summary.register(config, SeriesSummary(Console(), series.plan(*flags)))
+    register(config, get_request(config), lambda _: None)
+
+
+def register(config: pytest.Config, request: DrillRequest, reply: Callable[[object], None]) -> None:
+    """Make a session run the series of a request."""
+    planned = series.plan(request.repeat, request.compare, request.settings, request.endpoint)
+    drill_summary.register(config, SeriesSummary(Console(), planned, reply))

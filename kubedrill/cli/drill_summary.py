@@ -1,70 +1,56 @@
 """Pytest plugin that prints a summary of drills instead of pytest's own report.
 
-`invoke scenario` loads the plugin with `-p`. Users who call pytest directly get pytest's report.
+The process that runs the drills of a command registers it. Users who call pytest directly get pytest's report.
 """
 
 from __future__ import annotations
 
 import contextlib
-import json
 import textwrap
 from collections import Counter
-from collections.abc import Generator, Sequence
-from dataclasses import asdict, dataclass, replace
-from pathlib import Path
+from collections.abc import Callable, Generator, Sequence
+from dataclasses import replace
 from typing import Any
 
 import pytest
 
 from kubedrill.errors import KubedrillError
 from kubedrill.judge.words import sentences
+from kubedrill.results import outcomes
+from kubedrill.results.outcomes import DrillOutcome
 from kubedrill.scenario.output.mistakes import traced
 from kubedrill.scenario.pytest_plugin import DrillInconclusive, DrillItem
-from kubedrill.system import live_line
+from kubedrill.system import dry_run, live_line
 from kubedrill.terminal.console import Console
 
 # Characters of a reason in the summary. The full reason is printed above the summary, and is in the report.
 _LONGEST = 120
 
 
-@dataclass(frozen=True)
-class Line:
-    """Line of the summary: how one drill ended.
+class Summary:
+    """Plugin that records how each drill ends, and prints the summary at the end of the session.
 
     Args:
-        verdict: passed, failed, inconclusive, skipped, interrupted or not run.
-        seconds: None if the drill did not run.
-        notes: printed below the line, and never shortened.
-        with_cluster: the seconds together with the creation of a cluster, and the clean-up.
-        cause: as in `Run.cause`.
+        reply: gets the outcome of each drill. When a drill begins, it gets the outcome that holds if no other follows.
     """
 
-    drill: str
-    verdict: str
-    seconds: float | None = None
-    reason: str = ""
-    report: Path | None = None
-    notes: tuple[str, ...] = ()
-    with_cluster: float = 0.0
-    cause: str = ""
-
-
-class Summary:
-    """Plugin that records how each drill ends, and prints the summary at the end of the session."""
-
-    def __init__(self, console: Console) -> None:
+    def __init__(self, console: Console, reply: Callable[[object], None] = lambda _: None) -> None:
         self._console = console
-        self._ended: dict[str, Line] = {}
-        self._begun = ""
+        self._reply = reply
+        self._outcomes: dict[str, DrillOutcome] = {}
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_sessionstart(self, session: pytest.Session) -> None:
         """Silence pytest's reporter. The reporter stays, since other plugins and the exit status depend on it."""
         session.config.get_terminal_writer().write = _nothing  # type: ignore[method-assign]
 
+    def pytest_collection_finish(self, session: pytest.Session) -> None:
+        """Note each drill as not run."""
+        self._outcomes = {item.nodeid: _describe(item, outcomes.NOT_RUN) for item in session.items}
+
     def pytest_runtest_logstart(self, nodeid: str) -> None:
-        """Remember which drill is running."""
-        self._begun = nodeid
+        """Note a drill as interrupted, until it ends."""
+        self._note(nodeid, replace(self._outcomes[nodeid], verdict=outcomes.INTERRUPTED))
 
     @pytest.hookimpl(wrapper=True, tryfirst=True)
     def pytest_runtest_makereport(
@@ -72,20 +58,25 @@ class Summary:
     ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
         """Record how a drill ended, and print an error that nothing has printed yet."""
         report = yield
-        if call.when == "call" or not report.passed:
-            line = _line(item, call, report)
-            if call.excinfo is not None and isinstance(call.excinfo.value, DrillInconclusive) and line.report is None:
-                name = f"{line.drill}: " if len(item.session.items) > 1 else ""
-                self._console.line(f"{name}INCONCLUSIVE: {call.excinfo.value}")
-            elif line.verdict == "failed" and line.report is None and call.excinfo is not None:
-                self._console.line(f"{line.drill}:\n{_error(item, call.excinfo.value, report)}")
-            error = call.excinfo.value if call.excinfo else None
-            cause = error.cause if isinstance(error, DrillInconclusive) else ""
-            self._record(item, replace(line, with_cluster=call.duration, cause=cause))
+        if call.when != "call" and report.passed:
+            return report
+        error = call.excinfo.value if call.excinfo else None
+        outcome = replace(_read_outcome(item, error, report), with_cluster=call.duration)
+        if outcome.verdict == outcomes.INCONCLUSIVE and outcome.report is None:
+            name = f"{outcome.drill}: " if len(item.session.items) > 1 else ""
+            self._console.line(f"{name}INCONCLUSIVE: {error}")
+        elif outcome.verdict == outcomes.ERROR and error is not None:
+            self._console.line(f"{outcome.drill}:\n{_error(item, error, report)}")
+        self._note(item.nodeid, outcome)
+        self._after_drill(item, outcome)
         return report
 
-    def _record(self, item: pytest.Item, line: Line) -> None:
-        self._ended[item.nodeid] = line
+    def _note(self, nodeid: str, outcome: DrillOutcome) -> None:
+        self._outcomes[nodeid] = outcome
+        self._reply(outcome)
+
+    def _after_drill(self, item: pytest.Item, outcome: DrillOutcome) -> None:
+        """Do nothing. A series of runs saves its result here."""
 
     def pytest_exception_interact(
         self, node: pytest.Item | pytest.Collector, call: pytest.CallInfo[Any], report: pytest.CollectReport
@@ -107,32 +98,17 @@ class Summary:
         try:
             return (yield)
         finally:
-            items = getattr(session, "items", [])
-            lines = [self._ended.get(item.nodeid) or self._unfinished(item) for item in items]
-            self._show(lines)
-            if file := session.config.getoption("--drill-summary", None):
-                Path(file).write_text(json.dumps(list(map(asdict, lines)), default=str))
+            if not dry_run.is_on():
+                self._show(list(self._outcomes.values()))
 
-    def _show(self, lines: Sequence[Line]) -> None:
-        for text in self._closing(lines):
+    def _show(self, lines: Sequence[DrillOutcome]) -> None:
+        """Print the summary, unless the only drill has just printed its verdict."""
+        if not lines or (len(lines) == 1 and (lines[0].report or lines[0].verdict == outcomes.INCONCLUSIVE)):
+            return
+        for text in ("", *summary(lines)):
             self._console.line(text)
-
-    def _closing(self, lines: Sequence[Line]) -> list[str]:
-        """Return the summary, unless the only drill has just printed its verdict."""
-        if not lines or (len(lines) == 1 and (lines[0].report or lines[0].verdict == "inconclusive")):
-            return []
-        closing = ["", *summary(lines)]
         if self._console.on_terminal and any(line.report for line in lines):
-            closing.append("to open the reports: invoke report --list")
-        return closing
-
-    def _unfinished(self, item: pytest.Item) -> Line:
-        return Line(_name(item), "interrupted" if item.nodeid == self._begun else "not run")
-
-
-def pytest_addoption(parser: pytest.Parser) -> None:
-    """Add the option by which `invoke test` learns how its drill ended."""
-    parser.addoption("--drill-summary", metavar="FILE", help="also write the summary as JSON")
+            self._console.line("to open the reports: invoke report --list")
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -148,7 +124,7 @@ def register(config: pytest.Config, plugin: Summary) -> None:
     config.add_cleanup(stack.close)
 
 
-def summary(lines: Sequence[Line]) -> list[str]:
+def summary(lines: Sequence[DrillOutcome]) -> list[str]:
     """Return the lines of the summary: one for each drill, then the number of drills with each verdict."""
     drills, verdicts = (
         max(map(len, words)) for words in zip(*((line.drill, line.verdict) for line in lines), strict=True)
@@ -165,22 +141,29 @@ def summary(lines: Sequence[Line]) -> list[str]:
     return [*text, f"{len(lines)} drill{'' if len(lines) == 1 else 's'}: {told}"]
 
 
-def _line(item: pytest.Item, call: pytest.CallInfo[None], report: pytest.TestReport) -> Line:
-    name = _name(item)
-    if isinstance(item, DrillItem) and item.ended is not None and call.when == "call":
+def _describe(item: pytest.Item, verdict: str, reason: str = "") -> DrillOutcome:
+    if isinstance(item, DrillItem):
+        return DrillOutcome(item.drill.name, verdict, reason=reason, run_number=item.run_number)
+    return DrillOutcome(item.name, verdict, reason=reason)
+
+
+def _read_outcome(item: pytest.Item, error: BaseException | None, report: pytest.TestReport) -> DrillOutcome:
+    """Return how an item has ended."""
+    if isinstance(item, DrillItem) and item.plan:
+        return replace(_describe(item, outcomes.PLANNED, item.plan.change), notes=item.plan.details)
+    if isinstance(item, DrillItem) and item.ended and report.when != "teardown":
         run, directory = item.ended
-        return Line(name, run.verdict, run.duration, sentences.verdict(run), directory / "index.html", run.notes)
-    error = call.excinfo.value if call.excinfo is not None else None
+        outcome = _describe(item, run.verdict, sentences.verdict(run))
+        return replace(outcome, seconds=run.duration, report=directory / "index.html", notes=run.notes, cause=run.cause)
     if report.skipped:
-        # pytest's flags begin with --drill-; those of `invoke scenario` are the same without that word.
-        return Line(name, "skipped", None, str(error).replace("--drill-", "--"))
-    reason = _first(error) if error is not None else ""
-    verdict = "inconclusive" if isinstance(error, DrillInconclusive) else report.outcome
-    return Line(name, verdict, call.duration, reason)
-
-
-def _name(item: pytest.Item) -> str:
-    return item.drill.name if isinstance(item, DrillItem) else item.name
+        return _describe(item, outcomes.SKIPPED, str(error))
+    if error is None:
+        outcome = _describe(item, outcomes.PASSED)
+    elif isinstance(error, DrillInconclusive):
+        outcome = replace(_describe(item, outcomes.INCONCLUSIVE, _first(error)), cause=error.cause)
+    else:
+        outcome = _describe(item, outcomes.ERROR, _first(error))
+    return replace(outcome, seconds=report.duration)
 
 
 def _first(error: BaseException) -> str:

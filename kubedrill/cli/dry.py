@@ -18,18 +18,19 @@ def run(command: Callable[[], object], declaration: Declaration, flags: Mapping[
     if not declared_change:
         return command()
     if declaration.group is None:  # a user's own task does not stop by itself
-        _print_plan(declared_change, ())
+        print_plan(declared_change, ())
         return None
     try:
         with dry_run.enabled():
             return command()
     except dry_run.Stopped as stop:
-        _print_plan(stop.change or declared_change, stop.details)
+        print_plan(stop.change or declared_change, stop.details)
         return None
 
 
 @friendly
-def _print_plan(change: str, details: Sequence[str]) -> None:
+def print_plan(change: str, details: Sequence[str]) -> None:
+    """Print what a command would change."""
     from kubedrill.terminal.console import Console
 
     console = Console()

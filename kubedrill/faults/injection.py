@@ -2,7 +2,8 @@
 
 What happens when:
 - An error, Ctrl-C, or an injection that fails half-way: the undo runs, then the error continues.
-- SIGTERM, a closed terminal, or output that nobody reads any more: the same as Ctrl-C (see system/endings.py).
+- SIGTERM, a closed terminal, output that nobody reads any more, or the death of the command that started the drill: the
+  same as Ctrl-C (see system/endings.py).
 - Ctrl-C while a command of the injection runs in a node: the signal waits until the command has ended, or the command
   would go on beside its undo.
 - Ctrl-C while the undo runs: the signal waits until the undo is complete. So pressing Ctrl-C twice leaves nothing half
@@ -68,6 +69,7 @@ def inject(
         from kubedrill.faults import user_data
 
         user_data.require_evictable(cluster, plan.evicts, str(fault))
+    endings.raise_if_requested()
     entry = journal.entry(mark, str(fault), plan.means, plan.undo, plan.healed)
     skips_undo, block_error = False, None
     with endings.heeded():
@@ -106,6 +108,7 @@ def going_back(whole: ClusterUndo, journal: Journal, back: Callable[[], None]) -
         HealFailed: the undo failed, and is still in the journal. If the block ended with an error, that error is
             `during`.
     """
+    endings.raise_if_requested()
     _require_no_leftovers(journal)
     entry = journal.entry(secrets.token_hex(4), str(whole), "", (), (), whole)
     block_error = None

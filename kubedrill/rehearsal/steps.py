@@ -15,7 +15,7 @@ from kubedrill.rehearsal.install import adjustments, installation
 from kubedrill.rehearsal.install.release import OldVersionFailed
 from kubedrill.rehearsal.install.site import Site, prepare_site
 from kubedrill.rehearsal.judge import verdict
-from kubedrill.rehearsal.plan import rehearsal_plan
+from kubedrill.rehearsal.plan import preview, rehearsal_plan
 from kubedrill.rehearsal.plan.rehearsal_plan import RehearsalPlan
 from kubedrill.rehearsal.plan.settings import Settings
 from kubedrill.rehearsal.play import player
@@ -23,7 +23,9 @@ from kubedrill.rehearsal.report import result_files
 from kubedrill.rehearsal.report.result_files import RehearsalResult
 from kubedrill.scenario import Scenario, runner
 from kubedrill.scenario.lab import Lab
+from kubedrill.system import dry_run
 from kubedrill.terminal.console import Console
+from kubedrill.terminal.terminal_text import printable
 
 
 def rehearse(
@@ -42,6 +44,8 @@ def rehearse(
         show: gets the result before the cluster is removed.
     """
     plan = rehearsal_plan.read(settings, drills)  # 1. plan
+    if dry_run.is_on():  # first, so that a machine without Docker shows it, too
+        _print_plan(plan, console)
     with result_files.reserve(out), prepare_site(plan, console, name=name, keep=keep) as site:
         twice = settings.with_fixes and plan.manifests.has_fixes
         result = _rehearse_once(plan, site, is_last=not twice)
@@ -53,6 +57,13 @@ def rehearse(
         result = result_files.finish(plan, result, fixed, out)
         show(result)
     return result
+
+
+def _print_plan(plan: RehearsalPlan, console: Console) -> None:
+    for heading, lines in preview.describe(plan).items():
+        console.line(f"{heading}:")
+        for line in lines:
+            console.line(f"  {printable(line)}")
 
 
 def _rehearse_once(plan: RehearsalPlan, site: Site, *, is_last: bool) -> RehearsalResult:

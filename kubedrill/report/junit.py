@@ -1,4 +1,4 @@
-"""Write a run as JUnit XML. Pure functions."""
+"""Write a run as JUnit XML, and the drills that have no run. Pure functions."""
 
 from __future__ import annotations
 
@@ -10,6 +10,8 @@ from kubedrill.judge import controllers
 from kubedrill.report import cells
 from kubedrill.report.figures import PERIODS
 from kubedrill.report.formatting import parsed, plain
+from kubedrill.results import outcomes
+from kubedrill.results.outcomes import DrillOutcome
 from kubedrill.results.run import CellState, ProbeFigures, Run, Step
 from kubedrill.terminal.program_name import hinted
 
@@ -63,6 +65,21 @@ def xml(run: Run) -> bytes:
     ElementTree.indent(suites, " ")
     document: bytes = ElementTree.tostring(suites, encoding="utf-8", xml_declaration=True)
     return document + b"\n"
+
+
+def of_unfinished(unfinished: Sequence[DrillOutcome]) -> str:
+    """Return the JUnit document of drills without a report. Each is an <error>, unless it was skipped."""
+    suites = ElementTree.Element("testsuites")
+    counts = dict.fromkeys(("tests", "failures", "errors", "skipped"), "0")
+    suite = ElementTree.SubElement(suites, "testsuite", {"name": "kubedrill", **counts})
+    for outcome in unfinished:
+        class_name = ".".join(filter(None, ("kubedrill.drills", outcome.job)))
+        name = f"{outcome.drill} (run {outcome.run_number})" if outcome.run_number else outcome.drill
+        state: CellState = "not played" if outcome.verdict == outcomes.SKIPPED else "undecided"
+        message = ": ".join(filter(None, (outcome.verdict, outcome.reason)))
+        _add_case(suite, (class_name, name), state, message, ())
+    ElementTree.indent(suites, " ")
+    return ElementTree.tostring(suites, encoding="us-ascii", xml_declaration=True).decode() + "\n"
 
 
 def _add_case(

@@ -16,7 +16,7 @@ from kubedrill.errors import Busy, KubedrillError, MissingPrerequisite
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.providers.base import File, Node
 from kubedrill.scenario import Scenario, support
-from kubedrill.system import locks
+from kubedrill.system import dry_run, locks
 from kubedrill.system.locks import only_one
 from kubedrill.terminal import program_name
 from kubedrill.terminal.console import Console
@@ -61,6 +61,8 @@ class Pool:
         self._merge = merge and keep
         self._platform: Platform | None = None
         self._created: list[str] = []
+        # The clusters that a dry run would have created by now.
+        self._planned: list[ClusterSpec] = []
 
     def cluster(self, drill: Scenario) -> Cluster:
         """Return a healthy cluster that fits a drill. Create one if none fits.
@@ -73,7 +75,10 @@ class Pool:
         if self._platform is None:
             self._platform = cluster.local_platform(self.console)
         if self._checkpoint:
-            self._restore_checkpoint(self._platform)
+            self._restore_checkpoint(self._platform, drill)
+        for spec in self._planned:
+            if not drill.misfits(spec):
+                dry_run.stop_before_change(f"run {drill.name} on the cluster {spec.name}, too")
         return self._find_existing(self._platform, drill) or self._create(self._platform, drill)
 
     def kept_open(self) -> AbstractContextManager[None]:
@@ -89,10 +94,18 @@ class Pool:
         """Remove the created clusters, unless they are to be kept."""
         if self._platform is None or self._keep:
             return
+        self._planned.clear()
+        try:
+            self._remove_created(self._platform)
+        except KeyboardInterrupt:  # the first signal may come now, and must leave no cluster either
+            self._remove_created(self._platform)
+            raise
+
+    def _remove_created(self, platform: Platform) -> None:
         for name in list(self._created):
             try:
                 with self.console.step(f"the cluster {name} is removed"):
-                    down.down(self._platform.provider, name, self.console, quiet=True)
+                    down.down(platform.provider, name, self.console, quiet=True)
                 self._created.remove(name)
             except KubedrillError as error:
                 self.console.say(f"{name} could not be removed (later: invoke down --name {name}): {error}")
@@ -130,23 +143,29 @@ class Pool:
         spec = drill.spec(name)
         support.require(platform, drill, spec, support.lacks_of_host(platform, spec, drill.kernel, self.console))
 
-        self._created.append(name)
+        if not dry_run.is_on():
+            self._created.append(name)
         program_name.about(name)
-        with self.console.folded_step(f"the cluster {name} is up"):
-            new_cluster = up.up(
-                platform,
-                spec,
-                self.console,
-                merge=self._merge,
-                once_serving=self._once_serving,
-                plane_files=self._plane_files,
-            )
+        try:
+            with self.console.folded_step(f"the cluster {name} is up"):
+                new_cluster = up.up(
+                    platform,
+                    spec,
+                    self.console,
+                    merge=self._merge,
+                    once_serving=self._once_serving,
+                    plane_files=self._plane_files,
+                )
+        except dry_run.Stopped as creation:
+            self._planned.append(spec)
+            use = f"then it would run {drill.name}, and {'keep' if self._keep else 'remove'} the cluster"
+            raise dry_run.Stopped(creation.change, [*creation.details, use]) from None
         support.require(platform, drill, spec, support.lacks_of_cluster(new_cluster, drill.kernel))
         return new_cluster
 
     def _choose_name(self, platform: Platform) -> str:
         """Return a name that no cluster has. Sessions in two containers can have the same process id."""
-        used_names = {*self._created, *platform.provider.clusters()}
+        used_names = {*self._created, *(spec.name for spec in self._planned), *platform.provider.clusters()}
         names = (f"{_PREFIX}-{os.getpid()}-{number}" for number in itertools.count(1))
         return next(name for name in names if name not in used_names)
 
@@ -161,7 +180,7 @@ class Pool:
         ]
         return sorted(names, key=lambda name: name not in self._created)
 
-    def _restore_checkpoint(self, platform: Platform) -> None:
+    def _restore_checkpoint(self, platform: Platform, drill: Scenario) -> None:
         """Restore the named cluster to the checkpoint, whatever the last drill left of it.
 
         The restore comes before the check whether the cluster fits a drill, because the cluster may have grown since
@@ -169,6 +188,9 @@ class Pool:
         """
         checkpoints.need(platform.provider, self._name, self._checkpoint)  # refuse an unknown name before locking it
         with only_one(self._name):
+            dry_run.stop_before_change(
+                f"restore the cluster {self._name} to the checkpoint '{self._checkpoint}', and run {drill.name} on it"
+            )
             Journal.of(self._name).claim()
             checkpoints.restore(platform.provider, self._name, self._checkpoint, self.console)
 

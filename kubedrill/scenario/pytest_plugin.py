@@ -1,6 +1,7 @@
 """Collect drills as pytest items.
 
-`pytest scenarios/` runs every drill of a directory named scenarios. `invoke scenario` does the same.
+`pytest scenarios/` runs every drill of a directory named scenarios. `invoke scenario` does the same, and
+gives its `DrillRequest` in place of the `--drill-*` options.
 """
 
 from __future__ import annotations
@@ -17,16 +18,18 @@ import pytest
 from kubedrill.config.node_kinds import CONTAINERS, KINDS
 from kubedrill.errors import Busy, KubedrillError
 from kubedrill.scenario import NO_CLUSTER, NOT_BUILT, Scenario, discovery
+from kubedrill.system import dry_run
 from kubedrill.system.system_errors import explained
 from kubedrill.terminal.program_name import hinted
 
 if TYPE_CHECKING:
     from kubedrill.clusters.cluster import Cluster
     from kubedrill.results.run import Run
+    from kubedrill.scenario.other_clusters.elsewhere import Elsewhere
     from kubedrill.scenario.pool import Pool
-    from kubedrill.scenario.user_services.watching import Watching
-    from kubedrill.terminal.console import Console
+    from kubedrill.scenario.request import DrillRequest
 
+REQUEST = pytest.StashKey["DrillRequest"]()
 FOLDER = "scenarios"
 # Exit status of pytest if no drill failed, but at least one was inconclusive.
 INCONCLUSIVE = 3
@@ -57,6 +60,15 @@ def _inconclusive_if_host_fails() -> Iterator[None]:
         raise DrillInconclusive(str(host_error), "other") from error
 
 
+def get_request(config: pytest.Config) -> DrillRequest:
+    """Return the request of the command that started pytest, or else that of pytest's options."""
+    if REQUEST not in config.stash:
+        from kubedrill.scenario import request  # slow to import, and pytest always loads this module
+
+        config.stash[REQUEST] = request.from_options(config.getoption)
+    return config.stash[REQUEST]
+
+
 class OwnDrills(pytest.Module):
     """A file of the drills that kubedrill ships.
 
@@ -77,10 +89,14 @@ class DrillItem(pytest.Item):
         self.drill = drill
         # The run and its directory, once there is one.
         self.ended: tuple[Run, Path] | None = None
+        # What the drill would do, after a dry run.
+        self.plan: dry_run.Stopped | None = None
+        self.request = get_request(self.config)
         # A series of runs sets these for each of its items (cli/drill_series.py).
-        self.settings: Sequence[str] = self.config.getoption("--drill-with")
-        self.endpoint: str = self.config.getoption("--drill-endpoint")
+        self.settings: Sequence[str] = self.request.settings
+        self.endpoint = self.request.endpoint
         self.shows_result = True
+        self.run_number = 0
 
     @property
     def pool(self) -> Pool:
@@ -90,23 +106,35 @@ class DrillItem(pytest.Item):
     @_inconclusive_if_host_fails()
     def runtest(self) -> None:
         """Run the drill on a cluster that fits."""
+        from kubedrill.scenario import runner
+
         self._skip_unless_named()
-        if self.config.getoption("--drill-context") or self.config.getoption("--drill-kubeconfig"):
-            self._raise_unless_passed(*self._run_on_other_cluster(self.pool.console))
+        try:
+            with dry_run.explained_by(lambda: runner.describe_builds([self.drill])):
+                run, directory = self._run()
+        except dry_run.Stopped as plan:
+            self.plan = plan
             return
+        self._raise_unless_passed(run, directory)
+
+    def _run(self) -> tuple[Run, Path]:
+        if self.request.elsewhere:
+            return self._run_on_other_cluster(self.request.elsewhere)
         self._choose_endpoint()
-        self._raise_unless_passed(*self._run_on(self._get_cluster()))
+        return self._run_on(self._get_cluster())
 
     def _skip_unless_named(self) -> None:
         """Skip a drill that is slow, has no undo or needs VMs, unless the user has asked for it."""
-        option, name = self.config.getoption, self.drill.name
-        if name in option("--drill"):
+        request, name = self.request, self.drill.name
+        if name in request.names:
             return
-        if self.drill.slow and not option("--drill-slow"):
+        if self.drill.slow and not request.slow:
             pytest.skip(f"slow; to run it: invoke scenario {name}")
         if self.drill.runbook:
             pytest.skip(f"has no undo; to run it: invoke scenario {name}")
-        if KINDS[self.drill.needs.get("provider", CONTAINERS)].virtual and not option("--drill-cluster"):
+        provider = self.drill.needs.get("provider", CONTAINERS)
+        has_vms = request.cluster or f"provider={provider}" in request.settings
+        if KINDS[provider].virtual and not has_vms:
             pytest.skip(f"needs VMs; to run it: invoke scenario {name}")
 
     def _get_cluster(self) -> Cluster:
@@ -115,9 +143,10 @@ class DrillItem(pytest.Item):
         from kubedrill.scenario import runner
         from kubedrill.scenario import settings as cluster_settings
 
-        settings, drill = cluster_settings.parse(self.settings), self.drill
-        if file := self.config.getoption("--drill-config"):
-            settings = cluster_settings.merge(cluster_settings.read_file(Path(file), drill.needs), settings)
+        request, drill = self.request, self.drill
+        settings = cluster_settings.parse(self.settings)
+        if request.config:
+            settings = cluster_settings.merge(cluster_settings.read_file(request.config, drill.needs), settings)
             # The cluster is to be the user's twin, so it gets no setting that only shortens the drill.
             drill = drill.lenient()
         if conflicts := drill.conflicts(settings):
@@ -128,15 +157,12 @@ class DrillItem(pytest.Item):
         except KubedrillError as error:
             raise DrillInconclusive(f"{NOT_BUILT}: {error}", "other") from error
 
-        # A new cluster would lack the user's Services.
-        if self.config.getoption("--drill-cluster") or any(
-            service.inside for service in self._load_watching().services
-        ):
+        if request.cluster or request.watches_services:
             drill = drill.lenient()
         try:
             return self.pool.cluster(drill.within(settings))
         except Unsupported as error:
-            if self.drill.name not in self.config.getoption("--drill"):
+            if self.drill.name not in request.names:
                 pytest.skip(f"cannot run on this host: {'; '.join(error.evidence)}")
             raise DrillInconclusive(str(error)) from error
         except KubedrillError as error:
@@ -150,12 +176,12 @@ class DrillItem(pytest.Item):
         is_only_use = len(self.session.items) == 1 and self.pool.will_remove(cluster)
         try:
             return runner.run(
-                self.drill if self.config.getoption("--drill-cluster") else consent.guarded(self.drill),
+                self.drill if self.request.cluster else consent.guarded(self.drill),
                 cluster,
                 self.pool.console,
-                slow=self.config.getoption("--drill-slow"),
+                slow=self.request.slow,
                 parts=runner.WITHOUT_CLEAN_UP if is_only_use else None,
-                watching=self._load_watching(),
+                watching=self.request.watching,
                 summary=self.shows_result,
             )
         except Busy as error:
@@ -175,28 +201,18 @@ class DrillItem(pytest.Item):
 
     def _require_name_for_services(self) -> None:
         """Raise if the drill would get a new cluster unasked, which lacks the user's Services."""
-        option = self.config.getoption
-        if self.drill.reuse or option("--drill-cluster") or option("--drill-fresh"):
-            return
-        if any(service.inside for service in self._load_watching().services):
+        request = self.request
+        if request.watches_services and not (self.drill.reuse or request.cluster or request.fresh):
             raise DrillInconclusive(
                 f"{self.drill.name} runs on a cluster of yours only if you name it, and a new "
                 "cluster would lack the Services of --service; add --name CLUSTER"
             )
 
-    def _load_watching(self) -> Watching:
-        from kubedrill.scenario.user_services.watching import Watching
-
-        return Watching.loads(self.config.getoption("--drill-watching"))
-
-    def _run_on_other_cluster(self, console: Console) -> tuple[Run, Path]:
+    def _run_on_other_cluster(self, other_cluster: Elsewhere) -> tuple[Run, Path]:
         """Run the drill on a cluster that kubedrill did not create."""
-        from kubedrill.scenario.other_clusters.elsewhere import Elsewhere
-
-        option = self.config.getoption
-        other_cluster = Elsewhere(*(option(f"--drill-{name}") for name in _ELSEWHERE))
+        request = self.request
         try:
-            return other_cluster.run(self.drill, console, slow=option("--drill-slow"), watching=self._load_watching())
+            return other_cluster.run(self.drill, self.pool.console, slow=request.slow, watching=request.watching)
         except KubedrillError as error:
             raise DrillInconclusive(f"{NO_CLUSTER}: {error}", "other") from error
 
@@ -221,7 +237,7 @@ class DrillItem(pytest.Item):
         return self.path, None, f"drill {self.drill.name}"
 
 
-# Options for a cluster that kubedrill did not create, in the order of the arguments of `Elsewhere`.
+# Options for a cluster that kubedrill did not create: the fields of `Elsewhere`.
 _ELSEWHERE = {
     "context": "context of a cluster that kubedrill did not create",
     "kubeconfig": "file with that context",
@@ -253,8 +269,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption("--drill-config", default="", help="file with the settings of new clusters")
     group.addoption("--drill-endpoint", default="", help="name or directory of the API's load balancer")
     group.addoption("--drill-fault", default="", help="the only fault that endpoint-failover plays")
-    group.addoption("--drill-runbook", default="", help="the user's runbook, as `invoke scenario` passes it on")
-    group.addoption("--drill-watching", default="", help="services of the user's, as `invoke scenario` passes them on")
+    group.addoption("--drill-runbook", default="", help="the user's runbook, as JSON of `Runbook`")
+    group.addoption("--drill-watching", default="", help="services of the user's, as JSON of `Watching`")
     group.addoption("--drill", action="append", default=[], help="run only this drill; repeatable")
 
 
@@ -284,18 +300,16 @@ def pytest_pycollect_makeitem(collector: pytest.Module, name: str, obj: object) 
     # An imported drill is collected in its own module. A drill in a test module is that test's business.
     if obj.body.__module__ != collector.obj.__name__ or not _is_drill_file(collector.path):
         return []
-    chosen_names = collector.config.getoption("--drill")
-    if chosen_names and obj.name not in chosen_names:
+    request = get_request(collector.config)
+    if request.names and obj.name not in request.names:
         return []
-    if fault := collector.config.getoption("--drill-fault"):
+    if request.fault:
         from kubedrill.scenario.endpoint_swap import with_fault
 
-        obj = with_fault(obj, fault)
-    if obj.runbook and (flags := collector.config.getoption("--drill-runbook")):
-        from kubedrill.runbooks.runbook import Runbook
-
+        obj = with_fault(obj, request.fault)
+    if obj.runbook and request.runbook:
         body: Callable[..., object] = obj.body
-        obj = replace(obj, body=wraps(body)(partial(body, runbook=Runbook.loads(flags))))
+        obj = replace(obj, body=wraps(body)(partial(body, runbook=request.runbook)))
     return [DrillItem.from_parent(collector, name=obj.name, drill=obj)]
 
 
@@ -325,21 +339,19 @@ def pytest_collection_finish(session: pytest.Session) -> None:
     stack = contextlib.ExitStack()
     stack.enter_context(endings.heeded())
     session.config.add_cleanup(stack.close)
-    option = session.config.getoption
+    request = get_request(session.config)
     # Other drills, and the user of a kept cluster, may want an audit log of their own.
     drills = [item for item in session.items if isinstance(item, DrillItem)]
     is_audited = all(item.drill.controllers and not item.endpoint for item in drills)
-    has_own_files = option("--drill-endpoint") or option("--drill-runbook")
+    has_own_files = request.endpoint or request.runbook
     session.stash[_POOL] = Pool(
-        plane_files=audit_log.as_files
-        if is_audited and not (option("--drill-keep") or option("--drill-config"))
-        else None,
-        name=option("--drill-cluster"),
-        fresh=option("--drill-fresh"),
-        keep=option("--drill-keep"),
-        show_commands=option("--drill-show-commands"),
-        verbose=option("--drill-verbose"),
-        checkpoint=option("--drill-from-checkpoint"),
+        plane_files=audit_log.as_files if is_audited and not (request.keep or request.config) else None,
+        name=request.cluster,
+        fresh=request.fresh,
+        keep=request.keep,
+        show_commands=request.show_commands,
+        verbose=request.verbose,
+        checkpoint=request.checkpoint,
         instead="use a new cluster: write --fresh in place of --name" if has_own_files else "",
     )
     stack.enter_context(live_line.breaking_silence(session.stash[_POOL].console.say))

@@ -40,10 +40,10 @@ from kubedrill.scenario.safeguards import kept_secrets
 from kubedrill.scenario.sampling import docker_cores, probe_pod
 from kubedrill.scenario.sampling.monitor import Monitor
 from kubedrill.scenario.user_services.watching import Watching
-from kubedrill.system import live_line, paths, system_errors
+from kubedrill.system import dry_run, live_line, paths, system_errors
 from kubedrill.system.check_results import NoTruthValue
 from kubedrill.system.locks import Owner, only_one
-from kubedrill.terminal.console import Console
+from kubedrill.terminal.console import Console, several
 
 # Seconds before an error in which an overload may have caused it. Most commands may take longer.
 _RECENT = 30
@@ -57,10 +57,26 @@ def runs() -> Path:
 def build(drill: Scenario, console: Console) -> None:
     """Build the programs that a drill uses, if they are missing.
 
-    A build takes minutes, so it is done before the drill's own time begins.
+    A build takes minutes, so it is done before the drill's own time begins. A dry run goes on without it.
     """
+    if dry_run.is_on():
+        return
     for name in drill.builds:
         loaded.program(name, console.say)
+
+
+def describe_builds(drills: Sequence[Scenario]) -> list[str]:
+    """Return the line of a dry run's plan about what `build` would compile; none if nothing is missing."""
+    names = {name for drill in drills for name in drill.builds}
+    missing = sorted(name for name in names if not loaded.is_available(name))
+    return [f"first it would compile {', '.join(missing)}"] if missing else []
+
+
+def describe_cluster(cluster: Cluster) -> str:
+    """Name an existing cluster with its nodes and version, for a dry run's plan."""
+    spec = cluster.spec
+    nodes = f"{several(spec.control_planes, 'control plane')} and {several(spec.workers, 'worker')}"
+    return f"the cluster {spec.name} ({nodes}, Kubernetes {spec.version()})"
 
 
 class Parts(NamedTuple):
@@ -145,6 +161,7 @@ def measure(
         clock = RunClock()
         started = clock.started
         system_errors.require_writable(paths.state())
+        dry_run.stop_before_change(f"run {drill.name} on {describe_cluster(cluster)}")
         directory = paths.new_folder(runs(), after=f"-{drill.name}")
         stack.enter_context(console.keeping_log(directory / result_screen.LOG))
 

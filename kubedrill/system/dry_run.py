@@ -64,3 +64,12 @@ def preparing(describe: Callable[[], tuple[str, Sequence[str]]]) -> Iterator[Non
         change, details = describe()
         first = [f"first it would {step.change}"] if step.change else []
         raise Stopped(change, [*details, *first, *step.details]) from None
+
+
+@contextlib.contextmanager
+def explained_by(list_details: Callable[[], Sequence[str]]) -> Iterator[None]:
+    """If a dry run stops in this context, add lines to its plan."""
+    try:
+        yield
+    except Stopped as stop:
+        raise Stopped(stop.change, [*stop.details, *list_details()]) from None

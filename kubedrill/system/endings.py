@@ -20,6 +20,8 @@ SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 # The first signal that ended something, and whether output was lost, since `heeded` began.
 _first: int | None = None
 _lost = False
+# Whether `request` was called. Unlike a signal, no code can swallow this.
+_is_requested = False
 
 
 @contextlib.contextmanager
@@ -58,6 +60,19 @@ def interrupt(number: int, _frame: FrameType | None) -> None:
             if _hung_up(stream):
                 discard(stream)
     raise KeyboardInterrupt
+
+
+def request() -> None:
+    """End this program as SIGTERM does. Any thread may call this."""
+    global _is_requested
+    _is_requested = True
+    signal.pthread_kill(threading.main_thread().ident or 0, signal.SIGTERM)
+
+
+def raise_if_requested() -> None:
+    """Raise KeyboardInterrupt after `request`. Call this before something new is broken."""
+    if _is_requested:
+        raise KeyboardInterrupt
 
 
 def unread(stream: TextIO) -> None:

@@ -12,14 +12,17 @@ import re
 import shlex
 import signal
 import subprocess
+import sys
 import threading
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TextIO
 
 from kubedrill.errors import CommandFailed, MissingPrerequisite
 from kubedrill.system import background, endings, live_line, locales
+
+_STANDARD_ERROR = 2
 
 
 @dataclass(frozen=True)
@@ -200,26 +203,86 @@ def attended(argv: Sequence[str], *, stdin: int | None = None, stderr: int | Non
             passed_on = True
             process.send_signal(signal.SIGINT)
 
-    # A KeyboardInterrupt instead of this handler could lose the status of a command that ends at that moment. The
-    # handler is set before the command starts, because a command inherits ignored signals: a process that a script
-    # starts in the background ignores Ctrl-C.
-    before = {
-        number: signal.signal(number, told)
-        for number in endings.SIGNALS
-        if number == signal.SIGINT or signal.getsignal(number) != signal.SIG_IGN
-    }
     try:
-        with live_line.suspended():
+        with _handling_endings(told), live_line.suspended():
             process = subprocess.Popen(list(argv), stdin=stdin, stderr=stderr)
             if interrupted and not passed_on:
                 process.send_signal(signal.SIGINT)
             status = process.wait()
     except FileNotFoundError as error:
         raise _missing(argv[0]) from error
-    finally:
-        for number, handler in before.items():
-            signal.signal(number, handler)
     return TerminalExit(status, interrupted)
+
+
+def tied(
+    argv: Sequence[str],
+    request: object,
+    on_reply: Callable[[object], None],
+    *,
+    env: Mapping[str, str],
+) -> TerminalExit:
+    """Run a child that ends with this process, and wait for its clean-up. See `parent.Parent`.
+
+    Only this process can write to the pipe that carries the request. It closes the pipe at any ending
+    signal, and the kernel does so at its death. Signals alone would not do: SIGKILL cannot be passed
+    on, and nobody can tell whether a SIGINT has reached the child, too.
+
+    Args:
+        env: the child's whole environment.
+    """
+    from multiprocessing.connection import Pipe
+
+    child_requests, requests = Pipe(duplex=False)
+    replies, child_replies = Pipe(duplex=False)
+    descriptors = (child_requests.fileno(), child_replies.fileno())
+    is_interrupted = is_sent = False
+
+    def cut_tie(_number: int, _frame: object) -> None:
+        nonlocal is_interrupted
+        was_interrupted, is_interrupted = is_interrupted, True
+        if is_sent and not was_interrupted:
+            requests.close()
+
+    with _handling_endings(cut_tie), live_line.suspended(), requests, replies:
+        with child_requests, child_replies:
+            process = subprocess.Popen(
+                [*argv, *map(str, descriptors)],
+                env=env,
+                pass_fds=descriptors,
+                # A command that prints JSON has redirected all other output.
+                stdout=_STANDARD_ERROR if sys.stdout is sys.stderr else None,
+            )
+        with contextlib.suppress(BrokenPipeError):  # the child has ended, and its status says why
+            requests.send(request)
+        is_sent = True
+        if is_interrupted:
+            requests.close()
+        with contextlib.suppress(EOFError):
+            while True:
+                on_reply(replies.recv())
+        status = process.wait()
+        is_sent = False
+    return TerminalExit(status, is_interrupted)
+
+
+@contextlib.contextmanager
+def _handling_endings(handler: Callable[[int, object], None]) -> Iterator[None]:
+    """Call a handler for each ending signal while a child runs.
+
+    A KeyboardInterrupt could lose the status of a child that ends at that moment. Enter this context
+    before the child starts, because it inherits ignored signals: a process that a script starts in
+    the background ignores Ctrl-C.
+    """
+    old_handlers = {
+        number: signal.signal(number, handler)
+        for number in endings.SIGNALS
+        if number == signal.SIGINT or signal.getsignal(number) != signal.SIG_IGN
+    }
+    try:
+        yield
+    finally:
+        for number, old_handler in old_handlers.items():
+            signal.signal(number, old_handler)
 
 
 def attached(argv: Sequence[str], *, added: str = "") -> int:

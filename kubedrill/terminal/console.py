@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import IO, TYPE_CHECKING, Protocol, TextIO, cast
 
 from kubedrill.errors import KubedrillError
-from kubedrill.system import endings, live_line, wait_words
+from kubedrill.system import dry_run, endings, live_line, wait_words
 from kubedrill.system.shell import pasteable
 from kubedrill.terminal import terminal_text
 from kubedrill.terminal.program_name import hinted
@@ -281,6 +281,8 @@ class Console:
         try:
             with live_line.showing(wait_words.for_step(self.redacted(what))):
                 yield
+        except dry_run.Stopped:
+            raise
         except BaseException as error:
             ending = "interrupted" if isinstance(error, KeyboardInterrupt) else "FAILED"
             self.say(f"{what}: {ending} after {time.monotonic() - began:.1f} s")

@@ -1,21 +1,15 @@
-"""The tasks that run drills, show reports, and undo what killed drills left."""
+"""The commands that list drills, show reports, and undo what killed drills left."""
 
 from __future__ import annotations
 
-import sys
 import webbrowser
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 
 from kubedrill import report as reports
-from kubedrill.cli.commands import dropping, operations
-from kubedrill.cli.commands import endpoint as endpoints
-from kubedrill.cli.commands import runbook as runbooks
-from kubedrill.cli.commands import series as series_flags
+from kubedrill.cli.commands import dropping
 from kubedrill.cli.commands.each import for_each
 from kubedrill.clusters import cluster, fault_journals
-from kubedrill.comparison import series
-from kubedrill.config import spec
 from kubedrill.errors import InvalidSpec, KubedrillError, NotFound
 from kubedrill.faults import injection
 from kubedrill.faults.model import ANY_CONTROL_PLANE, ANY_MEMBER, CONTROL_PLANES, Power
@@ -31,15 +25,12 @@ from kubedrill.remote.switch import SelfHealing
 from kubedrill.report import changes, formatting, trends
 from kubedrill.results import history
 from kubedrill.results.run import Run
-from kubedrill.runbooks.runbook import Runbook
 from kubedrill.scenario import Scenario, caretaker, discovery
-from kubedrill.scenario import settings as cluster_settings
 from kubedrill.scenario.judging.rejudge import rejudge
-from kubedrill.scenario.other_clusters.elsewhere import Elsewhere, require_shared
 from kubedrill.scenario.output.mistakes import traced
-from kubedrill.scenario.user_services.watching import Watching
-from kubedrill.system import live_line, locks, paths, shell
+from kubedrill.system import dry_run, live_line, locks, paths
 from kubedrill.terminal.console import Console
+from kubedrill.terminal.terminal_text import printable
 
 
 def heal(console: Console, name: str) -> None:
@@ -49,6 +40,8 @@ def heal(console: Console, name: str) -> None:
         KubedrillError: some faults could not be undone. All others were, in each cluster that can be reached.
     """
     names = [name] if name else fault_journals.clusters()
+    if len(names) > 1:
+        dry_run.stop_before_change(f"undo the faults that are left in {', '.join(names)}")
     if len(names) == 1:
         _heal(console, names[0])
         return
@@ -70,6 +63,7 @@ def _heal(console: Console, name: str) -> None:
     if remote_login := foreign.recall(name):
         with locks.only_one(name), dropping.naming_entries(name):
             remote_cluster = foreign.attach(*remote_login)
+            _stop_dry_run(name, journal)
             nodes = RemoteNodes.of(remote_cluster, {})
             for line in injection.heal(nodes, SelfHealing(journal, nodes)) or [f"nothing to undo in {name}"]:
                 console.say(line)
@@ -85,15 +79,22 @@ def _heal(console: Console, name: str) -> None:
     platform.provider.check()
     with locks.only_one(name), dropping.naming_entries(name):
         if name not in platform.provider.clusters():
+            dry_run.stop_before_change(f"forget the faults of {name}, which no longer exists")
             fault_journals.forget(name)
             console.say(f"{name} no longer exists: nothing to undo")
             return
         broken_cluster = cluster.attach(platform.provider, name)
         _require_control_plane(broken_cluster, journal)
+        _stop_dry_run(name, journal)
         for line in injection.heal(broken_cluster, journal, whole=whole_cluster.cluster_undo(name, console)):
             console.say(line)
         fault_journals.lab_file(name).unlink(missing_ok=True)
         caretaker.tell_of_probes(cluster.attach(platform.provider, name), console)  # a restore replaces the nodes
+
+
+def _stop_dry_run(name: str, journal: Journal) -> None:
+    faults = [f"  {printable(entry.fault)}" for entry in journal.read()[0]]
+    dry_run.stop_before_change(f"undo the faults that are left in {name}", faults)
 
 
 def _require_control_plane(broken_cluster: cluster.Cluster, journal: Journal) -> None:
@@ -120,7 +121,7 @@ def _require_control_plane(broken_cluster: cluster.Cluster, journal: Journal) ->
         ) from None
 
 
-def list_drills(console: Console) -> int:
+def list_drills(console: Console, *, as_json: bool = False) -> int:
     """Print all drills and the clusters that they need."""
     rows = [(drill.name, discovery.needs(drill), drill.title) for drill in load_drills(discovery.folders())]
     console.table(("drill", "needs", "what it does"), rows)
@@ -142,124 +143,6 @@ def load_drills(directories: Sequence[Path]) -> list[Scenario]:
     return discovery.without_replaced(drills, lambda drill: drill)
 
 
-def scenario(
-    console: Console,
-    names: Sequence[str],
-    *,
-    everything: bool,
-    name: str,
-    flags: Mapping[str, bool],
-    settings: Sequence[str] = (),
-    checkpoint: str = "",
-    elsewhere: Elsewhere | None = None,
-    watching: Watching | None = None,
-    endpoint: str | None = None,
-    repeat: str | None = None,
-    compare: str | None = None,
-    config: str = "",
-    fault: str | None = None,
-    runbook: Runbook | None = None,
-) -> int:
-    """Run drills through pytest, and print a summary.
-
-    Returns:
-        The exit status: 0, 1 (a drill failed) or 3 (none failed, one is inconclusive). Negative if a signal ended
-        pytest.
-    """
-    cluster_settings.parse(settings)
-    directories = discovery.folders()
-    all_drills = load_drills(directories)
-    _require_known(names, [drill.name for drill in all_drills], compare, everything=everything)
-    named_drills = [drill for drill in all_drills if drill.name in names]
-    chosen_drills = all_drills if everything else named_drills
-    if elsewhere:
-        if name or checkpoint or settings or endpoint or compare or flags.get("fresh"):
-            raise InvalidSpec("--context names a cluster that exists", todo=["leave out the flags for new clusters"])
-        require_shared(chosen_drills, elsewhere.allow)
-        elsewhere.check(watching or Watching())
-    if name and flags.get("fresh") and not checkpoint:
-        raise InvalidSpec(
-            f"--fresh means a new cluster, but the drills would break the existing cluster '{name}'",
-            todo=["leave out --name or --fresh"],
-        )
-
-    arguments = [f"--drill={name}" for name in names] + [f"--drill-{flag}" for flag, is_on in flags.items() if is_on]
-    if config:
-        arguments += _use_config(console, config, chosen_drills, is_existing=bool(name or checkpoint or elsewhere))
-    if endpoint is not None:
-        endpoints.check(endpoint, named_drills, all_drills, settings)
-        arguments.append(f"--drill-endpoint={endpoint}")
-    if fault is not None:
-        variants = series.plan(repeat, compare, settings, endpoint or "").variants if compare else ()
-        endpoints.check_fault(fault, names, [variant.endpoint for variant in variants] or [endpoint or ""])
-        arguments.append(f"--drill-fault={fault}")
-    if runbook:
-        runbooks.check(runbook, named_drills, settings, config)
-        arguments.append(f"--drill-runbook={runbook.dumps()}")
-    if checkpoint:
-        operations.require_checkpoint(console, checkpoint, name)
-        arguments.append(f"--drill-from-checkpoint={checkpoint}")
-    arguments += [f"--drill-cluster={name}"] if name else []
-    arguments += [f"--drill-with={setting}" for setting in settings]
-    arguments += elsewhere.options() if elsewhere else []
-    if watching and watching != Watching():
-        watching.require_good()
-        arguments.append(f"--drill-watching={watching.dumps()}")
-    if repeat is None and compare is None:
-        return run_pytest(console, "drill_summary", directories, arguments)
-
-    series_plan = series.plan(repeat, compare, settings, endpoint or "")
-    has_services = watching and any(service.inside for service in watching.services)
-    cluster_flags = {"--name": name, "--keep": flags.get("keep"), "--service": has_services}
-    series_flags.check(series_plan, chosen_drills, all_drills, cluster_flags)
-    arguments.append(f"--drill-repeat={series_plan.repeat}")
-    arguments += [f"--drill-compare={compare}"] if compare else []
-    arguments += ["--drill-fresh"] if series_plan.changes_clusters else []
-    return run_pytest(console, "drill_series", directories, arguments)
-
-
-def _require_known(names: Sequence[str], known: list[str], compare: str | None, *, everything: bool) -> None:
-    """Raise InvalidSpec if a drill does not exist, or none was named."""
-    if compare:
-        series_flags.require_commas(compare, names, known)
-    todo = ["see all drills: invoke scenario --list", "or run all: invoke scenario --all"]
-    if unknown := [f"'{name}'{spec.nearest(name, known)}" for name in names if name not in known]:
-        raise InvalidSpec("there is no such drill", evidence=unknown, todo=todo)
-    if not names and not everything:
-        raise InvalidSpec("name at least one drill", evidence=["none was named"], todo=todo)
-
-
-def _use_config(console: Console, config: str, drills: Sequence[Scenario], *, is_existing: bool) -> list[str]:
-    """Check the file of `--config`, say what is left out of it, and return pytest's options for it."""
-    if is_existing:
-        raise InvalidSpec("--config is for a cluster that the drill creates", todo=["leave out --name and --context"])
-    file = Path(config).expanduser().absolute()
-    if config == "-" or (file.exists() and not file.is_file()):
-        raise InvalidSpec("drills read their configuration again for each cluster", todo=["give --config a file"])
-    cluster_settings.read_file(file, drills[0].needs, console.say)
-    return [f"--drill-config={file}", "--drill-fresh"]
-
-
-def run_pytest(console: Console, plugin: str, directories: Sequence[Path], arguments: Sequence[str]) -> int:
-    """Run drills in a process of their own, whose output a plugin of `kubedrill.cli` prints."""
-    status = shell.interactive(
-        [
-            *(sys.executable, "-m", "pytest", "--capture=no", "-p", f"kubedrill.cli.{plugin}"),
-            # A file of drills may be named like a module that is imported already.
-            "--import-mode=importlib",
-            # pytest would write its cache into the root directory. If kubedrill is installed, that directory may belong
-            # to another user.
-            *(["-p", "no:cacheprovider"] if paths.is_installed() else []),
-            f"--rootdir={paths.repository()}",
-            *map(str, directories),
-            *arguments,
-        ]
-    )
-    if status < 0:
-        console.line(f"signal {-status} ended the drills; undo the faults that they left: invoke heal")
-    return status
-
-
 def report(console: Console, drill: str, *, index: bool, again: bool) -> None:
     """Print the path of the newest report or of the index, and open the page in a browser.
 
@@ -276,9 +159,11 @@ def report(console: Console, drill: str, *, index: bool, again: bool) -> None:
             f"there is no report{f' of {drill}' if drill else ''}", todo=["run a drill first: invoke scenario NAME"]
         )
     if again:
+        dry_run.stop_before_change(f"judge {directories[-1]} again, and replace its report")
         old_run, new_run = _judge_again(directories[-1])
         change = f"was {old_run.verdict}, is {new_run.verdict}"
         console.line(f"{new_run.drill} of {new_run.started}: {change}: {sentences.verdict(new_run)}")
+    dry_run.stop_before_change("write the index of all runs" if index else f"open the report in {directories[-1]}")
     page = reports.index(runs) if index else directories[-1] / "index.html"
     console.line(str(page))
     with live_line.suspended():  # a text browser takes the terminal
@@ -301,6 +186,7 @@ def publish(console: Console) -> None:
     from kubedrill.cli.commands import matrix
 
     runs = paths.state() / "runs"
+    dry_run.stop_before_change(f"rewrite the pages in {runs} for a web server")
     runs.mkdir(parents=True, exist_ok=True)
     console.say(f"{reports.share(runs)} pages now share one copy of the timeline's code")
     console.say(f"when each combination last ran: {matrix.write_combinations(runs)}")
@@ -315,6 +201,7 @@ def show_trends(console: Console) -> None:
     if skipped_count:
         console.line(f"skipped: {formatting.count(skipped_count, 'line')} of {history.file()} that cannot be read")
     file = paths.state() / "runs" / "trends.html"
+    dry_run.stop_before_change(f"write and open {file}")
     for change in trends.write(records, file):
         console.line(f"beyond the noise: {change}")
     count = changes.counted(records)

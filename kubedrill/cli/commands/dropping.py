@@ -10,7 +10,7 @@ from kubedrill.clusters import fault_journals
 from kubedrill.errors import InvalidSpec, NotFound
 from kubedrill.faults.errors import DROP, BrokenJournal, HealFailed
 from kubedrill.faults.undo.journal import Entry, Journal
-from kubedrill.system import locks
+from kubedrill.system import dry_run, locks
 from kubedrill.terminal.console import Console
 from kubedrill.terminal.terminal_text import printable
 
@@ -28,6 +28,7 @@ def drop(console: Console, name: str, entry_id: str) -> None:
     name = _find_cluster(name, entry_id)
     journal = Journal.of(name)
     with locks.only_one(name):
+        dry_run.stop_before_change()
         entries, _ = journal.claim()
         entry = next((entry for entry in entries if entry.id == entry_id), None)
         journal.drop(entry_id)

@@ -5,14 +5,12 @@ from __future__ import annotations
 import math
 from collections.abc import Sequence
 
-from kubedrill.clusters import cluster
 from kubedrill.config import spec
 from kubedrill.endpoints import causes, directory, install, layout, passwords
 from kubedrill.endpoints.layout import Layout
 from kubedrill.errors import InvalidSpec
 from kubedrill.scenario import Scenario, endpoint_swap
 from kubedrill.scenario import settings as cluster_settings
-from kubedrill.terminal.console import Console
 from kubedrill.terminal.terminal_text import printable
 
 _DRILL = "endpoint-failover"
@@ -40,12 +38,10 @@ def check_fault(fault: str, drills: Sequence[str], setups: Sequence[str]) -> Non
             raise InvalidSpec(what, todo=["name another fault, or leave out --fault"])
 
 
-def show(console: Console, name: str, cluster_name: str = "") -> None:
-    """Print the files that nodes would get, without passwords, the mapping, and the predictions."""
+def describe(name: str) -> list[str]:
+    """Return the files that nodes would get, without passwords, the mapping, and the predictions."""
     setup = directory.read(name)
     arranged = layout.arrange(setup)
-    if cluster_name:
-        _require_nodes(cluster.attach(cluster.local_platform(console).provider, cluster_name).spec, arranged)
     lines = [f"the files in {setup.directory}, as they would be in a new cluster in {arranged.addresses.subnet}:"]
     nodes: dict[tuple[str, str], list[str]] = {}
     for host in arranged.hosts:
@@ -55,24 +51,7 @@ def show(console: Console, name: str, cluster_name: str = "") -> None:
         lines += ["", f"--- {path} on {', '.join(names)}"]
         lines += passwords.hide_in_file(text).expandtabs().splitlines()
     lines += ["", "the mapping:", *(f"  {line}" for line in arranged.mapping)]
-    for line in [*lines, "", *_describe_predictions(arranged)]:
-        console.line(printable(line))
-
-
-def _require_nodes(existing: spec.ClusterSpec, arranged: Layout) -> None:
-    """Raise if a cluster lacks nodes for a set-up, or cannot get one at all."""
-    if arranged.name != directory.DEFAULT:
-        install.require_possible(existing)
-    planes, workers = arranged.needs["controlPlanes"], max(arranged.needs["workers"], 1)
-    if existing.control_planes < planes or existing.workers < workers:
-        raise InvalidSpec(
-            f"the cluster '{existing.name}' has too few nodes for {arranged.name}",
-            evidence=[
-                f"control planes: {existing.control_planes}, at least {planes} needed",
-                f"workers: {existing.workers}, at least {workers} needed",
-            ],
-            todo=["add them: invoke add-node --help", "or leave out --name, to get a new cluster"],
-        )
+    return [printable(line) for line in [*lines, "", *_describe_predictions(arranged)]]
 
 
 def _describe_predictions(arranged: Layout) -> list[str]:

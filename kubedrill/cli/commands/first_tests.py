@@ -10,9 +10,14 @@ from collections import Counter
 from collections.abc import Mapping
 from pathlib import Path
 
-from kubedrill.cli.commands import drills, host
+from kubedrill.cli.commands import host
+from kubedrill.cli.drill_runs import launch
+from kubedrill.cli.drill_runs.ledger import Ledger
 from kubedrill.host import facts
+from kubedrill.results import outcomes
+from kubedrill.results.outcomes import DrillOutcome
 from kubedrill.scenario import discovery
+from kubedrill.scenario.request import DrillRequest
 from kubedrill.system import paths, shell
 from kubedrill.terminal.console import Console
 
@@ -28,7 +33,6 @@ _PYTEST_OPTIONS = (
 )
 # Exit statuses of pytest: a test failed; Ctrl-C.
 _FAILED, _INTERRUPTED = 1, 2
-_NOT_RUN = "not run"
 
 
 def run(console: Console) -> int:
@@ -41,12 +45,12 @@ def run(console: Console) -> int:
     console.line("; ".join(host.set_up_containers()))
     with tempfile.TemporaryDirectory(prefix="kubedrill-test-") as directory:
         status, counts = _run_unit_tests(Path(directory) / "unit.json")
-        ending = "were interrupted" if status == _INTERRUPTED else "did not pass"
-        drill = {"verdict": _NOT_RUN, "reason": f"the unit tests {ending}"}
-        if status == 0:
-            status, drill = _run_drill(console, Path(directory) / "drill.json")
-    if drill["verdict"] != _NOT_RUN:
-        counts[drill["verdict"]] += 1
+    ending = "were interrupted" if status == _INTERRUPTED else "did not pass"
+    drill = DrillOutcome(DRILL, outcomes.NOT_RUN, reason=f"the unit tests {ending}")
+    if status == 0:
+        status, drill = _run_drill(console)
+    if drill.verdict != outcomes.NOT_RUN:
+        counts[drill.verdict] += 1
     console.line()
     if status == 0:
         console.line(*LEFT_OUT)
@@ -75,27 +79,24 @@ def _run_unit_tests(result_file: Path) -> tuple[int, Counter[str]]:
     return status, Counter(counts)
 
 
-def _run_drill(console: Console, result_file: Path) -> tuple[int, dict[str, str]]:
+def _run_drill(console: Console) -> tuple[int, DrillOutcome]:
     """Return the command's exit status, and how the drill ended."""
-    arguments = [f"--drill={DRILL}", "--drill-fresh", f"--drill-summary={result_file}"]
-    status = drills.run_pytest(console, "drill_summary", [discovery.own()], arguments)
-    lines = json.loads(result_file.read_text()) if result_file.exists() else []
-    if not lines:
-        return _FAILED, {"verdict": _NOT_RUN, "reason": f"its process ended with status {status}"}
-    (drill,) = lines
-    if status == _INTERRUPTED:
-        return status, drill
-    is_sound = drill["verdict"] == "passed" or drill["cause"] == "busy"
+    ledger = Ledger()
+    request = DrillRequest(names=(DRILL,), directories=(discovery.own(),), fresh=True)
+    launch.run_drills(request, ledger, ledger.expect([DRILL]), console)
+    (drill,) = ledger.outcomes
+    if ledger.is_interrupted:
+        return _INTERRUPTED, drill
+    is_sound = drill.verdict == outcomes.PASSED or drill.cause == "busy"
     return 0 if is_sound else _FAILED, drill
 
 
 def _describe_total(counts: Mapping[str, int], seconds: float) -> str:
-    outcomes = [f"{count} {outcome}" for outcome, count in counts.items() if count]
-    return f"{', '.join(outcomes) or 'no test ran'} in {seconds:.0f} s"
+    parts = [f"{count} {outcome}" for outcome, count in counts.items() if count]
+    return f"{', '.join(parts) or 'no test ran'} in {seconds:.0f} s"
 
 
-def _describe_drill(drill: Mapping[str, str]) -> str:
-    verdict = drill["verdict"]
-    if verdict in ("passed", "failed"):
-        return f"{DRILL} {verdict.upper()}: {drill['reason']}"
-    return f"{DRILL} has NO VERDICT: {drill['reason'] or verdict}"
+def _describe_drill(drill: DrillOutcome) -> str:
+    if drill.verdict in (outcomes.PASSED, outcomes.FAILED):
+        return f"{DRILL} {drill.verdict.upper()}: {drill.reason}"
+    return f"{DRILL} has NO VERDICT: {drill.reason or drill.verdict}"

@@ -8,6 +8,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from kubedrill.cli.drill_runs.ledger import Ledger
 from kubedrill.config import node_settings, versions
 from kubedrill.config.spec import nearest
 from kubedrill.errors import CommandFailed, InvalidSpec, MissingPrerequisite, NotFound
@@ -17,7 +18,6 @@ from kubedrill.images import digest
 from kubedrill.images.compiled import components
 from kubedrill.matrix import config, durations, last_runs
 from kubedrill.matrix import plan as planning
-from kubedrill.matrix import run as running
 from kubedrill.matrix.config import Table
 from kubedrill.matrix.night import Night, Rota
 from kubedrill.matrix.plan import SCHEMA, Job, MatrixPlan, Measured, Skipped
@@ -29,6 +29,18 @@ from kubedrill.terminal.console import Console, raw
 
 # The value of --night for everything at once.
 _ALL = "all"
+
+
+def check_flags(*, plan: str, night: str | None, runs: bool) -> None:
+    """Raise InvalidSpec unless the flags that choose jobs go together."""
+    if plan and not runs:
+        todo = ["invoke matrix --json >FILE, and: invoke matrix --run --plan FILE"]
+        raise InvalidSpec("--plan needs --run", todo=todo)
+    if night == "":  # an unset variable must not start every job
+        raise InvalidSpec("'' is not a night", todo=["write a number, such as --night 1, or --night all"])
+    if plan and night:
+        todo = ["invoke matrix --night N --json >FILE, and: invoke matrix --run --plan FILE"]
+        raise InvalidSpec("--night and --plan cannot be combined", todo=todo)
 
 
 def show(console: Console, *, shard: str, job: str, as_json: bool, night: str = "") -> int:
@@ -85,7 +97,9 @@ def _describe_cycle(rota: Rota) -> str:
     )
 
 
-def run(console: Console, *, shard: str, job: str, plan: str = "", night: str = "") -> int:
+def run(
+    console: Console, *, shard: str, job: str, plan: str = "", night: str = "", ledger: Ledger | None = None
+) -> int:
     """Run jobs on this host, and print a table of their results.
 
     Args:
@@ -94,8 +108,10 @@ def run(console: Console, *, shard: str, job: str, plan: str = "", night: str = 
         night: a number or 'all', to run the jobs of that night; '' for all that this host can run.
 
     Returns:
-        The exit status: 0, 1 (a drill failed) or 3 (none failed, one is inconclusive).
+        The exit status: 0, 1 (a drill failed), 2 (interrupted) or 3 (none failed, one is inconclusive).
     """
+    from kubedrill.cli.commands import matrix_jobs  # slow to import, and `show` needs none of it
+
     if plan:
         jobs = _read(Path(plan))
     elif night:
@@ -103,20 +119,14 @@ def run(console: Console, *, shard: str, job: str, plan: str = "", night: str = 
     else:
         jobs = _plan(*_load()).jobs
     chosen = _chosen(jobs, shard, job)
-    if not chosen:
+    if not any(item.drills for item in chosen):
         # If a run without jobs passed, CI would stay green for ever.
         raise InvalidSpec(
             f"there is nothing to run{f' in part {shard}' if shard else ''}",
             evidence=[f"jobs: {1 if job else len(jobs)}"],
             todo=["use fewer parts, or see the jobs: invoke matrix"],
         )
-    results = running.run(chosen, console.say)
-    console.line()
-    rows = [(result.job, result.drill, result.outcome, f"{result.seconds:.0f} s", result.reason) for result in results]
-    console.table(("job", "drill", "verdict", "took", "why"), rows)
-    counts = {kind: sum(result.outcome == kind for result in results) for kind in ("passed", "failed", "inconclusive")}
-    console.line(", ".join(f"{count} {kind}" for kind, count in counts.items()))
-    return running.exit_status(results)
+    return matrix_jobs.run_jobs(console, chosen, ledger or Ledger())
 
 
 def as_data(

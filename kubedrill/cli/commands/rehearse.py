@@ -2,28 +2,28 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from pathlib import Path
-from typing import Any
 
 from kubedrill.cli.commands import drills
 from kubedrill.cli.commands.remote import STATUS
+from kubedrill.cli.drill_runs.ledger import Ledger
 from kubedrill.config.spec import nearest
 from kubedrill.errors import InvalidSpec
 from kubedrill.rehearsal import steps
 from kubedrill.rehearsal.plan import rehearsal_plan
 from kubedrill.rehearsal.plan.new_version import NothingToRelease
-from kubedrill.rehearsal.plan.preview import describe
-from kubedrill.rehearsal.plan.settings import KEYS, Settings, find_file, load
+from kubedrill.rehearsal.plan.settings import Settings
 from kubedrill.rehearsal.play.events import EVENTS
 from kubedrill.rehearsal.report import result_screen
 from kubedrill.rehearsal.report.result_files import RehearsalResult
+from kubedrill.results.outcomes import DrillOutcome
 from kubedrill.scenario import Scenario, discovery
 from kubedrill.terminal.console import Console
 from kubedrill.terminal.terminal_text import printable
 
 
-def rehearse(console: Console, settings: Settings, *, name: str, keep: bool, out: str) -> int:
+def rehearse(console: Console, settings: Settings, *, name: str, keep: bool, out: str, ledger: Ledger) -> int:
     """Rehearse, and return the exit status for the manifests as they are."""
     if keep and name:
         what = "--keep is for a new cluster, and the one of --name stays anyway"
@@ -33,25 +33,15 @@ def rehearse(console: Console, settings: Settings, *, name: str, keep: bool, out
 
     def show(result: RehearsalResult) -> None:
         result_screen.show(result.run, result.directory, console, result.adaptations)
+        ledger.add_run(result.run, result.directory)
 
     try:
         result = steps.rehearse(settings, further, console, name=name, keep=keep, out=directory, show=show)
     except NothingToRelease as error:
         console.line(printable(f"INCONCLUSIVE: {error.what}"))
+        ledger.outcomes.append(DrillOutcome(rehearsal_plan.NAME, "inconclusive", reason=error.what))
         return STATUS["inconclusive"]
     return STATUS[result.run.verdict]
-
-
-def preview(console: Console, flags: Mapping[str, Any]) -> None:
-    """Print the plan of a rehearsal, if the flags or a file name an application."""
-    if not (flags["filename"] or flags["chart"] or find_file(flags["config"], flags)):
-        return
-    settings = load(flags["config"], {key: flags[key] for key in KEYS if key in flags})
-    plan = rehearsal_plan.read(settings, _drills(settings.event))
-    for heading, lines in describe(plan).items():
-        console.line(f"{heading}:")
-        for line in lines:
-            console.line(f"  {printable(line)}")
 
 
 def _list_events() -> str:

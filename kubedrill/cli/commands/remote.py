@@ -5,6 +5,7 @@ from __future__ import annotations
 import shutil
 from pathlib import Path
 
+from kubedrill.cli.drill_runs.ledger import Ledger
 from kubedrill.clusters import cluster
 from kubedrill.config import versions
 from kubedrill.errors import InvalidSpec
@@ -51,6 +52,7 @@ def measure(
     image: str,
     pull_secret: str,
     watching: Watching | None = None,
+    ledger: Ledger | None = None,
 ) -> int:
     """Measure a cluster while somebody changes it by other means. Return the exit status."""
     drill = measuring.measurement(measuring.duration(seconds))
@@ -63,5 +65,7 @@ def measure(
         # By its kubeconfig as well: the lock of a cluster would keep `invoke upgrade` from changing it meanwhile.
         context = f"{PREFIX}{name or 'lab'}"
     there = foreign.attach(Login.of(context, kubeconfig), image or HELLO, pull_secret)
-    run, _ = runner.run(drill, there, console, parts=remote_lab.PARTS, watching=watching, cluster_flags=where)
+    run, directory = runner.run(drill, there, console, parts=remote_lab.PARTS, watching=watching, cluster_flags=where)
+    if ledger:
+        ledger.add_run(run, directory)
     return STATUS[run.verdict]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from pathlib import Path
 
 from invoke.context import Context
 
@@ -30,7 +31,7 @@ _WATCHING = {
     "host": "host name for TLS and for the Host header",
 }
 _WATCHING_VALUES = {"within": "LIMIT", "good": "CODES", "host": "NAME"}
-_DRILLED = "run drills that break {cluster}"
+_JSON = "print the result as JSON, and progress on standard error"
 
 
 def _explain_event() -> str:
@@ -50,17 +51,7 @@ def _explain_event() -> str:
         fresh=DefaultCluster.OWN_CHOICE,
         config=DefaultCluster.OWN_CHOICE,
     ),
-    effect=ByFlag(
-        "run drills that break a running cluster that fits, or a new one",
-        list=READS_ONLY,
-        config="create a cluster with the settings of {config}, and run drills that break it",
-        from_checkpoint="restore {cluster} to the checkpoint '{from_checkpoint}', and run drills that break it",
-        name=_DRILLED,
-        context=_DRILLED,
-        kubeconfig=_DRILLED,
-        endpoint="create a cluster, and run drills that break it",
-        runbook="create a cluster, and run {runbook} on it",
-    ),
+    effect=ByFlag("run drills", list=READS_ONLY),
     klass=DrillNames,
     iterable=["drill", "setting", "variable", "group", *_REPEATED],
     help={
@@ -94,6 +85,8 @@ def _explain_event() -> str:
         "group": "add a group to the inventory: cp=control-planes, or =workers, =etcd, =all, =none; repeatable",
         "on_control_planes": "run the script on each control plane in turn",
         "report_output": "keep the runbook's output in the report",
+        "provider": "nodes of a new cluster: docker (containers, the default) or vagrant (VMs)",
+        "json": _JSON,
     },
     values={
         **ANY_CLUSTER_VALUES,
@@ -152,10 +145,12 @@ def scenario(
     group: _Texts = None,
     on_control_planes: bool = False,
     report_output: bool = False,
+    provider: str = "",
+    json: bool = False,
 ) -> int:
     """Run drills: break a cluster, and measure the downtime.
 
-    Exit status: 0 passed, 1 failed or an error such as a wrong flag, 3 inconclusive.
+    Exit status: 0 passed, 1 failed or an error such as a wrong flag, 2 interrupted, 3 inconclusive.
 
     Examples:
         invoke scenario --list
@@ -166,38 +161,40 @@ def scenario(
         invoke scenario drain --name lab --service shop/web:8080/ --within "shop/web 2s"
     """
     from kubedrill.cli.commands import drills
-    from kubedrill.errors import InvalidSpec
+    from kubedrill.cli.commands import scenario as command
+    from kubedrill.cli.drill_runs import document
     from kubedrill.runbooks.runbook import from_flags
     from kubedrill.scenario.other_clusters.elsewhere import Elsewhere
+    from kubedrill.scenario.request import DrillRequest
     from kubedrill.scenario.user_services.watching import Watching
 
     if list:
-        return drills.list_drills(console())
-    given = {"image": image, "pull-secret": pull_secret, "stop-when": stop_when, "allow": allow}
-    if not (context or kubeconfig) and any(given.values()):
-        flag = next(name for name, value in given.items() if value)
-        raise InvalidSpec(f"--{flag} needs --context", todo=["name the context of that cluster, even the current one"])
-    flags = {"fresh": fresh, "keep": keep, "slow": slow, "show-commands": show_commands, "verbose": verbose}
-    there = Elsewhere(context, kubeconfig, image, pull_secret, stop_when, allow)
-    return drills.scenario(
-        console(),
-        drill,
-        everything=all,
-        name=name,
-        flags=flags,
-        settings=setting,
-        checkpoint=from_checkpoint,
-        endpoint=endpoint,
-        repeat=repeat,
-        compare=compare,
-        config=config,
-        fault=fault,
-        runbook=from_flags(runbook, arguments, variable or (), group or (), on_control_planes, report_output),
-        elsewhere=there if context or kubeconfig else None,
-        watching=Watching.of(
-            url or (), service or (), within or (), good=good, headers=header or (), host=host, target=target
-        ),
-    )
+        return drills.list_drills(console(), as_json=json)
+    with document.reporting("scenario", as_json=json) as ledger:
+        command.require_values({"--endpoint": endpoint, "--fault": fault})
+        other_cluster = Elsewhere(context, kubeconfig, image, pull_secret, stop_when, allow)
+        request = DrillRequest(
+            names=tuple(drill),
+            cluster=name,
+            checkpoint=from_checkpoint,
+            elsewhere=command.choose_other_cluster(other_cluster),
+            settings=command.with_provider(setting, provider),
+            config=Path(config).expanduser().absolute() if config else None,
+            endpoint=endpoint or "",
+            fault=fault or "",
+            runbook=from_flags(runbook, arguments, variable or (), group or (), on_control_planes, report_output),
+            watching=Watching.of(
+                url or (), service or (), within or (), good=good, headers=header or (), host=host, target=target
+            ),
+            repeat=repeat,
+            compare=compare,
+            fresh=fresh,
+            keep=keep,
+            slow=slow,
+            show_commands=show_commands,
+            verbose=verbose,
+        )
+        return command.run(console(), request, ledger, everything=all)
 
 
 @task(
@@ -211,6 +208,7 @@ def scenario(
         "for_": "how long: 90s, 10m, 1h30m; Ctrl-C ends it earlier",
         "verbose": VERBOSE,
         **_WATCHING,
+        "json": _JSON,
     },
     values={**ANY_CLUSTER_VALUES, **_WATCHING_VALUES, "for_": "DURATION"},
 )
@@ -229,6 +227,7 @@ def measure(
     header: _Texts = None,
     host: str = "",
     verbose: bool = False,
+    json: bool = False,
 ) -> int:
     """Measure any cluster while you upgrade, drain or reboot it.
 
@@ -239,18 +238,21 @@ def measure(
         invoke measure --context prod --url https://shop.example/health
     """
     from kubedrill.cli.commands import remote
+    from kubedrill.cli.drill_runs import document
     from kubedrill.scenario.user_services.watching import Watching
 
-    return remote.measure(
-        console(verbose=verbose),
-        name=name,
-        context=context,
-        kubeconfig=kubeconfig,
-        seconds=for_,
-        image=image,
-        pull_secret=pull_secret,
-        watching=Watching.of(url or (), service or (), within or (), good=good, headers=header or (), host=host),
-    )
+    with document.reporting("measure", as_json=json) as ledger:
+        return remote.measure(
+            console(verbose=verbose),
+            name=name,
+            context=context,
+            kubeconfig=kubeconfig,
+            seconds=for_,
+            image=image,
+            pull_secret=pull_secret,
+            watching=Watching.of(url or (), service or (), within or (), good=good, headers=header or (), host=host),
+            ledger=ledger,
+        )
 
 
 @task(
@@ -297,6 +299,7 @@ def measure(
         "slow": "request that takes up to 60 s, and must survive rollouts and drains: shop/web:80/export; repeatable",
         "accept": "only warn if a worker's container is killed or crashes: killed:shop/mailer; repeatable",
         "verbose": "also print phases, and every cause, limit and note of the result",
+        "json": _JSON,
     },
     values={
         **_WATCHING_VALUES,
@@ -350,6 +353,7 @@ def rehearse(
     set: _Texts = None,
     release_name: str = "",
     real_requests: bool = False,
+    json: bool = False,
 ) -> int:
     """Play failures on your manifests, and measure each Service.
 
@@ -363,6 +367,7 @@ def rehearse(
         invoke rehearse --chart ./chart --from origin/main --event release --event rollback
     """
     from kubedrill.cli.commands import rehearse as command
+    from kubedrill.cli.drill_runs import document
     from kubedrill.rehearsal.plan import settings
 
     lists = {"filename": filename, "image": image, "event": event, "service": service, "within": within}
@@ -371,7 +376,9 @@ def rehearse(
     flags |= {"interval": interval, "allow": allow, "chart": chart, "values": values, "needs": needs}
     flags |= {"slow": slow, "from_": from_, "accept": accept, "set": set}
     flags |= {"release_name": release_name, "real_requests": real_requests}
-    return command.rehearse(console(verbose=verbose), settings.load(config, flags), name=name, keep=keep, out=out)
+    with document.reporting("rehearse", as_json=json) as ledger:
+        wanted = settings.load(config, flags)
+        return command.rehearse(console(verbose=verbose), wanted, name=name, keep=keep, out=out, ledger=ledger)
 
 
 @task(
@@ -449,7 +456,7 @@ def heal(_: Context, name: str = "", drop: str | None = None) -> None:
     cluster=DefaultCluster.NONE,
     effect=ByFlag(READS_ONLY, run="create clusters, run drills on them, and remove them"),
     help={
-        "json": "print jobs, builds and skipped drills as JSON, for CI",
+        "json": "print jobs, builds and skipped drills as JSON, for CI; with --run, the results",
         "run": "run the jobs here, one after another, and print a table of results",
         "shard": "only part K of N parts that take about equally long",
         "job": "name of the only job to show or run",
@@ -469,24 +476,18 @@ def matrix(
 ) -> int:
     """Show what the nightly run covers, or run it.
 
-    Exit status: 0 passed, 1 failed or an error such as a wrong flag, 3 inconclusive.
+    Exit status: 0 passed, 1 failed or an error such as a wrong flag, 2 interrupted, 3 inconclusive.
 
     Examples:
         invoke matrix
         invoke matrix --run --shard 1/4
     """
     from kubedrill.cli.commands import matrix as command
-    from kubedrill.errors import InvalidSpec
+    from kubedrill.cli.drill_runs import document
 
-    if (plan and not run) or (json and run):
-        what = "--json and --run cannot be combined" if run else "--plan needs --run"
-        raise InvalidSpec(what, todo=["invoke matrix --json >FILE, and: invoke matrix --run --plan FILE"])
-    if night == "":  # an unset variable must not start every job
-        raise InvalidSpec("'' is not a night", todo=["write a number, such as --night 1, or --night all"])
-    night = night or ""
-    if plan and night:
-        todo = ["invoke matrix --night N --json >FILE, and: invoke matrix --run --plan FILE"]
-        raise InvalidSpec("--night and --plan cannot be combined", todo=todo)
-    if run:
-        return command.run(console(), shard=shard, job=job, plan=plan, night=night)
-    return command.show(console(), shard=shard, job=job, as_json=json, night=night)
+    if not run:
+        command.check_flags(plan=plan, night=night, runs=False)
+        return command.show(console(), shard=shard, job=job, as_json=json, night=night or "")
+    with document.reporting("matrix", as_json=json) as ledger:
+        command.check_flags(plan=plan, night=night, runs=True)
+        return command.run(console(), shard=shard, job=job, plan=plan, night=night or "", ledger=ledger)

@@ -21,6 +21,7 @@ from kubedrill.rehearsal.plan.rehearsal_plan import NAME, RehearsalPlan
 from kubedrill.scenario import Scenario, runner
 from kubedrill.scenario.controllers import audit_log
 from kubedrill.scenario.pool import Pool
+from kubedrill.system import dry_run
 from kubedrill.system.locks import only_one
 from kubedrill.terminal.console import Console
 
@@ -95,7 +96,11 @@ def prepare_site(plan: RehearsalPlan, console: Console, *, name: str, keep: bool
         once_serving=partial(_adjust_early, moves_dns=not plan.tests_controllers),
         plane_files=_list_audit_files if is_audited else None,
     )
-    with contextlib.closing(pool), contextlib.ExitStack() as connections:
+    with (
+        dry_run.explained_by(lambda: runner.describe_builds(plan.drills)),
+        contextlib.closing(pool),
+        contextlib.ExitStack() as connections,
+    ):
         with contextlib.ExitStack() as open_files, ThreadPoolExecutor(_AT_ONCE) as background:
             read = partial(_read_image, console, open_files)
             # These come first, so that a missing one costs no cluster.
@@ -107,6 +112,10 @@ def prepare_site(plan: RehearsalPlan, console: Console, *, name: str, keep: bool
             cluster = _get_cluster(pool, needs, plan)
             connections.enter_context(pool.kept_open())
             with only_one(cluster.spec.name):
+                dry_run.stop_before_change(
+                    f"apply the application to {runner.describe_cluster(cluster)}, drain and "
+                    "kill its workers, and remove the application"
+                )
                 found = filter(None, (future.result() for future in as_completed(reading)))
                 images = list(
                     background.map(partial(_load, cluster, console), chain(images, found))

@@ -22,7 +22,7 @@ from kubedrill.results import run as runs
 from kubedrill.results.run import Run, Sample, Step
 from kubedrill.scenario import runner
 from kubedrill.scenario.output import narrator
-from kubedrill.system import locks
+from kubedrill.system import dry_run, locks
 from kubedrill.terminal.console import Console
 
 FIXES = "fixes"
@@ -51,7 +51,8 @@ def reserve(out: Path | None) -> Iterator[None]:
         return
     with locks.directory(out):
         try:
-            out.mkdir(parents=True, exist_ok=True)
+            if out.exists() or not dry_run.is_on():
+                out.mkdir(parents=True, exist_ok=True)
             taken = [name for name in (*_PUBLISHED, FIXES, _WITH_FIXES) if any(out.glob(name))]
         except OSError as error:
             raise KubedrillError(f"--out: {out} cannot be created: {error.strerror}") from error

@@ -18,6 +18,7 @@ from kubedrill.scenario.other_clusters.remote_lab import PARTS, RemoteLab
 from kubedrill.scenario.output import result_screen
 from kubedrill.scenario.safeguards.stop_when import Limit
 from kubedrill.scenario.user_services.watching import Watching
+from kubedrill.system import dry_run
 from kubedrill.terminal.console import Console
 
 
@@ -64,7 +65,8 @@ class Elsewhere:
         if drill.name in rights.drills(self.allow):
             rights.require(login.kubectl, drill.name)
             obstacles.require_none(login.kubectl, drill.name)
-        foreign.remember(login, there.image, there.pull_secret)
+        if not dry_run.is_on():
+            foreign.remember(login, there.image, there.pull_secret)
         there = replace(there, on_nodes=self.allow == rights.BREAK_NODES)
         parts = PARTS._replace(lab=partial(RemoteLab, limit=limit))
         where = result_screen.cluster_flags("", self.context, self.kubeconfig)

@@ -9,14 +9,16 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
+from _pytest.pytester import SysModulesSnapshot
 
 from kubedrill.cli import drill_summary
 from kubedrill.cli import invoke as tasking
 from kubedrill.cli.commands import drills as drill_commands
+from kubedrill.cli.drill_runs import child
 from kubedrill.cli.drill_summary import Line
 from kubedrill.scenario import pool, runner
 from kubedrill.system import paths, shell
-from kubedrill.system.shell import Result
+from kubedrill.system.shell import Result, TerminalExit
 from kubedrill.terminal.console import Console
 
 pytest_plugins = ["pytester"]
@@ -99,11 +101,14 @@ def scenario(
         assert isinstance(status, int)
         return Result(status, printed.out, printed.err)
 
-    def interactive(argv: list[str]) -> int:
-        assert argv[:3] == [sys.executable, "-m", "pytest"]
-        return int(pytester.runpytest_inprocess(*argv[3:], no_reraise_ctrlc=True).ret)
+    def run_here(_argv: object, request: object, reply: Callable[[object], None], **_: object) -> TerminalExit:
+        modules = SysModulesSnapshot()
+        try:
+            return TerminalExit(child.run(request, reply))
+        finally:
+            modules.restore()
 
-    monkeypatch.setattr(shell, "interactive", interactive)
+    monkeypatch.setattr(shell, "tied", run_here)
     for module, name in ((pool, "Pool"), (runner, "run"), (runner, "build")):
         monkeypatch.setattr(module, name, getattr(module, name))  # puts back what the stand-ins replace
     before = signal.getsignal(signal.SIGTERM)
@@ -148,7 +153,7 @@ def test_a_bug_of_a_drill_is_told_with_its_line(scenario: Scenario, pytester: py
     told = result.stdout.partition("a:\n")[2].splitlines()
     assert told[0] == f'  File "{pytester.path}/scenarios/mine.py", line 6, in a'
     assert "KeyError: 'a key'" in told
-    assert re.search(r"^a  failed +0 s  KeyError: 'a key'$", result.stdout, re.MULTILINE)
+    assert re.search(r"^a  error +0 s  KeyError: 'a key'$", result.stdout, re.MULTILINE)
     assert not FRAMES.search(result.output)
 
 
@@ -188,7 +193,7 @@ def test_a_file_that_only_pytest_cannot_import_is_told_the_same(tmp_path: Path) 
 
 
 def told_with_its_line(result: Result, folder: Path, error: str) -> None:
-    assert result.status in (1, 2)
+    assert result.status == 1
     assert f'File "{folder}/scenarios/mine.py", line 2' in result.output
     assert error in result.output
     assert "importlib" not in result.output

@@ -11,29 +11,32 @@ from typing import Any
 import counts
 import drill_session
 import pytest
+from drill_child import FakeChild
 from drill_session import drills, write
 
 from kubedrill.cli.commands import first_tests, host, testing
+from kubedrill.results.outcomes import DrillOutcome
 from kubedrill.system import live_line, shell
+from kubedrill.system.shell import TerminalExit
 from kubedrill.terminal.console import Console
 
 pytest_plugins = ["pytester"]
 fakes = drill_session.fakes  # a fixture
-PASSED = {"verdict": "passed", "reason": "no write was lost", "cause": ""}
+PASSED = DrillOutcome("", "passed", reason="no write was lost")
 
 
 class Sessions:
     """Fake runs of pytest, which end as they are told."""
 
-    def __init__(self) -> None:
+    def __init__(self, child: FakeChild) -> None:
         self.unit: tuple[int, Any] = (0, {"passed": 7, "failed": 0, "skipped": 1})
-        self.drill: tuple[int, Any] = (0, [PASSED])
+        self.child = child
         self.commands: list[list[str]] = []
 
     def run(self, command: list[str]) -> int:
         self.commands.append(command)
-        (option,) = [word for word in command if word.startswith(("--counts", "--drill-summary"))]
-        status, content = self.unit if option.startswith("--counts") else self.drill
+        (option,) = [word for word in command if word.startswith("--counts")]
+        status, content = self.unit
         if content:
             Path(option.partition("=")[2]).write_text(json.dumps(content))
         return status
@@ -41,7 +44,7 @@ class Sessions:
 
 @pytest.fixture
 def sessions(monkeypatch: pytest.MonkeyPatch) -> Sessions:
-    sessions = Sessions()
+    sessions = Sessions(FakeChild(monkeypatch, **{"ha-failover": PASSED}))
     monkeypatch.setattr(host, "set_up_containers", lambda: ["Docker: responds"])
     monkeypatch.setattr(shell, "interactive", sessions.run)
     return sessions
@@ -62,29 +65,39 @@ def test_the_drill_is_the_users_and_runs_after_the_unit_tests(
     sessions: Sessions, capsys: pytest.CaptureFixture[str]
 ) -> None:
     run_plain(capsys)
-    unit, drill = sessions.commands
+    (unit,) = sessions.commands
     assert "not vagrant and not slow and not thorough" in unit
-    assert {"kubedrill.cli.drill_summary", "--drill=ha-failover", "--drill-fresh"} <= set(drill)
+    assert [(request.names, request.fresh) for request in sessions.child.requests] == [(("ha-failover",), True)]
 
 
 @pytest.mark.parametrize(
     ("ending", "status", "total", "last"),
     [
-        ((1, "failed", "a write was lost", ""), 1, "1 failed", "FAILED: a write was lost"),
-        ((3, "inconclusive", "too busy", "busy"), 0, "1 inconclusive", "has NO VERDICT: too busy"),
-        ((3, "inconclusive", "no disk", "other"), 1, "1 inconclusive", "has NO VERDICT: no disk"),
-        ((2, "interrupted", "", ""), 2, "1 interrupted", "has NO VERDICT: interrupted"),
+        (DrillOutcome("", "failed", reason="a write was lost", cause=""), 1, "1 failed", "FAILED: a write was lost"),
+        (
+            DrillOutcome("", "inconclusive", reason="too busy", cause="busy"),
+            0,
+            "1 inconclusive",
+            "has NO VERDICT: too busy",
+        ),
+        (
+            DrillOutcome("", "inconclusive", reason="no disk", cause="other"),
+            1,
+            "1 inconclusive",
+            "has NO VERDICT: no disk",
+        ),
+        (TerminalExit(2, interrupted=True), 2, "1 interrupted", "has NO VERDICT: interrupted"),
     ],
 )
 def test_a_drill_that_has_not_passed(
     sessions: Sessions,
     capsys: pytest.CaptureFixture[str],
-    ending: tuple[int, str, str, str],
+    ending: DrillOutcome | TerminalExit,
     status: int,
     total: str,
     last: str,
 ) -> None:
-    sessions.drill = (ending[0], [dict(zip(PASSED, ending[1:], strict=True))])
+    sessions.child.endings["ha-failover"] = ending
     ended, lines = run_plain(capsys)
     assert (ended, lines[-1]) == (status, f"ha-failover {last}")
     assert lines[-2].startswith("7 passed")
@@ -92,15 +105,15 @@ def test_a_drill_that_has_not_passed(
 
 
 def test_a_killed_drill_is_no_pass(sessions: Sessions, capsys: pytest.CaptureFixture[str]) -> None:
-    sessions.drill = (-9, None)
+    sessions.child.endings["ha-failover"] = TerminalExit(-9)
     status, lines = run_plain(capsys)
-    assert (status, lines[-1]) == (1, "ha-failover has NO VERDICT: its process ended with status -9")
+    assert (status, lines[-1]) == (1, "ha-failover has NO VERDICT: signal 9 ended the drills")
 
 
 def test_failed_unit_tests_end_it(sessions: Sessions, capsys: pytest.CaptureFixture[str]) -> None:
     sessions.unit = (1, {"passed": 7, "failed": 2})
     status, lines = run_plain(capsys)
-    assert (status, len(sessions.commands)) == (1, 1)
+    assert (status, sessions.child.requests) == (1, [])
     assert lines[-2] == "7 passed, 2 failed"
 
 
@@ -144,14 +157,6 @@ def test_only_a_cluster_that_goes_next_is_not_cleaned_up(
     write(pytester, scenarios__x=drills(**titles))
     pytester.runpytest("scenarios", *flags)
     assert fakes.cleans_up == cleans_up
-
-
-def test_a_drill_writes_how_it_ended(pytester: pytest.Pytester, fakes: drill_session.Fakes) -> None:
-    write(pytester, scenarios__x=drills(a="no cluster"))
-    pytester.runpytest("scenarios", "-p", "kubedrill.cli.drill_summary", "--drill-summary=end.json")
-    (ending,) = json.loads((pytester.path / "end.json").read_text())
-    assert (ending["verdict"], ending["cause"]) == ("inconclusive", "other")
-    assert "cannot be used" in ending["reason"]
 
 
 def test_a_long_silence_in_a_pipe_is_broken(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -17,13 +17,11 @@ from invoke.context import Context
 from invoke.program import Program
 
 from kubedrill.cli import invoke
-from kubedrill.cli.commands import drills
+from kubedrill.cli.commands import drills, scenario
 from kubedrill.errors import InvalidSpec
-from kubedrill.scenario.user_services.watching import Watching
+from kubedrill.scenario.request import DrillRequest
 from kubedrill.system import paths
 from kubedrill.terminal.console import Console
-
-OFF = {"fresh": False, "keep": False, "slow": False, "show-commands": False, "verbose": False}
 
 
 @pytest.fixture(scope="module")
@@ -56,7 +54,7 @@ class TestDrills:
             (["--all", "--fresh"], [], True, "", {"fresh": True}),
             (["a", "--name", "mine", "--from-checkpoint", "clean", "-f"], ["a"], False, "mine", {"fresh": True}),
             (["--drill", "a", "--drill", "b"], ["a", "b"], False, "", {}),
-            (["a", "--drill", "b", "--show-commands"], ["a", "b"], False, "", {"show-commands": True}),
+            (["a", "--drill", "b", "--show-commands"], ["a", "b"], False, "", {"show_commands": True}),
             (["--keep", "a", "--name", "mine", "b"], ["a", "b"], False, "mine", {"keep": True}),
             (["upgrade", "status"], ["upgrade", "status"], False, "", {}),
             (["-kn", "mine", "a"], ["a"], False, "mine", {"keep": True}),
@@ -73,15 +71,18 @@ class TestDrills:
         name: str,
         flags: dict[str, bool],
     ) -> None:
-        got: list[dict[str, Any]] = []
+        got: list[tuple[DrillRequest, bool]] = []
         checkpoint = "clean" if "--from-checkpoint" in typed else ""
-        others = {"settings": [], "elsewhere": None, "checkpoint": checkpoint, "watching": Watching(), "endpoint": None}
-        others |= {"repeat": None, "compare": None, "config": "", "fault": None, "runbook": None}
         argv = ["invoke", "scenario", *typed]
         monkeypatch.setattr(sys, "argv", argv)
-        monkeypatch.setattr(drills, "scenario", lambda _, names, **given: got.append({"names": list(names), **given}))
+        monkeypatch.setattr(scenario, "run", lambda _, request, __, everything: got.append((request, everything)))
         Program(namespace=Collection.from_module(tasks)).run(argv, exit=False)
-        assert got == [{"names": names, "everything": everything, "name": name, "flags": {**OFF, **flags}, **others}]
+        assert got == [(DrillRequest(tuple(names), cluster=name, checkpoint=checkpoint, **flags), everything)]
+
+    def test_the_provider_is_a_setting(self) -> None:
+        assert scenario.with_provider(["workers=3"], "vagrant") == ("workers=3", "provider=vagrant")
+        with pytest.raises(InvalidSpec, match="given twice"):
+            scenario.with_provider(["provider=docker"], "vagrant")
 
 
 class TestMistyped:
@@ -150,7 +151,7 @@ def test_a_file_of_root_is_no_traceback(
     assert not (tmp_path / "my state").exists()
 
 
-@pytest.mark.parametrize("flags", [{"json": True, "run": True}, {"plan": "FILE"}, {"plan": "FILE", "json": True}])
+@pytest.mark.parametrize("flags", [{"plan": "FILE"}, {"plan": "FILE", "json": True}])
 def test_flags_of_the_matrix_that_do_not_belong_together(
     tasks: ModuleType, flags: dict[str, Any], capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -175,3 +176,10 @@ def test_flags_for_other_clusters_need_the_name_of_one(
 def test_a_new_cluster_is_not_the_named_one() -> None:
     with pytest.raises(InvalidSpec, match="would break the existing cluster 'mine'"):
         drills.scenario(Console(), ["hello"], everything=False, name="mine", flags={"fresh": True})
+
+
+@pytest.mark.parametrize("flag", ["endpoint", "fault"])
+def test_an_empty_value_is_refused(tasks: ModuleType, flag: str, capsys: pytest.CaptureFixture[str]) -> None:
+    with pytest.raises(SystemExit):
+        tasks.scenario(Context(), ["endpoint-failover"], [], **{flag: ""})
+    assert f"--{flag} is empty" in capsys.readouterr().err

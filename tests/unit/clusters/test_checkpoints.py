@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import replace
 from typing import cast
 
 import pytest
 import whole_world
+from drill_child import FakeChild
 from fake_node import Stored
 from whole_world import World, whole_as_of
 
@@ -209,12 +209,9 @@ class TestDrillsFromACheckpoint:
     def test_by_the_task_before_any_drill_begins(
         self, monkeypatch: pytest.MonkeyPatch, name: str, checkpoint: str, why: str
     ) -> None:
-        ran: list[Sequence[str]] = []
-        monkeypatch.setattr(drills.shell, "interactive", lambda argv: ran.append(argv) or 0)
+        child = FakeChild(monkeypatch)
         with pytest.raises(KubedrillError, match=why):
             drills.scenario(Console(), ["hello"], everything=False, name=name, flags={}, checkpoint=checkpoint)
-        assert ran == []
+        assert child.requests == []
         drills.scenario(Console(), ["hello"], everything=False, name="lab", flags={}, checkpoint="clean")
-        assert {"--drill-cluster=lab", "--drill-from-checkpoint=clean"} <= set(ran[0])
-        drills.scenario(Console(), ["hello"], everything=False, name="lab", flags={})
-        assert "checkpoint" not in " ".join(ran[1])
+        assert [(request.cluster, request.checkpoint) for request in child.requests] == [("lab", "clean")]

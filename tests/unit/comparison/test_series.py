@@ -11,18 +11,17 @@ from typing import Any
 
 import drill_session
 import pytest
+from drill_child import FakeChild, run_scenario
 from drill_session import Fakes, drills, write
 from endpoint_setups import variant
 
 from kubedrill.cli import main
-from kubedrill.cli.commands import drills as command
 from kubedrill.comparison import series as planning
 from kubedrill.endpoints import directory, layout
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.results.run import DrillFigure, FaultSpan, Run
 from kubedrill.scenario import Scenario, runner, settings
 from kubedrill.scenario.moments import Moments
-from kubedrill.terminal.console import Console
 
 pytestmark = pytest.mark.signals
 pytest_plugins = ["pytester"]
@@ -125,7 +124,7 @@ def test_the_result_says_if_runs_began_differently(play: Play, later: dict, is_a
 def test_a_slip_in_compare_is_named(
     typed: str, said: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr(command.shell, "interactive", lambda _: 0)
+    FakeChild(monkeypatch)
     with pytest.raises(SystemExit):
         main.program().run(["kubedrill", "scenario", "ha-failover", "--fresh", *typed.split()])
     assert said in capsys.readouterr().err
@@ -152,18 +151,18 @@ def test_ctrl_c_keeps_the_finished_runs(play: Play, fakes: Fakes) -> None:
         ({"compare": "workers=2"}, "2 to 6 values"),
         ({"compare": "endpoint=kubeadm,"}, "2 to 6 values"),
         ({"compare": "endpoint=kubeadm,kubadm"}, "kubadm"),
-        ({"compare": "wrokers=2,3", "name": "mine"}, "unknown key"),
+        ({"compare": "wrokers=2,3", "cluster": "mine"}, "unknown key"),
         ({"compare": "workers=2,1"}, "needs workers 2 or more"),
-        ({"compare": "workers=2,3", "name": "mine"}, "leave out --name"),
+        ({"compare": "workers=2,3", "cluster": "mine"}, "leave out --name"),
         ({"compare": "control-planes=3,5", "settings": ["controlPlanes=3"]}, "both set and compared"),
     ],
 )
 def test_a_mistake_is_refused_before_the_first_run(
     given: dict[str, Any], said: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(command.shell, "interactive", lambda _: 0)
+    FakeChild(monkeypatch)
     with pytest.raises(InvalidSpec, match=said):
-        command.scenario(Console(), ["ha-failover"], **{"everything": False, "name": "", "flags": {}, **given})
+        run_scenario([] if "everything" in given else ["ha-failover"], **given)
 
 
 def test_a_flag_joins_those_of_the_drill_and_is_never_ignored() -> None:

@@ -6,17 +6,17 @@ from pathlib import Path
 from unittest.mock import MagicMock
 
 import pytest
+from drill_child import run_scenario
 from endpoint_setups import written
 
-from kubedrill.cli.commands import drills, endpoint
+from kubedrill.cli.commands import endpoint
 from kubedrill.config import spec
 from kubedrill.endpoints import directory, install, layout, node_files, passwords, proxies
 from kubedrill.endpoints.layout import Layout
 from kubedrill.endpoints.syntax import ConfigSource
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.kube.components.loadbalancer import haproxy_config
-from kubedrill.scenario import discovery, endpoint_swap
-from kubedrill.terminal.console import Console
+from kubedrill.scenario import Scenario, discovery, endpoint_swap
 
 PLANES = ["control-plane-1", "control-plane-2", "control-plane-3"]
 
@@ -140,28 +140,25 @@ def test_a_fault_without_a_limit_cannot_pass_alone() -> None:
         endpoint.check_fault("proxy-down", ["endpoint-failover"], ["default"])
 
 
-def test_dry_predicts_and_advises(capsys: pytest.CaptureFixture[str]) -> None:
-    endpoint.show(Console(), "kubeadm")
-    prediction = capsys.readouterr().out.partition("a prediction")[2]
+def test_dry_predicts_and_advises() -> None:
+    prediction = "\n".join(endpoint.describe("kubeadm")).partition("a prediction")[2]
     assert "proxy-down  for up to 33.6 s" in prediction
     assert "first/keepalived.conf:10: 10 failed checks" in prediction
 
 
-def test_dry_notices_a_missing_worker(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(endpoint, "cluster", MagicMock())
-    endpoint.cluster.attach.return_value.spec = spec.load(None, {"controlPlanes": 3, "workers": 1})
+def test_a_cluster_without_a_worker_for_the_proxy_does_not_fit(tmp_path: Path) -> None:
     setup = written(tmp_path, {"haproxy.cfg": haproxy(":6443"), "keepalived.conf": keepalived()})
-    with pytest.raises(InvalidSpec, match="workers: 1, at least 2 needed"):
-        endpoint.show(Console(), setup, "lab")
+    drill = endpoint_swap.behind(Scenario("a", "", "", print, {"controlPlanes": 3, "workers": 1}), setup)
+    assert drill.misfits(spec.load(None, {"controlPlanes": 3, "workers": 1})) == ["workers: 1, at least 2 needed"]
 
 
 @pytest.mark.parametrize(
     ("drill", "fault", "said"),
-    [("drain", "power", "only with"), ("endpoint-failover", "cut-off", "no fault"), ("endpoint-failover", "", "no f")],
+    [("drain", "power", "only with"), ("endpoint-failover", "cut-off", "no fault")],
 )
 def test_a_fault_that_cannot_be_played_is_refused(drill: str, fault: str, said: str) -> None:
     with pytest.raises(InvalidSpec, match=said):
-        drills.scenario(Console(), [drill], everything=False, name="", flags={}, fault=fault)
+        run_scenario([drill], fault=fault)
 
 
 def test_a_drill_with_one_fault_is_still_ours_and_plays_only_that(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -236,14 +233,13 @@ def test_refusals(tmp_path: Path, files: dict[str, str], said: str) -> None:
     [
         ("drain", "kubeadm", [], "does not work with drain"),
         ("ha-failover", "kubadm", [], "did you mean"),
-        ("ha-failover", "", [], "is empty"),
         ("api-outage", "kubeadm", ["provider=vagrant"], "these are VMs"),
         ("partition", "kubeadm", ["ipFamily=dual"], "IPv4 alone"),
     ],
 )
 def test_the_command_refuses_before_it_starts(drill: str, name: str, settings: list[str], said: str) -> None:
     with pytest.raises(KubedrillError, match=said):
-        drills.scenario(Console(), [drill], everything=False, name="", flags={}, settings=settings, endpoint=name)
+        run_scenario([drill], settings=settings, endpoint=name)
 
 
 def test_the_shipped_default_is_tuned_like_a_clusters_own() -> None:
@@ -265,10 +261,9 @@ def test_the_shipped_default_is_tuned_like_a_clusters_own() -> None:
         "API_TOKEN='s3same'",
     ],
 )
-def test_passwords_are_hidden(line: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_passwords_are_hidden(line: str, tmp_path: Path) -> None:
     assert passwords.hide_in_output("cannot read 's3same'", [line]) == "cannot read '***'"
-    endpoint.show(Console(), written(tmp_path, {"keepalived.conf": keepalived(line)}))
-    shown = capsys.readouterr().out
+    shown = "\n".join(endpoint.describe(written(tmp_path, {"keepalived.conf": keepalived(line)})))
     assert "***" in shown
     assert "s3same" not in shown
 

@@ -29,6 +29,7 @@ from kubedrill.faults import (
 from kubedrill.faults.changes import Script
 from kubedrill.faults.model import ANY_CONTROL_PLANE, Command
 from kubedrill.faults.undo.journal import Journal
+from kubedrill.system import endings
 from kubedrill.system.shell import Result
 
 world = faulty_world.world  # a fixture
@@ -42,6 +43,12 @@ class TestInject:
             assert node.state() != "running"
             assert world.journal.has(entry)
         assert node.state() == "running"
+        assert world.journal.is_empty()
+
+    def test_no_fault_begins_after_the_command_has_ended(self, world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+        monkeypatch.setattr(endings, "_is_requested", True)
+        with pytest.raises(KeyboardInterrupt), inject(KillNode("worker-1"), world.cluster, world.journal):
+            pytest.fail("the node was killed")
         assert world.journal.is_empty()
 
     def test_the_undo_is_on_disk_first_and_to_the_end(self, world: World) -> None:

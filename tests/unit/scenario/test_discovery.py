@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import re
 import sys
-from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
 import pytest
+from drill_child import FakeChild
 
 from kubedrill.cli.commands import drills
 from kubedrill.config import versions
@@ -54,10 +54,9 @@ class TestFolders:
         monkeypatch.chdir(tmp_path)
         drills.list_drills(Console())
         assert re.search(r"our-own +1\+2, hollow 5, slow +Break ours.", capsys.readouterr().out)
-        ran: list[Sequence[str]] = []
-        monkeypatch.setattr(drills.shell, "interactive", lambda argv: ran.append(argv) or 0)
-        drills.scenario(Console(), ["our-own"], everything=False, name="", flags={})
-        assert str(tmp_path / "scenarios") in ran[0]
+        child = FakeChild(monkeypatch)
+        assert drills.scenario(Console(), ["our-own"], everything=False, name="", flags={}) == 0
+        assert tmp_path / "scenarios" in child.requests[0].directories
         with pytest.raises(InvalidSpec, match="no such drill"):
             drills.scenario(Console(), ["our-on"], everything=False, name="", flags={})
 

@@ -6,12 +6,13 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from drill_child import FakeChild
 from remote_world import KUBECONFIG, FakeLogin, foreign
 
 from kubedrill.cli.commands import drills
 from kubedrill.errors import InvalidSpec
 from kubedrill.remote import rights
-from kubedrill.scenario import discovery
+from kubedrill.scenario import discovery, request
 from kubedrill.scenario.other_clusters import elsewhere
 from kubedrill.scenario.other_clusters.elsewhere import Elsewhere, require_shared
 from kubedrill.scenario.safeguards.stop_when import Limit
@@ -54,18 +55,13 @@ def kubeconfig(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> str:
     return str(tmp_path / "config")
 
 
-def test_the_command_hands_the_cluster_to_pytest(kubeconfig: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    ran: list[list[str]] = []
-    monkeypatch.setattr(drills.shell, "interactive", lambda argv: ran.append(list(argv)) or 0)
+def test_the_command_hands_the_cluster_to_its_child(kubeconfig: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    child = FakeChild(monkeypatch)
     there = Elsewhere("shop", kubeconfig, pull_secret="key", stop_when="api 5s")
     assert drills.scenario(Console(), ["hello"], everything=False, name="", flags={}, elsewhere=there) == 0
-    assert ran[0][-5:] == [
-        "--drill=hello",
-        "--drill-context=shop",
-        f"--drill-kubeconfig={kubeconfig}",
-        "--drill-pull-secret=key",
-        "--drill-stop-when=api 5s",
-    ]
+    assert child.requests[0].elsewhere == there
+    options = dict(word.split("=") for word in there.options())
+    assert request.from_options(lambda name, _: options.get(name, "")).elsewhere == there
 
 
 @pytest.mark.parametrize(
@@ -74,7 +70,7 @@ def test_the_command_hands_the_cluster_to_pytest(kubeconfig: str, monkeypatch: p
 def test_mistakes_are_told_before_pytest_begins(
     kubeconfig: str, names: list[str], name: str, stop_when: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(drills.shell, "interactive", lambda argv: pytest.fail("it began"))
+    FakeChild(monkeypatch)
     with pytest.raises(InvalidSpec):
         drills.scenario(
             Console(),

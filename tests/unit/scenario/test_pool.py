@@ -17,7 +17,7 @@ from kubedrill.faults.model import ShrinkBack
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.scenario import Scenario, discovery, pool, scenario
 from kubedrill.scenario.pool import Pool
-from kubedrill.system import paths
+from kubedrill.system import dry_run, paths
 from kubedrill.system.locks import only_one
 
 TUNED = {"controllerManager": {"node-monitor-grace-period": "20s"}}
@@ -68,6 +68,7 @@ class Machine:
         self.ups.append((spec.name, merge))
         if self.cannot:
             raise KubedrillError(self.cannot)
+        dry_run.stop_before_change(f"create {spec.control_planes}+{spec.workers}")
         self.specs[valid_name(spec.name)] = spec
         return Cluster(spec, (), 6443)
 
@@ -307,3 +308,39 @@ class TestSession:
             clusters.cluster(DRILLS.small)
         clusters.close()
         assert machine.downs == [name for name, _ in machine.ups]
+
+
+def test_a_signal_during_the_removal_leaves_no_cluster(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
+    clusters = Pool()
+    clusters.cluster(DRILLS.small)
+    remove = machine.down
+
+    def interrupt_once(*_: object, **__: object) -> None:
+        monkeypatch.setattr(machine, "down", remove)
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr(machine, "down", interrupt_once)
+    with pytest.raises(KeyboardInterrupt):
+        clusters.close()
+    assert machine.specs == {}
+
+
+class TestDryRun:
+    def test_later_drills_share_the_cluster_that_would_be_created(self, machine: Machine) -> None:
+        clusters, changes = Pool(), []
+        with dry_run.enabled():
+            for drill in (DRILLS.small, DRILLS.small, DRILLS.large):
+                with pytest.raises(dry_run.Stopped) as stop:
+                    clusters.cluster(drill)
+                changes.append(stop.value.change)
+            clusters.close()
+        assert changes == ["create 1+2", f"run small on the cluster drill-{os.getpid()}-1, too", "create 3+2"]
+        assert machine.downs == []
+
+    def test_a_refused_cluster_is_not_removed(self, machine: Machine) -> None:
+        machine.cannot = "no room"
+        clusters = Pool()
+        with dry_run.enabled(), pytest.raises(KubedrillError, match="no room"):
+            clusters.cluster(DRILLS.small)
+        clusters.close()
+        assert machine.downs == []

@@ -1,4 +1,4 @@
-"""How jobs are shared out and run, and what their results are."""
+"""How jobs are shared out, and the released module `kubedrill.matrix.run`."""
 
 from __future__ import annotations
 
@@ -7,12 +7,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from kubedrill.matrix.run import DrillResult
 
 from kubedrill.cli.commands import matrix
 from kubedrill.errors import InvalidSpec
 from kubedrill.matrix import plan, run
 from kubedrill.matrix.plan import Group, Job
-from kubedrill.matrix.run import DrillResult
 from kubedrill.system import paths
 from kubedrill.system.shell import TerminalExit
 from kubedrill.terminal.console import Console

@@ -1,4 +1,4 @@
-"""Run jobs on this host, one after another. The results come from pytest's JUnit file."""
+"""The former `kubedrill.matrix.run`, which ran jobs through pytest's options and its JUnit file."""
 
 from __future__ import annotations
 

@@ -1,0 +1,112 @@
+"""Run jobs of the matrix on this host, one after another: `invoke matrix --run`."""
+
+from __future__ import annotations
+
+import textwrap
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import replace
+
+from kubedrill.cli.commands import host
+from kubedrill.cli.drill_runs import launch
+from kubedrill.cli.drill_runs.ledger import Ledger
+from kubedrill.config.node_kinds import CONTAINERS, KINDS
+from kubedrill.errors import KubedrillError
+from kubedrill.matrix.plan import Group, Job
+from kubedrill.results import outcomes
+from kubedrill.results.outcomes import DrillOutcome
+from kubedrill.scenario import discovery, settings
+from kubedrill.scenario.request import DrillRequest
+from kubedrill.system import dry_run
+from kubedrill.terminal.console import Console, fail, several
+
+# Characters of a reason in the table.
+_LONGEST = 300
+
+
+def run_jobs(console: Console, jobs: Sequence[Job], ledger: Ledger) -> int:
+    """Run jobs, print a table of their drills, and return the exit status.
+
+    If a job fails or crashes, the others still run. A signal ends all of them.
+    """
+    change = f"set up your machine, and run {several(len(jobs), 'job')} on temporary clusters"
+    dry_run.stop_before_change(change, _describe_plan(jobs))
+    places = [[ledger.expect(group.drills, job=job.name) for group in job.groups] for job in jobs]
+    try:
+        for number, job in enumerate(jobs):
+            title = f"job {number + 1} of {len(jobs)}: {job.name}"
+            console.say(f"{title}, about {job.minutes:.0f} minutes: {', '.join(job.drills)}")
+            _run_job(console, job, ledger, places[number])
+    except KeyboardInterrupt:
+        ledger.is_interrupted = True
+
+    judged = [_judge_strictly(outcome) for outcome in ledger.outcomes]
+    _print_table(console, judged)
+    verdict = outcomes.INTERRUPTED if ledger.is_interrupted else outcomes.combine(judged)
+    return outcomes.EXIT_STATUS[verdict]
+
+
+def _describe_plan(jobs: Sequence[Job]) -> list[str]:
+    lines = []
+    for job in jobs:
+        lines.append(f"{job.name}, about {job.minutes:.0f} minutes:")
+        for group in job.groups:
+            cluster = " ".join(settings.words(group.settings))
+            lines.append(f"  {', '.join(group.drills)} with {cluster}")
+    return lines
+
+
+def _run_job(console: Console, job: Job, ledger: Ledger, places: Sequence[range]) -> None:
+    """Prepare this host, and run each group of drills on a new cluster.
+
+    Raises:
+        KeyboardInterrupt: a signal has ended the job.
+    """
+    provider = job.cell.get("provider", CONTAINERS)
+    try:
+        host.setup(console, provider if KINDS[provider].virtual else CONTAINERS)
+    except KubedrillError as error:
+        fail(error)
+        for group_places in places:
+            ledger.close_open(group_places, outcomes.ERROR, f"invoke setup failed: {error.what}")
+        return
+    for group, group_places in zip(job.groups, places, strict=True):
+        if not group.drills:  # a request without names would run all drills
+            continue
+        launch.run_drills(_build_request(group), ledger, group_places, console)
+        if ledger.is_interrupted:
+            raise KeyboardInterrupt
+        ledger.close_open(group_places, outcomes.ERROR, "this kubedrill has no such drill")
+
+
+def _build_request(group: Group) -> DrillRequest:
+    return DrillRequest(
+        names=tuple(group.drills),
+        directories=(discovery.own(),),
+        settings=tuple(settings.words(group.settings)),
+        fresh=True,
+    )
+
+
+def _judge_strictly(outcome: DrillOutcome) -> DrillOutcome:
+    """Let only busy cores excuse a missing verdict. Nobody would notice drills that never run."""
+    must_be_fixed = outcome.verdict == outcomes.INCONCLUSIVE and outcome.cause == "other"
+    if must_be_fixed or outcome.verdict == outcomes.ERROR:
+        return replace(outcome, verdict=outcomes.FAILED)
+    if outcome.verdict == outcomes.SKIPPED:
+        return replace(outcome, verdict=outcomes.INCONCLUSIVE)
+    return outcome
+
+
+def _print_table(console: Console, judged: Sequence[DrillOutcome]) -> None:
+    rows = []
+    for outcome in judged:
+        reason = "" if outcome.verdict == outcomes.PASSED else outcome.reason
+        short_reason = textwrap.shorten(reason, _LONGEST, placeholder=" ...")
+        took = f"{outcome.with_cluster:.0f} s"
+        rows.append((outcome.job, outcome.drill, outcome.verdict, took, short_reason))
+    console.line()
+    console.table(("job", "drill", "verdict", "took", "why"), rows)
+    counts = Counter({outcomes.PASSED: 0, outcomes.FAILED: 0, outcomes.INCONCLUSIVE: 0})
+    counts.update(outcome.verdict for outcome in judged)
+    console.line(", ".join(f"{count} {verdict}" for verdict, count in counts.items()))

@@ -1,0 +1,185 @@
+"""The command `scenario`: check a request, and run its drills."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, replace
+
+from kubedrill.cli.commands import endpoint as endpoints
+from kubedrill.cli.commands import operations
+from kubedrill.cli.commands import runbook as runbooks
+from kubedrill.cli.commands import series as series_flags
+from kubedrill.cli.commands.drills import load_drills
+from kubedrill.cli.drill_runs import launch
+from kubedrill.cli.drill_runs.ledger import Ledger
+from kubedrill.comparison import series
+from kubedrill.config import spec
+from kubedrill.errors import InvalidSpec
+from kubedrill.results import outcomes
+from kubedrill.results.outcomes import DrillOutcome
+from kubedrill.scenario import Scenario, discovery
+from kubedrill.scenario import settings as cluster_settings
+from kubedrill.scenario.other_clusters.elsewhere import Elsewhere, require_shared
+from kubedrill.scenario.request import DrillRequest
+from kubedrill.system import dry_run
+from kubedrill.terminal.console import Console, several
+
+
+def run(console: Console, request: DrillRequest, ledger: Ledger, *, everything: bool) -> int:
+    """Run the drills of a request, and return the exit status."""
+    request = replace(request, directories=tuple(discovery.folders()), is_dry=dry_run.is_on())
+    all_drills = load_drills(request.directories)
+    _require_known(request, [drill.name for drill in all_drills], everything=everything)
+    drills = [drill for drill in all_drills if drill.name in request.names] or all_drills
+    _check_cluster_flags(console, request, drills)
+    _check_drill_flags(console, request, all_drills)
+
+    runs = 0
+    request = replace(request, fresh=request.fresh or request.config is not None)
+    if request.is_series:
+        planned = _plan_series(request, drills, all_drills)
+        request = replace(request, fresh=request.fresh or planned.changes_clusters)
+        runs = len(planned.list_turns())
+    places = ledger.expect([drill.name for drill in drills], runs=runs)
+    launch.run_drills(request, ledger, places, console)
+
+    if ledger.verdict == outcomes.PLANNED:
+        change, details = _describe_plan(ledger.outcomes)
+        dry_run.stop_before_change(change, [*details, *_describe_files(request)])
+    if all(outcome.verdict == outcomes.SKIPPED for outcome in ledger.outcomes):
+        console.line("INCONCLUSIVE: all drills were skipped")
+    return outcomes.EXIT_STATUS[ledger.verdict]
+
+
+def require_values(flags: Mapping[str, str | None]) -> None:
+    """Raise InvalidSpec for a flag with an empty value, as from a variable that is not set."""
+    for flag, value in flags.items():
+        if value == "":
+            raise InvalidSpec(f"{flag} is empty", todo=["give it a value, or leave it out"])
+
+
+def choose_other_cluster(flags: Elsewhere) -> Elsewhere | None:
+    """Return the cluster of `--context`; None if the drills run on clusters of kubedrill's."""
+    if flags.context or flags.kubeconfig:
+        return flags
+    for name, value in asdict(flags).items():
+        if value:
+            todo = ["name the context of that cluster, even the current one"]
+            raise InvalidSpec(f"--{name.replace('_', '-')} needs --context", todo=todo)
+    return None
+
+
+def with_provider(settings: Sequence[str], provider: str) -> tuple[str, ...]:
+    """Return the words of `--setting`, with one more for `--provider`."""
+    if not provider:
+        return tuple(settings)
+    if any(cluster_settings.path_of(pair) == ["provider"] for pair in settings):
+        raise InvalidSpec("the provider is given twice", todo=["leave out --setting provider"])
+    return *settings, f"provider={provider}"
+
+
+def _require_known(request: DrillRequest, known: list[str], *, everything: bool) -> None:
+    """Raise InvalidSpec if a drill does not exist, or none was named."""
+    names = request.names
+    if request.compare:
+        series_flags.require_commas(request.compare, names, known)
+    todo = ["see all drills: invoke scenario --list", "or run all: invoke scenario --all"]
+    if unknown := [f"'{name}'{spec.nearest(name, known)}" for name in names if name not in known]:
+        raise InvalidSpec("there is no such drill", evidence=unknown, todo=todo)
+    if not names and not everything:
+        raise InvalidSpec("name at least one drill", evidence=["none was named"], todo=todo)
+
+
+def _check_cluster_flags(
+    console: Console,
+    request: DrillRequest,
+    drills: Sequence[Scenario],
+) -> None:
+    """Raise unless the flags that choose or describe a cluster go together."""
+    cluster_settings.parse(request.settings)
+    if request.config:
+        _check_config(console, request, drills[0])
+    if request.elsewhere:
+        flags = (request.cluster, request.checkpoint, request.settings, request.endpoint)
+        if any(flags) or request.compare or request.fresh:
+            todo = ["leave out the flags for new clusters"]
+            raise InvalidSpec("--context names a cluster that exists", todo=todo)
+        require_shared(drills, request.elsewhere.allow)
+        request.elsewhere.check(request.watching)
+    if request.cluster and request.fresh and not request.checkpoint:
+        cluster = f"the existing cluster '{request.cluster}'"
+        raise InvalidSpec(
+            f"--fresh means a new cluster, but the drills would break {cluster}",
+            todo=["leave out --name or --fresh"],
+        )
+
+
+def _check_config(console: Console, request: DrillRequest, drill: Scenario) -> None:
+    """Check the file of `--config`, and say what is left out of it."""
+    assert request.config
+    if request.cluster or request.checkpoint or request.elsewhere:
+        todo = ["leave out --name and --context"]
+        raise InvalidSpec("--config is for a cluster that the drill creates", todo=todo)
+    if request.config.name == "-" or (request.config.exists() and not request.config.is_file()):
+        todo = ["give --config a file"]
+        raise InvalidSpec("drills read their configuration again for each cluster", todo=todo)
+    cluster_settings.read_file(request.config, drill.needs, console.say)
+
+
+def _check_drill_flags(
+    console: Console,
+    request: DrillRequest,
+    all_drills: Sequence[Scenario],
+) -> None:
+    """Raise unless the drills can take the user's load balancer, runbook, checkpoint and URLs."""
+    named_drills = [drill for drill in all_drills if drill.name in request.names]
+    if request.endpoint:
+        endpoints.check(request.endpoint, named_drills, all_drills, request.settings)
+    if request.fault:
+        planned = series.plan(request.repeat, request.compare, request.settings, request.endpoint)
+        setups = [variant.endpoint for variant in planned.variants]
+        endpoints.check_fault(request.fault, request.names, setups)
+    if request.runbook:
+        runbooks.check(request.runbook, named_drills, request.settings, str(request.config or ""))
+    if request.checkpoint:
+        operations.require_checkpoint(console, request.checkpoint, request.cluster)
+    request.watching.require_good()
+
+
+def _plan_series(
+    request: DrillRequest,
+    drills: Sequence[Scenario],
+    all_drills: Sequence[Scenario],
+) -> series.RunSeries:
+    planned = series.plan(request.repeat, request.compare, request.settings, request.endpoint)
+    cluster_flags = {
+        "--name": request.cluster,
+        "--keep": request.keep,
+        "--service": request.watches_services,
+    }
+    series_flags.check(planned, drills, all_drills, cluster_flags)
+    return planned
+
+
+def _describe_plan(planned: Sequence[DrillOutcome]) -> tuple[str, list[str]]:
+    """Return the end of 'this would ...' for all drills, and further lines."""
+    if len(planned) == 1:
+        return planned[0].reason, list(planned[0].notes)
+    lines = []
+    for outcome in planned:
+        name = f"run {outcome.run_number}" if outcome.run_number else outcome.drill
+        is_skipped = outcome.verdict == outcomes.SKIPPED
+        lines.append(f"{name}: {'skipped: ' if is_skipped else ''}{outcome.reason}")
+        lines += [f"    {note}" for note in outcome.notes]
+    count = sum(outcome.verdict == outcomes.PLANNED for outcome in planned)
+    if planned[0].run_number:
+        return f"run {planned[0].drill} {several(count, 'time')}", lines
+    return f"run {several(count, 'drill')}", lines
+
+
+def _describe_files(request: DrillRequest) -> list[str]:
+    """Return what the cluster would get of the user's runbook and load balancer."""
+    lines = runbooks.describe(request.runbook) if request.runbook else []
+    if request.endpoint or request.fault:
+        lines += endpoints.describe(request.endpoint or "default")
+    return lines

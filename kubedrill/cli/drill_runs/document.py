@@ -1,0 +1,125 @@
+"""Print the result of a command as one JSON document: `--json`. Imports nothing slow."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import sys
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import Any
+
+from kubedrill.cli import dry
+from kubedrill.cli.drill_runs.ledger import Ledger
+from kubedrill.errors import KubedrillError
+from kubedrill.results import outcomes
+from kubedrill.results.outcomes import DrillOutcome
+from kubedrill.system import dry_run, live_line
+from kubedrill.terminal.console import raw
+from kubedrill.terminal.program_name import hinted
+
+SCHEMA = 1
+
+
+@contextlib.contextmanager
+def reporting(command: str, *, as_json: bool) -> Iterator[Ledger]:
+    """Yield the ledger of a command. With `as_json`, print the document, however the block ends.
+
+    All other output of the block goes to standard error then.
+    """
+    ledger = Ledger()
+    if not as_json:
+        yield ledger
+        return
+    ending: BaseException | None = None
+    try:
+        with contextlib.redirect_stdout(sys.stderr), live_line.shown():
+            try:
+                yield ledger
+            except dry_run.Stopped as stop:
+                ending = stop
+                dry.print_plan(stop.change, stop.details)
+    except BaseException as error:
+        ending = error
+        raise
+    finally:
+        print_document(command, ledger, ending)
+
+
+def print_document(command: str, ledger: Ledger, ending: BaseException | None) -> None:
+    """Print the document of a command. `ending` is the exception that ended it, if any."""
+    error = _describe_error(ledger, ending)
+    is_planned = isinstance(ending, dry_run.Stopped)
+    document = {
+        "schema": SCHEMA,
+        "command": command,
+        "result": _choose_result(ledger, ending, has_error=error is not None),
+        "error": error,
+        "drills": [] if is_planned else [_describe(outcome, ledger) for outcome in ledger.outcomes],
+    }
+    if ledger.comparison:
+        document["comparison"] = _read_json(ledger.comparison)
+    if isinstance(ending, dry_run.Stopped):
+        document["plan"] = _as_typed([ending.change, *ending.details])
+    raw(json.dumps(document, indent=1) + "\n")
+
+
+def _choose_result(ledger: Ledger, ending: BaseException | None, *, has_error: bool) -> str:
+    """Return the result of the command. An error never hides an interruption or a failed drill."""
+    if isinstance(ending, dry_run.Stopped):
+        return outcomes.PLANNED
+    if isinstance(ending, KeyboardInterrupt):
+        return outcomes.INTERRUPTED
+    if has_error and ledger.verdict not in (outcomes.INTERRUPTED, outcomes.FAILED):
+        return outcomes.ERROR
+    return ledger.verdict
+
+
+def _describe_error(ledger: Ledger, ending: BaseException | None) -> dict[str, Any] | None:
+    """Return the error of the command, or else that of its first drill with one."""
+    if isinstance(ending, KubedrillError):
+        return _build_error(ending.what, ending.evidence, ending.todo)
+    if isinstance(ending, Exception):
+        return _build_error(f"{type(ending).__name__}: {ending}")
+    for outcome in ledger.outcomes:
+        if outcome.is_error:
+            return _build_error(f"{outcome.drill}: {outcome.reason}")
+    return None
+
+
+def _build_error(
+    what: str,
+    evidence: Sequence[str] = (),
+    todo: Sequence[str] = (),
+) -> dict[str, Any]:
+    return {"message": hinted(what), "evidence": _as_typed(evidence), "advice": _as_typed(todo)}
+
+
+def _as_typed(lines: Sequence[str]) -> list[str]:
+    return [hinted(line, keep_names=True) for line in lines]
+
+
+def _describe(outcome: DrillOutcome, ledger: Ledger) -> dict[str, Any]:
+    page = outcome.report
+    junit = ledger.find_junit(outcome)
+    entry: dict[str, Any] = {"drill": outcome.drill}
+    if outcome.job:
+        entry["job"] = outcome.job
+    if outcome.run_number:
+        entry["run"] = outcome.run_number
+    return entry | {
+        "verdict": outcome.verdict,
+        "reason": hinted(outcome.reason, keep_names=True),
+        "cause": outcome.cause,
+        "page": str(page.absolute()) if page else None,
+        "junit": str(junit.absolute()) if junit else None,
+        "report": _read_json(page.with_name("report.json")) if page else None,
+    }
+
+
+def _read_json(file: Path) -> object:
+    """Return the content of a file; None if it has vanished during a long night."""
+    try:
+        return json.loads(file.read_text())
+    except FileNotFoundError:
+        return None

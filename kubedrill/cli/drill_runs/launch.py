@@ -1,0 +1,50 @@
+"""Start the process that runs drills, and enter what it reports in a ledger."""
+
+from __future__ import annotations
+
+import os
+import sys
+from pathlib import Path
+
+from kubedrill.cli.drill_runs.ledger import Ledger
+from kubedrill.results import outcomes
+from kubedrill.results.outcomes import DrillOutcome
+from kubedrill.scenario.request import DrillRequest
+from kubedrill.system import shell
+from kubedrill.terminal.console import Console
+
+_CHILD = "kubedrill.cli.drill_runs.child"
+
+
+def run_drills(request: DrillRequest, ledger: Ledger, places: range, console: Console) -> None:
+    """Run drills in a child process. If this process gets a signal or dies, the child cleans up.
+
+    Args:
+        places: where the ledger expects the drills of the request.
+    """
+    place_by_run = {_identify(ledger.outcomes[place]): place for place in places}
+
+    def enter(reply: object) -> None:
+        if isinstance(reply, Path):
+            ledger.comparison = reply
+        elif isinstance(reply, DrillOutcome) and _identify(reply) in place_by_run:
+            ledger.update(place_by_run[_identify(reply)], reply)
+
+    # Settings for the user's own tests, such as PYTEST_ADDOPTS, must not steer a drill.
+    environment = {name: value for name, value in os.environ.items() if name[:7] != "PYTEST_"}
+    ending = shell.tied([sys.executable, "-m", _CHILD], request, enter, env=environment)
+
+    if ending.status < 0 and not ending.interrupted:
+        reason = f"signal {-ending.status} ended the drills"
+        console.line(f"{reason}; undo the faults that they left: invoke heal")
+        console.line("their cluster may remain; to see it: invoke status")
+        ledger.close_open(places, outcomes.ERROR, reason)
+    elif ending.interrupted or ending.status == outcomes.EXIT_STATUS[outcomes.INTERRUPTED]:
+        ledger.is_interrupted = True
+    elif ending.status:
+        reason = f"the process of the drills ended with status {ending.status}"
+        ledger.close_open(places, outcomes.ERROR, reason)
+
+
+def _identify(outcome: DrillOutcome) -> tuple[str, int]:
+    return outcome.drill, outcome.run_number

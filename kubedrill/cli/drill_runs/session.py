@@ -1,0 +1,55 @@
+"""Pytest plugin that makes a session obey the request of a command."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+import pytest
+
+from kubedrill.cli import drill_summary
+from kubedrill.scenario.pytest_plugin import REQUEST, DrillItem
+from kubedrill.scenario.request import DrillRequest
+from kubedrill.system import endings
+from kubedrill.terminal.console import Console
+
+
+class CommandSession:
+    """Plugin that hands the request to the drills, and notes how the session ends.
+
+    Attributes:
+        has_finished: whether all drills were collected, and pytest did not crash.
+    """
+
+    def __init__(self, request: DrillRequest, reply: Callable[[object], None]) -> None:
+        self._request = request
+        self._reply = reply
+        self.has_finished = False
+        self.is_interrupted = False
+
+    def pytest_configure(self, config: pytest.Config) -> None:
+        """Store the request, and register the summary that takes the place of pytest's output."""
+        config.stash[REQUEST] = self._request
+        if self._request.is_series:
+            from kubedrill.cli import drill_series
+
+            drill_series.register(config, self._request, self._reply)
+        else:
+            drill_summary.register(config, drill_summary.Summary(Console(), self._reply))
+
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_collection_modifyitems(self, items: list[pytest.Item]) -> None:
+        """Leave out ordinary tests that lie beside the user's drills."""
+        items[:] = [item for item in items if isinstance(item, DrillItem)]
+
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_runtest_setup(self) -> None:
+        """Begin no drill after the command has ended, even if a drill swallowed the signal."""
+        endings.raise_if_requested()
+
+    def pytest_keyboard_interrupt(self, excinfo: pytest.ExceptionInfo[BaseException]) -> None:
+        """Note an interruption. pytest also calls this hook if a file cannot be imported."""
+        self.is_interrupted = not isinstance(excinfo.value, pytest.Session.Interrupted)
+
+    def pytest_sessionfinish(self, exitstatus: int) -> None:
+        """Note whether the session came to its end."""
+        self.has_finished = exitstatus in (pytest.ExitCode.OK, pytest.ExitCode.TESTS_FAILED)

@@ -1,0 +1,66 @@
+"""How each drill ended that a command was asked for, also if it has no report."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+PASSED = "passed"
+FAILED = "failed"
+INCONCLUSIVE = "inconclusive"
+# The drill, or the process that ran it, crashed.
+ERROR = "error"
+INTERRUPTED = "interrupted"
+NOT_RUN = "not run"
+SKIPPED = "skipped"
+# A dry run has reached the drill's first change.
+PLANNED = "planned"
+
+EXIT_STATUS = {PASSED: 0, PLANNED: 0, FAILED: 1, ERROR: 1, INTERRUPTED: 2, INCONCLUSIVE: 3}
+
+
+@dataclass(frozen=True)
+class DrillOutcome:
+    """How one run of a drill ended.
+
+    Args:
+        verdict: one of the constants of this module.
+        seconds: None if the drill did not run.
+        report: the page of the run; None if the drill did not get that far.
+        notes: printed below the drill's line, and never shortened.
+        with_cluster: the seconds together with the creation of a cluster, and the clean-up.
+        cause: as in `Run.cause`.
+        run_number: counts the runs of `--repeat` from 1; 0 for a drill that runs once.
+        job: the job of the matrix; '' in other commands.
+    """
+
+    drill: str
+    verdict: str
+    seconds: float | None = None
+    reason: str = ""
+    report: Path | None = None
+    notes: tuple[str, ...] = ()
+    with_cluster: float = 0.0
+    cause: str = ""
+    run_number: int = 0
+    job: str = ""
+
+    @property
+    def is_error(self) -> bool:
+        """Whether the drill crashed, or could not begin: it got no cluster, for example."""
+        return self.verdict == ERROR or (self.verdict == INCONCLUSIVE and self.report is None)
+
+
+def combine(outcomes: Sequence[DrillOutcome]) -> str:
+    """Return the verdict of a whole command. It passes only if at least one drill has."""
+    verdicts = {outcome.verdict for outcome in outcomes}
+    for verdict in (INTERRUPTED, FAILED, ERROR, INCONCLUSIVE):
+        if verdict in verdicts:
+            return verdict
+    if NOT_RUN in verdicts:
+        return ERROR
+    for verdict in (PLANNED, PASSED):
+        if verdict in verdicts:
+            return verdict
+    return INCONCLUSIVE

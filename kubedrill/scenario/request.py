@@ -1,0 +1,85 @@
+"""All that a user can ask of a run of drills, as one typed value."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, field, fields
+from pathlib import Path
+from typing import Any
+
+from kubedrill.runbooks.runbook import Runbook
+from kubedrill.scenario.other_clusters.elsewhere import Elsewhere
+from kubedrill.scenario.user_services.watching import Watching
+
+
+@dataclass(frozen=True)
+class DrillRequest:
+    """Which drills to run, on which cluster, and how. Most fields are flags of `invoke scenario`.
+
+    Args:
+        names: none for all drills.
+        directories: where the drills are. People who call pytest name them there.
+        cluster: the name of an existing cluster; '' to find or create one.
+        settings: words such as 'proxyMode=nftables'.
+    """
+
+    names: tuple[str, ...] = ()
+    directories: tuple[Path, ...] = ()
+    cluster: str = ""
+    checkpoint: str = ""
+    elsewhere: Elsewhere | None = None
+    settings: tuple[str, ...] = ()
+    config: Path | None = None
+    endpoint: str = ""
+    fault: str = ""
+    runbook: Runbook | None = None
+    watching: Watching = field(default_factory=Watching)
+    repeat: str | None = None
+    compare: str | None = None
+    fresh: bool = False
+    keep: bool = False
+    slow: bool = False
+    show_commands: bool = False
+    verbose: bool = False
+    is_dry: bool = False
+
+    @property
+    def is_series(self) -> bool:
+        """Whether one drill runs several times."""
+        return self.repeat is not None or self.compare is not None
+
+    @property
+    def watches_services(self) -> bool:
+        """Whether the user's Services in the cluster are sampled. A new cluster would lack them."""
+        return any(service.inside for service in self.watching.services)
+
+
+def from_options(get_option: Callable[[str, Any], Any]) -> DrillRequest:
+    """Return the request of somebody who calls pytest with `--drill-*` options."""
+
+    def option(name: str) -> Any:
+        return get_option(f"--drill-{name}", None)
+
+    elsewhere = None
+    if option("context") or option("kubeconfig"):
+        flags = [part.name.replace("_", "-") for part in fields(Elsewhere)]
+        elsewhere = Elsewhere(*map(option, flags))
+    return DrillRequest(
+        names=tuple(get_option("--drill", ())),
+        cluster=option("cluster"),
+        checkpoint=option("from-checkpoint"),
+        elsewhere=elsewhere,
+        settings=tuple(option("with")),
+        config=Path(option("config")) if option("config") else None,
+        endpoint=option("endpoint"),
+        fault=option("fault"),
+        runbook=Runbook.loads(option("runbook")) if option("runbook") else None,
+        watching=Watching.loads(option("watching")),
+        repeat=option("repeat"),
+        compare=option("compare"),
+        fresh=option("fresh"),
+        keep=option("keep"),
+        slow=option("slow"),
+        show_commands=option("show-commands"),
+        verbose=option("verbose"),
+    )

@@ -1,0 +1,41 @@
+"""A fake of the process that runs drills, for tests of the commands that start it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from kubedrill.cli.commands import scenario
+from kubedrill.cli.drill_runs.ledger import Ledger
+from kubedrill.results.outcomes import DrillOutcome
+from kubedrill.scenario.request import DrillRequest
+from kubedrill.system import shell
+from kubedrill.system.shell import TerminalExit
+from kubedrill.terminal.console import Console
+
+
+class FakeChild:
+    """Notes each request. A drill passes unless `endings` has its outcome, or how its process ends."""
+
+    def __init__(self, monkeypatch: pytest.MonkeyPatch, **endings: DrillOutcome | TerminalExit) -> None:
+        self.requests: list[DrillRequest] = []
+        self.endings = endings
+        monkeypatch.setattr(shell, "tied", self._run)
+
+    def _run(self, _argv: object, request: DrillRequest, reply: Callable[[object], None], **_: object) -> TerminalExit:
+        self.requests.append(request)
+        for name in request.names:
+            reply(DrillOutcome(name, "interrupted"))
+            ending = self.endings.get(name, DrillOutcome(name, "passed"))
+            if isinstance(ending, TerminalExit):
+                return ending
+            reply(replace(ending, drill=name))
+        return TerminalExit(0)
+
+
+def run_scenario(names: Sequence[str], *, everything: bool = False, **fields: Any) -> int:
+    """Run the command `scenario` with these fields of a request."""
+    return scenario.run(Console(), DrillRequest(tuple(names), **fields), Ledger(), everything=everything)
