@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import getpass
-import json
 import signal
 from collections.abc import Iterator
 from pathlib import Path
@@ -106,14 +105,6 @@ def test_h_is_help(typed: str, ran: Ran, capsys: pytest.CaptureFixture[str]) -> 
     said = capsys.readouterr().out
     assert said.startswith("Usage:")
     assert "-h" not in said.replace(",", " ").split()
-
-
-def test_released_short_flags_keep_their_meaning() -> None:
-    released = json.loads((paths.repository() / "tests/data/golden/short-flags.json").read_text())
-    contexts = {one.name: one for one in Collection.from_module(tasks).to_contexts()}
-    for command, flags in released.items():
-        for short, name in (pair.split("=") for pair in flags.split()):
-            assert contexts[command].flags[short].names[0] == name, (command, short)
 
 
 @pytest.mark.parametrize(

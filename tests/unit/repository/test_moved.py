@@ -1,19 +1,16 @@
-"""What a program could import in a released version, it can import today."""
+"""The old names of modules, classes and parameters lead to the current ones."""
 
 from __future__ import annotations
 
-import functools
 import importlib
-import json
 import re
 import types
-from collections.abc import Callable
 from dataclasses import dataclass, replace
 from importlib.machinery import PathFinder
 from pathlib import Path
 
+import promises
 import pytest
-from kubedrill.paths import repository
 
 import kubedrill
 from kubedrill import api, faults
@@ -22,18 +19,6 @@ from kubedrill._compat.names import RENAMED
 from kubedrill.faults.model import OnNodes, list_plans
 from kubedrill.probes.sampler import RunPace, Sampler
 from kubedrill.results import run
-
-DATA = repository() / "tests" / "data"
-
-# The modules of 400d4fa, f72cc32 and 5a8ca14, each with the public names that it defined. The list is complete: later
-# releases offer names through kubedrill.api alone.
-RELEASED: dict[str, list[str]] = json.loads((DATA / "golden" / "public-names.json").read_text())
-
-
-def test_released_names_can_be_imported() -> None:
-    """All of them, even if some cannot."""
-    assert len(RELEASED) > 200
-    assert [why for module, names in RELEASED.items() for why in _lacking(module, names)] == []
 
 
 def _lacking(module: str, names: list[str]) -> list[str]:
@@ -67,7 +52,8 @@ def test_an_old_name_is_the_same_module() -> None:
 
 
 def test_older_drills_get_the_faults_of_the_api() -> None:
-    for name in RELEASED["kubedrill.faults"]:
+    for promise in promises.read_promises("module")["kubedrill.faults"]:
+        name = re.split(r"\W", promise)[0]
         assert getattr(faults, name) is getattr(api, name), name
     assert not hasattr(faults, "KillNothing")
 
@@ -75,21 +61,6 @@ def test_older_drills_get_the_faults_of_the_api() -> None:
 def test_a_wrong_name_is_an_import_error() -> None:
     with pytest.raises(ModuleNotFoundError, match=r"kubedrill\.nothing"):
         importlib.import_module("kubedrill.nothing")
-
-
-def test_what_the_api_has_offered_stays(golden: Callable[[str, str], None]) -> None:
-    """Its names, and the members of its modules that shipped drills use. `--update-golden` only adds."""
-    drills = "".join(path.read_text() for path in (repository() / "scenarios").glob("*.py"))
-    local = {name: name for name in api.__all__} | {new: old for old, new in re.findall(r"(\w+) as (\w+)", drills)}
-    used = {
-        f"{local[name]}.{member}"
-        for name, member in re.findall(r"(?<![\w.])(\w+)\.(\w+)", drills)
-        if isinstance(module := getattr(api, local.get(name, ""), None), types.ModuleType) and hasattr(module, member)
-    }
-    offered = set((DATA / "golden" / "api-names.txt").read_text().split())
-    for name in offered:
-        functools.reduce(getattr, name.split("."), api)
-    golden("api-names.txt", "\n".join(sorted({*offered, *api.__all__, *used})) + "\n")
 
 
 def test_a_renamed_field_keeps_its_released_name() -> None:
