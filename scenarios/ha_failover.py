@@ -65,11 +65,17 @@ class FailoverSetup:
 
 
 @scenario(control_planes=3, workers=2, endpoint=True)
-def ha_failover(lab: Lab) -> None:
+def ha_failover(lab: Lab, *, balanced: bool = True) -> None:
     """Kill the control-plane node that leads etcd, then two nodes at once: no acknowledged write may be lost.
 
     If etcd has nodes of its own, those are killed instead: its leader, then two of three.
+
+    Args:
+        balanced: False runs the negative control instead.
     """
+    if not balanced:
+        negative_control(lab)
+        return
     setup = prepare(lab)
     one_member_down = kill_the_leader(lab, setup)
     seconds_without_writes = lose_the_quorum(lab, setup)

@@ -11,8 +11,9 @@ from operator import attrgetter
 from types import FunctionType, ModuleType
 from typing import Any
 
+from kubedrill._compat import signatures
 from kubedrill._compat.modules import MOVED
-from kubedrill._compat.names import ALSO_IN, OLD_MEMBERS, RENAMED
+from kubedrill._compat.names import ALSO_IN, OLD_MEMBERS, RENAMED, STAR_NAMES
 
 
 def fill_old_module(module: ModuleType) -> None:
@@ -29,6 +30,7 @@ def fill_old_module(module: ModuleType) -> None:
         sys.modules[module.__name__] = successors[0]
         for old, new in RENAMED.get(module.__name__, {}).items():
             setattr(successors[0], old, getattr(successors[0], new))
+        _add_star_names(successors[0], STAR_NAMES.get(module.__name__, ""))
 
 
 def add_old_names(module: ModuleType) -> None:
@@ -46,10 +48,19 @@ def add_old_names(module: ModuleType) -> None:
             _add_old_members(value, old_names)
         elif isinstance(value, FunctionType) or hasattr(value, "cache_clear"):
             setattr(module, name, _accept_old_keywords(value, old_names))
+    signatures.restore(module)
+    _add_star_names(module, STAR_NAMES.get(module.__name__, ""))
     if module.__name__ == "kubedrill.probes.sampler":
         _accept_old_probes(module.Sampler)
     if module.__name__ == "kubedrill.faults.model":  # for a program's own faults, which define `plans` themselves
         module.Described.ways = _Alias("plans")
+
+
+def _add_star_names(module: ModuleType, old_names: str) -> None:
+    """Let `import *` bring further names, which it then looks up like any old name."""
+    if old_names:
+        public_names = [name for name in vars(module) if not name.startswith("_")]
+        vars(module)["__all__"] = [*vars(module).get("__all__", public_names), *old_names.split()]
 
 
 def _find_old_name(module: ModuleType, name: str) -> object:

@@ -42,9 +42,9 @@ def without_ports(known: Mapping[str, str], ports: Mapping[str, str]) -> dict[st
     return {**{key: value for key, value in known.items() if key not in forgotten}, **ports}
 
 
-def install(node: Node, bundle: Bundle, *programs: str) -> None:
+def install(node: Node, cargo: Bundle, *programs: str) -> None:
     """Do what `Bundle.install` does, under its released name."""
-    bundle.install(node, *programs)
+    cargo.install(node, *programs)
 
 
 # What nodes are, by provider.

@@ -56,6 +56,7 @@ OLD_MEMBERS = {
         "start_etcd_member": "member",
         "unwritten_logs": "kept",
     },
+    "kubedrill.cli.commands.course": {"name": "lesson"},
     "kubedrill.clusters": {"images": "made", "leftover_error": "left"},
     "kubedrill.clusters.membership": {
         "all_budgets": "known",
@@ -68,8 +69,12 @@ OLD_MEMBERS = {
         "staying_nodes": "others",
         "stored": "known",
     },
+    "kubedrill.clusters.upgrades.upgrade_kubelet": {"bundle": "cargo"},
+    "kubedrill.config.versions": {"version": "minor"},
+    "kubedrill.providers.record": {"strings": "metadata"},
     "kubedrill.scenario.lab": {"chosen": "found", "requirement": "one"},
     "kubedrill.scenario.output": {"users_path": "place"},
+    "kubedrill.scenario.output.narrator": {"state": "what"},
     "kubedrill.scenario.sampling": {
         "cpu_log": "diary",
         "hello_interval": "of_hello",
@@ -224,7 +229,7 @@ RENAMED: dict[str, dict[str, str]] = {
     "kubedrill.report.index": {"Entry": "IndexEntry"},
     "kubedrill.report.trends": {"Block": "ChartGroup", "Line": "ChartLine"},
     "kubedrill.results.run": {"Lane": "ProbeInfo", "LaneFigures": "ProbeFigures"},
-    "kubedrill.scenario.demands": {"Demands": "Lab"},
+    "kubedrill.scenario.demands": {"Demands": "Requirements"},
     "kubedrill.scenario.lab": {"AGAIN": "baseline.AGAIN"},
     "kubedrill.scenario.node_lab": {"NodeCaretaker": "RemoteCaretaker", "NodeLab": "RemoteLab"},
     "kubedrill.scenario.orders": {"take": "retry_until_answered"},
@@ -296,4 +301,30 @@ ALSO_IN: dict[str, tuple[str, ...]] = {
     "kubedrill.report.figures": ("kubedrill._compat.drills",),
     "kubedrill.scenario.pytest_plugin": ("kubedrill._compat.drills",),
     "kubedrill.scenario.sampling.monitor": ("kubedrill._compat.drills",),
+}
+
+# For each module, old or current: names that `import *` brought, and that are elsewhere now.
+STAR_NAMES = {
+    "kubedrill.anatomy": "of",
+    "kubedrill.clusters.membership.scaling": "BALANCER_PORT FIRST_HOST FIRST_PORT HOST",
+    "kubedrill.faults": """
+        BrokenJournal ChangeConfigMap Cordon DisableUnit Drain DropForward EngineOff EtcdSnapshot
+        Fault FaultRefused FillDisk HealFailed JoinToken KernelPanic KillNode KillPod KillProcess
+        LeftOut LoseMember LoseQuorum ManageAddOns PacketLoss Partition PauseNode Plan PowerCut
+        PowerOff PutFolder Reconfigure RemoveStaticPod RenewCertificates Scale SelfHosted
+        ShortKubeletCertificate SilenceHollowNodes SkewClock StaticPod StopNode StopUnit Taint
+        Target VisitingImage VisitingRegistry heal inject
+    """,
+    "kubedrill.host": """
+        DefaultRoute Distribution Feature Inotify Kvm Memory as_root cgroup_version cores
+        default_route distribution engine_missing_capabilities free_disk free_port host_networks
+        inotify_limits is_root kernel_features kvm machine memory missing_capabilities pid_from
+        process_name raise_inotify_limits sysctl_command systemd_runs upstream_nameservers
+    """,
+    "kubedrill.host.doctor": "EngineInfo Finding OFFICIAL preflight",
+    "kubedrill.host.facts": """
+        Feature engine_missing_capabilities kernel_features missing_capabilities pid_from
+    """,
+    "kubedrill.host.setup": "Prerequisite Step engine_answers ensure_engine",
+    "kubedrill.inspect": "File",
 }

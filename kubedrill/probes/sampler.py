@@ -16,7 +16,7 @@ import threading
 import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Protocol, TextIO
 
@@ -75,11 +75,13 @@ class Recording:
     Args:
         overhead: share of one core that the sampler used, 0 to 1.
         broken: errors of the probe or the sampler itself. If there are any, its samples prove nothing.
+        missed: number of requests that were due and not sent.
     """
 
     samples: tuple[Sample, ...]
     overhead: float
     broken: tuple[str, ...]
+    missed: int = field(default=0, kw_only=True)
 
 
 def next_number(origin: float, interval: float, now: float, last: int) -> int:
@@ -115,6 +117,8 @@ class Sampler:
         self._cpu = 0.0
         self._began = pace.now()
         self._after = 0.0
+        self._due = 0
+        self._sent = 0
         self._written = 0
         self._sink: TextIO | None = None
 
@@ -161,6 +165,7 @@ class Sampler:
                 samples=tuple(sorted(self._samples, key=lambda sample: sample.start)),
                 overhead=(self._cpu + own) / elapsed,
                 broken=tuple(self._broken),
+                missed=self._due - self._sent,
             )
 
     def _run(self) -> None:
@@ -185,6 +190,7 @@ class Sampler:
                 flushed = self._pace.now()
             number = next_number(origin, self.probe_info.interval, self._pace.now(), due)
             with self._lock:
+                self._due = number
                 self._cpu += time.thread_time() - used
             used = time.thread_time()
 
@@ -194,6 +200,7 @@ class Sampler:
         if free:
             question = self._asker.submit(self._question)
             with self._lock:
+                self._sent += 1
                 self._open.add(question)
             question.add_done_callback(self._done)
 

@@ -42,10 +42,10 @@ class Elsewhere:
     stop_when: str = ""
     allow: str = ""
 
-    def check(self, watching: Watching) -> None:
+    def check(self, watching: Watching | None = None) -> None:
         """Raise if the cluster cannot be used. The errors are those of `run`."""
         if self.stop_when:
-            Limit.of(self.stop_when, watching.services)
+            Limit.of(self.stop_when, watching.services if watching else ())
         rights.drills(self.allow)
         Login.of(self.context, self.kubeconfig).begin()  # pytest, which runs the drill, has no terminal
 

@@ -36,8 +36,8 @@ class RemoteMonitor(Monitor):
     # Whether headers and URLs stand in the pods themselves, because the user may not create their Secret.
     without_secret = False
 
-    def __init__(self, cluster: ForeignCluster, *parts: Any) -> None:
-        super().__init__(cluster, *parts)
+    def __init__(self, cluster: ForeignCluster, *parts: Any, **named_parts: Any) -> None:
+        super().__init__(cluster, *parts, **named_parts)
         self.cores = CpuLog(self._now)  # the cluster itself may run on this host, outside of containers
         self._foreign = cluster
         self._api = Kube(cluster.admin_conf(), timeout=10)

@@ -26,6 +26,14 @@ def play(monkeypatch: pytest.MonkeyPatch, *, is_external: bool) -> tuple[ModuleT
     return drill, lab
 
 
+def test_unbalanced_is_the_negative_control(monkeypatch: pytest.MonkeyPatch) -> None:
+    drill, lab = loading.drill("ha_failover"), MagicMock()
+    monkeypatch.setattr(drill, "negative_control", MagicMock())
+    drill.ha_failover.body(lab, balanced=False)
+    drill.negative_control.assert_called_once_with(lab)
+    assert lab.mock_calls == []
+
+
 def test_no_kubectl_is_polled_while_a_controller_manager_takes_over(monkeypatch: pytest.MonkeyPatch) -> None:
     drill, lab = play(monkeypatch, is_external=False)
     drill.targets.reset_mock()

@@ -116,6 +116,7 @@ def test_waking_late_shifts_nothing_and_makes_no_burst() -> None:
     sampler.start()
     recording = sampler.stop()
     assert starts(recording.samples) == [5.0, 5.1, 5.23, 5.3, 5.75, 5.8, 5.9, 6.0]
+    assert recording.missed == 3
 
 
 def test_a_tick_without_a_free_worker_is_passed_over() -> None:
