@@ -64,7 +64,7 @@ def remove(kubectl: Kubectl) -> None:
     where, ours = ("--namespace", NAMESPACE), ",".join(f"{key}={value}" for key, value in OWNER.items())
     # A user who may not delete the Secret could not create it.
     kubectl("delete", "secret", SECRET, *where, "--ignore-not-found", "--wait=false", check=False)
-    kinds = "deployments,services,pods,configmaps"
+    kinds = "deployments,poddisruptionbudgets,services,pods,configmaps"
     kubectl("delete", kinds, *where, f"--selector={ours}", "--cascade=foreground", "--timeout=60s")
     kubectl("delete", "configmaps", *where, f"--selector={RUN_LABEL}", "--timeout=60s")
     if OWNER.items() <= labels.items():

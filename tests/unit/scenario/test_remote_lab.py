@@ -21,6 +21,7 @@ from kubedrill.faults.node.scheduling import Drain
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.judge.verdict import Inconclusive
 from kubedrill.kube.client import ApiUnavailable, EventSnapshot, NodeSnapshot, PodSnapshot
+from kubedrill.remote import rights
 from kubedrill.scenario import lab, workload
 from kubedrill.scenario.other_clusters import remote_lab
 from kubedrill.scenario.other_clusters.remote_lab import RemoteCaretaker, RemoteLab
@@ -94,12 +95,23 @@ def test_only_what_kubedrill_created_is_removed(make: Make, said: Result, delete
     RemoteCaretaker(foreign(login), Console()).clear(there)
     lines = {
         "s": "delete secret probe-requests --namespace kubedrill --ignore-not-found --wait=false",
-        "o": "delete deployments,services,pods,configmaps --namespace kubedrill "
-        "--selector=app.kubernetes.io/managed-by=kubedrill --cascade=foreground --timeout=60s",
+        "o": "delete deployments,poddisruptionbudgets,services,pods,configmaps "
+        "--namespace kubedrill --selector=app.kubernetes.io/managed-by=kubedrill "
+        "--cascade=foreground --timeout=60s",
         "w": "delete configmaps --namespace kubedrill --selector=kubedrill/run --timeout=60s",
         "n": "delete namespace kubedrill --ignore-not-found --timeout=60s",
     }
     assert login.lines() == [JSON, *(lines[one] for one in deleted)]
+
+
+def test_each_kind_that_a_drill_may_create_is_removed(make: Make) -> None:
+    lab, login = make({JSON: FORBIDDEN})
+    RemoteCaretaker(foreign(login), Console()).clear(lab)
+    deletion = next(line for line in login.lines() if "managed-by=kubedrill" in line)
+    removed_kinds = deletion.split()[1].split(",")
+    for rule in rights.BY_API["drain"]:
+        if rule.namespace == "kubedrill" and "delete" in rule.verbs:
+            assert set(rule.resources) <= {*removed_kinds, "secrets"}
 
 
 def test_what_cannot_be_removed_is_told(make: Make, capsys: pytest.CaptureFixture[str]) -> None:
