@@ -395,7 +395,7 @@ class Monitor:
         recent = self._interval + 4 * INTERVAL * self._cluster.slow
 
         self._history = Operations(self._now)
-        self._writer = ApiWrite(write, endpoint, run, history=self._history)
+        self._writer = ApiWrite(write, endpoint, run, timeout=self._timeout, history=self._history)
         lists = self._writer.lists()
         return [
             ApiRead(read, endpoint, lists, self._history),

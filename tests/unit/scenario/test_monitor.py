@@ -12,6 +12,7 @@ from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, cast
+from unittest.mock import MagicMock
 
 import pytest
 from fake_computer import Computer, Process
@@ -116,6 +117,20 @@ def test_what_could_not_be_read_back_is_read_once_the_cluster_is_healed(
     reads = writer.reads
     monitor.complete()
     assert writer.reads == reads, "what is there is not fetched again"
+
+
+def test_a_write_on_slow_nodes_never_waits_for_a_hanging_one(
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(module, "Watch", FakeProbe)
+    timeout = 8.0
+    cluster = MagicMock(slow=8.0, limit=lambda _: timeout, proxy="")
+    monitor = Monitor(cluster, "a-run", lambda: 0.0, 0.0, tmp_path, print)
+    monitor._build_node_probes = lambda *_: []
+    probes = monitor._build_probes(MagicMock(), "a-run")
+    (writer,) = (probe for probe in probes if probe.probe_info.name == "api-write")
+    assert len(writer.lists()) * writer.probe_info.interval > timeout
 
 
 def test_a_drill_may_ask_for_fewer_samples(monitor: Monitor) -> None:
