@@ -47,7 +47,7 @@ def merge(existing: str, cluster: str, admin: str, server: str, current: str | N
     name = PREFIX + cluster
     earlier = _earlier(root, name, _current(root) if current is None else current)
     namespace = kubeconfig_yaml.scalar(kubeconfig_yaml.get(entry(root, "contexts", name), "namespace")) or ""
-    for key, new in _entries_from(admin, name, server, proxy, earlier, namespace).items():
+    for key, new in _entries_from(admin, cluster, server, proxy, earlier, namespace).items():
         before = kubeconfig_yaml.items(root, key)
         first = next((index for index, item in enumerate(before) if kubeconfig_yaml.name_of(item) == name), len(before))
         after = [item for item in before[first:] if kubeconfig_yaml.name_of(item) != name]
@@ -243,19 +243,21 @@ def _remembered(root: MappingNode, name: str) -> list[str]:
 
 
 def _entries_from(
-    admin: str, name: str, server: str, proxy: str, earlier: Sequence[str], namespace: str
+    admin: str, cluster_name: str, server: str, proxy: str, earlier: Sequence[str], namespace: str
 ) -> dict[str, Node]:
     """Return an admin.conf's cluster, context and user under a new name, by the keys of kubeconfig_yaml.LISTS."""
+    name = PREFIX + cluster_name
     try:
         root = kubeconfig_yaml.parse(admin)
     except BrokenKubeconfig as error:
-        raise _bad_admin(name, error.evidence[0]) from None
+        raise _bad_admin(cluster_name, error.evidence[0]) from None
     current = kubeconfig_yaml.scalar(kubeconfig_yaml.get(root, "current-context"))
     context = entry(root, "contexts", current)
     cluster = entry(root, "clusters", kubeconfig_yaml.scalar(kubeconfig_yaml.get(context, "cluster")))
     user = entry(root, "users", kubeconfig_yaml.scalar(kubeconfig_yaml.get(context, "user")))
     if cluster is None or user is None:
-        raise _bad_admin(name, f"the cluster or the user of its current context '{current}' is missing")
+        why = f"the cluster or the user of its current context '{current}' is missing"
+        raise _bad_admin(cluster_name, why)
     kubeconfig_yaml.put(cluster, "server", kubeconfig_yaml.text(server))
     # kubeadm certifies this name for every API server, but 127.0.0.1 only if its configuration says so.
     kubeconfig_yaml.put(cluster, "tls-server-name", kubeconfig_yaml.text("kubernetes"))

@@ -131,6 +131,14 @@ def test_ours_have_no_aliases_and_strings_stay_strings() -> None:
     }
 
 
+@pytest.mark.parametrize("cluster", ["lab", "kubedrill-lab"])
+@pytest.mark.parametrize("admin", ["a: [b", "kind: Config"])
+def test_advice_for_a_bad_admin_conf_names_the_cluster(cluster: str, admin: str) -> None:
+    with pytest.raises(KubedrillError) as raised:
+        kubeconfig.merge("", cluster, admin, SERVER)
+    assert raised.value.todo[0].endswith(f"--name {cluster}")
+
+
 class TestAuthority:
     def test_the_certificate_of_the_ca(self) -> None:
         text = (
