@@ -96,7 +96,7 @@ def _free(node: Object, resource: str, inventory: Inventory) -> float:
 def _sum_resources(spec: Object, side: str) -> dict[str, float]:
     """Return the 'requests' or 'limits' of a pod. A limit without a request counts as one."""
     totals: dict[str, float] = {}
-    for container in pods.regular_containers(spec):
+    for container in pods.running_containers(spec):
         resources = container.get("resources", {})
         quantities = {**resources.get("limits", {}), **resources.get(side, {})}
         for resource, quantity in quantities.items():

@@ -37,7 +37,7 @@ def is_quantity(quantity: object) -> bool:
 
 def parse_quantity(quantity: object) -> float:
     """Return a quantity in its base unit, such as cores or bytes; 0 if the API would refuse it."""
-    text = str(quantity)
+    text = str(quantity).strip()
     if _WITHOUT_SUFFIX.fullmatch(text):
         return float(text)
     parts = _WITH_SUFFIX.fullmatch(text)

@@ -168,7 +168,7 @@ def _find_new_keys(
             continue
         added = {key for item in sources for key in immutable.read_data(item)}
         added -= immutable.read_data(old[reference]).keys()
-        for key in added.intersection(keys):
+        for key in sorted(added.intersection(keys)):
             kind, _, name = reference
             yield Problem(
                 hook,

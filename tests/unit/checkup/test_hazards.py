@@ -139,6 +139,16 @@ def test_no_patch_needs_a_pod_that_does_not_fit(pod: Object, more: list[Object],
     assert change["strategy"]["rollingUpdate"] == {"maxUnavailable": 1, "maxSurge": 0}
 
 
+@pytest.mark.parametrize(("policy", "fits"), [({"restartPolicy": "Always"}, False), ({}, True)])
+def test_a_native_sidecar_counts_for_a_quota(policy: Object, fits: bool) -> None:
+    resources = {"limits": {"memory": "256Mi"}}
+    init_container = {"name": "proxy", "image": "proxy:1", "resources": resources, **policy}
+    server = {**SERVER, "resources": resources}
+    web = deployment(1, containers=[server], initContainers=[init_container])
+    limits = quota("limits.memory", "512Mi", "1Gi")
+    assert bool(findings(web, SERVICE, limits)["one-replica"].patch) is fits
+
+
 @pytest.mark.parametrize(("hard", "fits"), [("1Gi", False), ("1536Mi", True), ("2G", True), ("1500M", False)])
 def test_a_quota_must_have_room_for_a_replica_and_a_surge(hard: str, fits: bool) -> None:
     made = deployment(1, containers=[{**SERVER, "resources": {"limits": {"memory": "512Mi"}}}])

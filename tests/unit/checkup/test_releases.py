@@ -298,3 +298,14 @@ def test_a_warning_that_has_become_an_error_is_new() -> None:
     conditional = webhook("web", matchConditions=[{"name": "a", "expression": "true"}])
     assert check([conditional], [webhook("web")], "--only-new") == 1
     assert check([webhook("web")], [conditional], "--only-new") == 0
+
+
+def test_a_hook_names_the_first_new_key_that_it_needs(capsys: pytest.CaptureFixture[str]) -> None:
+    keys = [f"key{number}" for number in range(200)]
+    items = [{"key": key, "path": key} for key in keys]
+    volume = {"name": "files", "configMap": {"name": "settings", "items": items}}
+    hook = changed(JOB, spec__template__spec__volumes=[volume])
+    hook["metadata"]["annotations"] = {"helm.sh/hook": "pre-upgrade"}
+    new_config = changed(CONFIG, data=dict.fromkeys(keys, "1"))
+    check([CONFIG], [new_config, hook], "--format=json")
+    assert "needs the new key key0 of" in capsys.readouterr().out

@@ -25,6 +25,8 @@ def test_large_suffixes_are_decimal_or_binary(power: int, letter: str) -> None:
         ("5e-1", 0.5),
         ("+.5Ki", 512),
         ("-2.", -2),
+        (" 500m", 0.5),
+        ("2 ", 2),
         (2, 2),
         (0.1, 0.1),
     ],
