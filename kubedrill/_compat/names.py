@@ -321,7 +321,7 @@ STAR_NAMES = {
         inotify_limits is_root kernel_features kvm machine memory missing_capabilities pid_from
         process_name raise_inotify_limits sysctl_command systemd_runs upstream_nameservers
     """,
-    "kubedrill.host.doctor": "EngineInfo Finding OFFICIAL preflight",
+    "kubedrill.host.doctor": "EngineInfo Finding OFFICIAL inotify_needs preflight",
     "kubedrill.host.facts": """
         Feature engine_missing_capabilities kernel_features missing_capabilities pid_from
     """,

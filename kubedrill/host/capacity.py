@@ -63,6 +63,11 @@ def inotify_needs(nodes: int) -> facts.Inotify:
     return facts.Inotify(INOTIFY_PER_NODE.instances * nodes, INOTIFY_PER_NODE.watches * nodes)
 
 
+def inotify_for_cluster(spec: ClusterSpec) -> facts.Inotify:
+    """Return the inotify limits that a cluster needs, with the nodes of an external etcd."""
+    return inotify_needs(spec.control_planes + spec.workers + len(spec.etcd_keys()))
+
+
 def preflight(
     spec: ClusterSpec,
     *,
@@ -106,7 +111,7 @@ def preflight(
         )
     if spec.kind.virtual:  # each VM has its own kernel, and so its own limits
         return
-    need = inotify_needs(spec.control_planes + spec.workers + len(spec.etcd_keys()))
+    need = inotify_for_cluster(spec)
     if (facts.is_root() if root is None else root) and lower(facts.inotify_limits(proc=proc), need):
         facts.raise_inotify_limits(facts.Inotify(*map(max, need, INOTIFY)), proc=proc)
 

@@ -16,7 +16,7 @@ from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import CommandFailed, DaemonUnavailable
 from kubedrill.host import apparmor, prerequisites
 from kubedrill.host import facts as host
-from kubedrill.host.capacity import describe, docker_root, free_for_cluster, inotify_needs, limits, lower, needs
+from kubedrill.host.capacity import describe, docker_root, free_for_cluster, inotify_for_cluster, limits, lower, needs
 from kubedrill.host.docker import base_images, docker_check, docker_socket
 from kubedrill.host.docker.capabilities import missing_docker_capabilities
 from kubedrill.host.docker.docker_host import DockerHost
@@ -199,7 +199,7 @@ def _docker_row(info: Mapping[str, Any] | None) -> DoctorFinding:
 
 
 def _inotify_row(spec: ClusterSpec, facts: Facts) -> DoctorFinding:
-    need = inotify_needs(spec.control_planes + spec.workers)
+    need = inotify_for_cluster(spec)
     found = f"{limits(facts.inotify)}; {describe(spec)} needs {limits(need)}"
     return DoctorFinding("inotify", found, "ok", "nodes raise these limits" if lower(facts.inotify, need) else "")
 

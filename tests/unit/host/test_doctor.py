@@ -75,6 +75,12 @@ def test_a_good_machine_has_nothing_to_complain_of() -> None:
     assert len({finding.name for finding in findings}) == len(findings) == 15
 
 
+def test_nodes_of_etcd_count_for_inotify() -> None:
+    cluster = spec(controlPlanes=1, workers=2, etcd="external")
+    row = next(row for row in doctor.judge(cluster, GOOD) if row.name == "inotify")
+    assert "3 etcd nodes needs 192 instances" in row.found
+
+
 NO_GO = Choice("nothing")
 
 
