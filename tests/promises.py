@@ -148,7 +148,11 @@ def check_calls(function: Callable[..., Any], released: Signature) -> str:
     return f"has moved {', '.join(moved)}" if moved else ""
 
 
-def _bind(function: Callable[..., Any], parameters: list[Parameter], by_position: tuple[object, ...]) -> dict[str, str]:
+def _bind(
+    function: Callable[..., Any],
+    parameters: list[Parameter],
+    by_position: tuple[object, ...],
+) -> dict[str, str]:
     """Return which parameter of a function gets each argument. Empty if an adapter gets them.
 
     Raises:

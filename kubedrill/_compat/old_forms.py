@@ -9,7 +9,8 @@ from datetime import datetime
 
 import pytest
 
-from kubedrill._compat import availability, drills, images
+from kubedrill._compat import drills, images
+from kubedrill._compat.availability import judgeable
 from kubedrill._compat.clusters import BEGINS, Standing, standing
 from kubedrill.bench.kind import clusters as kind_clusters
 from kubedrill.bench.kind import image as kind_image
@@ -166,7 +167,7 @@ def late(self: Monitor) -> list[str]:
             reasons.append(f"{probe.name}: no samples")
             continue
         figures = self.figures(probe.name, ())
-        is_enough, reason = availability.judgeable(figures, probe, minimum, math.inf, drills.MAX_OVERHEAD)
+        is_enough, reason = judgeable(figures, probe, minimum, math.inf, drills.MAX_OVERHEAD)
         if not is_enough:
             reasons.append(reason)
     return reasons

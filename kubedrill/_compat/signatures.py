@@ -68,11 +68,12 @@ def _load(name: str) -> Any:
 
 def _accept_old_form(function: Callable[..., Any], old_form: str) -> Callable[..., Any]:
     """Return a function that passes calls with the released parameters on to the old form."""
-    is_old_call = _IS_OLD_CALL.get(old_form, lambda _: False)
+    is_old_call = _IS_OLD_CALL.get(old_form)
 
     @wraps(function)
     def call(*values: Any, **named: Any) -> Any:
-        is_current = _fits(function, values, named) and not is_old_call(values)
+        looks_old = is_old_call is not None and is_old_call(values)
+        is_current = _fits(function, values, named) and not looks_old
         if not is_current and _fits(_load(old_form), values, named):
             return _load(old_form)(*values, **named)
         return function(*values, **named)

@@ -104,7 +104,11 @@ class _Provider:
         ("Provider.start(node, docker=..., timeout=...)", "positional arguments"),
     ],
 )
-def test_a_broken_promise_is_found(promise: str, problem: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_broken_promise_is_found(
+    promise: str,
+    problem: str,
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr(promises, "is_ours", lambda cls: cls is _Provider)
     found = promises.check_name(types.SimpleNamespace(Provider=_Provider), promise)
     assert problem in found
