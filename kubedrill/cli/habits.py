@@ -13,6 +13,7 @@ from pathlib import Path
 
 from invoke.exceptions import ParseError
 
+from kubedrill.cli import default_cluster
 from kubedrill.cli.invoke_flags import refusal
 from kubedrill.terminal.program_name import program
 
@@ -82,6 +83,8 @@ _FLAGS = {
     "-o": "--json",
     "-p": "--name",
 }
+# The name of a node, with or without that of its cluster.
+_NODE = re.compile(r"(.+-)?((control-plane|worker|etcd)-\d+|load-balancer)")
 
 
 def translated(words: Sequence[str]) -> list[str]:
@@ -168,6 +171,21 @@ def is_mistyped(word: str, commands: Collection[str]) -> bool:
     return any(command != word and sorted(command) == sorted(word) for command in commands) or bool(
         len(word) > 5 and word.isalpha() and difflib.get_close_matches(word, commands, n=1, cutoff=0.9)
     )
+
+
+def require_node_not_cluster(command: str, word: str, flag: str) -> None:
+    """Raise if the word that a command takes for its node seems to name a cluster.
+
+    Args:
+        flag: the flag before the word, or '' if the word stands alone.
+    """
+    if _NODE.fullmatch(word):
+        return
+    todo = f"to name the cluster, write: --name {shlex.quote(word)}"
+    if flag == "-n":
+        raise refusal(f"in {command}, -n names the node, and '{word}' is no node", todo)
+    if word in default_cluster.existing():
+        raise refusal(f"{command} takes a node, but '{word}' is a cluster", todo)
 
 
 def unknown_flag(flag: str, command: str, flags: Collection[str]) -> ParseError:

@@ -12,6 +12,7 @@ from invoke.parser.argument import Argument
 from invoke.parser.context import to_flag
 from invoke.tasks import Task
 
+from kubedrill.cli import short_flags
 from kubedrill.cli.declaration import HelpGroup
 from kubedrill.cli.task import CommandTask, TakesCommand
 from kubedrill.terminal.program_name import CLUSTER_VARIABLE, hinted, program
@@ -126,14 +127,18 @@ def _show_as_word(task: CommandTask, argument: Argument) -> str:
 
 
 def _show_as_flag(task: CommandTask, argument: Argument) -> str:
-    """Return a flag with its short form and its value: '-w, --workers N'."""
+    """Return a flag with a familiar short form and its value: '-f, --filename PATH'."""
     flag = _flag(argument)
     if argument.default is True:
         return "    " + flag.replace("--", "--no-", 1)
     if argument.takes_value:
         flag += f" {value(task, argument)}"
-    short = next((f"-{name}, " for name in argument.names if len(name) == 1), "    ")
-    return short + flag
+    parameters = task.argspec(task.body).parameters
+    is_users_task = task.declaration.group is None
+    for letter in argument.names[1:]:
+        if is_users_task or short_flags.is_shown(letter, str(argument.name), parameters):
+            return f"-{letter}, {flag}"
+    return f"    {flag}"
 
 
 def _flag(argument: Argument) -> str:

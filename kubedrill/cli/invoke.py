@@ -9,7 +9,7 @@ import signal
 import sys
 from collections import deque
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, TypeGuard
 
 from invoke.collection import Collection
 from invoke.exceptions import Exit, ParseError
@@ -19,7 +19,7 @@ from invoke.program import Program
 from invoke.tasks import Task
 
 import kubedrill
-from kubedrill.cli import habits, invoke_flags
+from kubedrill.cli import habits, invoke_flags, short_flags
 from kubedrill.cli import help as help_texts
 from kubedrill.cli.exit_status import ERROR
 from kubedrill.cli.exit_status import friendly as friendly
@@ -64,6 +64,11 @@ def _all_ours(tasks: Collection) -> bool:
     return not tasks.collections and all(isinstance(task, CommandTask) for task in tasks.tasks.values())
 
 
+def _is_ours(task: Task[Any]) -> TypeGuard[CommandTask]:
+    """Return false for a user's task, even if it has one of kubedrill's classes."""
+    return isinstance(task, CommandTask) and task.declaration.group is not None
+
+
 def _context(task: Task[Any]) -> ParserContext:
     told = dict(task.help)
     own = ParserContext(args=task.get_arguments(ignore_unknown_help=True))
@@ -85,6 +90,7 @@ def _flagged(
     of_invoke: list[str] = []
     given: list[Any] = []
     taken: list[str] = []
+    node = node_flag = ""
     while left:
         command = isinstance(task, TakesCommand) and missing[:1] == own.positional_args[-1:]
         if left[0] == "--" and not command:
@@ -101,6 +107,9 @@ def _flagged(
                 raise refusal(f"{task.typed_name} was given two clusters", "name one of them")
             _require_once(task, flags[flag] if flag in own.flags else None, given)
             given.append(flags.get(flag))
+            if flag in own.flags and flags[flag].name == "node":
+                node = _read_value(flag, words)
+                node_flag = flag
             missing = [argument for argument in missing if argument.kind is list or argument not in given]
         elif (
             not missing
@@ -112,7 +121,11 @@ def _flagged(
             word = _command(left) if command else left.popleft()
             done += [to_flag(missing[0].name), word]
             taken.append(to_flag(missing[0].name))
+            if missing[0].name == "node":
+                node = word
             missing = missing if missing[0].kind is list else missing[1:]
+    if node and _is_ours(task) and "--help" not in of_invoke:
+        habits.require_node_not_cluster(task.typed_name, node, node_flag)
     if "--help" not in of_invoke and (
         lacking := [argument for argument in missing if argument.positional and argument.kind is not list]
     ):
@@ -143,23 +156,40 @@ def _known_flag(
     """Take a flag off the line, as `_flag` does. `-o json` is `--json`."""
     if not isinstance(task, CommandTask):
         return _flag(left, flags)
-    for size in (1, 2):
-        asks = re.fullmatch(r"(-o ?=?|--output[ =])json", " ".join(itertools.islice(left, size)))
-        if asks and "--json" in own.flags and not own.flags["--json"].takes_value:
-            for _ in range(size):
-                left.popleft()
-            return "--json", ["--json"]
+    if _take_request_for_json(task, own, left):
+        return "--json", ["--json"]
     name, (flag, words) = task.typed_name, _flag(left, flags)
     if flag in own.inverse_flags or {"-h", "--help"} & set(left):
         return flag, words
     if flag not in flags:
         raise habits.unknown_flag(flag, name, own.flag_names())
     if flag in own.flags and flags[flag].takes_value and not flags[flag].optional:
-        given = words[1] if len(words) > 1 else words[0].removeprefix(flag).removeprefix("=")
+        given = _read_value(flag, words)
         if words == [flag] or given in own.flags or (flags[flag].kind is int and not given.isdecimal()):
             shown = f"{to_flag(flags[flag].names[0])} {help_texts.value(task, flags[flag])}"
             raise refusal(f"{flag} needs a value: {shown}", f"see: invoke {name} --help")
     return flag, words
+
+
+def _take_request_for_json(task: CommandTask, own: ParserContext, left: deque[str]) -> bool:
+    """Take kubectl's `-o json` off the line if it means the switch --json. Return if it did."""
+    if "--json" not in own.flags or own.flags["--json"].takes_value:
+        return False
+    if left[0].startswith("-o") and task.typed_name in short_flags.JSON_IS_A_VALUE:
+        return False
+    for size in (1, 2):
+        if re.fullmatch(r"(-o ?=?|--output[ =])json", " ".join(itertools.islice(left, size))):
+            for _ in range(size):
+                left.popleft()
+            return True
+    return False
+
+
+def _read_value(flag: str, words: Sequence[str]) -> str:
+    """Return the value in the words of one flag: `-n x`, `-nx` or `--name=x`."""
+    if len(words) > 1:
+        return words[1]
+    return words[0].removeprefix(flag).removeprefix("=")
 
 
 def _flag(left: deque[str], flags: Mapping[str, Argument]) -> tuple[str, list[str]]:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 from invoke.parser.argument import Argument
 from invoke.tasks import Task
 
-from kubedrill.cli import default_cluster, dry
+from kubedrill.cli import default_cluster, dry, short_flags
 from kubedrill.cli.declaration import ByFlag, Declaration, DefaultCluster, HelpGroup, InvalidDeclaration
 from kubedrill.cli.exit_status import ERROR, friendly
 from kubedrill.terminal import program_name
@@ -65,17 +65,20 @@ class CommandTask(Task):  # type: ignore[type-arg]
         return self.name.replace("_", "-")
 
     def get_arguments(self, ignore_unknown_help: bool | None = None) -> list[Argument]:
-        """Return the flags, without `-h`.
-
-        `-h` is dropped after Invoke has assigned all short flags, so that no other one moves.
-        """
+        """Return the flags, with the letters of `short_flags`. A user's task has Invoke's."""
         help_texts = dict(self.help)
         arguments = super().get_arguments(ignore_unknown_help)
         self.help = help_texts  # get_arguments empties it
         for argument in arguments:
-            # Invoke takes the first free character of a name for its short flag, even a dash.
-            argument.names = tuple(name for name in argument.names if name not in ("h", "-", "_"))
+            argument.names = (argument.names[0], *self._find_letters(argument))
         return arguments
+
+    def _find_letters(self, argument: Argument) -> list[str]:
+        if self.declaration.group is None:
+            # Invoke takes the first free character of a name, even a dash.
+            return [letter for letter in argument.names[1:] if letter not in ("h", "-", "_")]
+        letter = short_flags.find_letter(self.typed_name, str(argument.name))
+        return [letter] if letter else []
 
     def __call__(self, *args: Any, **kwargs: Any) -> Any:
         """Run the command on its cluster. With `--dry`, stop it before its first change."""
