@@ -199,6 +199,8 @@ def unknown_flag(flag: str, command: str, flags: Collection[str]) -> ParseError:
         meant = ["to create a cluster: invoke up"]
     if command == "exec" and flag in ("-i", "-t"):
         meant = ["it needs none for input or a terminal. For a shell: invoke shell NODE"]
+    if flag == "--dry-run":
+        return refusal("--dry-run takes no value", "write it alone: --dry-run")
     if close == ["--json"] and flag in _FLAGS:
         return refusal(f"{command} prints only text and JSON", "did you mean: --json")
     return refusal(f"{command} has no flag {flag}", *meant, f"see its flags: invoke {command} --help")

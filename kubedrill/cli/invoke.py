@@ -54,6 +54,10 @@ def flagged(typed: Sequence[str], tasks: Collection, core: ParserContext) -> lis
                 *(part for argument in own.positional_args for part in (to_flag(str(argument.name)), "")),
                 "--help",
             ]
+        if _is_ours(tasks[name]) and tasks[name].optional and not own.positional_args:
+            # After `test --host`, invoke would take `--dry` for the optional value.
+            done += [name, *of_invoke, *words]
+            continue
         # Invoke's own flags come last: while a word is missing, invoke would take even `--dry` for that word.
         done += [name, *words, *of_invoke]
     return done
@@ -156,6 +160,8 @@ def _known_flag(
     """Take a flag off the line, as `_flag` does. `-o json` is `--json`."""
     if not isinstance(task, CommandTask):
         return _flag(left, flags)
+    if _is_ours(task) and left[0] == "--dry-run":
+        left[0] = "--dry"
     if _take_request_for_json(task, own, left):
         return "--json", ["--json"]
     name, (flag, words) = task.typed_name, _flag(left, flags)
@@ -165,6 +171,9 @@ def _known_flag(
         raise habits.unknown_flag(flag, name, own.flag_names())
     if flag in own.flags and flags[flag].takes_value and not flags[flag].optional:
         given = _read_value(flag, words)
+        # The value of --arguments is for the user's runbook, which may have a dry run of its own.
+        if _is_ours(task) and words[1:] == ["--dry-run"] and flag != "--arguments":
+            raise refusal(f"{flag} needs a value before --dry-run")
         if words == [flag] or given in own.flags or (flags[flag].kind is int and not given.isdecimal()):
             shown = f"{to_flag(flags[flag].names[0])} {help_texts.value(task, flags[flag])}"
             raise refusal(f"{flag} needs a value: {shown}", f"see: invoke {name} --help")
@@ -224,7 +233,18 @@ def _command(left: deque[str]) -> str:
     return words[0] if len(words) == 1 else shlex.join(words)
 
 
+def _read_leading_dry_run(self: Program) -> None:
+    """Parse Invoke's own flags again, with `--dry` for each `--dry-run` before the command."""
+    values = [argument.value for argument in self.args.values()]
+    if "--dry-run" in (*self.core.unparsed[:1], *values):
+        words = list(self.argv)
+        words[words.index("--dry-run")] = "--dry"
+        self.parse_core(words)
+        _read_leading_dry_run(self)
+
+
 def _parse_tasks(self: Program) -> None:
+    _read_leading_dry_run(self)
     typed = [] if self.args.help.value else self.core.unparsed
     if typed and self.core.remainder:  # what follows `--`, but no longer word by word
         typed = [*typed, *self.argv[self.argv.index("--") :]]
