@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import enum
+import itertools
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, Generic, NamedTuple, TypeVar
 
 _Choice = TypeVar("_Choice")
@@ -70,6 +71,7 @@ class Declaration(NamedTuple):
     effect: ByFlag[str]
     values: Mapping[str, str]
     command_may_follow: bool
+    sections: Mapping[str, Sequence[str]] = {}
 
     @property
     def needs_cluster(self) -> bool:
@@ -77,6 +79,10 @@ class Declaration(NamedTuple):
         if DefaultCluster.NONE in self.cluster.choices():
             return False
         return self.cluster.otherwise in (DefaultCluster.NAMED, DefaultCluster.ONLY_ONE)
+
+    def flags_in_sections(self) -> list[str]:
+        """Return the flags of all sections of the help."""
+        return list(itertools.chain.from_iterable(self.sections.values()))
 
     def flags_in_effects(self) -> list[str]:
         """Return the flags that choose an effect, or whose values an effect shows."""

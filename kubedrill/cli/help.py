@@ -17,6 +17,10 @@ from kubedrill.cli.declaration import HelpGroup
 from kubedrill.cli.task import CommandTask, TakesCommand
 from kubedrill.terminal.program_name import CLUSTER_VARIABLE, hinted, program
 
+# A flag or an argument, and its explanation.
+_Row = tuple[str, str]
+_DRY = ("    --dry", "change nothing; say what the command would do")
+
 
 def overview(tasks: Mapping[str, CommandTask]) -> str:
     """Return what kubedrill is, and all its commands, on one screen of 80 by 24."""
@@ -79,27 +83,37 @@ def of_command(name: str, task: CommandTask, arguments: Sequence[Argument]) -> s
     """Return the help of a command: usage, description, words, flags and examples."""
     width = min(shutil.get_terminal_size((100, 24)).columns, 120) - 1
     text, _, examples = inspect.cleandoc(task.__doc__ or "").partition("\n\nExamples:\n")
-    words, flags = [], []
+    words = []
+    flags = {}
     for argument in arguments:
         explanation = _explain(argument)
-        word = _show_as_word(task, argument)
-        if word:
+        if task.is_word(str(argument.name)):
+            word = _show_as_word(task, argument)
             words.append((word, f"{explanation} (also: {_flag(argument)})"))
         else:
-            flags.append((_show_as_flag(task, argument), explanation))
-    flags.append(("    --dry", "change nothing; say what the command would do"))
+            flags[str(argument.name)] = (_show_as_flag(task, argument), explanation)
     lines = [f"Usage: {usage(name, task, arguments)}", ""]
     for paragraph in text.split("\n\n"):
         lines += [*_wrapped(paragraph, width), ""]
-    column = 4 + max(len(left) for left, _ in words + flags if len(left) < 30)
-    for title, rows in (("Arguments:", words), ("Flags:", flags)):
+    column = 4 + max(len(left) for left, _ in [*words, *flags.values(), _DRY] if len(left) < 30)
+    for title, rows in {"Arguments": words, **_arrange_flags(task, flags)}.items():
         if rows:
-            lines.append(title)
+            lines.append(f"{title}:")
             for left, explanation in rows:
                 lines += _row(left, explanation, column, width)
             lines.append("")
     lines += ["Examples:", *(f"  {hinted(line.strip())}" for line in examples.splitlines())]
     return "\n".join(lines) + "\n"
+
+
+def _arrange_flags(task: CommandTask, flags: Mapping[str, _Row]) -> dict[str, list[_Row]]:
+    """Return the rows under each heading. `--dry` ends the first section."""
+    sections = task.declaration.sections or {"Flags": list(flags)}
+    arranged = {}
+    for title, names in sections.items():
+        arranged[title] = [flags[name] for name in names if name in flags]
+    next(iter(arranged.values())).append(_DRY)
+    return arranged
 
 
 def _is_required_word(argument: Argument) -> bool:
@@ -118,12 +132,10 @@ def _explain(argument: Argument) -> str:
 
 
 def _show_as_word(task: CommandTask, argument: Argument) -> str:
-    """Return NODE for an argument that the help lists as a word, and '' for a flag."""
+    """Return NODE for an argument that the help lists as a word."""
     if _is_required_word(argument):
         return value(task, argument)
-    if argument.name == task.word and task.word != "name":
-        return task.word.upper()
-    return ""
+    return task.word.upper()
 
 
 def _show_as_flag(task: CommandTask, argument: Argument) -> str:

@@ -64,6 +64,11 @@ class CommandTask(Task):  # type: ignore[type-arg]
         """The name as users type it: add-node."""
         return self.name.replace("_", "-")
 
+    def is_word(self, parameter: str) -> bool:
+        """Return whether the help lists a parameter as an argument, and not as a flag."""
+        is_required = parameter in self.positional and parameter not in self.iterable
+        return is_required or (parameter == self.word and parameter != "name")
+
     def get_arguments(self, ignore_unknown_help: bool | None = None) -> list[Argument]:
         """Return the flags, with the letters of `short_flags`. A user's task has Invoke's."""
         help_texts = dict(self.help)
@@ -159,6 +164,7 @@ def task(
     effect: str | ByFlag[str],
     help: Mapping[str, str | Callable[[], str]],
     values: Mapping[str, str] | None = None,
+    sections: Mapping[str, Sequence[str]] | None = None,
     klass: type[CommandTask] = CommandTask,
     command_may_follow: bool = False,
     iterable: Sequence[str] = (),
@@ -173,6 +179,7 @@ def task(
             the value of a `{flag}`. The function must call `dry_run.stop_before_change`.
         help: a text for each flag, or a function that returns one if that needs a slow import.
         values: the word for what a flag takes, such as FILE, if not the flag's name in capitals.
+        sections: headings for a long help, each with its flags. Every flag must be in one.
         command_may_follow: read `up test` as two commands even if a cluster is named test. Else
             such a line is refused for a command that deletes data, or takes its cluster as a word.
         iterable: flags that may be repeated.
@@ -186,6 +193,7 @@ def task(
         effect=effect if isinstance(effect, ByFlag) else ByFlag(effect),
         values=values or {},
         command_may_follow=command_may_follow,
+        sections=sections or {},
     )
 
     def declare(body: Callable[..., int | None]) -> CommandTask:
@@ -212,6 +220,7 @@ def _find_problems(command: CommandTask) -> Iterator[str]:
     mentioned = {
         "help": command.help,
         "values": declaration.values,
+        "sections": declaration.flags_in_sections(),
         "effect": declaration.flags_in_effects(),
         "cluster": declaration.cluster.by_flag,
         "iterable": command.iterable,
@@ -227,6 +236,9 @@ def _find_problems(command: CommandTask) -> Iterator[str]:
             yield f"has no help for '{name}'"
         if name in declaration.values and isinstance(flag.default, bool):
             yield f"names a value for '{name}', which takes none"
+        count = declaration.flags_in_sections().count(name)
+        if declaration.sections and count != 1 and not command.is_word(name):
+            yield f"must name '{name}' once in sections=, not {count} times"
     if not all(declaration.effect.choices()):
         yield "has an empty effect: write READS_ONLY if it changes nothing"
     yield from _find_problems_of_cluster(declaration.cluster, flags.get("name"))

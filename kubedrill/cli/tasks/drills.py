@@ -107,6 +107,30 @@ def _explain_event() -> str:
         "variable": "NAME=VALUE",
         "group": "NAME=NODES",
     },
+    sections={
+        "Flags": ["list", "all", "slow"],
+        "Which cluster": ["name", "fresh", "keep", "setting", "config", "from_checkpoint"],
+        "Output": ["verbose", "show_commands"],
+        "Your application": ["service", "url", "within", "good", "header", "host", "target"],
+        "Repeated runs": ["repeat", "compare"],
+        "Your load balancer": ["endpoint", "fault"],
+        "Your runbook": [
+            "runbook",
+            "arguments",
+            "variable",
+            "group",
+            "on_control_planes",
+            "report_output",
+        ],
+        "A cluster that kubedrill did not create": [
+            "context",
+            "kubeconfig",
+            "allow",
+            "image",
+            "pull_secret",
+            "stop_when",
+        ],
+    },
 )
 def scenario(
     _: Context,
