@@ -75,7 +75,8 @@ def test_its_tasks(environment: Path) -> None:
 
 def test_its_drills(environment: Path) -> None:
     listed = run(environment, "scenario", "--list").splitlines()
-    assert [line.split()[0] for line in listed[1:]] == [drill.name for drill in discovery.drills(ROOT / "scenarios")]
+    names = sorted(line.split()[0] for line in listed if line.startswith(" "))
+    assert names == [drill.name for drill in discovery.drills(ROOT / "scenarios")]
     wrong = run(environment, "scenario", "helo", status=1)
     assert "did you mean 'hello'?" in wrong
     assert "kubedrill scenario --list" in wrong

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from kubedrill import report as reports
-from kubedrill.cli.commands import dropping
+from kubedrill.cli.commands import drill_list, dropping
 from kubedrill.cli.commands.each import for_each
 from kubedrill.clusters import cluster, fault_journals
 from kubedrill.errors import InvalidSpec, KubedrillError, NotFound
@@ -123,9 +123,7 @@ def _require_control_plane(broken_cluster: cluster.Cluster, journal: Journal) ->
 
 def list_drills(console: Console, *, as_json: bool = False) -> int:
     """Print all drills and the clusters that they need."""
-    rows = [(drill.name, discovery.needs(drill), drill.title) for drill in load_drills(discovery.folders())]
-    console.table(("drill", "needs", "what it does"), rows)
-    return 0
+    return drill_list.list_drills(console, load_drills(discovery.folders()), as_json=as_json)
 
 
 def load_drills(directories: Sequence[Path]) -> list[Scenario]:

@@ -13,6 +13,7 @@ from documented import DOCS
 from kubedrill import api
 from kubedrill.bootstrap.bringup import BringUp
 from kubedrill.checkup.rules import RULES
+from kubedrill.cli import drill_themes
 from kubedrill.rehearsal.play.events import EVENTS
 from kubedrill.scenario import discovery
 from kubedrill.system import paths
@@ -28,6 +29,15 @@ NO_TASKS = ("COMMAND", "--help", "--list", "--version", "--print-completion-scri
 def test_drills() -> None:
     written = chain(*documented.tables(DOCS / "drills.md", "drill"))
     assert sorted(written) == sorted(documented.drills_table())
+
+
+def test_the_list_of_drills_has_the_themes_and_seconds_of_the_manual() -> None:
+    written = {}
+    for section in (DOCS / "drills.md").read_text().split("\n## ")[1:]:
+        rows = re.findall(r"^\| `(.+?)` \| .* \| (\d+) \|", section, flags=re.MULTILINE)
+        written[section.splitlines()[0]] = {name: int(seconds) for name, seconds in rows}
+    assert written == drill_themes.THEMES
+    assert sum(map(len, written.values())) == len(documented.drills_table())
 
 
 def test_faults() -> None:

@@ -1,0 +1,126 @@
+"""Print the list of drills: `scenario --list`."""
+
+from __future__ import annotations
+
+import itertools
+import json
+import re
+import shutil
+import textwrap
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from kubedrill.cli.drill_themes import FIRST, THEMES
+from kubedrill.config.node_kinds import VMS
+from kubedrill.scenario import Scenario, discovery
+from kubedrill.terminal.console import Console, raw
+from kubedrill.terminal.terminal_text import printable
+
+SCHEMA = 1
+_BEGIN = "Begin with these"
+_YOURS = "Your drills"
+_KEY = (
+    "1+2: one control-plane node and two workers. slow: --all skips it without --slow",
+    "Times are from 2 cores (VMs: emulated), without the creation of the cluster.",
+    "Run one: invoke scenario NAME",
+)
+# The least number of columns for a title, even if its line must wrap.
+_SHORTEST_TITLE = 20
+
+
+@dataclass(frozen=True)
+class _ListedDrill:
+    """A drill with its theme, and its seconds if they were measured."""
+
+    drill: Scenario
+    theme: str
+    seconds: int | None
+
+    @property
+    def heading(self) -> str:
+        """The heading above this drill."""
+        is_first = self.theme != _YOURS and self.drill.name in FIRST
+        return _BEGIN if is_first else self.theme
+
+
+def list_drills(console: Console, drills: Sequence[Scenario], *, as_json: bool = False) -> int:
+    """Print the drills for newcomers, then the others by theme, then the user's own."""
+    entries = _arrange(drills)
+    if as_json:
+        document = {"schema": SCHEMA, "drills": [_to_json(entry) for entry in entries]}
+        raw(json.dumps(document, indent=1, default=str) + "\n")
+        return 0
+    for heading, section in itertools.groupby(entries, lambda entry: entry.heading):
+        console.line(f"{heading}:")
+        _print_rows(console, list(section))
+    console.line()
+    for line in _KEY:
+        console.line(line)
+    return 0
+
+
+def _arrange(drills: Sequence[Scenario]) -> list[_ListedDrill]:
+    """Return the drills in the order of the list. A user's copy of a drill was not measured."""
+    shipped = {drill.name: drill for drill in drills if not discovery.is_users(drill)}
+    themed = {}
+    for theme, seconds_by_name in THEMES.items():
+        for name, seconds in seconds_by_name.items():
+            if name in shipped:
+                themed[name] = _ListedDrill(shipped[name], theme, seconds)
+    first = [themed[name] for name in FIRST if name in themed]
+    further = [entry for entry in themed.values() if entry.heading != _BEGIN]
+    users = [_ListedDrill(drill, _YOURS, None) for drill in drills if drill.name not in themed]
+    return [*first, *further, *users]
+
+
+def _to_json(entry: _ListedDrill) -> dict[str, object]:
+    return {
+        "name": entry.drill.name,
+        "title": entry.drill.title,
+        "theme": entry.theme,
+        "seconds": entry.seconds,
+        "needs": dict(entry.drill.needs),
+        "slow": entry.drill.slow,
+    }
+
+
+def _print_rows(console: Console, entries: Sequence[_ListedDrill]) -> None:
+    """Print one line for each drill. A terminal gets short texts, and a pipe the whole ones."""
+    describe_cluster = _describe_nodes if console.on_terminal else discovery.needs
+    clusters = [describe_cluster(entry.drill) for entry in entries]
+    cluster_width = max(map(len, clusters))
+    name_width = max(len(entry.drill.name) for entry in entries)
+    for entry, cluster in zip(entries, clusters, strict=True):
+        duration = _describe_duration(entry.seconds)
+        start = f"  {entry.drill.name:{name_width}}  {duration:>5}  {cluster:{cluster_width}}  "
+        title = entry.drill.title
+        if console.on_terminal:
+            room = shutil.get_terminal_size().columns - len(start)
+            title = _shorten(title, max(room, _SHORTEST_TITLE))
+        console.line(printable(start + title).rstrip())
+
+
+def _describe_nodes(drill: Scenario) -> str:
+    """Describe a drill's cluster without its settings: '3+2', '1+0 VMs', '1+1 slow'."""
+    words = [f"{drill.needs['controlPlanes']}+{drill.needs['workers']}"]
+    if drill.needs.get("provider") == VMS:
+        words.append("VMs")
+    if drill.slow:
+        words.append("slow")
+    return " ".join(words)
+
+
+def _describe_duration(seconds: int | None) -> str:
+    if seconds is None:
+        return ""
+    if seconds < 90:
+        return f"{seconds} s"
+    return f"{round(seconds / 60)} min"
+
+
+def _shorten(title: str, width: int) -> str:
+    """Return a title that fits. Most titles name the fault first, and then what must hold."""
+    if len(title) <= width:
+        return title
+    first_clause = re.split(r"[:;] ", title)[0]
+    return textwrap.shorten(first_clause, width, placeholder=" ...")
