@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shutil
+import sys
 from pathlib import Path
 
 from setuptools import setup
@@ -18,11 +19,14 @@ class WithShipped(build_py):
 
     def run(self) -> None:
         """Build as ever, then copy; a checkout that is only linked needs no copy."""
-        super().run()
         if getattr(self, "editable_mode", False):
+            super().run()
             return
-        target = Path(self.build_lib) / "kubedrill" / "shipped"
-        shutil.rmtree(target, ignore_errors=True)  # build/ is kept between builds: what was deleted must not be shipped
+        package = Path(self.build_lib) / "kubedrill"
+        # build/ is kept between builds: files that an update deleted must not be shipped.
+        shutil.rmtree(package, ignore_errors=True)
+        super().run()
+        target = package / "shipped"
         target.mkdir(parents=True)
         for name in SHIPPED:
             source = ROOT / name
@@ -30,6 +34,15 @@ class WithShipped(build_py):
                 shutil.copytree(source, target / name, ignore=shutil.ignore_patterns("__pycache__", "*.pyc"))
             elif source.exists():
                 shutil.copy2(source, target / name)
+        record_commit(target)
+
+
+def record_commit(directory: Path) -> None:
+    """Write the commit of this clone into the wheel, for `kubedrill --version`."""
+    sys.path.insert(0, str(ROOT))
+    from kubedrill.system import version
+
+    (directory / version.COMMIT_FILE).write_text(version.find_commit())
 
 
 setup(cmdclass={"build_py": WithShipped})

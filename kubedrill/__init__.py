@@ -2,5 +2,5 @@
 
 from kubedrill import _moved as _moved
 
-# pyproject.toml reads the version from here.
-__version__ = "0.1.0"
+# pyproject.toml reads the version from here. Raise it in each release.
+__version__ = "0.9.0"

@@ -10,9 +10,8 @@ from pathlib import Path
 from typing import Any
 
 import kubedrill
-from kubedrill.errors import CommandFailed, MissingPrerequisite
 from kubedrill.host import facts
-from kubedrill.system import paths, shell
+from kubedrill.system import version
 
 
 def describe(docker: Mapping[str, Any], kubernetes: str, *, proc: Path = facts.PROC) -> dict[str, str]:
@@ -40,13 +39,6 @@ def processor(cpuinfo: str) -> str:
 
 
 def revision() -> str:
-    """Return the version and, in a checkout, its commit: '0.1.0, aa708e2' or '0.1.0, aa708e2 with changes'."""
-    if paths.is_installed():
-        return kubedrill.__version__
-    git = ["git", "-C", str(paths.repository())]
-    try:
-        commit = shell.run([*git, "rev-parse", "--short", "HEAD"], timeout=30).stdout.strip()
-        changed = shell.run([*git, "status", "--porcelain", "--untracked-files=no"], timeout=30).stdout.strip()
-    except (CommandFailed, MissingPrerequisite):
-        return kubedrill.__version__
-    return f"{kubedrill.__version__}, {commit}{' with changes' if changed else ''}"
+    """Return the version and its commit, if known: '0.9.0, aa708e2 with changes'."""
+    commit = version.find_commit()
+    return f"{kubedrill.__version__}, {commit}" if commit else kubedrill.__version__

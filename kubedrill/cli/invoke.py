@@ -18,7 +18,6 @@ from invoke.parser.context import ParserContext, to_flag
 from invoke.program import Program
 from invoke.tasks import Task
 
-import kubedrill
 from kubedrill.cli import habits, invoke_flags, short_flags
 from kubedrill.cli import help as help_texts
 from kubedrill.cli.exit_status import ERROR
@@ -266,7 +265,7 @@ def _parse_tasks(self: Program) -> None:
 def _without_question(self: Program, typed: list[str]) -> list[str]:
     """Respond to `version` and `help`, and turn `help COMMAND` into `COMMAND --help`."""
     if typed[:1] == ["version"]:
-        _print(f"kubedrill {kubedrill.__version__}\n")
+        print_version()
         raise Exit
     if typed == ["help"]:
         _print(help_texts.overview(self.collection.tasks))
@@ -293,6 +292,13 @@ def _parse_cleanup(self: Program) -> None:
     except BrokenPipeError:
         endings.discard(sys.stdout)
         sys.exit(128 + signal.SIGPIPE)
+
+
+def print_version() -> None:
+    """Print kubedrill's version, with its commit if that is known."""
+    from kubedrill.system import version
+
+    _print(f"kubedrill {version.describe()}\n")
 
 
 @friendly

@@ -26,7 +26,12 @@ def program() -> Program:
     from invoke.collection import Collection
     from invoke.program import Program
 
+    from kubedrill.cli.invoke import print_version
+
     class Kubedrill(Program):
+        def print_version(self) -> None:
+            print_version()
+
         def task_list_opener(self, extra: str = "") -> str:
             return "Commands"
 

@@ -31,6 +31,11 @@ def wheel(tmp_path_factory: pytest.TempPathFactory) -> Path:
     shutil.copytree(ROOT, place / "source", ignore=KEPT_OUT)
     (place / "source" / "build" / "lib" / "kubedrill" / "shipped" / "images").mkdir(parents=True)
     (place / "source" / "build" / "lib" / "kubedrill" / "shipped" / "images" / "of-yesterday").touch()
+    (place / "source" / "build" / "lib" / "kubedrill" / "of_yesterday.py").touch()
+    author = ["-c", "user.name=x", "-c", "user.email=x@example.org"]
+    git = ["git", "-C", str(place / "source"), *author]
+    shell.run([*git, "init", "-q"])
+    shell.run([*git, "commit", "-q", "--allow-empty", "-m", "one"])
     shell.run([*PIP, "wheel", "--no-deps", "-w", str(place), str(place / "source")], timeout=300)
     (built,) = place.glob("*.whl")
     return built
@@ -70,7 +75,16 @@ def test_its_tasks(environment: Path) -> None:
     assert "Commands:" in listed
     assert {"up", "down", "scenario", "report"} <= set(listed.split())
     assert "--kubernetes" in run(environment, "build", "--help")
-    assert run(environment, "--version").strip() == f"kubedrill {kubedrill.__version__}"
+
+
+def test_its_version_names_the_commit(environment: Path, wheel: Path) -> None:
+    ask = ["git", "rev-parse", "--short", "HEAD"]
+    commit = shell.run(ask, cwd=wheel.parent / "source").stdout.strip()
+    assert run(environment, "--version").strip() == f"kubedrill {kubedrill.__version__} ({commit})"
+
+
+def test_modules_of_an_earlier_build_are_left_out(shipped: Path) -> None:
+    assert not (shipped.parent / "of_yesterday.py").exists()
 
 
 def test_its_drills(environment: Path) -> None:

@@ -8,10 +8,9 @@ import tomllib
 
 import pytest
 
-import kubedrill
 from kubedrill.cli import main
 from kubedrill.errors import KubedrillError
-from kubedrill.system import paths, shell
+from kubedrill.system import paths, shell, version
 from kubedrill.terminal import program_name
 from kubedrill.terminal.console import Console, fail
 
@@ -39,7 +38,7 @@ def test_it_has_the_tasks_of_invoke() -> None:
 
 
 def test_its_version_is_written_once() -> None:
-    assert run("--version").strip() == f"kubedrill {kubedrill.__version__}"
+    assert run("--version").strip() == f"kubedrill {version.describe()}"
     project = tomllib.loads((paths.repository() / "pyproject.toml").read_text())
     assert "version" not in project["project"]
     assert project["tool"]["setuptools"]["dynamic"]["version"] == {"attr": "kubedrill.__version__"}
