@@ -26,6 +26,10 @@ FOR_SECOND_DOCKER = (
     Prerequisite("iproute2", "enables the loopback interface", programs=("ip",)),
     Prerequisite("procps", "finds process 1 of the namespaces", programs=("pgrep",)),
 )
+FOR_COMPLETION = (
+    Prerequisite("zsh", "completes command lines", programs=("zsh",)),
+    Prerequisite("fish", "completes command lines", programs=("fish",)),
+)
 
 
 def require(*needed: Prerequisite) -> None:

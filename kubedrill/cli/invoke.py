@@ -275,6 +275,8 @@ def _without_question(self: Program, typed: list[str]) -> list[str]:
 
 def _parse_cleanup(self: Program) -> None:
     """Print kubedrill's help instead of Invoke's. End without a traceback if nobody reads a list to its end."""
+    if self.args.complete.value:
+        _complete(self)
     topic = self.args.help.value
     nothing = not (topic or self.tasks or self.args.list.value or self.args.complete.value)
     if (topic is True or nothing) and _all_ours(self.collection):
@@ -292,6 +294,22 @@ def _parse_cleanup(self: Program) -> None:
     except BrokenPipeError:
         endings.discard(sys.stdout)
         sys.exit(128 + signal.SIGPIPE)
+
+
+def _complete(self: Program) -> None:
+    """Respond to Invoke's completion scripts, and exit. Leave a user's own tasks to Invoke."""
+    from kubedrill.cli.completion import candidates
+
+    tasks: dict[str, Task[Any]] = {}
+    for name, aliases in self.collection.task_names.items():
+        tasks |= dict.fromkeys([name, *aliases], self.collection[name])
+    typed_tasks = [tasks[word] for word in self.core.remainder.split() if word in tasks]
+    if not (_all_ours(self.collection) or any(map(_is_ours, typed_tasks))):
+        return
+    output = candidates.respond_to_invoke(self.core.remainder, tasks)
+    if output is not None:
+        _print(output)
+        raise Exit
 
 
 def print_version() -> None:

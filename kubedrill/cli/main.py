@@ -29,6 +29,11 @@ def program() -> Program:
     from kubedrill.cli.invoke import print_version
 
     class Kubedrill(Program):
+        def parse_core_args(self) -> None:
+            super().parse_core_args()
+            if shell := self.args["print-completion-script"].value:
+                _print_completion_script(shell)
+
         def print_version(self) -> None:
             print_version()
 
@@ -39,6 +44,16 @@ def program() -> Program:
     return Kubedrill(name=NAME, binary=NAME, binary_names=[NAME], version=kubedrill.__version__, namespace=collection)
 
 
+def _print_completion_script(shell: str) -> None:
+    """Print kubedrill's own script, and exit. Leave an unknown shell to Invoke, which refuses it."""
+    from kubedrill.cli.completion.scripts import SCRIPTS
+    from kubedrill.terminal.console import raw
+
+    if shell in SCRIPTS:
+        raw(SCRIPTS[shell])
+        sys.exit(0)
+
+
 def main() -> None:
     """Run the command that the command line names."""
     program_name.called()
@@ -47,8 +62,19 @@ def main() -> None:
         from kubedrill.cli.exit_status import friendly
 
         friendly(_status)(as_json=len(sys.argv) > 2)
+    elif len(sys.argv) == 3 and sys.argv[1] == "--complete-line":
+        _complete(sys.argv[2])
     else:
         program().run([NAME, *sys.argv[1:]])
+
+
+def _complete(line: str) -> None:
+    from invoke.collection import Collection
+
+    from kubedrill.cli.completion import candidates
+    from kubedrill.terminal.console import raw
+
+    raw(candidates.respond_to_script(line, Collection.from_module(tasks()).tasks))
 
 
 def _status(*, as_json: bool) -> int:

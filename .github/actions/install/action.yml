@@ -13,7 +13,9 @@ runs:
         # Without these, the source `modules` takes a runc that can crash on the runner's kernel.
         FOR_RUNC: gcc libseccomp-dev pkg-config
         # tests/host_packages.py says what each is for.
-        FOR_TESTS: debian-archive-keyring e2fsprogs fakeroot iproute2 iptables mmdebstrap procps qemu-system-x86 uidmap
+        FOR_TESTS: >-
+          debian-archive-keyring e2fsprogs fakeroot fish iproute2 iptables mmdebstrap procps
+          qemu-system-x86 uidmap zsh
       run: |
         apt=(sudo DEBIAN_FRONTEND=noninteractive apt-get -qq -o DPkg::Lock::Timeout=120 -o Acquire::Retries=3)
         read -ra packages <<<"$FOR_RUNC $FOR_TESTS"

@@ -76,7 +76,7 @@ def test_a_word_that_must_be_there_is_asked_for(monkeypatch: pytest.MonkeyPatch,
 
 @pytest.mark.parametrize(
     ("typed", "some"),
-    [("kubedrill sc", {"scenario", "up"}), ("kubedrill up --", {"--control-planes", "--config"})],
+    [("kubedrill", {"scenario", "up"}), ("kubedrill up --", {"--control-planes", "--config"})],
 )
 def test_words_that_a_shell_completes(typed: str, some: set[str]) -> None:
     assert some <= set(run("--complete", "--", typed).split())

@@ -1,0 +1,165 @@
+"""Find the words that may stand at the cursor of a command line."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Mapping, Sequence
+from typing import Any, NamedTuple
+
+from invoke.parser.argument import Argument
+from invoke.parser.context import ParserContext, to_flag
+from invoke.tasks import Task
+
+from kubedrill.cli.completion import values
+from kubedrill.cli.completion.scripts import SCRIPTS
+from kubedrill.cli.task import CommandTask, MayNameCluster, TakesCommand
+
+_Tasks = Mapping[str, Task[Any]]
+_FLAGS_OF_ALL = ("--dry", "--dry-run", "--help")
+_FLAGS_OF_PROGRAM = (*_FLAGS_OF_ALL, "--list", "--print-completion-script", "--version")
+# Marks the cursor, so that an empty last word survives the split. No command line contains it.
+_CURSOR = "\0"
+
+
+class Candidates(NamedTuple):
+    """The words that fit, and whether the shell should also offer files."""
+
+    words: Sequence[str] = ()
+    has_files: bool = False
+
+
+def respond_to_script(line: str, tasks: _Tasks) -> str:
+    """Return the output for a script of `scripts`, given the line up to the cursor."""
+    *finished, current = _split(line + _CURSOR)
+    found = find(finished[1:], current.removesuffix(_CURSOR), tasks) or Candidates()
+    kind = "files" if found.has_files else "words"
+    return "\n".join([kind, *found.words]) + "\n"
+
+
+def respond_to_invoke(line: str, tasks: _Tasks) -> str | None:
+    """Return the output for Invoke's own scripts, or None to leave a user's task to Invoke.
+
+    Those scripts do not say whether the last word is finished. It counts as unfinished if it only
+    begins a candidate.
+    """
+    words = _split(line)[1:]
+    if words:
+        found = find(words[:-1], words[-1], tasks)
+        if found is None:
+            return None
+        if found.words and words[-1] not in found.words:
+            return "".join(f"{word}\n" for word in found.words)
+        if found.has_files and not found.words:
+            return ""  # bash and zsh then offer files
+    found = find(words, "", tasks)
+    return None if found is None else "".join(f"{word}\n" for word in found.words)
+
+
+def find(finished: Sequence[str], current: str, tasks: _Tasks) -> Candidates | None:
+    """Return the candidates that begin with the current word; None within a user's own task.
+
+    Args:
+        finished: the words before the current one, without the program.
+    """
+    command: _CommandLine | None = None
+    for word in finished:
+        if word in tasks and (command is None or command.may_end()):
+            task = tasks[word]
+            if not isinstance(task, CommandTask):
+                return None
+            command = _CommandLine(task)
+        elif command:
+            command.add(word)
+    if command:
+        found = command.complete(current, tasks)
+    elif finished and finished[-1] == "--print-completion-script":
+        found = Candidates(list(SCRIPTS))
+    else:
+        found = Candidates(_FLAGS_OF_PROGRAM if current.startswith("-") else list(tasks))
+    fitting = {word for word in found.words if word.startswith(current)}
+    return Candidates(sorted(fitting), found.has_files)
+
+
+def _split(line: str) -> list[str]:
+    """Split a line as a shell does, even if a quote is still open."""
+    for closing_quote in ("", '"', "'"):
+        try:
+            return shlex.split(line + closing_quote)
+        except ValueError:
+            continue
+    return line.split()
+
+
+class _CommandLine:
+    """The words of one command, as far as they are typed."""
+
+    def __init__(self, task: CommandTask) -> None:
+        self._task = task
+        self._context = ParserContext(args=task.get_arguments())
+        required = [name for name in task.positional if name not in task.iterable]
+        names = [task.word] if task.word else required
+        # The arguments that words without a flag still fill.
+        self._missing: list[Argument] = [self._context.args[name] for name in names]
+        # The flag whose value comes next.
+        self._open_flag: Argument | None = None
+        self._cluster = ""
+        # The rest of the line is for another program, as in `exec`.
+        self._is_foreign = False
+
+    def may_end(self) -> bool:
+        """Return whether the name of a command would begin that command here."""
+        # A drill or a lesson may be named like a command, as `upgrade` is.
+        takes_word = bool(self._missing) and not isinstance(self._task, MayNameCluster)
+        return not (self._open_flag or self._is_foreign or takes_word)
+
+    def add(self, word: str) -> None:
+        """Read one more finished word."""
+        if self._open_flag:
+            self._fill(self._open_flag, word)
+            self._open_flag = None
+        elif word.startswith("-"):
+            flag, equals, value = word.partition("=")
+            if flag not in self._context.flags:
+                return
+            argument = self._context.flags[flag]
+            if equals:
+                self._fill(argument, value)
+            elif argument.takes_value:
+                self._open_flag = argument
+        elif self._missing:
+            self._fill(self._missing[0], word)
+            self._is_foreign = isinstance(self._task, TakesCommand) and not self._missing
+
+    def complete(self, current: str, tasks: _Tasks) -> Candidates:
+        """Return all candidates for the next word."""
+        if self._is_foreign:
+            return Candidates()
+        if self._open_flag:
+            return self._list_values(self._open_flag)
+        flag, equals, _ = current.partition("=")
+        if equals and flag in self._context.flags:
+            found = self._list_values(self._context.flags[flag])
+            return Candidates([f"{flag}={word}" for word in found.words], found.has_files)
+        if current.startswith("-"):
+            return Candidates(self._list_flags())
+        if self._missing:
+            return self._list_values(self._missing[0])
+        # Another command may follow, but few lines have one.
+        return Candidates(list(tasks) if current else self._list_flags())
+
+    def _fill(self, argument: Argument, value: str) -> None:
+        if argument.name == "name":
+            self._cluster = value
+        if argument in self._missing and argument.kind is not list:
+            self._missing.remove(argument)
+
+    def _list_values(self, argument: Argument) -> Candidates:
+        parameter = str(argument.name)
+        words = values.list_values(self._task, parameter, self._cluster)
+        return Candidates(words, values.takes_path(self._task, parameter))
+
+    def _list_flags(self) -> list[str]:
+        arguments = self._context.args.values()
+        # A switch that is on by default is offered as --no-open.
+        flags = [to_flag(flag.names[0]) for flag in arguments if flag.default is not True]
+        return [*flags, *self._context.inverse_flags, *_FLAGS_OF_ALL]

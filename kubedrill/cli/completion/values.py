@@ -1,0 +1,189 @@
+"""The values that a flag or an argument takes. Each source imports late, and runs no user's code.
+
+The word in a command's `values=` is enough for choices (`en|zh`) and paths (`FILE`). All other
+values need an entry in `_SOURCES`.
+"""
+
+from __future__ import annotations
+
+import ast
+import contextlib
+import re
+import threading
+from collections.abc import Callable, Iterable
+from pathlib import Path
+
+import kubedrill
+from kubedrill.cli import default_cluster
+from kubedrill.cli.declaration import DefaultCluster
+from kubedrill.cli.drill_themes import THEMES
+from kubedrill.cli.task import CommandTask
+from kubedrill.errors import KubedrillError
+
+# Returns the values, given the cluster that the line names; '' if it names none.
+_Source = Callable[[str], Iterable[str]]
+
+_PACKAGE = Path(kubedrill.__file__).parent
+_PATH_WORDS = {"DIR", "DIRECTORY", "FILE", "OLD", "PATH", "TARGET"}
+# Invoke's script for bash expands each candidate, so no other name is ever offered.
+_PLAIN_NAME = re.compile(r"\w[\w.+-]*")
+# Seconds after which the shell gets no values, as when Docker hangs.
+_PATIENCE = 3.0
+
+
+def takes_path(task: CommandTask, parameter: str) -> bool:
+    """Return whether a parameter may name a file or a directory."""
+    words = task.declaration.values.get(parameter, "").split("|")
+    takes_archive = parameter == "image" and task.typed_name in ("load", "rehearse")
+    return takes_archive or not _PATH_WORDS.isdisjoint(words)
+
+
+def list_values(task: CommandTask, parameter: str, cluster: str) -> list[str]:
+    """Return the values of a parameter; none if their source fails, or takes too long."""
+    declared = task.declaration.values.get(parameter, "")
+    if declared.islower():
+        return declared.strip("[]").split("|")
+    source = _SOURCES.get(f"{task.typed_name} {parameter}") or _SOURCES.get(parameter)
+    if source is None:
+        return []
+    names: list[str] = []
+
+    def collect() -> None:
+        with contextlib.suppress(KubedrillError, OSError):
+            names.extend(source(cluster))
+
+    thread = threading.Thread(target=collect, daemon=True)
+    thread.start()
+    thread.join(_PATIENCE)
+    return [name for name in names if _PLAIN_NAME.fullmatch(name)]
+
+
+def _find_decorated(file: Path, decorator: str) -> dict[str, ast.Call]:
+    """Return the functions of a file that have a decorator, each with the decorator's call."""
+    try:
+        statements = ast.parse(file.read_bytes()).body
+    except (OSError, SyntaxError, ValueError):
+        return {}
+    calls = {}
+    for statement in statements:
+        if not isinstance(statement, ast.FunctionDef):
+            continue
+        for call in statement.decorator_list:
+            if isinstance(call, ast.Call) and ast.unparse(call.func).split(".")[-1] == decorator:
+                calls[statement.name] = call
+    return calls
+
+
+def _list_drills(_: str) -> list[str]:
+    names: list[str] = []
+    for drills in THEMES.values():
+        names += drills
+    for file in Path("scenarios").glob("*.py"):
+        names += [name.replace("_", "-") for name in _find_decorated(file, "scenario")]
+    return names
+
+
+def _list_events(cluster: str) -> list[str]:
+    # Importing the events would take over a second.
+    calls = _find_decorated(_PACKAGE / "rehearsal/play/events.py", "event")
+    events = [ast.literal_eval(call.args[0]) for call in calls.values()]
+    return [*events, *_list_drills(cluster)]
+
+
+def _list_lessons_and_labs(_: str) -> list[str]:
+    from kubedrill.course import curriculum, syllabus
+
+    labs = [file.stem for file in (_PACKAGE / "course/labs").glob("*.toml")]
+    lessons = [lesson.name for lesson in syllabus.lessons()]
+    return [*labs, *lessons, *curriculum.domains(), "lessons"]
+
+
+def _list_clusters(_: str) -> list[str]:
+    return default_cluster.existing()
+
+
+def _choose_cluster(named: str) -> str:
+    return named or default_cluster.choose(DefaultCluster.ONLY_ONE) or ""
+
+
+def _list_nodes(named: str) -> list[str]:
+    from kubedrill.clusters.cluster import local_platform
+    from kubedrill.terminal.console import Console
+
+    cluster = _choose_cluster(named)
+    nodes = local_platform(Console()).provider.nodes(cluster)
+    return [node.name.removeprefix(f"{cluster}-") for node in nodes]
+
+
+def _list_checkpoints(named: str) -> list[str]:
+    from kubedrill.clusters.cluster import local_platform
+    from kubedrill.providers.base import CheckpointStore
+    from kubedrill.terminal.console import Console
+
+    provider = local_platform(Console()).provider
+    if not isinstance(provider, CheckpointStore):
+        return []
+    return [checkpoint.name for checkpoint in provider.saved(_choose_cluster(named))]
+
+
+def _list_providers(_: str) -> list[str]:
+    from kubedrill.config import node_kinds
+
+    return list(node_kinds.KINDS)
+
+
+def _list_versions(_: str) -> list[str]:
+    from kubedrill.config import versions
+
+    return list(versions.kubernetes_minors())
+
+
+def _list_sources(_: str) -> list[str]:
+    from kubedrill.images.selection import choices
+
+    return list(choices.SOURCES)
+
+
+def _list_components(_: str) -> list[str]:
+    from kubedrill.inspect import known
+
+    return list(known.NAMES)
+
+
+def _list_endpoints(_: str) -> list[str]:
+    from kubedrill.endpoints import directory
+
+    return list(directory.NAMES)
+
+
+def _list_endpoint_faults(_: str) -> list[str]:
+    from kubedrill.endpoints import causes
+
+    return list(causes.FAULTS)
+
+
+def _list_severities(_: str) -> list[str]:
+    from kubedrill.checkup import findings
+
+    return [*findings.SEVERITIES, "never"]
+
+
+# By the name of a parameter. A command's name in front limits an entry to that command.
+_SOURCES: dict[str, _Source] = {
+    "checkpoint remove": _list_checkpoints,
+    "component": _list_components,
+    "drill": _list_drills,
+    "endpoint": _list_endpoints,
+    "event": _list_events,
+    "fail_on": _list_severities,
+    "fault": _list_endpoint_faults,
+    "from_checkpoint": _list_checkpoints,
+    "kubernetes": _list_versions,
+    "lesson": _list_lessons_and_labs,
+    "name": _list_clusters,
+    "node": _list_nodes,
+    "provider": _list_providers,
+    "restore checkpoint": _list_checkpoints,
+    "source": _list_sources,
+    "upgrade to": _list_versions,
+}
