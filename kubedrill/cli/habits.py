@@ -8,7 +8,7 @@ from __future__ import annotations
 import difflib
 import re
 import shlex
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 
 from invoke.exceptions import ParseError
@@ -87,8 +87,11 @@ _FLAGS = {
 _NODE = re.compile(r"(.+-)?((control-plane|worker|etcd)-\d+|load-balancer)")
 
 
-def translated(words: Sequence[str]) -> list[str]:
+def translated(words: Sequence[str], parses: Callable[[list[str]], bool] = bool) -> list[str]:
     """Return a command line with its first words in kubedrill's form.
+
+    Args:
+        parses: returns whether kubedrill accepts a line. No other line is advised.
 
     Raises:
         ParseError: the words are another tool's for a command that changes or removes something.
@@ -101,7 +104,7 @@ def translated(words: Sequence[str]) -> list[str]:
         raise refusal("kubedrill builds its own node images", f"instead of --image, write: --kubernetes {image[1]}")
     if words[:1] == ["lab"] and words[1:2] != ["list"]:
         rest = list(words[1:])
-        return translated(["course", *rest] if rest else ["labs"])
+        return translated(["course", *rest] if rest else ["labs"], parses)
     if words[:1] in (["exam"], ["solution"], ["check"]):
         todo = advice_for_course(words[0], words[1:])
         if words[0] == "check":
@@ -116,7 +119,7 @@ def translated(words: Sequence[str]) -> list[str]:
                 return [*ours.split(), *(["--name"] if named else []), *rest]
         for ours, theirs in _INSTEAD.items():
             if first in theirs:
-                raise refusal(f"there is no command '{first}'", _instead(ours, rest))
+                raise refusal(f"there is no command '{first}'", _instead(ours, rest, parses))
     if len(words) > 1 and words[0] == "course" and words[1] in COURSE_WORDS:
         raise refusal(f"course takes a flag for '{words[1]}'", *advice_for_course(words[1], words[2:]))
     return list(words)
@@ -139,16 +142,24 @@ def advice_for_course(word: str, rest: Sequence[str]) -> list[str]:
     return [f"{COURSE_WORDS[word]} {shlex.join(others)}".strip()]
 
 
-def _instead(command: str, rest: Sequence[str]) -> str:
+def _instead(command: str, rest: Sequence[str], parses: Callable[[list[str]], bool]) -> str:
     """Return the advice to run a command of ours. If the other words do not clearly fit it, point to its help."""
     words = [_FLAGS.get(part, part) for word in rest for part in (word.split("=", 1) if word[:1] == "-" else [word])]
     if command.endswith("--help"):
         return f"for a cluster, see: {program()} {command}"
+    if command == "--print-completion-script":
+        shell = rest[0] if rest and rest[0] in ("fish", "zsh") else "bash"
+        return f"run: {program()} {command} {shell}"
+    if command in ("start", "stop") and "--all" in words:
+        return f"{command} takes one cluster at a time; to list them: {program()} status"
     if command in ("down", "start", "stop"):
         words = ["--name", *words] if words and words[0][:1] != "-" else words
         if not (words in ([], ["--all"]) or (len(words) == 2 and words[0] in ("--name", "-n"))):
             return f"for a cluster, see: {program()} {command} --help"
-    return f"run: {program()} {shlex.join([*command.split(), *words])}"
+    line = [*command.split(), *words]
+    if not parses(line):
+        return f"see: {program()} {line[0]} --help"
+    return f"run: {program()} {shlex.join(line)}"
 
 
 def unknown_command(word: str, commands: Collection[str], after: str = "") -> ParseError:

@@ -248,7 +248,7 @@ def _parse_tasks(self: Program) -> None:
     if typed and self.core.remainder:  # what follows `--`, but no longer word by word
         typed = [*typed, *self.argv[self.argv.index("--") :]]
     if _all_ours(self.collection):
-        typed = habits.translated(_without_question(self, typed))
+        typed = habits.translated(_without_question(self, typed), lambda line: _parses(self, line))
         if isinstance(topic := self.args.help.value, str) and topic not in self.collection:
             raise habits.unknown_command(topic, list(self.collection.task_names))
     try:
@@ -260,6 +260,15 @@ def _parse_tasks(self: Program) -> None:
         raise
     if any(isinstance(self.collection[task.name], CommandTask) for task in self.tasks) and not self.args.help.value:
         invoke_flags.check(self)
+
+
+def _parses(self: Program, line: list[str]) -> bool:
+    """Return whether a line has only known commands and flags, and all required words."""
+    try:
+        flagged(line, self.collection, self.initial_context)
+    except ParseError:
+        return False
+    return True
 
 
 def _without_question(self: Program, typed: list[str]) -> list[str]:
