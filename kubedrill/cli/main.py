@@ -45,7 +45,7 @@ def program() -> Program:
 
 
 def _print_completion_script(shell: str) -> None:
-    """Print kubedrill's own script, and exit. Leave an unknown shell to Invoke, which refuses it."""
+    """Print kubedrill's own script, and exit. Invoke refuses an unknown shell."""
     from kubedrill.cli.completion.scripts import SCRIPTS
     from kubedrill.terminal.console import raw
 

@@ -29,7 +29,7 @@ def read_texts(file: Path) -> Iterator[str]:
         return
     for node in ast.walk(ast.parse(file.read_text())):
         if isinstance(node, ast.JoinedStr):
-            yield "".join(getattr(part, "value", "") if is_text(part) else FIELD for part in node.values)
+            yield "".join(part.value if is_text(part) else FIELD for part in node.values)
         elif is_text(node):
             yield node.value
 

@@ -68,7 +68,7 @@ class TestFolders:
         (tmp_path / "scenarios" / "hello.py").write_text(text.replace('"""Deploy', '"""With my change: deploy'))
         monkeypatch.chdir(tmp_path)
         drills.list_drills(Console())
-        (line,) = [one for one in capsys.readouterr().out.splitlines() if one.startswith("  hello ")]
+        (line,) = re.findall(r"^  hello .*", capsys.readouterr().out, flags=re.MULTILINE)
         assert "With my change" in line
 
 
