@@ -23,7 +23,7 @@ from kubedrill.cli import help as help_texts
 from kubedrill.cli.exit_status import ERROR
 from kubedrill.cli.exit_status import friendly as friendly
 from kubedrill.cli.invoke_flags import refusal
-from kubedrill.cli.task import CommandTask, Gating, MayName, MayNameCluster, TakesCommand
+from kubedrill.cli.task import CommandTask, DrillNames, Gating, MayName, MayNameCluster, TakesCommand
 from kubedrill.system import endings
 
 
@@ -116,7 +116,7 @@ def _flagged(
             missing = [argument for argument in missing if argument.kind is list or argument not in given]
         elif (
             not missing
-            or (missing[0].kind is list and given and left[0] in tasks.task_names)
+            or (missing[0].kind is list and left[0] in tasks.task_names and _has_chosen(task, given, taken))
             or (isinstance(task, MayNameCluster) and _is_no_name(left[0], tasks))
         ):
             break
@@ -138,6 +138,13 @@ def _flagged(
         needed = " and ".join(help_texts.value(task, argument) for argument in lacking)
         raise refusal(f"{name} needs {needed}", f"for example: {help_texts.example(task)}")
     return done, of_invoke
+
+
+def _has_chosen(task: Task[Any], given: Sequence[Argument | None], taken: Sequence[str]) -> bool:
+    """Return whether a command's name may end a list of words. `scenario --fresh upgrade` names a drill."""
+    if isinstance(task, DrillNames) and not taken:
+        return any(flag and flag.name in ("drill", "all", "list") for flag in given)
+    return bool(given)
 
 
 def _require_once(task: Task[Any], argument: Argument | None, given: Sequence[Argument]) -> None:
@@ -255,6 +262,10 @@ def _parse_tasks(self: Program) -> None:
         self.core.unparsed = flagged(typed, self.collection, self.initial_context)
         _parse(self)
     except ParseError as error:
+        if "--json" in typed:
+            from kubedrill.cli.drill_runs import document
+
+            document.print_refusal(typed, str(error))
         if typed and typed[0] in self.collection.task_names and isinstance(self.collection[typed[0]], Gating):
             raise Exit(str(error), code=ERROR) from None
         raise

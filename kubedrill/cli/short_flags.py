@@ -180,7 +180,7 @@ LETTERS: Mapping[str, Mapping[str, str]] = {
 # The letters that users of kubectl and kind would guess. Only these appear in the help.
 _FAMILIAR = {"filename": "f", "format": "o", "name": "n", "verbose": "v"}
 # Commands in which `-o json` was released as a value, before they had the switch --json.
-JSON_IS_A_VALUE = ("rehearse",)
+JSON_IS_A_VALUE = ("measure", "rehearse")
 
 
 def find_letter(command: str, parameter: str) -> str | None:

@@ -46,6 +46,14 @@ def reporting(command: str, *, as_json: bool) -> Iterator[Ledger]:
         print_document(command, ledger, ending)
 
 
+def print_refusal(words: Sequence[str], message: str) -> None:
+    """Print the document for a command line that cannot be parsed, if its command has one."""
+    command = words[0]
+    if command in ("scenario", "rehearse", "measure") or (command == "matrix" and "--run" in words):
+        what, *advice = message.removeprefix("kubedrill: ").split("\n  -> ")
+        print_document(command, Ledger(), KubedrillError(what, todo=advice))
+
+
 def print_document(command: str, ledger: Ledger, ending: BaseException | None) -> None:
     """Print the document of a command. `ending` is the exception that ended it, if any."""
     error = _describe_error(ledger, ending)

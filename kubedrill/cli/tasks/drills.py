@@ -109,8 +109,8 @@ def _explain_event() -> str:
     },
     sections={
         "Flags": ["list", "all", "slow"],
-        "Which cluster": ["name", "fresh", "keep", "setting", "config", "from_checkpoint"],
-        "Output": ["verbose", "show_commands"],
+        "Which cluster": ["name", "fresh", "keep", "provider", "setting", "config", "from_checkpoint"],
+        "Output": ["json", "verbose", "show_commands"],
         "Your application": ["service", "url", "within", "good", "header", "host", "target"],
         "Repeated runs": ["repeat", "compare"],
         "Your load balancer": ["endpoint", "fault"],

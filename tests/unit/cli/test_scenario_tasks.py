@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import importlib.util
+import json
 import signal
 import sys
 from collections.abc import Iterator
@@ -16,7 +17,7 @@ from invoke.collection import Collection
 from invoke.context import Context
 from invoke.program import Program
 
-from kubedrill.cli import invoke
+from kubedrill.cli import invoke, main
 from kubedrill.cli.commands import drills, scenario
 from kubedrill.errors import InvalidSpec
 from kubedrill.scenario.request import DrillRequest
@@ -57,6 +58,7 @@ class TestDrills:
             (["a", "--drill", "b", "--show-commands"], ["a", "b"], False, "", {"show_commands": True}),
             (["--keep", "a", "--name", "mine", "b"], ["a", "b"], False, "mine", {"keep": True}),
             (["upgrade", "status"], ["upgrade", "status"], False, "", {}),
+            (["--fresh", "upgrade"], ["upgrade"], False, "", {"fresh": True}),
             (["-kn", "mine", "a"], ["a"], False, "mine", {"keep": True}),
             ([], [], False, "", {}),
         ],
@@ -183,3 +185,14 @@ def test_an_empty_value_is_refused(tasks: ModuleType, flag: str, capsys: pytest.
     with pytest.raises(SystemExit):
         tasks.scenario(Context(), ["endpoint-failover"], [], **{flag: ""})
     assert f"--{flag} is empty" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("line", "status"), [("scenario drain", 1), ("rehearse", 2), ("measure", 1), ("matrix --run", 1)]
+)
+def test_a_wrong_flag_gives_a_document(line: str, status: int, capsys: pytest.CaptureFixture[str]) -> None:
+    with pytest.raises(SystemExit) as ended:
+        main.program().run(["kubedrill", *line.split(), "--json", "--wrokers"])
+    document = json.loads(capsys.readouterr().out)
+    assert (ended.value.code, document["result"]) == (status, "error")
+    assert "has no flag --wrokers" in document["error"]["message"]

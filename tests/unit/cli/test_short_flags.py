@@ -84,7 +84,7 @@ def test_the_help_shows_only_familiar_letters(command: str, shown: list[str]) ->
         ("scenario -ko json hello", {"json": True, "slow": False, "keep": True}),
         ("scenario -o hello", {"json": False, "slow": True, "drill": ["hello"]}),
         ("scenario --all -o", {"json": False, "slow": True}),
-        ("measure -o json", {"json": True, "host": ""}),
+        ("measure -o json", {"json": False, "host": "json"}),
         ("measure -o shop.example", {"json": False, "host": "shop.example"}),
         ("rehearse -o json", {"json": False, "out": "json"}),
         ("rehearse -ojson", {"json": False, "out": "json"}),

@@ -12,7 +12,7 @@ from typing import Any
 import promises
 import pytest
 
-import tasks
+from kubedrill.cli import tasks
 from kubedrill.scenario import discovery, pytest_plugin
 
 
