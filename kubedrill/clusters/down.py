@@ -7,6 +7,7 @@ from kubedrill.config.spec import valid_name
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.providers.base import CheckpointStore, Provider
 from kubedrill.providers.errors import DisksInUse
+from kubedrill.system import dry_run
 from kubedrill.system.locks import only_one
 from kubedrill.terminal.console import Reporter
 
@@ -29,6 +30,9 @@ def down(provider: Provider, name: str, console: Reporter, *, quiet: bool = Fals
         raise InvalidSpec(str(error)) from None
     with only_one(name):
         kept = [checkpoint.name for checkpoint in provider.saved(name)] if isinstance(provider, CheckpointStore) else []
+        if dry_run.is_on():
+            _stop_if_found(provider, name, kept)
+            return False
         if kept:
             console.say(f"also removing the checkpoints of {name}: {', '.join(kept)}")
         in_use = None
@@ -50,6 +54,16 @@ def down(provider: Provider, name: str, console: Reporter, *, quiet: bool = Fals
     if in_use:
         raise in_use
     return bool(removed) or published
+
+
+def _stop_if_found(provider: Provider, name: str, checkpoints: list[str]) -> None:
+    """End a dry run with the parts that it would remove, if there are any."""
+    if name in provider.clusters():
+        parts = {"nodes": [node.name for node in provider.nodes(name)], "checkpoints": checkpoints}
+        details = [f"{kind}: {', '.join(names)}" for kind, names in parts.items() if names]
+        dry_run.stop_before_change(details=details)
+    if name in publishing.published():
+        dry_run.stop_before_change(f"remove {name} from your kubeconfig; nothing else is left of it")
 
 
 def everything(provider: Provider) -> list[str]:

@@ -7,22 +7,27 @@ from kubedrill.clusters import cluster
 from kubedrill.clusters.down import down as remove
 from kubedrill.clusters.down import everything
 from kubedrill.errors import NotFound
+from kubedrill.system import dry_run
 from kubedrill.terminal import program_name
 from kubedrill.terminal.console import Console
 
 
-def down(console: Console, name: str | None) -> None:
+def down(console: Console, name: str | None, *, ignore_not_found: bool = False) -> None:
     """Remove a cluster. Without a name, remove all clusters and whatever killed runs left."""
     platform = cluster.local_platform(console)
     platform.provider.check()
     if name is None:
+        names = everything(platform.provider)
+        dry_run.stop_before_change(details=[f"clusters: {', '.join(names) or 'none'}"])
         # Remove builders first. One that copied disks for a killed run still uses them, and Docker would refuse to
         # remove these disks.
         platform.docker.remove_builders()
-        _all_down(console, platform)
+        _all_down(console, platform, names)
         console.say("all clusters are removed")
     elif remove(platform.provider, name, console):
         console.say(f"{name} is gone")
+    elif ignore_not_found:
+        console.say(f"there is no cluster '{name}'; nothing was removed")
     else:
         others = platform.provider.clusters()
         meant = len(others) == 1 and name == program_name.DEFAULT_CLUSTER
@@ -33,9 +38,9 @@ def down(console: Console, name: str | None) -> None:
         )
 
 
-def _all_down(console: Console, platform: cluster.Platform) -> None:
+def _all_down(console: Console, platform: cluster.Platform, names: list[str]) -> None:
     for_each(
-        everything(platform.provider),
+        names,
         lambda name: remove(platform.provider, name, console),
         "some clusters could not be removed completely",
         lambda _: "when no other process uses them, run: invoke down --all",

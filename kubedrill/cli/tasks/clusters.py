@@ -247,16 +247,25 @@ def logs(_: Context, name: str = UNNAMED, out: str | None = None) -> None:
         f"remove {{cluster}} with its {_REMOVED}",
         all=f"remove all clusters with their {_REMOVED}",
     ),
-    help={"name": NO_GUESS, "all": "delete all clusters, and everything that interrupted runs left"},
+    help={
+        "name": NO_GUESS,
+        "all": "delete all clusters, and everything that interrupted runs left",
+        "ignore_not_found": "exit with status 0 if the cluster does not exist",
+    },
 )
-def down(_: Context, name: str | None = None, all: bool = False) -> None:
+def down(
+    _: Context,
+    name: str | None = None,
+    all: bool = False,
+    ignore_not_found: bool = False,
+) -> None:
     """Delete a cluster with all its data.
 
     Nodes, disks, checkpoints, network and kubeconfig entry are removed.
 
     Examples:
         invoke down
-        invoke down --name shop
+        invoke down --name shop --ignore-not-found
     """
     from kubedrill.cli.commands import down as command
 
@@ -265,4 +274,4 @@ def down(_: Context, name: str | None = None, all: bool = False) -> None:
             "give either --name or --all; nothing was removed",
             todo=["remove one cluster: invoke down --name NAME", "or all of them: invoke down --all"],
         )
-    command.down(console(), None if all else name)
+    command.down(console(), None if all else name, ignore_not_found=ignore_not_found)

@@ -12,7 +12,7 @@ from kubedrill.cli.tasks import clusters
 
 def test_a_name_with_all_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     removed: list[str | None] = []
-    monkeypatch.setattr(commands, "down", lambda _console, name: removed.append(name))
+    monkeypatch.setattr(commands, "down", lambda _console, name, **_: removed.append(name))
     with pytest.raises((Exit, SystemExit)):
         clusters.down(Context(), name="lab", all=True)
     clusters.down(Context())
