@@ -14,7 +14,7 @@ from pathlib import Path
 
 from kubedrill.config.spec import valid_name
 from kubedrill.errors import Hopeless, KubedrillError
-from kubedrill.system import paths
+from kubedrill.system import dry_run, paths
 from kubedrill.system.locks import Owner
 from kubedrill.terminal.terminal_text import printable
 
@@ -117,6 +117,7 @@ def _may_have_files(directory: Path) -> bool:
         return True
 
 
+@dry_run.forbidden
 def forget(cluster: str) -> bool:
     """Remove the fault journal of a cluster, because no fault is left that could be undone.
 

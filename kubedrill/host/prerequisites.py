@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from kubedrill.errors import CommandFailed, MissingPrerequisite
-from kubedrill.system import paths, shell
+from kubedrill.system import dry_run, paths, shell
 
 # As a person would type it.
 APT = ("DEBIAN_FRONTEND=noninteractive", "apt-get", "-o", "DPkg::Lock::Timeout=120")
@@ -122,6 +122,7 @@ def candidates(policy: str) -> dict[str, str]:
     return {package: version for package, version in pairs if version != "(none)"}
 
 
+@dry_run.forbidden
 def apt(command: Sequence[str], run: Callable[..., shell.Result] = shell.run) -> None:
     """Run a command that begins with APT."""
     variable, _, value = command[0].partition("=")

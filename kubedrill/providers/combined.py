@@ -19,6 +19,7 @@ from kubedrill.providers.base import (
     ProviderHooks,
     Resizable,
 )
+from kubedrill.system import dry_run
 
 # Metadata key of a network: the provider of the cluster's nodes.
 KIND = "provider"
@@ -56,6 +57,7 @@ class AllProviders:
         pods = self._others[PODS].clusters() if PODS in self._others else ()
         return [*pods, *sorted({*self._others[VMS].clusters(), *self._containers.clusters()} - {*pods})]
 
+    @dry_run.forbidden
     def create_network(self, cluster: str, network: NetworkSpec) -> None:
         """Create the cluster's network with the provider that the metadata name."""
         kind = network.metadata.get(KIND, CONTAINERS)
@@ -82,6 +84,7 @@ class AllProviders:
                 kept.enter_context(each.kept_open())
             yield
 
+    @dry_run.forbidden
     def create_node(self, cluster: str, spec: NodeSpec) -> Node:
         """Create a node with the cluster's provider, and start it."""
         return self._of(cluster).create_node(cluster, spec)
@@ -90,10 +93,12 @@ class AllProviders:
         """Return the cluster's nodes, running or not."""
         return self._of(cluster).nodes(cluster)
 
+    @dry_run.forbidden
     def remove_cluster(self, cluster: str) -> Sequence[str]:
         """Remove everything that belongs to a cluster."""
         return self._of(cluster).remove_cluster(cluster)
 
+    @dry_run.forbidden
     def change(self, cluster: str, metadata: Mapping[str, str]) -> None:
         """Replace all metadata of a cluster."""
         of = self._of(cluster)
@@ -104,10 +109,12 @@ class AllProviders:
             )
         of.change(cluster, metadata)
 
+    @dry_run.forbidden
     def save(self, cluster: str, checkpoint: str) -> Checkpoint:
         """Save a cluster as a checkpoint."""
         return self._keeper(cluster).save(cluster, checkpoint)
 
+    @dry_run.forbidden
     def put_back(self, cluster: str, checkpoint: str) -> None:
         """Replace the nodes of a cluster by those of a checkpoint."""
         self._keeper(cluster).put_back(cluster, checkpoint)
@@ -117,6 +124,7 @@ class AllProviders:
         of = self._of(cluster)
         return of.saved(cluster) if isinstance(of, CheckpointStore) else ()
 
+    @dry_run.forbidden
     def forget(self, cluster: str, checkpoint: str) -> bool:
         """Remove a checkpoint."""
         return self._keeper(cluster).forget(cluster, checkpoint)
@@ -126,6 +134,7 @@ class AllProviders:
         of = self._of(cluster)
         return of.lost_disks(cluster) if isinstance(of, DiskKeeper) else {}
 
+    @dry_run.forbidden
     def set_aside(self, cluster: str, node: str) -> str:
         """Rename the disk of a lost node."""
         of = self._of(cluster)

@@ -1,15 +1,23 @@
 """End a command right before its first change, for `--dry`.
 
 A dry run executes the code of the real run, so it refuses what the real run would refuse by then.
-Each command calls `stop_before_change` where its checks end and its changes begin.
+Each command calls `stop_before_change` where its checks end and its changes begin. In case a
+command forgets that, the functions that change nodes, Docker or a kubeconfig are `forbidden`.
 """
 
 from __future__ import annotations
 
 import contextlib
+import functools
 from collections.abc import Callable, Iterator, Sequence
+from contextvars import ContextVar
+from typing import ParamSpec, TypeVar
+
+_Parameters = ParamSpec("_Parameters")
+_Result = TypeVar("_Result")
 
 _is_on = False
+_leaves_no_trace = ContextVar("leaves_no_trace", default=False)
 
 
 class Stopped(BaseException):
@@ -24,6 +32,10 @@ class Stopped(BaseException):
         super().__init__(change)
         self.change = change
         self.details = tuple(details)
+
+
+class MissingStop(AssertionError):
+    """A dry run was about to change something. This is a bug in kubedrill."""
 
 
 @contextlib.contextmanager
@@ -50,7 +62,9 @@ def stop_before_change(change: str = "", details: Sequence[str] = ()) -> None:
 
 
 @contextlib.contextmanager
-def preparing(describe: Callable[[], tuple[str, Sequence[str]]]) -> Iterator[None]:
+def preparing(
+    describe: Callable[[], tuple[str, Sequence[str]]] = lambda: ("", ()),
+) -> Iterator[None]:
     """Run steps that may have to change something first, such as a build, for a larger change.
 
     If a dry run stops in these steps, its plan names the larger change, and then the step.
@@ -73,3 +87,30 @@ def explained_by(list_details: Callable[[], Sequence[str]]) -> Iterator[None]:
         yield
     except Stopped as stop:
         raise Stopped(stop.change, [*stop.details, *list_details()]) from None
+
+
+def require_real_run(action: str) -> None:
+    """Raise `MissingStop` in a dry run."""
+    if _is_on and not _leaves_no_trace.get():
+        raise MissingStop(f"a dry run reached {action}, which was not done")
+
+
+def forbidden(change: Callable[_Parameters, _Result]) -> Callable[_Parameters, _Result]:
+    """Make a function raise `MissingStop` in a dry run."""
+
+    @functools.wraps(change)
+    def guarded(*args: _Parameters.args, **kwargs: _Parameters.kwargs) -> _Result:
+        require_real_run(change.__qualname__)
+        return change(*args, **kwargs)
+
+    return guarded
+
+
+@contextlib.contextmanager
+def leaving_no_trace() -> Iterator[None]:
+    """Let this thread create something for a check, such as a container, and remove it again."""
+    token = _leaves_no_trace.set(True)
+    try:
+        yield
+    finally:
+        _leaves_no_trace.reset(token)

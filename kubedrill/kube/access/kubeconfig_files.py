@@ -19,7 +19,7 @@ from yaml.nodes import MappingNode
 from kubedrill.errors import BrokenKubeconfig, KubedrillError
 from kubedrill.kube.access import kubeconfig_yaml
 from kubedrill.kube.access.kubeconfig_lock import held, temporary_prefix
-from kubedrill.system import paths
+from kubedrill.system import dry_run, paths, writable
 
 # A temporary file older than this many seconds was left by a killed process: writing one takes milliseconds.
 _LEFT_OVER = 60.0
@@ -84,6 +84,11 @@ def rewrite(path: Path, change: Callable[[str], str | None]) -> None:
     real = Path(os.path.realpath(path))  # a linked kubeconfig stays a link
     try:
         _require_changeable(path)
+        if dry_run.is_on() and not real.parent.exists():
+            writable.require_directory(real.parent)
+            if change("") is None:
+                return  # a check alone must not create the directory
+            dry_run.require_real_run(f"the creation of {path}")
         for directory in (path.parent, real.parent):
             directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         with held(path):
@@ -130,6 +135,7 @@ def _allow(path: Path) -> list[str]:
     return [f"or allow changes: {command} {shlex.quote(str(path))}"]
 
 
+@dry_run.forbidden
 def _replace(real: Path, text: str) -> None:
     """Replace a file in one step, or write into it if another name of the file would keep the old text."""
     if real.exists() and real.stat().st_nlink > 1:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from typing import Any
 
@@ -12,9 +13,11 @@ import requests.exceptions
 from kubedrill.host.docker import docker_socket
 from kubedrill.providers.docker import logins
 from kubedrill.providers.docker.docker_errors import translated, unavailable
+from kubedrill.system import dry_run
 
 # Seconds. Long enough for the slowest call (importing an image of 300 MB), short enough to notice a dead Docker daemon.
 CALL_TIMEOUT = 300
+_EXEC = re.compile(r"/containers/[^/]+/exec$|/exec/[^/]+/start$")
 
 
 class Connection:
@@ -38,6 +41,7 @@ class Connection:
             except (docker.errors.DockerException, requests.exceptions.RequestException) as error:
                 raise unavailable(error) from error
             logins.withhold(client.api)
+            _forbid_changes_in_dry_runs(client.api)
             self._connected = client
         return self._connected
 
@@ -54,3 +58,15 @@ class Connection:
         """Return what `docker info` shows."""
         with translated():
             return dict(self._api.info())
+
+
+def _forbid_changes_in_dry_runs(api: Any) -> None:
+    """Let a dry run send only requests that read, or that run a command in a container."""
+    send = api.request
+
+    def request(method: str, url: str, **options: Any) -> Any:
+        if method not in ("GET", "HEAD") and not _EXEC.search(url):
+            dry_run.require_real_run(f"Docker's {method} {url}")
+        return send(method, url, **options)
+
+    api.request = request

@@ -23,7 +23,7 @@ from kubedrill.providers.docker.connection import CALL_TIMEOUT
 from kubedrill.providers.docker.docker_errors import stopped_is_not_found, translated
 from kubedrill.providers.docker.image_calls import ImageCalls
 from kubedrill.providers.files import save_file
-from kubedrill.system import background
+from kubedrill.system import background, dry_run
 from kubedrill.system.shell import Result
 
 # Label of containers that only build something.
@@ -182,7 +182,9 @@ class Docker(ImageCalls):
         if host.get("network_mode") == "bridge" and not self.has_network("bridge"):  # daemon.json: "bridge": "none"
             host = {**host, **isolation.OF_HOST}
         host, environment = isolation.network(host, self.info)
-        with translated():
+        if keep or any(not bind.endswith(":ro") for bind in host.get("binds", ())):
+            dry_run.require_real_run(f"a container of {image} that writes")
+        with translated(), dry_run.leaving_no_trace():
             made = self._api.create_container(
                 image,
                 entrypoint=[argv[0]],
@@ -212,7 +214,7 @@ class Docker(ImageCalls):
         return Result(int(status), out, err), fetched
 
     def _kill_if_running(self, name: str) -> None:
-        with contextlib.suppress(KubedrillError):
+        with contextlib.suppress(KubedrillError), dry_run.leaving_no_trace():
             self.act("kill", name)
 
     def remove_builders(self, volume: str = "") -> None:

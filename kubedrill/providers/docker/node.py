@@ -21,6 +21,7 @@ from kubedrill.providers.docker.shells import Shells
 from kubedrill.providers.docker.stream import KILLED
 from kubedrill.providers.files import tar_of, tar_stream
 from kubedrill.providers.time_limit import limited, ran_out
+from kubedrill.system import dry_run
 from kubedrill.system.shell import Result, pasteable
 
 # Seconds. A busy node needs a while to shut down in order. After this time Docker kills it.
@@ -92,7 +93,8 @@ class DockerNode(NamedNode):
         if stdin is not None:
             self._require_running()  # in a stopped node, nobody would remove the file
             path = f"/var/lib/kubedrill/stdin-{uuid.uuid4().hex}"
-            self.write([File(path, stdin, 0o600)])
+            with dry_run.leaving_no_trace():
+                self.write([File(path, stdin, 0o600)])
             command = ["sh", "-c", f'exec <{path}; rm {path}; exec "$@"', "sh", *command]
         try:
             result = self._docker.execute(self._name, command, self._environment())
@@ -106,6 +108,7 @@ class DockerNode(NamedNode):
             self._shells.has_booted(self._name)
         return result
 
+    @dry_run.forbidden
     def write(self, files: Sequence[File]) -> None:
         """Write files that root owns, and create missing directories."""
         files = [file for file in files if self._may_write(file.path, is_needed=file.is_needed)]
@@ -118,6 +121,7 @@ class DockerNode(NamedNode):
         elif result.status != 0:
             raise CommandFailed(self._pasteable(unpack), result.status, result.output, self._name)
 
+    @dry_run.forbidden
     def send(self, source: Path, path: str) -> None:
         """Copy a file of any size from this machine into the node."""
         self._may_write(path, is_needed=True)
@@ -161,11 +165,13 @@ class DockerNode(NamedNode):
         """Yield the tar of `read_tree` in pieces."""
         return self._docker.stream_archive(self._name, path)
 
+    @dry_run.forbidden
     def stop(self) -> None:
         """Shut the node down in order."""
         self._shells.forget(self._name)
         self._docker.act("stop", self._name, timeout=_STOP_SECONDS)
 
+    @dry_run.forbidden
     def start(self) -> None:
         """Start the node again after `stop` or `kill`."""
         self._shells.forget(self._name)
@@ -180,6 +186,7 @@ class DockerNode(NamedNode):
             cluster, what = container["Config"]["Labels"][CLUSTER], f"the node {self._name} could not be started"
             raise refusals.explained(self._docker, cluster, self._address, what, error) from error
 
+    @dry_run.forbidden
     def kill(self) -> None:
         """Stop the node at once, as a power cut would: it sends no more packets, not even to close a connection."""
         if self.state() == "paused":
@@ -189,15 +196,18 @@ class DockerNode(NamedNode):
         self._shells.forget(self._name)
         self._docker.act("kill", self._name)
 
+    @dry_run.forbidden
     def pause(self) -> None:
         """Freeze every process in the node."""
         self._shells.forget(self._name)
         self._docker.act("pause", self._name)
 
+    @dry_run.forbidden
     def resume(self) -> None:
         """Let the processes of a paused node continue."""
         self._docker.act("unpause", self._name)
 
+    @dry_run.forbidden
     def remove(self) -> None:
         """Remove the node and its disk, whatever the node's state. A missing node is no error."""
         self._shells.forget(self._name)
@@ -209,6 +219,7 @@ class DockerNode(NamedNode):
         settings = [f"--env={key}={value}" for key, value in self._environment().items()]
         return ["docker", "exec", "--interactive", "--tty", *settings, self._name, *command]
 
+    @dry_run.forbidden
     def attach(self, command: Sequence[str], *, terminal: bool) -> int:
         """Run a command in the node on this process's standard streams, and return its exit status."""
         return attached.run(docker_socket.local_socket(), self._name, command, self._environment(), terminal=terminal)

@@ -15,7 +15,7 @@ from kubedrill.providers.files import read_pieces, tar_of
 from kubedrill.providers.kubernetes.host_cluster import ClusterLocation
 from kubedrill.providers.kubernetes.objects import SCRIPT
 from kubedrill.providers.time_limit import limited, ran_out
-from kubedrill.system import shell
+from kubedrill.system import dry_run, shell
 from kubedrill.system.shell import Result, pasteable
 
 # Exit status of computer.sh if the host is in another state than the command needs.
@@ -69,12 +69,14 @@ class PodNode(NamedNode):
             raise CommandFailed(line, None if late else result.status, result.output, self._name)
         return result
 
+    @dry_run.forbidden
     def write(self, files: Sequence[File]) -> None:
         """Write files that root owns, and create missing directories."""
         archive = tar_of({file.path: (file.content.encode(), file.mode) for file in files})
         unpack = "base64 --decode | tar --extract --directory / --no-overwrite-dir"
         self.run(["sh", "-c", unpack], stdin=base64.b64encode(archive).decode(), show=False)
 
+    @dry_run.forbidden
     def send(self, source: Path, path: str) -> None:
         """Copy a file of any size from this machine into the node."""
         take = ["sh", "-c", 'mkdir -p "$1" && cat >"$2"', "sh", str(PurePosixPath(path).parent), path]
@@ -113,26 +115,32 @@ class PodNode(NamedNode):
             self._pipe(read, sink=Path(sink.name))
             yield from read_pieces(Path(sink.name))
 
+    @dry_run.forbidden
     def stop(self) -> None:
         """Shut the node down in order."""
         self._act("stop", f'"$@" && {_UNPLUG}')
 
+    @dry_run.forbidden
     def start(self) -> None:
         """Start the node again after `stop` or `kill`."""
         self._act("start")
 
+    @dry_run.forbidden
     def kill(self) -> None:
         """Stop the node at once, as a power cut would: it sends no more packets, not even to close a connection."""
         self._act("kill", f'{_UNPLUG} && "$@"')
 
+    @dry_run.forbidden
     def pause(self) -> None:
         """Freeze every process in the node."""
         self._act("pause")
 
+    @dry_run.forbidden
     def resume(self) -> None:
         """Let the processes of a paused node continue."""
         self._act("resume")
 
+    @dry_run.forbidden
     def remove(self) -> None:
         """Remove the node and its disk, whatever the node's state. A missing node is no error."""
         self._lab.delete_pod(self._name)
@@ -141,6 +149,7 @@ class PodNode(NamedNode):
         """Return the command for this machine that opens a terminal in the node and runs `command` there."""
         return self._kubectl_exec(["--stdin", "--tty"], self._inside(command))
 
+    @dry_run.forbidden
     def attach(self, command: Sequence[str], *, terminal: bool) -> int:
         """Run a command in the node on this process's standard streams, and return its exit status."""
         if terminal:

@@ -21,7 +21,7 @@ from kubedrill.providers.vagrant.serial_console import SerialConsole
 from kubedrill.providers.vagrant.spec import BOOT_TIMEOUT, Vm
 from kubedrill.providers.vagrant.ssh import Ssh, Unreachable
 from kubedrill.providers.vagrant.vagrant_cli import Machines
-from kubedrill.system import shell
+from kubedrill.system import dry_run, shell
 from kubedrill.system.shell import Result, pasteable
 from kubedrill.system.wait import until
 
@@ -71,6 +71,7 @@ class VagrantNode(NamedNode):
             raise CommandFailed(self._pasteable(argv), result.status, result.output, self.name)
         return result
 
+    @dry_run.forbidden
     def write(self, files: Sequence[File]) -> None:
         """Write files that root owns, create missing directories, and sync the files to the disk."""
         self._running()
@@ -80,6 +81,7 @@ class VagrantNode(NamedNode):
             unpack = "tar --extract --file=- --directory=/ --preserve-permissions --no-overwrite-dir && sync -f /"
             self._copy_in(Path(archive.name), unpack)
 
+    @dry_run.forbidden
     def send(self, source: Path, path: str) -> None:
         """Copy a file of any size from this machine into the node."""
         self._running()
@@ -120,6 +122,7 @@ class VagrantNode(NamedNode):
                 raise CommandFailed(self._pasteable(pack), result.status, result.stderr, self.name)
             yield from read_pieces(Path(sink.name))
 
+    @dry_run.forbidden
     def stop(self) -> None:
         """Shut the node down in order. If it does not end, switch it off."""
         if self.state() == "stopped":
@@ -138,6 +141,7 @@ class VagrantNode(NamedNode):
         if self.state() != "stopped":
             self._hypervisor.act("destroy", self._vm.domain)
 
+    @dry_run.forbidden
     def start(self) -> None:
         """Start the node again after `stop` or `kill`, and wait until it takes commands."""
         now = self.state()
@@ -151,17 +155,20 @@ class VagrantNode(NamedNode):
             self._hypervisor.act("start", self._vm.domain)
         self._wait_for_ssh()
 
+    @dry_run.forbidden
     def kill(self) -> None:
         """Stop the node at once, as a power cut would. Data that was not synced is lost."""
         self.state()
         self._hypervisor.act("destroy", self._vm.domain)
         self._ssh.forget()
 
+    @dry_run.forbidden
     def pause(self) -> None:
         """Freeze the node."""
         self.state()
         self._hypervisor.act("suspend", self._vm.domain)
 
+    @dry_run.forbidden
     def resume(self) -> None:
         """Let a paused node continue, and set its clock, which stood still meanwhile."""
         self.state()
@@ -169,6 +176,7 @@ class VagrantNode(NamedNode):
         with contextlib.suppress(NotFound):
             self.run(["sh", "-c", RTC], check=False, show=False, timeout=60)
 
+    @dry_run.forbidden
     def remove(self) -> None:
         """Remove the node and its disk, whatever the node's state. A missing node is no error."""
         self._ssh.forget()
@@ -186,6 +194,7 @@ class VagrantNode(NamedNode):
         """Return the command for this machine that opens a terminal in the node and runs `command` there."""
         return self._ssh.terminal(command, self._environment())
 
+    @dry_run.forbidden
     def attach(self, command: Sequence[str], *, terminal: bool) -> int:
         """Run a command in the node on this process's standard streams, and return its exit status."""
         return shell.attached(self._ssh.attached(command, self._environment(), terminal=terminal))
