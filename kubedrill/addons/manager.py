@@ -12,6 +12,7 @@ from kubedrill.faults.model import Plan
 from kubedrill.faults.perform import mend, perform, verify
 from kubedrill.kube.network import to_yaml
 from kubedrill.providers.nodes import of_role
+from kubedrill.system import dry_run
 from kubedrill.system.wait import until
 
 
@@ -29,8 +30,10 @@ def change(cluster: Cluster, *, managed: bool = True) -> ManageAddOns:
 
 def install(cluster: Cluster, say: Say) -> None:
     """Put CoreDNS, kube-proxy and metrics-server under a manager on all control planes. Another call does no harm."""
-    bring_image(cluster, say)
     done = change(cluster)
+    with dry_run.preparing():
+        bring_image(cluster, say)
+    dry_run.stop_before_change()
     for action in _plan(cluster, done).inject:
         perform(cluster, action)
     say(f"wrote {', '.join(name for name, _ in done.files)} to {manifests.DIRECTORY} on {done.subject}")
@@ -48,6 +51,7 @@ def install(cluster: Cluster, say: Say) -> None:
 def remove(cluster: Cluster, say: Say) -> None:
     """Remove the manager and metrics-server. CoreDNS and kube-proxy stay, with the changes that users made in them."""
     plan = _plan(cluster, change(cluster))
+    dry_run.stop_before_change()
     for action in plan.undo:
         mend(cluster, action)
     for check in plan.healed:

@@ -14,6 +14,7 @@ from kubedrill.config.spec import MAX_NAME
 from kubedrill.errors import OF_CONTAINERS, InvalidSpec, KubedrillError, NotFound
 from kubedrill.providers.base import Checkpoint, CheckpointStore, Provider
 from kubedrill.providers.metadata import require_no_unfinished_restore
+from kubedrill.system import dry_run
 from kubedrill.terminal.console import Reporter
 
 _NAME = re.compile(r"[a-z0-9]([a-z0-9-]*[a-z0-9])?")
@@ -65,6 +66,8 @@ def create(provider: Provider, cluster: Cluster, name: str, console: Reporter) -
     volatile.tell_losses(cluster, console.say)
     for mount in volatile.outside(cluster.spec):
         console.say(f"not in the checkpoint: {mount}")
+    restart = [] if found == {"stopped"} else ["it would stop the cluster, and start it again"]
+    dry_run.stop_before_change(f"save {whose} as the checkpoint '{name}'", restart)
     try:
         if found != {"stopped"}:
             lifecycle.stop(cluster, console)
@@ -93,7 +96,9 @@ def restore(provider: Provider, whose: str, name: str, console: Reporter, *, for
     before = need(provider, whose, name)
     keeper = keeper_of(provider)
     saved = next(checkpoint for checkpoint in keeper.saved(whose) if checkpoint.name == name)
-    if later := [node.name for node in before.nodes if node.name not in saved.nodes]:
+    later = [node.name for node in before.nodes if node.name not in saved.nodes]
+    dry_run.stop_before_change(details=[f"it would remove {node} with its disk" for node in later])
+    if later:
         console.say(f"removing nodes that were added after the checkpoint, with their disks: {', '.join(later)}")
     with console.step(f"{whose} restored to checkpoint {name}"):
         keeper.put_back(whose, name)
@@ -112,6 +117,28 @@ def restore(provider: Provider, whose: str, name: str, console: Reporter, *, for
     if problem is not None:
         console.say(str(problem))
     return restored
+
+
+def remove(provider: Provider, cluster: Cluster, name: str) -> None:
+    """Remove a checkpoint, or what an interrupted run left of one.
+
+    Raises:
+        NotFound: the cluster has no such checkpoint.
+    """
+    _require_checkpoints(cluster)
+    keeper = keeper_of(provider)
+    whose = cluster.spec.name
+    if name == cluster.restoring:
+        require_no_unfinished_restore(whose, name)
+    known = [checkpoint.name for checkpoint in keeper.saved(whose)]
+    if valid_name(name) in known:
+        dry_run.stop_before_change()
+    if dry_run.is_on() or not keeper.forget(whose, name):
+        raise NotFound(
+            f"there is no checkpoint '{name}' of {whose}",
+            evidence=[f"checkpoints: {', '.join(known) or 'none'}"],
+            todo=[f"invoke checkpoint --list --name {whose}"],
+        )
 
 
 def _start(cluster: Cluster, console: Reporter) -> None:
@@ -135,6 +162,7 @@ def restore_network(provider: Provider, whose: str, name: str) -> None:
     if isinstance(provider, CheckpointStore) and whose in provider.clusters() and provider.network(whose) is None:
         for saved in provider.saved(whose):
             if saved.name == name and saved.network is not None:
+                dry_run.stop_before_change(details=["first it would create its network again"])
                 provider.create_network(whose, saved.network)
 
 

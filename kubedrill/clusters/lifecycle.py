@@ -30,7 +30,7 @@ from kubedrill.providers import node_clock
 from kubedrill.providers.base import KUBERNETES, Node, Role, State, names
 from kubedrill.providers.metadata import require_no_unfinished_restore
 from kubedrill.providers.nodes import of_role
-from kubedrill.system import live_line
+from kubedrill.system import dry_run, live_line
 from kubedrill.system.wait import CheckResult, until
 from kubedrill.terminal.console import Steps
 
@@ -170,6 +170,10 @@ def start_and_wait(
         raise left
     if not fault_journals.has_lab(cluster.spec.name):
         outage.require_no_reset(cluster)
+    dry_run.stop_before_change(
+        f"wait until {cluster.spec.name} is healthy: its nodes are running already",
+        ["if needed, it would restart kubelets, and register nodes again"],
+    )
     if not did and not outage.answers(cluster):
         did = True
         # The nodes may have started with this host, a moment ago.
@@ -344,6 +348,10 @@ def _tier_by_tier(
 
     Return whether there was any such node.
     """
+    if dry_run.is_on():
+        chosen_names = [name for name, state in states(cluster).items() if state in which]
+        if chosen_names:
+            dry_run.stop_before_change(details=[f"nodes to be {done}: {', '.join(chosen_names)}"])
     did = False
     for role in order:
         nodes = [node for node in cluster.nodes if node.role == role and node.state() in which]

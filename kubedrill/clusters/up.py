@@ -148,6 +148,9 @@ def up_while_locked(
         requested_spec = spec = spec if existing else _fit_to_host(platform, spec, console)
         images = _prepare_images(platform, spec, console, source, {**existing, **reset})
     if dry_run.is_on():
+        if is_new:  # `_create_network` begins with these two, and each can refuse
+            _read_provider_settings(provider, spec, images)
+            surroundings.node_subnet(provider, platform.docker, spec)
         dry_run.stop_before_change(*plan(version=next(iter(images.stores))))
     prepare_repair(provider, spec, found, console)
 
@@ -425,10 +428,18 @@ def bring_up(
     )
 
 
+def _read_provider_settings(
+    provider: Provider,
+    spec: ClusterSpec,
+    images: NodeImages,
+) -> Mapping[str, str]:
+    return provider.settings(spec, images.image) if isinstance(provider, ProviderHooks) else {}
+
+
 def _create_network(platform: Platform, spec: ClusterSpec, images: NodeImages, unfinished: Mapping[Task, str]) -> None:
     """Create the nodes' network on a free subnet. Its metadata hold the cluster's record, with the API's address."""
     provider = platform.provider
-    provider_settings = provider.settings(spec, images.image) if isinstance(provider, ProviderHooks) else {}
+    provider_settings = _read_provider_settings(provider, spec, images)
     # Hold the lock until the network exists: two processes at once would choose the same subnet.
     with in_turn("networks"):
         subnet = surroundings.node_subnet(provider, platform.docker, spec)

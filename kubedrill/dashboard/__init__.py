@@ -12,7 +12,7 @@ from kubedrill.dashboard.feed import Feed
 from kubedrill.dashboard.hub import Hub
 from kubedrill.dashboard.server import Server
 from kubedrill.providers.base import Provider
-from kubedrill.system import paths
+from kubedrill.system import dry_run, paths
 
 
 def show(provider: Provider, name: str, port: int, tell: Callable[[str], None], *, browser: bool) -> None:
@@ -25,6 +25,7 @@ def show(provider: Provider, name: str, port: int, tell: Callable[[str], None], 
     cluster.attach(provider, name)
     hub = Hub()
     with Server(hub, port) as server:
+        dry_run.stop_before_change()
         feed = Feed(provider, name, paths.state() / "runs", hub)
         feed.start()
         tell(f"the dashboard of {name} is at {server.url} (Ctrl-C stops it)")

@@ -59,7 +59,7 @@ def ensure(
     """
     if target.exists():
         return target
-    dry_run.stop_before_change(f"build or download {target}")
+    dry_run.stop_before_change(details=[f"first it would build or download {target}"])
     target.parent.mkdir(parents=True, exist_ok=True)
     with file_lock(f"{target}.lock"):
         if target.exists():

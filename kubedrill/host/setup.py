@@ -22,7 +22,7 @@ from kubedrill.host.docker.dockerd import ensure_docker
 from kubedrill.host.go import go_toolchain
 from kubedrill.host.prerequisites import APT, CLIENT, DOCKER, INSTALL, apt, path_exists, program_path
 from kubedrill.host.prerequisites import FOR_CONTAINERS as PREREQUISITES
-from kubedrill.system import shell
+from kubedrill.system import dry_run, shell
 
 DockerState = Literal["answers", "forbidden", "silent", "remote", "elsewhere"]
 
@@ -154,6 +154,9 @@ def setup(
     machine = look(answers)
     steps = plan(machine)
     _refuse(machine, steps)
+    if steps:
+        commands = [step.line(root=machine.root) for step in steps]
+        dry_run.stop_before_change("set up your machine with these commands:", commands)
     done: list[str] = []
     if steps and steps[0].kind == "update":
         apt(steps[0].argv, run)

@@ -143,21 +143,32 @@ def upgrade_bundle(
     *,
     reachable: Callable[[], bool] = official_packages.reachable,
     prefer: str = "",
+    version_only: bool = False,
 ) -> tuple[Built, Bundle]:
     """Build or fetch what is missing for an upgrade of running nodes to a Kubernetes version.
+
+    Args:
+        version_only: leave the bundle without binaries and images, which may need a download.
 
     Returns:
         What new nodes are made of, and what running nodes get.
     """
+
+    def make(name: str, builder: ImageSource) -> tuple[Built, Bundle]:
+        built = _built(name, builder)
+        if version_only:
+            return built, Bundle(built.store.kubernetes, {}, {}, ())
+        return built, _bundle(builder)
+
     attempts = Attempts(AvailableSources(docker, missing, say, reachable))
-    return attempts.make(kubernetes, source, prefer, lambda name, made: (_built(name, made), _bundle(made)))
+    return attempts.make(kubernetes, source, prefer, make)
 
 
 def binaries(
     docker: Docker, kubernetes: str, missing: frozenset[str], say: Callable[[str], None], *, prefer: str = ""
 ) -> Bundle:
     """Build or fetch the binaries of a Kubernetes version, without filling an image store. Errors as for `ensure`."""
-    attempts = Attempts(AvailableSources(docker, missing, say))
+    attempts = Attempts(AvailableSources(docker, missing, say), goal="get the binaries")
     return attempts.make(kubernetes, AUTO, prefer, lambda _, made: _bundle(made))
 
 

@@ -282,7 +282,7 @@ class Console:
             with live_line.showing(wait_words.for_step(self.redacted(what))):
                 yield
         except dry_run.Stopped:
-            raise
+            raise  # the step has not begun
         except BaseException as error:
             ending = "interrupted" if isinstance(error, KeyboardInterrupt) else "FAILED"
             self.say(f"{what}: {ending} after {time.monotonic() - began:.1f} s")

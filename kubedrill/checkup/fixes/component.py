@@ -17,6 +17,7 @@ from kubedrill.checkup.fixes import json_patch, patch_file
 from kubedrill.errors import KubedrillError
 from kubedrill.kube.network import to_yaml
 from kubedrill.kube.objects import Object
+from kubedrill.system import dry_run, writable
 
 _HEAD = f"""\
 {FIXES}
@@ -125,13 +126,15 @@ def write(directory: Path, texts: Mapping[str, str]) -> None:
         KubedrillError: the directory has other content, which may be earlier fixes that are in use.
     """
     try:
-        directory.mkdir(parents=True, exist_ok=True)
-        for file in directory.iterdir():
+        writable.require_directory(directory)
+        for file in directory.iterdir() if directory.exists() else ():
             if file.name not in texts or file.read_bytes() != texts[file.name].encode():
                 raise KubedrillError(
                     f"{directory} has other content; nothing was changed",
                     todo=["name a new directory, or delete this one if you do not use it"],
                 )
+        dry_run.stop_before_change()
+        directory.mkdir(parents=True, exist_ok=True)
         for name, text in texts.items():
             (directory / name).write_bytes(text.encode())
     except OSError as error:

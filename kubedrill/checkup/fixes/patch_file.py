@@ -29,6 +29,7 @@ from kubedrill.checkup.findings import Finding
 from kubedrill.errors import KubedrillError
 from kubedrill.kube.network import to_yaml
 from kubedrill.kube.objects import Object
+from kubedrill.system import dry_run, writable
 
 _HEAD = """\
 # Written by kubedrill checkup.
@@ -64,6 +65,8 @@ def by_object(findings: Sequence[Finding]) -> dict[tuple[str, ...], Object]:
 def write(file: Path, content: str) -> Path | None:
     """Write a file that only its owner may read. If it had other content, return its copy."""
     try:
+        writable.require_file(file)
+        dry_run.stop_before_change()
         kept = _keep(file, content)
         with os.fdopen(os.open(file, os.O_WRONLY | os.O_CREAT, 0o600), "w") as sink:
             if stat.S_ISREG(os.fstat(sink.fileno()).st_mode):

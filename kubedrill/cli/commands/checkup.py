@@ -26,6 +26,7 @@ from kubedrill.remote.login import Login
 from kubedrill.scenario import runner
 from kubedrill.scenario.other_clusters import remote_lab
 from kubedrill.scenario.output.result_screen import cluster_flags
+from kubedrill.system import dry_run
 from kubedrill.terminal.console import Console
 
 
@@ -93,6 +94,7 @@ def checkup(
             console.line(line)
         drill = proof.proof(prove, findings, delete_data=delete_data)
         cluster = foreign.attach(login, image or HELLO, pull_secret)
+        dry_run.stop_before_change()
         run, _ = runner.run(drill, cluster, console, parts=remote_lab.PARTS, cluster_flags=where)
         return STATUS[run.verdict]
     commands = _Commands(where, ["--context", login.context, *(["--kubeconfig", kubeconfig] if kubeconfig else [])])

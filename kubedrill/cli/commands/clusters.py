@@ -23,7 +23,7 @@ from kubedrill.host import kubectl
 from kubedrill.kube.access import kubeconfig as user_config
 from kubedrill.kube.access import kubeconfig_files
 from kubedrill.providers.base import Node, Provider
-from kubedrill.system import live_line, shell
+from kubedrill.system import dry_run, live_line, shell
 from kubedrill.terminal import program_name
 from kubedrill.terminal.console import Console, raw, several
 from kubedrill.terminal.terminal_text import printable
@@ -146,7 +146,9 @@ def execute(console: Console, name: str, node: str, command: str) -> int:
     platform = cluster.local_platform(console)
     has_terminal = all(shell.on_terminal(stream) for stream in (sys.stdin, sys.stdout, sys.stderr))
     with live_line.suspended():
-        return _find_running_node(platform, name, node).attach(["bash", "-c", command], terminal=has_terminal)
+        running_node = _find_running_node(platform, name, node)
+        dry_run.stop_before_change()
+        return running_node.attach(["bash", "-c", command], terminal=has_terminal)
 
 
 def open_shell(console: Console, name: str, node: str) -> int:
@@ -154,7 +156,9 @@ def open_shell(console: Console, name: str, node: str) -> int:
     platform = cluster.local_platform(console)
     with live_line.suspended():
         login = ["env", "--chdir=/root", "bash", "--login"]
-        return _find_running_node(platform, name, node).attach(login, terminal=shell.on_terminal(sys.stdin))
+        running_node = _find_running_node(platform, name, node)
+        dry_run.stop_before_change()
+        return running_node.attach(login, terminal=shell.on_terminal(sys.stdin))
 
 
 def _find_running_node(platform: cluster.Platform, name: str, node: str) -> Node:
@@ -171,7 +175,10 @@ def kubeconfig(console: Console, name: str, *, merge: bool) -> None:
     platform = cluster.local_platform(console)
     named_cluster = cluster.attach(platform.provider, name)
     if merge:
-        path = publishing.add(name, named_cluster.admin_conf(), named_cluster.server, named_cluster.proxy)
+        admin_conf = named_cluster.admin_conf()
+        publishing.require_writable(name)
+        dry_run.stop_before_change()
+        path = publishing.add(name, admin_conf, named_cluster.server, named_cluster.proxy)
         console.say(f"{path}: {user_config.PREFIX}{name} is the current context")
         if export := kubeconfig_files.export():
             console.line(f"{export}    # kubectl does not expand ~")
@@ -182,8 +189,11 @@ def kubeconfig(console: Console, name: str, *, merge: bool) -> None:
 def logs(console: Console, name: str, out: str | None) -> None:
     """Collect the logs of all nodes in a directory."""
     platform = cluster.local_platform(console)
+    nodes = cluster.attach(platform.provider, name).nodes
+    if not out:
+        dry_run.stop_before_change()
     directory = Path(out) if out else cluster.log_folder(name)
-    problems = collecting.collect(cluster.attach(platform.provider, name).nodes, directory)
+    problems = collecting.collect(nodes, directory)
     for problem in problems:
         console.say(f"missing: {problem}")
     console.say(f"the logs are in {directory}")

@@ -20,7 +20,7 @@ from kubedrill.course.catalogue import Question, Repair
 from kubedrill.course.practice import Practice
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.host import kubectl
-from kubedrill.system import live_line
+from kubedrill.system import dry_run, live_line
 from kubedrill.system.wait import CheckResult
 from kubedrill.terminal.console import Console
 from kubedrill.terminal.program_name import CLUSTER_VARIABLE, DEFAULT_CLUSTER
@@ -99,7 +99,12 @@ def begin(console: Console, name: str, lab: str | None, language: str) -> None:
     def choose(spec: ClusterSpec) -> Repair:
         return wanted or _choose(spec)
 
-    with cleared(console, name, wanted or catalogue.repairs()[0], choose) as (there, repair):
+    change = f"break {name} for {f'the lab {wanted.name}' if wanted else 'your next lab'}"
+    with (
+        dry_run.preparing(lambda: (change, ())),
+        cleared(console, name, wanted or catalogue.repairs()[0], choose) as (there, repair),
+    ):
+        dry_run.stop_before_change()
         practice.begin(there, repair, console)
     console.line()
     show(console, pages.report(repair, name, spoken))
@@ -149,6 +154,7 @@ def _undo(console: Console, there: Cluster, now: Practice, *, for_next: bool) ->
     labs = [lab for lab in catalogue.repairs() if lab.name in names]
     # A lab that takes time to settle has usually stopped a part of the control plane.
     disturbed = any(lab.settles and lab.exam is None for lab in labs)
+    dry_run.stop_before_change(f"undo {now.lab} in {there.spec.name}")
     with console.step(f"undo of {now.lab}"):
         practice.undo(there, lambda _: None, console)
         if for_next or disturbed:
@@ -178,6 +184,7 @@ def hint(console: Console, name: str, language: str) -> None:
     spoken = syllabus.language(language)
     repair, now = _current(name)
     asked = min(now.hints + 1, len(repair.hints) + 1)
+    dry_run.stop_before_change()
     console.line(pages.hint(repair, asked, name, spoken))
     practice.note(name, replace(now, hints=min(asked, len(repair.hints))))
 
@@ -194,6 +201,7 @@ def check(console: Console, name: str, language: str, *, wait: bool = False) -> 
         if there.installing:
             return _check_installation(console, platform, there, spoken)
         repair, now = _current(name)
+        dry_run.stop_before_change()
         if wait:
             with live_line.running(f"the checks to pass, up to {pages.duration(practice.patience(repair))}"):
                 found = practice.check_patiently(there, repair)
@@ -225,6 +233,7 @@ def _require_cluster_or_lab(console: Console, name: str) -> None:
 
 def _check_installation(console: Console, platform: Platform, there: Cluster, spoken: str) -> int:
     require_healed(there.spec.name)
+    dry_run.stop_before_change()
 
     def tell(question: Question, found: CheckResult) -> None:
         show(console, pages.checks([(question, found)], there.spec.name, spoken))
@@ -244,6 +253,7 @@ def solution(console: Console, name: str, lab: str | None, language: str) -> Non
         lab = _lab_of_task(name, lab)
     repair = catalogue.find(lab) if lab else _current(name)[0]
     if (now := practice.current(name)) and now.lab == repair.name and not now.solved:
+        dry_run.stop_before_change()
         practice.note(name, replace(now, peeked=True))
     show(console, pages.solution(repair, name, spoken))
 

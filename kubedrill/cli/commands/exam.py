@@ -13,7 +13,7 @@ from kubedrill.clusters.cluster import Cluster
 from kubedrill.course import catalogue, exam, exam_pages, practice, recovery, syllabus
 from kubedrill.course.exam import Exam
 from kubedrill.errors import InvalidSpec, KubedrillError
-from kubedrill.system import live_line
+from kubedrill.system import dry_run, live_line
 from kubedrill.terminal.console import Console, raw
 
 
@@ -48,7 +48,11 @@ def begin(console: Console, name: str, seed: str, language: str, form: str = "")
         flags = f"--exam --seed {seed}" + (f" --form {form}" if form else "")
         form = form or exam.AT_ONCE
         labs = exam.choose(seed, form)
-        with cleared(console, name, labs[0], lambda _: labs[0], flags) as (there, _):
+        with (
+            dry_run.preparing(lambda: (f"break {name} for an exam", ())),
+            cleared(console, name, labs[0], lambda _: labs[0], flags) as (there, _),
+        ):
+            dry_run.stop_before_change()
             given = exam.begin(there, seed, labs, console, form)
         console.line()
     elif _is_between_tasks(name):
@@ -82,6 +86,7 @@ def hand_in(console: Console, name: str, language: str, *, as_json: bool) -> int
             todo = [f"hand in this task without --json: invoke course --exam --check --name {name}"]
             raise InvalidSpec("the exam has no result before its last task; nothing was handed in", todo=todo)
         if not given.result and now is not None and now.since:
+            dry_run.stop_before_change(f"hand in the open tasks of the exam in {name}")
             if given.form == exam.IN_TURN and not as_json:
                 console.line(exam_pages.handing_in(given, spoken))
             with live_line.running("the checks"):
@@ -104,6 +109,7 @@ def hand_in(console: Console, name: str, language: str, *, as_json: bool) -> int
 def _go_on(console: Console, there: Cluster, given: Exam) -> None:
     """Undo the task that was handed in last, and prepare the next one. This may be repeated."""
     last = catalogue.find(given.labs[len(given.done) - 1])
+    dry_run.stop_before_change(f"prepare the next task of the exam in {there.spec.name}")
     with console.step(f"undo of task {len(given.done)}"):
         practice.remove_faults(there, lambda _: None, console)
         there = recovery.await_health(there, console)

@@ -35,7 +35,7 @@ from kubedrill.images.selection import available
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.vagrant.virsh import Virsh
 from kubedrill.results import porcupine
-from kubedrill.system import paths
+from kubedrill.system import dry_run, paths
 from kubedrill.terminal.console import Console
 
 
@@ -46,6 +46,7 @@ def doctor(
     asked = spec.load(
         None, convert_flags({"control_planes": control_planes, "workers": workers, "kubernetes": kubernetes})
     )
+    dry_run.stop_before_change()
     platform = cluster.local_platform(console)
     try:
         built = building.is_built(platform.docker, asked.wanted_kubernetes())
@@ -138,6 +139,7 @@ def pod_image(console: Console, kubernetes: str | None, source: str, target: str
         built = building.ensure(
             platform.docker, asked.wanted_kubernetes(), platform.missing, console.say, source=source
         )
+        dry_run.stop_before_change()
         made = pods.ensure(platform.docker, built, components.go_version(), console.say)
         with file.open("wb") as sink:
             sink.writelines(platform.docker.export_image(made))

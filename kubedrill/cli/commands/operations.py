@@ -17,11 +17,11 @@ from kubedrill.clusters.container_images import registry as registries
 from kubedrill.clusters.data import volatile
 from kubedrill.clusters.membership import scaling
 from kubedrill.clusters.upgrades import upgrade as upgrades
-from kubedrill.errors import InvalidSpec, KubedrillError, NotFound
+from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.faults.model import ShrinkBack
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.providers import record
-from kubedrill.system import locks
+from kubedrill.system import dry_run, locks
 from kubedrill.terminal.console import Console, several
 
 
@@ -80,17 +80,9 @@ def checkpoint(console: Console, checkpoint: str | None, name: str, *, listing: 
     if listing:
         _list(console, name)
     elif remove:
-        with alone(console, name) as (platform, _):
+        with alone(console, name) as (platform, there):
             require_healed(name)  # `invoke heal` may need this checkpoint to undo a drill
-            if not checkpoints.keeper_of(platform.provider).forget(name, checkpoints.valid_name(remove)):
-                known = (
-                    ", ".join(checkpoint.name for checkpoint in checkpoints.listed(platform.provider, name)) or "none"
-                )
-                raise NotFound(
-                    f"there is no checkpoint '{remove}' of {name}",
-                    evidence=[f"checkpoints: {known}"],
-                    todo=[f"invoke checkpoint --list --name {name}"],
-                )
+            checkpoints.remove(platform.provider, there, remove)
         console.say(f"removed checkpoint {remove} of {name}")
     elif checkpoint:
         with alone(console, name) as (platform, there):
@@ -104,7 +96,9 @@ def restore(console: Console, checkpoint: str, name: str) -> None:
     """Restore a cluster to a checkpoint."""
     provider = cluster.local_platform(console).provider
     provider.check()
-    checkpoints.restore_network(provider, name, checkpoint)
+    if name in provider.clusters():
+        with locks.only_one(name):
+            checkpoints.restore_network(provider, name, checkpoint)
     with alone(console, name) as (platform, _):
         there = checkpoints.restore(platform.provider, name, checkpoint, console)
     nodes = several(len(there.nodes), "node")
@@ -158,7 +152,7 @@ def upgrade(console: Console, to: str, name: str, *, delete_data: bool = False) 
 
 def load(console: Console, name: str, image: str, *, registry: bool, new_name: str = "") -> None:
     """Load an image into every node, or push it to the lab's registry, from which nodes pull it when they need it."""
-    with alone(console, name) as (platform, there):
+    with alone(console, name) as (platform, there), dry_run.preparing():
         lifecycle.require_running(there)
         file: contextlib.AbstractContextManager[object] = contextlib.nullcontext(image)
         if spare := spare_images.named(image, there.spec.kubernetes, platform.docker):
@@ -166,6 +160,10 @@ def load(console: Console, name: str, image: str, *, registry: bool, new_name: s
         into = partial(registries.bring, say=console.say, proxy=there.proxy) if registry else None
         where = f"the registry of {name}, which its nodes try first" if registry else f"every node of {name}"
         with file as source, loading.found(platform.docker, str(source), new_name) as archive:
+            if registry:
+                loading.require_one_name(archive)
+            plan = f"{', '.join(archive.names)} would go into {where}"
+            dry_run.stop_before_change(details=[plan])
             with console.step(f"loaded {', '.join(archive.names)} into {where}"):
                 fallback = loading.distribute(archive, there.nodes, into)
             if fallback:
@@ -181,8 +179,10 @@ def load(console: Console, name: str, image: str, *, registry: bool, new_name: s
 def run_registry(console: Console, name: str, source: str, upstream: str) -> None:
     """Run a registry in the lab: one for loaded images, or a pull-through cache of another registry."""
     # Lock the cluster: two runs at once would choose the same port.
-    with alone(console, name) as (_, there):
+    with alone(console, name) as (_, there), dry_run.preparing():
         lifecycle.require_running(there)
+        if source:
+            registries.require_valid_mirror(source, upstream)
         binary = upstream_binary(there, "registry", console.say)
         if source:
             with console.step(f"the cache of {source} is running, and the nodes of {name} try it first"):

@@ -11,6 +11,7 @@ from kubedrill.config import spec, versions
 from kubedrill.errors import InvalidSpec
 from kubedrill.images.saved import loaded, loading, saved_location, saving
 from kubedrill.images.saved.saved_build import Description
+from kubedrill.system import dry_run
 from kubedrill.terminal.console import Console
 
 
@@ -29,7 +30,9 @@ def save(console: Console, kubernetes: str | None, source: str, target: str, *, 
     location = saved_location.to_save(target, _wanted(kubernetes))
     docker = cluster.local_platform(console).docker
     saving.require_free(docker, location, overwrite=overwrite)
-    built = host.ensure_built(console, kubernetes, source, extras=extras)
+    with dry_run.preparing(lambda: (f"save the build to {location}", ())):
+        built = host.ensure_built(console, kubernetes, source, extras=extras)
+        dry_run.stop_before_change()
     with console.step(f"saving to {location}"):
         exact, description = saving.save(docker, built, location, console.say, overwrite=overwrite)
     _say_contents(console, "saved", description)

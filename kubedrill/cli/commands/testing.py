@@ -10,7 +10,7 @@ from kubedrill.cli.commands import first_tests, host
 from kubedrill.config.node_settings import CONTAINERS, VMS
 from kubedrill.errors import InvalidSpec, MissingPrerequisite
 from kubedrill.images import build as building
-from kubedrill.system import paths, shell
+from kubedrill.system import dry_run, paths, shell
 from kubedrill.terminal.console import Console
 
 # The test that examines the drill of a plain `invoke test` in depth. Each CI run requires it.
@@ -48,9 +48,14 @@ def test(
     if importlib.util.find_spec("xdist") is None:
         raise MissingPrerequisite("pytest-xdist is not installed", todo=["python -m pip install -e '.[dev]'"])
     if not (unit or more or everything or vagrant or keyword or turn is not None):
+        if dry_run.is_on():
+            with dry_run.preparing():
+                host.set_up_containers()
+                dry_run.stop_before_change()
         return first_tests.run(console)
     if not unit:
-        host.setup(console, VMS if vagrant else CONTAINERS)
+        with dry_run.preparing():
+            host.setup(console, VMS if vagrant else CONTAINERS)
     marks = ("vagrant" if vagrant else "not vagrant") + ("" if everything or turn is not None else " and not slow")
     by_keyword = ["-k", keyword] if keyword else []
     arguments = [*by_keyword, "-m", marks]
@@ -93,4 +98,5 @@ def _require_checkout() -> None:
 
 def _pytest(*arguments: str | Path) -> int:
     """Run tests on the user's terminal, and return pytest's exit status."""
+    dry_run.stop_before_change()
     return shell.interactive(first_tests.pytest_command(*arguments))

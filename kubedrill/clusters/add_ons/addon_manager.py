@@ -25,6 +25,7 @@ from kubedrill.providers.base import File, Node
 from kubedrill.providers.control_planes import run_on_any, running_control_planes
 from kubedrill.providers.metadata import has_file
 from kubedrill.providers.nodes import of_role
+from kubedrill.system import dry_run
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import until
 
@@ -88,6 +89,7 @@ def renew(cluster: Cluster, say: Say) -> None:
     outdated = [node for node in _managed(cluster) if not _has_valid_credentials(node)]
     if not outdated:
         return
+    dry_run.stop_before_change("give the add-on manager new credentials")
     pause(cluster)
     for node in outdated:
         node.run(["sh", "-c", f"rm -f {manifests.KUBECONFIG}; {CREDENTIALS}"])

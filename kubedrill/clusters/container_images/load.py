@@ -138,6 +138,16 @@ def _converted(source: Path, name: str = "", *, trusted: bool = False) -> Iterat
         yield Archive(target, tuple(digests), digests)
 
 
+def require_one_name(archive: Archive) -> None:
+    """Raise if an archive has several names, and so cannot be pushed to a registry."""
+    if len(archive.names) > 1:
+        raise InvalidSpec(
+            "a registry takes one name at a time",
+            evidence=[f"names: {', '.join(archive.names)}"],
+            todo=["choose one: invoke load IMAGE --registry --as NAME"],
+        )
+
+
 def distribute(
     archive: Archive, nodes: Sequence[Node], into: Callable[[Sequence[Node], Path], object] | None = None
 ) -> str:
@@ -154,12 +164,7 @@ def distribute(
         KubedrillError: a node refused the image.
     """
     if into:
-        if len(archive.names) > 1:
-            raise InvalidSpec(
-                "a registry takes one name at a time",
-                evidence=[f"names: {', '.join(archive.names)}"],
-                todo=["choose one: invoke load IMAGE --registry --as NAME"],
-            )
+        require_one_name(archive)
         into(nodes, archive.file)
         return ""
 

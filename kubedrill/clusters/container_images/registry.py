@@ -21,6 +21,7 @@ from kubedrill.images.formats import push
 from kubedrill.kube.network import to_yaml
 from kubedrill.providers.base import KUBERNETES, File, Node
 from kubedrill.providers.nodes import of_role
+from kubedrill.system import dry_run
 from kubedrill.system.wait import until
 
 FOLDER = "/etc/kubedrill/registry"
@@ -147,6 +148,7 @@ def serve(node: Node, registry: Registry, say: Callable[[str], None], binary: Pa
         binary: upstream's binary. None: it is compiled.
     """
     built = binary or push.program("registry", say)
+    dry_run.stop_before_change(details=[f"it would run on {node.name}, at {registry.url}"])
     path = services.place(node, built)
     node.write([File(UNIT, unit(path)), File(f"{FOLDER}/{registry.name}.yml", config(registry))])
     services.start(node, registry.unit)
@@ -174,10 +176,21 @@ def serve(node: Node, registry: Registry, say: Callable[[str], None], binary: Pa
         ) from error
 
 
-def point(nodes: Sequence[Node], source: str, lab: Registry | None, mirror: Registry | None) -> None:
-    """Make nodes ask registries in the cluster for images first. containerd reads this setting at each pull."""
+def require_valid_mirror(source: str, upstream: str) -> None:
+    """Raise if `mirror` would refuse the name or the URL of a registry."""
+    Registry(source, "", PORT, upstream)
+    _require_registry_name(source)
+
+
+def _require_registry_name(source: str) -> None:
     if not push.is_registry(source):
         raise InvalidSpec(f"'{source}' is not the name of a registry", todo=["write it as in images: docker.io"])
+
+
+def point(nodes: Sequence[Node], source: str, lab: Registry | None, mirror: Registry | None) -> None:
+    """Make nodes ask registries in the cluster for images first. containerd reads this setting at each pull."""
+    _require_registry_name(source)
+    dry_run.stop_before_change(f"point the nodes at the cache of {source}")
     addresses = [registry.address for registry in (lab, mirror) if registry]
     for node in of_role(nodes, *KUBERNETES):
         before = _texts(node, f"{CERTS}/{source}").get(f"{source}/hosts.toml", "")

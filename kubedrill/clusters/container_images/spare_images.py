@@ -19,7 +19,7 @@ from kubedrill.images.saved import loaded
 from kubedrill.providers.base import KUBERNETES, Node
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.nodes import of_role
-from kubedrill.system import paths, shell
+from kubedrill.system import dry_run, paths, shell
 
 METRICS_SERVER = "metrics-server"
 AGNHOST = "agnhost"
@@ -52,6 +52,7 @@ def full_name(spare: str, kubernetes: str) -> str:
     """Return the name that manifests use for a spare image."""
     if spare == METRICS_SERVER:
         return store.metrics_server()
+    dry_run.stop_before_change(f"look up {spare} in the sources of Kubernetes, and download them if needed")
     argv, env = go_toolchain.go_command()
     directory = kubernetes_modules.ensure(kubernetes)
     told = shell.run([*argv, "mod", "download", "-json", store.KUBERNETES], cwd=directory, env=env).stdout
@@ -71,6 +72,7 @@ def bring(cluster: Cluster, spare: str, say: Callable[[str], None]) -> None:
     if not lacking:
         return
     with built(spare, cluster.spec.kubernetes, say) as file:
+        dry_run.stop_before_change(f"load {image} into the nodes")
         load.archive(file, lacking)
     say(f"{image} is on {', '.join(node.name for node in lacking)}")
 

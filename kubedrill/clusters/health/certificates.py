@@ -20,6 +20,7 @@ from kubedrill.kube.components import static_pods
 from kubedrill.kube.network import etcd_client, to_yaml
 from kubedrill.providers.base import File, Node
 from kubedrill.providers.nodes import of_role
+from kubedrill.system import dry_run
 
 if TYPE_CHECKING:
     from kubedrill.clusters.cluster import Cluster
@@ -98,6 +99,7 @@ def renew(cluster: Cluster, console: Steps) -> bool:
             evidence=told(found),
             todo=[f"create the cluster again: invoke down --name {name}"],
         )
+    dry_run.stop_before_change(f"renew the expired certificates of {name}")
     running = [node for node in cluster.nodes if node.state() == "running"]
     planes, members = of_role(running, "control-plane"), of_role(running, "etcd")
     restarted = [node for node in running if node in (*planes, *members) or node.name in found]

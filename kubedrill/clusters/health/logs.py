@@ -13,6 +13,7 @@ from pathlib import Path
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.providers import files
 from kubedrill.providers.base import Node
+from kubedrill.system import dry_run, writable
 
 # Copied unchanged. /etc/kubernetes/pki and the kubeconfigs hold keys, so they are left out.
 _TREES = (
@@ -44,6 +45,8 @@ def collect(nodes: Sequence[Node], folder: Path) -> list[str]:
         One line for each log that could not be read.
     """
     try:
+        writable.require_directory(folder)
+        dry_run.stop_before_change(details=[f"the directory would be {folder}"])
         folder.mkdir(parents=True, exist_ok=True)
     except OSError as error:
         raise KubedrillError(

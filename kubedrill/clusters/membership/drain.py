@@ -13,6 +13,7 @@ from kubedrill.errors import CommandFailed, KubedrillError
 from kubedrill.kube.client import Kube
 from kubedrill.kube.diagnosis import refusals
 from kubedrill.providers.base import Node
+from kubedrill.system import dry_run
 
 _DNS = "k8s-app=kube-dns"
 # kubectl ends with its reasons, one line each.
@@ -65,6 +66,7 @@ def drain(leader: Node, name: str, flags: Sequence[str], *, within: int, retry_c
         KubedrillError: a disruption budget keeps pods on the node, or the API refuses to evict them.
     """
     require_drainable(leader, name, flags, retry_command)
+    dry_run.stop_before_change()
     try:
         leader.run(["kubectl", "drain", name, *flags, f"--timeout={within}s"], timeout=within + 30)
     except CommandFailed as error:

@@ -20,6 +20,7 @@ from kubedrill.kube.components import etcd
 from kubedrill.providers import record
 from kubedrill.providers.base import Node, Provider
 from kubedrill.providers.nodes import of_role, until_api_serves
+from kubedrill.system import dry_run
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Reporter
 
@@ -69,6 +70,7 @@ class NodeRemoval:
         if running_node and drained and _has_node_object(leader, name):
             with console.step(f"{name}: drained"):
                 drain.drain(leader, name, _DRAIN_FLAGS, within=_DRAIN_SECONDS, retry_command=data.again)
+        dry_run.stop_before_change(f"remove {name} with its disk, without a drain")
         if self._is_control_plane:
             self._leave_control_plane(leader, running_node)
 
@@ -94,7 +96,9 @@ class NodeRemoval:
             balancer.require_no_registry(self._balancer, cluster_name)
         elif api and not self._balancer:  # an interrupted removal has removed it
             self._cluster = replace(self._cluster, api_port=api.port, api_host=api.host)
-        record.save(self._provider, self._record, self._record)  # fails now if it cannot be changed
+        if not dry_run.is_on():
+            # This write fails now if the record cannot be changed.
+            record.save(self._provider, self._record, self._record)
         if api and cluster_name in publishing.published():
             publishing.require_writable(cluster_name)  # the API's address will change
         if self._has_etcd_member:
@@ -109,6 +113,7 @@ class NodeRemoval:
         try:
             etcd.wait_until_serving(leader, self._cluster.limit(_ELECTION_SECONDS))
         except TimedOut:
+            dry_run.stop_before_change(details=["first etcd would form a new cluster without it"])
             with self._console.step(f"{leader.name}: etcd forms a new cluster without {self._name}, with all its data"):
                 etcd.form_new_cluster(leader, self._cluster.slow)
             with self._console.step(f"the API of {leader.name} responds"):

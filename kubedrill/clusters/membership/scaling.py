@@ -16,11 +16,14 @@ from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.clusters.health import outage
 from kubedrill.clusters.membership import balancer
 from kubedrill.clusters.membership.removal import NodeRemoval
+from kubedrill.config import versions
 from kubedrill.config.spec import MAX_WORKERS, ClusterSpec
 from kubedrill.errors import InvalidSpec
+from kubedrill.images import build
 from kubedrill.providers import record
 from kubedrill.providers.base import Provider, ProviderHooks
 from kubedrill.providers.nodes import of_role
+from kubedrill.system import dry_run
 from kubedrill.terminal.console import Reporter
 
 MAX_CONTROL_PLANES = 5
@@ -51,6 +54,7 @@ def add(platform: Platform, cluster: Cluster, console: Reporter, *, control_plan
         publishing.require_writable(spec.name)
 
     if cluster.adding or len(find_joined(cluster.nodes)) < spec.count_nodes():
+        dry_run.stop_before_change(f"complete the nodes of {spec.name} that an interrupted command left")
         console.say(f"completing nodes of {spec.name} that an interrupted command left, instead of adding one")
         if cluster.adding in ("", *spec.node_keys()):
             if of_role(cluster.nodes, "load-balancer"):
@@ -62,11 +66,13 @@ def add(platform: Platform, cluster: Cluster, console: Reporter, *, control_plan
     surroundings.require_room(platform.docker, new_spec, built=True, beside=spec)
     if isinstance(platform.provider, ProviderHooks):
         platform.provider.check_for(new_spec)
+    new_key = next(key for key in new_spec.node_keys() if key not in spec.node_keys())
+    if dry_run.is_on():
+        _stop_with_plan(platform, spec, new_key)
     if control_plane and spec.control_planes == 1:
         balancer.create(platform, cluster, new_spec, console)
 
     stored = record.load(platform.provider, spec.name)
-    new_key = next(key for key in new_spec.node_keys() if key not in spec.node_keys())
     record.save(platform.provider, stored, replace(stored, spec=new_spec, unfinished={"add-node": new_key}))
     if new_spec.control_planes > 1:
         balancer.configure(clusters.attach(platform.provider, spec.name), new_spec, platform.provider)
@@ -74,6 +80,16 @@ def add(platform: Platform, cluster: Cluster, console: Reporter, *, control_plan
     if control_plane and new_spec.control_planes == 2 and new_spec.etcd == "stacked":
         console.say("with two control planes, etcd tolerates no failure: add a third one")
     return cluster
+
+
+def _stop_with_plan(platform: Platform, spec: ClusterSpec, new_key: str) -> None:
+    details = []
+    if new_key == "control-plane-2":
+        details.append("it would also add a load balancer, and move the API endpoint there")
+    if not build.is_built(platform.docker, versions.exact(spec.kubernetes)):
+        details.append(f"first it would build nodes of Kubernetes {spec.version()}")
+    change = f"add the node {new_key} to {spec.name}, with Kubernetes {spec.version()}"
+    dry_run.stop_before_change(change, details)
 
 
 def remove(

@@ -45,7 +45,7 @@ from kubedrill.providers import record
 from kubedrill.providers.base import File, Node, names
 from kubedrill.providers.metadata import has_file, require_no_unfinished_restore
 from kubedrill.providers.nodes import of_role, until_api_serves
-from kubedrill.system import paths
+from kubedrill.system import dry_run, paths
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Reporter
@@ -134,7 +134,15 @@ def upgrade(
     steps.need_ready()
     upgrade_parts.require_etcd_serves(cluster, wanted)
     upgrade_parts.require_etcd_in_place(cluster)
-    built, bundle = build.upgrade_bundle(platform.docker, wanted, platform.missing, console.say, prefer=cluster.source)
+    with dry_run.preparing():
+        built, bundle = build.upgrade_bundle(
+            platform.docker,
+            wanted,
+            platform.missing,
+            console.say,
+            prefer=cluster.source,
+            version_only=dry_run.is_on(),
+        )
     if versions.number(bundle.version) <= versions.number(there) and not cluster.upgrading:
         console.say(f"{name} already has Kubernetes {there}, and there is no newer {wanted}")
         return cluster
@@ -144,6 +152,7 @@ def upgrade(
     todo = ["to keep the files, copy them with `kubectl cp`, or give the pods a PersistentVolumeClaim"]
     found = steps.evicted_data(bundle.version)
     node_data.require_allowed(found, "draining the nodes", command, console, allowed=delete_data, todo=todo)
+    dry_run.stop_before_change(f"upgrade {name} from Kubernetes {there} to {bundle.version}, node by node")
     upgrading = {**before.unfinished, "upgrade": versions.parse(bundle.version)}
     half = record.save(platform.provider, before, replace(before, unfinished=upgrading))
     if lagging := [key for key, settings in spec.nodes.items() if settings.kubernetes]:
@@ -225,6 +234,7 @@ class _Steps:
     def need_drainable(self, version: str) -> None:
         """Raise if a node that needs the new version cannot be drained. Called before anything is changed."""
         if self._cluster.upgrading:  # an interrupted run may have left it, and a pod with two cannot be evicted
+            dry_run.stop_before_change(f"continue the interrupted upgrade to Kubernetes {version}")
             drain.unprotect_dns(self._first, BUDGET)
         drain.require_new_pods(self._first, self._api, self.command)
         for node in self._to_drain:

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from kubedrill.errors import CommandFailed, DaemonUnavailable, MissingPrerequisite
 from kubedrill.host import daemon, facts
-from kubedrill.system import paths, shell
+from kubedrill.system import dry_run, paths, shell
 
 URI = "qemu:///system"
 QEMU_CONF = Path("/etc/libvirt/qemu.conf")
@@ -67,7 +67,9 @@ def ensure(
                 "libvirt does not respond to this user",
                 todo=["sudo usermod -aG libvirt $USER    (then log in again)", f"sudo {command}"],
             )
+        dry_run.stop_before_change("start libvirt")
         said = _started(run, start, systemd, conf)
+    dry_run.stop_before_change("create libvirt's storage pool, if it is missing")
     _pool(run)
     return said
 

@@ -10,7 +10,7 @@ from kubedrill.host.prerequisites import APT, INSTALL, VAGRANT_HOME, Prerequisit
 from kubedrill.host.prerequisites import FOR_VMS as PREREQUISITES
 from kubedrill.host.vms import libvirtd, vm_drivers
 from kubedrill.host.vms.vm_drivers import VIRTUALBOX
-from kubedrill.system import shell
+from kubedrill.system import dry_run, shell
 
 __all__ = ["OF_ITS_MAKER", "PREREQUISITES", "VAGRANT_HOME", "drivers", "lacking", "setup", "unavailable"]
 
@@ -89,6 +89,7 @@ def setup(
         has_apt = facts.distribution().has_apt if has_apt is None else has_apt
         allowed = has_apt and (facts.is_root() if root is None else root)
         if allowed:
+            dry_run.stop_before_change(f"install {', '.join(names)}")
             apt((*APT, "update"), run)
         if why := unavailable(missing=lambda: wanted, run=run, has_apt=has_apt):
             hints = _FOR_VIRTUALBOX_HINTS if uses_virtualbox else OF_ITS_MAKER

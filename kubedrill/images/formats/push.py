@@ -16,7 +16,7 @@ from kubedrill.errors import InvalidSpec
 from kubedrill.host import cache
 from kubedrill.images.saved import loaded, new_file
 from kubedrill.providers import files
-from kubedrill.system import paths, shell
+from kubedrill.system import dry_run, paths, shell
 
 # Component in images/components with the programs `registry` and `crane`.
 COMPONENT = "registry"
@@ -109,14 +109,20 @@ def deliver(target: str, write: Callable[[Path], None], say: Callable[[str], Non
         target: a file that ends with .tar, or the name that the image gets in a registry.
         write: writes the image's archive to a file. Called only if the target is valid.
     """
+
+    def write_unless_dry(file: Path, change: str) -> None:
+        with dry_run.preparing(lambda: (change, ())):
+            write(file)
+            dry_run.stop_before_change()
+
     if target.endswith(".tar"):
         with new_file.written(Path(target), overwrite=True) as file:
-            write(file)
+            write_unless_dry(file, f"write the image to {target}")
         return None
     name = Reference.of(target)
     with cache.workplace(paths.cache()) as directory:
         archive = directory / "image.tar"
-        write(archive)
+        write_unless_dry(archive, f"push the image to {name}")
         push(archive, f"https://{name.host}", name.path, name.tag, say)
     return name
 

@@ -13,7 +13,7 @@ from kubedrill.errors import KubedrillError, MissingPrerequisite
 from kubedrill.host import facts, prerequisites
 from kubedrill.host.vms import libvirtd
 from kubedrill.images.nodes.store import Store
-from kubedrill.system import paths, shell
+from kubedrill.system import dry_run, paths, shell
 
 # Extra space for the file system's own tables, and for blocks that files do not fill.
 _MORE = 1.15
@@ -62,6 +62,7 @@ def ensure(
                 evidence=[f"there is no {source}"],
                 todo=["unset DOCKER_HOST, and build again"],
             )
+        dry_run.stop_before_change(f"create the disk {target}")
         began = time.monotonic()
         used = facts.mebibytes(source)
         unfinished = target.with_suffix(".new")
@@ -84,6 +85,7 @@ def for_virtualbox(disk: Path) -> None:
     """Write a copy of the disk in VirtualBox's format beside it, if missing. This project's CI never runs this."""
     target = disk.with_suffix(".vdi")
     if not target.exists():
+        dry_run.stop_before_change(f"create the disk {target}")
         unfinished = disk.with_suffix(".new.vdi")
         unfinished.unlink(missing_ok=True)
         shell.run(["VBoxManage", "convertfromraw", str(disk), str(unfinished), "--format", "VDI"])

@@ -20,7 +20,7 @@ from kubedrill.host import cache, facts, prerequisites
 from kubedrill.images import digest
 from kubedrill.images.compiled import components
 from kubedrill.images.nodes import box_kernel, node_image, rootfs
-from kubedrill.system import paths, shell
+from kubedrill.system import dry_run, paths, shell
 
 # Size that the disk of a VM can grow to. The file system has this size from the start, so that nothing must grow at
 # boot.
@@ -132,6 +132,7 @@ def ensure(suite: rootfs.Suite, compiler: str, say: Say, kind: Kind = "libvirt")
         if found:
             return found
         _check(kind)
+        dry_run.stop_before_change("build the Vagrant box")
         base = rootfs.build(suite, say, extra=packages(suite, machine), hooks=_initramfs_hooks())
         with cache.workplace(directory) as place:
             try:

@@ -30,7 +30,7 @@ from kubedrill.images.saved.saved_build import NODE, PROGRAMS, STORE, Descriptio
 from kubedrill.images.saved.saved_location import BuildFile, InRegistry
 from kubedrill.providers import files
 from kubedrill.providers.docker.docker_client import BUILDER, Docker
-from kubedrill.system import paths
+from kubedrill.system import dry_run, paths
 
 _PATH = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 # tar only warns if the file system refuses an attribute, so any message is a failure. The record comes last.
@@ -65,6 +65,7 @@ def load(docker: Docker, origin: BuildFile | InRegistry, wanted: str, say: Calla
             )
         built = _named_here(description, sums, str(origin))
         description = description.model_copy(update={"built": TypeAdapter(Built).dump_python(built, mode="json")})
+        dry_run.stop_before_change(f"load Kubernetes {description.kubernetes} from {origin} into Docker")
         with FileLock(paths.cache() / f"{built.store.volume}.lock"):
             if not docker.has_image(built.node_image):
                 say("importing the node image")
@@ -110,6 +111,7 @@ def _node_archive(description: Description, tag: str, layer: Path) -> Iterator[b
 def _pull(docker: Docker, origin: InRegistry, file: Path, say: Callable[[str], None]) -> Path:
     exact = origin.digest or docker.digest_in_registry(origin.image())
     image = f"{origin.repository}@{exact}"  # a pull by tag would move that tag away from the user's own image
+    dry_run.stop_before_change(details=[f"first it would pull {image}"])
     say(f"pulling {image}")
     with docker.pulled(image), file.open("wb") as sink:
         try:

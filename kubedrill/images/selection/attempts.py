@@ -29,9 +29,14 @@ def compiling_minutes() -> int:
 
 
 class Attempts:
-    """The attempts of one build, and what has failed in them."""
+    """The attempts of one build, and what has failed in them.
 
-    def __init__(self, found: AvailableSources) -> None:
+    Args:
+        goal: what the attempts do, for the plan of a dry run.
+    """
+
+    def __init__(self, found: AvailableSources, goal: str = "build nodes") -> None:
+        self._goal = goal
         self._sources, self._say = found, found.say
         self._failed: set[parts.NodePart] = set()
         self._tried: set[parts.Parts] = set()
@@ -49,7 +54,8 @@ class Attempts:
             for builder in self._builders(choice):
                 self._announce(choice, builder)
                 if dry_run.is_on() and not builder.ready():
-                    dry_run.stop_before_change(f"build nodes of Kubernetes {choice.version()} from {choice.name}")
+                    what = f"Kubernetes {choice.version()} from {choice.name}"
+                    dry_run.stop_before_change(f"{self._goal} of {what}")
                 try:
                     return make(choice.name, builder)
                 except failures.FAILURES as error:

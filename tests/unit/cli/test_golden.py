@@ -16,6 +16,7 @@ from invoke.parser.context import to_flag
 from invoke.tasks import Task
 
 from kubedrill.cli import default_cluster, main, tasks
+from kubedrill.system import dry_run
 from kubedrill.terminal import program_name
 from kubedrill.terminal.console import Console
 
@@ -37,6 +38,7 @@ def _harmless_commands(monkeypatch: pytest.MonkeyPatch) -> None:
 def harmless(body: Callable[..., None]) -> Callable[..., None]:
     @functools.wraps(body)
     def print_cluster(*args: Any, **kwargs: Any) -> None:
+        dry_run.stop_before_change()
         flags = inspect.signature(body).bind(*args, **kwargs).arguments
         Console().line(f"runs with the name {flags['name']!r}" if "name" in flags else "runs")
 
@@ -89,10 +91,8 @@ def test_commands_that_lack_a_word(run: Callable[[str], str], golden: Golden) ->
     golden("cli-refusals.txt", "".join(run(f"{name} --dry") for name in names))
 
 
-def test_dry_for_each_command_and_flag(capsys: Capture, golden: Golden, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A flag has a line if it changes the effect or the cluster."""
-    for name in ("rehearse", "scenario", "up"):
-        monkeypatch.setattr(COMMANDS[name], "plan", None)  # it reads the files
+def test_dry_for_each_command_and_flag(capsys: Capture, golden: Golden) -> None:
+    """A flag has a line if it changes the declared effect or the cluster."""
     context = Context(Config(overrides={"run": {"dry": True}}))
     lines = []
     for name, task in COMMANDS.items():

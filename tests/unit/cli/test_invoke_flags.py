@@ -13,7 +13,7 @@ from invoke.collection import Collection
 from invoke.program import Program
 
 from kubedrill.cli import default_cluster, main, tasks
-from kubedrill.system import paths
+from kubedrill.system import dry_run, paths
 from kubedrill.terminal.program_name import TASKS
 
 Ran = list[tuple[str, dict[str, Any]]]
@@ -35,6 +35,7 @@ def ran(monkeypatch: pytest.MonkeyPatch) -> Iterator[Ran]:
     for name, task in Collection.from_module(tasks).tasks.items():
 
         def body(*words: Any, of: str = name, real: Any = task.body, **flags: Any) -> None:
+            dry_run.stop_before_change()
             names = real.__wrapped__.__code__.co_varnames
             calls.append((of, {**dict(zip(names, words, strict=False)), **flags}))
 

@@ -53,6 +53,15 @@ def test_a_build_comes_first(world: World, monkeypatch: pytest.MonkeyPatch) -> N
     ]
 
 
+def test_a_host_without_a_free_subnet_is_refused(
+    world: World,
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(world.provider, "used_subnets", lambda: ["0.0.0.0/0"])
+    with dry_run.enabled(), pytest.raises(KubedrillError, match="free"):
+        world.up()
+
+
 def leave_remains(world: World) -> None:
     world.provider.create_network("lab", NetworkSpec("172.28.0.0/24", {}))
     world.provider.create_node("lab", NodeSpec("lab-worker-1", "worker", "172.28.0.101", "image"))
