@@ -1,0 +1,279 @@
+"""A machine of fakes on which whole command lines run, each until its first change.
+
+The machine itself notices a change, and so does not depend on where a command stops a dry run.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import re
+import shutil
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any, NoReturn
+
+import pytest
+import scaling_world
+from fake_kubernetes import OK, FakeApi
+from fake_node import Call, FakeNode
+from fake_provider import FakeEngine
+
+from kubedrill.bench import machine as bench_machine
+from kubedrill.bench import measure
+from kubedrill.cli import main
+from kubedrill.cli.commands import host
+from kubedrill.clusters import cluster
+from kubedrill.clusters.add_ons import addon_manager
+from kubedrill.clusters.data import volatile
+from kubedrill.clusters.health import certificates, status
+from kubedrill.clusters.upgrades import upgrade
+from kubedrill.course import practice
+from kubedrill.dashboard.server import Server
+from kubedrill.host import doctor, kubectl, setup
+from kubedrill.images import build
+from kubedrill.images.build import Built
+from kubedrill.images.compiled import components
+from kubedrill.images.formats import oci
+from kubedrill.images.nodes import pod_image
+from kubedrill.images.nodes.bundle import Bundle
+from kubedrill.images.saved import saving
+from kubedrill.system import dry_run, locks, paths, shell
+from kubedrill.system.shell import Result
+from kubedrill.terminal.program_name import CLUSTER_VARIABLE
+
+STATES = ("missing", "running", "stopped", "paused", "busy", "lost worker", "lost network", "lab")
+CHECKPOINT = "before"
+# The version to which the cluster can be upgraded.
+NEXT = "1.38"
+# Commands in nodes that only read. Every other one counts as a change.
+_READS = re.compile(r"(cat|curl|crictl inspecti|kubectl (--namespace \S+ |--\S+ )*get) |kubectl .*--dry-run")
+_READING_SCRIPTS = (
+    certificates.LOOK,
+    volatile.LOOK,
+    "echo missing",
+    "-maxdepth 1",
+    "echo no-etcd",
+    "</proc/uptime",
+)
+
+
+def _only_reads(call: Call) -> bool:
+    return bool(_READS.match(call.line)) or any(mark in call.line for mark in _READING_SCRIPTS)
+
+
+class FirstChange(BaseException):
+    """Ends a command at its first change."""
+
+
+@dataclass(frozen=True)
+class Outcome:
+    """How a command ended. `status` is None if the machine ended it at a change."""
+
+    status: int | None
+    output: str
+    error: str
+    changes: list[str]
+
+
+class CommandMachine:
+    """A machine with the cluster `lab`, of one control plane and two workers, and a checkpoint."""
+
+    def __init__(self, directory: Path, patch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+        self._directory = directory
+        self._patch = patch
+        self._capsys = capsys
+        self._changes: list[str] = []
+        self._is_watching = False
+        self._held_locks = contextlib.ExitStack()
+
+        patch.setenv("XDG_CACHE_HOME", str(directory / "cache"))
+        patch.delenv(CLUSTER_VARIABLE, raising=False)
+        self._world = scaling_world.fresh(directory, patch)
+        self.provider = self._world.provider
+        self._world.up()
+        self._network = self.provider.network("lab")
+        self._disks = [(node.spec, dict(node.disk)) for node in self._nodes()]
+        published = (directory / "kubeconfig").read_text()
+        self._kubeconfig = re.sub("current-context: .*", "current-context: other", published)
+        self._watch_provider()
+        self._fake_host()
+
+        self._program = main.program()
+        # Invoke would inspect all commands again for each line, which takes most of its time.
+        parsers = self._program.namespace.to_contexts()
+        patch.setattr(self._program.namespace, "to_contexts", lambda **_: parsers)
+
+    def reset(self, state: str) -> None:
+        """Put the machine into one of STATES, with the user's files in the working directory."""
+        self.release_locks()
+        self.provider.remove_cluster("lab")
+        for name in ("state", "work"):
+            shutil.rmtree(self._directory / name, ignore_errors=True)
+        self._write_users_files()
+        (self._directory / "kubeconfig").unlink(missing_ok=True)
+        if state == "missing":
+            return
+        (self._directory / "kubeconfig").write_text(self._kubeconfig)
+        self._create_cluster()
+        for node in self._nodes():
+            if state not in ("stopped", "lost network"):
+                node.start()
+            if state == "paused":
+                node.pause()
+        if state == "busy":
+            self._held_locks.enter_context(locks.only_one("lab", "the drill drain"))
+        elif state == "lost worker":
+            self.provider.lose("lab-worker-2")
+        elif state == "lost network":
+            self.provider.drop_network("lab")
+        elif state == "lab":
+            practice.note("lab", practice.Practice("no-room", 1.0))
+
+    def release_locks(self) -> None:
+        self._held_locks.close()
+
+    def run(self, words: list[str]) -> Outcome:
+        """Run a command line until it ends, or until it changes something."""
+        files_before = self._read_files()
+        self._changes = []
+        self._capsys.readouterr()
+        exit_status: int | None = 0
+        try:
+            with self._watching():
+                self._program.run(["kubedrill", *words])
+        except SystemExit as ended:
+            exit_status = int(ended.code or 0)
+        except FirstChange:
+            exit_status = None
+        written = {name for name, _ in files_before.items() ^ self._read_files().items()}
+        printed = self._capsys.readouterr()
+        return Outcome(exit_status, printed.out, printed.err, [*self._changes, *sorted(written)])
+
+    def end_at(self, owner: object, name: str) -> None:
+        """Count each call of a function as a change."""
+        function = getattr(owner, name)
+
+        def watched(*args: Any, **kwargs: Any) -> Any:
+            if self._is_watching:
+                self._end(name)
+            return function(*args, **kwargs)
+
+        self._patch.setattr(owner, name, watched)
+
+    def _end(self, change: str) -> NoReturn:
+        self._changes.append(change)
+        raise FirstChange
+
+    @contextlib.contextmanager
+    def _watching(self) -> Iterator[None]:
+        self._is_watching = True
+        try:
+            yield
+        finally:
+            self._is_watching = False
+
+    def _nodes(self) -> list[FakeNode]:
+        return [self.provider.node(name) for name in self.provider.names()]
+
+    def _create_cluster(self) -> None:
+        assert self._network
+        self.provider.create_network("lab", self._network)
+        for spec, disk in self._disks:
+            self.provider.create_node("lab", spec)
+            self.provider.node(spec.name).disk = dict(disk)
+            self.provider.node(spec.name).stop()
+        self.provider.save("lab", CHECKPOINT)
+
+    def _write_users_files(self) -> None:
+        work = self._directory / "work"
+        work.mkdir()
+        self._patch.chdir(self._directory)
+        self._patch.chdir(work)
+        (work / "kind.yaml").write_text(
+            "kind: Cluster\napiVersion: kind.x-k8s.io/v1alpha4\nnetworking: {apiServerPort: 1}\n"
+        )
+        (work / "wrong.yaml").write_text("wokers: 1\n")
+        shutil.copy(paths.repository() / "tests/data/checkup/files.yaml", work / "shop.yaml")
+        image = oci.Image("shop.example/web:1", {"/web": work / "wrong.yaml"}, ["/web"])
+        oci.archive(image, "amd64", work / "web.tar")
+
+    def _read_files(self) -> dict[str, bytes]:
+        """Return all files but locks, and the directories that the user would see."""
+        found = {}
+        for path in self._directory.rglob("*"):
+            name = str(path.relative_to(self._directory))
+            if path.is_file() and path.suffix != ".lock":
+                found[name] = path.read_bytes()
+            elif name.startswith(("work/", "state/kubedrill/logs/")):
+                found[name] = b""
+        return found
+
+    def _watch_provider(self) -> None:
+        for name in ("create_network", "create_node", "change", "set_aside", "save", "put_back"):
+            self.end_at(self.provider, name)
+        for name in ("write", "send", "stop", "kill", "start", "pause", "resume", "remove", "attach"):
+            self.end_at(FakeNode, name)
+        self._end_if_found("forget", lambda _cluster, name: name == CHECKPOINT)
+        self._end_if_found("remove_cluster", lambda name: name in self.provider.clusters())
+        script = self.provider.script
+
+        def answer(node: FakeNode, call: Call) -> Result | None:
+            if not _only_reads(call):
+                self._end(f"{node.name}: {call.line}")
+            return script(node, call) or OK
+
+        self.provider.script = answer
+
+    def _end_if_found(self, name: str, is_found: Callable[..., bool]) -> None:
+        remove = getattr(self.provider, name)
+
+        def watched(*names: str) -> Any:
+            if self._is_watching and is_found(*names):
+                self._end(name)
+            return remove(*names)
+
+        self._patch.setattr(self.provider, name, watched)
+
+    def _fake_host(self) -> None:
+        patch = self._patch
+        built = Built("kubedrill/node:x", replace(scaling_world.STORE, kubernetes=f"v{NEXT}.0"))
+        bundle = Bundle(built.store.kubernetes, {}, {})
+
+        def find_bundle(*_: object, version_only: bool = False, **__: object) -> Any:
+            if not version_only:
+                dry_run.stop_before_change()
+            return built, bundle
+
+        def api(*_: object, **__: object) -> FakeApi:
+            return FakeApi(self._world.kubernetes, self.provider)
+
+        patch.setattr(cluster, "local_platform", lambda _: self._world.place)
+        patch.setattr(FakeEngine, "has_image", lambda *_: False)
+        patch.setattr(build, "upgrade_bundle", find_bundle)
+        patch.setattr(build, "compiler_or_none", lambda: None)
+        patch.setattr(components, "go_version", lambda: "go version go1.26.8 linux/amd64")
+        patch.setattr(kubectl, "offer", lambda: None)
+        patch.setattr(addon_manager, "survey", lambda _: {})
+        patch.setattr(bench_machine, "describe", lambda *_: {})
+        for module in (practice, status, upgrade, volatile):
+            patch.setattr(module, "Kube", api)
+
+        # A host on which root can install the one package that is missing.
+        found = replace(setup.look(lambda: True), root=True, packages=("curl",))
+        found = replace(found, distribution=replace(found.distribution, id="debian"))
+        real_setup = setup.setup
+        patch.setattr(host.install, "setup", lambda **_: real_setup(look=lambda _: found))
+
+        for owner, name in (
+            (setup, "apt"),
+            (shell, "interactive"),
+            (components, "build"),
+            (pod_image, "ensure"),
+            (saving, "save"),
+            (measure, "prepare"),
+            (doctor, "examine"),
+            (Server, "serve_forever"),
+            (FakeEngine, "remove_builders"),
+        ):
+            self.end_at(owner, name)
