@@ -64,7 +64,7 @@ def find_existing(
 
 
 def examine(provider: Provider, spec: ClusterSpec, guard: Guard) -> ExistingNodes:
-    """Return what exists of a cluster, and remove nothing. Arguments and errors as for `find_existing`."""
+    """Return what exists of a cluster. Raise as `find_existing` does, and remove nothing."""
     network = provider.network(spec.name)
     if network is None:
         if spec.name not in provider.clusters():
@@ -111,7 +111,12 @@ def remove_remains(provider: Provider, name: str, found: ExistingNodes, console:
         provider.remove_cluster(name)
 
 
-def prepare_repair(provider: Provider, spec: ClusterSpec, found: ExistingNodes, console: Reporter) -> None:
+def prepare_repair(
+    provider: Provider,
+    spec: ClusterSpec,
+    found: ExistingNodes,
+    console: Reporter,
+) -> None:
     """Clear the way for the nodes that an existing cluster lacks."""
     if found.is_new:
         return

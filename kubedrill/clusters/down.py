@@ -63,7 +63,8 @@ def _stop_if_found(provider: Provider, name: str, checkpoints: list[str]) -> Non
         details = [f"{kind}: {', '.join(names)}" for kind, names in parts.items() if names]
         dry_run.stop_before_change(details=details)
     if name in publishing.published():
-        dry_run.stop_before_change(f"remove {name} from your kubeconfig; nothing else is left of it")
+        change = f"remove {name} from your kubeconfig; nothing else is left of it"
+        dry_run.stop_before_change(change)
 
 
 def everything(provider: Provider) -> list[str]:

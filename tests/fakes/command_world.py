@@ -46,8 +46,9 @@ STATES = ("missing", "running", "stopped", "paused", "busy", "lost worker", "los
 CHECKPOINT = "before"
 # The version to which the cluster can be upgraded.
 NEXT = "1.38"
+_NODE_CHANGES = ("write", "send", "stop", "kill", "start", "pause", "resume", "remove", "attach")
 # Commands in nodes that only read. Every other one counts as a change.
-_READS = re.compile(r"(cat|curl|crictl inspecti|kubectl (--namespace \S+ |--\S+ )*get) |kubectl .*--dry-run")
+_READS = re.compile(r"cat |curl |crictl inspecti |kubectl .*(\bget |--dry-run)")
 _READING_SCRIPTS = (
     certificates.LOOK,
     volatile.LOOK,
@@ -79,7 +80,12 @@ class Outcome:
 class CommandMachine:
     """A machine with the cluster `lab`, of one control plane and two workers, and a checkpoint."""
 
-    def __init__(self, directory: Path, patch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+    def __init__(
+        self,
+        directory: Path,
+        patch: pytest.MonkeyPatch,
+        capsys: pytest.CaptureFixture[str],
+    ) -> None:
         self._directory = directory
         self._patch = patch
         self._capsys = capsys
@@ -212,7 +218,7 @@ class CommandMachine:
     def _watch_provider(self) -> None:
         for name in ("create_network", "create_node", "change", "set_aside", "save", "put_back"):
             self.end_at(self.provider, name)
-        for name in ("write", "send", "stop", "kill", "start", "pause", "resume", "remove", "attach"):
+        for name in _NODE_CHANGES:
             self.end_at(FakeNode, name)
         self._end_if_found("forget", lambda _cluster, name: name == CHECKPOINT)
         self._end_if_found("remove_cluster", lambda name: name in self.provider.clusters())

@@ -56,7 +56,8 @@ def bench(console: Console, *, runs: int, only: str, json_file: str, against: Se
     described = machine.describe(platform.docker.info(), versions.kubernetes_version(versions.FIXED[versions.DEFAULT]))
     sheet = Sheet(described, wanted, Path(json_file) if json_file else None)
     with user_commands.alone(platform, console) as commands, contextlib.ExitStack() as provided:
-        dry_run.stop_before_change(f"measure these groups, on clusters of its own: {', '.join(wanted)}")
+        change = f"measure these groups, on clusters of its own: {', '.join(wanted)}"
+        dry_run.stop_before_change(change)
         if images.GROUP in wanted:
             provided.enter_context(images.provide(platform.docker, console.say))
         if beside:

@@ -98,9 +98,11 @@ def set_up_containers() -> list[str]:
 
 def build(console: Console, kubernetes: str | None, source: str, *, box: bool, extras: bool = False) -> None:
     """Build what nodes are made of; skip what is already built."""
-    built = ensure_built(console, kubernetes, source, extras=extras)
+    with dry_run.preparing():
+        built = ensure_built(console, kubernetes, source, extras=extras)
     for driver in setup_vms.drivers() if box else ():
-        with console.step("box and disk for VirtualBox" if driver == "virtualbox" else "box and disk for VMs"):
+        step = "box and disk for VirtualBox" if driver == "virtualbox" else "box and disk for VMs"
+        with dry_run.preparing(), console.step(step):
             made = node_specs.of_vms(cluster.local_platform(console).docker, built, console, driver)
         console.say(f"box {made.image}, disk {', '.join(made.stores.values())}")
 

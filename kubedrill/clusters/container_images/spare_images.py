@@ -52,7 +52,8 @@ def full_name(spare: str, kubernetes: str) -> str:
     """Return the name that manifests use for a spare image."""
     if spare == METRICS_SERVER:
         return store.metrics_server()
-    dry_run.stop_before_change(f"look up {spare} in the sources of Kubernetes, and download them if needed")
+    change = f"look up {spare} in the sources of Kubernetes, and download them if needed"
+    dry_run.stop_before_change(change)
     argv, env = go_toolchain.go_command()
     directory = kubernetes_modules.ensure(kubernetes)
     told = shell.run([*argv, "mod", "download", "-json", store.KUBERNETES], cwd=directory, env=env).stdout

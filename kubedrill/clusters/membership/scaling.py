@@ -54,7 +54,8 @@ def add(platform: Platform, cluster: Cluster, console: Reporter, *, control_plan
         publishing.require_writable(spec.name)
 
     if cluster.adding or len(find_joined(cluster.nodes)) < spec.count_nodes():
-        dry_run.stop_before_change(f"complete the nodes of {spec.name} that an interrupted command left")
+        change = f"complete the nodes of {spec.name} that an interrupted command left"
+        dry_run.stop_before_change(change)
         console.say(f"completing nodes of {spec.name} that an interrupted command left, instead of adding one")
         if cluster.adding in ("", *spec.node_keys()):
             if of_role(cluster.nodes, "load-balancer"):

@@ -152,7 +152,8 @@ def upgrade(
     todo = ["to keep the files, copy them with `kubectl cp`, or give the pods a PersistentVolumeClaim"]
     found = steps.evicted_data(bundle.version)
     node_data.require_allowed(found, "draining the nodes", command, console, allowed=delete_data, todo=todo)
-    dry_run.stop_before_change(f"upgrade {name} from Kubernetes {there} to {bundle.version}, node by node")
+    change = f"upgrade {name} from Kubernetes {there} to {bundle.version}, node by node"
+    dry_run.stop_before_change(change)
     upgrading = {**before.unfinished, "upgrade": versions.parse(bundle.version)}
     half = record.save(platform.provider, before, replace(before, unfinished=upgrading))
     if lagging := [key for key, settings in spec.nodes.items() if settings.kubernetes]:

@@ -65,7 +65,8 @@ def load(docker: Docker, origin: BuildFile | InRegistry, wanted: str, say: Calla
             )
         built = _named_here(description, sums, str(origin))
         description = description.model_copy(update={"built": TypeAdapter(Built).dump_python(built, mode="json")})
-        dry_run.stop_before_change(f"load Kubernetes {description.kubernetes} from {origin} into Docker")
+        change = f"load Kubernetes {description.kubernetes} from {origin} into Docker"
+        dry_run.stop_before_change(change)
         with FileLock(paths.cache() / f"{built.store.volume}.lock"):
             if not docker.has_image(built.node_image):
                 say("importing the node image")

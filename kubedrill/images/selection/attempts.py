@@ -15,7 +15,13 @@ from kubedrill.host import facts
 from kubedrill.images.builder import Builder
 from kubedrill.images.nodes import rootfs
 from kubedrill.images.selection import bases, failures, sources
-from kubedrill.images.selection.choices import AUTO, BUILT, AvailableSources, SourceChoice, require_known_source
+from kubedrill.images.selection.choices import (
+    AUTO,
+    BUILT,
+    AvailableSources,
+    SourceChoice,
+    require_known_source,
+)
 from kubedrill.system import dry_run
 
 # Minutes of one core that it takes to compile Kubernetes.

@@ -43,7 +43,10 @@ VERSION = "--kubernetes 1.37|--kubernetes 1.36|--kubernetes x"
 ROWS = {
     "add-node": Row(("", "--control-plane"), flags=(NAME,)),
     "addons": Row(("", "--remove"), flags=(NAME,)),
-    "bench": Row(("",), flags=("--runs 0|--runs 1", "--only small|--only x", "--peer x", "--json a/b")),
+    "bench": Row(
+        ("",),
+        flags=("--runs 0|--runs 1", "--only small|--only x", "--peer x", "--json a/b"),
+    ),
     "build": Row(
         ("--extras", "--save new.tar", "--pod-image new.tar"),
         ("", "--save web.tar", "--save a/b.tar", "--load web.tar", "--load x", "--pod-image X"),
@@ -71,7 +74,11 @@ ROWS = {
     "exec": Row(("worker-2 true",), tuple(f"{node} true" for node in NODES)),
     "heal": Row(("",), flags=(NAME,), state="lab"),
     "kubeconfig": Row(("--merge",), flags=(NAME,)),
-    "load": Row(("web.tar", "web.tar --registry"), ("x", "a/b.tar", "wrong.yaml"), (NAME, "--as A:|--as a:1")),
+    "load": Row(
+        ("web.tar", "web.tar --registry"),
+        ("x", "a/b.tar", "wrong.yaml"),
+        (NAME, "--as A:|--as a:1"),
+    ),
     "logs": Row(("", "--out new"), ("--out web.tar", "--out web.tar/x"), (NAME,)),
     "matrix": Row(("--run",), flags=("--shard x",)),
     "measure": Row(("",), flags=(NAME, "--for x|--for 1s")),
@@ -120,7 +127,10 @@ def test_each_command_has_a_row() -> None:
 
 
 @pytest.mark.parametrize("command", ROWS)
-def test_a_dry_run_prints_a_plan_where_the_real_run_changes_something(command: str, machine: CommandMachine) -> None:
+def test_a_dry_run_prints_a_plan_where_the_real_run_changes_something(
+    command: str,
+    machine: CommandMachine,
+) -> None:
     if command in WITHOUT_STOP:
         pytest.xfail("it does not stop a dry run yet")
     row = ROWS[command]
@@ -178,7 +188,7 @@ def test_the_plan_of_up_follows_the_lines_about_its_file(machine: CommandMachine
     ("state", "line", "status", "printed"),
     [
         ("missing", "down", 1, ""),
-        ("missing", "down --ignore-not-found", 0, "there is no cluster 'lab'; nothing was removed\n"),
+        ("missing", "down --ignore-not-found", 0, "no cluster 'lab'; nothing was removed\n"),
         ("running", "down --ignore-not-found --name No_Name", 1, ""),
         ("busy", "down --ignore-not-found", 1, ""),
     ],

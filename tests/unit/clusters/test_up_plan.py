@@ -26,8 +26,9 @@ def plan(world: World, spec: ClusterSpec | None = None, **settings: Any) -> list
 
 
 def test_a_new_cluster_is_named_with_its_nodes_and_version(world: World) -> None:
+    nodes = "3 control planes, 1 worker and a load balancer (containers)"
     assert plan(world, ClusterSpec(control_planes=3, workers=1)) == [
-        "create the cluster lab: 3 control planes, 1 worker and a load balancer (containers), Kubernetes v1.37.2",
+        f"create the cluster lab: {nodes}, Kubernetes v1.37.2",
         "it would make lab the current context of your kubeconfig",
     ]
     assert not world.contexts()
