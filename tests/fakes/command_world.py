@@ -19,12 +19,12 @@ from fake_kubernetes import OK, FakeApi
 from fake_node import Call, FakeNode
 from fake_provider import FakeEngine
 
+from kubedrill.addons import manager
 from kubedrill.bench import machine as bench_machine
 from kubedrill.bench import measure
 from kubedrill.cli import main
 from kubedrill.cli.commands import host
 from kubedrill.clusters import cluster
-from kubedrill.clusters.add_ons import addon_manager
 from kubedrill.clusters.data import volatile
 from kubedrill.clusters.health import certificates, status
 from kubedrill.clusters.upgrades import upgrade
@@ -260,7 +260,7 @@ class CommandMachine:
         patch.setattr(build, "compiler_or_none", lambda: None)
         patch.setattr(components, "go_version", lambda: "go version go1.26.8 linux/amd64")
         patch.setattr(kubectl, "offer", lambda: None)
-        patch.setattr(addon_manager, "survey", lambda _: {})
+        patch.setattr(manager, "survey", lambda _: {})
         patch.setattr(bench_machine, "describe", lambda *_: {})
         for module in (practice, status, upgrade, volatile):
             patch.setattr(module, "Kube", api)

@@ -17,12 +17,13 @@ def down(console: Console, name: str | None, *, ignore_not_found: bool = False) 
     platform = cluster.local_platform(console)
     platform.provider.check()
     if name is None:
-        names = everything(platform.provider)
-        dry_run.stop_before_change(details=[f"clusters: {', '.join(names) or 'none'}"])
+        if dry_run.is_on():
+            names = ", ".join(everything(platform.provider)) or "none"
+            dry_run.stop_before_change(details=[f"clusters: {names}"])
         # Remove builders first. One that copied disks for a killed run still uses them, and Docker would refuse to
         # remove these disks.
         platform.docker.remove_builders()
-        _all_down(console, platform, names)
+        _all_down(console, platform)
         console.say("all clusters are removed")
     elif remove(platform.provider, name, console):
         console.say(f"{name} is gone")
@@ -38,9 +39,9 @@ def down(console: Console, name: str | None, *, ignore_not_found: bool = False) 
         )
 
 
-def _all_down(console: Console, platform: cluster.Platform, names: list[str]) -> None:
+def _all_down(console: Console, platform: cluster.Platform) -> None:
     for_each(
-        names,
+        everything(platform.provider),
         lambda name: remove(platform.provider, name, console),
         "some clusters could not be removed completely",
         lambda _: "when no other process uses them, run: invoke down --all",

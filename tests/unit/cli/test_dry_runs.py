@@ -94,7 +94,7 @@ ROWS = {
     "shell": Row(("worker-2",), NODES, (NAME,)),
     "start": Row(("",), flags=(NAME,), state="stopped"),
     "stop": Row(("",), flags=(NAME,)),
-    "test": Row(("", "--unit", "--more", "--host amd64"), ("--host x",), ("--slice x|--slice 1",)),
+    "test": Row(("", "--unit", "--more", "--host=amd64"), ("--host=x",), ("--slice x|--slice 1",)),
     "up": Row(
         ("", "--bare", "--config kind.yaml"),
         ("--config wrong.yaml", "--config x", "--apply x", "--apply shop.yaml --bare"),
