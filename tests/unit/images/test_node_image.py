@@ -32,6 +32,7 @@ class Api:
 
 def connect(monkeypatch: pytest.MonkeyPatch, api: object) -> None:
     """Let Docker's library find an engine with that API."""
+    monkeypatch.setattr(api, "request", None, raising=False)
     client = SimpleNamespace(api=api, ping=lambda: True)
     monkeypatch.setattr(docker_engine.docker, "from_env", lambda **_: client)
 
