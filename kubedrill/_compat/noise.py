@@ -17,7 +17,7 @@ LEAST = 1 / 3
 
 
 @dataclass(frozen=True)
-class Change:
+class NoisyChange:
     """Newest value that is beyond the noise of the earlier ones. Times are in seconds."""
 
     key: Key
@@ -53,7 +53,7 @@ def chance_of(one: Series) -> float | None:
     return chance.of_value(newest, one.earlier, LEAST * threshold)
 
 
-def changes(records: Iterable[Record]) -> list[Change]:
+def changes(records: Iterable[Record]) -> list[NoisyChange]:
     """Return all changes that chance does not explain, the relatively largest first."""
     judged = []
     for trend in going_on(series(records)):
@@ -65,11 +65,14 @@ def changes(records: Iterable[Record]) -> list[Change]:
     return sorted(significant, key=_relative_size, reverse=True)
 
 
-def _describe(trend: Series) -> Change:
+def _describe(trend: Series) -> NoisyChange:
     median = statistics.median(trend.earlier)
     spread = chance.spread_of(trend.earlier)
-    return Change(trend.key, trend.points[-1].value, median, spread, len(trend.earlier))
+    return NoisyChange(trend.key, trend.points[-1].value, median, spread, len(trend.earlier))
 
 
-def _relative_size(change: Change) -> float:
+def _relative_size(change: NoisyChange) -> float:
     return abs(change.now - change.median) / max(change.median, SECONDS)
+
+
+Change = NoisyChange

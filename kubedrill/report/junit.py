@@ -79,7 +79,8 @@ def of_unfinished(unfinished: Sequence[DrillOutcome]) -> str:
         message = ": ".join(filter(None, (outcome.verdict, outcome.reason)))
         _add_case(suite, (class_name, name), state, message, ())
     ElementTree.indent(suites, " ")
-    return ElementTree.tostring(suites, encoding="us-ascii", xml_declaration=True).decode() + "\n"
+    document: bytes = ElementTree.tostring(suites, encoding="us-ascii", xml_declaration=True)
+    return document.decode() + "\n"
 
 
 def _add_case(

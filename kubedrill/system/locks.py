@@ -4,21 +4,35 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
+import json
 import os
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from pathlib import Path
 
 from kubedrill.errors import Busy
-from kubedrill.system import paths
+from kubedrill.system import live_line, paths
 
 # Seconds to wait for a short operation of another process.
 _TURN = 60
+# Seconds to wait for a drill that cleans up after its command has ended.
+_CLEAN_UP = 180
+
+# The command for which this process runs drills; None if this process is the command.
+_command: Owner | None = None
+
+
+def serve_parent() -> None:
+    """Tell others that this process will soon release its locks if its parent has ended."""
+    global _command
+    _command = Owner.of(os.getppid())
 
 
 @contextlib.contextmanager
 def only_one(name: str, doing: str = "") -> Iterator[None]:
     """Lock a cluster, so that no other process of this user on this machine changes it.
+
+    If the holder only cleans up after a killed command, wait for it. A script's next step is often `down`.
 
     Args:
         doing: what other processes are told is running: 'the drill drain'.
@@ -27,22 +41,34 @@ def only_one(name: str, doing: str = "") -> Iterator[None]:
         Busy: another process holds the lock.
     """
     note = paths.state() / "locks" / f"{name}.doing"
+    command_file = note.with_suffix(".command")
+    patience = _CLEAN_UP if _has_ended(command_file) else 0
     todo = "wait until it ends, or use another cluster: --name OTHER"
     with contextlib.ExitStack() as stack:
         try:
-            stack.enter_context(_locked(name, 0, f"using the cluster '{name}'", todo))
+            with live_line.running("the clean-up of an interrupted drill"):
+                stack.enter_context(_locked(name, patience, f"using the cluster '{name}'", todo))
         except Busy as error:
             running = _read_note(note)
             if running:
                 raise Busy(f"{running} is running on {name}", todo=error.todo) from None
             raise
         # A killed process leaves its note. Without a note, others get the general message.
-        _remove_note(note)
-        if doing:
-            stack.callback(_remove_note, note)
-            with contextlib.suppress(OSError):
-                note.write_text(doing)
+        command = json.dumps(asdict(_command)) if _command else ""
+        for file, text in ((note, doing), (command_file, command)):
+            _remove_note(file)
+            if text:
+                stack.callback(_remove_note, file)
+                with contextlib.suppress(OSError):
+                    file.write_text(text)
         yield
+
+
+def _has_ended(command_file: Path) -> bool:
+    """Return whether a lock is held for a command that no longer runs."""
+    with contextlib.suppress(ValueError, TypeError):
+        return not Owner(**json.loads(_read_note(command_file))).is_alive()
+    return False
 
 
 def _read_note(note: Path) -> str:
@@ -109,8 +135,13 @@ class Owner:
     @classmethod
     def me(cls, proc: Path = Path("/proc")) -> Owner:
         """Return the identity of this process."""
-        found = _process(os.getpid(), proc)
-        return cls(os.getpid(), found[1] if found else 0, _boot(proc))
+        return cls.of(os.getpid(), proc)
+
+    @classmethod
+    def of(cls, pid: int, proc: Path = Path("/proc")) -> Owner:
+        """Return the identity of a running process."""
+        found = _process(pid, proc)
+        return cls(pid, found[1] if found else 0, _boot(proc))
 
     def is_alive(self, proc: Path = Path("/proc")) -> bool:
         """Return whether the process is still running. A zombie does not count."""

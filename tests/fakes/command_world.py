@@ -8,6 +8,7 @@ from __future__ import annotations
 import contextlib
 import re
 import shutil
+import webbrowser
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -24,12 +25,15 @@ from kubedrill.bench import machine as bench_machine
 from kubedrill.bench import measure
 from kubedrill.cli import main
 from kubedrill.cli.commands import host
+from kubedrill.cli.drill_runs import child
 from kubedrill.clusters import cluster
 from kubedrill.clusters.data import volatile
 from kubedrill.clusters.health import certificates, status
 from kubedrill.clusters.upgrades import upgrade
 from kubedrill.course import practice
-from kubedrill.dashboard.server import Server
+from kubedrill.dashboard.feed import Feed
+from kubedrill.faults.model import Power
+from kubedrill.faults.undo.journal import Journal
 from kubedrill.host import doctor, kubectl, setup
 from kubedrill.images import build
 from kubedrill.images.build import Built
@@ -38,17 +42,20 @@ from kubedrill.images.formats import oci
 from kubedrill.images.nodes import pod_image
 from kubedrill.images.nodes.bundle import Bundle
 from kubedrill.images.saved import saving
+from kubedrill.rehearsal.install import site
+from kubedrill.remote import cluster as foreign
+from kubedrill.scenario import runner
 from kubedrill.system import dry_run, locks, paths, shell
-from kubedrill.system.shell import Result
+from kubedrill.system.shell import Result, TerminalExit
 from kubedrill.terminal.program_name import CLUSTER_VARIABLE
 
-STATES = ("missing", "running", "stopped", "paused", "busy", "lost worker", "lost network", "lab")
+STATES = ("missing", "running", "stopped", "paused", "busy", "lost worker", "lost network", "lab", "fault")
 CHECKPOINT = "before"
 # The version to which the cluster can be upgraded.
 NEXT = "1.38"
 _NODE_CHANGES = ("write", "send", "stop", "kill", "start", "pause", "resume", "remove", "attach")
 # Commands in nodes that only read. Every other one counts as a change.
-_READS = re.compile(r"cat |curl |crictl inspecti |kubectl .*(\bget |--dry-run)")
+_READS = re.compile(r"cat |pgrep |curl |crictl inspecti |kubectl .*(\bget |--dry-run)")
 _READING_SCRIPTS = (
     certificates.LOOK,
     volatile.LOOK,
@@ -61,6 +68,11 @@ _READING_SCRIPTS = (
 
 def _only_reads(call: Call) -> bool:
     return bool(_READS.match(call.line)) or any(mark in call.line for mark in _READING_SCRIPTS)
+
+
+def _run_child_here(_argv: object, request: object, reply: Callable[[object], None], **_: object) -> TerminalExit:
+    """Run drills in this process, where the fakes are."""
+    return TerminalExit(child.run(request, reply))
 
 
 class FirstChange(BaseException):
@@ -135,6 +147,15 @@ class CommandMachine:
             self.provider.drop_network("lab")
         elif state == "lab":
             practice.note("lab", practice.Practice("no-room", 1.0))
+        elif state == "fault":
+            self.provider.node("lab-worker-2").stop()
+            journal = Journal.of("lab")
+            entry = journal.entry("1", "kill the node", "", (Power("lab-worker-2", "start"),), ())
+            journal.write(replace(entry, owner=replace(entry.owner, started=-1)))
+        run = paths.state() / "runs" / "20270101-120000-drain"
+        run.mkdir(parents=True)
+        for name in ("index.html", "report.json"):
+            (run / name).write_text("{}")
 
     def release_locks(self) -> None:
         self._held_locks.close()
@@ -205,11 +226,11 @@ class CommandMachine:
         oci.archive(image, "amd64", work / "web.tar")
 
     def _read_files(self) -> dict[str, bytes]:
-        """Return all files but locks, and the directories that the user would see."""
+        """Return all files but locks and the JUnit of refused drills, and the directories that the user would see."""
         found = {}
         for path in self._directory.rglob("*"):
             name = str(path.relative_to(self._directory))
-            if path.is_file() and path.suffix != ".lock":
+            if path.is_file() and path.suffix != ".lock" and "-unfinished/" not in name:
                 found[name] = path.read_bytes()
             elif name.startswith(("work/", "state/kubedrill/logs/")):
                 found[name] = b""
@@ -254,7 +275,8 @@ class CommandMachine:
         def api(*_: object, **__: object) -> FakeApi:
             return FakeApi(self._world.kubernetes, self.provider)
 
-        patch.setattr(cluster, "local_platform", lambda _: self._world.place)
+        for module in (cluster, site):
+            patch.setattr(module, "local_platform", lambda _: self._world.place)
         patch.setattr(FakeEngine, "has_image", lambda *_: False)
         patch.setattr(build, "upgrade_bundle", find_bundle)
         patch.setattr(build, "compiler_or_none", lambda: None)
@@ -265,6 +287,9 @@ class CommandMachine:
         for module in (practice, status, upgrade, volatile):
             patch.setattr(module, "Kube", api)
 
+        patch.setattr(shell, "tied", _run_child_here)
+        patch.setattr(foreign, "attach", lambda *_: cluster.attach(self.provider, "lab"))
+
         # A host on which root can install the one package that is missing.
         found = replace(setup.look(lambda: True), root=True, packages=("curl",))
         found = replace(found, distribution=replace(found.distribution, id="debian"))
@@ -273,13 +298,15 @@ class CommandMachine:
 
         for owner, name in (
             (setup, "apt"),
+            (runner, "Narrator"),
+            (webbrowser, "open"),
             (shell, "interactive"),
             (components, "build"),
             (pod_image, "ensure"),
             (saving, "save"),
             (measure, "prepare"),
             (doctor, "examine"),
-            (Server, "serve_forever"),
+            (Feed, "start"),
             (FakeEngine, "remove_builders"),
         ):
             self.end_at(owner, name)

@@ -11,7 +11,7 @@ import sys
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from kubedrill.system import dry_run, endings, paths
+from kubedrill.system import dry_run, endings, locks, paths
 from kubedrill.system.parent import Parent
 
 if TYPE_CHECKING:
@@ -24,6 +24,7 @@ def main() -> int:
     """Run the drills that the parent asks for, and return the exit status."""
     with endings.heeded():
         try:
+            locks.serve_parent()
             parent = Parent()
             return run(parent.receive_request(), parent.reply)
         except KeyboardInterrupt:

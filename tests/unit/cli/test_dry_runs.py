@@ -16,8 +16,6 @@ from seeds import seeds
 from kubedrill.terminal.program_name import TASKS
 
 PLAN = "dry run, nothing was changed: this would "
-# These commands do not stop a dry run yet. The tests run each one that is taken off the list.
-WITHOUT_STOP = ("heal", "matrix", "measure", "rehearse", "report", "scenario")
 # These never change anything, or list what they would change.
 READ_ONLY = ("components", "prune", "status")
 
@@ -72,7 +70,7 @@ ROWS = {
     "doctor": Row(("",), flags=("--workers x|--workers 1", "--control-planes 2", VERSION)),
     "down": Row(("", "--all"), flags=(NAME, "--ignore-not-found")),
     "exec": Row(("worker-2 true",), tuple(f"{node} true" for node in NODES)),
-    "heal": Row(("",), flags=(NAME,), state="lab"),
+    "heal": Row(("",), ("--drop 1", "--drop x"), (NAME,), state="fault"),
     "kubeconfig": Row(("--merge",), flags=(NAME,)),
     "load": Row(
         ("web.tar", "web.tar --registry"),
@@ -80,16 +78,29 @@ ROWS = {
         (NAME, "--as A:|--as a:1"),
     ),
     "logs": Row(("", "--out new"), ("--out web.tar", "--out web.tar/x"), (NAME,)),
-    "matrix": Row(("--run",), flags=("--shard x",)),
+    "matrix": Row(("--run",), flags=("--shard x|--shard 1/9", "--job x", "--night x|--night 1", "--plan x")),
     "measure": Row(("",), flags=(NAME, "--for x|--for 1s")),
     "pause": Row(("",), flags=(NAME,)),
     "registry": Row(("", "--of docker.io"), ("--of X_", "--of docker.io --upstream x"), (NAME,)),
-    "rehearse": Row(("--filename shop.yaml",), flags=("--event x|--event drain",)),
+    "rehearse": Row(
+        ("--filename shop.yaml",),
+        flags=(NAME, "--event x|--event drain", "--out new|--out web.tar", "--workers x", "--keep"),
+    ),
     "remove-node": Row(("worker-2",), NODES, (NAME, "--delete-data")),
-    "report": Row(("--list",)),
+    "report": Row(("", "--list"), ("--drill x", "--trends")),
     "restore": Row((CHECKPOINT,), ("x", "No_Name"), (NAME,)),
     "resume": Row(("",), flags=(NAME,), state="paused"),
-    "scenario": Row(("ha-failover",), ("ha-failovr",), (NAME,)),
+    "scenario": Row(
+        ("ha-failover", "hello", "drain --fresh", f"hello --name lab --from-checkpoint {CHECKPOINT}"),
+        ("ha-failovr", "", "hello --from-checkpoint x", "drain --runbook x", "drain --fault power"),
+        (
+            NAME,
+            "--setting workers=x|--setting workers=0|--setting workers=3",
+            "--provider vm|--provider docker",
+            "--repeat 0|--repeat 2",
+            "--config kind.yaml|--config wrong.yaml",
+        ),
+    ),
     "setup": Row(("",), ("--provider x",)),
     "shell": Row(("worker-2",), NODES, (NAME,)),
     "start": Row(("",), flags=(NAME,), state="stopped"),
@@ -110,7 +121,6 @@ ROWS = {
     ),
     "upgrade": Row((NEXT,), ("1.37", "1.36", "1.40", "x"), (NAME, "--delete-data")),
 }
-WITH_STOP = [command for command in ROWS if command not in WITHOUT_STOP]
 
 
 @pytest.fixture
@@ -131,8 +141,6 @@ def test_a_dry_run_prints_a_plan_where_the_real_run_changes_something(
     command: str,
     machine: CommandMachine,
 ) -> None:
-    if command in WITHOUT_STOP:
-        pytest.xfail("it does not stop a dry run yet")
     row = ROWS[command]
     for line in row.changing:
         machine.reset(row.state)
@@ -160,7 +168,7 @@ def without_times(text: str) -> str:
 @seeds(400)
 def test_dry_and_real_runs_refuse_the_same_lines(seed: int, machine: CommandMachine) -> None:
     chance = random.Random(seed)
-    command = WITH_STOP[seed % len(WITH_STOP)]
+    command = [*ROWS][seed % len(ROWS)]
     words = choose_line(chance, command)
     state = chance.choice([*STATES, ROWS[command].state])
     case = f"{command} {shlex.join(words)}, in the state '{state}'"

@@ -13,7 +13,7 @@ from invoke.collection import Collection
 from invoke.program import Program
 
 from kubedrill.cli import main, tasks
-from kubedrill.cli.commands import clusters, drills, inspect, operations, status
+from kubedrill.cli.commands import clusters, inspect, operations, scenario, status
 from kubedrill.system import paths, shell
 
 
@@ -40,11 +40,11 @@ def calls(monkeypatch: pytest.MonkeyPatch) -> list[tuple[Any, ...]]:
         (clusters, ("execute", "open_shell")),
         (status, ("status",)),
         (operations, ("load", "remove_node")),
-        (drills, ("scenario",)),
         (inspect, ("components",)),
     ):
         for name in names:
             monkeypatch.setattr(module, name, lambda _, *words, of=name, **flags: asked.append((of, *words)))
+    monkeypatch.setattr(scenario, "run", lambda _, request, *__, **___: asked.append(("scenario", [*request.names])))
     return asked
 
 

@@ -11,9 +11,9 @@ import pytest
 from invoke import Context
 
 from kubedrill.cli import tasks
-from kubedrill.cli.commands import matrix
+from kubedrill.cli.commands import matrix, matrix_jobs
 from kubedrill.errors import InvalidSpec
-from kubedrill.matrix import config, plan, run
+from kubedrill.matrix import config, plan
 from kubedrill.matrix.night import Night, Rota
 from kubedrill.matrix.plan import Job, Measured
 from kubedrill.scenario import Scenario, discovery
@@ -188,7 +188,7 @@ class TestCommand:
 
     def test_it_runs_a_night(self, monkeypatch: pytest.MonkeyPatch) -> None:
         ran: list[Job] = []
-        monkeypatch.setattr(run, "run", lambda jobs, _say: ran.extend(jobs) or [])
+        monkeypatch.setattr(matrix_jobs, "run_jobs", lambda _, jobs, __: ran.extend(jobs))
         matrix.run(Console(), shard="", job="", night="3")
         assert tuple(ran) == ours().night(3).jobs
 

@@ -8,14 +8,15 @@ import re
 from pathlib import Path
 
 import pytest
+from drill_child import FakeChild
 
-from kubedrill.cli.commands import matrix
+from kubedrill.cli.commands import host, matrix, matrix_jobs
 from kubedrill.config import versions
 from kubedrill.config.spec import load
 from kubedrill.errors import InvalidSpec, NotFound
-from kubedrill.matrix import config, plan, run
+from kubedrill.matrix import config, plan
 from kubedrill.matrix.plan import Job
-from kubedrill.matrix.run import DrillResult
+from kubedrill.results.outcomes import DrillOutcome
 from kubedrill.scenario import discovery, settings
 from kubedrill.system import paths
 from kubedrill.terminal.console import Console
@@ -106,7 +107,7 @@ class TestOurs:
         file = tmp_path / "matrix.json"
         file.write_text(capsys.readouterr().out)
         ran: list[Job] = []
-        monkeypatch.setattr(run, "run", lambda jobs, _say: ran.extend(jobs) or [])
+        monkeypatch.setattr(matrix_jobs, "run_jobs", lambda _, jobs, __: ran.extend(jobs))
         # Planned anew it would be another: all drills are fast now.
         monkeypatch.setattr(matrix.durations, "measured", lambda *_: lambda _drill, _cell: 0.1)
         for job in plan.jobs:
@@ -114,7 +115,7 @@ class TestOurs:
         assert [(job.name, job.groups, job.minutes) for job in ran] == [
             (job.name, job.groups, job.minutes) for job in plan.jobs
         ]
-        assert [run._provider(job) for job in ran] == [run._provider(job) for job in plan.jobs]
+        assert [job.cell["provider"] for job in ran] == [job.cell["provider"] for job in plan.jobs]
         matrix.run(Console(), shard="", job="")
         assert len(ran) < 2 * len(plan.jobs)
 
@@ -176,12 +177,12 @@ class TestOurs:
 
     @pytest.mark.usefixtures("planned")
     def test_running_ends_with_a_table(self, capsys: Capture, monkeypatch: pytest.MonkeyPatch) -> None:
-        made = [DrillResult("j", "hello", "passed", 12, ""), DrillResult("j", "drain", "failed", 3, "why")]
-        monkeypatch.setattr(run, "run", lambda jobs, say: made)
+        monkeypatch.setattr(host, "setup", lambda *_: None)
+        FakeChild(monkeypatch, drain=DrillOutcome("drain", "failed", reason="why", with_cluster=3))
         assert matrix.run(Console(), shard="1/2", job="") == 1
         printed = capsys.readouterr().out
-        assert re.search(r"j +drain +failed +3 s +why", printed)
-        assert printed.rstrip().endswith("1 passed, 1 failed, 0 inconclusive")
+        assert re.search(r" +drain +failed +3 s +why", printed)
+        assert re.search(r"\d+ passed, \d+ failed, 0 inconclusive$", printed)
 
 
 class TestBuildKey:

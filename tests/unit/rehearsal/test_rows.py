@@ -18,6 +18,7 @@ from kubedrill.rehearsal.plan.rows import Rows
 from kubedrill.rehearsal.plan.settings import Settings, UserClient
 from kubedrill.rehearsal.play import clients
 from kubedrill.results.run import Sample
+from kubedrill.system import dry_run
 from rehearsed import manifests
 from scripted_cluster import Item, ScriptedCluster, application
 
@@ -285,14 +286,14 @@ def test_a_wrong_client_is_refused_with_its_line(tmp_path: Path, text: str, word
 def test_dry_prints_the_plan(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.delattr(steps, "prepare_site")
+    monkeypatch.setattr(steps, "prepare_site", lambda *_, **__: dry_run.stop_before_change())
     monitor = {"apiVersion": "a.example/v1", "kind": "Monitor", "metadata": {"name": "a"}}
     file = tmp_path / "a.yaml"
     file.write_text(
         yaml.safe_dump_all([*application("web", 2, nodeSelector={"pool": "a"}), monitor])
     )
     program().run(["kubedrill", "rehearse", "--filename", str(file), "--event=drain", "--dry"])
-    assert capsys.readouterr().out.splitlines()[1:] == [
+    assert capsys.readouterr().out.splitlines()[:-1] == [
         *("images:", "  web"),
         *("installation:", "  1 Deployment, 1 Service, by kubectl apply"),
         *("adaptations:", "  all workers get the label pool=a"),

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -62,3 +63,21 @@ def test_a_turn_that_never_comes_is_told(monkeypatch: pytest.MonkeyPatch) -> Non
         locks.in_turn("networks"),
     ):
         pytest.fail("two at once")
+
+
+@pytest.mark.parametrize("has_ended", [True, False])
+def test_only_the_clean_up_of_an_ended_command_is_awaited(has_ended: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+    command = locks.Owner.me()
+    monkeypatch.setattr(locks, "_command", replace(command, started=-1) if has_ended else command)
+    is_held = threading.Event()
+
+    def clean_up() -> None:
+        with locks.only_one("lab", "the drill drain"):
+            is_held.set()
+            threading.Event().wait(0.5)
+
+    with ThreadPoolExecutor() as pool:
+        pool.submit(clean_up)
+        assert is_held.wait(10)
+        with contextlib.nullcontext() if has_ended else pytest.raises(Busy), locks.only_one("lab"):
+            assert has_ended
