@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from kubedrill.config.spec import valid_name
-from kubedrill.errors import Hopeless, KubedrillError
+from kubedrill.errors import Hopeless, InvalidSpec, KubedrillError
 from kubedrill.system import dry_run, paths
 from kubedrill.system.locks import Owner
 from kubedrill.terminal.terminal_text import printable
@@ -29,9 +29,16 @@ class LeftFault:
     fault: str
 
 
+class InvalidName(InvalidSpec, ValueError):
+    """A name that no cluster can have."""
+
+
 def journal_folder(cluster: str) -> Path:
     """Return the directory of a cluster's fault journal."""
-    return paths.state() / "journal" / valid_name(cluster)
+    try:
+        return paths.state() / "journal" / valid_name(cluster)
+    except ValueError as error:
+        raise InvalidName(str(error)) from None
 
 
 def lab_file(cluster: str) -> Path:
