@@ -10,6 +10,7 @@ import textwrap
 from collections import Counter
 from collections.abc import Callable, Generator, Sequence
 from dataclasses import replace
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -18,6 +19,7 @@ from kubedrill.errors import KubedrillError
 from kubedrill.judge.words import sentences
 from kubedrill.results import outcomes
 from kubedrill.results.outcomes import DrillOutcome
+from kubedrill.results.run import Run
 from kubedrill.scenario.output.mistakes import traced
 from kubedrill.scenario.pytest_plugin import DrillInconclusive, DrillItem
 from kubedrill.system import dry_run, live_line
@@ -98,6 +100,9 @@ class Summary:
         try:
             return (yield)
         finally:
+            for item in getattr(session, "items", []):  # a signal may have come during a drill's clean-up
+                if isinstance(item, DrillItem) and item.ended and not self._outcomes[item.nodeid].report:
+                    self._note(item.nodeid, _read_run(item, *item.ended))
             if not dry_run.is_on():
                 self._show(list(self._outcomes.values()))
 
@@ -152,18 +157,28 @@ def _read_outcome(item: pytest.Item, error: BaseException | None, report: pytest
     if isinstance(item, DrillItem) and item.plan:
         return replace(_describe(item, outcomes.PLANNED, item.plan.change), notes=item.plan.details)
     if isinstance(item, DrillItem) and item.ended and report.when != "teardown":
-        run, directory = item.ended
-        outcome = _describe(item, run.verdict, sentences.verdict(run))
-        return replace(outcome, seconds=run.duration, report=directory / "index.html", notes=run.notes, cause=run.cause)
+        return _read_run(item, *item.ended)
     if report.skipped:
         return _describe(item, outcomes.SKIPPED, str(error))
     if error is None:
         outcome = _describe(item, outcomes.PASSED)
     elif isinstance(error, DrillInconclusive):
         outcome = replace(_describe(item, outcomes.INCONCLUSIVE, _first(error)), cause=error.cause)
+        if isinstance(origin := error.__cause__, KubedrillError):
+            outcome = replace(outcome, evidence=origin.evidence, advice=origin.todo)
     else:
         outcome = _describe(item, outcomes.ERROR, _first(error))
     return replace(outcome, seconds=report.duration)
+
+
+def _read_run(item: DrillItem, run: Run, directory: Path) -> DrillOutcome:
+    return replace(
+        _describe(item, run.verdict, sentences.verdict(run)),
+        seconds=run.duration,
+        report=directory / "index.html",
+        notes=run.notes,
+        cause=run.cause,
+    )
 
 
 def _first(error: BaseException) -> str:

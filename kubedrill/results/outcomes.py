@@ -33,6 +33,7 @@ class DrillOutcome:
         cause: as in `Run.cause`.
         run_number: counts the runs of `--repeat` from 1; 0 for a drill that runs once.
         job: the job of the matrix; '' in other commands.
+        evidence: with `advice`, the further lines of the error that kept the drill from beginning.
     """
 
     drill: str
@@ -45,6 +46,8 @@ class DrillOutcome:
     cause: str = ""
     run_number: int = 0
     job: str = ""
+    evidence: tuple[str, ...] = ()
+    advice: tuple[str, ...] = ()
 
     @property
     def is_error(self) -> bool:

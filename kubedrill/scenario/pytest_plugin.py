@@ -115,6 +115,9 @@ class DrillItem(pytest.Item):
         except dry_run.Stopped as plan:
             self.plan = plan
             return
+        except runner.InterruptedAfterReport as interruption:
+            self.ended = interruption.run, interruption.directory
+            raise
         self._raise_unless_passed(run, directory)
 
     def _run(self) -> tuple[Run, Path]:

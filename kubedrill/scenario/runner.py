@@ -79,6 +79,15 @@ def describe_cluster(cluster: Cluster) -> str:
     return f"the cluster {spec.name} ({nodes}, Kubernetes {spec.version()})"
 
 
+class InterruptedAfterReport(KeyboardInterrupt):
+    """An interruption of a run that has its verdict and its report already."""
+
+    def __init__(self, run: Run, directory: Path) -> None:
+        super().__init__()
+        self.run = run
+        self.directory = directory
+
+
 class Parts(NamedTuple):
     """The classes that a run is made of. Those for a cluster that kubedrill did not create are in remote_lab.py."""
 
@@ -138,11 +147,19 @@ def run(
             for its own.
         KeyboardInterrupt: the user stopped the drill. Its faults are undone.
     """
-    with measure(drill, cluster, console, slow=slow, parts=parts, watching=watching) as measured:
-        final_run = notes.noted(measured.run)
-        measured.keep(final_run)
-        if summary:
-            result_screen.show(final_run, measured.directory, console, cluster_flags or ("--name", cluster.spec.name))
+    kept_run = None
+    try:
+        with measure(drill, cluster, console, slow=slow, parts=parts, watching=watching) as measured:
+            final_run = notes.noted(measured.run)
+            measured.keep(final_run)
+            kept_run = final_run
+            if summary:
+                flags = cluster_flags or ("--name", cluster.spec.name)
+                result_screen.show(final_run, measured.directory, console, flags)
+    except KeyboardInterrupt as interruption:
+        if kept_run is None:
+            raise
+        raise InterruptedAfterReport(kept_run, measured.directory) from interruption
     return final_run, measured.directory
 
 

@@ -64,11 +64,13 @@ def run(drill, cluster, console, **_):
     finished = runs.Run(drill.name, "", verdict, "why", "", 1, {}, "", "")
     Path(drill.name).mkdir(exist_ok=True)
     runs.save(finished, Path(drill.name))
+    if drill.name == "tidying":
+        raise runner.InterruptedAfterReport(finished, Path(drill.name).absolute())
     return finished, Path(drill.name).absolute()
 
 pool.Pool, runner.run, runner.build = Pool, run, lambda *_: None
 """
-DRILLS = ("passing", "failing", "homeless", "crashing", "hanging", "deaf", "waiting")
+DRILLS = ("passing", "failing", "homeless", "crashing", "hanging", "deaf", "tidying", "waiting")
 
 
 class Command:
@@ -150,6 +152,12 @@ class TestEnding:
         command.finish()
         assert (command.has("undone"), command.has("removed"), command.has("waiting.began")) == (True, True, False)
         assert sorted(command.read_junit().values()) == ["interrupted", "not run"]
+
+    def test_a_drill_that_has_its_report_keeps_its_verdict(self, directory: Path) -> None:
+        command = Command(directory, "tidying", "waiting")
+        status, document = command.finish()
+        assert (status, list_verdicts(document)) == (2, {"tidying": "passed", "waiting": "not run"})
+        assert command.read_junit() == {"waiting": "not run"}
 
     def test_a_killed_drill_is_an_error(self, directory: Path) -> None:
         command = Command(directory, "hanging", "waiting")
