@@ -11,6 +11,8 @@ METALLB = "metallb-system"
 PROBES = "kubedrill"
 DRILLS = "drill"
 NODE_AGENTS = "kubedrill-nodes"
+# The label of the namespaces that kubedrill creates, and of all its objects in other clusters.
+OWNER = {"app.kubernetes.io/managed-by": "kubedrill"}
 # The label `app` of the probe pods in PROBES.
 PROBE_LABEL = "kubedrill-probe"
 

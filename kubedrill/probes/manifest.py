@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
+from kubedrill.kube import namespaces
 from kubedrill.kube.network import to_yaml
 
 NAMESPACE = "kubedrill"
-# Label of the namespaces that kubedrill creates, and of all its objects in other clusters. They are removed by it.
-OWNER = {"app.kubernetes.io/managed-by": "kubedrill"}
+OWNER = namespaces.OWNER
 READ = "probe-read"
 # Label of the objects that hold one run's writes.
 RUN_LABEL = "kubedrill/run"

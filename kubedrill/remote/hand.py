@@ -6,10 +6,11 @@ Whoever deletes the pod heals the node at once, even if its kubelet is stopped.
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Any
 
 from kubedrill.errors import Busy, CommandFailed, KubedrillError
+from kubedrill.kube.namespace_removal import NamespaceRemover
 from kubedrill.kube.network import to_yaml
 from kubedrill.remote import rights, switch
 from kubedrill.remote.objects import OWNER
@@ -148,7 +149,7 @@ class NodeShell:
             )
 
 
-def remove(kubectl: Kubectl) -> None:
+def remove(kubectl: Kubectl, say: Callable[[str], None] = lambda _: None) -> None:
     """Remove the pod of this host's drills, and the namespace if kubedrill created it.
 
     The pod undoes whatever is still armed on its node.
@@ -160,7 +161,7 @@ def remove(kubectl: Kubectl) -> None:
     kubectl("delete", "pod", POD, *where, "--timeout=60s")
     labels = json.loads(kubectl("get", "namespace", rights.NODES, "-o", "json").stdout)["metadata"]["labels"]
     if OWNER.items() <= labels.items():
-        kubectl("delete", "namespace", rights.NODES, "--timeout=60s")
+        NamespaceRemover(kubectl, say).remove(rights.NODES)
 
 
 def pod(node: str, image: str, pull_secret: str = "") -> dict[str, Any]:

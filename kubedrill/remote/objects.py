@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import copy
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from kubedrill.host import facts
+from kubedrill.kube.namespace_removal import NamespaceRemover
 from kubedrill.probes.in_pod import SECRET
 from kubedrill.probes.manifest import NAMESPACE, RUN_LABEL
 from kubedrill.probes.manifest import OWNER as OWNER
@@ -55,7 +56,7 @@ def own_pods(app: str) -> str:
     return ",".join(f"{key}={value}" for key, value in {"app": app, **OWNER}.items())
 
 
-def remove(kubectl: Kubectl) -> None:
+def remove(kubectl: Kubectl, say: Callable[[str], None] = lambda _: None) -> None:
     """Remove all objects of kubedrill, and their namespace if kubedrill created it."""
     said = kubectl("get", "namespace", NAMESPACE, "--ignore-not-found", "--output=json", check=False)
     if not said.status and not said.stdout:
@@ -68,7 +69,7 @@ def remove(kubectl: Kubectl) -> None:
     kubectl("delete", kinds, *where, f"--selector={ours}", "--cascade=foreground", "--timeout=60s")
     kubectl("delete", "configmaps", *where, f"--selector={RUN_LABEL}", "--timeout=60s")
     if OWNER.items() <= labels.items():
-        kubectl("delete", "namespace", NAMESPACE, "--ignore-not-found", "--timeout=60s")
+        NamespaceRemover(kubectl, say).remove(NAMESPACE)
 
 
 def _own(made: dict[str, Any]) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
@@ -15,6 +15,7 @@ from kubedrill.errors import CommandFailed, KubedrillError
 from kubedrill.host.cpu import Taken
 from kubedrill.kube.access.kubeconfig import PREFIX
 from kubedrill.kube.client import Kube
+from kubedrill.kube.namespace_removal import NamespaceRemover, NamespaceStuck, is_terminating
 from kubedrill.kube.network import PRIVILEGED, to_yaml
 from kubedrill.probes import in_pod, manifest
 from kubedrill.providers.base import Node
@@ -66,6 +67,7 @@ class Caretaker:
         self.cluster, self.console = cluster, console
         # The namespaces that `clear` may delete: none until `prepare` has looked.
         self._ours: list[str] = []
+        self._is_blocked = False
 
     def settings(self) -> Mapping[str, Any]:
         """Return what the report says about the cluster."""
@@ -98,11 +100,13 @@ class Caretaker:
 
         Raises:
             KubedrillError: the user has a namespace with the name of the drill's, or the API does not respond.
+            NamespaceStuck: a namespace of an earlier run stays Terminating.
         """
         if changes := self.cluster.spec.imported.changes:
             lab.fact("left out of your settings, or changed", "\n".join(changes))
         said = lab.kubectl_retrying("get", "namespace", *_NAMESPACES, "--ignore-not-found", "--output=json").stdout
-        found = [item["metadata"] for item in json.loads(said)["items"]] if said.strip() else []
+        namespaces = json.loads(said)["items"] if said.strip() else []
+        found = [item["metadata"] for item in namespaces]
         others = [item["name"] for item in found if not manifest.OWNER.items() <= (item.get("labels") or {}).items()]
         if workload.NAMESPACE in others:
             raise KubedrillError(
@@ -115,7 +119,8 @@ class Caretaker:
                 ],
             )
         self._ours = [name for name in _NAMESPACES if name not in others]
-        self.clear(lab)
+        terminating = [item["metadata"]["name"] for item in namespaces if is_terminating(item)]
+        self._clear_leftovers(lab, terminating)
         nodes = of_role(self.cluster.nodes, "control-plane", "worker")
         with ThreadPoolExecutor() as pool:
             list(pool.map(lambda node: _forget_unanswered(node, self.console), nodes))
@@ -126,7 +131,31 @@ class Caretaker:
             lab.kubectl("create", "-f", "-", stdin=made, check=False)
 
     def clear(self, lab: Lab) -> None:
-        """Remove everything that a drill created, so that the next drill finds nothing of it.
+        """Remove everything that a drill created, so that the next drill finds nothing of it."""
+        if self._is_blocked:
+            return
+        try:
+            self._remove_objects(lab)
+        except NamespaceStuck as error:
+            self.console.say(str(error))
+
+    def _clear_leftovers(self, lab: Lab, namespaces: Sequence[str]) -> None:
+        """Await the deletions of namespaces that have begun, and remove what earlier runs left.
+
+        If that does not end, `clear` does nothing: it would only wait once more.
+        """
+        self._is_blocked = True
+        if namespaces:
+            with contextlib.suppress(CommandFailed):  # the user may lack the permission to look
+                self._make_remover(lab).await_deletions(*namespaces)
+        self._remove_objects(lab)
+        self._is_blocked = False
+
+    def _make_remover(self, lab: Lab) -> NamespaceRemover:
+        return NamespaceRemover(lab.kubectl, self.console.say, lab.patience)
+
+    def _remove_objects(self, lab: Lab) -> None:
+        """Delete the drill's objects and namespaces. Raise NamespaceStuck if one of these stays.
 
         Pods are deleted first. If a pod is left when its namespace is deleted, the namespace controller looks again
         only after half of the pods' grace period (ResourcesRemainingError in pkg/controller/namespace). On slow nodes
@@ -149,8 +178,9 @@ class Caretaker:
             with contextlib.suppress(KubedrillError):
                 lab.kubectl("delete", *what, "--now", limit, timeout=60)
         try:
-            limit = f"--timeout={lab.cluster.limit(60):g}s"
-            lab.kubectl("delete", "namespace", *self._ours, "--ignore-not-found", limit, timeout=90)
+            self._make_remover(lab).remove(*self._ours)
+        except NamespaceStuck:
+            raise
         except KubedrillError as error:
             self.console.say(
                 f"the objects of the drill could not be removed: {error.what}; remove them later: "
@@ -161,5 +191,5 @@ class Caretaker:
 class NoCleanUp(Caretaker):
     """Caretaker of a cluster that is deleted next, and has no objects of an earlier drill."""
 
-    def clear(self, lab: Lab) -> None:
+    def _remove_objects(self, lab: Lab) -> None:
         """Leave the drill's objects where they are."""

@@ -56,6 +56,7 @@ kubeadm upgrade plan --config=
 kubeadm version --output=
 kubectl --kubeconfig= --namespace= --request-timeout= --server= -n=
 kubectl annotate --overwrite
+kubectl api-resources --namespaced --output= --verbs=
 kubectl apply --validate= -f=
 kubectl cordon
 kubectl auth whoami -o=
@@ -68,7 +69,7 @@ kubectl exec -i
 kubectl get --all-namespaces --field-selector= --ignore-not-found --output= --raw= --selector= -A -l= -o= -f=
 kubectl label --all --overwrite
 kubectl patch --patch= --subresource= --type=
-kubectl replace -f=
+kubectl replace --raw= -f=
 kubectl rollout restart
 kubectl rollout status --timeout=
 kubectl run --dry-run= --image=
@@ -88,6 +89,7 @@ return rm rmdir sed set setsid sha256sum sleep socat sort split stat sync system
 timeout touch tr true umask umount unshare wait wc kubedrill-at-once kubedrill-bootstrap-objects
 find findmnt mountpoint realpath systemd-detect-virt shift ip6tables
 basename dpkg-query id ldconfig nsenter ss ssh ssh-keygen systemd-sysusers comm flock conntrack tac nping env sh
+busctl
 """
 # The phases in the order of `kubeadm init --help` and `kubeadm join --help`, which hides check-etcd.
 _PHASES = {

@@ -14,6 +14,7 @@ from kubedrill.faults.model import Fault, OnNode
 from kubedrill.host.cpu import Taken
 from kubedrill.kube.client import Kube, PodSnapshot
 from kubedrill.kube.diagnosis.refusals import ReadOnlyHint
+from kubedrill.kube.namespace_removal import NamespaceStuck
 from kubedrill.kube.network import to_yaml
 from kubedrill.probes.manifest import NAMESPACE
 from kubedrill.providers.base import Node
@@ -177,8 +178,9 @@ class RemoteCaretaker(Caretaker):
         return {"context": self._foreign.login.context, "server": self.cluster.server, **counts}
 
     def prepare(self, lab: Lab) -> None:
-        """Remove what a killed run left."""
-        self.clear(lab)
+        """Remove what a killed run left. Raise NamespaceStuck if a namespace stays Terminating."""
+        namespaces = [NAMESPACE, rights.NODES] if self._foreign.on_nodes else [NAMESPACE]
+        self._clear_leftovers(lab, namespaces)
 
     def unhealthy(self, lab: Lab) -> list[str]:
         """Return nothing: others may be working on the cluster."""
@@ -190,18 +192,23 @@ class RemoteCaretaker(Caretaker):
     def record(self, run: Run, taken: Taken) -> None:
         """Record nothing: trends compare clusters of kubedrill's own."""
 
-    def clear(self, lab: Lab) -> None:
+    def _remove_objects(self, lab: Lab) -> None:
         """Remove all objects of kubedrill, and the namespaces that kubedrill created."""
         # The privileged pod undoes whatever is still armed on its node.
         removals = {NAMESPACE: objects.remove, **({rights.NODES: hand.remove} if self._foreign.on_nodes else {})}
+        stuck = None
         for namespace, remove in removals.items():
             try:
-                remove(lab.kubectl)
+                remove(lab.kubectl, self.console.say)
+            except NamespaceStuck as error:
+                stuck = error
             except KubedrillError as error:
                 self.console.say(
                     f"kubedrill's objects could not be removed: {error.what}; the next run removes them, or: "
                     f"kubectl --context {self._foreign.login.context} delete namespace {namespace}"
                 )
+        if stuck:
+            raise stuck
 
 
 PARTS = Parts(RemoteLab, RemoteMonitor, RemoteCaretaker)

@@ -179,5 +179,6 @@ def test_a_namespace_that_kubedrill_created_goes_with_the_pod(api: Api) -> None:
     one(api).run(["ls"])
     api.namespace = True
     hand.remove(api.kubectl)
-    assert ("delete", "namespace", "kubedrill-nodes", "--timeout=60s") in api.kubectl.calls
+    deletion = ("delete", "namespace", "kubedrill-nodes", "--ignore-not-found", "--timeout=8s")
+    assert deletion in api.kubectl.calls
     assert not api.namespace

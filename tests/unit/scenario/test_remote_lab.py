@@ -99,7 +99,7 @@ def test_only_what_kubedrill_created_is_removed(make: Make, said: Result, delete
         "--namespace kubedrill --selector=app.kubernetes.io/managed-by=kubedrill "
         "--cascade=foreground --timeout=60s",
         "w": "delete configmaps --namespace kubedrill --selector=kubedrill/run --timeout=60s",
-        "n": "delete namespace kubedrill --ignore-not-found --timeout=60s",
+        "n": "delete namespace kubedrill --ignore-not-found --timeout=8s",
     }
     assert login.lines() == [JSON, *(lines[one] for one in deleted)]
 

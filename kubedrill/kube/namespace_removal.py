@@ -1,0 +1,222 @@
+"""Delete kubedrill's namespaces, and find out why one stays Terminating.
+
+The namespace controller keeps a namespace while any API fails discovery, since that API might store
+objects in it (kubernetes/kubernetes#60807). The APIs of metrics store nothing. If only they fail,
+and the namespace is empty, this module ends the deletion in the controller's place.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+
+from kubedrill.errors import CommandFailed, KubedrillError, TimedOut
+from kubedrill.kube import objects
+from kubedrill.kube.namespaces import OWNER
+from kubedrill.kube.objects import Object
+from kubedrill.system.shell import Result
+from kubedrill.system.wait import until
+
+# Seconds that a deletion takes as a rule, since the controller begins after 5 s, and at most.
+_USUAL = 8
+_LONGEST = 60
+_MOST_NAMED = 5
+_DISCOVERY_FAILURE = "NamespaceDeletionDiscoveryFailure"
+_CONTROLLERS_FINALIZER = "kubernetes"
+_METRICS_GROUPS = ("metrics.k8s.io", "custom.metrics.k8s.io", "external.metrics.k8s.io")
+# How that condition names an API: "metrics.k8s.io/v1beta1: stale GroupVersion discovery".
+_FAILED_API = re.compile(r" ([a-z0-9.-]+)/(v\w+): ")
+
+
+class NamespaceStuck(KubedrillError):
+    """Namespace that stays Terminating, so that nothing can be created in it."""
+
+
+@dataclass(frozen=True)
+class _Contents:
+    """The objects in a namespace.
+
+    Args:
+        dead_apis: the names of the APIServices whose objects could not be listed.
+        is_listed: whether the objects of all other APIs were listed.
+    """
+
+    items: Sequence[Object]
+    dead_apis: Sequence[str]
+    is_listed: bool
+
+    def list_dead_stores(self) -> list[str]:
+        """Return the dead APIServices that may store objects."""
+        return [name for name in self.dead_apis if name.partition(".")[2] not in _METRICS_GROUPS]
+
+    def is_surely_empty(self) -> bool:
+        """Return whether no object could reappear in a new namespace of the same name."""
+        return self.is_listed and not self.items and not self.list_dead_stores()
+
+
+class NamespaceRemover:
+    """Removes namespaces through kubectl.
+
+    Args:
+        patience: factor for all waiting times, for slow nodes.
+    """
+
+    def __init__(
+        self,
+        kubectl: Callable[..., Result],
+        say: Callable[[str], None],
+        patience: float = 1,
+    ) -> None:
+        self._kubectl = kubectl
+        self._say = say
+        self._patience = patience
+
+    def remove(self, *names: str) -> None:
+        """Delete namespaces that kubedrill created, and wait until they are gone.
+
+        Raises:
+            NamespaceStuck: a namespace stays Terminating.
+            CommandFailed: the API refuses the deletion, or does not respond.
+        """
+        timeout = f"--timeout={_USUAL * self._patience:g}s"
+        try:
+            self._kubectl("delete", "namespace", *names, "--ignore-not-found", timeout)
+        except CommandFailed:
+            if not all(map(is_terminating, self._read(names))):
+                raise
+            self.await_deletions(*names)
+
+    def await_deletions(self, *names: str) -> None:
+        """Wait until none of these namespaces is Terminating. Only kubedrill's own are changed.
+
+        Raises:
+            NamespaceStuck: a namespace stays. If it has been blocked for long, nothing is awaited.
+        """
+        errors: list[NamespaceStuck] = []
+
+        def are_gone() -> bool:
+            terminating = filter(is_terminating, self._read(names))
+            errors[:] = [self._advance(namespace) for namespace in terminating]
+            return not errors
+
+        within = _LONGEST * self._patience
+        try:
+            until(are_gone, bool, within=within, every=self._patience, what="the deletion")
+        except TimedOut:
+            raise errors[0] from None
+
+    def _read(self, names: Sequence[str]) -> list[Object]:
+        text = self._kubectl("get", "namespace", *names, "--ignore-not-found", "--output=json")
+        return _parse_items(text.stdout)
+
+    def _advance(self, namespace: Object) -> NamespaceStuck:
+        """End a deletion if that is safe. Return the error for the case that the namespace stays.
+
+        Raises:
+            NamespaceStuck: the namespace has been blocked for longer than a deletion may take.
+        """
+        # The conditions are no proof: they may be older than the objects' state.
+        contents = self._list_contents(namespace)
+        is_ours = OWNER.items() <= (namespace["metadata"].get("labels") or {}).items()
+        is_held_only_by_apis = contents.dead_apis and len(_read_conditions(namespace)) == 1
+        if is_ours and is_held_only_by_apis and contents.is_surely_empty():
+            self._finalize(namespace, contents)
+        error = _explain(namespace, contents)
+        blockers = list(contents.items)
+        if contents.list_dead_stores() or (contents.dead_apis and not is_ours):
+            blockers.append(namespace)
+        if any(map(self._is_overdue, blockers)):
+            raise error
+        return error
+
+    def _is_overdue(self, item: Object) -> bool:
+        if not is_terminating(item):
+            return False
+        age = time.time() - objects.moment(item["metadata"]["deletionTimestamp"])
+        return age > _LONGEST * self._patience
+
+    def _list_contents(self, namespace: Object) -> _Contents:
+        name = namespace["metadata"]["name"]
+        # kubectl 1.34 leaves out a dead API without an error, so only the condition names it.
+        failure = _read_conditions(namespace).get(_DISCOVERY_FAILURE, "")
+        dead_apis = [f"{version}.{group}" for group, version in _FAILED_API.findall(failure)]
+        flags = ("--namespaced", "--verbs=list,delete", "--output=name")
+        discovery = self._kubectl("api-resources", *flags, check=False)
+        kinds = ",".join(discovery.stdout.split())
+        if not kinds:
+            return _Contents((), dead_apis, is_listed=False)
+        # An error of a checked call would show the output, which may have Secrets.
+        listing = self._kubectl("get", kinds, f"--namespace={name}", "--output=json", check=False)
+        return _Contents(_parse_items(listing.stdout), dead_apis, is_listed=not listing.status)
+
+    def _finalize(self, namespace: Object, contents: _Contents) -> None:
+        """Remove the controller's finalizer. The API refuses if the namespace has changed."""
+        name = namespace["metadata"]["name"]
+        finalizers = list(namespace["spec"].get("finalizers", ()))
+        if _CONTROLLERS_FINALIZER not in finalizers:
+            return
+        finalizers.remove(_CONTROLLERS_FINALIZER)
+        body = json.dumps({**namespace, "spec": {"finalizers": finalizers}})
+        path = f"--raw=/api/v1/namespaces/{name}/finalize"
+        result = self._kubectl("replace", path, "-f", "-", stdin=body, check=False)
+        if not result.status:
+            reason = _describe_dead_api(contents.dead_apis[0])
+            self._say(f"finalized the empty namespace {name}, since {reason}")
+
+
+def is_terminating(item: Object) -> bool:
+    """Return whether the deletion of a namespace or another object has begun."""
+    return "deletionTimestamp" in item["metadata"]
+
+
+def _parse_items(text: str) -> list[Object]:
+    """Return the objects in kubectl's JSON, which is a list, one object, or nothing."""
+    if not text.strip():
+        return []
+    document = json.loads(text)
+    return list(document.get("items", [document]))
+
+
+def _read_conditions(namespace: Object) -> dict[str, str]:
+    """Return the messages of the conditions that hold, by their types."""
+    conditions = namespace.get("status", {}).get("conditions", ())
+    holding = [condition for condition in conditions if condition["status"] == "True"]
+    return {condition["type"]: condition.get("message", "") for condition in holding}
+
+
+def _describe_dead_api(name: str) -> str:
+    return f"the APIService {name} is not available"
+
+
+def _describe_object(item: Object) -> str:
+    name = f"{item['kind']} {item['metadata']['name']}"
+    if finalizers := item["metadata"].get("finalizers"):
+        return f"{name} has the finalizer {', '.join(finalizers)}"
+    return f"{name} still exists"
+
+
+def _explain(namespace: Object, contents: _Contents) -> NamespaceStuck:
+    """Name what keeps a namespace. No advice removes a finalizer, since that skips a clean-up."""
+    name = namespace["metadata"]["name"]
+    items = list(contents.items)
+    if namespace["metadata"].get("finalizers"):
+        items.append(namespace)
+    # Objects whose deletion has not begun only wait for the others.
+    items.sort(key=is_terminating, reverse=True)
+    causes = [_describe_object(item) for item in items[:_MOST_NAMED]]
+    todo = []
+    if any(item["metadata"].get("finalizers") for item in items):
+        todo.append("start or fix the controller that handles the finalizer")
+    for api in contents.list_dead_stores() or contents.dead_apis:
+        causes.append(_describe_dead_api(api))
+        todo.append(f"fix the server of that API; to find it: kubectl describe apiservice {api}")
+    causes += [f"{kind}: {message}" for kind, message in _read_conditions(namespace).items()]
+    first, *others = causes or ["the controller manager has not removed it"]
+    return NamespaceStuck(
+        f"the namespace {name} stays Terminating: {first}",
+        evidence=others,
+        todo=[*todo, f"see what it still waits for: kubectl describe namespace {name}"],
+    )
