@@ -21,6 +21,7 @@ from kubedrill.errors import OF_CONTAINERS, KubedrillError
 from kubedrill.faults.errors import FaultRefused
 from kubedrill.kube.components.static_pods import STATIC_PODS
 from kubedrill.providers.base import File, Node
+from kubedrill.runbooks import scheduled_jobs
 
 HOME = "/var/lib/kubedrill-runbook"
 _WITNESS = "witness.py"
@@ -173,9 +174,12 @@ def prepare_servers(
 
 
 def list_leftovers(node: Node) -> list[str]:
-    """Return the programs that the runbook has started on a node, and that still run."""
+    """Return the programs that the runbook still runs on a node, and all that it has scheduled."""
     lines = node.run(["ps", "-e", "-o", "unit=,comm="], show=False, timeout=30).stdout
-    return re.findall(r"(?m)^ssh\.service +(?!sshd)(\S+)", lines)
+    running = re.findall(r"(?m)^ssh\.service +(?!sshd)(\S+)", lines)
+    # This comes second, since a program may schedule a reboot just before it ends.
+    command = ["sh", "-c", scheduled_jobs.SCRIPT, "sh", f"{HOME}/units-before"]
+    return [*running, *scheduled_jobs.parse(node.run(command, show=False, timeout=30).stdout)]
 
 
 def end_sessions(cluster: Cluster) -> None:

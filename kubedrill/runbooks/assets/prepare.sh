@@ -22,6 +22,8 @@ done
 echo '*** System restart required ***' >/run/reboot-required
 : >witness.log
 rm -f blocked
+# The runbook is not to blame for these.
+systemctl list-units --plain --no-legend --full '*.timer' 'run-*.service' >units-before
 # `shutdown` needs logind.
 systemctl --quiet unmask systemd-logind
 systemctl --quiet enable ssh kubedrill-witness

@@ -229,14 +229,18 @@ class RunbookCheck:
         def list_leftovers() -> list[str]:
             left[:] = self._jump_host.list_leftovers()
             for node in self._servers:
-                with contextlib.suppress(KubedrillError):  # a node between two boots has no processes
-                    left.extend(f"{name} on {node.name}" for name in preparation.list_leftovers(node))
+                try:
+                    jobs = preparation.list_leftovers(node)
+                except KubedrillError:
+                    # A node between two boots has no jobs. A slow one may have any.
+                    jobs = ["jobs that could not be listed"] if node.state() == "running" else []
+                left.extend(f"{job} on {node.name}" for job in jobs)
             return left
 
         with contextlib.suppress(TimedOut), live_line.running("the runbook's background jobs to end"):
             self._lab.expect_quietly(list_leftovers, lambda found: not found, within=_HEALING, every=2)
         self._end = self._lab.now()
-        return f"it left {_list(left)} running" if left else ""
+        return f"it left {_list(left)}, still pending after {_HEALING} s" if left else ""
 
     def _read_histories(self) -> None:
         for node in self._servers:

@@ -1,0 +1,62 @@
+"""Find what a runbook has scheduled on a node: a shutdown, a timer, or a job of systemd-run."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from datetime import UTC, datetime
+
+_PROPERTIES = "Id,SubState,Transient,TimersMonotonic,TimersCalendar"
+# A timer starts a job, a job asks logind, and logind asks systemd. The script reads them in this
+# order, so it cannot miss a reboot that moves on meanwhile. Its argument is a file of prepare.sh.
+SCRIPT = f"""\
+set -e
+test -d /run/systemd/system || exit 0
+systemctl show --property={_PROPERTIES} '*.timer' 'run-*.service'
+echo
+cat /run/systemd/shutdown/scheduled 2>/dev/null || true
+echo
+busctl --auto-start=no get-property org.freedesktop.login1 /org/freedesktop/login1 \\
+    org.freedesktop.login1.Manager PreparingForShutdown 2>/dev/null | sed 's/^b /Preparing=/'
+systemctl show --property=SystemState
+sed 's/^/Before=/; s/ .*//' "$1"
+"""
+# States of a timer that will fire or whose job runs, and of a job that runs.
+_UNFINISHED = ("waiting", "running", "start")
+
+
+def parse(output: str) -> list[str]:
+    """Return a phrase for each unfinished job in the output of SCRIPT."""
+    older_units = re.findall(r"(?m)^Before=(.*)", output)
+    jobs = []
+    for paragraph in output.split("\n\n"):
+        values = _parse_values(paragraph)
+        if "Id" in values and values["Id"] not in older_units and _is_unfinished_job(values):
+            jobs.append(values["Id"])
+        # `shutdown -k` only warns, with a mode such as dry-reboot.
+        if "USEC" in values and not values["MODE"].startswith("dry-"):
+            due = datetime.fromtimestamp(int(values["USEC"]) // 10**6, UTC)
+            jobs.append(f"a {values['MODE']} scheduled for {due:%Y-%m-%d %H:%M} UTC")
+        # The node still looks healthy, and its schedule may be gone.
+        if values.get("Preparing") == "true" or values.get("SystemState") == "stopping":
+            jobs.append("a shutdown in progress")
+    return jobs
+
+
+def _parse_values(paragraph: str) -> dict[str, str]:
+    """Return the values of lines KEY=VALUE. Those of a repeated key are joined."""
+    values: dict[str, str] = {}
+    for key, value in re.findall(r"(?m)^(\w+)=(.*)", paragraph):
+        values[key] = values.get(key, "") + value
+    return values
+
+
+def _is_unfinished_job(unit: Mapping[str, str]) -> bool:
+    """Return whether a unit is a part of this maintenance, and not installed for later ones."""
+    if unit["SubState"] not in _UNFINISHED:
+        return False
+    if unit["Transient"] == "yes":
+        return True
+    triggers = unit.get("TimersMonotonic", "") + unit.get("TimersCalendar", "")
+    is_repeated = re.search(r"OnUnit|OnCalendar=[^;]*\*", triggers)
+    return not is_repeated and ("OnActive" in triggers or "OnCalendar" in triggers)
