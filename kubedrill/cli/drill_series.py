@@ -34,11 +34,17 @@ from kubedrill.terminal.terminal_text import printable
 class SeriesSummary(Summary):
     """Plugin that multiplies the only drill of a session, and saves the result after each run."""
 
-    def __init__(self, console: Console, planned: RunSeries, reply: Callable[[object], None]) -> None:
+    def __init__(
+        self,
+        console: Console,
+        planned: RunSeries,
+        reply: Callable[[object], None] = lambda _: None,
+    ) -> None:
         super().__init__(console, reply)
         self._series, self._turns = planned, planned.list_turns()
         self._seeds = [secrets.randbelow(10**6) for _ in self._turns]
         self._attempts: list[Attempt] = []
+        self._runs_begun = 0
         self._directory: Path | None = None
         # The variants of which a run has reached a fault, or its end.
         self._working: set[str] = set()
@@ -63,7 +69,8 @@ class SeriesSummary(Summary):
 
     def pytest_runtest_setup(self, item: DrillItem) -> None:
         """Say how long the rest takes. Remove the last run's cluster if each run gets its own."""
-        done = item.run_number - 1
+        done = self._runs_begun
+        self._runs_begun += 1
         if done and self._series.changes_clusters:
             item.pool.close()
         if dry_run.is_on():
@@ -79,7 +86,7 @@ class SeriesSummary(Summary):
             return statistics.mean(done) * (len(self._turns) - len(done))
         names = [own.name for own in discovery.drills(discovery.own())]
         minutes = matrix.load(drills=names).minutes
-        clusters = len(self._turns) if self._series.changes_clusters else 1
+        clusters = len(self._turns) if self._series.changes_clusters or drill.runbook else 1
         of_drills = minutes.drills.get(drill.name, minutes.drill) * len(self._turns)
         return of_drills * minutes.margin + clusters
 

@@ -63,9 +63,13 @@ class Pool:
         self._created: list[str] = []
         # The clusters that a dry run would have created by now.
         self._planned: list[ClusterSpec] = []
+        # The names of the clusters that were given to a drill without an undo.
+        self._spent: set[str] = set()
 
     def cluster(self, drill: Scenario) -> Cluster:
         """Return a healthy cluster that fits a drill. Create one if none fits.
+
+        No drill gets a cluster after a drill that has no undo, unless a checkpoint restores it.
 
         Raises:
             MissingPrerequisite: the named cluster does not fit the drill, or is not healthy.
@@ -76,10 +80,14 @@ class Pool:
             self._platform = cluster.local_platform(self.console)
         if self._checkpoint:
             self._restore_checkpoint(self._platform, drill)
+        self._remove_spent(self._platform)
         for spec in self._planned:
-            if not drill.misfits(spec):
+            if spec.name not in self._spent and not drill.misfits(spec):
+                self._note_use(spec.name, drill)
                 dry_run.stop_before_change(f"run {drill.name} on the cluster {spec.name}, too")
-        return self._find_existing(self._platform, drill) or self._create(self._platform, drill)
+        chosen = self._find_existing(self._platform, drill) or self._create(self._platform, drill)
+        self._note_use(chosen.spec.name, drill)
+        return chosen
 
     def kept_open(self) -> AbstractContextManager[None]:
         """Make commands in the nodes of `cluster` cheaper for the time of a block."""
@@ -96,13 +104,23 @@ class Pool:
             return
         self._planned.clear()
         try:
-            self._remove_created(self._platform)
+            self._remove(self._platform, list(self._created))
         except KeyboardInterrupt:  # the first signal may come now, and must leave no cluster either
-            self._remove_created(self._platform)
+            self._remove(self._platform, list(self._created))
             raise
 
-    def _remove_created(self, platform: Platform) -> None:
-        for name in list(self._created):
+    def _note_use(self, name: str, drill: Scenario) -> None:
+        if drill.runbook:
+            self._spent.add(name)
+
+    def _remove_spent(self, platform: Platform) -> None:
+        """Remove the created clusters that no drill may use again, to make room for the next."""
+        if not self._keep:
+            self._planned = [spec for spec in self._planned if spec.name not in self._spent]
+            self._remove(platform, [name for name in self._created if name in self._spent])
+
+    def _remove(self, platform: Platform, names: Sequence[str]) -> None:
+        for name in names:
             try:
                 with self.console.step(f"the cluster {name} is removed"):
                     down.down(platform.provider, name, self.console, quiet=True)
@@ -115,6 +133,8 @@ class Pool:
         for name in self._list_candidates(platform, drill):
             candidate = self._attach(platform, name)
             reasons = _list_reasons_to_reject(drill, candidate) if candidate else ["`invoke up` did not create it"]
+            if name in self._spent:
+                reasons = ["an earlier drill has changed it, and has no undo"]
             if reasons and self._name:
                 raise MissingPrerequisite(
                     f"the cluster '{name}' cannot be used for {drill.name}: {reasons[0]}",
@@ -140,6 +160,7 @@ class Pool:
         if not (drill.reuse or self._fresh or self._created) and platform.provider.clusters():
             self.console.say(f"drill {drill.name} gets a new cluster; to use one of yours: --name")
         name = self._choose_name(platform)
+        self._spent.discard(name)  # a removed cluster may have had this name
         spec = drill.spec(name)
         support.require(platform, drill, spec, support.lacks_of_host(platform, spec, drill.kernel, self.console))
 
@@ -158,6 +179,7 @@ class Pool:
                 )
         except dry_run.Stopped as creation:
             self._planned.append(spec)
+            self._note_use(name, drill)
             use = f"then it would run {drill.name}, and {'keep' if self._keep else 'remove'} the cluster"
             raise dry_run.Stopped(creation.change, [*creation.details, use]) from None
         support.require(platform, drill, spec, support.lacks_of_cluster(new_cluster, drill.kernel))
@@ -193,6 +215,7 @@ class Pool:
             )
             Journal.of(self._name).claim()
             checkpoints.restore(platform.provider, self._name, self._checkpoint, self.console)
+        self._spent.discard(self._name)
 
     def _attach(self, platform: Platform, name: str) -> Cluster | None:
         """Return the cluster of that name; None if it cannot be used. If the user has named it, raise instead."""

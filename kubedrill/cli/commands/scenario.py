@@ -158,6 +158,7 @@ def _plan_series(
         "--service": request.watches_services,
     }
     series_flags.check(planned, drills, all_drills, cluster_flags)
+    series_flags.require_unchanged_clusters(planned, drills[0], request)
     return planned
 
 

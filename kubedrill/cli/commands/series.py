@@ -9,6 +9,7 @@ from kubedrill.comparison.series import RunSeries
 from kubedrill.errors import InvalidSpec
 from kubedrill.scenario import Scenario
 from kubedrill.scenario import settings as cluster_settings
+from kubedrill.scenario.request import DrillRequest
 
 
 def require_commas(compare: str, names: Sequence[str], known: Sequence[str]) -> None:
@@ -18,6 +19,26 @@ def require_commas(compare: str, names: Sequence[str], known: Sequence[str]) -> 
         raise InvalidSpec(
             f"'{strays[0]}' is no drill, and --compare ends at the space after '{compare}'",
             todo=["write the values with commas, and without spaces: --compare KEY=A,B"],
+        )
+
+
+def require_unchanged_clusters(series: RunSeries, drill: Scenario, request: DrillRequest) -> None:
+    """Raise InvalidSpec if the runs of a drill without an undo would share or pile up clusters."""
+    if not drill.runbook or request.checkpoint or len(series.list_turns()) == 1:
+        return
+    if request.cluster:
+        raise InvalidSpec(
+            f"{drill.name} has no undo, so its runs cannot share the cluster '{request.cluster}'",
+            todo=[
+                "give each run a new cluster: write --fresh in place of --name",
+                f"or save the cluster: invoke checkpoint before --name {request.cluster}",
+                "and then restore it before each run: add --from-checkpoint before",
+            ],
+        )
+    if request.keep:
+        raise InvalidSpec(
+            f"{drill.name} has no undo, so each run gets a cluster that is removed afterwards",
+            todo=["leave out --keep"],
         )
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 from collections.abc import Callable
 from dataclasses import replace
@@ -16,6 +17,7 @@ from drill_session import Fakes, drills, write
 from endpoint_setups import variant
 
 from kubedrill.cli import main
+from kubedrill.cli.commands import operations
 from kubedrill.comparison import series as planning
 from kubedrill.endpoints import directory, layout
 from kubedrill.errors import InvalidSpec, KubedrillError
@@ -163,6 +165,27 @@ def test_a_mistake_is_refused_before_the_first_run(
     FakeChild(monkeypatch)
     with pytest.raises(InvalidSpec, match=said):
         run_scenario([] if "everything" in given else ["ha-failover"], **given)
+
+
+@pytest.mark.parametrize(
+    ("given", "advice"),
+    [
+        ({"repeat": "2", "cluster": "mine"}, "--from-checkpoint"),
+        ({"repeat": "1", "compare": "endpoint=kubeadm,keepalived", "cluster": "mine"}, "--fresh"),
+        ({"repeat": "2", "keep": True}, "leave out --keep"),
+        ({"repeat": "2"}, ""),
+        ({"repeat": "1", "cluster": "mine"}, ""),
+        ({"repeat": "2", "cluster": "mine", "checkpoint": "before"}, ""),
+    ],
+)
+def test_runs_without_an_undo_share_no_cluster(
+    given: dict[str, Any], advice: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    child = FakeChild(monkeypatch)
+    monkeypatch.setattr(operations, "require_checkpoint", lambda *_: None)
+    with pytest.raises(InvalidSpec, match=advice) if advice else contextlib.nullcontext():
+        run_scenario(["maintenance"], **given)
+    assert bool(child.requests) != bool(advice)
 
 
 def test_a_flag_joins_those_of_the_drill_and_is_never_ignored() -> None:

@@ -26,6 +26,7 @@ DRILLS = SimpleNamespace(
     small=Scenario("small", "", "", lambda lab: None, {"controlPlanes": 1, "workers": 2}),
     large=Scenario("large", "", "", lambda lab: None, {"controlPlanes": 3, "workers": 2}),
     special=Scenario("special", "", "", lambda lab: None, {"controlPlanes": 1, "workers": 2, "extraArgs": TUNED}),
+    lasting=Scenario("lasting", "", "", lambda _: None, {"workers": 2}, reuse=False, runbook=True),
 )
 
 
@@ -308,6 +309,47 @@ class TestSession:
             clusters.cluster(DRILLS.small)
         clusters.close()
         assert machine.downs == [name for name, _ in machine.ups]
+
+
+class TestADrillWithoutAnUndo:
+    def test_its_cluster_is_removed_before_the_next_is_created(self, machine: Machine) -> None:
+        clusters = Pool()
+        for drill in (DRILLS.lasting, DRILLS.lasting, DRILLS.small, DRILLS.small):
+            clusters.cluster(drill)
+            assert len(machine.specs) == 1
+        assert (len(machine.ups), len(machine.downs)) == (3, 2)
+
+    def test_a_kept_cluster_stays_and_is_not_used_again(self, machine: Machine) -> None:
+        clusters = Pool(keep=True)
+        names = [clusters.cluster(drill).spec.name for drill in (DRILLS.lasting, DRILLS.small)]
+        assert machine.clusters() == names
+
+    def test_a_named_cluster_is_used_once_and_never_removed(self, machine: Machine) -> None:
+        machine.has("mine")
+        clusters = Pool(name="mine")
+        clusters.cluster(DRILLS.lasting)
+        with pytest.raises(MissingPrerequisite, match="has no undo"):
+            clusters.cluster(DRILLS.lasting)
+        assert machine.downs == []
+
+    def test_a_checkpoint_renews_it(self, machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
+        restores = []
+        monkeypatch.setattr(pool.checkpoints, "need", lambda *_: None)
+        monkeypatch.setattr(pool.checkpoints, "restore", lambda *_: restores.append("restore"))
+        machine.has("mine")
+        clusters = Pool(name="mine", checkpoint="before")
+        names = [clusters.cluster(DRILLS.lasting).spec.name for _ in range(2)]
+        assert (names, len(restores)) == (["mine", "mine"], 2)
+
+    def test_a_dry_run_plans_the_same_clusters(self, machine: Machine) -> None:
+        clusters = Pool()
+        verbs = []
+        with dry_run.enabled():
+            for drill in (DRILLS.small, DRILLS.lasting, DRILLS.lasting, DRILLS.lasting):
+                with pytest.raises(dry_run.Stopped) as stop:
+                    clusters.cluster(drill)
+                verbs.append(stop.value.change.split()[0])
+        assert (verbs, machine.downs) == (["create", "run", "create", "create"], [])
 
 
 def test_a_signal_during_the_removal_leaves_no_cluster(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
