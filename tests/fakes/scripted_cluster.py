@@ -121,6 +121,7 @@ class ScriptedCluster:
         self.said: list[str] = []
         self.watched: list[tuple[str, str]] = []
         self.scripts: list[tuple[str, str]] = []
+        self.removed_files: list[str] = []
         self.did: list[str] = []
         self.applied: list[list[Item]] = []
         self.removed: list[str] = []
@@ -357,6 +358,8 @@ class ScriptedCluster:
             return shell.Result(1, "the kernel says no", "")
         if command[0] == "sh":
             self.shell_scripts.append((node, command[2]))
+        if command[0] == "rm":
+            self.removed_files += command[1:]
         if command[0] == "kubectl":
             self.did.append(" ".join(command[1:]))
         if command[0] == "curl":

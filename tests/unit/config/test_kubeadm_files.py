@@ -184,6 +184,7 @@ def test_the_real_clusters_certificate_authority_is_not_copied(tmp_path: Path) -
         ("apiserver", "tracing-config-file", "/a", False),
         ("apiserver", "a-flag-of-tomorrow", "collector.example.com:4317", False),
         ("apiserver", "a-flag-of-tomorrow", "10.1.2.3", False),
+        ("apiserver", "a-flag-of-tomorrow", "https://collector.example.com/traces", False),
         ("apiserver", "bind-address", "127.0.0.1", False),
         ("apiserver", "service-account-issuer", "https://issuer.example.com", True),
         ("apiserver", "service-node-port-range", "30000-32767", True),

@@ -86,6 +86,15 @@ def test_the_undo_deletes_only_webhooks_that_are_not_back(
     assert run_script(f"{change}; {undo}; {undo}", tmp_path) == [f"{HOOK['kind']}/guard"]
 
 
+@pytest.mark.parametrize("is_deadlocked", [False, True])
+def test_the_undo_is_disarmed_once_the_webhooks_are_back(
+    cluster: ScriptedCluster, is_deadlocked: bool
+) -> None:
+    cluster.is_deadlocked = is_deadlocked
+    cluster.rehearse(*SERVER, HOOK, event=(EVENT,), timeout="5s")
+    assert (webhook_loss._ARE_DOWN in cluster.removed_files) != is_deadlocked
+
+
 def test_only_new_webhooks_of_the_application_are_deleted_with_it(
     cluster: ScriptedCluster, tmp_path: Path
 ) -> None:

@@ -1,0 +1,55 @@
+"""Every node has the guard before a runbook can log in, and the guard keeps it from the host."""
+
+from __future__ import annotations
+
+import re
+from ipaddress import IPv4Address, IPv4Network
+from pathlib import Path
+
+import pytest
+import run_world
+from run_world import World
+
+from kubedrill.api import EXAMPLE_RUNBOOK, Lab, RunbookCheck
+from kubedrill.endpoints import guard
+from kubedrill.runbooks import playbooks, preparation
+from kubedrill.runbooks.jump_host import JumpHost
+
+world = run_world.world  # a fixture
+
+
+def test_all_nodes_are_guarded_before_the_jump_host_exists(
+    world: World,
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    guarded = []
+
+    def create(_jump_host: JumpHost, _archive: Path) -> dict[str, str]:
+        for name in world.provider.names():
+            node = world.provider.node(name)
+            has_rules = f"{preparation.HOME}/guard.nft" in node.disk
+            is_started = any("restart kubedrill-guard" in call.line for call in node.calls)
+            guarded.append(has_rules and is_started)
+        return {}
+
+    def body(lab: Lab) -> None:
+        with RunbookCheck(lab, EXAMPLE_RUNBOOK):
+            pass
+
+    monkeypatch.setattr(playbooks, "require_runnable", lambda *_: None)
+    monkeypatch.setattr(preparation, "fetch_programs", lambda *_, **__: Path())
+    monkeypatch.setattr(preparation, "prepare_servers", lambda *_: None)
+    monkeypatch.setattr(JumpHost, "create", create)
+    monkeypatch.setattr(JumpHost, "remove", lambda _: None)
+    world.run(body)
+    assert guarded == [True, True]
+
+
+def test_the_guard_admits_neither_the_host_nor_the_users_containers() -> None:
+    subnet = IPv4Network("172.28.0.0/24")
+    rules = guard.lasting_rules(subnet, "10.244.0.0/16", "10.96.0.0/12")
+    admitted = set()
+    for first, last in re.findall(r"(172\.28\.0\.\d+)-(172\.28\.0\.\d+)", rules):
+        admitted |= {host for host in subnet if IPv4Address(first) <= host <= IPv4Address(last)}
+    refused = {subnet[number] for number in (0, 1, *range(64, 96), 255)}
+    assert admitted == set(subnet) - refused
