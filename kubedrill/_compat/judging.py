@@ -9,12 +9,12 @@ from kubedrill.judge.limits import DOWNTIME, Observed, RequestLimit
 from kubedrill.judge.limits import IN_A_ROW as IN_A_ROW
 from kubedrill.judge.load import Excuse
 from kubedrill.judge.outages import UNSEEN, counted
+from kubedrill.judge.saved import judge_history_again, keep_excuse
 from kubedrill.judge.verdict import Ending, Inconclusive, judge
 from kubedrill.judge.writes import WritesCheck
 from kubedrill.results import run
 from kubedrill.results.linearizability import Judgement
 from kubedrill.results.run import ProbeFigures, ProbeInfo, Requirement, Restored, Window
-from kubedrill.scenario.judging import rejudge
 
 Untrustworthy = Inconclusive
 TIMED = (*requirements.ON_REQUESTS, "within")
@@ -69,14 +69,14 @@ def again(
     """Judge a saved requirement again, as far as figures alone allow that."""
     rule, probe = one.rule, one.rule.get("lane", "")
     if one.kind not in ("gap", "no-failure") or probe not in figures:
-        return rejudge.judge_history_again(one, figures, check, judge)
+        return judge_history_again(one, figures, check, judge)
     title, unseen = titles.get(probe, ""), rule.get("unseen", UNSEEN)
     limit = requirements.read_limit(one)
     when, in_a_row = rule.get("when", ""), rule.get("in_a_row", 0)
     new = gap(title, figures[probe], limit.at_most, limit.window, when, unseen, in_a_row)
     if one.kind == "no-failure":
         new = requirements.as_no_failure(new, title, figures[probe])
-    return rejudge.keep_excuse(one, new, figures[probe])
+    return keep_excuse(one, new, figures[probe])
 
 
 def verdict(

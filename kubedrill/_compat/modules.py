@@ -58,7 +58,6 @@ _REGROUPED = (
     ("kubedrill.repairs", "kubedrill.course", "by_hand catalogue pages practice questions shop"),
     ("kubedrill.scenario", "kubedrill.kube.components", "etcd"),
     ("kubedrill.scenario", "kubedrill.scenario.checks", "containers dns recovery"),
-    ("kubedrill.scenario", "kubedrill.scenario.judging", "rejudge"),
     ("kubedrill.scenario", "kubedrill.scenario.other_clusters", "elsewhere remote_lab remote_monitor"),
     ("kubedrill.scenario", "kubedrill.scenario.output", "mistakes narrator"),
     ("kubedrill.scenario", "kubedrill.scenario.safeguards", "stop_when"),

@@ -1,11 +1,14 @@
-"""Find the outages that the cluster's own state explains on any host. No load excuses those."""
+"""Find the times in which etcd had no quorum, from the observed history of its members."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from kubedrill.results.run import Window
+from kubedrill.judge import windows
+from kubedrill.results import observed
+from kubedrill.results.observed import ClusterHistory
+from kubedrill.results.run import Requirement, Window
 
 
 @dataclass(frozen=True)
@@ -19,16 +22,58 @@ class Explanation:
 
 @dataclass(frozen=True)
 class MemberStop:
-    """A fault that took a member of etcd down.
+    """A time in which a member of etcd was seen to be down.
 
     Args:
-        down: from the fault's start until its undo had ended.
-        not_back: the members of earlier faults that were undone, but whose etcd did not run yet.
+        down: until its node was back, or else its process.
+        not_back: the members whose nodes were back at its start, but whose etcd did not run yet.
     """
 
     member: str
     down: Window
     not_back: tuple[str, ...] = ()
+
+
+def list_losses(history: ClusterHistory, outages: Sequence[Window] = ()) -> list[Explanation]:
+    """Return the times in which etcd was seen to lack its quorum, given the API's outages."""
+    return explain_api_outages(_list_stops(history), len(history.members), outages)
+
+
+def require_kept(history: ClusterHistory, outages: Sequence[Window] = ()) -> Requirement:
+    """Return the requirement that most members of etcd had a process at all times."""
+    text = "etcd keeps its quorum"
+    if losses := list_losses(history, outages):
+        return Requirement(text, losses[0].reason, False, proven=True)
+    if _may_be_lost_unseen(history):
+        return Requirement(text, "its members could not be observed", False, undecided="other")
+    return Requirement(text, f"most of its {len(history.members)} members always ran", True)
+
+
+def _list_stops(history: ClusterHistory) -> list[MemberStop]:
+    # For each time without a process: the member, that time, and when its node was back.
+    absences = []
+    for member, stretches in history.members.items():
+        for start, end in observed.select(stretches, "down"):
+            downtimes = history.list_node_downtimes(member)
+            boots = [boot for _, boot in downtimes if start < boot <= end]
+            absences.append((member, start, end, max(boots, default=end)))
+    stops = []
+    for member, start, _, node_back in sorted(absences, key=lambda absence: absence[1]):
+        booting = sorted(other for other, _, end, back in absences if back <= start < end)
+        stops.append(MemberStop(member, (start, node_back), tuple(booting)))
+    return stops
+
+
+def _may_be_lost_unseen(history: ClusterHistory) -> bool:
+    """Return whether a member was never seen, or one was down while too few were seen to be up."""
+    up_times = [observed.select(stretches, "up") for stretches in history.members.values()]
+    if not up_times or not all(up_times):
+        return True
+    for stop in _list_stops(history):
+        steady = [times for times in up_times if not windows.subtract([stop.down], times)]
+        if 2 * len(steady) <= len(up_times):
+            return True
+    return False
 
 
 def explain_api_outages(stops: Sequence[MemberStop], members: int, outages: Sequence[Window]) -> list[Explanation]:
@@ -46,7 +91,13 @@ def explain_api_outages(stops: Sequence[MemberStop], members: int, outages: Sequ
         if 2 * len(stopped) >= members:
             reason = f"etcd had no quorum while {_name(stopped)} down"
             explanations.append(Explanation(start, min(other.down[1] for other in together), reason))
-        elif hit and 2 * len({*stopped, *stop.not_back}) >= members:
+        elif 2 * len({*stopped, *stop.not_back}) < members:
+            continue
+        elif not hit:
+            absent = sorted({*stopped, *stop.not_back})
+            reason = f"etcd had no quorum while {_name(absent)} down"
+            explanations.append(Explanation(start, start, reason))
+        else:
             # etcd is back a little sooner than the API servers, which are all that probes see.
             lasted = f"for up to {hit[-1][1] - max(start, hit[0][0]):.0f} s"
             haste = f"{stop.member} was shut down before {_name(stop.not_back)} back"

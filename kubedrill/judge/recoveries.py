@@ -117,6 +117,12 @@ def measure_longest(
     return replace(seen, at_least=bounds[0].at_least, at_most=bounds[1].at_most) if bounds else seen
 
 
+def ends_clearly(samples: Sequence[Sample]) -> bool:
+    """Return whether the newest requests show a recovery or an outage, and no mixture of both."""
+    newest = outages.in_order(samples)[-CALM - 1 :]
+    return len({sample.outcome == "ok" for sample in newest}) < 2
+
+
 def as_measurement(recovery: Recovery) -> Measurement:
     """Return a stored recovery as a figure with bounds."""
     return Measurement(from_stored(recovery.seconds), recovery.at_least, from_stored(recovery.at_most), recovery.fault)
@@ -167,13 +173,16 @@ def _measure_history(probe: ProbeInfo, samples: Sequence[Sample], period: Period
     response = min((sample.end for sample in later if sample.outcome == "ok"), default=math.inf)
     needed = 1 if period.is_settled else CALM
     # Fewer good requests prove nothing, but the figure stands if they are unlike those before.
-    plausible = min(needed, 2 * _count_good_in_a_row(sent[counted[0] : counted[-1]]) + 1)
+    earlier_good = _count_good_in_a_row(sent[counted[0] : counted[-1]])
+    plausible = min(needed, 2 * earlier_good + 1)
+    fails_as_before = not later or len(later) <= earlier_good < CALM
     return replace(
         recovery,
         first=first.start - began,
         seconds=to_stored(response - began if len(later) >= plausible else math.inf),
         at_least=max(0.0, last.start - latest),
         at_most=to_stored(response - earliest if len(later) >= needed else math.inf),
+        is_cut_short=len(later) < plausible and not fails_as_before,
     )
 
 

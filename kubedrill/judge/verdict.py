@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from kubedrill.judge.load import Excuse
-from kubedrill.judge.requirements import ANSWERED, AWAKE, proven, undecided
+from kubedrill.judge.requirements import ANSWERED, AWAKE, excused, proven, undecided
 from kubedrill.results.run import Cause, Overload, Requirement, Verdict
 from kubedrill.terminal.console import several
 
@@ -51,6 +51,28 @@ class Ending:
 
 
 @dataclass(frozen=True)
+class RunDoubt:
+    """A reason why a run cannot pass, and the measurements that it concerns.
+
+    Args:
+        probes: those whose samples cannot be trusted; None if nothing can.
+    """
+
+    reason: str
+    probes: frozenset[str] | None = None
+
+    def voids(self, requirement: Requirement) -> bool:
+        """Return whether a requirement rests on what is in doubt. A proven loss rests on nothing."""
+        if proven(requirement):
+            return False
+        if self.probes is None:
+            return True
+        # A drill's own requirement does not say which samples it has used.
+        probe = requirement.rule.get("lane")
+        return bool(self.probes) and (probe is None or probe in self.probes)
+
+
+@dataclass(frozen=True)
 class Judged:
     """A verdict with the values that `Run` stores beside it. `probes` is `Run.lanes_in_reason`."""
 
@@ -62,31 +84,40 @@ class Judged:
     overload: Overload = ""
 
 
-def judge(ending: Ending, requirements: Sequence[Requirement], doubts: Sequence[str]) -> Judged:
+def judge(
+    ending: Ending,
+    requirements: Sequence[Requirement],
+    doubts: Sequence[RunDoubt | str],
+) -> Judged:
     """Return the verdict of a run.
 
-    Doubts about the measurements come first: a failure that a broken probe measured is no failure.
-    After that, one requirement that is not met fails the run, even if others are undecided.
+    A proven loss fails the run whatever else is unknown. Any other missed requirement does so unless
+    it rests on something in doubt. A doubt that is only a text concerns everything.
     """
-    # What the run itself lacks comes first in each reason.
+    # What the run itself lacks comes first in each reason, but for that of a proven loss.
     lacks = undecided([requirement for requirement in requirements if requirement.kind in (AWAKE, ANSWERED)])
+    all_doubts = _list_doubts(ending, doubts)
 
     def join(*reasons: str) -> str:
         return "; ".join([*lacks, *reasons])
 
     def fail(missed: Sequence[Requirement]) -> Judged:
-        reason = "; ".join(f"{requirement.text}: {requirement.measured}" for requirement in missed)
-        return Judged("failed", join(f"not met: {reason}"), probes=_list_probes(missed), by_requirements=True)
+        misses = "not met: " + "; ".join(f"{requirement.text}: {requirement.measured}" for requirement in missed)
+        reason = "; ".join([misses, *lacks]) if proven(missed[0]) else join(misses)
+        return Judged("failed", reason, probes=_list_probes(missed), by_requirements=True)
 
-    missed = [requirement for requirement in requirements if requirement.state == "not met"]
+    missed = [item for item in set_aside(ending, requirements, doubts) if item.state == "not met"]
     in_doubt = [requirement for requirement in requirements if requirement.state == "undecided"]
-    if ending.untrustworthy:
-        return Judged("inconclusive", join(ending.error), "other" if lacks else ending.cause, overload=ending.overload)
-    if doubts:
-        return Judged("inconclusive", join(*doubts), "other")
+    has_slept = any(requirement.kind == AWAKE for requirement in requirements)
     if certain := list(filter(proven, missed)):
         return fail(certain)
-    if any(requirement.kind == AWAKE for requirement in requirements):
+    if ending.untrustworthy:
+        return Judged("inconclusive", join(ending.error), "other" if lacks else ending.cause, overload=ending.overload)
+    if all_doubts and missed and not has_slept:
+        return fail(missed)
+    if all_doubts:
+        return Judged("inconclusive", join(*(doubt.reason for doubt in all_doubts)), "other")
+    if has_slept:
         return Judged("inconclusive", join(), "other", by_requirements=True)
     if ending.error:
         return Judged("failed", join(ending.error))
@@ -99,6 +130,27 @@ def judge(ending: Ending, requirements: Sequence[Requirement], doubts: Sequence[
     if not requirements:
         return Judged("inconclusive", "the drill has no requirements, so it cannot pass", "other")
     return Judged("passed", f"{several(len(requirements), 'requirement')} met")
+
+
+def set_aside(
+    ending: Ending,
+    requirements: Sequence[Requirement],
+    doubts: Sequence[RunDoubt | str],
+) -> list[Requirement]:
+    """Return the requirements, with each missed one as undecided if it rests on a doubt."""
+    all_doubts = _list_doubts(ending, doubts)
+    standing = []
+    for requirement in requirements:
+        doubt = next((doubt for doubt in all_doubts if doubt.voids(requirement)), None)
+        if doubt and requirement.state == "not met":
+            requirement = excused(requirement, doubt.reason)
+        standing.append(requirement)
+    return standing
+
+
+def _list_doubts(ending: Ending, doubts: Sequence[RunDoubt | str]) -> list[RunDoubt]:
+    listed = [RunDoubt(doubt) if isinstance(doubt, str) else doubt for doubt in doubts]
+    return [RunDoubt(ending.error), *listed] if ending.untrustworthy else listed
 
 
 def find_overload(requirements: Sequence[Requirement]) -> Overload:

@@ -225,14 +225,18 @@ class Kube:
                     kinds[f"{version}/{resource['name']}"] = resource["kind"]
         return kinds
 
-    def changes(self, path: str, selector: str, version: str, seconds: int) -> Iterator[dict[str, Any]]:
+    def changes(
+        self, path: str, selector: str, version: str, seconds: int, labels: str = ""
+    ) -> Iterator[dict[str, Any]]:
         """Yield the events of a watch for some seconds, each as it comes.
 
         Args:
-            selector: of fields.
+            selector: of fields. `labels` is one of labels.
             version: the resourceVersion to go on from. With '', all objects come first, and then a BOOKMARK.
         """
         query = {"fieldSelector": selector}
+        if labels:
+            query["labelSelector"] = labels
         if not version:
             listed = json.loads(self._get(path, 3, query))
             yield from ({"type": "ADDED", "object": item} for item in listed["items"] or ())

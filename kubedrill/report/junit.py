@@ -128,7 +128,8 @@ def _list_recoveries(figures: ProbeFigures) -> Iterator[tuple[str, str]]:
     for number, recovery in enumerate(figures.recoveries, 1):
         name = f"{figures.lane}.recovery.{recovery.after}.{recovery.fault or number}"
         if recovery.samples:
-            yield name, "never" if recovery.seconds is None else f"{recovery.seconds:.3f}"
+            missing = "unknown" if recovery.is_cut_short else "never"
+            yield name, missing if recovery.seconds is None else f"{recovery.seconds:.3f}"
             yield f"{name}.at_least", f"{recovery.at_least:.3f}"
             yield f"{name}.at_most", "unknown" if recovery.at_most is None else f"{recovery.at_most:.3f}"
             yield f"{name}.failed", str(recovery.failed)

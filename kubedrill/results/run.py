@@ -214,6 +214,7 @@ class Recovery:
         first: seconds until the first failed request.
         seconds: until requests stopped failing; None if they had not by `end`.
         at_most: None if too few good requests followed to bound the recovery.
+        is_cut_short: whether the requests may have recovered at `end`, although `seconds` is None.
     """
 
     after: Literal["fault", "undo", "failure"]
@@ -228,6 +229,7 @@ class Recovery:
     at_least: float
     at_most: float | None
     good_in_a_row: int = 0
+    is_cut_short: bool = False
 
     @property
     def lasted(self) -> float:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import math
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from typing import Any, TypeVar
 
 from kubedrill.bootstrap import slow_nodes
@@ -33,14 +34,13 @@ from kubedrill.providers import speed
 from kubedrill.providers.base import KUBERNETES, ClusterNodes, Node
 from kubedrill.providers.base import names as names
 from kubedrill.results.run import DrillFigure, FaultSpan, Phase, ProbeFigures, Requirement, Restored
-from kubedrill.scenario import workload
-from kubedrill.scenario.checks import baseline
+from kubedrill.scenario import timeouts, workload
+from kubedrill.scenario.checks import baseline, trust
 from kubedrill.scenario.checks import dns as resolving
 from kubedrill.scenario.controllers.demands import ControllerDemands
-from kubedrill.scenario.judging import excuses
-from kubedrill.scenario.judging.probe_limits import ProbeLimits
 from kubedrill.scenario.moments import HEARTBEAT, Moments
 from kubedrill.scenario.output.narrator import Narrator, WaitProgress, describe_target
+from kubedrill.scenario.probe_limits import ProbeLimits
 from kubedrill.scenario.safeguards.rollbacks import Rollbacks
 from kubedrill.scenario.sampling import fault_effects, wait_log
 from kubedrill.scenario.sampling.monitor import Monitor
@@ -91,7 +91,7 @@ class Lab:
         self.cluster_nodes: ClusterNodes = cluster
         self.patience = speed.patience(cluster.slow)
         self.services = Services(self)
-        self.probe_limits = ProbeLimits(self, self._list_periods)
+        self.probe_limits = ProbeLimits(self, self._list_periods, self.services.never_had_pod)
         self.endpoint = ApiEndpoint(cluster, now)
         self.moments = Moments(self.hold, self.endpoint)
         self.summary = ""
@@ -249,6 +249,7 @@ class Lab:
             baseline.await_cluster(self, self.cluster)
         if inside == "":
             inside = (self.workers() or self.control_planes())[-1].name
+        self.monitor.recorder.services = self.services.list_selectors()
         with live_line.running("an idle host, and a first response to each probe"):
             pace = self.monitor.start(inside or "", every)
         if pace:
@@ -277,25 +278,33 @@ class Lab:
         """Inject faults for the duration of the block, and undo them at its end, whatever happens."""
         self._narrator.enter("fault")
         injections: list[tuple[Fault, Entry, float]] = []
+        stopped_nodes = fault_effects.list_stopped(faults, self.cluster)
+        changing = partial(self.monitor.recorder.changing, stopped_nodes)
         try:
-            with contextlib.ExitStack() as progress_line, contextlib.ExitStack() as undos:
-                for fault in faults:
-                    self.rollbacks.prepare(fault)
-                    self.probe_limits.prepare(fault)
-                    start = self.now()
-                    with live_line.running(f"the fault to take effect: {fault.name} {fault.subject}"):
-                        entry = undos.enter_context(inject(fault, self.cluster_nodes, self._journal, note=self.note))
-                    injections.append((fault, entry, start))
-                    self._narrator.step(f"{entry.fault}{f' (by {entry.means})' if entry.means else ''}", "fault")
+            with contextlib.ExitStack() as during_undo, contextlib.ExitStack() as undos:
+                self.services.warn_before(fault_effects.list_emptied(faults, self.cluster))
+                with changing():
+                    for fault in faults:
+                        injections.append(self._inject(fault, undos))
                 self._timed_from = self.now()
                 try:
                     yield
                 finally:
+                    during_undo.enter_context(changing())
                     self._narrator.enter("heal")
-                    progress_line.enter_context(live_line.running("the fault to be undone"))
+                    during_undo.enter_context(live_line.running("the fault to be undone"))
         finally:  # also if a later fault could not be injected
             self._record_faults(injections, role)
         self._narrator.enter("converge")
+
+    def _inject(self, fault: Fault, undos: contextlib.ExitStack) -> tuple[Fault, Entry, float]:
+        """Inject a fault that `undos` will undo. Return it with its journal entry and its start."""
+        self.rollbacks.prepare(fault)
+        start = self.now()
+        with live_line.running(f"the fault to take effect: {fault.name} {fault.subject}"):
+            entry = undos.enter_context(inject(fault, self.cluster_nodes, self._journal, note=self.note))
+        self._narrator.step(f"{entry.fault}{f' (by {entry.means})' if entry.means else ''}", "fault")
+        return fault, entry, start
 
     @must_be_entered
     def way_back(self, whole: ClusterUndo, back: Callable[[], None]) -> Iterator[None]:
@@ -312,9 +321,7 @@ class Lab:
         self._timed_from = self.now()
         for fault, entry, start in injections:
             healed_at = None if self._journal.has(entry) else self._timed_from
-            window = (start, math.inf if healed_at is None else healed_at)
-            fault_effects.record(fault, window, self.cluster, self.monitor, self.services.watched)
-            self.probe_limits.record(fault, window)
+            fault_effects.record_hits(fault, self.cluster, self.services.watched)
             self.spans.append(FaultSpan(fault.name, fault.subject, role, start, healed_at))
         if undone_names := [
             span.name for span in self.spans[len(self.spans) - len(injections) :] if span.healed is not None
@@ -403,7 +410,7 @@ class Lab:
             reason = "; ".join([error.what, *error.evidence, *error.todo])
             excuse = self.excuse([(began_at, self.now())])
             if is_before_faults or excuse:
-                raise Inconclusive(reason, excuse if excuses.ran_out_of_time(error) else None) from error
+                raise Inconclusive(reason, excuse if timeouts.ran_out_of_time(error) else None) from error
             raise Unmet(reason) from error
         self._narrator.step(what, "wait", predicted, self.now() - self._timed_from)
         return state
@@ -454,6 +461,7 @@ class Lab:
 
     def verify(self) -> None:
         """Stop sampling, and begin to check requirements. Call this once all faults are undone and all is settled."""
+        self.monitor.await_clear_endings()
         self._narrator.enter("verify")
         self.monitor.stop()
         self.monitor.complete()
@@ -524,6 +532,7 @@ class Lab:
 
         `every` is the time between two reads of the state; 0 if `ended` is exact.
         """
+        check_results.require_in_order((began, ended))
         self.add_requirement(rules.within(text, ended - began, at_most, every), [(began, ended)], at_most)
 
     def require_never_together(self, probes: Sequence[str], what: str) -> None:
@@ -555,17 +564,7 @@ class Lab:
 
     def require_trustworthy(self, jumps: Sequence[Jump]) -> None:
         """Add the requirements on the run itself: the host never slept, and each probe had a good response."""
-        if clock_steps := [
-            f"by {jump.stepped:+.1f} s, {jump.at:.0f} s after the start" for jump in jumps if jump.stepped
-        ]:
-            self.fact("the wall clock was set", "; ".join(clock_steps))
-            self.say(f"the wall clock was set {'; '.join(clock_steps)}: the run has a clock of its own")
-        checks = [rules.awake([(jump.at, jump.slept) for jump in jumps if jump.slept])]
-        probes = [self.figures(name) for name in self.monitor.samples()]
-        checks.append(rules.answered({self.monitor.find_probe(probe.lane).title: probe for probe in probes}))
-        for requirement in checks:
-            if requirement is not None:
-                self.add_requirement(requirement)
+        trust.require_sound_run(self, jumps)
 
     def host_load(self) -> HostLoad:
         """Return how busy this host's cores were so far, and how long the nodes waited for them."""

@@ -23,16 +23,15 @@ from kubedrill.host import cpu
 from kubedrill.host.clock import RunClock
 from kubedrill.images.saved import loaded
 from kubedrill.judge.requirements import WHOLE
-from kubedrill.judge.verdict import Ending, Inconclusive, InterruptedWithResults, Unmet, judge
+from kubedrill.judge.verdict import Ending, Inconclusive, InterruptedWithResults, RunDoubt, Unmet, judge, set_aside
 from kubedrill.judge.words import notes
 from kubedrill.kube.components.static_manifest import SettingsClash
-from kubedrill.results import live
+from kubedrill.results import live, observed
 from kubedrill.results import run as history
 from kubedrill.results.live import Live, Present
 from kubedrill.results.run import ClusterEvent, Run, Sample
-from kubedrill.scenario import Scenario, discovery
+from kubedrill.scenario import Scenario, discovery, rejudge, timeouts
 from kubedrill.scenario.caretaker import Caretaker, NoCleanUp
-from kubedrill.scenario.judging import excuses, rejudge
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.output import mistakes, result_screen
 from kubedrill.scenario.output.narrator import Narrator
@@ -41,7 +40,7 @@ from kubedrill.scenario.sampling import docker_cores, probe_pod
 from kubedrill.scenario.sampling.monitor import Monitor
 from kubedrill.scenario.user_services.watching import Watching
 from kubedrill.system import dry_run, live_line, paths, system_errors
-from kubedrill.system.check_results import NoTruthValue
+from kubedrill.system.check_results import Slip
 from kubedrill.system.locks import Owner, only_one
 from kubedrill.terminal.console import Console, several
 
@@ -235,7 +234,8 @@ def _sample_and_judge(
     judged_run = _build_run(drill, caretaker, lab, narrator, clock, ending, doubts)
     keep = partial(_keep, caretaker, lab, directory, cpu_usage)
     ending = replace(ending, is_interrupted=drill_ending.is_interrupted)
-    return Measured(judged_run, directory, lab.monitor.samples(), ending, tuple(doubts), keep)
+    reasons = tuple(doubt.reason for doubt in doubts)
+    return Measured(judged_run, directory, lab.monitor.samples(), ending, reasons, keep)
 
 
 def _play(drill: Scenario, caretaker: Caretaker, lab: Lab, directory: Path, watching: Watching) -> Ending:
@@ -252,7 +252,7 @@ def _play(drill: Scenario, caretaker: Caretaker, lab: Lab, directory: Path, watc
         raise
 
 
-def _settle(ending: Ending, caretaker: Caretaker, lab: Lab, watching: Watching) -> tuple[Ending, list[str]]:
+def _settle(ending: Ending, caretaker: Caretaker, lab: Lab, watching: Watching) -> tuple[Ending, list[RunDoubt]]:
     """End the sampling, undo the faults that are left, and wait for a healthy cluster.
 
     Returns:
@@ -263,24 +263,29 @@ def _settle(ending: Ending, caretaker: Caretaker, lab: Lab, watching: Watching) 
     stopped_at = lab.now()
     with live_line.running("the cluster to be healthy again"):
         undo_errors = _undo_leftovers(lab, caretaker.console)
-        damage = [*undo_errors, *([] if _is_judged_broken(lab) else caretaker.unhealthy(lab))]
+        illness = [] if _is_judged_broken(lab) else caretaker.unhealthy(lab)
+    damage = [*undo_errors, *illness]
     for loss in lab.rollbacks.describe():
         lab.note(loss)
     # If the API was down when the drill ended, it is back now.
     monitor.complete()
 
     expects_samples = bool(monitor.names()) or not ending.untrustworthy
-    doubts = [*_doubt_probes(lab, expects_samples=expects_samples), *lab.doubts, *damage]
+    doubts = _doubt_probes(lab, expects_samples=expects_samples)
+    doubts += map(RunDoubt, [*lab.doubts, *undo_errors])
+    # What was measured before stands, even if the cluster does not recover.
+    doubts += [RunDoubt(reason, probes=frozenset()) for reason in illness]
     if doubts and ending.error and not monitor.names():  # that is why nothing was sampled
-        doubts.append(ending.error)
+        doubts.append(RunDoubt(ending.error))
     if ending.late and not damage:
         # An undo has a time limit, too. If it missed the limit on busy cores and worked at the second try, it may only
         # have been late.
         if excuse := lab.excuse([(lab.span()[0], stopped_at)] if lab.spans else []):
             ending = Ending.of(Inconclusive(f"{ending.error}; the second try worked", excuse))
     elif damage and not (undo_errors or ending.untrustworthy) and (excuse := lab.excuse([(stopped_at, lab.now())])):
-        ending = Ending.of(Inconclusive("; ".join(doubts), excuse))
-    doubts += _judge_flags(lab, watching, expects_samples=expects_samples, has_finished=not ending.error)
+        ending = Ending.of(Inconclusive("; ".join(doubt.reason for doubt in doubts), excuse))
+    unused_flags = _judge_flags(lab, watching, expects_samples=expects_samples, has_finished=not ending.error)
+    doubts += [RunDoubt(reason, probes=frozenset()) for reason in unused_flags]
     return ending, doubts
 
 
@@ -291,11 +296,17 @@ def _build_run(
     narrator: Narrator,
     clock: RunClock,
     ending: Ending,
-    doubts: Sequence[str],
+    doubts: Sequence[RunDoubt],
 ) -> Run:
     """Judge a drill that has ended, and collect all that its report holds."""
     cluster, monitor = caretaker.cluster, lab.monitor
     judged = judge(ending, lab.requirements, doubts)
+    requirements = lab.requirements
+    if judged.verdict == "failed":  # the verdict's sentence then names only what is certain
+        requirements = set_aside(ending, requirements, doubts)
+        reasons = [ending.error] if ending.untrustworthy else [doubt.reason for doubt in doubts]
+        for reason in reasons:
+            lab.note(f"also: {reason}")
     return Run(
         drill=drill.name,
         title=drill.title,
@@ -313,7 +324,7 @@ def _build_run(
         events=kept_secrets.without(_read_events(lab, clock), monitor.own),
         lanes=tuple(monitor.list_probes()) if monitor.names() else (),
         figures=tuple(map(lab.figures, monitor.samples())),
-        requirements=tuple(lab.requirements),
+        requirements=tuple(requirements),
         ended=ending.error,
         targets=lab.targets,
         facts=lab.facts,
@@ -337,12 +348,16 @@ def _is_judged_broken(lab: Lab) -> bool:
     return any(requirement.kind == WHOLE and not requirement.ok for requirement in lab.requirements)
 
 
-def _doubt_probes(lab: Lab, *, expects_samples: bool) -> list[str]:
+def _doubt_probes(lab: Lab, *, expects_samples: bool) -> list[RunDoubt]:
     """Return why the samples of a run cannot be trusted."""
     if _is_judged_broken(lab):
         return []
     with live_line.running("the API, to look at the probe's pod"):
-        return [*probe_pod.examine(lab), *(lab.monitor.doubts() if expects_samples else [])]
+        of_pod = probe_pod.examine(lab)
+    doubts = [RunDoubt(reason, frozenset(lab.monitor.inside_names())) for reason in of_pod]
+    for reason in lab.monitor.doubts() if expects_samples else ():
+        doubts.append(RunDoubt(reason, lab.monitor.doubted_probes.get(reason)))
+    return doubts
 
 
 def _keep(caretaker: Caretaker, lab: Lab, directory: Path, cpu_usage: cpu.Taken, final_run: Run) -> None:
@@ -353,6 +368,7 @@ def _keep(caretaker: Caretaker, lab: Lab, directory: Path, cpu_usage: cpu.Taken,
         kept_secrets.remove_from_logs(directory / "logs", monitor.own)
     history.save(final_run, directory)
     rejudge.save_load(lab.host_load(), directory)
+    observed.save(monitor.recorder.read(), directory)
     report.write(final_run, monitor.samples(), directory)
     report.index(runs())
     caretaker.record(final_run, cpu_usage)
@@ -416,7 +432,7 @@ def _call_drill(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
         return Ending(str(error))
     except Inconclusive as error:
         return Ending.of(error)
-    except NoTruthValue as error:
+    except Slip as error:
         return Ending.of(Inconclusive(f"{mistakes.locate(error)}: {error}"))
     except (FaultRefused, SettingsClash) as error:
         return Ending.of(Inconclusive(f"refused: {error}"))
@@ -427,7 +443,7 @@ def _call_drill(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
         return Ending.of(Inconclusive(f"the heal failed: {error}"), late=error.late)
     except KubedrillError as error:
         last_seconds = (max(0.0, lab.now() - _RECENT), lab.now())
-        excuse = lab.excuse([last_seconds]) if excuses.ran_out_of_time(error) else None
+        excuse = lab.excuse([last_seconds]) if timeouts.ran_out_of_time(error) else None
         return Ending.of(Inconclusive(f"the drill broke off: {error}", excuse))
     return Ending()
 

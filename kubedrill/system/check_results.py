@@ -1,4 +1,4 @@
-"""Read what a check returns, or what a drill gives as a truth value."""
+"""Read what a drill gives as a truth value or as a period, and refuse slips that would pass."""
 
 from __future__ import annotations
 
@@ -6,9 +6,14 @@ import inspect
 from collections.abc import Collection, Iterator, Mapping
 
 from kubedrill.errors import KubedrillError
+from kubedrill.system.shell import Result
 
 
-class NoTruthValue(KubedrillError):
+class Slip(KubedrillError):
+    """A drill gave a value with which a requirement could not fail."""
+
+
+class NoTruthValue(Slip):
     """A drill gave something that Python always takes for true."""
 
 
@@ -17,11 +22,15 @@ def read(result: object) -> tuple[bool, str]:
 
     Raises:
         NoTruthValue: the result is a function that was not called, a generator, an exception, a
-            collection of truth values, or the text 'False'.
+            collection of truth values, a command's result, an ambiguous pair, or the text 'False'.
     """
     why = ""
     if isinstance(result, tuple) and len(result) == 2 and _is_pair(*result):
         result, why = result[0], str(result[1])
+    if isinstance(result, tuple) and len(result) == 2 and not _is_true_either_way(result[0]):
+        raise NoTruthValue("this pair is always true; give (ok, why), with a text for why")
+    if isinstance(result, Result):
+        raise NoTruthValue("a command's result is always true; give result.status == 0")
     if isinstance(result, tuple) and result and isinstance(result[0], bool):
         raise NoTruthValue(f"a tuple of {len(result)} is always true; give ok, or (ok, why)")
     if _collects_results(result):
@@ -46,6 +55,18 @@ def describe(result: object, measured: object) -> tuple[bool, str]:
     holds, why = read(result)
     seen = "; ".join(dict.fromkeys(filter(None, [str(measured), why])))
     return holds, seen or ("yes" if holds else "no")
+
+
+def require_in_order(period: tuple[float, float] | None) -> None:
+    """Raise Slip if a period ends before it begins. No request would fall into it."""
+    if period and period[1] < period[0]:
+        start, end = period
+        raise Slip(f"the period from {start:g} s to {end:g} s ends before it begins; give (start, end)")
+
+
+def _is_true_either_way(first: object) -> bool:
+    """Return whether a tuple of two means the same as a bare value, and as (ok, why)."""
+    return bool(first) and not isinstance(first, Result)
 
 
 def _collects_results(value: object) -> bool:

@@ -28,6 +28,8 @@ from kubedrill.scenario import lab
 from kubedrill.scenario.checks import baseline
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.output.narrator import Narrator
+from kubedrill.scenario.recording.pod_watch import PodWatch
+from kubedrill.scenario.recording.recorder import HistoryRecorder, ServiceSelector
 from kubedrill.scenario.sampling.monitor import Monitor
 from kubedrill.scenario.sampling.wait_log import WaitLog
 from kubedrill.system.shell import Result
@@ -59,7 +61,6 @@ class FakeMonitor:
         self.inside: list[str] = []
         self.own: list[Any] = []
         self.stops = 0
-        self.downs: list[tuple[str, float, float]] = []
         self.silent: set[str] = set()
         self.dead: set[str] = set()
         self.gaps: tuple[tuple[float, float], ...] = ()
@@ -75,6 +76,7 @@ class FakeMonitor:
         self.waits = WaitLog((), float)
         # How the requests in `gaps` fail.
         self.failure = "timeout"
+        self.recorder = HistoryRecorder(FakeProvider().lab(1, 2), float)
 
     def starve(self, start: float, end: float) -> None:
         """Let the nodes wait for a core throughout a part of the run."""
@@ -93,8 +95,8 @@ class FakeMonitor:
     def complete(self) -> None:
         assert self.stops
 
-    def was_down(self, nodes: str, start: float, end: float) -> None:
-        self.downs.append((nodes, start, end))
+    def await_clear_endings(self) -> None:
+        """All samples are there already."""
 
     def unasked(self, _name: str) -> str:
         """No pod was on a dead node."""
@@ -190,6 +192,7 @@ class World:
         self.broken: Callable[[Call], Result | None] = lambda _call: None
         self.in_journal: list[tuple[str, int]] = []
         self.monitor = FakeMonitor()
+        self.monitor.recorder = HistoryRecorder(cluster, self.clock.monotonic)
         self.told: list[str] = []
         self.narrator = Narrator(self.clock.monotonic, self.told.append)
         self.lab = Lab(
@@ -199,6 +202,24 @@ class World:
             self.narrator,
             self.clock.monotonic,
         )
+
+    def observe_pods(self, probe: str, nodes: Sequence[str]) -> None:
+        """Let the run's history have a ready pod of a probe's Service on each of some nodes."""
+        watch, recorder = PodWatch(), self.monitor.recorder
+        ready = {"conditions": [{"type": "Ready", "status": "True"}]}
+        for node in nodes:
+            metadata = {"uid": node, "name": node, "namespace": "shop", "labels": {"app": "a"}}
+            watch.take(
+                {"type": "ADDED", "object": {"metadata": metadata, "spec": {"nodeName": node}, "status": ready}}, 0
+            )
+        watch.take({"type": "BOOKMARK", "object": {"metadata": {"resourceVersion": "1"}}}, 0)
+        recorder.services = [ServiceSelector(probe, "shop", {"app": "a"})]
+        recorder.share(watch)
+
+    def observe_down(self, nodes: Sequence[str], down: tuple[float, float], etcd_later: float = 0) -> None:
+        """Let the run's history show that some nodes were down."""
+        for node in nodes:
+            self.monitor.recorder.add_witness(node, [down], [(down[0], down[1] + etcd_later)])
 
     def answer(self, node: FakeNode, call: Call) -> Result | None:
         """Answer a command: to stop a unit takes 1 s, to start it 2 s."""

@@ -23,6 +23,7 @@ from kubedrill.scenario import Scenario, caretaker, runner, workload
 from kubedrill.scenario import lab as lab_module
 from kubedrill.scenario.checks import baseline
 from kubedrill.scenario.lab import Lab
+from kubedrill.scenario.recording.recorder import HistoryRecorder
 from kubedrill.scenario.sampling.wait_log import WaitLog
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import until
@@ -109,6 +110,8 @@ def monitor_of(world: World) -> type:
             self.own: list[Any] = []
             self.stopped = False
             self.kubectl = kubectl
+            self.recorder = HistoryRecorder(cluster, now)
+            self.doubted_probes: dict[str, frozenset[str]] = {}
             self.cores = SimpleNamespace(notes=tuple)
             self.waits = WaitLog((), float)
             self.waits.totals, self.waits.throttled = world.waited, world.throttled
@@ -117,6 +120,9 @@ def monitor_of(world: World) -> type:
             self.kubectl("apply", "-f", "-", stdin="kind: Pod")
             self.sampling = True
             world.did.append("sample")
+
+        def await_clear_endings(self) -> None:
+            """All samples are there already."""
 
         def stop(self) -> None:
             """End; twice is harmless."""

@@ -30,6 +30,7 @@ from kubedrill.rehearsal.plan.settings import Settings
 from kubedrill.rehearsal.play import events, node_loss, pod_history
 from kubedrill.rehearsal.report.result_files import RehearsalResult
 from kubedrill.results import run as runs
+from kubedrill.results.observed import ClusterHistory
 from kubedrill.results.run import ProbeInfo, Requirement, Run, Sample
 from kubedrill.scenario import Scenario, runner
 from kubedrill.scenario.controllers.demands import ControllerDemands
@@ -238,7 +239,7 @@ class ScriptedCluster:
         self.notes: list[str] = []
         self.requirements: list[Requirement] = []
         self.hit_by_drill = True
-        watched = SimpleNamespace(add=self._watch, was_hit=lambda _: self.hit_by_drill, down_times=lambda _: [])
+        watched = SimpleNamespace(add=self._watch, was_hit=lambda _: self.hit_by_drill)
         self.services = SimpleNamespace(watched=watched, add=self._add_service)
         self.monitor = SimpleNamespace(
             samples=lambda: self._samples,
@@ -247,6 +248,7 @@ class ScriptedCluster:
             stop=lambda: self.stopped_after.append(len(self.removed)),
             unasked=lambda _: "",
             pod_node="",
+            recorder=SimpleNamespace(read=ClusterHistory),
             cores=CpuLog(self.now, lambda: None, 2),
             waits=SimpleNamespace(totals=(), throttled=()),
         )

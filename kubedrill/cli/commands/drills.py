@@ -26,8 +26,8 @@ from kubedrill.report import changes, formatting, trends
 from kubedrill.results import history
 from kubedrill.results.run import Run
 from kubedrill.scenario import Scenario, caretaker, discovery
-from kubedrill.scenario.judging.rejudge import rejudge
 from kubedrill.scenario.output.mistakes import traced
+from kubedrill.scenario.rejudge import rejudge
 from kubedrill.system import dry_run, live_line, locks, paths
 from kubedrill.terminal.console import Console
 from kubedrill.terminal.terminal_text import printable

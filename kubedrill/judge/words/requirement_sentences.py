@@ -174,15 +174,20 @@ def describe_recovery(figures: ProbeFigures, between: Sequence[float] | None = N
         later = [recovery for recovery in figures.recoveries if recovery.start >= worst.end and recovery.samples]
         # A few failures just before the end do not take a recovery back.
         is_back = later and (later[0].seconds is not None or later[0].good_in_a_row >= recoveries.CALM)
-        return "after undo" if is_back else "never"
+        return "after undo" if is_back else _describe_missing(later[0] if later else worst)
     words = seconds(worst.seconds) if worst.seconds else "0 s"
     undo = recoveries.find_longest(recovery for recovery in figures.recoveries if recovery.after == "undo")
     if not (worst.seconds or between) and undo and undo.seconds != 0:
-        words = f"undo: {'never' if undo.seconds is None else seconds(undo.seconds)}"
+        words = f"undo: {_describe_missing(undo) if undo.seconds is None else seconds(undo.seconds)}"
     if any(recoveries.as_measurement(recovery).at_most > worst.seconds + _IMPRECISE for recovery in found):
         words += " or more"
     lone = sum(recovery.stray for recovery in found)
     return f"{words} + {several(lone, 'lone timeout')}" if lone else words
+
+
+def _describe_missing(recovery: Recovery) -> str:
+    """'never' needs requests that still failed at the end."""
+    return "not seen" if recovery.is_cut_short else "never"
 
 
 def is_lasting(failed: int, failing: float, longest_outage: float) -> bool:

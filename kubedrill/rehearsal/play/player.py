@@ -9,7 +9,7 @@ from dataclasses import replace
 from kubedrill.application.metadata import key_of
 from kubedrill.faults import needs
 from kubedrill.faults.errors import Unsupported
-from kubedrill.judge import outages
+from kubedrill.judge import causes, outages
 from kubedrill.judge.verdict import Inconclusive, Unmet
 from kubedrill.kube.objects import Object
 from kubedrill.probes import in_pod
@@ -333,8 +333,9 @@ def _read_conditions(lab: Lab, application: Application, *, has_drill: bool) -> 
         reason = lab.monitor.unasked(row.lane)
         if reason:
             unsampled[row.name] = reason
-        if has_drill:  # these are the nodes of the first pods, which events replace
-            down_times[row.service] += lab.services.watched.down_times(row.lane)
+        if has_drill:  # events name the nodes that they have lost themselves
+            history = lab.monitor.recorder.read()
+            down_times[row.service] += causes.list_times_without_pod(row.lane, history)
     keeps = not any(row.kept_lane for row in rows)
     keeps = keeps or probe_log.read_version(lab) >= probe_log.WITH_MODES
     if not keeps:

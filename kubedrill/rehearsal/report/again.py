@@ -10,7 +10,7 @@ from kubedrill.rehearsal import evidence as evidence_file
 from kubedrill.rehearsal.judge import table, verdict
 from kubedrill.rehearsal.report import result_files
 from kubedrill.results.run import Run
-from kubedrill.scenario.judging import rejudge
+from kubedrill.scenario import rejudge
 
 
 def has_evidence(directory: Path) -> bool:

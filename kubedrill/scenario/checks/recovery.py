@@ -9,12 +9,12 @@ from kubedrill.endpoints.layout import Layout
 from kubedrill.errors import TimedOut
 from kubedrill.faults import targets
 from kubedrill.faults.model import Target
-from kubedrill.judge.quorum import Explanation, explain_api_outages
+from kubedrill.judge import quorum
+from kubedrill.judge.quorum import Explanation
 from kubedrill.judge.recoveries import CALM
 from kubedrill.kube import checks, timers
 from kubedrill.kube.components import etcd
 from kubedrill.kube.timers import Timers
-from kubedrill.results.run import Requirement
 from kubedrill.scenario.lab import Lab, names
 from kubedrill.system.wait import CheckResult
 
@@ -166,12 +166,9 @@ def await_nodes(lab: Lab, *, within: float, predicted: float | None = None) -> N
 
 
 def require_quorum(lab: Lab) -> None:
-    """Require that the faults of a run never left etcd without a quorum. Call it after `lab.verify`."""
-    stops = lab.probe_limits.member_stops
-    members = stops.count_members()
-    losses = explain_api_outages(stops.stops, members, lab.figures("api-write").windows)
-    seen = losses[0].reason if losses else f"the drill never had half of its {members} members down"
-    lab.add_requirement(Requirement("etcd keeps its quorum", seen, not losses, proven=bool(losses)))
+    """Require that etcd was never seen without a quorum. Call it after `lab.verify`."""
+    history = lab.monitor.recorder.read()
+    lab.add_requirement(quorum.require_kept(history, lab.figures("api-write").windows))
 
 
 def note_help_of_balancer(lab: Lab) -> None:

@@ -8,9 +8,9 @@ from collections.abc import Mapping
 
 from kubedrill.clusters.health import logs
 from kubedrill.errors import KubedrillError, TimedOut
+from kubedrill.judge import quorum
 from kubedrill.judge import requirements as rules
 from kubedrill.judge.limits import DOWNTIME
-from kubedrill.judge.quorum import MemberStop, explain_api_outages
 from kubedrill.kube import checks
 from kubedrill.kube.namespaces import PROBE_LABEL
 from kubedrill.probes import manifest
@@ -146,14 +146,10 @@ class RunbookCheck:
 
     def require_quorum(self) -> None:
         """Require that most members of etcd had a process at all times, and that no write was lost."""
-        lab, stops = self._lab, self._lab.probe_limits.member_stops
-        for node, history in self._histories.items():
-            member = node.removeprefix(f"{lab.cluster.spec.name}-")
-            stops.stops += [MemberStop(member, down) for down in history.without_etcd]
-        losses = explain_api_outages(stops.stops, stops.count_members(), [])
-        self._harms += [(loss.start, loss.start) for loss in losses]
-        seen = min(losses, key=lambda loss: loss.start).reason if losses else "most members always ran"
-        lab.add_requirement(Requirement("etcd keeps its quorum", seen, not losses, proven=bool(losses)))
+        lab = self._lab
+        history = lab.monitor.recorder.read()
+        self._harms += [(loss.start, loss.start) for loss in quorum.list_losses(history)]
+        lab.add_requirement(quorum.require_kept(history))
         with contextlib.suppress(KubedrillError):  # the run has a doubt then, or its cluster is broken
             lab.require_writes()
 
@@ -277,12 +273,13 @@ class RunbookCheck:
         self._lab.add_requirement(whole, [waited] if waited else ())
 
     def _record_histories(self) -> None:
-        """Turn reboots and stops of etcd into the faults of the run."""
+        """Add what the nodes have witnessed to the run's history, and make its faults of that."""
         lab = self._lab
         self._read_histories()
         for node, history in self._histories.items():
-            for reboot in history.reboots:
-                lab.services.watched.struck([node], reboot)
+            lab.monitor.recorder.add_witness(node, history.reboots, history.without_etcd)
+            if history.reboots:
+                lab.services.watched.struck([node])
             for name, (start, end) in history.list_outages():
                 lab.spans.append(FaultSpan(name, node, "", start, end if end < math.inf else None))
             with contextlib.suppress(KubedrillError):  # the node is down

@@ -9,10 +9,10 @@ from pathlib import Path
 
 from kubedrill.judge import controllers, failovers, load
 from kubedrill.judge.limits import RECOVERY_TIME
+from kubedrill.judge.windows import overlap
 from kubedrill.judge.words import readings, sentences
 from kubedrill.judge.words import requirement_sentences as words
 from kubedrill.results.run import ProbeFigures, Requirement, Run
-from kubedrill.scenario.user_services.watched import overlap
 from kubedrill.terminal.console import Console, several
 from kubedrill.terminal.terminal_text import printable
 

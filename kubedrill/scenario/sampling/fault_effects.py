@@ -1,17 +1,20 @@
-"""Tell the probes and the watched Services which nodes and Services a fault has hit."""
+"""Tell at which nodes and Services a fault aims. What is really down is observed elsewhere."""
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+from types import UnionType
+
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.faults.delay import SlowNetwork, SlowService
-from kubedrill.faults.model import Fault, NotUndone
+from kubedrill.faults.model import Fault, NotUndone, OnNode, OnNodes
 from kubedrill.faults.network import DropForward, PacketLoss, Partition
 from kubedrill.faults.node.nodes import KillNode, PauseNode, PowerOff, StopDocker, StopNode, nodes_of
 from kubedrill.faults.node.processes import FreezeProcess
+from kubedrill.faults.node.scheduling import Drain
 from kubedrill.faults.node.vms import KernelPanic, PowerCut
 from kubedrill.faults.pods import RemoveStaticPod
 from kubedrill.faults.service_down import ServiceDown
-from kubedrill.scenario.sampling.monitor import Monitor
 from kubedrill.scenario.user_services.watched import Watched
 
 # Faults that stop all pods of their nodes, and those that let them run, but keep packets from them.
@@ -19,40 +22,38 @@ _STOPS_NODE = KillNode | StopNode | PauseNode | PowerOff | PowerCut | KernelPani
 _CUTS_NETWORK = Partition | PacketLoss | DropForward | SlowNetwork
 
 
-def stops_worker(fault: Fault, cluster: Cluster) -> bool:
-    """Return whether a fault stops all pods of a worker."""
+def list_stopped(faults: Iterable[Fault], cluster: Cluster) -> list[str]:
+    """Return the nodes that faults may stop, or whose member of etcd they may stop."""
+    return _list_nodes(faults, _STOPS_NODE | RemoveStaticPod, cluster)
+
+
+def list_emptied(faults: Iterable[Fault], cluster: Cluster) -> list[str]:
+    """Return the nodes whose pods faults stop or evict."""
+    whole_nodes = [fault for fault in faults if not (isinstance(fault, Drain) and fault.only)]
+    return _list_nodes(whole_nodes, _STOPS_NODE | Drain, cluster)
+
+
+def record_hits(fault: Fault, cluster: Cluster, watched: Watched) -> None:
+    """Tell the watched Services what a fault has aimed at."""
     fault = _unwrap(fault)
-    names = nodes_of(fault) if isinstance(fault, _STOPS_NODE) else ()
-    return any(cluster.node(name).role == "worker" for name in names)
-
-
-def list_without_etcd(fault: Fault, cluster: Cluster) -> list[str]:
-    """Return the nodes on which a fault stops etcd, if they have a member."""
-    fault = _unwrap(fault)
-    if isinstance(fault, _STOPS_NODE) or (isinstance(fault, RemoveStaticPod) and fault.component == "etcd"):
-        return [cluster.node(name).name for name in nodes_of(fault)]
-    return []
-
-
-def record(
-    fault: Fault,
-    window: tuple[float, float],
-    cluster: Cluster,
-    monitor: Monitor,
-    watched: Watched,
-) -> None:
-    """Tell the monitor and the watched Services what a fault has hit. `window` is endless without an undo."""
-    fault = _unwrap(fault)
-    if isinstance(fault, _STOPS_NODE):
-        for name in nodes_of(fault):
-            monitor.was_down(name, *window)
-    if isinstance(fault, _STOPS_NODE | _CUTS_NETWORK):
-        nodes = [cluster.node(name).name for name in nodes_of(fault)]
-        watched.struck(nodes, None if isinstance(fault, _CUTS_NETWORK) else window)
+    if nodes := _list_nodes([fault], _STOPS_NODE | _CUTS_NETWORK, cluster):
+        watched.struck(nodes)
     if isinstance(fault, FreezeProcess) and fault.program == "kubelet":  # its pods count as not ready
-        watched.struck([cluster.node(fault.subject).name], None)
+        watched.struck([cluster.node(fault.subject).name])
     if isinstance(fault, SlowService | ServiceDown):
         watched.slowed(fault.service)
+    if isinstance(fault, Drain):
+        watched.has_drained = True
+
+
+def _list_nodes(faults: Iterable[Fault], kinds: UnionType, cluster: Cluster) -> list[str]:
+    """Return the host names of the nodes that faults of some kinds name. The fault refuses others."""
+    names: list[str] = []
+    for fault in map(_unwrap, faults):
+        if isinstance(fault, kinds) and isinstance(fault, OnNode | OnNodes | PowerOff):
+            names += nodes_of(fault)
+    prefix = f"{cluster.spec.name}-"
+    return [node.name for node in cluster.nodes if {node.name, node.name.removeprefix(prefix)} & {*names}]
 
 
 def _unwrap(fault: Fault) -> Fault:

@@ -6,7 +6,7 @@ Each sampler fills one probe: the samples of one kind of request, such as reads 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -16,7 +16,7 @@ from kubedrill.config import ipv6
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.host.clock import RunClock
 from kubedrill.judge import outages
-from kubedrill.judge.recoveries import CALM
+from kubedrill.judge.recoveries import CALM, ends_clearly
 from kubedrill.judge.verdict import Inconclusive
 from kubedrill.judge.writes import WritesCheck, lost_writes
 from kubedrill.probes import api_from_pod, in_pod, manifest
@@ -35,6 +35,7 @@ from kubedrill.results import linearizability, porcupine
 from kubedrill.results.linearizability import Judgement
 from kubedrill.results.run import ProbeFigures, ProbeInfo, Restored, Sample, write_samples
 from kubedrill.scenario import workload
+from kubedrill.scenario.recording.recorder import HistoryRecorder
 from kubedrill.scenario.sampling import docker_cores, pod_time, service_probes, wait_log
 from kubedrill.scenario.sampling.trial import REST, SHORTEST, Trial, come_to_rest, interval
 from kubedrill.system import live_line
@@ -48,6 +49,8 @@ READ_ALL = 10  # for one attempt to read them; both limits are longer on slow no
 POD = "probe"
 # The name of the pod that takes over after `move_pod`.
 SECOND_POD = f"{POD}-2"
+# Seconds for which sampling goes on at most, to show a recovery.
+_LONGEST_ENDING = 15
 
 
 class Monitor:
@@ -69,6 +72,8 @@ class Monitor:
         comfort: of the pod that samples from inside.
         pod_node: the node of that pod; '' if there is no such pod.
         standby_node: the node of a second pod, which counts while the first does not sample; '' for none.
+        recorder: records what is up and down, while sampling goes on.
+        doubted_probes: for each of `doubts` that concerns only some probes, their names.
         waits: for how long the nodes waited for a core. Its log goes on until the run ends.
     """
 
@@ -113,6 +118,8 @@ class Monitor:
         self.cores = docker_cores.log_of(cluster, now)
         self.waits = wait_log.WaitLog((), now)
         self._cpu_sampler: Sampler | None = None
+        self.recorder = HistoryRecorder(cluster, now)
+        self.doubted_probes: dict[str, frozenset[str]] = {}
 
     def names(self) -> list[str]:
         """Return the names of the probes that this process samples. The pod's probes are known only at the end."""
@@ -157,6 +164,7 @@ class Monitor:
             self._add_sampler(probe)
         self._cpu_sampler = Sampler(CpuProbe(self.cores), RunPace(self._now))
         self._cpu_sampler.start()
+        self.recorder.start()
         # Start the probes one after another: simultaneous requests would wait for each other.
         for number, sampler in enumerate(self._samplers.values()):
             sampler.start(after=self._interval * number / len(self._samplers))
@@ -237,8 +245,26 @@ class Monitor:
         self._samplers[probe.probe_info.name] = sampler
         return sampler
 
+    def await_clear_endings(self) -> None:
+        """Go on sampling while a probe has begun to recover, so that its recovery can be seen."""
+        if self._recordings or not self._samplers:
+            return
+        needed = (CALM + 1) * self._interval + 2 * self._timeout
+        seconds = min(needed, _LONGEST_ENDING * self._cluster.slow)
+        with suppress(KubedrillError), live_line.running("enough requests to show each recovery"):
+            until(self._list_unclear_endings, lambda names: not names, within=seconds, every=1, what="recoveries")
+
+    def _list_unclear_endings(self) -> list[str]:
+        running = [name for name in self._samplers if name not in self._ended_at]
+        samples = {name: list(self.samples_so_far(name)) for name in running}
+        for pod in self.heard() if self.inside_names() else ():
+            for name, of_pod in pod.probes.items():
+                samples.setdefault(name, []).extend(of_pod)
+        return [name for name in samples if not ends_clearly(samples[name])]
+
     def stop(self) -> None:
         """End all sampling. A second call is harmless."""
+        self.recorder.stop()
         if self._recordings or not self._samplers:
             return
         self._end = self._now()
@@ -247,7 +273,12 @@ class Monitor:
         if self._cpu_sampler is not None:
             self._cpu_sampler.stop()
         for name, recording in self._recordings.items():
-            self._doubts += [f"the probe of {name} broke: {error}" for error in recording.broken]
+            self._doubts += self._doubt([f"the probe of {name} broke: {error}" for error in recording.broken], [name])
+
+    def _doubt(self, reasons: list[str], probes: Sequence[str]) -> list[str]:
+        """Note that some doubts concern only some probes, and return the doubts."""
+        self.doubted_probes |= dict.fromkeys(reasons, frozenset(probes))
+        return reasons
 
     def complete(self) -> None:
         """Fetch the samples of the pod, and read back the writes, once sampling has ended.
@@ -255,7 +286,8 @@ class Monitor:
         A second call repeats only what failed.
         """
         if self._recordings:
-            self._fetch_errors = [*self._fetch_pod_samples(), *self._read_back()]
+            of_pod = self._doubt(self._fetch_pod_samples(), self.inside_names())
+            self._fetch_errors = [*of_pod, *self._doubt(self._read_back(), ["api-write"])]
 
     def _read_back(self) -> list[str]:
         """Read which writes the API has stored, and save them. Return the reason if they cannot be read."""
@@ -322,7 +354,7 @@ class Monitor:
         return max(0.0, self._now() - last - (self._interval - INTERVAL))
 
     def was_down(self, nodes: str, start: float, end: float) -> None:
-        """Record that nodes were down. The pod that samples from inside may have been on one of them.
+        """Record that nodes were down in a way that `recorder` cannot see. The probe's pod may have been on one.
 
         Args:
             nodes: their names, separated by commas or spaces, with or without the name of the cluster in front.
@@ -351,7 +383,10 @@ class Monitor:
 
     def unasked(self, name: str) -> str:
         """Return why a probe has no samples for a part of the run; '' if nothing but a busy host explains that."""
-        was_down = self._pod_node_downtimes and name in self.inside_names()
+        if name not in self.inside_names() or self.standby_node:
+            return ""
+        seen = self.recorder.read().list_node_downtimes(self.recorder.shorten(self.pod_node))
+        was_down = self._pod_node_downtimes or any(end > self._handover for _, end in seen)
         return f"{self.pod_node}, whose pod samples this probe, was down" if was_down else ""
 
     def samples(self) -> dict[str, Sequence[Sample]]:
@@ -482,9 +517,8 @@ class Monitor:
 
     def _keep_pod_samples(self, pods: Sequence[in_pod.PodSamples], source: str) -> None:
         """Keep the samples of pods that were sent while the run was sampled."""
-        self._doubts += [
-            f"{source} logged: {line}" for pod in (*self._first_pod_samples, *pods) for line in pod.noise[:3]
-        ]
+        noise = [f"{source} logged: {line}" for pod in (*self._first_pod_samples, *pods) for line in pod.noise[:3]]
+        self._doubts += self._doubt(noise, self.inside_names())
         for name in self.inside_names():
             first_samples = [sample for pod in self._first_pod_samples for sample in service_probes.of_pod(name, pod)]
             later_samples = [sample for pod in pods for sample in service_probes.of_pod(name, pod)]
@@ -495,7 +529,7 @@ class Monitor:
             write_samples(sorted_samples, self._directory, name)
         if not any(pod.probes for pod in pods):
             # Also for the next call, which reads nothing.
-            self._doubts.append(f"no pod has sampled{self._explain_no_pod()}")
+            self._doubts += self._doubt([f"no pod has sampled{self._explain_no_pod()}"], self.inside_names())
 
     def _explain_no_pod(self) -> str:
         return ""

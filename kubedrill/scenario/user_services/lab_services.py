@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import json
-import math
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Protocol
@@ -19,8 +18,9 @@ from kubedrill.kube.objects import Object
 from kubedrill.probes import own_service
 from kubedrill.probes.own_service import OwnService
 from kubedrill.results.run import ProbeFigures, Requirement, Sample
-from kubedrill.scenario.judging.probe_limits import ProbeLimits
 from kubedrill.scenario.observer import Observer
+from kubedrill.scenario.probe_limits import OF_HELLO, ProbeLimits
+from kubedrill.scenario.recording.recorder import ServiceSelector
 from kubedrill.scenario.sampling.monitor import Monitor
 from kubedrill.scenario.user_services.diagnosis import Diagnoser, Diagnosis
 from kubedrill.scenario.user_services.watched import Watched
@@ -42,12 +42,15 @@ class RunRecorder(Observer, Protocol):
 
     monitor: Monitor
     probe_limits: ProbeLimits
+    shared: bool
 
     def context(self) -> str: ...
 
     def figures(self, probe: str) -> ProbeFigures: ...
 
     def note(self, text: str) -> None: ...
+
+    def say(self, text: str) -> None: ...
 
     def add_requirement(self, one: Requirement) -> None: ...
 
@@ -124,6 +127,7 @@ class Services:
     def conclude(self) -> None:
         """Note what a verdict alone would hide: Services whose pods were not hit, and why a probe had no response."""
         self.watched.look(self._lab.api)
+        self._warn_of_crowding()
         for text in self.watched.spared(only_unknown=self.has_table) if self._lab.monitor.names() else ():
             self._lab.note(text)
         for probe, samples in self._lab.monitor.samples().items():
@@ -151,11 +155,35 @@ class Services:
     def _ever(self, probe: str) -> bool:
         return any(sample.outcome == "ok" for sample in self._lab.monitor.samples()[probe])
 
-    def times_without_pod(self, probe: str) -> list[tuple[float, float]]:
-        """Return the times in which the Service of a probe is known to have had no ready pod."""
-        if probe in self._diagnoses and self._diagnoses[probe].down and not self._ever(probe):
-            return [(0, math.inf)]
-        return self.watched.down_times(probe)
+    def never_had_pod(self, probe: str) -> bool:
+        """Return whether the Service of a probe was found without a ready pod, and never responded."""
+        return probe in self._diagnoses and self._diagnoses[probe].down and not self._ever(probe)
+
+    def list_selectors(self) -> list[ServiceSelector]:
+        """Return the Services whose pods the run records: the user's, and on our clusters the drill's."""
+        own = [ServiceSelector(probe, self._lab.namespace, {"app": "hello"}) for probe in OF_HELLO]
+        return [*self.watched.list_selectors(), *([] if self._lab.shared else own)]
+
+    def warn_before(self, targets: Sequence[str]) -> None:
+        """Warn of each watched Service whose pods are all on the nodes of the next fault."""
+        if self.has_table or not targets:
+            return
+        for service, nodes in self.watched.locate_pods(self._lab.api).items():
+            if nodes and set(nodes) <= set(targets):
+                pods = "the only pod" if len(nodes) == 1 else f"all {len(nodes)} pods"
+                places = " and ".join(sorted(set(nodes)))
+                self._lab.say(f"warning: the next fault hits {pods} of {service}, on {places}")
+
+    def _warn_of_crowding(self) -> None:
+        """Warn of each watched Service that a drain has left on one node. Its pods will stay there."""
+        if self.has_table or not self.watched.has_drained:
+            return
+        for service, nodes in self.watched.locate_pods(self._lab.api).items():
+            if len(nodes) > 1 and len(set(nodes)) == 1:
+                self._lab.note(
+                    f"the drain has left all {len(nodes)} pods of {service} on {nodes[0]}; "
+                    "restart them, or that node's failure will stop the whole Service"
+                )
 
     def require_responses(self) -> None:
         """Raise if pods get no good response from a Service of the user's even before any fault.

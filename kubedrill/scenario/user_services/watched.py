@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import itertools
-import math
 from collections import Counter
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
@@ -16,6 +14,7 @@ from kubedrill.kube.diagnosis import unreachable
 from kubedrill.kube.objects import Object
 from kubedrill.probes import own_service
 from kubedrill.probes.own_service import OwnService
+from kubedrill.scenario.recording.recorder import ServiceSelector
 from kubedrill.scenario.user_services.diagnosis import pods_of
 from kubedrill.system.wait import CheckResult
 
@@ -57,13 +56,13 @@ class Watched:
 
     Attributes:
         aimed: whether the drill has tried to choose the node of its fault by their pods.
+        has_drained: whether the drill has drained a node.
         placement: as in `Run.placement`. A Service is missing if its pods are unknown.
     """
 
     def __init__(self) -> None:
         self._seen: dict[str, _ServicePods] = {}
-        # (start, end) of each time in which a node was down, in seconds of the run.
-        self._down: dict[str, list[tuple[float, float]]] = {}
+        self.has_drained = False
         self.aimed = False
         self.placement: dict[str, dict[str, int]] = {}
 
@@ -103,17 +102,10 @@ class Watched:
         """Return whether a node had a pod of one of the Services before the first fault."""
         return any(node in seen.nodes for seen in self._seen.values())
 
-    def struck(self, nodes: Collection[str], down: tuple[float, float] | None) -> None:
-        """Record a fault that concerns all pods of some nodes.
-
-        Args:
-            down: when the nodes were down; None if they only lost packets.
-        """
+    def struck(self, nodes: Collection[str]) -> None:
+        """Record a fault that concerns all pods of some nodes."""
         for seen in self._seen.values():
             seen.hit = seen.hit or not seen.nodes.isdisjoint(nodes)
-        if down:
-            for node in nodes:
-                self._down.setdefault(node, []).append(down)
 
     def slowed(self, service: str) -> None:
         """Record a fault that concerns the Service NAMESPACE/NAME as a whole."""
@@ -133,16 +125,20 @@ class Watched:
         few = [seen.name for seen in self._seen.values() if seen.pods and len(seen.read(api) or ()) < len(seen.pods)]
         return not few, ", ".join(dict.fromkeys(few))
 
-    def down_times(self, probe: str) -> list[tuple[float, float]]:
-        """Return the times in which the nodes of all pods of a probe's Service were down."""
-        return self.list_all_down(self._seen[probe].nodes if probe in self._seen else ())
+    def list_selectors(self) -> list[ServiceSelector]:
+        """Return the pods behind each probe, as far as the Services are known and have selectors."""
+        found = []
+        for probe, seen in self._seen.items():
+            if seen.found and (labels := seen.found["spec"].get("selector")):
+                found.append(ServiceSelector(probe, seen.found["metadata"]["namespace"], labels))
+        return found
 
-    def list_all_down(self, nodes: Collection[str]) -> list[tuple[float, float]]:
-        """Return the times in which all of some nodes were down."""
-        times = [(-math.inf, math.inf)] if nodes else []
-        for node in nodes:
-            times = overlap(times, self._down.get(node, ()))
-        return times
+    def locate_pods(self, api: Kube) -> dict[str, list[str]]:
+        """Return the node of each ready pod, by Service."""
+        nodes = {}
+        for seen in self._seen.values():
+            nodes[seen.name] = [pod["spec"]["nodeName"] for pod in seen.read(api) or ()]
+        return nodes
 
     def was_hit(self, probe: str) -> bool:
         """Return whether a fault is known to have hit a pod of a probe's Service."""
@@ -164,17 +160,6 @@ class Watched:
             elif seen.pods and not seen.hit and not only_unknown:
                 told.append(f"no pod of {seen.name} was hit (none was stopped, evicted or cut off)")
         return list(dict.fromkeys(told))
-
-
-def overlap(first: Sequence[tuple[float, float]], second: Sequence[tuple[float, float]]) -> list[tuple[float, float]]:
-    """Return the times that two lists of (start, end) have in common."""
-    common = []
-    for left, right in itertools.product(first, second):
-        start = max(left[0], right[0])
-        end = min(left[1], right[1])
-        if start < end:
-            common.append((start, end))
-    return common
 
 
 def _state(pod: Object) -> tuple[str, int, str]:

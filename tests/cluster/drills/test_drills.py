@@ -21,8 +21,8 @@ from kubedrill.results import linearizability
 from kubedrill.results import run as history
 from kubedrill.results.run import Run
 from kubedrill.scenario import Scenario, runner, workload
-from kubedrill.scenario.judging.rejudge import rejudge
 from kubedrill.scenario.lab import Lab, names
+from kubedrill.scenario.rejudge import rejudge
 from kubedrill.scenario.user_services.watching import Watching
 from kubedrill.terminal.console import Console
 

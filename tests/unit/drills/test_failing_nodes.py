@@ -59,9 +59,9 @@ def test_lost_heartbeats_without_an_outage_are_no_pass() -> None:
     assert lab.doubts
 
 
-@pytest.mark.parametrize(("program", "hit"), [("kubelet", [(["lab-worker-1"], None)]), ("chronyd", [])])
+@pytest.mark.parametrize(("program", "hit"), [("kubelet", [(["lab-worker-1"],)]), ("chronyd", [])])
 def test_a_frozen_kubelet_hits_the_pods_of_its_node(program: str, hit: list[object]) -> None:
     struck: list[object] = []
     watched = SimpleNamespace(struck=lambda *arguments: struck.append(arguments))
-    fault_effects.record(FreezeProcess("worker-1", program), (1, 9), FakeProvider().lab(1, 1), None, watched)
+    fault_effects.record_hits(FreezeProcess("worker-1", program), FakeProvider().lab(1, 1), watched)
     assert struck == hit

@@ -23,7 +23,7 @@ from kubedrill.report import glance, junit
 from kubedrill.results import history
 from kubedrill.results import run as saved
 from kubedrill.results.run import FaultSpan, Phase, ProbeInfo, Recovery, Requirement, Run, Sample, Step
-from kubedrill.scenario.judging import rejudge
+from kubedrill.scenario import rejudge
 from kubedrill.scenario.output import result_screen
 from kubedrill.system.paths import repository
 from kubedrill.terminal.console import Console

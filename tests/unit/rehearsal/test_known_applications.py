@@ -8,7 +8,7 @@ import pytest
 from known_applications import FORMS, Form
 from kubedrill.rehearsal import evidence
 from kubedrill.rehearsal.judge import verdict
-from kubedrill.scenario.judging import rejudge
+from kubedrill.scenario import rejudge
 
 
 @pytest.mark.parametrize("form", FORMS, ids=str)

@@ -16,7 +16,7 @@ from kubedrill.results import run as history
 from kubedrill.results.linearizability import NOTHING, Judgement, Operation, value
 from kubedrill.results.run import Outcome, Requirement, Restored, Run
 from kubedrill.scenario import requirement_rules as rules
-from kubedrill.scenario.judging.rejudge import rejudge
+from kubedrill.scenario.rejudge import rejudge
 
 ONE, TWO, THREE = value((1,)), value((1, 5)), value((1, 5, 9))
 

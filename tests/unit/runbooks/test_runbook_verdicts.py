@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable
+from itertools import zip_longest
 
 import pytest
 import run_world
+from fake_kubernetes import ADMIN, FakeKubernetes
+from fake_provider import FakeProvider
 from run_world import World
 
 from kubedrill.api import EXAMPLE_RUNBOOK, Lab, RunbookCheck
@@ -14,8 +17,8 @@ from kubedrill.results.run import Phase, Run
 from kubedrill.runbooks import preparation
 from kubedrill.runbooks.evidence import NodeHistory, TaskFailure, TaskLog
 from kubedrill.runbooks.jump_host import JumpHost
+from kubedrill.scenario.caretaker import Caretaker
 from kubedrill.scenario.checks import recovery, wholeness
-from kubedrill.scenario.judging.member_stops import MemberStops
 
 world = run_world.world  # a fixture
 
@@ -30,7 +33,10 @@ def rebooting(start: float, end: float) -> NodeHistory:
 @pytest.fixture
 def play(world: World, monkeypatch: pytest.MonkeyPatch) -> Play:
     """Judge a runbook that has ended, and whose cluster has three members of etcd."""
-    monkeypatch.setattr(MemberStops, "count_members", lambda _: 3)
+    world.provider = FakeProvider(script=world.answer)
+    world.cluster = world.provider.lab(3, 1)
+    FakeKubernetes.put(world.provider.node("lab-control-plane-1"), "/etc/kubernetes/admin.conf", ADMIN)
+    monkeypatch.setattr(Caretaker, "keep_logs", lambda *_: None)
     monkeypatch.setattr(preparation, "list_leftovers", lambda _: [])
     monkeypatch.setattr(JumpHost, "list_leftovers", lambda _: [])
     monkeypatch.setattr(preparation, "list_blocked", lambda _: [])
@@ -51,7 +57,8 @@ def play(world: World, monkeypatch: pytest.MonkeyPatch) -> Play:
             lab.baseline(0, inside=None)
             check._log, check._problem = log or TaskLog(TASKS), problem
             check._certificates = {node.name: set() for node in lab.cluster.nodes}
-            check._histories = dict(zip(check._certificates, histories, strict=False))
+            servers = [node.name for node in preparation.list_servers(lab.cluster)]
+            check._histories = dict(zip_longest(servers, histories, fillvalue=NodeHistory()))
             check.await_whole_cluster()
             lab.verify()
             check.require_quorum()
@@ -73,8 +80,9 @@ def test_reboots_in_turn_pass(play: Play) -> None:
 def test_a_reboot_before_the_last_etcd_is_back_fails(play: Play) -> None:
     run = play(rebooting(11, 31), rebooting(32, 55))
     assert run.verdict == "failed"
-    assert "etcd had no quorum while control-plane-1 and worker-1 were down" in run.reason
-    assert 'the harm began during the task "Reboot"; down together: lab-control-plane-1, lab-worker-1' in run.notes
+    assert "etcd had no quorum while control-plane-1 and control-plane-2 were down" in run.reason
+    together = "lab-control-plane-1, lab-control-plane-2"
+    assert f'the harm began during the task "Reboot"; down together: {together}' in run.notes
 
 
 def test_a_cordoned_node_fails_even_if_nothing_else_happened(play: Play) -> None:

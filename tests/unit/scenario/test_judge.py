@@ -31,8 +31,8 @@ def test_a_run_passes_if_it_has_requirements_and_all_are_met() -> None:
     assert "no requirements" in empty.reason
 
 
-def test_an_untrustworthy_ending_comes_before_all_else() -> None:
-    assert judge(STARVED, [LOST], ["a doubt"]) == Judged("inconclusive", "starved", "busy")
+def test_an_untrustworthy_ending_voids_missed_limits() -> None:
+    assert judge(STARVED, [MISSED], ["a doubt"]) == Judged("inconclusive", "starved", "busy")
 
 
 def test_a_busy_host_does_not_explain_a_dead_probe() -> None:
@@ -40,13 +40,13 @@ def test_a_busy_host_does_not_explain_a_dead_probe() -> None:
     assert judge(STARVED, [DEAD], []) == expected
 
 
-def test_doubts_come_before_a_proven_failure() -> None:
-    expected = Judged("inconclusive", "first; second", "other")
+def test_a_proven_failure_comes_before_doubts() -> None:
+    expected = Judged("failed", "not met: no lost write: 2", by_requirements=True)
     assert judge(TIMED_OUT, [LOST, MISSED], ["first", "second"]) == expected
 
 
 def test_a_proven_failure_comes_before_sleep_and_stands_alone() -> None:
-    expected = Judged("failed", "awake: slept; not met: no lost write: 2", by_requirements=True)
+    expected = Judged("failed", "not met: no lost write: 2; awake: slept", by_requirements=True)
     assert judge(TIMED_OUT, [MISSED, LOST, SLEPT], []) == expected
 
 

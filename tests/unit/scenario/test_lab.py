@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
-import math
-
 import lab_world
 import pytest
 from lab_world import OTHER, WORKER, FakeKube, Make, World, at_least
 
 from kubedrill.errors import CommandFailed, KubedrillError, NotFound, TimedOut
 from kubedrill.faults import FaultRefused, HealFailed, KillNode, NotUndone
-from kubedrill.faults.node.nodes import PowerOff
 from kubedrill.faults.perform import NoControlPlane
 from kubedrill.faults.targets import NoTarget
 from kubedrill.judge.verdict import Inconclusive, Unmet
@@ -214,27 +211,11 @@ class TestFault:
         assert world.lab.spans == [FaultSpan("stop kubelet", "worker-1", "", 0, None)]
         assert not [text for _, kind, text in world.kinds() if kind == "heal"]
 
-    def test_a_computer_that_stays_down_is_down_until_the_end(self, world: World) -> None:
-        world.clock.time = 7
-        with world.lab.fault(NotUndone(KillNode("worker-2"))):
-            pass
-        assert world.monitor.downs == [("worker-2", 7, math.inf)]
-
-    def test_down_nodes_are_known_whatever_the_report_calls_them(self, world: World) -> None:
-        class Blackout(PowerOff):
-            subject = "the whole rack"
-
-        with world.lab.fault(Blackout((("worker-1",), ("worker-2",)), orderly=False)):
-            pass
-        assert [name for name, _, _ in world.monitor.downs] == ["worker-1", "worker-2"]
-
     def test_a_computer(self, world: World) -> None:
         with world.lab.fault(KillNode("worker-2")):
             assert world.provider.node("lab-worker-2").state() == "stopped"
         assert world.provider.node("lab-worker-2").state() == "running"
-        (down,) = world.monitor.downs
-        assert down[0] == "worker-2", "the pod that asks from inside may have been on it"
-        assert down[2] == world.clock.time
+        assert world.monitor.recorder.read().list_node_downtimes("worker-2") == [], "a fault proves no downtime"
 
 
 class TestPhases:

@@ -7,16 +7,18 @@ from types import SimpleNamespace
 
 import lab_world
 import pytest
+from fake_provider import FakeProvider
 from lab_world import Make, World
 
 from kubedrill.faults.model import Target
-from kubedrill.judge.quorum import Explanation, MemberStop
+from kubedrill.judge.quorum import Explanation
 from kubedrill.judge.verdict import Unmet
 from kubedrill.kube.client import NodeSnapshot, PodSnapshot
 from kubedrill.results.run import ProbeInfo
 from kubedrill.scenario import workload
 from kubedrill.scenario.checks import recovery
 from kubedrill.scenario.lab import Lab
+from kubedrill.scenario.recording.recorder import HistoryRecorder
 
 make = lab_world.make  # a fixture
 PLANES = [f"lab-control-plane-{number}" for number in (1, 2, 3)]
@@ -85,16 +87,19 @@ def test_hello_runs_behind_a_service(make: Make, monkeypatch: pytest.MonkeyPatch
 @pytest.mark.parametrize(
     ("second", "state"),
     [
-        (MemberStop("b", (20, 30)), "met"),
-        (MemberStop("b", (5, 30)), "not met"),
-        (MemberStop("b", (11, 30), not_back=("a",)), "not met"),
+        ((20, 30), "met"),
+        ((5, 30), "not met"),
+        ((11, 30), "not met"),
     ],
     ids=["in turn", "together", "before the first is back"],
 )
 def test_a_lost_quorum_fails_at_any_load(
-    whole: World, monkeypatch: pytest.MonkeyPatch, second: MemberStop, state: str
+    whole: World, monkeypatch: pytest.MonkeyPatch, second: tuple[float, float], state: str
 ) -> None:
-    whole.lab.probe_limits.member_stops.stops = [MemberStop("a", (1, 10)), second]
+    recorder = whole.monitor.recorder = HistoryRecorder(FakeProvider().lab(3, 1), lambda: 40)
+    recorder.add_witness("lab-control-plane-1", [(1, 10)], [(1, 13)])
+    recorder.add_witness("lab-control-plane-2", [second], [second])
+    recorder.add_witness("lab-control-plane-3", [], [])
     whole.monitor.starve(0, 40)
     monkeypatch.setattr(whole.lab, "figures", lambda _: SimpleNamespace(windows=[(20, 22)]))
     recovery.require_quorum(whole.lab)

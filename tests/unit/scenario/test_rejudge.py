@@ -17,7 +17,7 @@ from kubedrill import report
 from kubedrill.judge.words import notes
 from kubedrill.results import run as history
 from kubedrill.results.run import Requirement
-from kubedrill.scenario.judging.rejudge import rejudge
+from kubedrill.scenario.rejudge import rejudge
 from kubedrill.system.paths import repository
 
 DATA = repository() / "tests" / "data"

@@ -26,8 +26,7 @@ from kubedrill.judge.verdict import Ending, Unmet
 from kubedrill.probes import manifest
 from kubedrill.results import history, run
 from kubedrill.results.run import Requirement
-from kubedrill.scenario import discovery, runner, workload
-from kubedrill.scenario.judging import rejudge
+from kubedrill.scenario import discovery, rejudge, runner, workload
 from kubedrill.scenario.lab import Lab
 from kubedrill.system.shell import Result
 
@@ -213,12 +212,14 @@ class TestVerdicts:
         assert "the API is back within 25 s: 27.0 s (undecided)" in report.junit.xml(done).decode()
         assert run.load(folder) == done
 
-    @pytest.mark.parametrize("body", [good, unmet])
-    def test_a_cluster_that_is_not_healthy_afterwards(self, world: World, body: Callable[[Lab], None]) -> None:
+    @pytest.mark.parametrize(("body", "expected"), [(good, "inconclusive"), (unmet, "failed")])
+    def test_a_cluster_that_is_not_healthy_afterwards(
+        self, world: World, body: Callable[[Lab], None], expected: str
+    ) -> None:
         world.healthy = False
         done, folder = world.run(body)
-        assert done.verdict == "inconclusive"
-        assert done.reason.startswith("the cluster is not healthy after the drill: last seen: answers")
+        assert done.verdict == expected
+        assert "the cluster is not healthy after the drill: last seen: answers" in done.reason
         assert done.events == ()
         assert run.load(folder) == done
 
@@ -395,6 +396,6 @@ class TestVerdict:
     def test_late_samples_leave_no_doubt_of_a_fact(self) -> None:
         lost = Requirement("no write is lost", "2 lost", False, proven=True)
         assert verdict(BROKE, [MET, UNMET, lost], [], [DOUBT]) == ("failed", "not met: no write is lost: 2 lost")
-        assert verdict(WENT_WELL, [lost], ["it could not be read back"], [DOUBT])[0] == "inconclusive"
-        assert verdict(WORTHLESS, [lost], [], [DOUBT])[0] == "inconclusive"
+        assert verdict(WENT_WELL, [lost], ["it could not be read back"], [DOUBT])[0] == "failed"
+        assert verdict(WORTHLESS, [lost], [], [DOUBT])[0] == "failed"
         assert verdict(BROKE, [MET, UNMET], [], [DOUBT]) == ("inconclusive", DOUBT)

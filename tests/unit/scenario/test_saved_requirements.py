@@ -13,11 +13,11 @@ from drill_limits import require
 from kubedrill.judge import outages
 from kubedrill.judge.limits import DOWNTIME, FAILURES, LATENCY, RECOVERY_TIME, RequestLimit
 from kubedrill.judge.load import HostLoad
+from kubedrill.judge.saved import SavedEvidence
 from kubedrill.judge.writes import WritesCheck
 from kubedrill.results.linearizability import Judgement
 from kubedrill.results.run import ProbeFigures, ProbeInfo, Requirement, Restored, Sample
 from kubedrill.scenario import requirement_rules as rules
-from kubedrill.scenario.judging.rejudge import SavedEvidence
 
 LANE = ProbeInfo("own-web", "Web", 0.1, "service", "new")
 RESTORED = Restored(revision=7, at=5)

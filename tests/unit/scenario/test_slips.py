@@ -3,20 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from types import SimpleNamespace
 
 import lab_world
 import pytest
 import run_world
 from fake_node import Call
-from lab_world import NO, OK
 from run_world import KUBELET, World
 
 from kubedrill.api import KillNode, Timers, checks, recovery
 from kubedrill.judge.words import sentences
 from kubedrill.scenario.lab import Lab
 from kubedrill.system import check_results
-from kubedrill.system.shell import Result
 
 world, make = run_world.world, lab_world.make  # fixtures
 
@@ -59,13 +56,18 @@ def test_an_assumption_may_be_a_pair(world: World) -> None:
 
 
 def test_two_things_in_a_tuple_are_a_bare_value() -> None:
-    assert check_results.read((0, 1)) == (True, "")
+    assert check_results.read((1, 0)) == (True, "")
 
 
 @pytest.mark.parametrize(
     ("step", "mistake"),
     [
         (lambda lab: lab.require("it holds", checks.pods_running, ""), "the function pods_running"),
+        (lambda lab: lab.require("it exists", lab.kubectl("get", "pod", "a", check=False)), "a command's result"),
+        (lambda lab: lab.require("pods run", ([], 0)), "this pair"),
+        (lambda lab: lab.require_downtime("api-read", 1, between=(39, 31)), "the period from 39 s to 31 s"),
+        (lambda lab: lab.require_recovery("api-read", 1, between=(39, 31)), "the period from 39 s to 31 s"),
+        (lambda lab: lab.require_within("the API is back", 70, 40, 5), "the period from 70 s to 40 s"),
         (lambda lab: lab.assume_true("it holds", (lab.workers, "why")), "the function workers"),
         (lambda lab: lab.expect("it holds", list, lambda _: lab.now, within=1), "the function now"),
         (lambda lab: lab.require("all hold", (item for item in [False])), "a generator"),
@@ -94,7 +96,8 @@ def test_no_load_excuses_the_loss_of_all_of_the_drills_pods(
     make: lab_world.Make, nodes: tuple[int, ...], killed: tuple[int, ...], state: str
 ) -> None:
     made = make()
-    made.lab.api.pods = lambda *_: [SimpleNamespace(node=f"lab-worker-{number}") for number in nodes]
+    made.observe_pods("service", [f"lab-worker-{number}" for number in nodes])
+    made.observe_down([f"lab-worker-{number}" for number in killed], (0.2, 20))
     made.monitor.gaps, made.monitor.waits.totals = ((0.5, 15),), [(0, 0), (60, 60)]
     with made.lab.fault(*(KillNode(f"worker-{number}") for number in killed)):
         made.clock.sleep(20)
@@ -125,10 +128,11 @@ def test_the_verdict_comes_before_the_clean_up(world: World, capsys: pytest.Capt
     assert "PASSED" in printed[-1]
 
 
-@pytest.mark.parametrize(("pidof", "state"), [(Result(1, "", ""), "not met"), (OK, "undecided"), (NO, "undecided")])
-def test_a_drill_sees_that_a_member_was_not_back(make: lab_world.Make, pidof: Result, state: str) -> None:
+@pytest.mark.parametrize(("etcd_later", "state"), [(5, "not met"), (0, "undecided")])
+def test_a_drill_sees_that_a_member_was_not_back(make: lab_world.Make, etcd_later: float, state: str) -> None:
     made = make(control_planes=3)
-    made.broken = lambda call: pidof if call.line == "pidof etcd" else None
+    made.observe_down(["lab-control-plane-1"], (0, 2.9), etcd_later)
+    made.observe_down(["lab-control-plane-2"], (3, 6))
     made.monitor.gaps, made.monitor.waits.totals = ((3, 26),), [(0, 0), (60, 60)]
     for number in (1, 2):
         with made.lab.fault(KillNode(f"control-plane-{number}")):

@@ -12,10 +12,12 @@ from lab_world import World
 from shop_api import ShopApi, pod, policy
 
 from kubedrill.faults import KillNode
+from kubedrill.faults.node.scheduling import Drain
 from kubedrill.judge import requirements as rules
 from kubedrill.judge.verdict import Inconclusive, Unmet
 from kubedrill.probes.in_pod import PodSamples
 from kubedrill.results.run import Sample
+from kubedrill.scenario.sampling import fault_effects
 from kubedrill.system.shell import Result
 
 make, world = lab_world.make, lab_world.world  # fixtures
@@ -101,6 +103,8 @@ def test_busy_cores_do_not_excuse_a_service_without_a_pod(
     began = world.clock.time
     with world.lab.fault(*map(KillNode, killed)):
         world.clock.sleep(12)
+    world.observe_pods(LANE, [ONE, TWO])
+    world.observe_down(killed, (began, began + 12))
     del world.monitor.samples
     world.monitor.waits.totals, world.monitor.count = [(0, 0), (40, 40)], 400
     world.monitor.gaps = ((began + 1, began + 12),)
@@ -128,3 +132,21 @@ def test_a_service_that_never_responds(
     world.lab.services.conclude()
     world.lab.services.require_limit(LANE, 5)
     assert {one.state for one in world.lab.requirements} == {state}
+
+
+@pytest.mark.parametrize(("nodes", "warnings"), [([ONE, ONE], 1), ([ONE], 1), ([ONE, TWO], 0), ([TWO], 0)])
+def test_a_fault_that_hits_all_pods_is_announced(world: World, nodes: list[str], warnings: int) -> None:
+    watching(world, ShopApi([pod(node) for node in nodes]))
+    world.lab.baseline(1)
+    with world.lab.fault(KillNode(ONE)):
+        *before, _ = world.told
+    assert len([line for line in before if "warning: the next fault hits" in line]) == warnings
+
+
+@pytest.mark.parametrize(("nodes", "is_noted"), [([TWO, TWO], True), ([TWO], False), ([ONE, TWO], False)])
+def test_a_drain_that_leaves_all_pods_on_one_node_is_noted(world: World, nodes: list[str], is_noted: bool) -> None:
+    watching(world, ShopApi([pod(node) for node in nodes]))
+    world.lab.baseline(1)
+    fault_effects.record_hits(Drain(ONE), world.lab.cluster, world.lab.services.watched)
+    world.lab.services.conclude()
+    assert any(f"has left all 2 pods of shop/cart on {TWO}" in note for note in world.lab.notes) == is_noted

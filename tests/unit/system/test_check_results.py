@@ -7,6 +7,7 @@ from collections import namedtuple
 import pytest
 
 from kubedrill.system import check_results
+from kubedrill.system.shell import Result
 
 
 @pytest.mark.parametrize(
@@ -14,6 +15,7 @@ from kubedrill.system import check_results
     [
         *((slip, "") for slip in (("why", False), [False, False], {False}, "False", b"False", len, ValueError("no"))),
         *((slip, "") for slip in ([(False, "why")], [[False]], {"a": False}, {"a": (False, "why")})),
+        *((slip, "") for slip in (Result(1, "", ""), (Result(1, "", ""), "why"), ([], 0), (0, 1), (None, []))),
         ({"a": False}.values(), ""),
         ("0 of 3 pods", False),
     ],
@@ -26,8 +28,8 @@ def test_a_slip_is_an_error(result: object, measured: object) -> None:
 @pytest.mark.parametrize(
     ("result", "holds"),
     [
-        *((value, True) for value in (["pod"], "ready", (0, 1), {"name": "a", "ready": False}, [{"ready": False}])),
-        *((value, False) for value in ([], {}, (False, "why"))),
+        *((value, True) for value in (["pod"], "ready", (1, 0), {"name": "a", "ready": False}, [{"ready": False}])),
+        *((value, False) for value in ([], {}, 0, None, (False, "why"), ([], "why"))),
         ([namedtuple("Pod", "ready name")(False, "a")], True),
     ],
 )

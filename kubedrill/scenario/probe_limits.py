@@ -2,36 +2,61 @@
 
 from __future__ import annotations
 
-import contextlib
 import math
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING
+from typing import Protocol
 
-from kubedrill.faults.model import Fault
-from kubedrill.judge import failures, limits, quorum, recoveries, requirements
+from kubedrill.clusters.cluster import Cluster
+from kubedrill.judge import causes, failures, limits, recovery_limits, requirements
 from kubedrill.judge.limits import RECOVERY_TIME, RequestLimit
+from kubedrill.judge.load import HostLoad
 from kubedrill.judge.measurement import from_stored
 from kubedrill.judge.outages import UNSEEN
 from kubedrill.judge.quorum import Explanation
 from kubedrill.judge.recoveries import Period
-from kubedrill.kube.client import ApiUnavailable
-from kubedrill.results.run import ProbeInfo, Window
-from kubedrill.scenario.judging.member_stops import MemberStops
-from kubedrill.scenario.sampling import fault_effects
+from kubedrill.results.run import ProbeFigures, ProbeInfo, Requirement, Window
+from kubedrill.scenario.sampling.monitor import Monitor
+from kubedrill.system.check_results import require_in_order
 
-if TYPE_CHECKING:
-    from kubedrill.scenario.lab import Lab
+# The probes that call the drill's own Service.
+OF_HELLO = ("service", "pod-service")
 
-_OF_HELLO = ("service", "pod-service")
-_EVERY_POD = "the fault hit every pod"
+
+class SampledRun(Protocol):
+    """The part of `Lab` that has the samples, and takes requirements."""
+
+    cluster: Cluster
+    monitor: Monitor
+    now: Callable[[], float]
+    requirements: list[Requirement]
+
+    def has_probe(self, name: str) -> bool: ...
+
+    def figures(self, probe: str) -> ProbeFigures: ...
+
+    def windows(self) -> list[Window]: ...
+
+    def host_load(self) -> HostLoad: ...
+
+    def add_requirement(self, requirement: Requirement) -> None: ...
 
 
 class ProbeLimits:
-    """The limits on the requests of one run. `list_periods` returns those of its faults so far."""
+    """The limits on the requests of one run.
 
-    def __init__(self, lab: Lab, list_periods: Callable[[], Sequence[Period]]) -> None:
+    Args:
+        list_periods: returns those of the run's faults so far.
+        never_had_pod: tells whether a probe's Service was found without any ready pod.
+    """
+
+    def __init__(
+        self,
+        lab: SampledRun,
+        list_periods: Callable[[], Sequence[Period]],
+        never_had_pod: Callable[[str], bool],
+    ) -> None:
+        self._never_had_pod = never_had_pod
         self._lab, self._list_periods = lab, list_periods
-        self.member_stops = MemberStops(lab.cluster, is_shared=lab.shared)
         # The limits of `--within` that hold for the whole run, as (probe, kind, limit).
         self.of_user: list[tuple[str, str, float]] = []
         # The times in which a setting of the cluster made requests to the API fail.
@@ -40,24 +65,6 @@ class ProbeLimits:
         self.of_probes: dict[str, list[Explanation]] = {}
         # `Sampling.linger` of the drill's own Service, if the drill only evicts its pods.
         self.linger = 0.0
-        # The nodes of the pods of the drill's own Service, just before the newest fault.
-        self._own_nodes: set[str] = set()
-
-    def prepare(self, fault: Fault) -> None:
-        """Look at what may explain an outage, just before a fault."""
-        lab = self._lab
-        self.member_stops.prepare(fault)
-        self._own_nodes = set()
-        if not lab.shared and fault_effects.stops_worker(fault, lab.cluster):
-            with contextlib.suppress(ApiUnavailable):
-                self._own_nodes = {pod.node for pod in lab.api.pods(lab.namespace, "app=hello")}
-
-    def record(self, fault: Fault, lasted: Window) -> None:
-        """Add what a fault explains, once it has ended."""
-        self.member_stops.record(fault, lasted)
-        for start, end in self._lab.services.watched.list_all_down(self._own_nodes):
-            for probe in _OF_HELLO if end > lasted[0] else ():
-                self.of_probes.setdefault(probe, []).append(Explanation(start, end, _EVERY_POD))
 
     def take_over(self, probe: str, kind: str, default: float) -> float:
         """Return the user's limit of this kind, if any. The drill must then require it itself."""
@@ -75,6 +82,7 @@ class ProbeLimits:
             counts_failures: word a limit of 0 s as a number of failed requests.
         """
         lab = self._lab
+        require_in_order(limit.window)
         if not lab.has_probe(probe):
             return 0.0
         figures, samples, load = lab.figures(probe), lab.monitor.samples(), lab.host_load()
@@ -83,7 +91,7 @@ class ProbeLimits:
             figures,
             unseen=UNSEEN * lab.cluster.slow,
             in_a_row=in_a_row,
-            linger=self.linger if probe in _OF_HELLO else 0,
+            linger=self.linger if probe in OF_HELLO else 0,
             first_fault=min((start for start, _ in lab.windows()), default=math.inf),
             load=load,
             explained=self._list_explanations(lab.monitor.find_probe(probe)),
@@ -106,29 +114,30 @@ class ProbeLimits:
 
     def _list_explanations(self, probe: ProbeInfo) -> list[Explanation]:
         """Return the times in which the state of the cluster made a probe's requests fail."""
-        stops, without_pod = self.member_stops.stops, self._lab.services.times_without_pod(probe.name)
-        found = [Explanation(*time, _EVERY_POD) for time in without_pod]
-        found += self.of_probes.get(probe.name, [])
-        for stop in stops:
-            if probe.name == stop.member.replace("control-plane", "cp"):
-                found.append(Explanation(*stop.down, f"{stop.member} was down"))
-        if stops and failures.is_of_control_plane(probe):
-            outages = self._lab.figures(probe.name).windows
-            found += quorum.explain_api_outages(stops, self.member_stops.count_members(), outages)
-        return found + (self.of_settings if failures.is_of_control_plane(probe) else [])
+        lab = self._lab
+        explanations = []
+        if self._never_had_pod(probe.name):
+            explanations.append(Explanation(0, math.inf, causes.EVERY_POD))
+        history = lab.monitor.recorder.read()
+        explanations += causes.explain(probe, lab.figures(probe.name).windows, history)
+        explanations += self.of_probes.get(probe.name, [])
+        return explanations + (self.of_settings if failures.is_of_control_plane(probe) else [])
 
     def require_recovery(self, probe: str, at_most: float, between: Window | None = None, when: str = "") -> float:
         """Do what `Lab.require_recovery` says."""
-        if not self._lab.has_probe(probe):
+        lab = self._lab
+        require_in_order(between)
+        if not lab.has_probe(probe):
             return 0.0
-        start, end = between or (0, math.inf)
-        periods = recoveries.list_sampled(self._list_periods(), min(end, self._lab.figures(probe).until or end))
-        faults = [period for period in periods if period.after == "fault" and period.start >= start]
-        if not faults:
-            return self.require(probe, RequestLimit(RECOVERY_TIME, at_most, between, between and start), when)
-        longest = 0.0
-        for period in faults:
-            limit = RequestLimit(RECOVERY_TIME, at_most, (period.start, period.end), period.in_place)
-            name = "the fault" if len(faults) == 1 else f"fault {period.fault}"
-            longest = max(longest, self.require(probe, limit, when or f"after {name}"))
+        until = lab.figures(probe).until or math.inf
+        samples = lab.monitor.samples()[probe]
+        planned = recovery_limits.list_recovery_limits(
+            lab.monitor.find_probe(probe), samples, self._list_periods(), at_most, between, until
+        )
+        longest, is_missed = 0.0, False
+        for limit, words in planned:
+            if is_missed and limit.window is None:  # it would tell of the same outage again
+                break
+            longest = max(longest, self.require(probe, limit, when or words))
+            is_missed = is_missed or lab.requirements[-1].state == "not met"
         return longest

@@ -1,0 +1,69 @@
+"""Turn single looks at a node or a process into stretches. What no look covers is unknown."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+
+from kubedrill.judge import windows
+from kubedrill.results.observed import Health, Stretch
+from kubedrill.results.run import Window
+
+
+@dataclass(frozen=True)
+class Look:
+    """What was so at some moment between a question and its answer.
+
+    Args:
+        identity: of the process that was seen; '' if there is none to tell.
+    """
+
+    asked: float
+    answered: float
+    is_up: bool
+    identity: str = ""
+
+
+def from_looks(looks: Sequence[Look], until: float, longest_pause: float) -> tuple[Stretch, ...]:
+    """Return the stretches of a run up to some moment.
+
+    A state holds between two looks that agree, if they are at most `longest_pause` seconds apart.
+    Two looks at the same process agree however far apart they are.
+    """
+    series: list[list[Look]] = []
+    for look in sorted(looks, key=lambda look: look.asked):
+        if series and _continues(series[-1][-1], look, longest_pause):
+            series[-1].append(look)
+        else:
+            series.append([look])
+    certain: dict[bool, list[Window]] = {True: [], False: []}
+    for first, last in ((alike[0], alike[-1]) for alike in series):
+        certain[first.is_up].append((first.answered, last.asked))
+    return from_windows(up=certain[True], down=certain[False], until=until)
+
+
+def from_windows(
+    *,
+    up: Iterable[Window],
+    down: Iterable[Window],
+    until: float,
+) -> tuple[Stretch, ...]:
+    """Return the stretches of a run up to some moment. A time that is both up and down is down."""
+    run = [(0.0, until)]
+    down_times = windows.unite(windows.overlap(list(down), run))
+    up_times = windows.subtract(windows.overlap(list(up), run), down_times)
+    times: dict[Health, list[Window]] = {
+        "down": down_times,
+        "up": up_times,
+        "unknown": windows.subtract(run, [*down_times, *up_times]),
+    }
+    stretches: list[Stretch] = []
+    for state, its_times in times.items():
+        stretches += [Stretch(start, end, state) for start, end in its_times]
+    return tuple(sorted(stretches, key=lambda stretch: stretch.start))
+
+
+def _continues(earlier: Look, later: Look, longest_pause: float) -> bool:
+    if (earlier.is_up, earlier.identity) != (later.is_up, later.identity):
+        return False
+    return bool(later.identity) or later.asked - earlier.answered <= longest_pause

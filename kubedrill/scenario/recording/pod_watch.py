@@ -1,0 +1,158 @@
+"""Watch pods: where each ran, when it was ready, when it stopped, and how its containers ended.
+
+A pod's last status is in the API only for a moment, so no polling would see it.
+"""
+
+from __future__ import annotations
+
+import math
+import threading
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass, field
+
+from kubedrill.application.metadata import is_deleting
+from kubedrill.judge import windows
+from kubedrill.kube import objects
+from kubedrill.kube.client import ApiForbidden, ApiUnavailable
+from kubedrill.kube.objects import Object
+from kubedrill.results.run import Window
+
+# Seconds of each request for changes, and of the pause after one that failed.
+SECONDS = 5
+_PAUSE = 0.5
+
+
+@dataclass(frozen=True)
+class Termination:
+    """The end of a container, with its pod as it was when the end was first seen."""
+
+    time: float
+    container: str
+    status: Object
+    pod: Object
+
+
+@dataclass
+class SeenPod:
+    """A pod as it was last, with its changes until then. `ends` is by the container's ID."""
+
+    pod: Object
+    ready: list[Window] = field(default_factory=list)
+    deleted: float | None = None
+    gone: float = math.inf
+    ends: dict[str, Termination] = field(default_factory=dict)
+
+    def list_ready_times(self, now: float) -> tuple[Window, ...]:
+        """Return the times until now in which the pod was ready, and not deleted."""
+        return tuple((start, min(end, now)) for start, end in self.ready)
+
+    def find_stopping_time(self, now: float) -> Window | None:
+        """Return the time from the pod's deletion until its end, or until now."""
+        return None if self.deleted is None else (self.deleted, min(self.gone, now))
+
+
+class PodWatch:
+    """The changes of some pods during a run.
+
+    Attributes:
+        version: the resourceVersion up to which all changes are known; '' if some are missing.
+    """
+
+    def __init__(self) -> None:
+        self._seen: dict[str, SeenPod] = {}
+        self._lock = threading.Lock()
+        self._unwatched: list[Window] = []
+        self._interruptions: list[Window] = []
+        self._known_until = 0.0
+        self.version = ""
+
+    def follow(
+        self,
+        read_changes: Callable[[str], Iterable[Object]],
+        now: Callable[[], float],
+        stop: threading.Event,
+    ) -> None:
+        """Take changes in a thread, until `stop` is set. `read_changes` gets the version."""
+        arguments = (read_changes, now, stop)
+        threading.Thread(target=self._follow, args=arguments, name="pods", daemon=True).start()
+
+    def take(self, change: Object, now: float) -> None:
+        """Add an event of `Kube.changes`."""
+        if change["type"] == "ERROR":
+            self.version = ""
+            return
+        if change["type"] != "BOOKMARK":
+            self._note(change["object"], now, is_gone=change["type"] == "DELETED")
+        elif not self.version:  # the end of a list
+            self._unwatched.append((self._known_until, now))
+        if self.version or change["type"] == "BOOKMARK":
+            self.version = change["object"]["metadata"]["resourceVersion"]
+            self._known_until = now
+
+    def list_seen(self) -> list[SeenPod]:
+        """Return all pods that were seen so far."""
+        with self._lock:
+            return list(self._seen.values())
+
+    def list_stopping(self) -> set[str]:
+        """Return the UIDs of the pods that are deleted, and have not ended yet."""
+        deleted = [seen for seen in self.list_seen() if seen.deleted is not None]
+        return {seen.pod["metadata"]["uid"] for seen in deleted if seen.gone == math.inf}
+
+    def list_unwatched(self, now: float) -> list[Window]:
+        """Return the times whose changes are lost."""
+        return [*self._unwatched, *([] if self.version else [(self._known_until, now)])]
+
+    def list_unknown(self, now: float) -> list[Window]:
+        """Return the times whose changes are lost, or came late because the API did not respond."""
+        return windows.unite([*self.list_unwatched(now), *self._interruptions])
+
+    def _follow(
+        self,
+        read_changes: Callable[[str], Iterable[Object]],
+        now: Callable[[], float],
+        stop: threading.Event,
+    ) -> None:
+        """After an error, the watch goes on where it was. So only expired changes are lost."""
+        last_contact = now()
+        try:
+            while not stop.is_set():
+                try:
+                    for change in read_changes(self.version):
+                        last_contact = now()
+                        self.take(change, last_contact)
+                    last_contact = now()
+                except ApiUnavailable as error:
+                    # An API server that has just started forbids everything for a moment.
+                    stop.wait(SECONDS if isinstance(error, ApiForbidden) else _PAUSE)
+                    self._interruptions.append((last_contact, now()))
+                    last_contact = now()
+        finally:
+            if not stop.is_set():  # this thread has crashed
+                self.take({"type": "ERROR"}, now())
+
+    def _note(self, pod: Object, now: float, *, is_gone: bool) -> None:
+        with self._lock:
+            seen = self._seen.setdefault(pod["metadata"]["uid"], SeenPod(pod))
+            seen.pod = pod
+            if seen.deleted is None and (is_deleting(pod) or is_gone):
+                seen.deleted = now
+            has_ended = pod.get("status", {}).get("phase") in ("Succeeded", "Failed")
+            if is_gone or (has_ended and seen.deleted is not None):
+                seen.gone = min(seen.gone, now)
+            serves = objects.is_ready(pod) and seen.deleted is None
+            has_served = bool(seen.ready) and seen.ready[-1][1] == math.inf
+            if serves and not has_served:
+                seen.ready.append((now, math.inf))
+            elif has_served and not serves:
+                seen.ready[-1] = (seen.ready[-1][0], now)
+            for end in _list_terminations(pod, now):
+                seen.ends.setdefault(end.status.get("containerID") or end.container, end)
+
+
+def _list_terminations(pod: Object, now: float) -> Iterator[Termination]:
+    """Init containers often fail until a database is up, and sidecars are killed by design."""
+    for container in objects.containers(pod):
+        for state in ("lastState", "state"):
+            if status := (container.get(state) or {}).get("terminated"):
+                yield Termination(now, container["name"], status, pod)

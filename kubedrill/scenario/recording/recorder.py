@@ -1,0 +1,166 @@
+"""Record the history of a cluster while a run samples. All that is said to be down comes from here."""
+
+from __future__ import annotations
+
+import contextlib
+import math
+import threading
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from functools import partial
+from itertools import chain
+
+from kubedrill.application.metadata import named
+from kubedrill.clusters.cluster import Cluster
+from kubedrill.judge import timelines, windows
+from kubedrill.kube import namespaces, selectors
+from kubedrill.kube.client import Kube
+from kubedrill.kube.components import etcd
+from kubedrill.kube.objects import Object
+from kubedrill.remote.cluster import ForeignCluster
+from kubedrill.results.observed import ClusterHistory, ObservedPod
+from kubedrill.results.run import Window
+from kubedrill.scenario.recording import pod_watch
+from kubedrill.scenario.recording.node_watch import NodeWatch
+from kubedrill.scenario.recording.pod_watch import PodWatch
+
+
+@dataclass(frozen=True)
+class ServiceSelector:
+    """The pods behind the Service that a probe calls."""
+
+    probe: str
+    namespace: str
+    labels: Mapping[str, str]
+
+    def selects(self, pod: Object) -> bool:
+        """Return whether a pod belongs to the Service."""
+        metadata = pod["metadata"]
+        has_labels = selectors.match_labels(self.labels, metadata.get("labels") or {})
+        return metadata["namespace"] == self.namespace and has_labels
+
+
+class HistoryRecorder:
+    """The watches of one run. They begin with `start`, and end with `stop`.
+
+    Attributes:
+        services: whose pods are recorded. Add them before `start`.
+    """
+
+    def __init__(self, cluster: Cluster, now: Callable[[], float]) -> None:
+        self._cluster = cluster
+        self._now = now
+        self.services: list[ServiceSelector] = []
+        self._node_watches: dict[str, NodeWatch] = {}
+        self._pod_watches: list[PodWatch] = []
+        # By node: its downtimes and those of its etcd, as a witness in the node has seen them.
+        self._witnessed: dict[str, tuple[Sequence[Window], Sequence[Window]]] = {}
+        self._stop = threading.Event()
+        self._stopped_at = math.inf
+
+    def start(self) -> None:
+        """Begin to watch the nodes, and the pods that no shared watch covers."""
+        cluster = self._cluster
+        # The API does not tell whether a machine is off, so such nodes stay unknown.
+        nodes = () if isinstance(cluster, ForeignCluster) else cluster.nodes
+        members = [node.name for node in etcd.etcd_nodes(nodes)]
+        for node in nodes:
+            self._node_watches[node.name] = NodeWatch(
+                node,
+                self._now,
+                has_etcd=node.name in members,
+                node_count=len(nodes),
+                slowness=cluster.slow,
+            )
+            self._node_watches[node.name].start()
+        self._watch_services()
+
+    def share(self, watch: PodWatch) -> None:
+        """Take the user's pods from a watch that the caller runs. Call this before `start`."""
+        self._pod_watches.append(watch)
+
+    def stop(self) -> None:
+        """End all watches. A second call is harmless."""
+        self._stopped_at = min(self._stopped_at, self._now())
+        self._stop.set()
+        for watch in self._node_watches.values():
+            watch.stop()
+
+    @contextlib.contextmanager
+    def changing(self, nodes: Collection[str]) -> Iterator[None]:
+        """Look at some nodes more often while a block breaks or repairs them."""
+        watches = [watch for name, watch in self._node_watches.items() if name in nodes]
+        if self._stop.is_set():
+            watches = []
+        for watch in watches:
+            watch.begin_change()
+        try:
+            yield
+        finally:
+            for watch in watches:
+                watch.end_change()
+
+    def add_witness(self, node: str, down: Sequence[Window], etcd_down: Sequence[Window]) -> None:
+        """Replace the looks at a node by the record of a process in it, which misses nothing."""
+        self._witnessed[node] = (down, etcd_down)
+
+    def shorten(self, node: str) -> str:
+        """Return the name that a node has in the history."""
+        return node.removeprefix(f"{self._cluster.spec.name}-")
+
+    def read(self) -> ClusterHistory:
+        """Return the history so far."""
+        until = min(self._now(), self._stopped_at)
+        member_nodes = [node.name for node in etcd.etcd_nodes(self._cluster.nodes)]
+        whole_run = [(0.0, math.inf)]
+        # A witness has its own clock, which may be a little ahead.
+        witnessed = [time for times in self._witnessed.values() for time in chain(*times)]
+        until = max([until, *(moment for moment in chain(*witnessed) if moment < math.inf)])
+        nodes, members = {}, {}
+        for node in (node.name for node in self._cluster.nodes):
+            if node in self._witnessed:
+                down, etcd_down = self._witnessed[node]
+                of_node = timelines.from_windows(up=whole_run, down=down, until=until)
+                of_etcd = timelines.from_windows(up=whole_run, down=etcd_down, until=until)
+            elif watch := self._node_watches.get(node):
+                of_node, of_etcd = watch.read_node(until), watch.read_etcd(until)
+            else:
+                of_node = of_etcd = timelines.from_windows(up=(), down=(), until=until)
+            nodes[self.shorten(node)] = of_node
+            if node in member_nodes:
+                members[self.shorten(node)] = of_etcd
+        unknown = [time for watch in self._pod_watches for time in watch.list_unknown(until)]
+        unknown = windows.overlap(windows.unite(unknown), [(0.0, until)])
+        return ClusterHistory(nodes, members, self._list_pods(until), tuple(unknown))
+
+    def _watch_services(self) -> None:
+        services = self.services
+        if self._pod_watches:
+            services = [service for service in services if service.namespace == namespaces.DRILLS]
+        if not services:
+            return
+        # A client of its own, so that no request of the drill waits for a watch's connection.
+        api = Kube(self._cluster.admin_conf(), timeout=self._cluster.limit(2))
+        queries = set()
+        for service in services:
+            labels = ",".join(f"{key}={value}" for key, value in service.labels.items())
+            queries.add((f"/api/v1/namespaces/{service.namespace}/pods", labels))
+        for path, labels in queries:
+            watch = PodWatch()
+            read_changes = partial(api.changes, path, "", seconds=pod_watch.SECONDS, labels=labels)
+            watch.follow(read_changes, self._now, self._stop)
+            self._pod_watches.append(watch)
+
+    def _list_pods(self, until: float) -> tuple[ObservedPod, ...]:
+        pods = {}
+        for seen in (seen for watch in self._pod_watches for seen in watch.list_seen()):
+            probes = tuple(service.probe for service in self.services if service.selects(seen.pod))
+            if probes:
+                pods[seen.pod["metadata"]["uid"]] = ObservedPod(
+                    name=named(seen.pod),
+                    node=self.shorten(seen.pod["spec"].get("nodeName", "")),
+                    probes=probes,
+                    ready=seen.list_ready_times(until),
+                    stopping=seen.find_stopping_time(until),
+                )
+        return tuple(pods.values())
