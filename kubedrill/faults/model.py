@@ -50,6 +50,23 @@ class Together:
 
 
 @dataclass(frozen=True)
+class Evictions:
+    """`kubectl drain` on any control plane, as one step of an injection.
+
+    Args:
+        limit: seconds; None for as long as the pods may need.
+    """
+
+    node: str
+    flags: tuple[str, ...]
+    limit: float | None
+
+    def __str__(self) -> str:
+        timeout = "" if self.limit is None else f" --timeout={self.limit:g}s"
+        return f"{ANY_CONTROL_PLANE} # kubectl drain {self.node} {' '.join(self.flags)}{timeout}"
+
+
+@dataclass(frozen=True)
 class Command:
     """Command in a node, as an action or as a check.
 
@@ -136,7 +153,7 @@ class Plan:
         at_once: the steps of `undo` and of `healed` are each on another node, and need no order.
     """
 
-    inject: tuple[Action | Together, ...]
+    inject: tuple[Action | Together | Evictions, ...]
     undo: tuple[Action, ...]
     healed: tuple[Check, ...]
     before: tuple[Check, ...] = ()

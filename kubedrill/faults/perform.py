@@ -15,10 +15,12 @@ from kubedrill.faults.model import (
     Action,
     Check,
     Command,
+    Evictions,
     Power,
     StateIs,
     Together,
 )
+from kubedrill.faults.node.evictions import evict
 from kubedrill.faults.undo.steps import FaultStep, NotYet, RunsAsWritten
 from kubedrill.kube.components import etcd
 from kubedrill.providers import speed
@@ -41,7 +43,7 @@ _BEFORE = 30
 _DONE = {"kill": "stopped", "stop": "stopped", "start": "running", "pause": "paused", "resume": "running"}
 
 
-def perform(cluster: ClusterNodes, action: Action | Together) -> str:
+def perform(cluster: ClusterNodes, action: Action | Together | Evictions) -> str:
     """Run an action once. A node that is in the wanted state already is left alone.
 
     Returns:
@@ -49,6 +51,7 @@ def perform(cluster: ClusterNodes, action: Action | Together) -> str:
 
     Raises:
         CommandFailed: the exit status was not 0, or the time ran out.
+        DrainFailed: the application keeps pods on a node.
         NotYet: a step has not worked.
         NotFound: the node is missing or not running.
         KubedrillError: the provider refused the action.
@@ -57,6 +60,8 @@ def perform(cluster: ClusterNodes, action: Action | Together) -> str:
         return _perform_step(cluster, action)
     if isinstance(action, Command):
         _run(cluster, action)
+    elif isinstance(action, Evictions):
+        evict(cluster, action)
     elif isinstance(action, Together):
         with ThreadPoolExecutor(max_workers=16) as pool:
             for done in [pool.submit(perform, cluster, item) for item in action.actions]:

@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 from kubedrill import report
 from kubedrill.clusters.cluster import Cluster
+from kubedrill.clusters.membership.drain import DrainFailed
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.faults import entering
 from kubedrill.faults.errors import FaultRefused, HealFailed
@@ -441,11 +442,17 @@ def _call_drill(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
             lab.say(f"the heal failed: {error}")
             raise error.during from error
         return Ending.of(Inconclusive(f"the heal failed: {error}"), late=error.late)
+    except DrainFailed as error:
+        excuse = None if error.is_hopeless else lab.excuse([_last_seconds(lab)])
+        return Ending.of(Inconclusive(error.what, excuse)) if excuse else Ending(str(error))
     except KubedrillError as error:
-        last_seconds = (max(0.0, lab.now() - _RECENT), lab.now())
-        excuse = lab.excuse([last_seconds]) if timeouts.ran_out_of_time(error) else None
+        excuse = lab.excuse([_last_seconds(lab)]) if timeouts.ran_out_of_time(error) else None
         return Ending.of(Inconclusive(f"the drill broke off: {error}", excuse))
     return Ending()
+
+
+def _last_seconds(lab: Lab) -> tuple[float, float]:
+    return max(0.0, lab.now() - _RECENT), lab.now()
 
 
 def _refuse_result(result: object) -> None:

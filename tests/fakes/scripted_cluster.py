@@ -187,7 +187,6 @@ class ScriptedCluster:
         monkeypatch.setattr(applier, "UserManifests", self._apply)
         monkeypatch.setattr(front_door.tools, "send", lambda *_: None)
         monkeypatch.setattr(installation.user_data, "evicted", at_risk)
-        monkeypatch.setattr(events, "require_drainable", lambda *_: None)
         monkeypatch.setattr(events, "ServiceDown", service_fault("down"))
         monkeypatch.setattr(events, "SlowService", service_fault("slow"))
         monkeypatch.setattr(node_loss.recovery, "node_grace", lambda _: 8)

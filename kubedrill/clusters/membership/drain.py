@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any
 
 from kubedrill.application.budgets import Budget as Budget
@@ -12,12 +12,32 @@ from kubedrill.application.metadata import named
 from kubedrill.errors import CommandFailed, KubedrillError
 from kubedrill.kube.client import Kube
 from kubedrill.kube.diagnosis import refusals
+from kubedrill.kube.objects import Object
 from kubedrill.providers.base import Node
 from kubedrill.system import dry_run
 
 _DNS = "k8s-app=kube-dns"
 # kubectl ends with its reasons, one line each.
 _REASONS = re.compile(r"pending nodes to be drained:\n \S+\n(.+)", re.DOTALL)
+
+
+class DrainFailed(KubedrillError):
+    """Pods stay on a node because of the application. In a drill, that is a finding.
+
+    Args:
+        is_hopeless: no wait would help, so nothing was evicted. Otherwise the time ran out.
+    """
+
+    def __init__(
+        self,
+        what: str,
+        *,
+        evidence: Sequence[str] = (),
+        todo: Sequence[str] = (),
+        is_hopeless: bool,
+    ) -> None:
+        super().__init__(what, evidence=evidence, todo=todo)
+        self.is_hopeless = is_hopeless
 
 
 def list_budgets(leader: Node) -> list[Budget]:
@@ -53,7 +73,7 @@ def require_drainable(leader: Node, name: str, flags: Sequence[str], retry_comma
     except CommandFailed as error:
         raise _build_kubectl_error(leader, name, error, retry_command) from error
     if blocked_pods:
-        raise _build_budget_error(leader, name, blocked_pods, retry_command)
+        raise _build_budget_error(leader, name, blocked_pods, retry_command, is_hopeless=True)
 
 
 def drain(leader: Node, name: str, flags: Sequence[str], *, within: int, retry_command: str) -> None:
@@ -71,11 +91,10 @@ def drain(leader: Node, name: str, flags: Sequence[str], *, within: int, retry_c
         leader.run(["kubectl", "drain", name, *flags, f"--timeout={within}s"], timeout=within + 30)
     except CommandFailed as error:
         blocked_pods = _find_blocked_pods(leader, name, flags, hopeless=False)
-        raise (
-            _build_budget_error(leader, name, blocked_pods, retry_command)
-            if blocked_pods
-            else _build_kubectl_error(leader, name, error, retry_command)
-        ) from error
+        if not blocked_pods:
+            raise _build_kubectl_error(leader, name, error, retry_command) from error
+        failure = _build_budget_error(leader, name, blocked_pods, retry_command, is_hopeless=False)
+        raise failure from error
 
 
 def protect_dns(leader: Node, name: str) -> None:
@@ -127,40 +146,66 @@ def select_blocked_pods(
     return blocked_pods
 
 
+def name_evicted_pods(leader: Node, name: str, flags: Sequence[str]) -> set[str]:
+    """Return NAMESPACE/NAME of each pod that `kubectl drain` would evict, or wait for."""
+    output = leader.run(["kubectl", "drain", name, *flags, "--dry-run=client"], timeout=60).stdout
+    return set(re.findall(r"^evicting pod (\S+)", output, re.MULTILINE))
+
+
+def read_pods(leader: Node, name: str, pod_names: Collection[str]) -> list[Object]:
+    """Return the pods of a node that have one of these names."""
+    pods = _get_items(leader, "pods", "--all-namespaces", f"--field-selector=spec.nodeName={name}")
+    return [pod for pod in pods if named(pod) in pod_names]
+
+
+def describe_budgets(blocked_pods: Mapping[str, Sequence[Budget]]) -> str:
+    """Return a sentence that names the budgets in a result of `select_blocked_pods`."""
+    names = _name_budgets(blocked_pods)
+    if len(names) == 1:
+        return f"PodDisruptionBudget {names[0]} allows no eviction"
+    return f"PodDisruptionBudgets {', '.join(names)} allow no eviction"
+
+
+def explain_blocks(blocked_pods: Mapping[str, Sequence[Budget]]) -> list[str]:
+    """Return a line for each pod in a result of `select_blocked_pods`."""
+    return [_explain_block(pod, pod_budgets) for pod, pod_budgets in blocked_pods.items()]
+
+
+def _name_budgets(blocked_pods: Mapping[str, Sequence[Budget]]) -> list[str]:
+    return sorted({str(budget) for pod_budgets in blocked_pods.values() for budget in pod_budgets})
+
+
 def _find_blocked_pods(leader: Node, name: str, flags: Sequence[str], *, hopeless: bool) -> dict[str, list[Budget]]:
     """Return the pods that `kubectl drain` would evict if disruption budgets allowed it, each with its budgets."""
-    dry_run_output = leader.run(["kubectl", "drain", name, *flags, "--dry-run=client"], timeout=60).stdout
-    evicted_names = set(re.findall(r"^evicting pod (\S+)", dry_run_output, re.MULTILINE))
+    evicted_names = name_evicted_pods(leader, name, flags)
     all_budgets = list_budgets(leader) if evicted_names else []
     if not all_budgets:
         return {}
-    pods = _get_items(leader, "pods", "--all-namespaces", f"--field-selector=spec.nodeName={name}")
-    evicted_pods = [pod for pod in pods if named(pod) in evicted_names]
+    evicted_pods = read_pods(leader, name, evicted_names)
     return select_blocked_pods(evicted_pods, all_budgets, hopeless=hopeless)
 
 
 def _build_budget_error(
-    leader: Node, name: str, blocked_pods: Mapping[str, Sequence[Budget]], retry_command: str
-) -> KubedrillError:
+    leader: Node,
+    name: str,
+    blocked_pods: Mapping[str, Sequence[Budget]],
+    retry_command: str,
+    *,
+    is_hopeless: bool,
+) -> DrainFailed:
     """Return the error for a drain that disruption budgets block. It names them, and how to remove the first."""
-    names = sorted({str(budget) for pod_budgets in blocked_pods.values() for budget in pod_budgets})
-    namespace, _, budget = names[0].partition("/")
-    subject = (
-        f"PodDisruptionBudget {names[0]} allows"
-        if len(names) == 1
-        else f"PodDisruptionBudgets {', '.join(names)} allow"
-    )
+    namespace, _, budget = _name_budgets(blocked_pods)[0].partition("/")
     todo = (
         "let it allow an eviction: add ready replicas, or remove the PodDisruptionBudget: "
         f"kubectl --namespace {namespace} delete poddisruptionbudget {budget}"
     )
-    return _build_error(
-        leader,
-        name,
-        f"{subject} no eviction",
-        [_explain_block(pod, pod_budgets) for pod, pod_budgets in blocked_pods.items()],
-        [todo],
-        retry_command,
+    reason = describe_budgets(blocked_pods)
+    error = _build_error(leader, name, reason, explain_blocks(blocked_pods), [todo], retry_command)
+    return DrainFailed(
+        error.what,
+        evidence=error.evidence,
+        todo=error.todo,
+        is_hopeless=is_hopeless,
     )
 
 

@@ -5,7 +5,15 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass, replace
 
-from kubedrill.faults.model import ANY_CONTROL_PLANE, CONTROL_PLANES, Command, OnNode, Plan, Text
+from kubedrill.faults.model import (
+    ANY_CONTROL_PLANE,
+    CONTROL_PLANES,
+    Command,
+    Evictions,
+    OnNode,
+    Plan,
+    Text,
+)
 from kubedrill.kube.namespaces import PROBE_LABEL
 
 _KUBECTL = ("kubectl", "--request-timeout=10s")
@@ -70,11 +78,12 @@ class Taint(OnNode):
 class Drain(OnNode):
     """A cordoned node whose pods are evicted, except those of DaemonSets and kubedrill's probe pod.
 
-    The undo uncordons the node; the evicted pods stay where they are. If a disruption budget blocks the drain for
-    longer than the limit, the injection fails and is undone.
+    The undo uncordons the node; the evicted pods stay where they are. If a PodDisruptionBudget
+    can never allow an eviction, or the application keeps pods beyond the limit, the drill fails.
 
     Args:
-        limit: seconds that the evictions may take.
+        limit: seconds that the evictions may take. By default, the pods get their grace periods
+            and time for their replacements, up to 15 minutes.
         only: label selector of the pods to evict, as KEY=VALUE; '' for all. Other pods stay, and nothing is forced.
         delete_data: also evict pods outside the drill that have files in an emptyDir, or no controller. Otherwise
             such a pod makes the fault be refused.
@@ -82,15 +91,14 @@ class Drain(OnNode):
 
     name = "drain"
     sentence = Text("drain {self.node}")
-    limit: float = 120
+    limit: float | None = None
     only: str = ""
     delete_data: bool = False
 
     def plan(self, node: str) -> Plan:
         everything = ("--delete-emptydir-data", "--force", f"--pod-selector=app!={PROBE_LABEL}")
         which = (f"--pod-selector={self.only}",) if self.only else everything
-        drain = ("kubectl", "drain", node, "--ignore-daemonsets", *which, f"--timeout={self.limit:g}s")
-        plan = _unschedulable(node, Command(ANY_CONTROL_PLANE, drain, timeout=self.limit + 15))
+        plan = _unschedulable(node, Evictions(node, ("--ignore-daemonsets", *which), self.limit))
         # In a node the command outlives its caller. A drain of certain pods may run on the user's host instead,
         # where it ends with its caller, and where other drains are the user's own.
         end = Command.shell(CONTROL_PLANES, f"pkill -f '^kubectl drain {node} ' || true")
@@ -98,7 +106,7 @@ class Drain(OnNode):
         return replace(plan, undo=plan.undo if self.only else (end, *plan.undo), interruptible=True, evicts=evicts)
 
 
-def _unschedulable(node: str, inject: Command) -> Plan:
+def _unschedulable(node: str, inject: Command | Evictions) -> Plan:
     """Return the plan of a fault that cordons a node."""
     # The assignment is a command of its own. So if kubectl fails, the node does not count as uncordoned.
     script = f'found=$({" ".join(_KUBECTL)} get node {node} -o jsonpath={{.spec.unschedulable}}) && test -z "$found"'

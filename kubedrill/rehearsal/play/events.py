@@ -17,7 +17,6 @@ from kubedrill.api import (
     Drain,
     Fault,
     KillNode,
-    KubedrillError,
     Lab,
     Partition,
     ServiceDown,
@@ -27,7 +26,7 @@ from kubedrill.api import (
 from kubedrill.application.metadata import is_owned_by, named, selects_pod
 from kubedrill.application.workloads import Workload
 from kubedrill.checkup.findings import Disruption
-from kubedrill.clusters.membership.drain import require_drainable
+from kubedrill.clusters.membership.drain import DrainFailed
 from kubedrill.faults import needs
 from kubedrill.kube.objects import Object
 from kubedrill.rehearsal.event_kinds import EventCategory, EventKind
@@ -38,7 +37,6 @@ from kubedrill.rehearsal.play.setbacks import Unplayable
 
 # A release restarts all workloads at once, but their starts would take the cores from the probes.
 _PODS_AT_ONCE = 5
-_DRAIN_FLAGS = ("--ignore-daemonsets", "--delete-emptydir-data", "--force")
 # Milliseconds that each round trip to a slow Service takes.
 _DELAY = 250
 # Seconds for which a Service is down, and then slow.
@@ -167,10 +165,15 @@ def _list_blocking(lab: Lab, pods: Sequence[Object]) -> tuple[str, ...]:
     return tuple(blocking)
 
 
+def _record_block(lab: Lab, part: EventPart, reason: str, pods: Sequence[Object]) -> None:
+    part.blocked = reason
+    part.budgets = _list_blocking(lab, pods)
+    lab.say(reason)
+
+
 @event("drain", nature=EventCategory.PLANNED, default_limit=0, disruption=Disruption.DRAIN)
 def drain(lab: Lab, app: Application) -> Iterator[EventPart]:
     """Drain each worker in turn, as an upgrade does."""
-    budgets = _read_budgets(lab)
     # Pods that can move leave the last worker for good, which spares the crashes a node.
     for node in sorted(names(lab.workers()), key=lambda node: not app.has_bound_pods([node])):
         evicted = [pod for pod in app.pods_on([node]) if not is_owned_by("DaemonSet", pod)]
@@ -179,22 +182,18 @@ def drain(lab: Lab, app: Application) -> Iterator[EventPart]:
         part = EventPart(f"{node} is drained", lab.now(), hit=app.rows_with(evicted))
         yield part
         try:
-            if budgets:  # nothing else can block a forced drain
-                require_drainable(lab.control_planes()[0], node, _DRAIN_FLAGS, "")
-        except KubedrillError as error:
-            part.hit = ()
-            part.blocked = error.what
-            part.budgets = _list_blocking(lab, evicted)
-            lab.say(part.blocked)
-            continue
-        try:
             with lab.fault(Drain(node, app.timeout, delete_data=True), role="runs pods of yours"):
                 pass  # entering the block drains the node, and leaving it uncordons the node
+        except DrainFailed as error:
+            remaining = evicted if error.is_hopeless else app.pods_on([node])
+            _record_block(lab, part, error.what, remaining)
+            if error.is_hopeless:  # nothing was evicted
+                part.hit = ()
+                continue
         except CommandFailed as error:
             last_line = error.output.strip().rpartition("\n")[2]
-            part.blocked = f"the drain of {node} did not end: {last_line}"
-            part.budgets = _list_blocking(lab, app.pods_on([node]))
-            lab.say(part.blocked)
+            reason = f"the drain of {node} did not end: {last_line}"
+            _record_block(lab, part, reason, app.pods_on([node]))
         app.await_normal("all pods are ready again")
 
 

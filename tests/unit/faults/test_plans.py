@@ -47,6 +47,7 @@ def words(actions: tuple[object, ...]) -> list[str]:
     return [str(action).removeprefix("lab-") for action in actions]
 
 
+DRAIN = "@control-plane # kubectl drain lab-worker-1 --ignore-daemonsets"
 UNCORDON = (
     "@control-plane # sh -c kubectl --request-timeout=10s uncordon lab-worker-1 && found=$(kubectl "
     '--request-timeout=10s get node lab-worker-1 -o jsonpath={.spec.unschedulable}) && test -z "$found"'
@@ -125,10 +126,7 @@ class TestPlans:
             ),
             (
                 Drain("worker-1", only="app=hello"),
-                [
-                    "@control-plane # kubectl drain lab-worker-1 --ignore-daemonsets --pod-selector=app=hello "
-                    "--timeout=120s"
-                ],
+                [f"{DRAIN} --pod-selector=app=hello"],
                 [UNCORDON],
             ),
         ],

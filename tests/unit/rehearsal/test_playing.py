@@ -9,6 +9,7 @@ import pytest
 from kubedrill.application import rendering
 from kubedrill.application.workloads import Inventory, Workload
 from kubedrill.checkup.findings import Disruption
+from kubedrill.clusters.membership.drain import DrainFailed
 from kubedrill.errors import CommandFailed, KubedrillError
 from kubedrill.rehearsal.event_kinds import EventCategory
 from kubedrill.rehearsal.evidence import Dependency
@@ -118,7 +119,13 @@ class TestEvents:
     ) -> None:
         faults = []
         monkeypatch.setattr(cluster, "change", lambda _: faults.append(cluster.now()))
-        monkeypatch.setattr(events, "require_drainable", lambda *_: faults.append(cluster.now()))
+        inject = cluster.fault
+
+        def record(fault: object, role: str) -> object:
+            faults.append(cluster.now())
+            return inject(fault, role=role)
+
+        monkeypatch.setattr(cluster, "fault", record)
         result = cluster.rehearse(*LONE, BUDGET, event=TWO_EVENTS)
         rollout, drain = result.evidence.played.events
         assert faults[:2] == [rollout.parts[0].start + 1, drain.parts[0].start + 1]
@@ -181,20 +188,27 @@ class TestEventsThatDoNotEnd:
     def test_a_refused_drain_fails(
         self, cluster: ScriptedCluster, monkeypatch: pytest.MonkeyPatch
     ) -> None:
-        def refuse(_: object, node: str, *__: object) -> None:
-            raise KubedrillError(f"a budget blocks {node}")
+        def refuse(fault: events.Drain, role: str) -> None:
+            raise DrainFailed(f"a budget blocks {fault.node}", is_hopeless=True)
 
-        monkeypatch.setattr(events, "require_drainable", refuse)
+        monkeypatch.setattr(cluster, "fault", refuse)
         result = cluster.rehearse(*WEB, BUDGET, event=("drain", "rollout"))
         assert result.run.verdict == "failed"
         assert states(result) == {"drain": "not hit", "rollout": "ok"}
         assert notes_of(result, "the event ends") == ["a budget blocks worker-1"]
 
+    @pytest.mark.parametrize(
+        "error",
+        [
+            CommandFailed("kubectl drain", 1, "evicting\nglobal timeout\n", "plane"),
+            DrainFailed("the drain of worker-1 did not end: global timeout", is_hopeless=False),
+        ],
+    )
     def test_a_drain_that_runs_out_of_time_fails(
-        self, cluster: ScriptedCluster, monkeypatch: pytest.MonkeyPatch
+        self, cluster: ScriptedCluster, monkeypatch: pytest.MonkeyPatch, error: KubedrillError
     ) -> None:
         def time_out(*_: object, role: str) -> None:
-            raise CommandFailed("kubectl drain", 1, "evicting\nglobal timeout\n", "plane")
+            raise error
 
         monkeypatch.setattr(cluster, "fault", time_out)
         result = cluster.rehearse(*WEB, event=("drain",))

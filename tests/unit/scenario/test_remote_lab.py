@@ -200,10 +200,9 @@ def test_a_drain_evicts_the_drills_own_pods_and_can_be_undone_by_another_process
         (undo,) = entry.undo
         assert isinstance(undo, Command)
         assert "uncordon ip-10-0-0-1 && " in undo.argv[-1]
-    assert login.lines() == [
-        "drain ip-10-0-0-1 --ignore-daemonsets --pod-selector=app=hello,app.kubernetes.io/managed-by=kubedrill "
-        "--timeout=120s",
-    ]
+    selector = "app=hello,app.kubernetes.io/managed-by=kubedrill"
+    drain = f"drain ip-10-0-0-1 --ignore-daemonsets --pod-selector={selector}"
+    assert login.lines() == [f"{drain} --dry-run=client", f"{drain} --timeout=120s"]
     assert Journal.of("shop").is_empty()
 
 

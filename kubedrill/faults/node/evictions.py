@@ -1,0 +1,163 @@
+"""Run the drain of the fault `Drain`: choose its time limit, and explain why it does not end."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+import time
+from collections import Counter
+from collections.abc import Sequence
+
+from kubedrill.application.budgets import Budget
+from kubedrill.application.metadata import named
+from kubedrill.clusters.membership import drain
+from kubedrill.clusters.membership.drain import DrainFailed
+from kubedrill.errors import CommandFailed, NotFound
+from kubedrill.faults.model import Evictions
+from kubedrill.kube import objects
+from kubedrill.kube.objects import Object
+from kubedrill.providers import speed
+from kubedrill.providers.base import ClusterNodes, Node
+from kubedrill.providers.control_planes import running_control_planes
+from kubedrill.system import live_line
+
+# Seconds that a drain gets beyond the needs of its pods, and at most. docs/faults.md states both.
+_MARGIN = 120
+_LONGEST = 900
+# Seconds for a new pod to be scheduled and started, before its probes begin.
+_POD_START = 60
+# Seconds for kubectl to exit after its own time limit.
+_EXIT = 15
+# How kubectl says that its --timeout has passed.
+_TIMED_OUT = re.compile(r"global timeout reached|context deadline")
+
+
+def evict(cluster: ClusterNodes, evictions: Evictions) -> None:
+    """Cordon a node, evict its pods, and wait until they are gone.
+
+    Raises:
+        DrainFailed: the pods or their PodDisruptionBudgets are the reason why pods stay.
+        CommandFailed: the drain failed for another reason.
+    """
+    node = evictions.node
+    planes = running_control_planes(cluster)
+    pods, budgets = _read_pods_and_budgets(planes, evictions)
+    _require_possible(node, pods, budgets)
+
+    limit = evictions.limit
+    if limit is None:
+        limit = speed.limit(estimate_seconds(pods, budgets), cluster.slow)
+    argv = ["kubectl", "drain", node, *evictions.flags, f"--timeout={limit:g}s"]
+    try:
+        with live_line.running(f"the pods to leave {node}, for up to {limit:g} s"):
+            _run_drain(planes, argv, timeout=limit + speed.limit(_EXIT, cluster.slow))
+    except CommandFailed as error:
+        if not _has_timed_out(error):
+            raise
+        pods, budgets = _read_pods_and_budgets(planes, evictions)
+        reasons = _explain_remaining(pods, budgets)
+        if not reasons:
+            raise
+        what = f"the drain of {node} did not end within {limit:g} s: {reasons[0]}"
+        raise DrainFailed(what, evidence=reasons[1:], is_hopeless=False) from error
+
+
+def estimate_seconds(pods: Sequence[Object], budgets: Sequence[Budget]) -> float:
+    """Return for how long a drain of these pods is awaited.
+
+    Pods stop side by side. Those of one PodDisruptionBudget may have to go in turn, each after the
+    replacement of the one before is ready.
+    """
+    seconds_by_group: Counter[str] = Counter()
+    for pod in pods:
+        budget = next((budget for budget in budgets if budget.selects(pod)), None)
+        if budget is None:
+            seconds_by_group[f"pod {named(pod)}"] = _grace_period(pod)
+        else:
+            seconds_by_group[f"budget {budget}"] += _grace_period(pod) + _start_seconds(pod)
+    return min(_MARGIN + max(seconds_by_group.values(), default=0), _LONGEST)
+
+
+def _grace_period(pod: Object) -> int:
+    return int(pod["spec"].get("terminationGracePeriodSeconds", 30))
+
+
+def _start_seconds(pod: Object) -> int:
+    """Return how long a pod like this one may take to get ready, as its probes say."""
+    delays = [0]
+    for container in pod["spec"].get("containers", ()):
+        startup = container.get("startupProbe", {})
+        readiness = container.get("readinessProbe", {})
+        delay = startup.get("initialDelaySeconds", 0) + readiness.get("initialDelaySeconds", 0)
+        delays.append(delay + startup.get("failureThreshold", 0) * startup.get("periodSeconds", 0))
+    return _POD_START + max(delays)
+
+
+def _read_pods_and_budgets(
+    planes: Sequence[Node],
+    evictions: Evictions,
+) -> tuple[list[Object], list[Budget]]:
+    """Return the pods that the drain has yet to remove, and all PodDisruptionBudgets.
+
+    Both are empty if they cannot be read: a user may drain without the permission to list them.
+    """
+    for plane in planes:
+        with contextlib.suppress(CommandFailed, NotFound):
+            pod_names = drain.name_evicted_pods(plane, evictions.node, evictions.flags)
+            if not pod_names:
+                break
+            return drain.read_pods(plane, evictions.node, pod_names), drain.list_budgets(plane)
+    return [], []
+
+
+def _require_possible(node: str, pods: Sequence[Object], budgets: Sequence[Budget]) -> None:
+    """Raise if a PodDisruptionBudget would keep a pod even with all its pods ready."""
+    blocked_pods = drain.select_blocked_pods(pods, budgets, hopeless=True)
+    if blocked_pods:
+        raise DrainFailed(
+            f"{node} cannot be drained: {drain.describe_budgets(blocked_pods)}",
+            evidence=drain.explain_blocks(blocked_pods),
+            todo=["give each pod one PodDisruptionBudget, which needs fewer pods than there are"],
+            is_hopeless=True,
+        )
+
+
+def _run_drain(planes: Sequence[Node], argv: list[str], *, timeout: float) -> None:
+    """Run kubectl on the first control plane that works. After a timeout, no other is tried."""
+    for plane in planes[:-1]:
+        try:
+            plane.run(argv, timeout=timeout)
+        except NotFound:
+            continue
+        except CommandFailed as error:
+            if _has_timed_out(error):
+                raise
+        else:
+            return
+    planes[-1].run(argv, timeout=timeout)
+
+
+def _has_timed_out(error: CommandFailed) -> bool:
+    return error.status is None or bool(_TIMED_OUT.search(error.output))
+
+
+def _explain_remaining(pods: Sequence[Object], budgets: Sequence[Budget]) -> list[str]:
+    """Return a line for each pod that the application keeps on its node.
+
+    A pod that outlasts its grace period without a finalizer gets none: its kubelet is late.
+    """
+    reasons = []
+    for pod in pods:
+        metadata = pod["metadata"]
+        # The API sets this time to the end of the grace period.
+        deadline = objects.moment(metadata.get("deletionTimestamp"))
+        grace_period = f"its grace period of {_grace_period(pod)} s"
+        if deadline > time.time():
+            reasons.append(f"pod {named(pod)} is still terminating, within {grace_period}")
+        elif deadline and metadata.get("finalizers"):
+            finalizer = metadata["finalizers"][0]
+            reasons.append(f"the finalizer {finalizer} keeps pod {named(pod)} after {grace_period}")
+    blocked_pods = drain.select_blocked_pods(pods, budgets, hopeless=False)
+    if blocked_pods:
+        return [drain.describe_budgets(blocked_pods), *drain.explain_blocks(blocked_pods), *reasons]
+    return reasons
