@@ -12,6 +12,7 @@ from kubedrill.api import (
     CheckResult,
     Container,
     Cordon,
+    Drain,
     Lab,
     Node,
     PodSnapshot,
@@ -191,17 +192,18 @@ def _without_the_scheduler(lab: Lab, worker: Node) -> None:
 def _drained(lab: Lab, worker: Node) -> None:
     bystanders.assume_drainable(lab, worker.name)
     before = _container(lab, worker, f"{NAME}-{worker.name}")
+    line = ("drain", worker.name, "--force", "--delete-emptydir-data", "--timeout=60s")
     with lab.fault(Cordon(worker.name)):
-        line = ("drain", worker.name, "--force", "--delete-emptydir-data", "--timeout=60s")
         lab.command(f"kubectl {' '.join(line)}")
         refused = lab.kubectl(*line, check=False).output
         said = next((text for text in refused.splitlines() if "DaemonSet" in text), refused.strip()[-120:])
         lab.require("a drain stops at pods of DaemonSets, and says so", "DaemonSet" in said, said.strip()[:160])
-        lab.command(f"kubectl {' '.join(line)} --ignore-daemonsets")
-        drained = lab.kubectl(*line, "--ignore-daemonsets")
+    messages = lab.kubectl(*line, "--ignore-daemonsets", "--dry-run=client").output
+    lab.command(f"kubectl drain {worker.name} --force --delete-emptydir-data --ignore-daemonsets")
+    with lab.fault(Drain(worker.name)):
         pods = lab.read(lambda: lab.api.pods(lab.namespace))
         left = [pod.name for pod in pods if pod.node == worker.name and not pod.deleting]
-        silent = NAME not in drained.output
+        silent = NAME not in messages
         lab.require(
             "the drain skips the static pod without a message",
             silent and left == [f"{NAME}-{worker.name}"],
