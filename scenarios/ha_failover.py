@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from functools import partial
 
@@ -36,7 +37,9 @@ ONE_DOWN = "while one etcd member is down"
 DEAD_SERVER = (
     "nothing closes their connections to a dead node: client-go pings after 30 s of silence, and gives up 15 s later"
 )
-DEAD_MEMBER = f"fare no better here: for {GIVE_UP} s, each API server sends every third request to the dead member"
+DEAD_MEMBER = f"for {GIVE_UP} s, API servers send every third request to the dead etcd member"
+# What dies first if etcd has nodes of its own.
+BOTH_NODES = "etcd's leader and a control-plane node"
 
 
 Window = tuple[float, float]
@@ -44,14 +47,25 @@ Window = tuple[float, float]
 
 @dataclass(frozen=True)
 class FailoverSetup:
-    """What the drill knows before the first fault. `lease_holders` has the node of each of COMPONENTS."""
+    """What the drill knows before the first fault.
+
+    Args:
+        lease_holders: the node of each of COMPONENTS.
+        control_plane: the control-plane node that dies first. With a stacked etcd, it is `leader`.
+    """
 
     members: list[str]
     has_external_etcd: bool
     lease_holders: dict[str, Target]
     leader: Target
+    control_plane: Target
     controllers: ControllerProbes
     timers: Timers
+
+    @property
+    def first_victims(self) -> list[Target]:
+        """The nodes that the first fault kills."""
+        return [self.leader, self.control_plane] if self.has_external_etcd else [self.leader]
 
     @property
     def election_seconds(self) -> float:
@@ -68,7 +82,8 @@ class FailoverSetup:
 def ha_failover(lab: Lab, *, balanced: bool = True) -> None:
     """Kill the control-plane node that leads etcd, then two nodes at once: no acknowledged write may be lost.
 
-    If etcd has nodes of its own, those are killed instead: its leader, then two of three.
+    If etcd has nodes of its own, its leader dies together with a control-plane node. Then two of
+    etcd's three nodes die.
 
     Args:
         balanced: False runs the negative control instead.
@@ -89,15 +104,23 @@ def prepare(lab: Lab) -> FailoverSetup:
     workload.run_hello(lab, 2)
     members = names(etcd.etcd_nodes(lab.cluster.nodes))
     has_external_etcd = etcd.alone(members[0])
-    if has_external_etcd:  # the death of its leader takes down no control plane, and so no lease
-        lease_holders, leader = {}, _find_etcd_leader(lab)
+    with lab.folded(""):
+        lease_holders = {component: _find_lease_holder(lab, component) for component in COMPONENTS}
+    node = lab.endpoint.aim(lease_holders[COMPONENTS[0]].node)
+    if has_external_etcd:
+        leader = lab.target(_find_etcd_leader(lab))
+        control_plane = lab.target(Target(node, "control-plane node to kill"))
     else:
-        with lab.folded(""):
-            lease_holders = {component: _find_lease_holder(lab, component) for component in COMPONENTS}
-        leader = _move_etcd_leadership(lab, lab.endpoint.aim(lease_holders[COMPONENTS[0]].node))
-    leader = lab.target(leader)
+        leader = lab.target(_move_etcd_leadership(lab, node))
+        control_plane = leader
     setup = FailoverSetup(
-        members, has_external_etcd, lease_holders, leader, ControllerProbes(lab), recovery.read_timers(lab)
+        members=members,
+        has_external_etcd=has_external_etcd,
+        lease_holders=lease_holders,
+        leader=leader,
+        control_plane=control_plane,
+        controllers=ControllerProbes(lab),
+        timers=recovery.read_timers(lab),
     )
     lab.baseline(8)
     setup.controllers.await_watches()
@@ -106,14 +129,23 @@ def prepare(lab: Lab) -> FailoverSetup:
 
 def kill_the_leader(lab: Lab, setup: FailoverSetup) -> Window:
     """Keep etcd's leader dead until the control plane and its clients have recovered. Return when it was down."""
-    with lab.fault(KillNode(setup.leader), role=setup.leader.role):
+    with kill_first_nodes(lab, setup):
         await_failover(lab, setup)
         # Wait before the node is back: it would reset the old connections, and so help their clients.
-        setup.controllers.await_resumed(predicted=None if setup.has_external_etcd else setup.controllers.NOTICED)
+        setup.controllers.await_resumed(predicted=setup.controllers.NOTICED)
         recovery.await_requests(lab)
-    one_member_down = lab.span()
+    one_member_down = lab.windows()[-len(setup.first_victims)]
     await_healthy_control_plane(lab, setup.timers)
     return one_member_down
+
+
+def kill_first_nodes(lab: Lab, setup: FailoverSetup) -> AbstractContextManager[None]:
+    """Keep etcd's leader and a control plane dead for a block."""
+    role = setup.leader.role
+    if setup.has_external_etcd:
+        role = f"{BOTH_NODES} die together"
+        lab.say(f"etcd has nodes of its own, so {role}")
+    return lab.fault(*map(KillNode, setup.first_victims), role=role)
 
 
 def lose_the_quorum(lab: Lab, setup: FailoverSetup) -> float:
@@ -146,9 +178,11 @@ def require_quick_failover(lab: Lab, setup: FailoverSetup, *, during: Window) ->
     controllers = setup.controllers
     pod_recovery = controllers.require_connections(between=during, when=ONE_DOWN)
     controllers.require_resumed(between=during, when=ONE_DOWN)
-    lab.summary = _sum_up(api_recovery, pod_recovery, controllers)
+    lab.summary = _sum_up(api_recovery, pod_recovery, setup)
     controllers.require_ready_workers()
-    controllers.explain(DEAD_MEMBER if setup.has_external_etcd else DEAD_SERVER)
+    controllers.explain(DEAD_SERVER)
+    if setup.has_external_etcd:
+        lab.note(DEAD_MEMBER)
 
 
 def require_consistent_writes(lab: Lab, seconds_without_writes: float) -> None:
@@ -162,18 +196,18 @@ def require_consistent_writes(lab: Lab, seconds_without_writes: float) -> None:
 def negative_control(lab: Lab) -> None:
     """Judge the requests to the killed control plane itself, instead of those to the load balancer. This must fail."""
     setup = prepare(lab)
-    with lab.fault(KillNode(setup.leader), role=setup.leader.role):
+    with kill_first_nodes(lab, setup):
         await_failover(lab, setup)
     one_member_down = lab.span()
     await_healthy_control_plane(lab, setup.timers)
     lab.verify()
-    node_number = setup.leader.node.rpartition("-")[2]
+    node_number = setup.control_plane.node.rpartition("-")[2]
     lab.require_downtime(f"cp-{node_number}", 3, between=one_member_down, when=ONE_DOWN)
 
 
 def await_failover(lab: Lab, setup: FailoverSetup) -> None:
     """Wait until the API, etcd, the controller manager and the scheduler work without the dead node."""
-    timers, dead_node = setup.timers, setup.leader.node
+    timers = setup.timers
     recovery.blame_election(lab, timers)
     recovery.await_api(
         lab,
@@ -184,12 +218,12 @@ def await_failover(lab: Lab, setup: FailoverSetup) -> None:
     lab.expect(
         "etcd has another leader",
         lambda: targets.etcd_leader(lab.cluster),
-        lambda leader: (leader.node != dead_node, str(leader)),
+        lambda leader: (leader.node != setup.leader.node, str(leader)),
         within=30 + setup.election_seconds,
         predicted=timers.etcd_election,
     )
     for component, holder in setup.lease_holders.items():
-        if holder.node == dead_node:
+        if holder.node == setup.control_plane.node:
             _await_new_lease_holder(lab, setup, component)
     _schedule_a_third_pod(lab, setup)
 
@@ -205,11 +239,12 @@ def await_healthy_control_plane(lab: Lab, timers: Timers) -> None:
 
 def _await_new_lease_holder(lab: Lab, setup: FailoverSetup, component: str) -> None:
     takeover = setup.timers.election_of(component).takeover
+    dead_node = setup.control_plane.node
     lab.expect(
         f"another {component} holds the lease",
         partial(lab.api.find_leader, component),
-        lambda holder: (holder not in ("", setup.leader.node), f"the holder is {holder or 'nobody'}"),
-        within=45 + setup.election_seconds + takeover,
+        lambda holder: (holder not in ("", dead_node), f"the holder is {holder or 'nobody'}"),
+        within=45 + setup.election_seconds + setup.give_up_seconds + takeover,
         predicted=takeover,
     )
 
@@ -261,15 +296,19 @@ def _has_stopped(silent_seconds: float) -> CheckResult:
     return silent_seconds >= 3, f"silent for {silent_seconds:.1f} s"
 
 
-def _sum_up(api_seconds: float, pod_seconds: float | None, controllers: ControllerProbes) -> str:
+def _sum_up(api_seconds: float, pod_seconds: float | None, setup: FailoverSetup) -> str:
     """Say how soon the API, pods and controllers recovered. `pod_seconds` is None if no pod used the API."""
-    parts = ["the API needed no recovery"]
+    victims = BOTH_NODES if setup.has_external_etcd else "the node"
     if api_seconds:
-        parts = [f"the API worked again {api_seconds:.1f} s after the node died"]
+        parts = [f"the API worked again {api_seconds:.1f} s after {victims} died"]
+    elif setup.has_external_etcd:
+        parts = [f"the API needed no recovery after {victims} died"]
+    else:
+        parts = ["the API needed no recovery"]
     if pod_seconds is not None:
         parts.append(
             f"new connections from pods after {pod_seconds:.0f} s" if pod_seconds else "pods needed no recovery"
         )
-        watch_seconds = controllers.resumed_after()
+        watch_seconds = setup.controllers.resumed_after()
         parts.append(f"controllers after {watch_seconds:.0f} s" if watch_seconds else "controllers needed no recovery")
     return f"{', '.join(parts)}, and no write was lost"

@@ -96,6 +96,9 @@ def test_the_drill_passes(lab: Cluster, console: Console, name: str) -> None:
     leaders = [node for node, why in run.targets.items() if "etcd leader" in why]
     assert leaders or name != "ha-failover"
     assert all(map(etcd.alone, leaders))
+    if name == "ha-failover":
+        roles = [lab.node(fault.target).role for fault in run.faults[:2]]
+        assert roles == ["etcd", "control-plane"]
     assert status.cluster_status(lab).healthy
 
 

@@ -17,9 +17,17 @@ def play(monkeypatch: pytest.MonkeyPatch, *, is_external: bool) -> tuple[ModuleT
     for name in ("ControllerProbes", "KillNode", "etcd", "recovery", "targets", "workload"):
         monkeypatch.setattr(drill, name, MagicMock())
     monkeypatch.setattr(drill, "names", lambda _: ["one", "two", "three"])
+    plane = "plane" if is_external else "one"
+    drill.KillNode.side_effect = lambda target: getattr(target, "node", target)
     drill.recovery.read_timers.return_value = Timers(etcd_timeout=10)  # no timer moves a limit
     drill.etcd.alone.return_value = is_external
     drill.ControllerProbes.return_value.require_connections.return_value = None
+    drill.targets.etcd_leader.return_value = Target("one", "etcd leader")
+    drill.targets.lease_holder.return_value = Target(plane, "holder")
+    lab.read = lambda read, **_: read()
+    lab.target = lambda target: target
+    lab.endpoint.aim = lambda node: node
+    lab.windows.return_value = [(1, 9), (2, 9)] if is_external else [(1, 9)]
     lab.monitor.silent_for.return_value = 10
     lab.require_recovery.return_value = 1
     drill.ha_failover.body(lab)
@@ -43,7 +51,7 @@ def test_no_kubectl_is_polled_while_a_controller_manager_takes_over(monkeypatch:
     read_holder()
     read_pods()
     assert drill.targets.mock_calls + lab.apply.mock_calls + lab.kubectl.mock_calls == []
-    assert [check_holder(node)[0] for node in ("", lab.target().node, "other")] == [False, False, True]
+    assert [check_holder(node)[0] for node in ("", "one", "other")] == [False, False, True]
 
 
 @pytest.mark.parametrize(("is_external", "reads", "writes"), [(False, 3, 6), (True, 13, 16)])
@@ -53,6 +61,24 @@ def test_only_an_external_etcd_gets_time_to_give_up_a_dead_member(
     _, lab = play(monkeypatch, is_external=is_external)
     downtimes = dict(call.args for call in lab.require_downtime.call_args_list)
     assert downtimes == {"api-read": reads, "api-write": writes, "service": 2}
+
+
+@pytest.mark.parametrize(
+    ("is_external", "victims", "words"),
+    [
+        (False, ("one",), "the node"),
+        (True, ("one", "plane"), "etcd's leader and a control-plane node"),
+    ],
+)
+def test_a_control_plane_dies_wherever_etcd_runs(
+    is_external: bool, victims: tuple[str, ...], words: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    _, lab = play(monkeypatch, is_external=is_external)
+    assert [call.args for call in lab.fault.call_args_list] == [victims, ("two", "three")]
+    assert lab.summary == f"the API worked again 1.0 s after {words} died, and no write was lost"
+    assert {call.kwargs["between"] for call in lab.require_downtime.call_args_list} == {(1, 9)}
+    waits = [call.args[0] for call in lab.expect.call_args_list]
+    assert "another kube-scheduler holds the lease" in waits
 
 
 def test_a_handover_of_etcd_that_times_out_is_repeated(monkeypatch: pytest.MonkeyPatch) -> None:
