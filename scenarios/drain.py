@@ -106,10 +106,15 @@ def _choose_worker(lab: Lab) -> Target | None:
         bystanders.assume_drainable(lab, watched_worker.node)
         return watched_worker
     safe_workers = [worker for worker in workers if not bystanders.lost_by_drain(lab, worker)]
-    if not safe_workers:
+    if safe_workers == workers:
+        return None
+    if safe_workers:
+        return Target(safe_workers[0], "has no data of other pods")
+    allowed_workers = [worker for worker in workers if bystanders.may_drain(lab, worker)]
+    if not allowed_workers:
         bystanders.assume_drainable(lab, workers[0])  # raises, and names the data at risk, unless that has just gone
         return None
-    return None if safe_workers == workers else Target(safe_workers[0], "has no data of other pods")
+    return Target(allowed_workers[0], "has only data that may be deleted")
 
 
 def _require_budget_stops_drain(lab: Lab, node: str, replicas: int) -> None:

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+import contextlib
+from collections.abc import Collection, Iterator, Sequence
+from contextvars import ContextVar
+from dataclasses import dataclass
 
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.data import node_data
@@ -14,6 +17,41 @@ from kubedrill.providers.base import ClusterNodes
 # The namespaces of drills and of their probes.
 OWN = (namespaces.DRILLS, namespaces.PROBES)
 _FRESH = "run the drill on a new cluster: invoke scenario NAME --fresh"
+_LONE_PODS = "give each pod a controller, such as a Deployment"
+
+
+@dataclass(frozen=True)
+class DataPolicy:
+    """What a command allows its drills to delete, and what a refusal advises; '' for no advice."""
+
+    allows_empty_dirs: bool = False
+    empty_dir_advice: str = ""
+    fresh_advice: str = _FRESH
+
+
+@dataclass(frozen=True)
+class Refusal:
+    """What evictions would delete without the user's consent, and the ways out."""
+
+    lost: Sequence[str]
+    todo: Sequence[str]
+
+    def __str__(self) -> str:
+        return "; ".join([*self.lost, *self.todo])
+
+
+_DEFAULT_POLICY = DataPolicy()
+_policy = ContextVar("data_policy", default=_DEFAULT_POLICY)
+
+
+@contextlib.contextmanager
+def applying(policy: DataPolicy) -> Iterator[None]:
+    """Apply a policy to all drills and faults of the block."""
+    token = _policy.set(policy)
+    try:
+        yield
+    finally:
+        _policy.reset(token)
 
 
 def evicted(cluster: ClusterNodes, node: str, pods: Collection[str] | None = None) -> list[str]:
@@ -22,10 +60,45 @@ def evicted(cluster: ClusterNodes, node: str, pods: Collection[str] | None = Non
     Args:
         pods: NAMESPACE/NAME of each pod that is evicted, if not all are.
     """
+    empty_dirs, lone_pods = _find_losses(cluster, node, pods)
+    return [*empty_dirs, *lone_pods]
+
+
+def find_refusal(
+    cluster: ClusterNodes,
+    node: str,
+    pods: Collection[str] | None = None,
+) -> Refusal | None:
+    """Return why the evictions of `evicted` are not allowed; None if they are."""
+    policy = _policy.get()
+    empty_dirs, lone_pods = _find_losses(cluster, node, pods)
+    if policy.allows_empty_dirs:
+        empty_dirs = []
+    if not empty_dirs and not lone_pods:
+        return None
+    todo = []
+    if empty_dirs and policy.empty_dir_advice:
+        todo.append(policy.empty_dir_advice)
+    if lone_pods:
+        todo.append(_LONE_PODS)
+    if policy.fresh_advice:
+        todo.append(f"or {policy.fresh_advice}" if todo else policy.fresh_advice)
+    return Refusal([*empty_dirs, *lone_pods], todo)
+
+
+def _find_losses(
+    cluster: ClusterNodes,
+    node: str,
+    pods: Collection[str] | None,
+) -> tuple[list[str], list[str]]:
+    """Return the emptyDir volumes with files, and the pods without a controller."""
+
+    def describe(found: Sequence[node_data.Data]) -> list[str]:
+        return [data.what for data in found if pods is None or data.pod in pods]
+
     survey = Survey.of(cluster.nodes, cluster.slow)
-    found = node_data.existing(cluster.node(node), list(survey.empty_dirs(node, OWN)))
-    found += survey.lone_pods(node, OWN)
-    return [data.what for data in found if pods is None or data.pod in pods]
+    empty_dirs = node_data.existing(cluster.node(node), list(survey.empty_dirs(node, OWN)))
+    return describe(empty_dirs), describe(survey.lone_pods(node, OWN))
 
 
 def stored(cluster: Cluster) -> list[str]:
@@ -44,14 +117,18 @@ def stored(cluster: Cluster) -> list[str]:
 
 def summary(found: Sequence[str]) -> str:
     """Return one line about the result of `evicted` or `stored`, with a way out."""
-    return f"{'; '.join(found)}; {_FRESH}" if found else "none"
+    if not found:
+        return "none"
+    advice = _policy.get().fresh_advice
+    return "; ".join([*found, advice] if advice else found)
 
 
 def require_evictable(cluster: ClusterNodes, node: str, fault: str) -> None:
-    """Raise if users lose something when all pods of a node are evicted."""
-    if lost := evicted(cluster, node):
+    """Raise if evicting all pods of a node deletes something without the user's consent."""
+    if refusal := find_refusal(cluster, node):
+        in_own_drill = "or allow it in a drill of your own: give the fault delete_data=True"
         raise FaultRefused(
             f"this fault would delete data of other pods: {fault}",
-            evidence=lost,
-            todo=[_FRESH, "or allow it in a drill of your own: give the fault delete_data=True"],
+            evidence=refusal.lost,
+            todo=[*refusal.todo, in_own_drill],
         )

@@ -121,10 +121,13 @@ class DrillItem(pytest.Item):
         self._raise_unless_passed(run, directory)
 
     def _run(self) -> tuple[Run, Path]:
+        from kubedrill.faults import user_data
+
         if self.request.elsewhere:
             return self._run_on_other_cluster(self.request.elsewhere)
         self._choose_endpoint()
-        return self._run_on(self._get_cluster())
+        with user_data.applying(self.request.data_policy):
+            return self._run_on(self._get_cluster())
 
     def _skip_unless_named(self) -> None:
         """Skip a drill that is slow, has no undo or needs VMs, unless the user has asked for it."""
@@ -266,6 +269,11 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption("--drill-verbose", action="store_true", help="also print phases, requirements and all figures")
     group.addoption(
         "--drill-with", action="append", default=[], help="KEY=VALUE: run on clusters with this setting; repeatable"
+    )
+    group.addoption(
+        "--drill-delete-emptydir-data",
+        action="store_true",
+        help="let drills evict pods that have files in an emptyDir",
     )
     for name, what in _ELSEWHERE.items():
         group.addoption(f"--drill-{name}", default="", help=what)

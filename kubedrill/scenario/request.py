@@ -7,6 +7,7 @@ from dataclasses import dataclass, field, fields
 from pathlib import Path
 from typing import Any
 
+from kubedrill.faults.user_data import DataPolicy
 from kubedrill.runbooks.runbook import Runbook
 from kubedrill.scenario.other_clusters.elsewhere import Elsewhere
 from kubedrill.scenario.user_services.watching import Watching
@@ -42,6 +43,7 @@ class DrillRequest:
     show_commands: bool = False
     verbose: bool = False
     is_dry: bool = False
+    delete_emptydir_data: bool = False
 
     @property
     def is_series(self) -> bool:
@@ -52,6 +54,18 @@ class DrillRequest:
     def watches_services(self) -> bool:
         """Whether the user's Services in the cluster are sampled. A new cluster would lack them."""
         return any(service.inside for service in self.watching.services)
+
+    @property
+    def data_policy(self) -> DataPolicy:
+        """What the drills may delete, and the advice that fits the other flags."""
+        flag_advice = "if you do not need the emptyDir files, add --delete-emptydir-data"
+        fresh_flag = "use --fresh instead of --name" if self.cluster else "add --fresh"
+        # A new cluster would lack the user's application.
+        needs_this_cluster = self.watching.services or self.checkpoint or self.elsewhere
+        fresh_advice = f"run the drill on a new cluster: {fresh_flag}"
+        if self.fresh or needs_this_cluster:
+            fresh_advice = ""
+        return DataPolicy(self.delete_emptydir_data, flag_advice, fresh_advice)
 
 
 def from_options(get_option: Callable[[str, Any], Any]) -> DrillRequest:
@@ -82,4 +96,5 @@ def from_options(get_option: Callable[[str, Any], Any]) -> DrillRequest:
         slow=option("slow"),
         show_commands=option("show-commands"),
         verbose=option("verbose"),
+        delete_emptydir_data=option("delete-emptydir-data"),
     )

@@ -104,6 +104,9 @@ def _check_cluster_flags(
         if any(flags) or request.compare or request.fresh:
             todo = ["leave out the flags for new clusters"]
             raise InvalidSpec("--context names a cluster that exists", todo=todo)
+        if request.delete_emptydir_data:
+            todo = ["leave out --delete-emptydir-data"]
+            raise InvalidSpec("with --context, a drain evicts only the drill's own pods", todo=todo)
         require_shared(drills, request.elsewhere.allow)
         request.elsewhere.check(request.watching)
     if request.cluster and request.fresh and not request.checkpoint:

@@ -85,6 +85,7 @@ def _explain_event() -> str:
         "group": "add a group to the inventory: cp=control-planes, or =workers, =etcd, =all, =none; repeatable",
         "on_control_planes": "run the script on each control plane in turn",
         "report_output": "keep the runbook's output in the report",
+        "delete_emptydir_data": "let drills evict pods that have files in an emptyDir",
         "provider": "nodes of a new cluster: docker (containers, the default) or vagrant (VMs)",
         "json": _JSON,
     },
@@ -112,6 +113,7 @@ def _explain_event() -> str:
         "Which cluster": ["name", "fresh", "keep", "provider", "setting", "config", "from_checkpoint"],
         "Output": ["json", "verbose", "show_commands"],
         "Your application": ["service", "url", "within", "good", "header", "host", "target"],
+        "Your data": ["delete_emptydir_data"],
         "Repeated runs": ["repeat", "compare"],
         "Your load balancer": ["endpoint", "fault"],
         "Your runbook": [
@@ -171,6 +173,7 @@ def scenario(
     report_output: bool = False,
     provider: str = "",
     json: bool = False,
+    delete_emptydir_data: bool = False,
 ) -> int:
     """Run drills: break a cluster, and measure the downtime.
 
@@ -217,6 +220,7 @@ def scenario(
             slow=slow,
             show_commands=show_commands,
             verbose=verbose,
+            delete_emptydir_data=delete_emptydir_data,
         )
         return command.run(console(), request, ledger, everything=all)
 

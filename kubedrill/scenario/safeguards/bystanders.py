@@ -33,14 +33,19 @@ def lost_by_drain(lab: Lab, node: str) -> list[str]:
     return user_data.evicted(lab.cluster, node)
 
 
+def may_drain(lab: Lab, node: str) -> bool:
+    """Return whether a drain of a node deletes only what the user has allowed."""
+    return _is_expendable(lab, node) or user_data.find_refusal(lab.cluster, node) is None
+
+
 def assume_drainable(lab: Lab, node: str) -> None:
-    """End the drill if the user would lose something by a drain of a node.
+    """End the drill if a drain of a node would delete something without the user's consent.
 
     Raises:
         Inconclusive: names what would be lost.
     """
     if not _is_expendable(lab, node):
-        _assume_nothing(f"a drain of {node}", lost_by_drain(lab, node))
+        _assume_nothing(f"a drain of {node}", user_data.find_refusal(lab.cluster, node))
 
 
 def assume_killable(lab: Lab, node: str, seconds: float) -> None:
@@ -53,17 +58,16 @@ def assume_killable(lab: Lab, node: str, seconds: float) -> None:
     """
     if lab.shared or _is_expendable(lab, node) or not (going := tainted_off(lab, node, _UNREACHABLE, seconds)):
         return
-    lost = user_data.evicted(lab.cluster, node, going)
-    _assume_nothing(f"the loss of {node}", lost)
+    _assume_nothing(f"the loss of {node}", user_data.find_refusal(lab.cluster, node, going))
 
 
 def _is_expendable(lab: Lab, node: str) -> bool:
     return lab.services.is_rehearsal and lab.cluster.node(node).role == "worker"
 
 
-def _assume_nothing(fault: str, lost: list[str]) -> None:
-    if lost:
-        raise Inconclusive(f"{fault} would delete data of other pods: {user_data.summary(lost)}")
+def _assume_nothing(fault: str, refusal: user_data.Refusal | None) -> None:
+    if refusal:
+        raise Inconclusive(f"{fault} would delete data of other pods: {refusal}")
 
 
 def unreachable_for(pod: Object) -> float:

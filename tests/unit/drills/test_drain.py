@@ -59,7 +59,11 @@ class FakeLab(DrillLab):
 def data_on(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     """The nodes on which a pod of the user has files in an emptyDir."""
     nodes: list[str] = []
-    monkeypatch.setattr(user_data, "evicted", lambda _, node: [DATA] if node in nodes else [])
+
+    def find_losses(_cluster: object, node: str, _pods: object) -> tuple[list[str], list[str]]:
+        return [DATA] if node in nodes else [], []
+
+    monkeypatch.setattr(user_data, "_find_losses", find_losses)
     return nodes
 
 
@@ -92,6 +96,18 @@ def test_it_names_the_data_that_it_cannot_avoid(data_on: list[str], aimed: str, 
     with pytest.raises(Inconclusive, match=DATA):
         drained(lab)
     assert lab.faults == []
+
+
+@pytest.mark.parametrize(
+    ("aimed", "nodes", "victim"),
+    [(ONE, [ONE], ONE), ("", [ONE, TWO], ONE), ("", [ONE], TWO)],
+)
+def test_with_consent_it_deletes_the_data_that_it_cannot_avoid(
+    data_on: list[str], aimed: str, nodes: list[str], victim: str
+) -> None:
+    data_on += nodes
+    with user_data.applying(user_data.DataPolicy(allows_empty_dirs=True)):
+        assert drained(FakeLab(aimed)).faults[0] == f"drain {victim}"
 
 
 def test_no_taint_evicts_a_pod_that_the_drain_has_left() -> None:

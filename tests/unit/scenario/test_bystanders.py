@@ -13,7 +13,9 @@ from surveyed import cluster as cluster
 from kubedrill.faults import user_data
 from kubedrill.faults.errors import FaultRefused
 from kubedrill.judge.verdict import Inconclusive
+from kubedrill.scenario.request import DrillRequest
 from kubedrill.scenario.safeguards import bystanders
+from kubedrill.scenario.user_services.watching import Watching
 
 UNREACHABLE = "node.kubernetes.io/unreachable"
 
@@ -76,6 +78,39 @@ def test_a_drain_evicts_all_pods(lab: SimpleNamespace) -> None:
     del lab.cluster.objects[:2]
     bystanders.assume_drainable(lab, WORKER)
     user_data.require_evictable(lab.cluster, WORKER, "drain")
+
+
+def test_consent_covers_only_the_files_of_an_empty_dir(lab: SimpleNamespace) -> None:
+    with user_data.applying(DrillRequest(delete_emptydir_data=True).data_policy):
+        bystanders.assume_killable(lab, WORKER, 31)
+        with pytest.raises(Inconclusive, match="other pods: pod shop/debug") as refused:
+            bystanders.assume_drainable(lab, WORKER)
+        assert "--delete-emptydir-data" not in str(refused.value)
+        assert not bystanders.may_drain(lab, WORKER)
+        del lab.cluster.objects[1]
+        assert bystanders.may_drain(lab, WORKER)
+        user_data.require_evictable(lab.cluster, WORKER, "drain")
+        assert user_data.stored(lab.cluster), "a restore is still refused"
+    assert not bystanders.may_drain(lab, WORKER)
+
+
+@pytest.mark.parametrize(
+    ("flags", "ending"),
+    [
+        (DrillRequest(), "; or run the drill on a new cluster: add --fresh"),
+        (
+            DrillRequest(cluster="lab"),
+            "; or run the drill on a new cluster: use --fresh instead of --name",
+        ),
+        (DrillRequest(fresh=True), ""),
+        (DrillRequest(cluster="lab", checkpoint="before"), ""),
+        (DrillRequest(watching=Watching.of([], ["shop/db:80/"])), ""),
+    ],
+)
+def test_the_advice_fits_the_flags(lab: SimpleNamespace, flags: DrillRequest, ending: str) -> None:
+    with user_data.applying(flags.data_policy), pytest.raises(Inconclusive) as refused:
+        bystanders.assume_killable(lab, WORKER, 31)
+    assert str(refused.value).endswith(f"add --delete-emptydir-data{ending}")
 
 
 @pytest.mark.parametrize(

@@ -9,9 +9,10 @@ import drill_session
 import pytest
 from drill_session import HEADER, Fakes, drills, write
 
+from kubedrill.faults import user_data
 from kubedrill.matrix import run as matrix
 from kubedrill.probes import own_service
-from kubedrill.scenario import discovery, pytest_plugin
+from kubedrill.scenario import discovery, pytest_plugin, runner
 from kubedrill.scenario.pytest_plugin import DrillItem
 from kubedrill.scenario.user_services.watching import Watching
 from kubedrill.system.shell import TerminalExit
@@ -22,6 +23,23 @@ pytestmark = pytest.mark.signals
 pytest_plugins = ["pytester"]
 
 fakes = drill_session.fakes  # a fixture
+
+
+@pytest.mark.parametrize("options", [[], ["--drill-delete-emptydir-data"]])
+def test_only_an_option_lets_drills_delete_empty_dirs(
+    pytester: pytest.Pytester, fakes: Fakes, monkeypatch: pytest.MonkeyPatch, options: list[str]
+) -> None:
+    refusals = []
+
+    def run(*arguments: Any, **named: Any) -> Any:
+        refusals.append(user_data.find_refusal(arguments[1], "worker-1"))
+        return fakes.run(*arguments, **named)
+
+    monkeypatch.setattr(runner, "run", run)
+    monkeypatch.setattr(user_data, "_find_losses", lambda *_: (["an emptyDir"], []))
+    write(pytester, scenarios__a=drills(one="passed"))
+    pytester.runpytest(*options).assert_outcomes(passed=1)
+    assert (refusals == [None]) == bool(options)
 
 
 class TestCollection:
