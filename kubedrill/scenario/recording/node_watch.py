@@ -21,6 +21,7 @@ _AT_REST, _CLOSELY = 1.0, 0.2
 _RUNNING_ETCD, _CHANGING_ETCD = 15.0, 1.0
 # Looks at the state of all nodes may take this share of a core. Those at VMs are expensive.
 _SHARE_OF_CORE = 0.02
+_LOOKS_FOR_COST = 5
 # The exit status of pidof if there is no such process.
 _NO_PROCESS = 1
 
@@ -50,6 +51,7 @@ class NodeWatch:
         self._node_looks: list[Look] = []
         self._etcd_looks: list[Look] = []
         self._etcd_asked = -math.inf
+        self._quickest_look = math.inf
         self._is_changing = False
         self._is_stopped = False
         self._woken = threading.Event()
@@ -93,8 +95,8 @@ class NodeWatch:
         self._look(is_etcd_due=True)
 
     def _choose_pause(self, wanted: float) -> float:
-        # The quickest look tells the cost. Slower ones have waited for a core.
-        cost = min((look.answered - look.asked for look in self._node_looks[:20]), default=0)
+        # The quickest look tells the cost. Slower ones, such as the first, have waited for a core.
+        cost = self._quickest_look if len(self._node_looks) >= _LOOKS_FOR_COST else 0
         return wanted * max(1, self._node_count * cost / _SHARE_OF_CORE)
 
     def _longest_pause(self) -> float:
@@ -110,6 +112,7 @@ class NodeWatch:
             asked = self._now()
             is_running = self._node.state() == "running"
             look = Look(asked, self._now(), is_running)
+            self._quickest_look = min(self._quickest_look, look.answered - asked)
             self._node_looks.append(look)
             if self.has_etcd and not is_running:
                 self._etcd_looks.append(look)
