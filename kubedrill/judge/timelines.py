@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 from kubedrill.judge import windows
-from kubedrill.results.observed import Health, Stretch
+from kubedrill.results.observed import Health, StateSpan
 from kubedrill.results.run import Window
 
 
@@ -24,7 +24,7 @@ class Look:
     identity: str = ""
 
 
-def from_looks(looks: Sequence[Look], until: float, longest_pause: float) -> tuple[Stretch, ...]:
+def from_looks(looks: Sequence[Look], until: float, longest_pause: float) -> tuple[StateSpan, ...]:
     """Return the stretches of a run up to some moment.
 
     A state holds between two looks that agree, if they are at most `longest_pause` seconds apart.
@@ -47,7 +47,7 @@ def from_windows(
     up: Iterable[Window],
     down: Iterable[Window],
     until: float,
-) -> tuple[Stretch, ...]:
+) -> tuple[StateSpan, ...]:
     """Return the stretches of a run up to some moment. A time that is both up and down is down."""
     run = [(0.0, until)]
     down_times = windows.unite(windows.overlap(list(down), run))
@@ -57,9 +57,9 @@ def from_windows(
         "up": up_times,
         "unknown": windows.subtract(run, [*down_times, *up_times]),
     }
-    stretches: list[Stretch] = []
+    stretches: list[StateSpan] = []
     for state, its_times in times.items():
-        stretches += [Stretch(start, end, state) for start, end in its_times]
+        stretches += [StateSpan(start, end, state) for start, end in its_times]
     return tuple(sorted(stretches, key=lambda stretch: stretch.start))
 
 

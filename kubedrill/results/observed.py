@@ -19,7 +19,7 @@ Health = Literal["up", "down", "unknown"]
 
 
 @dataclass(frozen=True)
-class Stretch:
+class StateSpan:
     """A time in which a node or a member of etcd was seen in one state, or was not seen."""
 
     start: float
@@ -56,8 +56,8 @@ class ClusterHistory:
         pods_unknown: the times in which changes of pods were not received.
     """
 
-    nodes: Mapping[str, tuple[Stretch, ...]] = field(default_factory=dict)
-    members: Mapping[str, tuple[Stretch, ...]] = field(default_factory=dict)
+    nodes: Mapping[str, tuple[StateSpan, ...]] = field(default_factory=dict)
+    members: Mapping[str, tuple[StateSpan, ...]] = field(default_factory=dict)
     pods: tuple[ObservedPod, ...] = ()
     pods_unknown: tuple[Window, ...] = ()
 
@@ -66,7 +66,7 @@ class ClusterHistory:
         return select(self.nodes.get(node, ()), "down")
 
 
-def select(stretches: Sequence[Stretch], state: Health) -> list[Window]:
+def select(stretches: Sequence[StateSpan], state: Health) -> list[Window]:
     """Return the times of one state."""
     return [(stretch.start, stretch.end) for stretch in stretches if stretch.state == state]
 

@@ -12,7 +12,7 @@ from kubedrill.judge import timelines
 from kubedrill.judge.timelines import Look
 from kubedrill.providers.base import Node
 from kubedrill.results import observed
-from kubedrill.results.observed import Stretch
+from kubedrill.results.observed import StateSpan
 
 # Seconds between two looks at the node's state, at rest and while a fault changes it.
 _AT_REST, _CLOSELY = 1.0, 0.2
@@ -77,11 +77,11 @@ class NodeWatch:
         self._etcd_asked = -math.inf
         self._woken.set()
 
-    def read_node(self, until: float) -> tuple[Stretch, ...]:
+    def read_node(self, until: float) -> tuple[StateSpan, ...]:
         """Return the node's stretches up to some moment."""
         return timelines.from_looks(list(self._node_looks), until, self._longest_pause())
 
-    def read_etcd(self, until: float) -> tuple[Stretch, ...]:
+    def read_etcd(self, until: float) -> tuple[StateSpan, ...]:
         """Return the stretches of the node's member. A paused node keeps its processes."""
         process = timelines.from_looks(list(self._etcd_looks), until, self._longest_pause())
         down = [*observed.select(process, "down"), *observed.select(self.read_node(until), "down")]
