@@ -31,7 +31,10 @@ def run_drills(request: DrillRequest, ledger: Ledger, places: range, console: Co
             ledger.update(place_by_run[_identify(reply)], reply)
 
     # Settings for the user's own tests, such as PYTEST_ADDOPTS, must not steer a drill.
-    environment = {name: value for name, value in os.environ.items() if name[:7] != "PYTEST_"}
+    environment = dict(os.environ)
+    for name in os.environ:
+        if name.startswith("PYTEST_"):
+            del environment[name]
     ending = shell.tied([sys.executable, "-m", _CHILD], request, enter, env=environment)
 
     if ending.status < 0 and not ending.interrupted:

@@ -40,8 +40,9 @@ class Ledger:
             runs: how often each drill runs in a series; 0 if it runs once.
         """
         first = len(self.outcomes)
+        run_numbers = range(1, runs + 1) if runs else [0]
         for name in dict.fromkeys(names):
-            for number in range(1, runs + 1) or [0]:
+            for number in run_numbers:
                 outcome = DrillOutcome(name, outcomes.NOT_RUN, run_number=number, job=job)
                 self.outcomes.append(outcome)
         self._save()

@@ -174,7 +174,9 @@ def describe_recovery(figures: ProbeFigures, between: Sequence[float] | None = N
         later = [recovery for recovery in figures.recoveries if recovery.start >= worst.end and recovery.samples]
         # A few failures just before the end do not take a recovery back.
         is_back = later and (later[0].seconds is not None or later[0].good_in_a_row >= recoveries.CALM)
-        return "after undo" if is_back else _describe_missing(later[0] if later else worst)
+        if is_back:
+            return "after undo"
+        return _describe_missing(later[0] if later else worst)
     words = seconds(worst.seconds) if worst.seconds else "0 s"
     undo = recoveries.find_longest(recovery for recovery in figures.recoveries if recovery.after == "undo")
     if not (worst.seconds or between) and undo and undo.seconds != 0:
@@ -186,7 +188,7 @@ def describe_recovery(figures: ProbeFigures, between: Sequence[float] | None = N
 
 
 def _describe_missing(recovery: Recovery) -> str:
-    """'never' needs requests that still failed at the end."""
+    """Return 'never' if requests still failed at the end, and else 'not seen'."""
     return "not seen" if recovery.is_cut_short else "never"
 
 
