@@ -14,12 +14,14 @@ import annotations
 import counts
 import deadline
 import pytest
+from calm_host import CalmHost
 from host.processors import PROCESSORS
 from planning import plugin as planning
 
 from kubedrill.terminal import program_name
 
 GOLDEN = Path(__file__).parent / "data" / "golden"
+_CALM_HOST = pytest.StashKey[CalmHost]()
 _LATE_FILES = pytest.StashKey[dict[Path, str]]()
 
 
@@ -46,6 +48,7 @@ def pytest_configure(config: pytest.Config) -> None:
     os.environ.pop(program_name.CLUSTER_VARIABLE, None)
     planning.register(config)
     counts.register(config)
+    config.stash[_CALM_HOST] = CalmHost()
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
@@ -70,6 +73,14 @@ def pytest_runtest_setup(item: pytest.Item) -> Generator[None, None, None]:
     if os.environ.get("GITHUB_ACTIONS") == "true":
         _fail_instead_of_skipping(item)
     _skip_if_late(item)
+    return (yield)
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
+    """Let a required test, whose cluster runs by now, wait for a calm host."""
+    if planning.REQUIRED in item.stash:
+        item.config.stash[_CALM_HOST].await_calm()
     return (yield)
 
 
@@ -100,6 +111,8 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> Genera
     reports = [one for one in terminalreporter.stats.get("skipped", []) if not one.nodeid.startswith("tests/unit/")]
     skipped = [(one.nodeid, one.longrepr[2]) for one in reports]
     on_github = os.environ.get("GITHUB_ACTIONS") == "true"
+    if (waited := terminalreporter.config.stash[_CALM_HOST].waited) > 1:
+        terminalreporter.write_line(f"Required tests waited {waited:.0f} s for a calm host.")
     for line in [*annotations.lines(skipped), *(annotations.warnings(skipped) if on_github else [])]:
         terminalreporter.write_line(line)
 
