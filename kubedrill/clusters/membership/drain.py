@@ -9,6 +9,7 @@ from typing import Any
 
 from kubedrill.application.budgets import Budget as Budget
 from kubedrill.application.metadata import named
+from kubedrill.clusters.membership import drain_time
 from kubedrill.errors import CommandFailed, KubedrillError
 from kubedrill.kube.client import Kube
 from kubedrill.kube.diagnosis import refusals
@@ -80,13 +81,14 @@ def drain(leader: Node, name: str, flags: Sequence[str], *, within: int, retry_c
     """Cordon a node and evict its pods.
 
     Args:
-        within: seconds.
+        within: seconds to wait at least. Pods that need longer to stop or to start get that time.
 
     Raises:
         KubedrillError: a disruption budget keeps pods on the node, or the API refuses to evict them.
     """
     require_drainable(leader, name, flags, retry_command)
     dry_run.stop_before_change()
+    within = max(within, _estimate_seconds(leader, name, flags))
     try:
         leader.run(["kubectl", "drain", name, *flags, f"--timeout={within}s"], timeout=within + 30)
     except CommandFailed as error:
@@ -169,6 +171,14 @@ def describe_budgets(blocked_pods: Mapping[str, Sequence[Budget]]) -> str:
 def explain_blocks(blocked_pods: Mapping[str, Sequence[Budget]]) -> list[str]:
     """Return a line for each pod in a result of `select_blocked_pods`."""
     return [_explain_block(pod, pod_budgets) for pod, pod_budgets in blocked_pods.items()]
+
+
+def _estimate_seconds(leader: Node, name: str, flags: Sequence[str]) -> int:
+    evicted_names = name_evicted_pods(leader, name, flags)
+    if not evicted_names:
+        return 0
+    pods = read_pods(leader, name, evicted_names)
+    return round(drain_time.estimate_seconds(pods, list_budgets(leader)))
 
 
 def _name_budgets(blocked_pods: Mapping[str, Sequence[Budget]]) -> list[str]:

@@ -5,12 +5,12 @@ from __future__ import annotations
 import contextlib
 import re
 import time
-from collections import Counter
 from collections.abc import Sequence
 
 from kubedrill.application.budgets import Budget
 from kubedrill.application.metadata import named
-from kubedrill.clusters.membership import drain
+from kubedrill.application.pods import grace_period
+from kubedrill.clusters.membership import drain, drain_time
 from kubedrill.clusters.membership.drain import DrainFailed
 from kubedrill.errors import CommandFailed, NotFound
 from kubedrill.faults.model import Evictions
@@ -21,11 +21,6 @@ from kubedrill.providers.base import ClusterNodes, Node
 from kubedrill.providers.control_planes import running_control_planes
 from kubedrill.system import live_line
 
-# Seconds that a drain gets beyond the needs of its pods, and at most. docs/faults.md states both.
-_MARGIN = 120
-_LONGEST = 900
-# Seconds for a new pod to be scheduled and started, before its probes begin.
-_POD_START = 60
 # Seconds for kubectl to exit after its own time limit.
 _EXIT = 15
 # How kubectl says that its --timeout has passed.
@@ -46,7 +41,7 @@ def evict(cluster: ClusterNodes, evictions: Evictions) -> None:
 
     limit = evictions.limit
     if limit is None:
-        limit = speed.limit(estimate_seconds(pods, budgets), cluster.slow)
+        limit = speed.limit(drain_time.estimate_seconds(pods, budgets), cluster.slow)
     argv = ["kubectl", "drain", node, *evictions.flags, f"--timeout={limit:g}s"]
     try:
         with live_line.running(f"the pods to leave {node}, for up to {limit:g} s"):
@@ -60,37 +55,6 @@ def evict(cluster: ClusterNodes, evictions: Evictions) -> None:
             raise
         what = f"the drain of {node} did not end within {limit:g} s: {reasons[0]}"
         raise DrainFailed(what, evidence=reasons[1:], is_hopeless=False) from error
-
-
-def estimate_seconds(pods: Sequence[Object], budgets: Sequence[Budget]) -> float:
-    """Return for how long a drain of these pods is awaited.
-
-    Pods stop side by side. Those of one PodDisruptionBudget may have to go in turn, each after the
-    replacement of the one before is ready.
-    """
-    seconds_by_group: Counter[str] = Counter()
-    for pod in pods:
-        budget = next((budget for budget in budgets if budget.selects(pod)), None)
-        if budget is None:
-            seconds_by_group[f"pod {named(pod)}"] = _grace_period(pod)
-        else:
-            seconds_by_group[f"budget {budget}"] += _grace_period(pod) + _start_seconds(pod)
-    return min(_MARGIN + max(seconds_by_group.values(), default=0), _LONGEST)
-
-
-def _grace_period(pod: Object) -> int:
-    return int(pod["spec"].get("terminationGracePeriodSeconds", 30))
-
-
-def _start_seconds(pod: Object) -> int:
-    """Return how long a pod like this one may take to get ready, as its probes say."""
-    delays = [0]
-    for container in pod["spec"].get("containers", ()):
-        startup = container.get("startupProbe", {})
-        readiness = container.get("readinessProbe", {})
-        delay = startup.get("initialDelaySeconds", 0) + readiness.get("initialDelaySeconds", 0)
-        delays.append(delay + startup.get("failureThreshold", 0) * startup.get("periodSeconds", 0))
-    return _POD_START + max(delays)
 
 
 def _read_pods_and_budgets(
@@ -151,12 +115,12 @@ def _explain_remaining(pods: Sequence[Object], budgets: Sequence[Budget]) -> lis
         metadata = pod["metadata"]
         # The API sets this time to the end of the grace period.
         deadline = objects.moment(metadata.get("deletionTimestamp"))
-        grace_period = f"its grace period of {_grace_period(pod)} s"
+        period = f"its grace period of {grace_period(pod['spec'])} s"
         if deadline > time.time():
-            reasons.append(f"pod {named(pod)} is still terminating, within {grace_period}")
+            reasons.append(f"pod {named(pod)} is still terminating, within {period}")
         elif deadline and metadata.get("finalizers"):
             finalizer = metadata["finalizers"][0]
-            reasons.append(f"the finalizer {finalizer} keeps pod {named(pod)} after {grace_period}")
+            reasons.append(f"the finalizer {finalizer} keeps pod {named(pod)} after {period}")
     blocked_pods = drain.select_blocked_pods(pods, budgets, hopeless=False)
     if blocked_pods:
         return [drain.describe_budgets(blocked_pods), *drain.explain_blocks(blocked_pods), *reasons]

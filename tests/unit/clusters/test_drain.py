@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from typing import Any
 
 import pytest
@@ -134,3 +135,28 @@ def test_pods_that_no_budget_protects() -> None:
     strict["spec"]["unhealthyPodEvictionPolicy"] = "AlwaysAllow"
     assert held(strict, hopeless=True, one=unready) == []
     assert held(strict, hopeless=True) == ["shop/x"]
+
+
+def test_a_drain_waits_for_a_pod_that_stops_slowly() -> None:
+    slow_pod = {
+        "metadata": {"namespace": "shop", "name": "a"},
+        "spec": {"terminationGracePeriodSeconds": 400},
+        "status": {"phase": "Running"},
+    }
+    limits = []
+
+    def answer(_node: FakeNode, call: Call) -> Result:
+        match call.argv:
+            case ("kubectl", "drain", *_, "--dry-run=client"):
+                return Result(0, "evicting pod shop/a (dry run)\n", "")
+            case ("kubectl", "drain", *_, limit):
+                limits.append(limit)
+            case ("kubectl", "get", "pods", *_):
+                return Result(0, json.dumps({"items": [slow_pod]}), "")
+        return Result(0, '{"items": []}', "")
+
+    provider = FakeProvider(script=answer)
+    provider.create_network("lab", NetworkSpec("172.28.0.0/24", {}))
+    first = provider.create_node("lab", NodeSpec("lab-control-plane-1", "control-plane", "172.28.0.11", "an image"))
+    drain.drain(first, "lab-worker-1", [], within=120, retry_command="invoke remove-node worker-1")
+    assert limits == ["--timeout=520s"]
