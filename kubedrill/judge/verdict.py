@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from typing import Literal
 
 from kubedrill.judge.load import Excuse
 from kubedrill.judge.requirements import ANSWERED, AWAKE, excused, proven, undecided
@@ -35,6 +36,8 @@ class Ending:
     Args:
         untrustworthy: whether `error` says nothing about the cluster. `cause` is then as in `Run`.
         late: whether `error` is an undo that only exceeded its time limit.
+        spoils: which missed requirements rest on an untrustworthy `error`. A precondition that does
+            not hold spoils all. An accident spoils only the samples, and none once sampling has ended.
     """
 
     error: str = ""
@@ -43,11 +46,18 @@ class Ending:
     cause: Cause = "other"
     overload: Overload = ""
     is_interrupted: bool = False
+    spoils: Literal["all", "samples", "nothing"] = "all"
 
     @classmethod
     def of(cls, error: Inconclusive, *, late: bool = False) -> Ending:
         """Return the ending of a function that stopped with this error."""
         return cls(str(error), untrustworthy=True, late=late, cause=error.cause, overload=error.overload)
+
+    def voids(self, requirement: Requirement) -> bool:
+        """Return whether a requirement rests on what went wrong. A proven loss rests on nothing."""
+        if not self.untrustworthy or proven(requirement):
+            return False
+        return self.spoils == "all" or (self.spoils == "samples" and "lane" in requirement.rule)
 
 
 @dataclass(frozen=True)
@@ -96,7 +106,7 @@ def judge(
     """
     # What the run itself lacks comes first in each reason, but for that of a proven loss.
     lacks = undecided([requirement for requirement in requirements if requirement.kind in (AWAKE, ANSWERED)])
-    all_doubts = _list_doubts(ending, doubts)
+    all_doubts = _list_doubts(doubts)
 
     def join(*reasons: str) -> str:
         return "; ".join([*lacks, *reasons])
@@ -111,10 +121,10 @@ def judge(
     has_slept = any(requirement.kind == AWAKE for requirement in requirements)
     if certain := list(filter(proven, missed)):
         return fail(certain)
+    if (all_doubts or ending.untrustworthy) and missed and not has_slept:
+        return fail(missed)
     if ending.untrustworthy:
         return Judged("inconclusive", join(ending.error), "other" if lacks else ending.cause, overload=ending.overload)
-    if all_doubts and missed and not has_slept:
-        return fail(missed)
     if all_doubts:
         return Judged("inconclusive", join(*(doubt.reason for doubt in all_doubts)), "other")
     if has_slept:
@@ -138,19 +148,19 @@ def set_aside(
     doubts: Sequence[RunDoubt | str],
 ) -> list[Requirement]:
     """Return the requirements, with each missed one as undecided if it rests on a doubt."""
-    all_doubts = _list_doubts(ending, doubts)
+    all_doubts = _list_doubts(doubts)
     standing = []
     for requirement in requirements:
-        doubt = next((doubt for doubt in all_doubts if doubt.voids(requirement)), None)
-        if doubt and requirement.state == "not met":
-            requirement = excused(requirement, doubt.reason)
+        reasons = [ending.error] if ending.voids(requirement) else []
+        reasons += [doubt.reason for doubt in all_doubts if doubt.voids(requirement)]
+        if reasons and requirement.state == "not met":
+            requirement = excused(requirement, reasons[0])
         standing.append(requirement)
     return standing
 
 
-def _list_doubts(ending: Ending, doubts: Sequence[RunDoubt | str]) -> list[RunDoubt]:
-    listed = [RunDoubt(doubt) if isinstance(doubt, str) else doubt for doubt in doubts]
-    return [RunDoubt(ending.error), *listed] if ending.untrustworthy else listed
+def _list_doubts(doubts: Sequence[RunDoubt | str]) -> list[RunDoubt]:
+    return [RunDoubt(doubt) if isinstance(doubt, str) else doubt for doubt in doubts]
 
 
 def find_overload(requirements: Sequence[Requirement]) -> Overload:

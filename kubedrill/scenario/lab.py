@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import math
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from typing import Any, TypeVar
@@ -28,13 +27,12 @@ from kubedrill.kube import client, retry
 from kubedrill.kube.access import kubeconfig
 from kubedrill.kube.client import Kube
 from kubedrill.kube.diagnosis import refusals
-from kubedrill.kube.diagnosis.missing_pods import MissingPods
 from kubedrill.probes import own_service
 from kubedrill.providers import speed
-from kubedrill.providers.base import KUBERNETES, ClusterNodes, Node
+from kubedrill.providers.base import ClusterNodes, Node
 from kubedrill.providers.base import names as names
 from kubedrill.results.run import DrillFigure, FaultSpan, Phase, ProbeFigures, Requirement, Restored
-from kubedrill.scenario import timeouts, workload
+from kubedrill.scenario import awaited_pods, timeouts, workload
 from kubedrill.scenario.checks import baseline, trust
 from kubedrill.scenario.checks import dns as resolving
 from kubedrill.scenario.controllers.demands import ControllerDemands
@@ -56,9 +54,6 @@ _Window = tuple[float, float] | None
 _TRANSIENT = (client.ApiUnavailable, CommandFailed, NotFound, NoControlPlane, NoTarget)
 # Seconds between two reads of `expect`, unless a drill sets another interval.
 LOOKS = 0.2
-# Seconds after which a pod without a node begins to count as hopeless on another cluster. Together with the time for
-# which `until` lets a reason stand, that is two rounds of the cluster autoscaler, which announces a new node.
-_AUTOSCALER = 9
 
 
 class Lab:
@@ -95,6 +90,7 @@ class Lab:
         self.endpoint = ApiEndpoint(cluster, now)
         self.moments = Moments(self.hold, self.endpoint)
         self.summary = ""
+        self.has_verified = False
         self.readings: list[DrillFigure] = []
         self.rollbacks = Rollbacks(self)
         self.controllers = ControllerDemands()
@@ -417,13 +413,14 @@ class Lab:
 
     def _explain_missing_pods(self, is_before_faults: bool) -> KubedrillError | None:
         """Return why pods of the awaited workloads are missing. Only before any fault can that end the wait."""
-        if not self._awaited_workloads:
-            return None
-        nodes = [node.name for node in self.cluster.nodes if node.role in KUBERNETES]
-        starting = math.inf if self.shared and self.now() - self._wait_began < _AUTOSCALER else 0
-        name = self.cluster.spec.name
-        pods = MissingPods(self.api, name, nodes, [self.namespace], since=0, starting=starting, foreign=self.shared)
-        cause = pods.why(self._awaited_workloads)
+        cause = awaited_pods.explain(
+            self.api,
+            self.cluster,
+            self.namespace,
+            self._awaited_workloads,
+            waited=self.now() - self._wait_began,
+            is_shared=self.shared,
+        )
         return cause if is_before_faults or cause is None else KubedrillError(cause.what, todo=cause.todo)
 
     def assume(self, what: str, read: Callable[[], T], check: Callable[[T], object], *, within: float = 60) -> T:
@@ -465,6 +462,7 @@ class Lab:
         self._narrator.enter("verify")
         self.monitor.stop()
         self.monitor.complete()
+        self.has_verified = True
         self.services.watched.look(self.api)  # the drill may go on to restore a checkpoint
 
     def require(self, text: str, ok: object, measured: object = "") -> None:

@@ -282,9 +282,11 @@ def _settle(ending: Ending, caretaker: Caretaker, lab: Lab, watching: Watching) 
         # An undo has a time limit, too. If it missed the limit on busy cores and worked at the second try, it may only
         # have been late.
         if excuse := lab.excuse([(lab.span()[0], stopped_at)] if lab.spans else []):
-            ending = Ending.of(Inconclusive(f"{ending.error}; the second try worked", excuse))
+            late_undo = Inconclusive(f"{ending.error}; the second try worked", excuse)
+            ending = replace(Ending.of(late_undo), spoils=ending.spoils)
     elif damage and not (undo_errors or ending.untrustworthy) and (excuse := lab.excuse([(stopped_at, lab.now())])):
-        ending = Ending.of(Inconclusive("; ".join(doubt.reason for doubt in doubts), excuse))
+        late_recovery = Inconclusive("; ".join(doubt.reason for doubt in doubts), excuse)
+        ending = _end_by_accident(lab, late_recovery)
     unused_flags = _judge_flags(lab, watching, expects_samples=expects_samples, has_finished=not ending.error)
     doubts += [RunDoubt(reason, probes=frozenset()) for reason in unused_flags]
     return ending, doubts
@@ -432,23 +434,29 @@ def _call_drill(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
     except Unmet as error:
         return Ending(str(error))
     except Inconclusive as error:
-        return Ending.of(error)
+        return _end_by_accident(lab, error) if error.cause == "busy" else Ending.of(error)
     except Slip as error:
         return Ending.of(Inconclusive(f"{mistakes.locate(error)}: {error}"))
     except (FaultRefused, SettingsClash) as error:
-        return Ending.of(Inconclusive(f"refused: {error}"))
+        return _end_by_accident(lab, Inconclusive(f"refused: {error}"))
     except HealFailed as error:
         if isinstance(error.during, KeyboardInterrupt):
             lab.say(f"the heal failed: {error}")
             raise error.during from error
-        return Ending.of(Inconclusive(f"the heal failed: {error}"), late=error.late)
+        ending = _end_by_accident(lab, Inconclusive(f"the heal failed: {error}"))
+        return replace(ending, late=error.late)
     except DrainFailed as error:
         excuse = None if error.is_hopeless else lab.excuse([_last_seconds(lab)])
-        return Ending.of(Inconclusive(error.what, excuse)) if excuse else Ending(str(error))
+        return _end_by_accident(lab, Inconclusive(error.what, excuse)) if excuse else Ending(str(error))
     except KubedrillError as error:
         excuse = lab.excuse([_last_seconds(lab)]) if timeouts.ran_out_of_time(error) else None
-        return Ending.of(Inconclusive(f"the drill broke off: {error}", excuse))
+        return _end_by_accident(lab, Inconclusive(f"the drill broke off: {error}", excuse))
     return Ending()
+
+
+def _end_by_accident(lab: Lab, error: Inconclusive) -> Ending:
+    """Return the ending of a drill that could not go on. What it had found out by then stands."""
+    return replace(Ending.of(error), spoils="nothing" if lab.has_verified else "samples")
 
 
 def _last_seconds(lab: Lab) -> tuple[float, float]:

@@ -101,3 +101,11 @@ def test_late_samples_excuse_only_failures_that_are_not_proven() -> None:
     assert verdict(FINISHED, [MISSED, LOST], [], late)[0] == "failed"
     assert verdict(FINISHED, [MET], [], late) == ("passed", "1 requirement met")
     assert verdict(FINISHED, [MET], ["a doubt"], late) == ("inconclusive", "a doubt")
+
+
+def test_an_accident_voids_samples_only_while_they_were_taken() -> None:
+    while_sampling = Ending("kubectl is gone", untrustworthy=True, spoils="samples")
+    afterwards = Ending("kubectl is gone", untrustworthy=True, spoils="nothing")
+    assert judge(while_sampling, [MISSED], []).verdict == "inconclusive"
+    assert judge(afterwards, [MISSED], []).verdict == "failed"
+    assert judge(afterwards, [MET], []).verdict == "inconclusive"

@@ -73,7 +73,7 @@ def refused(lab: Lab) -> None:
 def broken_off(lab: Lab) -> None:
     """The drill itself fails."""
     lab.baseline(0)
-    lab.require("no write is lost", False, "2 lost")
+    lab.require("no write is lost", True, "0 lost")
     raise KubedrillError("Docker is gone")
 
 
@@ -399,3 +399,23 @@ class TestVerdict:
         assert verdict(WENT_WELL, [lost], ["it could not be read back"], [DOUBT])[0] == "failed"
         assert verdict(WORTHLESS, [lost], [], [DOUBT])[0] == "failed"
         assert verdict(BROKE, [MET, UNMET], [], [DOUBT]) == ("inconclusive", DOUBT)
+
+
+class TestADrillThatBreaksOff:
+    def test_what_it_had_found_out_stands(self, world: World) -> None:
+        def drill(lab: Lab) -> None:
+            unmet(lab)
+            raise KubedrillError("kubectl is gone")
+
+        result, _ = world.run(drill)
+        assert result.verdict == "failed"
+        assert result.reason.startswith("not met: no write is lost: 2 lost")
+        assert "also: the drill broke off: kubectl is gone" in result.notes
+
+    def test_a_precondition_that_does_not_hold_voids_it(self, world: World) -> None:
+        def drill(lab: Lab) -> None:
+            unmet(lab)
+            lab.assume_true("the fault has hit the leader", False)
+
+        result, _ = world.run(drill)
+        assert result.verdict == "inconclusive"
