@@ -25,6 +25,7 @@ from kubedrill.clusters import cluster
 from kubedrill.dashboard.feed import Feed
 from kubedrill.dashboard.hub import Hub
 from kubedrill.dashboard.server import Server
+from kubedrill.report.summary import stored
 from kubedrill.results import run as history
 from kubedrill.system import paths, shell
 from kubedrill.system.wait import until
@@ -131,7 +132,7 @@ def kubedrill(*words: str, check: bool = True) -> None:
 
 
 def photograph_report(chrome: Chrome, folder: Path) -> None:
-    """Photograph the verdict, the figures and the timeline of a stored run."""
+    """Photograph the summary and the timeline of a stored run."""
     if (folder / "comparison.json").exists():
         resize(chrome, 800)
         chrome.get((folder / "index.html").resolve().as_uri())
@@ -142,8 +143,10 @@ def photograph_report(chrome: Chrome, folder: Path) -> None:
         sys.exit(f"the manual has no picture of {run.drill}, only of {', '.join(PICTURES)}")
     samples = {lane.name: history.read_samples(folder, lane.name) for lane in run.lanes}
     with tempfile.TemporaryDirectory() as scratch:
+        page = Path(scratch, "index.html")
+        page.write_text(report.render(run, samples, stored.read(run, folder)))
         resize(chrome, 800)
-        chrome.get(report.write(run, samples, Path(scratch)).as_uri())
+        chrome.get(page.as_uri())
         until(
             lambda: chrome.find_element("id", "timeline").get_attribute("data-drawn"),
             lambda drawn: (drawn == "yes", "not drawn yet"),

@@ -22,7 +22,10 @@ from kubedrill.api import (
 
 @scenario(workers=2, shared=True)
 def drain(lab: Lab, *, replicas: int = 2, at_least: int = 1, linger: str = "5s") -> None:
-    """Drain a worker under load, within a PodDisruptionBudget: no request may fail, and the budget must hold.
+    """Drain a worker under load: no request may fail while its pods move.
+
+    If a Service of the user's is watched, the drill ends once that has its answer. Otherwise it goes
+    on to test a PodDisruptionBudget and taints with its own pods.
 
     Its negative controls take away one of the remedies below.
 
@@ -30,13 +33,16 @@ def drain(lab: Lab, *, replicas: int = 2, at_least: int = 1, linger: str = "5s")
         at_least: number of pods that the PodDisruptionBudget keeps available; 0 for no budget.
         linger: seconds for which a pod goes on serving after it is told to terminate.
     """
+    tests_own_rules = not lab.monitor.own
     victim = run_pods(lab, replicas, at_least, linger)
     lab.baseline(5, inside=(lab.control_planes() or lab.workers())[-1].name)
-    drain_the_node(lab, victim, replicas, has_budget=at_least > 0)
+    drain_the_node(lab, victim, replicas, has_budget=at_least > 0 and tests_own_rules)
     lab.verify()
     require_no_lost_request(lab)
-    # Sampling has ended: these pods take the CPU as they start, and a late response then says nothing about the drain.
-    try_each_taint(lab, victim.node)
+    if tests_own_rules:
+        lab.summary = "the drill's Service lost no request while its node was drained"
+        # Sampling has ended: these pods take the CPU as they start, and a late response then says nothing.
+        try_each_taint(lab, victim.node)
 
 
 def run_pods(lab: Lab, replicas: int, at_least: int, linger: str) -> Target:
@@ -58,7 +64,7 @@ def run_pods(lab: Lab, replicas: int, at_least: int, linger: str) -> Target:
 def drain_the_node(lab: Lab, victim: Target, replicas: int, *, has_budget: bool) -> None:
     """Keep a node drained until its pods run elsewhere, then wait until it accepts pods again."""
     node = victim.node
-    lab.command(f"kubectl drain {node} --ignore-daemonsets --delete-emptydir-data")
+    lab.command(f"kubectl drain {node} --ignore-daemonsets")
     with lab.fault(Drain(node), role=victim.role):
         moved_pods = lab.expect(
             f"no pod of hello is left on {node}, {replicas} are ready elsewhere",
@@ -77,7 +83,6 @@ def require_no_lost_request(lab: Lab) -> None:
     """Require that each request to the Service succeeded, from outside the cluster and from a pod."""
     lab.require_no_failure("service")
     lab.require_no_failure("pod-service")
-    lab.summary = "the drill's Service lost no request while its node was drained"
 
 
 def try_each_taint(lab: Lab, node: str) -> None:

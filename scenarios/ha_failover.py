@@ -297,18 +297,10 @@ def _has_stopped(silent_seconds: float) -> CheckResult:
 
 
 def _sum_up(api_seconds: float, pod_seconds: float | None, setup: FailoverSetup) -> str:
-    """Say how soon the API, pods and controllers recovered. `pod_seconds` is None if no pod used the API."""
-    victims = BOTH_NODES if setup.has_external_etcd else "the node"
-    if api_seconds:
-        parts = [f"the API worked again {api_seconds:.1f} s after {victims} died"]
-    elif setup.has_external_etcd:
-        parts = [f"the API needed no recovery after {victims} died"]
-    else:
-        parts = ["the API needed no recovery"]
-    if pod_seconds is not None:
-        parts.append(
-            f"new connections from pods after {pod_seconds:.0f} s" if pod_seconds else "pods needed no recovery"
-        )
-        watch_seconds = setup.controllers.resumed_after()
-        parts.append(f"controllers after {watch_seconds:.0f} s" if watch_seconds else "controllers needed no recovery")
-    return f"{', '.join(parts)}, and no write was lost"
+    """Say how soon the API was back. `pod_seconds` is None if no pod used it."""
+    victims = BOTH_NODES if setup.has_external_etcd else "a node"
+    outcome = f"was back {api_seconds:.1f} s after" if api_seconds else "stayed up when"
+    from_pods = f" ({pod_seconds:.0f} s for calls from pods)" if pod_seconds else ""
+    if pod_seconds and not api_seconds:
+        from_pods = f" (but for {pod_seconds:.0f} s, some calls from pods failed)"
+    return f"the API {outcome} {victims} died{from_pods}, and no write was lost"

@@ -149,7 +149,8 @@ def require_timely_replacement(lab: Lab, setup: NodeFailureSetup, until_replaced
 
     replacement_limit = timers.not_ready + timers.heartbeat / 2 + timers.node_monitor + setup.toleration + 15
     lab.require_within("the pods were replaced", killed_at, replaced_at, replacement_limit)
-    lab.summary = _sum_up(lab, recovery_seconds, replaced_at - killed_at)
+    lab.summary = _sum_up(recovery_seconds, replaced_at - killed_at)
+    _note_dead_node_port(lab)
 
 
 def _say_prediction(lab: Lab, timers: Timers, toleration: float) -> None:
@@ -207,15 +208,17 @@ def _require_address_moved(lab: Lab, until_replaced: Window, recovery_limit: flo
     lab.require_recovery("address", max(move_limit, recovery_limit), between=lab.span(), when=WHILE_DEAD)
 
 
-def _sum_up(lab: Lab, recovery_seconds: float, replacement_seconds: float) -> str:
-    """Say how soon the pods were replaced and the Service recovered, and whether its node ports never did."""
-    outcome = f"recovered after {recovery_seconds:.1f} s" if recovery_seconds else "lost no request"
-    summary = f"the dead node's pods were replaced after {replacement_seconds:.0f} s, and the drill's Service {outcome}"
-    # This probe calls each worker in turn, the dead one too, as a client without health checks does.
+def _sum_up(recovery_seconds: float, replacement_seconds: float) -> str:
+    outcome = f"recovered in {recovery_seconds:.1f} s" if recovery_seconds else "lost no request"
+    return f"a worker died; the drill's Service {outcome}, and its pods were replaced in {replacement_seconds:.0f} s"
+
+
+def _note_dead_node_port(lab: Lab) -> None:
+    """The probe `service` calls each worker in turn, the dead one too, as a client without health checks does."""
     node_ports = lab.figures("service").recoveries[0] if lab.has_probe("service") else None
     if node_ports and node_ports.seconds is None:
-        summary += f", but its node ports failed until the undo ({node_ports.failed} of {node_ports.samples} requests)"
-    return summary
+        failed = f"{node_ports.failed} of {node_ports.samples} requests"
+        lab.note(f"the dead worker's node port failed until the undo ({failed} to all workers)")
 
 
 def _is_not_ready(nodes: Sequence[NodeSnapshot], name: str) -> CheckResult:

@@ -231,7 +231,6 @@ def require_short_outages(lab: Lab, before_boots: tuple[float, float], booted_at
     # after its pod is deleted, and for the return to a static pod.
     limit = 10 if len(lab.control_planes()) > 1 else SINGLE_RESTART
     began_at, rolled_out_at = before_boots
-    longest = 0.0
     for probe in ("api-read", "api-write"):
         lab.require_downtime(probe, limit, between=before_boots, when="pivot, rollouts, deletion, changed flag")
         lab.require_downtime(probe, limit, between=(booted_at, lab.now()), when="return to static pods")
@@ -239,14 +238,9 @@ def require_short_outages(lab: Lab, before_boots: tuple[float, float], booted_at
         outages = [end - start for start, end in windows if began_at <= start < rolled_out_at or start >= booted_at]
         extent = f"{len(outages)}, {sum(outages):.1f} s in all"
         lab.fact(f"{probe}: moments without a response, but for the boots", extent)
-        longest = max([longest, *outages])
     lab.fact("the way back took", f"{undo_seconds:.0f} s")
     lab.require_writes()
-    outcome = f"down for {longest:.1f} s at worst" if longest else "never down"
-    lab.summary = (
-        f"the control plane hosted itself and survived a cold boot; but for boots, the API was {outcome}, "
-        "and no write was lost"
-    )
+    lab.summary = "the control plane hosted itself and survived a cold boot, and no write was lost"
 
 
 def _share_ports(lab: Lab, nodes: Sequence[str]) -> None:

@@ -14,7 +14,7 @@ from invoke.tasks import Task
 from kubedrill.cli import default_cluster, dry, short_flags
 from kubedrill.cli.declaration import ByFlag, Declaration, DefaultCluster, HelpGroup, InvalidDeclaration
 from kubedrill.cli.exit_status import ERROR, friendly
-from kubedrill.terminal import program_name
+from kubedrill.terminal import command_line, program_name
 
 if TYPE_CHECKING:
     from kubedrill.terminal.console import Console
@@ -99,6 +99,7 @@ class CommandTask(Task):  # type: ignore[type-arg]
             if wanted and flag in flags:
                 flags[flag] = True
         program_name.about(flags.get("name") or "")
+        command_line.remember(command_line.CommandLine(self.typed_name, _select_given(call)))
         try:
             run = functools.partial(super().__call__, *call.args, **call.kwargs)
             if not settings.dry:
@@ -106,6 +107,16 @@ class CommandTask(Task):  # type: ignore[type-arg]
             return dry.run(run, self.declaration, flags)
         finally:
             program_name.about("")
+            command_line.remember(command_line.CommandLine())
+
+
+def _select_given(call: inspect.BoundArguments) -> dict[str, object]:
+    """Return the flags of a call that differ from their defaults. The first argument is Invoke's."""
+    given = {}
+    for name, value in list(call.arguments.items())[1:]:
+        if value and value != call.signature.parameters[name].default:
+            given[name] = value
+    return given
 
 
 class Gating(CommandTask):

@@ -9,6 +9,7 @@ from urllib.parse import quote
 
 from kubedrill.probes.in_pod import ACCOUNT, PodProbe
 from kubedrill.probes.manifest import CONFIG_MAPS, NAMESPACE, READ, RUN_LABEL
+from kubedrill.results.probe_names import NAMES
 from kubedrill.results.run import ProbeInfo
 
 READS, PINGING, PLAIN = "pod-api", "pod-watch", "pod-watch-plain"
@@ -27,9 +28,9 @@ def probes(servers: Sequence[str], run: str, interval: float) -> list[PodProbe]:
     selector = quote(f"{RUN_LABEL}={run}")
     plain = {"path": f"{CONFIG_MAPS}?labelSelector={selector}", "servers": servers}
     pinging = {**plain, "pingAfter": PING_AFTER, "pingTimeout": PING_TIMEOUT}
-    reads = ProbeInfo(READS, "API read from a pod", interval, "read", "new")
-    with_pings = ProbeInfo(PINGING, "API watches from a pod, with pings", interval, "watch", "kept")
-    without = ProbeInfo(PLAIN, "API watches from a pod, without pings", interval, "watch", "kept")
+    reads = ProbeInfo(READS, NAMES[READS], interval, "read", "new")
+    with_pings = ProbeInfo(PINGING, NAMES[PINGING], interval, "watch", "kept")
+    without = ProbeInfo(PLAIN, NAMES[PLAIN], interval, "watch", "kept")
     return [
         PodProbe(reads, f"{CONFIG_MAPS}/{READ}"),
         PodProbe(with_pings, json.dumps(pinging)),

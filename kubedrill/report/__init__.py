@@ -14,6 +14,7 @@ from kubedrill.report import junit
 from kubedrill.report.index import index
 from kubedrill.report.page import render
 from kubedrill.report.publish import share
+from kubedrill.report.summary import stored
 from kubedrill.results.run import Run, Sample
 
 __all__ = ["index", "render", "share", "write"]
@@ -32,5 +33,5 @@ def write(run: Run, samples: Mapping[str, Sequence[Sample]], folder: Path) -> Pa
     (folder / "junit.xml").write_bytes(junit.xml(run))
     page = folder / "index.html"
     # Write bytes, with lone surrogates replaced: a broken character in a pod's message must not prevent the report.
-    page.write_bytes(render(run, samples).encode("utf-8", "replace"))
+    page.write_bytes(render(run, samples, stored.read(run, folder)).encode("utf-8", "replace"))
     return page

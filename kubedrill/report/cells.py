@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 
+from kubedrill.bootstrap.slow_nodes import NODE_GRACE
 from kubedrill.judge import controllers, failures
 from kubedrill.judge.limits import FAILURES, LATENCY, RECOVERY, RECOVERY_TIME
 from kubedrill.judge.words import cell_sentences, notes, sentences
@@ -12,6 +13,11 @@ from kubedrill.report.formatting import milliseconds
 from kubedrill.results.run import Cell, Run
 from kubedrill.terminal.terminal_text import markdown as plain
 
+UNAVOIDABLE = (
+    "requests go to dead pods until their node is NotReady, whatever the manifests say; "
+    f"with Kubernetes' defaults that takes about {NODE_GRACE:g} s, and a client with a kept "
+    "connection waits until its own timeout"
+)
 _WORDS = {"failed": "FAIL", "undecided": "UNDECIDED", "ok": "PASS", "no limit": "no limit:"}
 # A row without real requests has no PASS.
 _SHALLOW_WORDS = {"health": "ok (health)", "connection": "ok (TCP)", "pods": "ok (pods)"}

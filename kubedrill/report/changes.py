@@ -131,7 +131,7 @@ def series(records: Iterable[Record]) -> list[Series]:
     for record in records:
         if record.verdict == "inconclusive":
             continue
-        for figure, value in record.figures.items():
+        for figure, value in record.trend_figures.items():
             name = stored_words.current(figure)
             key = Key(record.machine, record.name, record.cluster, name, minor_of(record.kubernetes))
             trend = found.setdefault(key, Series(key))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from kubedrill.judge.words.requirement_sentences import describe_recovery
+from kubedrill.judge.words.requirement_sentences import describe_recovery, subject
 from kubedrill.report.formatting import NOTHING, bounded, milliseconds, moment, percent, seconds
 from kubedrill.results.run import ProbeFigures, ProbeInfo, Recovery, Run
 
@@ -45,7 +45,7 @@ class Row:
 
 def table(run: Run) -> tuple[Row, ...]:
     """Return a row for each probe, even if it has no figures, and for all figures, even if they have no probe."""
-    return tuple(_build_row(name, probe, figures) for name, probe, figures in paired(run))
+    return tuple(_build_row(subject(run, name), name, probe, figures) for name, probe, figures in paired(run))
 
 
 def paired(run: Run) -> Iterator[tuple[str, ProbeInfo | None, ProbeFigures | None]]:
@@ -61,9 +61,8 @@ def titles(run: Run) -> dict[str, str]:
     return {probe.name: probe.title for probe in run.lanes}
 
 
-def _build_row(name: str, probe: ProbeInfo | None, figures: ProbeFigures | None) -> Row:
+def _build_row(title: str, name: str, probe: ProbeInfo | None, figures: ProbeFigures | None) -> Row:
     note = f"every {seconds(probe.interval)}, {probe.connection} connection" if probe else ""
-    title = probe.title if probe else name
     if figures is None:
         return Row(name, title, note, (NOTHING,) * len(COLUMNS), (), False)
     cells = (

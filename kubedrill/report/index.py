@@ -10,6 +10,7 @@ from urllib.parse import quote
 
 from kubedrill.errors import KubedrillError
 from kubedrill.judge.words import sentences
+from kubedrill.judge.words.requirement_sentences import shorten_nodes
 from kubedrill.report import combinations, formatting
 from kubedrill.report.page import write_static
 from kubedrill.results import run as history
@@ -86,7 +87,7 @@ def _read(run: history.Run, place: str, link: str) -> IndexEntry:
         drill=run.drill,
         title=run.title,
         verdict=run.verdict,
-        reason="\n".join([sentences.verdict(run), *sentences.details(run)]),
+        reason="\n".join(shorten_nodes(run, line) for line in [sentences.verdict(run), *sentences.details(run)]),
         started=formatting.calendar(run.started),
         duration=formatting.seconds(run.duration),
         kubernetes=run.kubernetes,

@@ -5,7 +5,7 @@ from __future__ import annotations
 import html
 from collections.abc import Mapping, Sequence
 
-from kubedrill.report.figures import titles
+from kubedrill.judge.words.requirement_sentences import subject
 from kubedrill.report.timeline import MARGIN, Part, Timeline
 from kubedrill.results.run import OWN, Run, Sample
 
@@ -31,7 +31,7 @@ def latency(run: Run, samples: Mapping[str, Sequence[Sample]], timeline: Timelin
         {
             "type": "scatter",
             "mode": "lines",
-            "name": html.escape(titles(run)[name], quote=False),
+            "name": html.escape(subject(run, name), quote=False),
             "x": [at for at, _ in lines[name]],
             "y": [took for _, took in lines[name]],
             "visible": True if _is_first(name) or not _is_first(drawn[0]) else "legendonly",

@@ -10,45 +10,59 @@ from functools import cache
 from importlib import resources
 from pathlib import Path
 from typing import TYPE_CHECKING
+from urllib.parse import quote
 
 from markupsafe import Markup
 from plotly.offline import get_plotlyjs
 
 from kubedrill.config.parts import fingerprint
-from kubedrill.judge import controllers, failovers
-from kubedrill.judge.words import readings, sentences
-from kubedrill.report import cells, figures, formatting, glance
+from kubedrill.judge.words import requirement_sentences as words
+from kubedrill.report import cells, figures, formatting
 from kubedrill.report.latency import latency
-from kubedrill.report.timeline import extent, rehearsed_events, timeline
-from kubedrill.results import stored_words
-from kubedrill.results.run import FaultSpan, Run, Sample, Step
+from kubedrill.report.summary import before, compose
+from kubedrill.report.summary.model import RunSummary
+from kubedrill.report.summary.stored import Surroundings
+from kubedrill.report.timeline import extent, other_probes, rehearsed_events, timeline
+from kubedrill.results import probe_names, stored_words
+from kubedrill.results.run import FaultSpan, Requirement, Run, Sample, Step
 from kubedrill.terminal.program_name import hinted
 
 if TYPE_CHECKING:
     from jinja2 import Environment, Template
 
+_TONES = {
+    "passed": ("met", "PASS"),
+    "failed": ("not met", "FAIL"),
+    "inconclusive": ("undecided", "UNDECIDED"),
+}
 
-def render(run: Run, samples: Mapping[str, Sequence[Sample]]) -> str:
+
+def render(
+    run: Run,
+    samples: Mapping[str, Sequence[Sample]],
+    surroundings: Surroundings | None = None,
+) -> str:
     """Return the page of a run.
 
     The page has about 5 MB. Nearly all of it is the library that draws the timeline.
     """
     # A run lists its faults as they ended. The page numbers them as they began.
     run = replace(run, faults=tuple(sorted(run.faults, key=lambda fault: fault.injected)))
-    drawing = timeline(run, samples)
+    surroundings = replace(surroundings or Surroundings(), samples=samples)
+    summary = compose.summarize(run, surroundings)
+    main_probes = _list_main_probes(run, summary)
+    drawing = timeline(run, samples, surroundings.history, main_probes)
+    others = other_probes(run, samples, main_probes)
     scripts = [library(), _as_script(asset("timeline.js"))]
     return template("page.html").render(
         run=run,
-        said=sentences.headline(run),
-        details=[*sentences.details(run), *run.notes],
-        first_figures=glance.first_figures(run),
-        badges=glance.TONES,
+        summary=summary,
+        earlier_row=before.ROW_NAME,
+        meanings=probe_names.MEANINGS,
+        earlier_page=f"../{quote(run.previous)}/index.html",
+        tone_of=_choose_tone,
+        requirements=_list_requirements(run),
         tables=_list_cell_tables(run),
-        drill_tables=[
-            *controllers.list_tables(run),
-            *failovers.list_tables(run),
-            *readings.list_tables(run),
-        ],
         lines=cells.lines,
         line=cells.line,
         is_shallow_pass=cells.is_shallow_pass,
@@ -59,12 +73,17 @@ def render(run: Run, samples: Mapping[str, Sequence[Sample]]) -> str:
         columns=figures.COLUMNS,
         rows=figures.table(run),
         steps=[(step, _describe_lateness(step)) for step in run.steps],
-        faults=[_describe_fault(fault) for fault in run.faults],
+        faults=[_describe_fault(run, fault) for fault in run.faults],
         views=_list_zoom_ranges(run, extent(run, samples)),
         cluster=formatting.plain(run.cluster),
         facts=formatting.plain(run.facts),
-        merged=drawing.merged,
-        data={"figure": drawing.figure, "narrow": drawing.narrow, "latency": latency(run, samples, drawing)},
+        merged=(*drawing.merged, *others.merged),
+        data={
+            "figure": drawing.figure,
+            "narrow": drawing.narrow,
+            "others": {"figure": others.figure, "narrow": others.narrow},
+            "latency": latency(run, samples, drawing),
+        },
         style=Markup(asset("style.css")),  # our own file needs no escaping
         scripts=scripts,
         policy=policy(scripts),
@@ -136,6 +155,38 @@ def _as_script(source: str) -> Markup:
     return Markup(text)  # a file of the library or our own needs no escaping
 
 
+def _list_main_probes(run: Run, summary: RunSummary) -> list[str]:
+    """Return the probes of the summary's rows, then others that were judged, or else all."""
+    of_rows = [row.probe for row in summary.rows]
+    judged = [requirement.rule.get("lane") for requirement in run.requirements]
+    sampled = [name for name, _, _ in figures.paired(run)]
+    users = [name for name in sampled if words.is_users(run, name)]
+    main_probes = [name for name in dict.fromkeys([*of_rows, *users, *judged]) if name in sampled]
+    return main_probes or sampled
+
+
+def _list_requirements(run: Run) -> list[tuple[str, Requirement]]:
+    """Return each requirement with what it wanted, in today's words. Missed ones come first."""
+    ordered = sorted(run.requirements, key=lambda requirement: figures.STATES.index(requirement.state))
+    titles = figures.titles(run)
+    named = []
+    for requirement in ordered:
+        probe = requirement.rule.get("lane", "")
+        wanted = requirement.text
+        if probe in titles:
+            wanted = wanted.replace(titles[probe], words.subject(run, probe), 1)
+        named.append((wanted, requirement))
+    return named
+
+
+def _choose_tone(text: str) -> str:
+    """Return the style of a mark, or of a cell that begins or ends with one."""
+    for tone, marks in _TONES.items():
+        if text in marks or any(text.startswith(f"{mark} ") for mark in marks if mark.isupper()):
+            return tone
+    return "failed" if text.endswith("FAIL") else ""
+
+
 def _list_cell_tables(run: Run) -> list[tuple[str, cells.CellTable]]:
     titled_cells = (("Each Service in each event", run.cells), (cells.change(run).capitalize(), run.with_fixes))
     return [(title, cells.CellTable.of(table)) for title, table in titled_cells if table]
@@ -163,11 +214,11 @@ def _describe_lateness(step: Step) -> str:
     return f"late by {formatting.seconds(delay)}" if delay > 0 else "in time"
 
 
-def _describe_fault(fault: FaultSpan) -> dict[str, str]:
+def _describe_fault(run: Run, fault: FaultSpan) -> dict[str, str]:
     healed_at = fault.healed
     return {
         "name": fault.name,
-        "target": fault.target,
+        "target": words.shorten_nodes(run, fault.target),
         "role": fault.role,
         "injected": formatting.moment(fault.injected),
         "healed": "not healed" if healed_at is None else formatting.moment(healed_at),

@@ -12,18 +12,22 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from kubedrill.judge.outages import UNSEEN
+from kubedrill.judge.outages import UNSEEN, is_within
+from kubedrill.judge.words.requirement_sentences import shorten_nodes, subject
+from kubedrill.report import history_rows
 from kubedrill.report.figures import paired
 from kubedrill.report.formatting import milliseconds, moment, seconds, shortened
-from kubedrill.report.glance import Intended, intended_outages
+from kubedrill.report.history_rows import Condition, HistoryRow
 from kubedrill.report.segments import WORST, Segment, segments
+from kubedrill.report.summary import on_purpose
 from kubedrill.results import stored_words
-from kubedrill.results.run import OWN, FaultSpan, Outcome, Phase, ProbeFigures, ProbeInfo, Run, Sample
+from kubedrill.results.observed import ClusterHistory
+from kubedrill.results.run import FaultSpan, Outcome, Phase, ProbeFigures, Run, Sample
 
 # Pixels. A wide screen has the labels of a row beside its bars, and a narrow one above them.
-ROW, NARROW_ROW = 30, 46
+ROW, NARROW_ROW = 30, 48
 MARGIN = {"l": 8, "r": 8, "t": 22, "b": 44}
-_BESIDE = {"l": 372, "r": 122}
+_BESIDE = {"l": 372, "r": 100}
 # Characters in a line of a label beside the bars.
 _LINE = 54
 # Position of the label (on a narrow screen) and the bar in a row, measured from its top (a row has the height 1), and
@@ -31,11 +35,21 @@ _LINE = 54
 LABEL, BAR = 0.2, 0.66
 HEIGHT: dict[Outcome, float] = {"ok": 0.32, "failed": 0.54, "unknown": 0.54}
 # The height of a bar with a name in it.
-_NAMED = 0.72
+_NAMED = 0.68
 PATTERN: dict[Outcome, str] = {"ok": "", "failed": "/", "unknown": "."}
 # Faults that are closer to each other than this share of the run have one mark. On a phone, two marks would cover each
 # other.
 CLOSE = 0.06
+# More faults share one row, or they would push all else out of sight.
+_MOST_FAULT_ROWS = 4
+_TONES: dict[Condition, str] = {
+    "up": "passed",
+    "ready": "passed",
+    "stopping": "inconclusive",
+    "etcd down": "inconclusive",
+    "down": "failed",
+    "its node is down": "failed",
+}
 
 Part = dict[str, Any]
 
@@ -64,44 +78,95 @@ class _Row:
     traces: list[Part]
 
 
-def timeline(run: Run, samples: Mapping[str, Sequence[Sample]]) -> Timeline:
-    """Draw a run: phases, faults (also shaded across all rows), probes, and the cluster's events."""
+def timeline(
+    run: Run,
+    samples: Mapping[str, Sequence[Sample]],
+    history: ClusterHistory | None = None,
+    probes: Sequence[str] | None = None,
+) -> Timeline:
+    """Draw what clients saw, and below it why: the observed history, and the faults.
+
+    Args:
+        probes: those to draw, in this order; None for all.
+    """
     end = extent(run, samples)
-    events = rehearsed_events(run)
-    phases = [replace(phase, name=stored_words.current(phase.name)) for phase in events or run.phases]
-    rows = [_draw_phases("Rehearsed events" if events else "Phases", phases, 0)]
-    if run.tasks:
-        rows.append(_draw_phases("Tasks of the runbook", run.tasks, 1))
-    if run.cells and run.faults:
-        # A rehearsal has so many faults that a row for each would push the Services out of sight.
-        bars = [_draw_fault(fault, number, 1, end) for number, fault in enumerate(run.faults, 1)]
-        are_all_healed = all(fault.healed is not None for fault in run.faults)
-        rows.append(_Row("Faults", str(len(bars)) if are_all_healed else "NOT HEALED", bars))
-    else:
-        for number, fault in enumerate(run.faults, 1):
-            bar = _draw_fault(fault, number, len(rows), end)
-            rows.append(_Row(f"F{number} {fault_name(fault)}", _describe_duration(fault), [bar]))
-    if outages_on_purpose := intended_outages(run):
-        rows.append(_draw_intended_outages(outages_on_purpose, len(rows)))
+    if probes is None:
+        probes = [name for name, _, _ in paired(run)]
+    rows: list[_Row] = []
+    merged = _add_probes(rows, run, samples, probes)
+    for history_row in history_rows.list_rows(history or ClusterHistory(), probes):
+        rows.append(_draw_history(history_row, len(rows)))
     for node in sorted({holder.node for holder in run.holders}):
         rows.append(_draw_address_holder(run, node, len(rows)))
+    _add_faults(rows, run, end)
+    if events := rehearsed_events(run):
+        rows.append(_draw_phases("Rehearsed events", "phases", events, len(rows)))
+    if run.tasks:
+        rows.append(_draw_phases("Tasks of the runbook", "tasks", run.tasks, len(rows)))
+    return _assemble(run, rows, end, merged, borders=rehearsed_events(run))
 
+
+def other_probes(run: Run, samples: Mapping[str, Sequence[Sample]], drawn: Sequence[str]) -> Timeline:
+    """Draw what `timeline` leaves out: the probes that are not `drawn`, phases, and the cluster's events."""
+    rows: list[_Row] = []
+    merged = _add_probes(rows, run, samples, [name for name, _, _ in paired(run) if name not in drawn])
+    phases = [replace(phase, name=stored_words.current(phase.name)) for phase in run.phases]
+    rows.append(_draw_phases("Phases", "phases", phases, len(rows)))
+    rows.append(_Row("Cluster events", str(len(run.events) or "none"), [_draw_events(run, len(rows))]))
+    return _assemble(run, rows, extent(run, samples), merged, borders=run.phases)
+
+
+def _add_probes(
+    rows: list[_Row],
+    run: Run,
+    samples: Mapping[str, Sequence[Sample]],
+    names: Sequence[str],
+) -> list[str]:
+    """Add a row for each probe. Return the titles of those whose stretches were merged."""
+    known = {name: (probe, figures) for name, probe, figures in paired(run)}
     merged_titles = []
-    for name, probe, figures in sorted(paired(run), key=lambda entry: not entry[0].startswith(OWN)):
+    for name in names:
+        probe, figures = known[name]
         stretches = segments(samples.get(name, ()), probe.interval if probe else 0.0)
-        title = stored_words.current(probe.title) if probe else name
-        bars = [_draw_outcome(title, probe, stretches, outcome, len(rows)) for outcome in WORST]
+        title = subject(run, name)
+        free_times = on_purpose.list_free_times(run, name)
+        failing = [stretch for stretch in stretches if stretch.outcome != "ok"]
+        intended = [stretch for stretch in failing if is_within(stretch.start, free_times)]
+        others = [stretch for stretch in stretches if stretch not in intended]
+        bars = [_draw_outcome(title, name, others, outcome, len(rows)) for outcome in WORST]
+        bars.append(_draw_intended(title, name, intended, len(rows)))
         rows.append(_Row(title, _sum_up_probe(stretches, figures), bars))
         if any(len(stretch.counts) > 1 for stretch in stretches):
             merged_titles.append(title)
-    rows.append(_Row("Cluster events", str(len(run.events) or "none"), [_draw_events(run, len(rows))]))
+    return merged_titles
 
+
+def _add_faults(rows: list[_Row], run: Run, end: float) -> None:
+    faults = [replace(fault, target=shorten_nodes(run, fault.target)) for fault in run.faults]
+    if len(faults) > _MOST_FAULT_ROWS:
+        bars = [_draw_fault(fault, number, len(rows), end) for number, fault in enumerate(faults, 1)]
+        are_all_healed = all(fault.healed is not None for fault in faults)
+        rows.append(_Row(f"{len(bars)} faults", "" if are_all_healed else "NOT HEALED", bars))
+        return
+    for number, fault in enumerate(faults, 1):
+        bar = _draw_fault(fault, number, len(rows), end)
+        result = "NOT HEALED" if fault.healed is None else ""
+        rows.append(_Row(f"F{number} {fault.name} {fault.target}", result, [bar]))
+
+
+def _assemble(
+    run: Run,
+    rows: Sequence[_Row],
+    end: float,
+    merged_titles: Sequence[str],
+    *,
+    borders: Sequence[Phase],
+) -> Timeline:
+    rows = rows or [_Row("Nothing was sampled", "", [])]
     marks = [] if run.cells else _draw_fault_marks(run, end)
     side_labels = [label for number, row in enumerate(rows) for label in _labels_beside(row, number)]
-    above_results = {"x": 1, "xshift": 8, "yref": "paper", "yanchor": "bottom"}
-    side_labels.append(_label("in total", 1) | above_results)
     traces = [trace for row in rows for trace in row.traces]
-    figure = {"data": traces, "layout": _build_layout(run, len(rows), end, side_labels + marks)}
+    figure = {"data": traces, "layout": _build_layout(run, len(rows), end, side_labels + marks, borders)}
     narrow_layout = {
         "annotations": [_label_above(row, number) for number, row in enumerate(rows)] + marks,
         "height": len(rows) * NARROW_ROW + MARGIN["t"] + MARGIN["b"],
@@ -133,33 +198,39 @@ def fault_name(fault: FaultSpan) -> str:
     return f"{fault.name} {fault.target}" + (f" ({fault.role})" if fault.role else "")
 
 
-def _draw_phases(title: str, phases: Sequence[Phase], row: int) -> _Row:
+def _draw_phases(title: str, name: str, phases: Sequence[Phase], row: int) -> _Row:
     lines = [[phase.name, f"{moment(phase.start)} to {moment(phase.end)}"] for phase in phases]
     spans = [(phase.start, phase.end) for phase in phases]
-    bars = _draw_bars("tasks" if row else "phases", spans, lines, row, _NAMED, "$phase")
+    bars = _draw_bars(name, spans, lines, row, _NAMED, "$phase")
     bars["marker"]["color"] = ["$phase" if number % 2 else "$phase-other" for number in range(len(phases))]
     named_bars = _with_texts(bars, [phase.name for phase in phases])
     return _Row(title, "" if phases else "none", [named_bars])
 
 
-def _draw_intended_outages(outages: Sequence[Intended], row: int) -> _Row:
-    """Return the row that marks the outages that the drill causes on purpose."""
-    spans: list[tuple[float, float]] = []
-    for outage in sorted(outages, key=lambda outage: outage.start):
-        if spans and outage.start <= spans[-1][1]:
-            spans[-1] = (spans[-1][0], max(spans[-1][1], outage.end))
-        else:
-            spans.append((outage.start, outage.end))
-    lines = [["Outage on purpose", f"{moment(start)} to {moment(end)}"] for start, end in spans]
-    bars = _draw_bars("on purpose", spans, lines, row, _NAMED, "$phase")
+def _draw_intended(title: str, probe: str, stretches: Sequence[Segment], row: int) -> Part:
+    """Return grey bars for the failures that the drill causes on purpose."""
+    spans = [(stretch.start, stretch.end) for stretch in stretches]
+    lines = [[*_describe_stretch(title, stretch), "on purpose"] for stretch in stretches]
+    bars = _draw_bars(f"{probe} on purpose", spans, lines, row, HEIGHT["failed"], "$rule")
     bars["marker"]["line"] = {"color": "$rule", "width": 1}
-    named_bars = _with_texts(bars, ["on purpose"] * len(spans))
-    return _Row("Outage on purpose", "no limit", [named_bars])
+    return bars
+
+
+def _draw_history(history_row: HistoryRow, row: int) -> _Row:
+    """Return the row of a node or a pod. Its bars are pale, and say what they mean."""
+    traces = []
+    for condition, spans in history_row.times.items():
+        lines = [[history_row.title, f"{condition}: {moment(start)} to {moment(end)}"] for start, end in spans]
+        tone = _TONES[condition]
+        bars = _draw_bars(f"{history_row.title} {condition}", spans, lines, row, _NAMED, f"${tone}-fill")
+        bars["marker"]["line"] = {"color": f"${tone}-text", "width": 1}
+        traces.append(_with_texts(bars, [condition] * len(spans)))
+    return _Row(history_row.title, "", traces)
 
 
 def _draw_address_holder(run: Run, node: str, row: int) -> _Row:
     """Return the row that shows when a node held the API's floating address."""
-    title = f"Address held by {node}"
+    title = f"Address held by {shorten_nodes(run, node)}"
     spans = [(holder.start, holder.end) for holder in run.holders if holder.node == node]
     lines = [[title, f"{moment(start)} to {moment(end)}"] for start, end in spans]
     bars = _draw_bars(f"holder {node}", spans, lines, row, 0.4, "$event")
@@ -183,17 +254,11 @@ def _draw_fault(fault: FaultSpan, number: int, row: int, end: float) -> Part:
     return _draw_bars(f"fault {number}", [(fault.injected, until)], [lines], row, 0.4, "$fault")
 
 
-def _describe_duration(fault: FaultSpan) -> str:
-    return "NOT HEALED" if fault.healed is None else seconds(fault.healed - fault.injected)
-
-
-def _draw_outcome(
-    title: str, probe: ProbeInfo | None, stretches: Sequence[Segment], outcome: Outcome, row: int
-) -> Part:
+def _draw_outcome(title: str, probe: str, stretches: Sequence[Segment], outcome: Outcome, row: int) -> Part:
     """Return the bars of those stretches of a probe that have one outcome."""
     matching_stretches = [stretch for stretch in stretches if stretch.outcome == outcome]
     spans = [(stretch.start, stretch.end) for stretch in matching_stretches]
-    name = f"{probe.name if probe else title} {outcome}"
+    name = f"{probe} {outcome}"
     part = _draw_bars(
         name,
         spans,
@@ -215,8 +280,8 @@ def _sum_up_probe(stretches: Sequence[Segment], figures: ProbeFigures | None) ->
         return "no samples"
     if figures is None:
         return "no figures"
-    if figures.downtime:
-        return f"down {seconds(figures.downtime)}"
+    if figures.downtime:  # the table above has the figures
+        return ""
     return "partly unseen" if any(gap.silent > UNSEEN for gap in figures.gaps) else "never down"
 
 
@@ -326,7 +391,7 @@ def _draw_fault_marks(run: Run, end: float) -> list[Part]:
     ]
 
 
-def _build_layout(run: Run, rows: int, end: float, annotations: list[Part]) -> Part:
+def _build_layout(run: Run, rows: int, end: float, annotations: list[Part], phases: Sequence[Phase]) -> Part:
     behind_all_rows = {"layer": "below", "xref": "x", "yref": "paper", "y0": 0, "y1": 1}
     shades = [
         {
@@ -349,7 +414,7 @@ def _build_layout(run: Run, rows: int, end: float, annotations: list[Part]) -> P
             "line": {"color": "$rule", "width": 1, "dash": "dot"},
             "name": "phase",
         }
-        for phase in rehearsed_events(run) or run.phases
+        for phase in phases
     ]
     return {
         "height": rows * ROW + MARGIN["t"] + MARGIN["b"],

@@ -75,6 +75,7 @@ def write(records: Sequence[Record], file: Path) -> list[Change]:
         blocks=blocks(records, found),
         changes=[str(change) for change in found],
         runs=len(records),
+        nothing=formatting.NOTHING,
         width=WIDTH,
         height=HEIGHT,
         count=noise.counted(records),

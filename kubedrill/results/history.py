@@ -44,6 +44,7 @@ class Record:
         name: BRING_UP, HOLLOW, or the name of a drill.
         cluster: from `kind_of_cluster`, as `machine` is from `kind_of_machine`.
         figures: seconds, by what was measured.
+        judged: seconds of the figures that the drill limits; None in records of older versions.
         busy: the share (0 to 1) of the cores' time in which they were not idle. The hypervisor took `stolen`.
     """
 
@@ -56,6 +57,14 @@ class Record:
     figures: Mapping[str, _Number]
     busy: _Number | None = None
     stolen: _Number | None = None
+    judged: Mapping[str, _Number] | None = None
+
+    @property
+    def trend_figures(self) -> Mapping[str, float]:
+        """The figures that trends show: the duration and the judged ones, or else all."""
+        if self.judged is None:
+            return self.figures
+        return {**self.judged, **{name: self.figures[name] for name in self.figures.keys() & {"took"}}}
 
 
 class Kept(NamedTuple):
@@ -203,7 +212,7 @@ def _flat(before: str, value: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
             yield f"{before}{key}", str(inner)
 
 
-def _shares(taken: Taken | None) -> dict[str, float]:
+def _shares(taken: Taken | None) -> dict[str, Any]:
     known = {"busy": taken.busy, "stolen": taken.stolen} if taken else {}
     return {name: round(share, 3) for name, share in known.items() if share is not None}
 

@@ -74,3 +74,11 @@ def select(stretches: Sequence[StateSpan], state: Health) -> list[Window]:
 def save(history: ClusterHistory, directory: Path) -> None:
     """Write a history into the directory of its run."""
     (directory / FILE).write_bytes(TypeAdapter(ClusterHistory).dump_json(history))
+
+
+def load(directory: Path) -> ClusterHistory:
+    """Return the history of a run. It is empty if the run has none, as in older versions."""
+    try:
+        return TypeAdapter(ClusterHistory).validate_json((directory / FILE).read_bytes())
+    except (OSError, ValueError):
+        return ClusterHistory()

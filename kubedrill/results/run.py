@@ -33,7 +33,8 @@ OWN = "own-"
 # Keys that are left out of a report if they are empty.
 _OF_REHEARSALS = ("cells", "with_fixes", "left_out", "later_controllers")
 _OF_SOME_DRILLS = ("summary", "readings", "endpoint", "holders", "failovers", "placement", "tasks")
-_OPTIONAL = (*_OF_REHEARSALS, *_OF_SOME_DRILLS, "failed_requests", "lanes_in_reason", "overload")
+_OF_COMMANDS = ("command", "cluster_flags", "previous", "background")
+_OPTIONAL = (*_OF_REHEARSALS, *_OF_SOME_DRILLS, *_OF_COMMANDS, "failed_requests", "lanes_in_reason", "overload")
 PHASES = ("assumptions", "baseline", "fault", "heal", "converge", "verify")
 
 
@@ -407,6 +408,11 @@ class Run:
         overload: who took the cores, if `cause` is 'busy' and that is known.
         placement: by watched Service and node, the number of ready pods before the first fault.
         tasks: those of the user's runbook.
+        background: those of the `notes` that only explain. The terminal prints them with `--verbose`.
+        version: of kubedrill, with its commit if that is known.
+        command: repeats the run. All that may be a secret is masked.
+        cluster_flags: those with which a command names the cluster.
+        previous: the directory, beside this one, of the last run of the same `command`.
     """
 
     drill: str
@@ -448,6 +454,11 @@ class Run:
     overload: Overload = ""
     placement: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
     tasks: tuple[Phase, ...] = ()
+    background: tuple[str, ...] = ()
+    version: str = ""
+    command: str = ""
+    cluster_flags: tuple[str, ...] = ()
+    previous: str = ""
 
 
 def save(run: Run, folder: Path) -> Path:

@@ -21,6 +21,7 @@ _TODAY = (
     (r"\(node port, workers in turn\)$", "the cluster"),
     (r"^API read, new connections$", "API read, new connection each time"),
     (r"^API read, one connection$", "API read, connection kept open"),
+    (r"\bAPI of (\S+) itself$", r"the API of \1"),
     (r"^assumptions$", "preparation"),
     (r"^converge$", "recovery"),
 )

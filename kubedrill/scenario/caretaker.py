@@ -6,6 +6,7 @@ import contextlib
 import json
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -20,6 +21,7 @@ from kubedrill.kube.network import PRIVILEGED, to_yaml
 from kubedrill.probes import in_pod, manifest
 from kubedrill.providers.base import Node
 from kubedrill.providers.nodes import of_role
+from kubedrill.report.summary import judged_figures
 from kubedrill.results import history
 from kubedrill.results.run import Run
 from kubedrill.scenario import workload
@@ -93,7 +95,8 @@ class Caretaker:
 
     def record(self, run: Run, taken: Taken) -> None:
         """Add the figures of a run to the history."""
-        history.append(history.of_run(run, self.cluster.made, taken))
+        record = history.of_run(run, self.cluster.made, taken)
+        history.append(replace(record, judged=judged_figures.list_figures(run)))
 
     def prepare(self, lab: Lab) -> None:
         """Remove what earlier runs left, and find out which namespaces are the user's.

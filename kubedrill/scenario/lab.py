@@ -64,6 +64,7 @@ class Lab:
         shared: whether others use the cluster, too. A drill must leave their pods alone then.
         patience: how many times less often slow nodes are polled. For time limits, use `cluster.limit`.
         summary: what the drill has found out, as a sentence. The line of a pass begins with it.
+        background: those of the notes that only explain. The terminal prints them with `--verbose`.
         doubts: reasons why the run says nothing about the cluster, whatever was measured.
         excuses: missed time limits for which the host may be at fault. Their requirements are undecided.
     """
@@ -100,6 +101,7 @@ class Lab:
         self.doubts: list[str] = []
         self.excuses: list[str] = []
         self.notes: list[str] = []
+        self.background: list[str] = []
         self.facts: dict[str, str] = {}
         self.targets: dict[str, str] = {}
         # The moment from which expectations are timed, and the one at which the newest wait began.

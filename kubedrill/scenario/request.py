@@ -11,6 +11,7 @@ from kubedrill.faults.user_data import DataPolicy
 from kubedrill.runbooks.runbook import Runbook
 from kubedrill.scenario.other_clusters.elsewhere import Elsewhere
 from kubedrill.scenario.user_services.watching import Watching
+from kubedrill.terminal.command_line import CommandLine
 
 
 @dataclass(frozen=True)
@@ -22,6 +23,7 @@ class DrillRequest:
         directories: where the drills are. People who call pytest name them there.
         cluster: the name of an existing cluster; '' to find or create one.
         settings: words such as 'proxyMode=nftables'.
+        command_line: the same request as a user would type it.
     """
 
     names: tuple[str, ...] = ()
@@ -44,6 +46,7 @@ class DrillRequest:
     verbose: bool = False
     is_dry: bool = False
     delete_emptydir_data: bool = False
+    command_line: CommandLine = field(default_factory=CommandLine, compare=False)
 
     @property
     def is_series(self) -> bool:

@@ -34,13 +34,13 @@ from kubedrill.results.run import ClusterEvent, Run, Sample
 from kubedrill.scenario import Scenario, discovery, rejudge, timeouts
 from kubedrill.scenario.caretaker import Caretaker, NoCleanUp
 from kubedrill.scenario.lab import Lab
-from kubedrill.scenario.output import mistakes, result_screen
+from kubedrill.scenario.output import mistakes, repeat_command, result_screen
 from kubedrill.scenario.output.narrator import Narrator
 from kubedrill.scenario.safeguards import kept_secrets
 from kubedrill.scenario.sampling import docker_cores, probe_pod
 from kubedrill.scenario.sampling.monitor import Monitor
 from kubedrill.scenario.user_services.watching import Watching
-from kubedrill.system import dry_run, live_line, paths, system_errors
+from kubedrill.system import dry_run, live_line, paths, system_errors, version
 from kubedrill.system.check_results import Slip
 from kubedrill.system.locks import Owner, only_one
 from kubedrill.terminal.console import Console, several
@@ -150,12 +150,12 @@ def run(
     kept_run = None
     try:
         with measure(drill, cluster, console, slow=slow, parts=parts, watching=watching) as measured:
-            final_run = notes.noted(measured.run)
+            final_run = replace(notes.noted(measured.run), cluster_flags=tuple(cluster_flags))
+            final_run = repeat_command.stamp(final_run, measured.directory)
             measured.keep(final_run)
             kept_run = final_run
             if summary:
-                flags = cluster_flags or ("--name", cluster.spec.name)
-                result_screen.show(final_run, measured.directory, console, flags)
+                result_screen.show(final_run, measured.directory, console)
     except KeyboardInterrupt as interruption:
         if kept_run is None:
             raise
@@ -343,6 +343,8 @@ def _build_run(
         readings=tuple(lab.readings),
         tasks=tuple(lab.tasks),
         placement=lab.services.watched.placement,
+        background=tuple(lab.background),
+        version=version.describe(),
     )
 
 

@@ -22,7 +22,8 @@ _ALONE = r"(?:^|(?<=  ))(?:{})(?=  |:|$)"
 COLORS = (
     (rf"\b(?:PASS|PASSED)\b|{_ALONE.format('passed|met|ok|solved')}|^Ready\b", "bold green"),
     (rf"\b(?:FAIL|FAILED|NOT MET)\b|{_ALONE.format('failed|error')}|^NotReady\b", "bold red"),
-    (rf"\b(?:INCONCLUSIVE|UNDECIDED)\b|{_ALONE.format('inconclusive|warning|interrupted')}", "bold yellow"),
+    (rf"\b(?:INCONCLUSIVE|UNDECIDED)\b|{_ALONE.format('inconclusive|undecided|warning|interrupted')}", "bold yellow"),
+    (r"^  on purpose  .*", "dim"),
     (r"^-- \w+$|^(?:A colleague reports|同事反映|Your task|你的任务)[\s\S]*", "bold"),
 )
 

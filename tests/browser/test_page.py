@@ -15,6 +15,7 @@ from selenium.webdriver.chrome.service import Service
 from selenium.webdriver.support.wait import WebDriverWait
 
 from kubedrill import report
+from kubedrill.judge.words.requirement_sentences import subject
 from kubedrill.results import run as history
 from kubedrill.results.run import Run
 
@@ -41,7 +42,7 @@ pytestmark = [
 STICKING_OUT = """
 return [...document.querySelectorAll("main *")]
   .filter((item) => item.getClientRects().length && item.getBoundingClientRect().right > innerWidth + 1)
-  .filter((item) => !item.closest("#timeline") && !item.closest("thead"))
+  .filter((item) => !item.closest("#timeline, #others, #latency, .wide") && !item.closest("thead"))
   .map((item) => item.tagName + "." + item.className)
 """
 
@@ -97,12 +98,14 @@ def test_each_lane_each_fault_and_each_event_is_drawn(browser: Chrome, show: Sho
     show(run, samples)
     drawn = script(browser, "return [...timeline.querySelectorAll('.annotation-text')].map((item) => item.textContent)")
     for lane in run.lanes:
-        assert any(text.startswith(lane.title) for text in drawn), lane.title
+        assert any(text.startswith(subject(run, lane.name)) for text in drawn), lane.title
     for number, fault in enumerate(run.faults, 1):
         assert any(text.startswith(f"F{number} {fault.name} {fault.target}") for text in drawn)
     shapes = script(browser, "return timeline.querySelectorAll('.shapelayer path').length")
-    assert shapes == len(run.faults) + len(run.phases)
-    assert script(browser, "return timeline.querySelectorAll('.scatterlayer .point').length") == len(run.events)
+    assert shapes == len(run.faults)
+    script(browser, "others.closest('details').open = true")
+    events = "return others.querySelectorAll('.scatterlayer .point').length"
+    assert WebDriverWait(browser, 20).until(lambda _: script(browser, events)) == len(run.events)
     assert script(browser, "return timeline.querySelectorAll('.barlayer .point').length") >= 2 * len(run.lanes)
 
 
@@ -118,7 +121,7 @@ def test_colours_follow_the_readers_choice(browser: Chrome, show: Show, scheme: 
     assert body == {"light": "rgb(27, 31, 36)", "dark": "rgb(230, 233, 237)"}[scheme]
 
 
-@pytest.mark.parametrize("width", [375, 768, 1100, 1280])
+@pytest.mark.parametrize("width", [375, 500, 768, 1280])
 @pytest.mark.parametrize(
     "demo", [report_demo.failover, report_demo.undecided, report_demo.nothing, report_demo.rehearsed]
 )
@@ -138,18 +141,26 @@ def test_nothing_sticks_out(browser: Chrome, show: Show, width: int, demo: Calla
 
 
 @pytest.mark.parametrize("demo", [report_demo.quorum_lost, report_demo.drained, report_demo.rehearsed])
-def test_the_first_screen_has_the_verdict_the_figures_and_the_timeline(
+def test_the_first_screen_has_the_verdict_the_table_and_the_first_probe(
     browser: Chrome, show: Show, demo: Callable[[], Any]
 ) -> None:
     run, samples = demo()
     edges = "return [...document.querySelectorAll(arguments[0])].map((e) => e.getBoundingClientRect().bottom)"
-    for width, of_timeline in ((1280, "#timeline"), (420, "#timeline .barlayer .trace:nth-child(2)")):
+    for width in (1280, 500):
         show(run, samples, width=width)
         (verdict,) = script(browser, edges, ".verdict")
-        figures = script(browser, edges, ".figures li")
-        (timeline,) = script(browser, edges, of_timeline)
-        assert len(figures) in (3, 4)
-        assert verdict < min(figures) <= max(figures) < timeline < 800
+        (table,) = script(browser, edges, ".limits")
+        (first_probe,) = script(browser, edges, "#timeline .barlayer .trace:nth-child(3)")
+        assert verdict < table < first_probe < 800
+
+
+def test_on_paper_the_timeline_is_light_and_fits(browser: Chrome, show: Show) -> None:
+    show(*report_demo.quorum_lost(), scheme="dark")
+    look = "return [timeline.layout.width, timeline.layout.paper_bgcolor]"
+    script(browser, "dispatchEvent(new Event('beforeprint'))")
+    assert script(browser, look) == [680, "#ffffff"]
+    script(browser, "dispatchEvent(new Event('afterprint'))")
+    assert script(browser, look) == [None, "#171c23"]
 
 
 def test_bars_show_their_names(browser: Chrome, show: Show) -> None:
@@ -198,7 +209,7 @@ def test_details_are_shown_where_the_mouse_is(browser: Chrome, show: Show) -> No
         browser.execute_cdp_cmd("Input.dispatchMouseEvent", position)
     look = "return timeline.querySelector('.hoverlayer').textContent"
     text = WebDriverWait(browser, 5).until(lambda _: script(browser, look))
-    assert "API read through the load balancer" in text
+    assert "API reads" in text
     assert "connection refused" in text
 
 

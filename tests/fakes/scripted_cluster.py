@@ -177,7 +177,7 @@ class ScriptedCluster:
 
         monkeypatch.setenv("XDG_STATE_HOME", str(self.directory))
         monkeypatch.setenv("XDG_CACHE_HOME", str(self.directory))
-        monkeypatch.setattr(report, "render", lambda run, _: f"page of {run.drill}")
+        monkeypatch.setattr(report, "render", lambda run, *_: f"page of {run.drill}")
         monkeypatch.setattr(report, "index", lambda _: None)
         monkeypatch.setattr(steps, "prepare_site", prepare_site)
         monkeypatch.setattr(runner, "measure", self._measure)

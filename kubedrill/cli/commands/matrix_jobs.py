@@ -18,6 +18,7 @@ from kubedrill.results.outcomes import DrillOutcome
 from kubedrill.scenario import discovery, settings
 from kubedrill.scenario.request import DrillRequest
 from kubedrill.system import dry_run
+from kubedrill.terminal.command_line import CommandLine
 from kubedrill.terminal.console import Console, fail, several
 
 # Characters of a reason in the table.
@@ -80,11 +81,13 @@ def _run_job(console: Console, job: Job, ledger: Ledger, places: Sequence[range]
 
 
 def _build_request(group: Group) -> DrillRequest:
+    words = tuple(settings.words(group.settings))
     return DrillRequest(
         names=tuple(group.drills),
         directories=(discovery.own(),),
-        settings=tuple(settings.words(group.settings)),
+        settings=words,
         fresh=True,
+        command_line=CommandLine("scenario", {"setting": words, "fresh": True}),
     )
 
 

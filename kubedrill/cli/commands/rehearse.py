@@ -32,7 +32,7 @@ def rehearse(console: Console, settings: Settings, *, name: str, keep: bool, out
     directory = Path(out) if out else None
 
     def show(result: RehearsalResult) -> None:
-        result_screen.show(result.run, result.directory, console, result.adaptations)
+        result_screen.show(result.run, result.original or result.directory, console, result.directory)
         ledger.add_run(result.run, result.directory)
 
     try:

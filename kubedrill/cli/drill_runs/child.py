@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 from kubedrill.system import dry_run, endings, locks, paths
 from kubedrill.system.parent import Parent
+from kubedrill.terminal import command_line
 
 if TYPE_CHECKING:
     from kubedrill.scenario.request import DrillRequest
@@ -40,6 +41,7 @@ def run(request: object, reply: Callable[[object], None]) -> int:
     from kubedrill.scenario.request import DrillRequest
 
     assert isinstance(request, DrillRequest)
+    command_line.remember(request.command_line)
     session = CommandSession(request, reply)
     with dry_run.enabled() if request.is_dry else contextlib.nullcontext():
         pytest.main(_list_arguments(request), plugins=[session])

@@ -18,6 +18,7 @@ from kubedrill.cli.task import (
     console,
     task,
 )
+from kubedrill.terminal import command_line
 
 _Texts = Sequence[str] | None
 # Flags that name services of the user's.
@@ -221,6 +222,7 @@ def scenario(
             show_commands=show_commands,
             verbose=verbose,
             delete_emptydir_data=delete_emptydir_data,
+            command_line=command_line.recall(),
         )
         return command.run(console(), request, ledger, everything=all)
 

@@ -11,24 +11,11 @@ from kubedrill.judge import controllers, outages, recoveries
 from kubedrill.judge.limits import RECOVERY_TIME
 from kubedrill.judge.words import plain_reasons
 from kubedrill.judge.words.limit_words import milliseconds
-from kubedrill.results import stored_words
+from kubedrill.results import probe_names, stored_words
 from kubedrill.results.old_requirements import read_doubt, read_found
 from kubedrill.results.run import OWN, Gap, ProbeFigures, Recovery, Requirement, Run
 from kubedrill.terminal.console import several
 
-_SUBJECTS = {
-    "api-read": "API reads",
-    "api-read-kept": "API reads on one connection",
-    "api-write": "API writes",
-    "watch": "API watches",
-    "service": "the drill's node port",
-    "address": "the drill's LoadBalancer",
-    "pod-service": "the drill's Service",
-    "pod-dns": "DNS",
-    "pod-api": "API reads from a pod",
-    "pod-watch": "a pod's watches with pings",
-    "pod-watch-plain": "a pod's watches without pings",
-}
 _PLURAL = ("api-read", "api-read-kept", "api-write", "watch", "pod-api", "pod-watch", "pod-watch-plain")
 # Parts of a run whose names can follow a verb as they are.
 _ADVERBIAL = ("while ", "from ", "before ", "after ", "once ", "during ", "until ", "when ")
@@ -40,6 +27,7 @@ _FACTOR, _MARGIN = 2, 3
 _MANY = 5
 # The table marks a figure whose upper bound is so many seconds above it.
 _IMPRECISE = 2
+_AFTER_UNDO = "after undo"
 
 
 def subject(run: Run, probe: str) -> str:
@@ -47,12 +35,22 @@ def subject(run: Run, probe: str) -> str:
     titles = {known.name: known.title for known in run.lanes}
     if not probe.startswith(OWN):
         title = titles.get(probe, probe)
-        return _SUBJECTS.get(probe) or re.sub(r"^API of (.+) itself$", r"the API of \1", title)
+        return probe_names.NAMES.get(probe) or shorten_nodes(run, stored_words.current(title))
     own = [name for name in titles if name.startswith(OWN)]
     names = {name: re.sub(r" from (pods|your machine|this \w+)$", "", titles[name]) for name in own}
     full = names.get(probe, probe)
     is_only_one = [_without_port(name) for name in names.values()].count(_without_port(full)) == 1
     return _without_port(full) if is_only_one else full
+
+
+def shorten_nodes(run: Run, text: str) -> str:
+    """Return a text in which nodes lack the name of their cluster. A command at its end stays as it is."""
+    cluster = run.cluster.get("name")
+    if not isinstance(cluster, str):
+        return text
+    words, *command = re.split(r"(?=\b(?:kubectl|invoke|docker) )", text, maxsplit=1)
+    node = rf"(?<![\w/-]){re.escape(cluster)}-(?=(?:control-plane|worker|etcd)-\d|load-balancer)"
+    return "".join([re.sub(node, "", words), *command])
 
 
 def is_users(run: Run, probe: str) -> bool:
@@ -73,7 +71,7 @@ def seconds(value: float, limit: float | None = None) -> str:
 
 def requirement(run: Run, item: Requirement) -> str:
     """Return what was measured and what was allowed. If that is undecided, also say why."""
-    figures = _figures(run, item)
+    figures = find_figures(run, item)
     if figures and item.kind in ("gap", "no-failure"):
         measured, count = _downtime(run, item, figures)
     elif item.kind == RECOVERY_TIME:
@@ -91,13 +89,14 @@ def requirement(run: Run, item: Requirement) -> str:
     return f"{measured}, but {doubt}"
 
 
-def _figures(run: Run, item: Requirement) -> ProbeFigures | None:
+def find_figures(run: Run, item: Requirement) -> ProbeFigures | None:
+    """Return the figures of the probe that a requirement is about, if any."""
     return next((figures for figures in run.figures if figures.lane == item.rule.get("lane")), None)
 
 
 def list_outages(run: Run, item: Requirement) -> list[Gap]:
     """Return the outages in the part of a run for which a requirement holds."""
-    figures = _figures(run, item)
+    figures = find_figures(run, item)
     return [gap for gap in outages.counted(figures, item.rule.get("between")) if gap.bad] if figures else []
 
 
@@ -109,10 +108,11 @@ def outage(run: Run, item: Requirement) -> float:
 def when(item: Requirement) -> str:
     """Return the part of the run for which a requirement holds, after a space; '' for all of it."""
     part = str(item.rule.get("when") or "")
-    return f" {_past(part)}" if part.startswith(_ADVERBIAL) else part and f' during "{part}"'
+    return f" {in_past(part)}" if part.startswith(_ADVERBIAL) else part and f' during "{part}"'
 
 
-def _past(text: str) -> str:
+def in_past(text: str) -> str:
+    """Return a state in the past tense: 'one member was down'."""
     return " ".join(_PAST.get(word, word) for word in text.split(" "))
 
 
@@ -150,12 +150,20 @@ def _recovery(run: Run, item: Requirement) -> tuple[str, str]:
         return f"{who} showed no recovery{when(item)} {limit}", count
     if found["measured"] is None:
         failing = f"{seconds(found['at_least'])}{when(item)}"
-        return f"{who} kept failing for {failing}, and did not recover {limit}", count
+        return f"{who} kept failing for {failing}, {_describe_open_end(run, item)} {limit}", count
     if not found["measured"]:
         lone = ", apart from one lone timeout" if found["failed"] else ""
         return f"{who} needed no recovery{when(item)}{lone}", count
     failing = seconds(found["measured"], item.rule["at_most"])
     return f"{who} {'recovered in' if item.ok else 'kept failing for'} {failing}{when(item)} {limit}", count
+
+
+def _describe_open_end(run: Run, item: Requirement) -> str:
+    """Say what became of requests that still failed at the end of a limit's period."""
+    figures, between = find_figures(run, item), item.rule.get("between")
+    if figures and between and describe_recovery(figures, between) == _AFTER_UNDO:
+        return "until the fault was undone"
+    return "and did not recover"
 
 
 def recoveries_in(figures: ProbeFigures, between: Sequence[float] | None) -> list[Recovery]:
@@ -175,7 +183,7 @@ def describe_recovery(figures: ProbeFigures, between: Sequence[float] | None = N
         # A few failures just before the end do not take a recovery back.
         is_back = later and (later[0].seconds is not None or later[0].good_in_a_row >= recoveries.CALM)
         if is_back:
-            return "after undo"
+            return _AFTER_UNDO
         return _describe_missing(later[0] if later else worst)
     words = seconds(worst.seconds) if worst.seconds else "0 s"
     undo = recoveries.find_longest(recovery for recovery in figures.recoveries if recovery.after == "undo")
@@ -250,7 +258,7 @@ def _of_values(run: Run, item: Requirement, found: Mapping[str, Any]) -> str:
         return f"the p99 latency of {who} was {milliseconds(found['measured'])}{limit}"
     if item.kind == "within":
         occasion, colon, what = found["what"].rpartition(": ")
-        took = f"it took {seconds(found['measured'], found['limit'])} until {_past(what)}"
+        took = f"it took {seconds(found['measured'], found['limit'])} until {in_past(what)}"
         return f"{occasion}{colon}{took} (allowed: {found['limit']:g} s)"
     if item.kind == "writes" and found["lost"]:
         return f"etcd lost {found['lost']:.0f} of {found['acknowledged']:.0f} acknowledged writes (allowed: 0)"

@@ -34,6 +34,11 @@ def details(run: Run) -> list[str]:
     return _lines(run)[1:]
 
 
+def list_unmet(run: Run) -> list[Requirement]:
+    """Return the requirements that are missed or undecided. The one that decides comes first."""
+    return sorted((item for item in run.requirements if not item.ok), key=partial(_rank, run))
+
+
 def _lines(run: Run) -> list[str]:
     of_drills = chain.from_iterable(controllers.group_by_drill(run).values())
     of_controllers = controllers.describe_pass(of_drills) if run.verdict == "passed" else ""
@@ -45,7 +50,7 @@ def _lines(run: Run) -> list[str]:
         return [_passed(run)]
     if not (run.by_requirements or run.ended) and (lines := _describe_later_controllers(run)):
         return lines
-    missed = sorted((item for item in run.requirements if not item.ok), key=partial(_rank, run))
+    missed = list_unmet(run)
     if missed and old_requirements.is_decided_by_requirements(run):
         return _describe_missed(run, missed)
     reason = notes.bare(run)
@@ -89,11 +94,11 @@ def _rank(run: Run, item: Requirement) -> tuple[bool, ...]:
 
 
 def _passed(run: Run) -> str:
-    """Give the drill's own answer, and name the user's Service. Else name the longest limited outage."""
+    """Name the user's Service, and give the drill's own answer. Else name the longest limited outage."""
     limits = [item for item in run.requirements if "lane" in item.rule]
     own = _describe_own(run, limits)
     if run.summary or own:
-        return "; ".join(filter(None, [run.summary, *own]))
+        return "; ".join(filter(None, [*own, run.summary]))
     if not limits:
         return _all_met(run)
     worst = _worst(run, limits)

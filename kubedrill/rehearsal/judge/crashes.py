@@ -4,17 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kubedrill.api import NODE_GRACE
 from kubedrill.judge.outages import select_failed
 from kubedrill.rehearsal.evidence import EventPart
 from kubedrill.rehearsal.judge.measured_row import MeasuredRow
+from kubedrill.report.cells import UNAVOIDABLE as UNAVOIDABLE
 from kubedrill.results.run import Gap
 
-UNAVOIDABLE = (
-    "requests go to dead pods until their node is NotReady, whatever the manifests say; "
-    f"with Kubernetes' defaults that takes about {NODE_GRACE:g} s, and a client with a kept "
-    "connection waits until its own timeout"
-)
 _STUCK = "it is down until the node is back, or somebody removes the node and its pods"
 
 

@@ -39,6 +39,7 @@ from kubedrill.rehearsal.play.events import Event
 from kubedrill.rehearsal.play.setbacks import Unplayable, Unsettled
 from kubedrill.rehearsal.play.sources import BrokenSource
 from kubedrill.rehearsal.play.user_check import CheckProblem, list_reactions, verify
+from kubedrill.results.probe_names import NAMES
 from kubedrill.results.run import ProbeInfo, Sample, write_samples
 from kubedrill.scenario import Scenario, runner
 from kubedrill.scenario.caretaker import Caretaker, NoCleanUp
@@ -371,7 +372,7 @@ class _ServiceMonitor(Monitor):
 
     def _build_probes(self, api_access: Access, run: str) -> list[Probe]:
         interval = max(self._interval, _API_INTERVAL)
-        probe = ProbeInfo("api-read", "API read, new connection each time", interval, "read", "new")
+        probe = ProbeInfo("api-read", NAMES["api-read"], interval, "read", "new")
         return [ApiRead(probe, api_access.endpoint())]
 
     def doubts(self) -> list[str]:

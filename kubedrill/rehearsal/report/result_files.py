@@ -21,7 +21,7 @@ from kubedrill.report import cells
 from kubedrill.results import run as runs
 from kubedrill.results.run import Run, Sample, Step
 from kubedrill.scenario import runner
-from kubedrill.scenario.output import narrator
+from kubedrill.scenario.output import narrator, repeat_command
 from kubedrill.system import dry_run, locks
 from kubedrill.terminal.console import Console
 
@@ -33,7 +33,11 @@ _PUBLISHED = ("index.html", "report.json", "junit.xml", "summary.md", "drill-*.h
 
 @dataclass(frozen=True)
 class RehearsalResult:
-    """A judged run, with the values that it was judged from, and the directory of its report."""
+    """A judged run, with the values that it was judged from, and the directory of its report.
+
+    Args:
+        original: the run's own directory, if `directory` is that of `--out`.
+    """
 
     run: Run
     samples: Mapping[str, Sequence[Sample]]
@@ -41,6 +45,7 @@ class RehearsalResult:
     directory: Path
     old_version_failed: bool = False
     adaptations: frozenset[str] = frozenset()
+    original: Path | None = None
 
 
 @contextlib.contextmanager
@@ -101,7 +106,8 @@ def finish(
     Args:
         fixed: the same events with the fixes.
     """
-    run = result.run
+    run = _fold_adaptations(result.run, result.adaptations)
+    run = repeat_command.stamp(run, result.directory)
     manifests = plan.manifests
     if fixed is not None:
         write(fixed)
@@ -123,7 +129,16 @@ def finish(
     _publish(result.directory, out)
     if fixed is not None:
         _publish(fixed.directory, out / _WITH_FIXES)
-    return replace(result, directory=out)
+    return replace(result, directory=out, original=result.directory)
+
+
+def _fold_adaptations(run: Run, adaptations: frozenset[str]) -> Run:
+    """Let the summary only count several changes to the user's manifests."""
+    if len(adaptations) < 2:
+        return run
+    counted = f"{len(adaptations)} settings were adapted to this cluster; the report lists them"
+    folded = tuple(note for note in run.notes if note in adaptations)
+    return notes.add_notes(replace(run, background=(*run.background, *folded)), [counted])
 
 
 def write(result: RehearsalResult) -> RehearsalResult:

@@ -1,12 +1,15 @@
 "use strict";
 (() => {
-  const { figure, narrow, latency } = JSON.parse(document.getElementById("timeline-data").textContent);
+  const { figure, narrow, others, latency } = JSON.parse(document.getElementById("timeline-data").textContent);
   const plot = document.getElementById("timeline");
   const small = matchMedia("(max-width: 900px)");
   const dark = matchMedia("(prefers-color-scheme: dark)");
   const finger = matchMedia("(pointer: coarse)");
   const options = { responsive: true, displaylogo: false, displayModeBar: false, doubleClick: "reset", showTips: false };
   const whole = [...figure.layout.xaxis.range];
+  // Pixels between the margins of a sheet of A4 or Letter.
+  const PAPER = 680;
+  let isPrinting = false;
 
   // '$failed' under a key such as 'fgcolor' is the style sheet's --failed; a pod's name is never under such a key.
   const coloured = (value, key, style) => {
@@ -18,23 +21,35 @@
     return named ? style.getPropertyValue("--" + value.slice(1)).trim() : value;
   };
 
-  const draw = () => {
-    const fitted = small.matches ? { ...figure, layout: { ...figure.layout, ...narrow } } : figure;
+  const fit = (drawing) => {
+    const isNarrow = small.matches || isPrinting;
+    const wide = drawing.figure;
+    const fitted = isNarrow ? { ...wide, layout: { ...wide.layout, ...drawing.narrow } } : wide;
     const { data, layout } = coloured(fitted, "", getComputedStyle(document.documentElement));
     if (plot.layout) layout.xaxis.range = [...plot.layout.xaxis.range];
-    if (small.matches) layout.xaxis.nticks = 5;
-    // A finger that moves over the timeline scrolls the page; the buttons zoom.
-    layout.dragmode = finger.matches ? false : "zoom";
-    return Plotly.react(plot, data, layout, options).then(drawLatency);
+    if (isNarrow) layout.xaxis.nticks = 5;
+    if (isPrinting) layout.width = PAPER;
+    return { data, layout };
   };
 
-  const drawLatency = () => {
-    if (!latency) return;
-    const { data, layout } = coloured(latency, "", getComputedStyle(document.documentElement));
-    layout.xaxis = { ...layout.xaxis, range: [...plot.layout.xaxis.range], nticks: plot.layout.xaxis.nticks, fixedrange: true };
-    layout.dragmode = false;
-    layout.uirevision = "kept"; // which probes the reader has chosen
-    return Plotly.react("latency", data, layout, options);
+  const draw = () => {
+    const { data, layout } = fit({ figure, narrow });
+    // A finger that moves over the timeline scrolls the page; the buttons zoom.
+    layout.dragmode = finger.matches ? false : "zoom";
+    return Plotly.react(plot, data, layout, options).then(drawFolded);
+  };
+
+  // A folded figure has no width, so it is drawn once it is open. Its time axis follows the timeline.
+  const drawFolded = () => {
+    const drawings = { others, latency: latency && { figure: latency, narrow: {} } };
+    for (const [id, drawing] of Object.entries(drawings)) {
+      if (!drawing || !document.getElementById(id).closest("details").open) continue;
+      const { data, layout } = fit(drawing);
+      layout.xaxis.fixedrange = true;
+      layout.dragmode = false;
+      layout.uirevision = "kept"; // which probes the reader has chosen
+      Plotly.react(id, data, layout, options);
+    }
   };
 
   const show = (from, to) => {
@@ -54,8 +69,17 @@
     });
   }
   for (const query of [small, dark, finger]) query.addEventListener("change", draw);
+  for (const fold of document.querySelectorAll("details")) fold.addEventListener("toggle", drawFolded);
+  for (const event of ["beforeprint", "afterprint"]) {
+    addEventListener(event, () => {
+      isPrinting = event === "beforeprint";
+      // Paper is light, whatever the screen is.
+      document.documentElement.classList.toggle("on-paper", isPrinting);
+      draw();
+    });
+  }
   draw().then(() => {
-    plot.on("plotly_relayout", drawLatency);
+    plot.on("plotly_relayout", drawFolded);
     plot.dataset.drawn = "yes";
   });
 })();

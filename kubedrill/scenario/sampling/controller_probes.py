@@ -107,12 +107,15 @@ class ControllerProbes:
         """If pods have used the API, note why they fared otherwise, and whether a watch still gets no events."""
         if not self._lab.monitor.api_servers:
             return
-        self._lab.note(f"pods reach the API through a Service, not the load balancer, and {cause}")
+        explanation = f"pods reach the API through a Service, not the load balancer, and {cause}"
+        self._lab.note(explanation)
+        self._lab.background.append(explanation)
         watch_without_pings = self._lab.figures(PLAIN)
         outage_start, outage_end = watch_without_pings.windows[-1] if watch_without_pings.windows else (0, 0)
         deaf_seconds = outage_end - outage_start
         if outage_end == watch_without_pings.until and deaf_seconds > _RECONNECT:
-            self._lab.note(f"a watch without pings was still deaf at the end, after {deaf_seconds:.0f} s")
+            deaf = f"a watch without pings was still deaf at the end, after {deaf_seconds:.0f} s"
+            self._lab.note(f"{deaf}; Go's client has pings")
 
     def _read_ready_times(self) -> dict[str, str]:
         """Return since when each worker is Ready; '' if it is not."""

@@ -33,6 +33,7 @@ from kubedrill.probes.write import ApiWrite, ledger, save_found
 from kubedrill.providers import speed
 from kubedrill.results import linearizability, porcupine
 from kubedrill.results.linearizability import Judgement
+from kubedrill.results.probe_names import NAMES
 from kubedrill.results.run import ProbeFigures, ProbeInfo, Restored, Sample, write_samples
 from kubedrill.scenario import workload
 from kubedrill.scenario.recording.recorder import HistoryRecorder
@@ -422,10 +423,10 @@ class Monitor:
 
     def _build_probes(self, api_access: Access, run: str) -> list[Probe]:
         """Return all probes that this process samples. `run` names the objects that they write."""
-        read = ProbeInfo("api-read", "API read, new connection each time", self._interval, "read", "new")
-        kept_read = ProbeInfo("api-read-kept", "API read, connection kept open", self._interval, "read", "kept")
-        write = ProbeInfo("api-write", "API write", self._interval, "write", "new")
-        watch = ProbeInfo("watch", "API watch", self._interval, "watch", "kept")
+        read = ProbeInfo("api-read", NAMES["api-read"], self._interval, "read", "new")
+        kept_read = ProbeInfo("api-read-kept", NAMES["api-read-kept"], self._interval, "read", "kept")
+        write = ProbeInfo("api-write", NAMES["api-write"], self._interval, "write", "new")
+        watch = ProbeInfo("watch", NAMES["watch"], self._interval, "watch", "kept")
         endpoint = api_access.endpoint()
         recent = self._interval + 4 * INTERVAL * self._cluster.slow
 
@@ -449,17 +450,16 @@ class Monitor:
             self._cluster.spec.in_families(worker.address, f"[{ipv6.address(worker.address)}]")[0] for worker in workers
         ]
         urls = [f"http://{host}:{self.node_port}/" for host in hosts]
-        title = "Service from outside the cluster"
-        probe = ProbeInfo("service", title, self._hello_interval(), "service", "new")
+        probe = ProbeInfo("service", NAMES["service"], self._hello_interval(), "service", "new")
         probes: list[Probe] = [HttpService(probe, urls, self._cluster.proxy)]
         if self.address:
-            probe = ProbeInfo("address", "Service at its load balancer's address", self._interval, "service", "new")
+            probe = ProbeInfo("address", NAMES["address"], self._interval, "service", "new")
             host = f"[{self.address}]" if ":" in self.address else self.address
             probes.append(HttpService(probe, [f"http://{host}/"], self._cluster.proxy))
         if len(control_planes) > 1:
             for node in control_planes:
                 number = node.name.removeprefix(f"{self._cluster.spec.name}-control-plane-")
-                probe = ProbeInfo(f"cp-{number}", f"API of {node.name} itself", self._interval, "read", "new")
+                probe = ProbeInfo(f"cp-{number}", f"the API of control-plane-{number}", self._interval, "read", "new")
                 probes.append(ApiRead(probe, api_access.endpoint(f"https://{node.address}:6443"), lists, self._history))
         return probes
 

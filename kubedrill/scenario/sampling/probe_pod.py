@@ -18,7 +18,11 @@ def examine(lab: Lab) -> list[str]:
     if lab.shared or not probes:  # on other clusters, a Deployment replaces the probe pods
         return []
     if monitor.unasked(probes[0]):
-        lab.note(f"nothing was measured from pods while {monitor.pod_node} was down")
+        pause = f"nothing was measured from pods while {monitor.pod_node} was down"
+        lab.note(pause)
+        is_judged = any(requirement.rule.get("lane") in probes for requirement in lab.requirements)
+        if not (is_judged or monitor.own):
+            lab.background.append(pause)
         return []
     samples = monitor.samples().get(probes[0])
     if samples and (lab.figures(probes[0]).until or 0) - samples[-1].start < _RECENT:

@@ -15,6 +15,7 @@ from kubedrill.probes import api_from_pod, in_pod
 from kubedrill.probes.base import Probe
 from kubedrill.probes.in_pod import PodProbe, ProbePodTuning
 from kubedrill.probes.own_service import KEPT, SLOW, OwnService, OwnUrl
+from kubedrill.results.probe_names import NAMES
 from kubedrill.results.run import OWN, ProbeInfo, Sample, Window
 
 # Seconds after the start of a pod in which a network policy may not admit it yet.
@@ -34,11 +35,11 @@ def pod_probes(
     Args:
         hello_interval: the interval for `hello`, if it has one of its own.
     """
-    hello = ProbeInfo("pod-service", "Service from inside a pod", hello_interval or interval, "service", "new")
+    hello = ProbeInfo("pod-service", NAMES["pod-service"], hello_interval or interval, "service", "new")
     host = f"hello.{namespace}.svc.{domain}"
     return [
         PodProbe(hello, f"http://{host}/"),
-        PodProbe(ProbeInfo("pod-dns", "DNS from inside a pod", interval, "dns", "new"), f"{host}."),
+        PodProbe(ProbeInfo("pod-dns", NAMES["pod-dns"], interval, "dns", "new"), f"{host}."),
         *(_build_pod_probe(service, interval) for service in services if service.inside),
     ]
 

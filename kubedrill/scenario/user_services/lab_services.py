@@ -180,8 +180,9 @@ class Services:
             return
         for service, nodes in self.watched.locate_pods(self._lab.api).items():
             if len(nodes) > 1 and len(set(nodes)) == 1:
+                pods = "both pods" if len(nodes) == 2 else f"all {len(nodes)} pods"
                 self._lab.note(
-                    f"the drain has left all {len(nodes)} pods of {service} on {nodes[0]}; "
+                    f"the drain has left {pods} of {service} on {nodes[0]}; "
                     "restart them, or that node's failure will stop the whole Service"
                 )
 

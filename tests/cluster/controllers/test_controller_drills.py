@@ -101,7 +101,7 @@ def test_a_careless_controller_fails(lab: Cluster, console: Console, name: str) 
 
 def test_control_plane_lost_passes_only_with_coredns_on_workers(lab: Cluster, console: Console) -> None:
     tie_coredns(lab, "Exists")
-    run = fails(lab, console, "control-plane-lost", function("control-plane-lost"), "DNS from inside a pod")
+    run = fails(lab, console, "control-plane-lost", function("control-plane-lost"), "DNS: ")
     assert f"2 of 2 pods of CoreDNS ran on {lab.node('control-plane-1').name}" in run.reason
     tie_coredns(lab, "DoesNotExist")
     passes(lab, console, "control-plane-lost")

@@ -38,7 +38,7 @@ def test_the_drill_passes(lab: Cluster, console: Console, name: str) -> None:
         pytest.param(
             "dns",
             lambda lab: function("dns")(lab, alone=True),
-            "DNS from inside a pod: no outage longer than",
+            "DNS: no outage longer than",
             id="dns: one pod, and it dies",
         ),
         pytest.param(

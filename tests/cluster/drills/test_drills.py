@@ -109,7 +109,7 @@ def passes(drilled: Drilled, name: str) -> None:
         require_deaf_watches(run)
         of_pods = next(figures for figures in run.figures if figures.lane == "pod-api").recoveries[0]
         assert of_pods.lasted > 10, "pods call the dead API server until its lease has ended"
-        assert f"new connections from pods after {of_pods.lasted:.0f} s" in sentences.headline(run)
+        assert f"{of_pods.lasted:.0f} s" in sentences.headline(run)
     if name == "drain":
         first_taint = min(fault.injected for fault in run.faults if fault.name == "taint")
         assert all(figures.until < first_taint for figures in run.figures), "only the drain is sampled"
@@ -161,7 +161,7 @@ def require_deaf_watches(run: Run) -> None:
         pytest.param(
             "ha-failover",
             function("ha-failover").__globals__["negative_control"],
-            "itself: no outage longer than 3 s",
+            "no outage longer than 3 s (while one etcd member is down)",
             id="ha-failover: no load balancer",
         ),
     ],

@@ -31,6 +31,7 @@ class FakeLab(DrillLab):
         nodes = [NodeSnapshot(name, True, "", False, False, (), "", "") for name in (ONE, TWO)]
         self.api = SimpleNamespace(nodes=lambda: nodes, items=lambda *_, **__: [] if tolerations is None else [redis])
         self.aimed = aimed
+        self.monitor = SimpleNamespace(own=["shop/till"] if aimed else [])
         self.lines: list[str] = []
         self.notes: list[str] = []
 
@@ -80,8 +81,8 @@ def test_each_change_of_a_node_is_a_fault_that_heal_can_undo() -> None:
     assert "--pod-selector=app=hello,app.kubernetes.io/managed-by=kubedrill" in line, "users name pods hello, too"
 
 
-def test_it_aims_at_the_watched_pods() -> None:
-    assert drained(FakeLab(aimed=TWO)).faults[0] == f"drain {TWO}"
+def test_with_a_watched_service_it_only_drains_the_node_of_its_pods() -> None:
+    assert drained(FakeLab(aimed=TWO)).faults == [f"drain {TWO}"]
 
 
 def test_it_avoids_a_node_with_data(data_on: list[str]) -> None:

@@ -66,7 +66,7 @@ def test_only_an_external_etcd_gets_time_to_give_up_a_dead_member(
 @pytest.mark.parametrize(
     ("is_external", "victims", "words"),
     [
-        (False, ("one",), "the node"),
+        (False, ("one",), "a node"),
         (True, ("one", "plane"), "etcd's leader and a control-plane node"),
     ],
 )
@@ -75,7 +75,7 @@ def test_a_control_plane_dies_wherever_etcd_runs(
 ) -> None:
     _, lab = play(monkeypatch, is_external=is_external)
     assert [call.args for call in lab.fault.call_args_list] == [victims, ("two", "three")]
-    assert lab.summary == f"the API worked again 1.0 s after {words} died, and no write was lost"
+    assert lab.summary == f"the API was back 1.0 s after {words} died, and no write was lost"
     assert {call.kwargs["between"] for call in lab.require_downtime.call_args_list} == {(1, 9)}
     waits = [call.args[0] for call in lab.expect.call_args_list]
     assert "another kube-scheduler holds the lease" in waits

@@ -19,7 +19,9 @@ from kubedrill.judge.limits import DOWNTIME, RECOVERY_TIME, RequestLimit
 from kubedrill.judge.recoveries import Period
 from kubedrill.judge.words import sentences
 from kubedrill.report import figures as key_figures
-from kubedrill.report import glance, junit
+from kubedrill.report import junit
+from kubedrill.report.summary import compose
+from kubedrill.report.summary.stored import Surroundings
 from kubedrill.results import history
 from kubedrill.results import run as saved
 from kubedrill.results.run import FaultSpan, Phase, ProbeInfo, Recovery, Requirement, Run, Sample, Step
@@ -180,7 +182,10 @@ def test_a_slow_injection_is_no_part_of_a_recovery(in_place: float, figures: tup
     ("failed", "headline"),
     [
         (EVERY_THIRD, "kept failing for 40.0 s after the fault (allowed: 5 s); 134 of 450 requests failed then"),
-        (NEVER, "kept failing for 44.7 s after the fault, and did not recover (allowed: 5 s); 150 of 450 requests"),
+        (
+            NEVER,
+            "kept failing for 44.7 s after the fault, until the fault was undone (allowed: 5 s); 150 of 450 requests",
+        ),
     ],
 )
 def test_the_last_line_of_a_missed_limit(failed: range, headline: str) -> None:
@@ -192,8 +197,8 @@ def test_a_pass_gives_the_drills_answer_and_does_not_hide_lasting_failures() -> 
     samples = requests(EVERY_THIRD)
     run = run_of(samples, require(WEB, RequestLimit(DOWNTIME, 5), samples), summary="the API went on")
     assert sentences.headline(run) == (
-        "PASSED: the API went on; shop/web was down for 0.1 s (allowed: 5 s), but requests kept failing until 40.0 s "
-        "after the fault; 134 of 600 requests failed"
+        "PASSED: shop/web was down for 0.1 s (allowed: 5 s), but requests kept failing until 40.0 s "
+        "after the fault; 134 of 600 requests failed; the API went on"
     )
 
 
@@ -211,9 +216,11 @@ def test_the_table_and_the_page(
     failed: range, outage: str, recovery: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     run = run_of(requests(failed))
-    result_screen.show(run, tmp_path, Console(), [])
-    row = next(line for line in capsys.readouterr().out.splitlines() if line.startswith("shop/web"))
-    assert [cell.strip() for cell in row.split("  ") if cell][1:3] == [outage, recovery]
+    result_screen.show(run, tmp_path, Console())
+    printed = " ".join(capsys.readouterr().out.split())
+    assert f"shop/web: longest outage {outage}" in printed
+    is_lasting = outage == "0.1 s"
+    assert (f"shop/web: time to recover {recovery}" in printed) == is_lasting
     assert key_figures.table(run)[0].cells[key_figures.COLUMNS.index("recovery")] == recovery
 
 
@@ -228,9 +235,8 @@ def test_junit_the_history_the_first_figure_and_the_report_have_it(tmp_path: Pat
     run = run_of(samples, limit(samples, 5))
     assert b'name="own-shop-web.recovery.fault.1" value="40.010"' in junit.xml(run)
     assert history.of_run(run).figures["recovery from fault 1: shop/web:80/ from pods"] == 40.01
-    assert glance.first_figures(run)[0] == glance.KeyFigure(
-        "40.0 s", "recovery", "shop/web", "allowed: 5 s after the fault", "failed"
-    )
+    (row,) = compose.summarize(run, Surroundings()).rows
+    assert (row.mark, row.name, row.measured, row.allowed) == ("FAIL", "shop/web: time to recover", "40.0 s", "5 s")
     saved.save(run, tmp_path)
     saved.write_samples(samples, tmp_path, WEB.name)
     assert saved.load(tmp_path) == run

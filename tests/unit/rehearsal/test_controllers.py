@@ -13,7 +13,9 @@ from kubedrill.judge.words.cell_sentences import CONTROLLER
 from kubedrill.rehearsal import evidence
 from kubedrill.rehearsal.plan import given_limits
 from kubedrill.rehearsal.report.result_files import RehearsalResult
-from kubedrill.report import cells, glance
+from kubedrill.report import cells
+from kubedrill.report.summary import compose
+from kubedrill.report.summary.stored import Surroundings
 from kubedrill.results import run as runs
 from kubedrill.results.run import Cell
 from kubedrill.scenario import Scenario
@@ -71,8 +73,7 @@ def test_all_outputs_agree(
     assert [case[0].tag for case in cases if cell.event in case.attrib["name"]] == [element] * 2
     summary = (result.directory / "summary.md").read_text().splitlines()
     assert len([line for line in summary if line.startswith("|") and mark in line]) == 2
-    (tile,) = glance.first_figures(run)
-    assert tile.label == f"checks {state.replace('known', 'passed')}"
+    assert mark in str(compose.summarize(run, Surroundings()).grids)
 
 
 def test_a_baseline_has_no_time_for_a_deaf_controller(cluster: ScriptedCluster) -> None:

@@ -94,7 +94,10 @@ def test_a_row_without_real_requests_has_no_pass(
 def test_a_failure_first_says_how_requests_failed(tmp_path: Path, capsys: Capture) -> None:
     run = judge(requests(range(200, 437), failure="404"), event("drain"))
     result_screen.show(run, tmp_path, Console())
-    assert f"shop/cart: 237 × 404 in drain\n- {causes.UNKNOWN}\n" in capsys.readouterr().out
+    assert (
+        f"cause:  shop/cart: 237 × 404 in drain\n        - {causes.UNKNOWN}\n"
+        in capsys.readouterr().out
+    )
 
 
 def test_the_summary_keeps_the_advice_of_a_run_without_a_table() -> None:

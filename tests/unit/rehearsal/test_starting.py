@@ -258,7 +258,8 @@ def test_left_out_pods_leave_no_verdict(cluster: ScriptedCluster) -> None:
 def test_adaptations_are_told_and_undone_in_a_users_cluster(cluster: ScriptedCluster) -> None:
     web = application("web", 2, nodeSelector={"pool": "web"}, priorityClassName="gold")
     run = rehearse(cluster, *web, name="lab")
-    assert (run.verdict, len(run.notes)) == ("passed", 2)
+    assert (run.verdict, len(run.background)) == ("passed", 2)
+    assert run.notes[-1].startswith("2 settings were adapted")
     assert run.notes[0] == "adapted: all workers get the label pool=web"
     assert "PriorityClass gold" in cluster.removed
     command = "kubectl label nodes -- worker-1 worker-2 worker-3"

@@ -147,7 +147,7 @@ class TestAgain:
     def directory(self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
         monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
         monkeypatch.setattr(drills.webbrowser, "open", lambda _: True)
-        monkeypatch.setattr(report, "render", lambda run, _: run.verdict)  # spares 5 MB
+        monkeypatch.setattr(report, "render", lambda run, *_: run.verdict)  # spares 5 MB
         directory = runner.runs() / "20260101-000000-rehearse"
         directory.mkdir(parents=True)
         return directory

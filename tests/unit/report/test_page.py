@@ -17,8 +17,10 @@ from kubedrill import report
 from kubedrill.config.parts import NodePart, fingerprint
 from kubedrill.judge.words import sentences
 from kubedrill.report import formatting
+from kubedrill.report.summary.stored import Surroundings
 from kubedrill.report.timeline import timeline
 from kubedrill.results import run as history
+from kubedrill.results.observed import ClusterHistory, ObservedPod
 from kubedrill.results.run import (
     ClusterEvent,
     FaultSpan,
@@ -158,18 +160,25 @@ def test_the_verdict_is_said_in_words_and_has_its_colour(verdict: str) -> None:
     assert {"class": f"verdict {verdict}", "aria-label": "Verdict"} in [a for _, a in parsed.tags]
 
 
-def test_verdict_figures_and_timeline_come_before_all_qualifications() -> None:
+def test_verdict_table_and_timeline_come_before_all_qualifications() -> None:
     text = page(*report_demo.quorum_lost()).text
-    order = ["PASSED: ", "outage on purpose", "Timeline", "in the whole run: ", "Requirements", "Machine"]
+    order = ["PASSED: ", "on purpose", "Timeline", "All requirements", "Key figures", "Machine"]
     places = [text.index(words) for words in order]
     assert places == sorted(places)
 
 
-def test_an_outage_on_purpose_has_a_row_in_the_timeline() -> None:
-    drawn = timeline(*report_demo.quorum_lost()).figure
-    (bars,) = [trace for trace in drawn["data"] if trace["name"] == "on purpose"]
-    assert (bars["base"], bars["x"]) == ([30.0], [pytest.approx(17, abs=0.1)]), "one bar for both probes"
-    assert "Outage on purpose" in [label["text"] for label in drawn["layout"]["annotations"]]
+def test_an_outage_on_purpose_is_grey_in_the_timeline() -> None:
+    traces = {trace["name"]: trace for trace in timeline(*report_demo.quorum_lost()).figure["data"]}
+    assert (traces["api-read on purpose"]["base"], traces["api-read failed"]["base"]) == ([30.0], [10.0])
+
+
+def test_the_timeline_begins_with_the_rows_of_the_table_and_folds_other_probes() -> None:
+    run, samples = report_demo.drained()
+    pod = ObservedPod("default/web-a", "worker-1", (report_demo.WEB.name,), ((0, 10),), (10, 12))
+    parsed = Page(report.render(run, samples, Surroundings(history=ClusterHistory(pods=(pod,)))))
+    labels = [label["text"] for label in figure(parsed)["layout"]["annotations"]]
+    assert labels[:3] == ["default/web", "pod web-a on worker-1", "F1 drain lab-worker-1"]
+    assert json.loads(parsed.scripts[0])["others"]["figure"]["layout"]["annotations"][0]["text"] == "API reads"
 
 
 def test_the_timeline_of_a_rehearsal_names_its_events_and_has_one_row_for_all_faults() -> None:
@@ -183,7 +192,7 @@ def test_every_lanes_figures_are_there() -> None:
     run, samples = report_demo.failover()
     text = page(run, samples).text
     for lane, item in zip(run.lanes, run.figures, strict=True):
-        assert lane.title in text
+        assert sentences.subject(run, lane.name) in text
         assert f"{item.samples:,}" in text
         assert formatting.seconds(item.downtime) in text
         before = item.latency["before"]
@@ -196,7 +205,7 @@ def test_gaps_have_their_bounds_and_requirements_their_state() -> None:
     assert "2.40 s, at most 2.51 s" in text
     assert "no request was sent; an outage of up to 2.62 s is possible" in text
     badges = re.findall(r'class="badge (\w+)">([\w ]+)<', report.render(run, samples))
-    assert badges == [*[("passed", "met")] * 4, ("inconclusive", "undecided")]
+    assert badges == [*[("inconclusive", "undecided")] * 2, *[("passed", "met")] * 4]
     assert report.figures.headline(run).startswith("longest outage 2.80 s, but it may have been 4.10 s")
 
 
@@ -211,7 +220,7 @@ def test_figures_of_older_versions_have_no_bounds() -> None:
 def test_a_lane_without_figures_and_figures_without_a_lane_are_there_too() -> None:
     run = replace(report_demo.nothing()[0], figures=(ProbeFigures("stray", 7, 0, 0, 0.0, 0.0, ()),))
     text = page(run, {"stray": [Sample(0, 0.01, "ok")]}).text
-    assert "API read, connection kept" in text
+    assert "API reads on one connection" in text
     assert "stray" in text
 
 
@@ -239,11 +248,12 @@ def test_the_timeline_has_each_lane_each_fault_and_each_event() -> None:
     run, samples = report_demo.failover()
     drawn = figure(page(run, samples))
     labels = " ".join(item["text"] for item in drawn["layout"]["annotations"])
-    assert all(lane.title in labels for lane in run.lanes)
-    assert "F1 kill node lab-control-plane-2 (leads etcd) 48.7 s" in labels
+    assert all(sentences.subject(run, lane.name) in labels for lane in run.lanes)
+    assert "F1 kill node lab-control-plane-2" in labels
     shades = [shape for shape in drawn["layout"]["shapes"] if shape["type"] == "rect"]
     assert [(shape["x0"], shape["x1"]) for shape in shades] == [(f.injected, f.healed) for f in run.faults]
-    assert [trace["x"] for trace in drawn["data"] if trace["name"] == "events"] == [[e.time for e in run.events]]
+    folded = json.loads(page(run, samples).scripts[0])["others"]["figure"]
+    assert [trace["x"] for trace in folded["data"] if trace["name"] == "events"] == [[e.time for e in run.events]]
     outage = next(trace for trace in drawn["data"] if trace["name"] == "api-read failed")
     assert outage["x"] == pytest.approx([2.4], abs=0.1)
 

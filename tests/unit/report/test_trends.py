@@ -183,8 +183,9 @@ class TestPage:
         assert len(changes) == 1
         assert "slower than 10.0 s" in html
         assert html.count("<polyline") == 3
-        assert "1.36: 9.50 s (–; 2)" in html
-        assert '1.37: 20.0 s (10.0 s, 10.0 s to 10.0 s; 12) <span class="badge inconclusive">slower</span>' in html
+        assert "<strong>9.50 s</strong> on Kubernetes 1.36" in html
+        assert '20.0 s</strong> on Kubernetes 1.37 <span class="badge inconclusive">slower</span>' in html
+        assert "12 runs; median and range of earlier ones: 10.0 s, 10.0 s to 10.0 s" in html
         assert "2026-11-01 to 2026-11-12, at most 20.0 s" in html
         assert html.index("bring-up, 3+2") < html.index("ha-failover, 3+2")
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 
 import drill_limits
@@ -13,17 +14,21 @@ from run_world import World, good
 from kubedrill.errors import Busy
 from kubedrill.judge import outages, recoveries
 from kubedrill.judge.limits import RECOVERY_TIME, RequestLimit
+from kubedrill.report import page
+from kubedrill.report.summary import stored
 from kubedrill.results.run import ProbeInfo, Run
 from kubedrill.scenario import Scenario, runner
 from kubedrill.scenario import requirement_rules as rules
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.output import result_screen
 from kubedrill.system.locks import only_one
-from kubedrill.terminal import program_name
+from kubedrill.terminal import command_line, program_name
+from kubedrill.terminal.command_line import CommandLine
 from kubedrill.terminal.console import Console
 
 world = run_world.world  # a fixture
 Capture = pytest.CaptureFixture[str]
+STARTED = "2027-01-03T15:00:00+00:00"
 DETAILS = ("-- heal", "met: no write is lost; saw: 0 lost", "every API server is ready", "p50 before")
 
 
@@ -76,21 +81,19 @@ def test_the_users_service_is_first_and_checkup_is_next(
     }
     figures = tuple(outages.figures(lane, of_lane, [(10, 50)], 60) for lane, of_lane in samples.items())
     missed = rules.gap("shop/web", figures[2], 0, None)
-    about = ("drain", "", "failed", f"not met: {missed.text}: {missed.measured}", "", 60, {}, "", "")
-    run = Run(*about, lanes=tuple(samples), figures=figures, requirements=(missed,))
+    about = ("drain", "", "failed", f"not met: {missed.text}: {missed.measured}", STARTED, 60, {}, "v1.34.3", "")
+    run = Run(*about, lanes=tuple(samples), figures=figures, requirements=(missed,), version="1.0")
+    run = replace(run, command="invoke scenario drain", cluster_flags=("--context", "my prod"))
     run = recoveries.add_to_run(run, {lane.name: of_lane for lane, of_lane in samples.items()})
-    result_screen.show(run, tmp_path, Console(), ["--context", "my prod"])
+    result_screen.show(run, tmp_path, Console())
     assert [line.rstrip() for line in capsys.readouterr().out.splitlines()] == [
         "",
-        "what clients saw  longest outage  recovery  failed requests  allowed",
-        "shop/web          4.5 s           4.5 s     45 of 600        0 s",
-        "API reads         0.1 s           0.1 s     1 of 600         no limit",
-        "No request failed on kubedrill's 1 other probe.",
-        "",
+        "the whole run                     measured  allowed",
+        "  FAIL  shop/web: longest outage  4.5 s     0 s",
         "FAILED: shop/web was down for 4.5 s (allowed: 0 s); 45 of 600 requests failed",
-        "Next:",
-        "  kubedrill checkup --namespace shop --context 'my prod'  # find the cause, and its fix",
-        "  kubedrill report                                        # open the timeline",
+        "next:   kubedrill checkup --namespace shop --context 'my prod'  # names what to fix",
+        "repeat: kubedrill scenario drain",
+        "run:    drain, Kubernetes v1.34.3, 2027-01-03 15:00 UTC, kubedrill 1.0",
         f"report: {tmp_path}/index.html",
     ]
 
@@ -100,5 +103,18 @@ def test_the_row_of_a_recovery_shows_an_outage_that_began_before_its_part(tmp_pa
     limit = drill_limits.require(probe, RequestLimit(RECOVERY_TIME, 25, (25, 50), 25), samples, "after the thaw")
     figures = outages.figures(probe, samples, [], 60)
     about = ("lost-heartbeats", "", "passed", "", "", 60, {}, "", "")
-    result_screen.show(Run(*about, lanes=(probe,), figures=(figures,), requirements=(limit,)), tmp_path, Console(), [])
-    assert "after the thaw 4.0 s 4.0 s 40 recovery 25 s" in " ".join(capsys.readouterr().out.split())
+    result_screen.show(Run(*about, lanes=(probe,), figures=(figures,), requirements=(limit,)), tmp_path, Console())
+    printed = " ".join(capsys.readouterr().out.split())
+    assert "after the thaw measured allowed PASS the drill's Service: time to recover 4.0 s 25 s" in printed
+
+
+def test_the_second_run_of_a_command_names_the_first(world: World, capsys: Capture) -> None:
+    command_line.remember(CommandLine("scenario", {"header": ["X-Key: opensesame"]}))
+    try:
+        (first, directory), (second, other_directory) = world.run(good), world.run(good)
+    finally:
+        command_line.remember(CommandLine())
+    assert first.command == "invoke scenario a-drill --header 'X-Key: ...'"
+    assert (first.previous, second.previous) == ("", directory.name)
+    assert capsys.readouterr().out.count("before: passed") == 1
+    assert f'href="../{directory.name}/index.html"' in page.render(second, {}, stored.read(second, other_directory))

@@ -160,7 +160,8 @@ class TestVerdicts:
         world.cluster = replace(world.cluster, source="packages")
         done, _ = world.run(good)
         (record,) = history.read()
-        assert record == history.of_run(done, ("packages",))
+        assert record == replace(history.of_run(done, ("packages",)), judged={})
+        assert record.trend_figures == {"took": done.duration}, "a wait is recorded, but was not judged"
         assert (record.name, record.verdict) == (done.drill, "passed")
         assert "it is broken" in record.figures
 

@@ -113,7 +113,7 @@ def test_a_state_that_a_cpu_limit_delays_is_no_failure(world: World, capsys: pyt
     assert (run.verdict, run.cause, run.overload) == ("inconclusive", "busy", "limit")
     output = capsys.readouterr().out
     assert "a CPU limit held the nodes back" in output
-    assert "-> raise the CPU limit" in output
+    assert "next:   raise the CPU limit" in output
 
 
 def test_the_verdict_comes_before_the_clean_up(world: World, capsys: pytest.CaptureFixture[str]) -> None:

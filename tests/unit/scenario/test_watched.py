@@ -149,4 +149,4 @@ def test_a_drain_that_leaves_all_pods_on_one_node_is_noted(world: World, nodes: 
     world.lab.baseline(1)
     fault_effects.record_hits(Drain(ONE), world.lab.cluster, world.lab.services.watched)
     world.lab.services.conclude()
-    assert any(f"has left all 2 pods of shop/cart on {TWO}" in note for note in world.lab.notes) == is_noted
+    assert any(f"has left both pods of shop/cart on {TWO}" in note for note in world.lab.notes) == is_noted

@@ -1,0 +1,1 @@
+"""The summary of a run, which its page and the terminal both show. Start with `compose.py`."""

@@ -1,0 +1,127 @@
+"""Make the summary of a run from its stored values. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from functools import partial
+
+from kubedrill.judge import controllers, failovers, load
+from kubedrill.judge.words import readings, sentences
+from kubedrill.judge.words import requirement_sentences as words
+from kubedrill.report import formatting
+from kubedrill.report.summary import before, causes, limit_table, rehearsal_table
+from kubedrill.report.summary.causes import Explained
+from kubedrill.report.summary.model import EarlierRun, Grid, LimitGroup, NextStep, RunSummary
+from kubedrill.report.summary.stored import Surroundings
+from kubedrill.results.run import Requirement, Run
+
+_FIX_AND_REPEAT = NextStep("remove that cause, and run the same command again")
+_READ_THE_LOGS = NextStep("read the timeline, and the logs of nodes and pods beside the report")
+_REPEAT = NextStep("remove that obstacle, and run the same command again")
+
+
+def summarize(run: Run, surroundings: Surroundings) -> RunSummary:
+    """Return what the page and the terminal say first about a run."""
+    shorten = partial(words.shorten_nodes, run)
+    groups, others_met = limit_table.arrange(run)
+    grids = _list_grids(run)
+    earlier = None
+    if previous := surroundings.previous:
+        earlier = EarlierRun(previous.verdict, _describe_start(previous), run.previous)
+        groups = before.add_to_groups(groups, limit_table.list_all_rows(previous))
+        grids = before.add_to_grids(grids, _list_grids(previous))
+
+    sentence = sentences.verdict(run)
+    explained = Explained()
+    if deciding := _find_deciding_limit(run):
+        explained = causes.explain(run, deciding, surroundings.samples, surroundings.history)
+        sentence = sentence.removesuffix(f"; {deciding.found.get('explanation')}")
+    all_causes = [*_list_failover_causes(run), *rehearsal_table.list_causes(run)]
+    if explained.cause and not all_causes:
+        all_causes = [explained.cause]
+
+    return RunSummary(
+        verdict=run.verdict,
+        sentence=shorten(sentence),
+        details=tuple(map(shorten, _list_details(run))),
+        causes=tuple(map(shorten, all_causes)),
+        next_steps=tuple(_list_next_steps(run, explained, has_cause=bool(all_causes))),
+        grids=tuple(grids),
+        groups=tuple(_shorten_names(run, groups)),
+        others_met=others_met,
+        notes=tuple(map(shorten, _list_notes(run))),
+        origin=_describe_origin(run),
+        command=run.command,
+        earlier=earlier,
+    )
+
+
+def _list_grids(run: Run) -> list[Grid]:
+    tables: list[tuple[Sequence[str], Sequence[Sequence[str]]]]
+    tables = [*controllers.list_tables(run), *failovers.list_tables(run), *readings.list_tables(run)]
+    grids = [Grid(tuple(columns), tuple(map(tuple, rows))) for columns, rows in tables]
+    return [*grids, *rehearsal_table.list_grids(run)]
+
+
+def _shorten_names(run: Run, groups: Sequence[LimitGroup]) -> list[LimitGroup]:
+    shortened = []
+    for group in groups:
+        rows = [replace(row, name=words.shorten_nodes(run, row.name)) for row in group.rows]
+        shortened.append(replace(group, rows=tuple(rows)))
+    return shortened
+
+
+def _find_deciding_limit(run: Run) -> Requirement | None:
+    """Return the missed limit on requests that the verdict's sentence is about, if any."""
+    if run.verdict != "failed" or run.cells:
+        return None
+    first = next(iter(sentences.list_unmet(run)), None)
+    return first if first and first.state == "not met" and "lane" in first.rule else None
+
+
+def _list_failover_causes(run: Run) -> list[str]:
+    """Return the settings that explain the first failover that was too slow."""
+    for requirement in sentences.list_unmet(run) if run.verdict == "failed" else ():
+        if failover := failovers.find(run, requirement):
+            return list(failover.causes)
+    return []
+
+
+def _list_details(run: Run) -> list[str]:
+    """Return the further lines of the verdict, but for those that the table or the causes repeat."""
+    repeated = {f"cause: {cause}" for cause in _list_failover_causes(run)}
+    for requirement in run.requirements:
+        has_row = "lane" in requirement.rule and not failovers.find(run, requirement)
+        if has_row and requirement.state == "not met":
+            repeated.add(f"also: {words.requirement(run, requirement)}")
+    return [line for line in sentences.details(run) if line not in repeated]
+
+
+def _list_next_steps(run: Run, explained: Explained, *, has_cause: bool) -> list[NextStep]:
+    if run.verdict == "inconclusive" and run.cause == "busy":
+        return [NextStep(load.ADVICE[run.overload])]
+    checkups = [] if run.cells else causes.suggest_checkups(run)
+    steps = [*([explained.step] if explained.step else []), *checkups]
+    if steps or run.verdict == "passed":
+        return steps
+    if run.verdict == "inconclusive":
+        return [_REPEAT]
+    return [_FIX_AND_REPEAT if has_cause else _READ_THE_LOGS]
+
+
+def _list_notes(run: Run) -> list[str]:
+    notes = [note for note in run.notes if note not in (run.failed_requests, *run.background)]
+    return [*rehearsal_table.list_warnings(run), *notes]
+
+
+def _describe_origin(run: Run) -> str:
+    cluster = run.cluster.get("name") or run.cluster.get("context")
+    place = f" on {cluster}" if cluster else ""
+    version = f", kubedrill {run.version}" if run.version else ""
+    return f"{run.drill}{place}, Kubernetes {run.kubernetes}, {_describe_start(run)}{version}"
+
+
+def _describe_start(run: Run) -> str:
+    start = formatting.parsed(run.started)
+    return f"{start:%Y-%m-%d %H:%M} {start.tzname()}" if start else run.started

@@ -1,0 +1,122 @@
+"""Make one row of the table of limits from a requirement, or from an outage without a limit. Pure."""
+
+from __future__ import annotations
+
+from kubedrill.judge import outages
+from kubedrill.judge.limits import FAILURES, LATENCY, RECOVERY_TIME
+from kubedrill.judge.measurement import Measurement, from_stored
+from kubedrill.judge.words import requirement_sentences as words
+from kubedrill.judge.words.limit_words import milliseconds
+from kubedrill.report.summary.model import LimitRow, Mark
+from kubedrill.report.summary.on_purpose import IntendedOutage
+from kubedrill.results.old_requirements import read_found
+from kubedrill.results.run import ProbeFigures, Requirement, Run
+
+_MARKS: dict[str, Mark] = {"not met": "FAIL", "undecided": "undecided", "met": "PASS"}
+_OUTAGE = "longest outage"
+_RECOVERY = "time to recover"
+_FAILED = "failed requests"
+
+
+def of_requirement(run: Run, requirement: Requirement) -> LimitRow | None:
+    """Return the row of a requirement; None if it was met, and has no figure."""
+    mark = _MARKS[requirement.state]
+    found = read_found(requirement)
+    if figures := words.find_figures(run, requirement):
+        return _of_requests(run, requirement, figures)
+    if requirement.kind == "within" and found:
+        seconds, limit = found["measured"], found["limit"]
+        return LimitRow(
+            mark,
+            words.in_past(found["what"]),
+            words.seconds(seconds, limit),
+            f"{limit:g} s",
+            figure=Measurement.exact(seconds),
+            share_used=seconds / limit if limit else 0,
+        )
+    # A restore loses newer writes on purpose, which one number cannot say.
+    if requirement.kind == "writes" and found and "restored" not in requirement.rule:
+        lost = f"{found['lost']:.0f} of {found['acknowledged']:.0f}"
+        if requirement.ok or found["lost"]:
+            return LimitRow(mark, "writes lost", lost, "0", share_used=1)
+    return None if requirement.ok else LimitRow(mark, requirement.text)
+
+
+def of_unlimited_probe(run: Run, figures: ProbeFigures) -> list[LimitRow]:
+    """Return the longest outage of a probe without a limit, its recovery if that is longer, and its failures."""
+    start, end = max(figures.windows, key=lambda window: window[1] - window[0], default=(0, 0))
+    is_unfinished = end > start and figures.is_unfinished(end)
+    shortest = max((gap.shortest for gap in figures.gaps), default=figures.longest)
+    figure = None if is_unfinished else Measurement(end - start, shortest, figures.at_most)
+    length = _describe_seconds(end - start, is_unfinished=is_unfinished)
+    rows = [_make_row(run, figures.lane, "no limit", _OUTAGE, length, figure=figure)]
+    if words.describe_lasting(words.recoveries_in(figures, None), figures.longest):
+        rows.append(_make_row(run, figures.lane, "no limit", _RECOVERY, words.describe_recovery(figures)))
+    if figures.bad:
+        failed = f"{figures.bad} of {figures.samples}"
+        rows.append(_make_row(run, figures.lane, "no limit", _FAILED, failed))
+    return rows
+
+
+def of_intended_outage(run: Run, outage: IntendedOutage) -> LimitRow:
+    """Return the row of an outage on purpose."""
+    length = words.seconds(outage.end - outage.start)
+    return _make_row(run, outage.probe, "on purpose", _OUTAGE, length, "no limit")
+
+
+def _of_requests(run: Run, requirement: Requirement, figures: ProbeFigures) -> LimitRow:
+    probe, mark = figures.lane, _MARKS[requirement.state]
+    found = read_found(requirement)
+    limit = requirement.rule.get("at_most", 0)
+    if requirement.kind == "no-failure":
+        return _make_row(run, probe, mark, _FAILED, f"{figures.bad} of {figures.samples}", "0")
+    if requirement.kind == FAILURES:
+        share = f"{found['measured']:.1f} %" if found else "unknown"
+        return _make_row(run, probe, mark, _FAILED, share, f"{limit:g} %")
+    if requirement.kind == LATENCY:
+        p99 = "unknown" if found.get("measured") is None else milliseconds(found["measured"])
+        return _make_row(run, probe, mark, "p99 latency", p99, milliseconds(limit))
+    if requirement.kind == RECOVERY_TIME:
+        quantity = _RECOVERY
+        is_unfinished = found["measured"] is None
+        seconds = found["at_least"] if is_unfinished else found["measured"]
+        figure = Measurement(from_stored(found["measured"]), found["at_least"], from_stored(found["at_most"]))
+    else:
+        quantity = _OUTAGE
+        gaps = outages.counted(figures, requirement.rule.get("between"))
+        figure = outages.measure_longest(gaps)
+        seconds = words.outage(run, requirement)
+        is_unfinished = any(figures.is_unfinished(gap.end) for gap in gaps if gap.bad and gap.measured == seconds)
+    measured = _describe_seconds(seconds, limit, is_unfinished=is_unfinished)
+    # The host may have caused an undecided figure, so it proves no change.
+    bounded = None if requirement.state == "undecided" else figure
+    share_used = seconds / limit if limit else 0
+    return _make_row(run, probe, mark, quantity, measured, f"{limit:g} s", bounded, share_used)
+
+
+def _describe_seconds(seconds: float, limit: float | None = None, *, is_unfinished: bool) -> str:
+    if is_unfinished:
+        return f"over {words.seconds(seconds)}" if seconds else "unknown"
+    return words.seconds(seconds, limit) if seconds else "0 s"
+
+
+def _make_row(
+    run: Run,
+    probe: str,
+    mark: Mark,
+    quantity: str,
+    measured: str,
+    allowed: str = "",
+    figure: Measurement | None = None,
+    share_used: float = 0,
+) -> LimitRow:
+    return LimitRow(
+        mark,
+        f"{words.subject(run, probe)}: {quantity}",
+        measured,
+        allowed,
+        probe=probe,
+        is_users=words.is_users(run, probe),
+        figure=figure,
+        share_used=share_used,
+    )

@@ -1,0 +1,91 @@
+"""Find the outages that a drill causes on purpose. Pure."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass
+
+from kubedrill.judge import windows
+from kubedrill.judge.requirements import ON_REQUESTS
+from kubedrill.results.run import OWN, FaultSpan, Gap, Requirement, Run, Window
+
+
+@dataclass(frozen=True)
+class IntendedOutage:
+    """An outage on purpose. `faults` has the numbers of those that were in place when it began."""
+
+    probe: str
+    start: float
+    end: float
+    faults: tuple[int, ...]
+
+
+def number_faults(run: Run) -> dict[int, FaultSpan]:
+    """Return the faults by their numbers, which count from 1 in the order of injection."""
+    return dict(enumerate(sorted(run.faults, key=lambda fault: fault.injected), 1))
+
+
+def list_limits(run: Run, probe: str) -> list[Requirement]:
+    """Return the requirements on the requests of one probe."""
+    on_requests = [item for item in run.requirements if item.kind in ON_REQUESTS]
+    return [item for item in on_requests if item.rule.get("lane") == probe]
+
+
+def list_intended(run: Run) -> list[IntendedOutage]:
+    """Return the outages on purpose, the longest first.
+
+    A drill that limits the downtime of a probe in some parts of the run has chosen to leave the
+    other parts free. An outage counts if it would miss each limit, and if it was begun by a fault
+    that no limit is about.
+    An outage of the user's own Service is never called intended, nor one of a run that broke off.
+    """
+    if run.cells or run.ended:
+        return []
+    outages = []
+    for figures in run.figures:
+        limits = list_limits(run, figures.lane)
+        allowances = [limit.rule["at_most"] for limit in limits if limit.kind == "gap"]
+        if figures.lane.startswith(OWN) or not allowances:
+            continue
+        for gap in figures.gaps:
+            if gap.measured <= max(allowances) or any(_covers(limit, gap) for limit in limits):
+                continue
+            faults = _list_faults_at_start(run, gap)
+            if faults and not _is_limited(run, number_faults(run)[faults[0]]):
+                outages.append(IntendedOutage(figures.lane, gap.start, gap.end, faults))
+    return sorted(outages, key=lambda outage: outage.start - outage.end)
+
+
+def list_free_times(run: Run, probe: str) -> list[Window]:
+    """Return the times in which failures of a probe follow from a fault that is meant to hurt."""
+    if probe.startswith(OWN):
+        return []
+    faults = number_faults(run)
+    free_times = []
+    for outage in list_intended(run):
+        start = faults[outage.faults[0]].injected
+        later_starts = [fault.injected for fault in faults.values() if fault.injected > outage.end]
+        free_times.append((start, min(later_starts, default=math.inf)))
+    judged_times = [limit.rule.get("between") or (0, math.inf) for limit in list_limits(run, probe)]
+    return windows.subtract(windows.unite(free_times), judged_times)
+
+
+def _covers(limit: Requirement, gap: Gap) -> bool:
+    """Return whether an outage began in the part of the run for which a limit holds."""
+    between = limit.rule.get("between")
+    return not between or bool(gap.start < between[1] and gap.begun >= between[0])
+
+
+def _is_limited(run: Run, fault: FaultSpan) -> bool:
+    periods = [requirement.rule.get("between") for requirement in run.requirements]
+    return any(start <= fault.injected < end for start, end in filter(None, periods))
+
+
+def _list_faults_at_start(run: Run, gap: Gap) -> tuple[int, ...]:
+    """Return the numbers of the newest fault in place when an outage began, and of those undone with it."""
+    faults = number_faults(run)
+    begun = [fault for fault in faults.values() if fault.injected <= gap.begun]
+    in_place = [fault for fault in begun if fault.healed is None or fault.healed > gap.start]
+    if not in_place:
+        return ()
+    return tuple(number for number, fault in faults.items() if fault.healed == in_place[-1].healed)

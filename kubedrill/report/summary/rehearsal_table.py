@@ -1,0 +1,115 @@
+"""The parts of a rehearsal's summary: its Services by events, and the main causes. Pure."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from kubedrill.judge import controllers, failures
+from kubedrill.judge.words import cell_sentences
+from kubedrill.report import cells
+from kubedrill.report.summary.model import Grid
+from kubedrill.results.run import Cell, Run
+
+# The causes get so many lines of so many columns. With them, six Services fit 30 lines.
+_CAUSE_LINES = 8
+_COLUMNS = 100
+_NAMES = {cell_sentences.COMPLETES: "(event completed)"}
+_MORE = "to test real requests, add --service NAMESPACE/NAME:PORT/PATH, or a client of your own"
+
+
+def list_grids(run: Run) -> list[Grid]:
+    """Return the table of a rehearsal, and the one with the fixes; nothing for a drill."""
+    grids = [_build_grid(run.cells, "")] if _list_telling_cells(run) else []
+    if run.with_fixes:
+        grids.append(_build_grid(run.with_fixes, cells.change(run)))
+    return grids
+
+
+def list_causes(run: Run) -> list[str]:
+    """Return how the bad cells failed and why, as far as that fits the screen."""
+    all_lines = list(_explain_rows(_list_cells_of_services(run)))
+    lines: list[str] = []
+    used = 0
+    for line in all_lines:
+        used += math.ceil(len(line) / _COLUMNS)
+        if len(lines) > 1 and used > _CAUSE_LINES:
+            break
+        lines.append(line)
+    if len(lines) < len(all_lines):
+        lines.append(f"and {len(all_lines) - len(lines)} more, in the report or with --verbose")
+    return lines
+
+
+def list_warnings(run: Run) -> list[str]:
+    """Return a note for each container that failed without failing its cell."""
+    first_events: dict[str, str] = {}
+    for cell in _list_cells_of_services(run):
+        for text in cell.warnings:
+            first_events.setdefault(text, cell.event)
+    notes = [f"during {event}, {text}" for text, event in first_events.items()]
+    # A pass must not hide that real clients wait longer.
+    if not list_causes(run) and any(map(cells.shows_share, _list_cells_of_services(run))):
+        notes.append(cells.UNAVOIDABLE)
+    return notes
+
+
+def _list_telling_cells(run: Run) -> list[Cell]:
+    """The table of controllers says all that is known of a controller whose pods stayed ready."""
+    drills = controllers.group_by_drill(run)
+    quiet = [cell for cell in run.cells if cell.event in drills and cell.kind == "pods"]
+    return [cell for cell in run.cells if cell not in quiet or cell.failed or cell.warnings]
+
+
+def _list_cells_of_services(run: Run) -> list[Cell]:
+    telling = _list_telling_cells(run)
+    return [cell for cell in telling if cell_sentences.CONTROLLER not in cell.missed]
+
+
+def _build_grid(all_cells: Sequence[Cell], title: str) -> Grid:
+    table = cells.CellTable.of(all_cells)
+    failing = {cell.service for cell in all_cells if cell.state == "failed"}
+    rows = []
+    for name, row in sorted(table.rows, key=lambda named_row: named_row[0] not in failing):
+        rows.append((_NAMES.get(name, name), *map(cells.line, row)))
+    by_event = [[cell for cell in all_cells if cell.event == event] for event in table.events]
+    rows.append(("allowed outage", *map(_describe_allowed, by_event)))
+
+    meanings = cells.list_meanings(all_cells)
+    if any(map(cells.shows_share, all_cells)):
+        meanings.insert(0, "%: requests that failed until the dead node was NotReady")
+    legend = [f"({'; '.join(meanings)})"] if meanings else []
+    if any(map(cells.is_shallow_pass, all_cells)):
+        legend.append(_MORE)
+    return Grid(("Service \\ event", *table.events), tuple(rows), title, tuple(legend))
+
+
+def _describe_allowed(of_event: Sequence[Cell]) -> str:
+    """Return the limit of an event, if all its rows have the same."""
+    limits = set()
+    for cell in of_event:
+        kind = cell_sentences.main_limit(replace(cell, missed=()))
+        if kind:
+            limits.add(cell_sentences.describe_briefly(kind, cell.limits[kind]))
+    if not limits:
+        return "no limit" if any(cell.requests for cell in of_event) else ""
+    return limits.pop() if len(limits) == 1 else "varies"
+
+
+def _explain_rows(all_cells: Sequence[Cell]) -> Iterator[str]:
+    """Yield for each bad row how its requests failed, and below that each cause once."""
+    by_row: dict[str, list[Cell]] = {}
+    for state in ("failed", "undecided"):
+        for cell in all_cells:
+            if cell.state == state:
+                by_row.setdefault(cell.service, []).append(cell)
+    # If an event did not complete, the failed requests mostly follow from that.
+    for name, bad in sorted(by_row.items(), key=lambda row: row[0] != cell_sentences.COMPLETES):
+        hows = [f"{failures.describe(cell.failures)} in {cell.event}" for cell in bad if cell.failures]
+        events = ", ".join(cell.event for cell in bad)
+        yield f"{_NAMES.get(name, name)}: {'; '.join(hows) or events}"
+        causes = dict.fromkeys(text for cell in bad for text in (cell.doubt, *cell.causes))
+        yield from (f"- {cause}" for cause in causes if cause)
+        if any(cell_sentences.CONTAINERS in cell.missed for cell in bad):
+            yield "- if that loses no work, --accept turns it into a warning"

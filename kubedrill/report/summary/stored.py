@@ -1,0 +1,64 @@
+"""Read what a summary needs beside report.json: the history, samples, and the previous run."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from kubedrill.results import observed
+from kubedrill.results import run as runs
+from kubedrill.results.observed import ClusterHistory
+from kubedrill.results.run import Run, Sample
+
+# So many of the newest runs of a drill are searched for the same command.
+_SEARCHED = 30
+# What reading a report raises if it is cut off, or of another version.
+_UNREADABLE = (OSError, ValueError, TypeError, KeyError)
+
+
+@dataclass(frozen=True)
+class Surroundings:
+    """What is stored beside a run. `samples` needs only the probes that have missed a limit."""
+
+    samples: Mapping[str, Sequence[Sample]] = field(default_factory=dict)
+    history: ClusterHistory = field(default_factory=ClusterHistory)
+    previous: Run | None = None
+
+
+def read(run: Run, directory: Path) -> Surroundings:
+    """Return what the directory of a run holds. A part that is missing or broken is left out."""
+    samples = {}
+    for probe in {item.rule.get("lane") for item in run.requirements if not item.ok} - {None}:
+        with contextlib.suppress(*_UNREADABLE):
+            samples[str(probe)] = runs.read_samples(directory, str(probe))
+    previous = _load(directory.parent / run.previous) if run.previous else None
+    return Surroundings(samples, observed.load(directory), previous)
+
+
+def find_previous(run: Run, directory: Path) -> str:
+    """Return the directory's name of the last run of the same command; '' if there is none."""
+    if not run.command:
+        return ""
+    others = [other for other in directory.parent.iterdir() if other.name.endswith(f"-{run.drill}")]
+    earlier = sorted((other for other in others if other.name < directory.name), reverse=True)
+    for other in earlier[:_SEARCHED]:
+        candidate = _load(other)
+        if candidate and candidate.command == run.command and _has_same_services(candidate, run):
+            return other.name
+    return ""
+
+
+def _has_same_services(first: Run, second: Run) -> bool:
+    """The same `rehearse` in another directory tests another application."""
+    if not (first.cells and second.cells):
+        return not first.cells and not second.cells
+    services = [{cell.service for cell in run.cells if cell.requests} for run in (first, second)]
+    return bool(services[0] & services[1])
+
+
+def _load(directory: Path) -> Run | None:
+    with contextlib.suppress(*_UNREADABLE):
+        return runs.load(directory)
+    return None

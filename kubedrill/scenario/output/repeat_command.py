@@ -1,0 +1,105 @@
+"""Write the command that repeats a run, with all that may be a secret masked."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
+from pathlib import Path
+
+from kubedrill.probes.url_secrets import HIDDEN, shown
+from kubedrill.report.summary import stored
+from kubedrill.results.run import Run
+from kubedrill.terminal import command_line
+from kubedrill.terminal.command_line import CommandLine
+
+_TASKS = ("scenario", "measure", "rehearse")
+# Flags that choose the drills or the output. Runs that differ only in them are of the same command.
+LEFT_OUT = ("drill", "all", "list", "keep", "verbose", "json", "show_commands", "out")
+# Flags whose values are names, numbers or paths.
+PUBLIC = (
+    *("name", "context", "kubeconfig", "from_checkpoint", "provider", "config", "setting"),
+    *("image", "pull_secret", "allow", "target", "good", "host", "for_"),
+    *("endpoint", "fault", "repeat", "compare", "runbook", "group"),
+    *("filename", "chart", "values", "needs", "from_", "release_name", "baseline", "namespace"),
+    *("event", "workers", "timeout", "interval", "accept"),
+)
+
+
+def stamp(run: Run, directory: Path) -> Run:
+    """Return a run with the command that repeats it, and with the previous run of that command."""
+    line = command_line.recall()
+    run = replace(run, command=describe(line, run.drill))
+    if "compare" in line.flags:  # the previous run is that of another variant
+        return run
+    return replace(run, previous=stored.find_previous(run, directory))
+
+
+def describe(line: CommandLine, drill: str) -> str:
+    """Return a command line for one of its drills; '' if it is no command that runs drills."""
+    if line.task not in _TASKS:
+        return ""
+    words = ["invoke", line.task, *([drill] if line.task == "scenario" else [])]
+    for name, value in line.flags.items():
+        if name not in LEFT_OUT:
+            words += _list_words(name, value)
+    return shlex.join(words)
+
+
+def _list_words(name: str, value: object) -> Iterator[str]:
+    flag = f"--{name.rstrip('_').replace('_', '-')}"
+    if value is True:
+        yield flag
+        return
+    is_repeated = isinstance(value, Sequence) and not isinstance(value, str)
+    for text in map(str, value if isinstance(value, Sequence) and is_repeated else [value]):
+        # A flag that nobody has declared harmless is masked.
+        mask = _mask_urls if name in PUBLIC else MASKS.get(name, _mask_all)
+        yield from (flag, mask(text))
+
+
+def _mask_all(_text: str) -> str:
+    return HIDDEN
+
+
+def _mask_urls(text: str) -> str:
+    prefix, scheme_end, rest = text.partition("://")
+    name, equals, scheme = prefix.rpartition("=")
+    return f"{name}{equals}{shown(f'{scheme}://{rest}')}" if scheme_end else text
+
+
+def _mask_header(text: str) -> str:
+    name, colon, _ = text.partition(":")
+    return f"{name}: {HIDDEN}" if colon else HIDDEN
+
+
+def _mask_assignment(text: str) -> str:
+    name, equals, _ = text.partition("=")
+    return f"{name}={HIDDEN}" if equals else HIDDEN
+
+
+def _mask_request(text: str) -> str:
+    """Mask '[METHOD] TARGET [BODY]'."""
+    words = text.split()
+    method = [words.pop(0)] if len(words) > 1 and words[0].isalpha() else []
+    body = [HIDDEN] if len(words) > 1 else []
+    return " ".join([*method, *map(shown, words[:1]), *body])
+
+
+def _mask_limit(text: str) -> str:
+    """A limit may name a Service by its whole URL."""
+    return " ".join(map(shown, text.split()))
+
+
+MASKS: dict[str, Callable[[str], str]] = {
+    "arguments": _mask_all,
+    "verify": _mask_all,
+    "header": _mask_header,
+    "variable": _mask_assignment,
+    "set": _mask_assignment,
+    "url": shown,
+    "service": _mask_request,
+    "slow": _mask_request,
+    "within": _mask_limit,
+    "stop_when": _mask_limit,
+}

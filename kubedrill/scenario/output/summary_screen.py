@@ -1,0 +1,104 @@
+"""Print the summary of a run. Its page shows the same."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import Path
+
+from kubedrill.report.summary.model import Grid, LimitRow, NextStep, RunSummary
+from kubedrill.terminal.console import Console, several
+from kubedrill.terminal.terminal_text import printable, width_of
+
+_GAP = "  "
+# A title may move the figures up to this column. Beyond it, their headings get a line of their own.
+_LAST_FIGURE_COLUMN = 60
+
+
+def show_tables(summary: RunSummary, console: Console) -> None:
+    """Print the tables of a summary."""
+    for grid in summary.grids:
+        show_grid(grid, console)
+    for line in lay_out_limits(summary):
+        console.line(printable(line))
+
+
+def show_grid(grid: Grid, console: Console) -> None:
+    """Print one table of its own shape, and a blank line."""
+    if grid.title:
+        console.line(f"{grid.title}:")
+    console.table(grid.columns, [[printable(cell) for cell in row] for row in grid.rows])
+    for line in grid.legend:
+        console.line(line)
+    console.line()
+
+
+def show_verdict(summary: RunSummary, page: Path, console: Console) -> None:
+    """Print the notes, the verdict with its causes, the next step, and where the run comes from."""
+    lines = [f"note: {note}" for note in summary.notes]
+    lines.append(summary.headline)
+    lines += [line if line.startswith(" ") else f"  {line}" for line in summary.details]
+    lines += _label("cause:", summary.causes)
+    lines += _label("next:", [_describe_step(step) for step in summary.next_steps])
+    lines += _label("repeat:", [summary.command] if summary.command else [])
+    if summary.earlier and not summary.has_earlier_figures:
+        lines += _label("before:", [f"{summary.earlier.verdict}, {summary.earlier.started}"])
+    lines += _label("run:", [summary.origin])
+    for line in lines:
+        console.line(printable(line))
+    console.line(f"report: {page}")
+
+
+def lay_out_limits(summary: RunSummary) -> list[str]:
+    """Return the lines of the table of limits."""
+    others = f"{several(summary.others_met, 'more requirement')} met" if summary.others_met else ""
+    if not summary.groups:
+        return [others.replace("more ", "")] if others else []
+    headings = ["measured", "allowed"]
+    if summary.earlier and summary.has_earlier_figures:
+        headings.append(f"before ({summary.earlier.verdict})")
+    mark_width = max(len(row.mark) for row in summary.rows)
+
+    def name(row: LimitRow) -> str:
+        return f"{_GAP}{row.mark:{mark_width}}{_GAP}{row.name}"
+
+    first_title = summary.groups[0].title
+    shares_line = width_of(first_title) <= _LAST_FIGURE_COLUMN
+    table: list[Sequence[str]] = [[first_title if shares_line else "", *headings]]
+    for number, group in enumerate(summary.groups):
+        is_last = number == len(summary.groups) - 1
+        if number or not shares_line:
+            table.append([group.title])
+        for row in group.rows:
+            figures = [row.measured, row.allowed, row.before][: len(headings)]
+            table.append([name(row), *figures] if any(figures) else [name(row)])
+        if is_last and others:
+            _add_count(table, len(group.rows), others)
+    return _align(table)
+
+
+def _add_count(table: list[Sequence[str]], row_count: int, others: str) -> None:
+    """Put the number of other requirements behind the last title, or else on a line of its own."""
+    title_line = table[-row_count - 1]
+    if len(title_line) == 1 and width_of(title_line[0]) <= _LAST_FIGURE_COLUMN:
+        table[-row_count - 1] = [f"{title_line[0]} (and {others})"]
+    else:
+        table.append([f"and {others}"])
+
+
+def _align(table: Sequence[Sequence[str]]) -> list[str]:
+    """Pad the cells of all lines that have several. A line with one cell may be longer."""
+    full_lines = [line for line in table if len(line) > 1]
+    widths = [max(map(width_of, column)) for column in zip(*full_lines, strict=True)]
+    lines = []
+    for line in table:
+        cells = [cell + " " * (width - width_of(cell)) for cell, width in zip(line, widths, strict=False)]
+        lines.append(_GAP.join(cells).rstrip())
+    return lines
+
+
+def _describe_step(step: NextStep) -> str:
+    return f"{step.command}  # {step.advice}" if step.command else step.advice
+
+
+def _label(label: str, texts: Sequence[str]) -> list[str]:
+    return [f"{'' if number else label:8}{text}" for number, text in enumerate(texts)]

@@ -1,0 +1,259 @@
+"""The summary explains a verdict, and never seems to contradict it."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+import report_demo
+from drill_limits import require
+from report_demo import WEB
+
+from kubedrill.judge import recoveries, requirements
+from kubedrill.judge.limits import DOWNTIME, FAILURES, LATENCY, RECOVERY_TIME, RequestLimit
+from kubedrill.judge.writes import WritesCheck
+from kubedrill.report.summary import compose, judged_figures, on_purpose, stored
+from kubedrill.report.summary.model import RunSummary
+from kubedrill.report.summary.stored import Surroundings
+from kubedrill.results import run as runs
+from kubedrill.results.observed import ClusterHistory, ObservedPod, StateSpan
+from kubedrill.results.run import FaultSpan, ProbeInfo, Run, Window
+
+READS = report_demo.LANES[0]
+KILLED = FaultSpan("kill node", "lab-control-plane-1", "etcd leader", 9.9, 40)
+DRAINED = FaultSpan("drain", "lab-worker-1", "", 9.9, 40)
+Outages = dict[ProbeInfo, list[Window]]
+
+
+def judged(outages: Outages, fault: FaultSpan, *limits: tuple[ProbeInfo, RequestLimit]) -> tuple[Run, Surroundings]:
+    """Return a run on the cluster lab whose limits the real judge has judged."""
+    run, samples = report_demo.measured(outages, faults=(fault,), cluster={"name": "lab"})
+    results = tuple(require(probe, limit, samples[probe.name]) for probe, limit in limits)
+    verdict = "passed" if all(result.ok for result in results) else "failed"
+    run = replace(run, requirements=results, verdict=verdict, by_requirements=True)
+    return recoveries.add_to_run(run, samples), Surroundings(samples)
+
+
+def web_down_for(seconds: float) -> tuple[Run, Surroundings]:
+    return judged({WEB: [(12, 12 + seconds)]}, DRAINED, (WEB, RequestLimit(DOWNTIME, 0)))
+
+
+def table(summary: RunSummary) -> list[str]:
+    lines = []
+    for group in summary.groups:
+        lines.append(group.title)
+        for row in group.rows:
+            lines.append(" | ".join(filter(None, [row.mark, row.name, row.measured, row.allowed, row.before])))
+    return lines
+
+
+def table_of(run: Run) -> list[str]:
+    return table(compose.summarize(run, Surroundings()))
+
+
+def pod(node: str, ready: Window, stopping: Window | None = None) -> ObservedPod:
+    return ObservedPod(f"default/web-{ready[0]}-{node}", node, (WEB.name,), (ready,), stopping)
+
+
+def down(node: str, start: float, end: float) -> dict[str, tuple[StateSpan, ...]]:
+    return {node: (StateSpan(0, start, "up"), StateSpan(start, end, "down"), StateSpan(end, 60, "up"))}
+
+
+class TestTable:
+    def test_judged_outages_stand_apart_from_the_one_on_purpose(self) -> None:
+        assert table_of(replace(report_demo.quorum_lost()[0], cluster={"name": "lab"})) == [
+            "F1: kill node control-plane-1 (etcd leader)",
+            "PASS | API reads: longest outage | 1.2 s | 3 s",
+            "PASS | API writes: longest outage | 1.5 s | 3 s",
+            "F2: kill node control-plane-2 (two of three)",
+            "on purpose | API reads: longest outage | 17.0 s | no limit",
+            "the whole run",
+            "PASS | writes lost | 0 of 118 | 0",
+        ]
+
+    def test_missed_limits_come_first_and_then_the_users_services(self) -> None:
+        writes = report_demo.LANES[2]
+        outages = {READS: [], WEB: [], replace(writes, interval=0.1): [(12, 20)]}
+        limits = [(probe, RequestLimit(DOWNTIME, 3)) for probe in outages]
+        assert [line.split(":")[0] for line in table_of(judged(outages, KILLED, *limits)[0])[1:]] == [
+            "FAIL | API writes",
+            "PASS | default/web",
+            "PASS | API reads",
+        ]
+
+    def test_a_service_without_a_limit_is_shown_but_no_probe_of_the_drill(self) -> None:
+        run, _ = judged({READS: [(5, 50)], WEB: [(30, 47)]}, KILLED)
+        assert table_of(run)[1:] == [
+            "no limit | default/web: longest outage | 17.0 s",
+            "no limit | default/web: failed requests | 170 of 600",
+        ]
+
+    @pytest.mark.parametrize(
+        ("kind", "limit", "row"),
+        [
+            (FAILURES, 5, "PASS | default/web: failed requests | 1.7 % | 5 %"),
+            (LATENCY, 0.1, "PASS | default/web: p99 latency | 2.0 ms | 100 ms"),
+        ],
+    )
+    def test_limits_on_single_requests(self, kind: str, limit: float, row: str) -> None:
+        run, _ = judged({WEB: [(30, 31)]}, KILLED, (WEB, RequestLimit(kind, limit, ignores_refusals=True)))
+        assert table_of(run)[1] == row
+
+    def test_an_outage_until_the_undo_has_the_same_figure_in_row_and_sentence(self) -> None:
+        run, _ = judged({WEB: [(10, 45)]}, KILLED, (WEB, RequestLimit(RECOVERY_TIME, 5, (9.9, 40), 9.9)))
+        summary = compose.summarize(run, Surroundings())
+        assert table(summary)[1:] == ["FAIL | default/web: time to recover | over 30.0 s | 5 s"]
+        assert "kept failing for 30.0 s" in summary.sentence
+        assert "until the fault was undone" in summary.sentence
+
+    def test_lost_writes_are_counted_unless_a_restore_loses_some_on_purpose(self) -> None:
+        lost = requirements.writes(WritesCheck(1200, (4, 5), (), 0, 0))
+        run = replace(report_demo.measured({READS: []})[0], verdict="failed", requirements=(lost,))
+        assert table_of(run)[1] == "FAIL | writes lost | 2 of 1200 | 0"
+        restored = replace(lost, rule={"kind": "writes", "restored": {}})
+        assert "writes lost" not in str(table_of(replace(run, requirements=(restored,))))
+
+    def test_a_long_table_loses_only_met_limits_and_counts_them(self) -> None:
+        met = [requirements.within(f"step {number} is done", number, 20) for number in range(1, 13)]
+        missed = [requirements.within(f"task {number} is done", 30, 20) for number in range(3)]
+        run = replace(report_demo.nothing()[0], requirements=(*met, *missed))
+        summary = compose.summarize(run, Surroundings())
+        assert [row.mark for row in summary.rows] == ["FAIL"] * 3 + ["PASS"] * 6
+        assert (summary.rows[-1].name, summary.others_met) == ("step 12 was done", 6)
+
+    @pytest.mark.parametrize(
+        ("outage", "between", "count"),
+        [
+            pytest.param((30, 47), (0, 20), 1, id="begun by a fault, outside the limit's part"),
+            pytest.param((30, 47), (0, 35), 0, id="inside the limit's part"),
+            pytest.param((35, 47), (29, 32), 0, id="a limit is about its fault"),
+            pytest.param((30, 47), None, 0, id="the limit holds for the whole run"),
+            pytest.param((25, 47), (0, 20), 0, id="begun before the fault"),
+            pytest.param((45, 55), (0, 20), 0, id="begun after the fault"),
+            pytest.param((30, 32), (0, 20), 0, id="shorter than the limit"),
+        ],
+    )
+    def test_which_outages_are_on_purpose(self, outage: Window, between: Window | None, count: int) -> None:
+        fault = replace(KILLED, injected=29.9)
+        run, _ = judged({READS: [outage]}, fault, (READS, RequestLimit(DOWNTIME, 3, between)))
+        assert len(on_purpose.list_intended(run)) == count
+
+    def test_no_outage_of_the_users_service_or_of_a_broken_run_is_on_purpose(self) -> None:
+        fault = replace(KILLED, injected=29.9)
+        run, _ = judged({WEB: [(30, 47)]}, fault, (WEB, RequestLimit(DOWNTIME, 3, (0, 20))))
+        assert on_purpose.list_intended(run) == []
+        assert on_purpose.list_intended(replace(report_demo.quorum_lost()[0], ended="no API")) == []
+
+
+class TestCause:
+    @pytest.mark.parametrize(
+        ("history", "cause"),
+        [
+            pytest.param(
+                ClusterHistory(pods=(pod("worker-1", (0, 11), (11, 12)), pod("worker-2", (16, 60)))),
+                "its only pod left the drained worker-1 before a new pod was ready",
+                id="the only pod moves",
+            ),
+            pytest.param(
+                ClusterHistory(pods=(pod("worker-1", (0, 11), (11, 12)), pod("worker-2", (11.5, 60)))),
+                "its only pod left the drained worker-1, and the new pod counted as ready before it responded",
+                id="no readiness probe",
+            ),
+            pytest.param(
+                ClusterHistory(pods=(pod("worker-1", (0, 11), (11, 14)), pod("worker-2", (0, 60)))),
+                "requests failed while 1 of its 2 pods left the drained worker-1",
+                id="one of two stops",
+            ),
+            pytest.param(
+                ClusterHistory(down("worker-2", 11, 40), pods=(pod("worker-2", (0, 30)),)),
+                "its only pod ran on worker-2, which was down",
+                id="its node dies",
+            ),
+        ],
+    )
+    def test_what_happened_to_the_pods(self, history: ClusterHistory, cause: str) -> None:
+        run, surroundings = web_down_for(4)
+        summary = compose.summarize(run, replace(surroundings, history=history))
+        assert summary.causes == (f"{cause} (40 × a wrong response)",)
+        assert summary.next_steps[0].command == "invoke checkup --namespace default --name lab"
+
+    @pytest.mark.parametrize(
+        "history",
+        [
+            ClusterHistory(),
+            ClusterHistory(down("worker-2", 11, 40), pods=(pod("worker-1", (0, 60)),)),
+            ClusterHistory(pods=(pod("worker-1", (0, 30), (30, 35)),)),
+        ],
+        ids=["nothing was observed", "another node dies", "the pod stops later"],
+    )
+    def test_none_is_named_unless_the_history_shows_it(self, history: ClusterHistory) -> None:
+        run, surroundings = web_down_for(4)
+        assert compose.summarize(run, replace(surroundings, history=history)).causes == ()
+
+    @pytest.mark.parametrize(
+        ("of_survivor", "cause"),
+        [
+            ([(10, 11)], "the other API servers responded, but the load balancer was slow"),
+            ([(10, 19)], "the other API servers failed meanwhile, too"),
+        ],
+    )
+    def test_the_load_balancer_is_blamed_only_if_a_server_responded(
+        self, of_survivor: list[Window], cause: str
+    ) -> None:
+        outages = {READS: [(10, 20)], report_demo.LANES[3]: [(10, 45)], report_demo.LANES[4]: of_survivor}
+        run, surroundings = judged(outages, KILLED, (READS, RequestLimit(DOWNTIME, 3)))
+        history = ClusterHistory(down("control-plane-1", 10, 40))
+        assert cause in compose.summarize(run, replace(surroundings, history=history)).causes[0]
+
+
+class TestBefore:
+    @pytest.mark.parametrize(
+        ("earlier", "now", "shown"),
+        [(4, 0, "4.0 s, now better"), (1, 4, "1.0 s, now worse"), (4.3, 4, "4.3 s"), (4, 4.3, "4.0 s")],
+    )
+    def test_a_change_is_claimed_only_beyond_the_bounds(self, earlier: float, now: float, shown: str) -> None:
+        summary = compose.summarize(web_down_for(now)[0], Surroundings(previous=web_down_for(earlier)[0]))
+        assert summary.rows[0].before == shown
+
+    def test_a_figure_that_the_host_may_have_caused_proves_no_change(self) -> None:
+        earlier = web_down_for(4)[0]
+        excused = requirements.excused(earlier.requirements[0], "busy cores", "busy")
+        previous = replace(earlier, verdict="inconclusive", requirements=(excused,))
+        assert compose.summarize(web_down_for(0)[0], Surroundings(previous=previous)).rows[0].before == "4.0 s"
+
+    def test_another_node_does_not_hide_the_earlier_figure(self) -> None:
+        previous = replace(web_down_for(4)[0], faults=(replace(DRAINED, target="lab-worker-2"),))
+        assert compose.summarize(web_down_for(0)[0], Surroundings(previous=previous)).has_earlier_figures
+
+    def test_a_rehearsal_shows_the_rows_that_have_changed(self) -> None:
+        previous = report_demo.rehearsed()[0]
+        fixed = replace(previous, cells=(previous.cells[0], replace(previous.cells[0], event="drain")))
+        (grid,) = compose.summarize(fixed, Surroundings(previous=previous)).grids
+        assert grid.rows[:2] == (("default/web", "PASS", "PASS"), ("  before", "PASS", "FAIL down 4.5 s"))
+
+    def test_the_previous_run_is_the_last_readable_one_of_the_same_command(self, tmp_path: Path) -> None:
+        run = replace(web_down_for(0)[0], drill="drain", command="invoke scenario drain")
+        commands = {"1-drain": run.command, "2-drain": run.command, "3-drain": "other", "9-drain": run.command}
+        for name, command in commands.items():
+            (tmp_path / name).mkdir()
+            runs.save(replace(run, command=command), tmp_path / name)
+        (tmp_path / "4-drain").mkdir()
+        (tmp_path / "4-drain" / "report.json").write_text("{")
+        assert stored.find_previous(run, tmp_path / "5-drain") == "2-drain"
+        assert stored.find_previous(replace(run, command=""), tmp_path / "5-drain") == ""
+        assert stored.read(replace(run, previous="deleted"), tmp_path / "5-drain").previous is None
+
+
+def test_trends_get_only_judged_figures() -> None:
+    outages = {READS: [(10, 11)], WEB: [(12, 16)], report_demo.LANES[3]: [(10, 45)]}
+    run, _ = judged(outages, KILLED, (READS, RequestLimit(DOWNTIME, 3)))
+    assert judged_figures.list_figures(run) == {"API reads: longest outage, fault 1 (kill node)": 1.0}
+
+
+def test_advice_keeps_the_whole_names_of_nodes() -> None:
+    reason = "lab-worker-1 stays cordoned\n  -> free lab-worker-1: kubectl uncordon lab-worker-1"
+    run = replace(report_demo.nothing()[0], reason=reason, cluster={"name": "lab"})
+    summary = compose.summarize(run, Surroundings())
+    assert summary.sentence == "worker-1 stays cordoned"
+    assert summary.details == ("  -> free worker-1: kubectl uncordon lab-worker-1",)
