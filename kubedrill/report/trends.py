@@ -63,6 +63,9 @@ class ChartGroup:
 
     title: str
     charts: tuple[Chart, ...]
+    name: str = ""
+    cluster: str = ""
+    machine: str = ""
 
 
 def write(records: Sequence[Record], file: Path) -> list[Change]:
@@ -97,6 +100,9 @@ def blocks(records: Sequence[Record], changes: Sequence[Change] = ()) -> list[Ch
         ChartGroup(
             f"{name}, {cluster} ({machine})",
             tuple(_chart(figure, series, named) for figure, series in grouped[machine, name, cluster].items()),
+            name,
+            cluster,
+            machine,
         )
         for machine, name, cluster in order
     ]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import webbrowser
 from collections.abc import Sequence
 from pathlib import Path
@@ -10,6 +11,7 @@ from kubedrill import report as reports
 from kubedrill.cli.commands import drill_list, dropping
 from kubedrill.cli.commands.each import for_each
 from kubedrill.clusters import cluster, fault_journals
+from kubedrill.config.value_types import nearest
 from kubedrill.errors import InvalidSpec, KubedrillError, NotFound
 from kubedrill.faults import injection
 from kubedrill.faults.model import ANY_CONTROL_PLANE, ANY_MEMBER, CONTROL_PLANES, Power
@@ -31,6 +33,9 @@ from kubedrill.scenario.rejudge import rejudge
 from kubedrill.system import dry_run, live_line, locks, paths
 from kubedrill.terminal.console import Console
 from kubedrill.terminal.terminal_text import printable
+
+# How the name of a run's directory begins.
+_MOMENT = "*-[0-9][0-9][0-9][0-9][0-9][0-9]-"
 
 
 def heal(console: Console, name: str) -> None:
@@ -148,14 +153,16 @@ def report(console: Console, drill: str, *, index: bool, again: bool) -> None:
     """
     runs = paths.state() / "runs"
     # CI collects the runs of several machines, each in its own directory.
-    pages = runs.rglob(f"*-[0-9][0-9][0-9][0-9][0-9][0-9]-{drill or '*'}/index.html")
+    logs = runs.rglob(f"{_MOMENT}{drill or '*'}/log.txt")
+    pages = runs.rglob(f"{_MOMENT}{drill or '*'}/index.html")
     directories = sorted(
         (page.parent for page in pages if (page.parent / "report.json").exists()), key=lambda run: run.name
     )
+    newest = max((log.parent for log in logs), key=lambda run: run.name, default=None)
+    if newest and newest not in directories and all(newest.name > run.name for run in directories):
+        console.line(f"the newest run has no report, since it was interrupted or still goes on: {newest}")
     if not directories:
-        raise NotFound(
-            f"there is no report{f' of {drill}' if drill else ''}", todo=["run a drill first: invoke scenario NAME"]
-        )
+        raise _build_no_report_error(runs, drill)
     if again:
         dry_run.stop_before_change(f"judge {directories[-1]} again, and replace its report")
         old_run, new_run = _judge_again(directories[-1])
@@ -166,6 +173,14 @@ def report(console: Console, drill: str, *, index: bool, again: bool) -> None:
     console.line(str(page))
     with live_line.suspended():  # a text browser takes the terminal
         webbrowser.open(page.as_uri())
+
+
+def _build_no_report_error(runs: Path, drill: str) -> NotFound:
+    reports_of_all = runs.rglob(f"{_MOMENT}*/report.json")
+    known = sorted({re.sub(r".*-\d{6}-(\d+-)?", "", file.parent.name) for file in reports_of_all})
+    guess = nearest(drill, known) if drill and known else ""
+    what = f"there is no report{f' of {drill}' if drill else ''}{guess}"
+    return NotFound(what, todo=["run a drill first: invoke scenario NAME"])
 
 
 def _judge_again(directory: Path) -> tuple[Run, Run]:

@@ -10,13 +10,13 @@ from kubedrill.judge import controllers, failovers, load
 from kubedrill.judge.words import readings, sentences
 from kubedrill.judge.words import requirement_sentences as words
 from kubedrill.report import formatting
-from kubedrill.report.summary import before, causes, limit_table, rehearsal_table
+from kubedrill.report.summary import before, causes, limit_table, on_purpose, rehearsal_table
 from kubedrill.report.summary.causes import Explained
 from kubedrill.report.summary.model import EarlierRun, Grid, LimitGroup, NextStep, RunSummary
 from kubedrill.report.summary.stored import Surroundings
 from kubedrill.results.run import Requirement, Run
 
-_FIX_AND_REPEAT = NextStep("remove that cause, and run the same command again")
+_FIX_AND_REPEAT = NextStep("fix that, and run the same command again")
 _READ_THE_LOGS = NextStep("read the timeline, and the logs of nodes and pods beside the report")
 _REPEAT = NextStep("remove that obstacle, and run the same command again")
 
@@ -112,7 +112,20 @@ def _list_next_steps(run: Run, explained: Explained, *, has_cause: bool) -> list
 
 def _list_notes(run: Run) -> list[str]:
     notes = [note for note in run.notes if note not in (run.failed_requests, *run.background)]
-    return [*rehearsal_table.list_warnings(run), *notes]
+    return [*rehearsal_table.list_warnings(run), *_list_failures_after_undo(run), *notes]
+
+
+def _list_failures_after_undo(run: Run) -> list[str]:
+    """Name the failures of the user's Services that began after an undo, if no row covers that time."""
+    notes = []
+    for figures in () if run.cells else run.figures:
+        limits = on_purpose.list_limits(run, figures.lane)
+        is_uncovered = bool(limits) and all(limit.rule.get("between") for limit in limits)
+        failed = sum(recovery.failed for recovery in figures.recoveries if recovery.after == "undo")
+        if failed and is_uncovered and words.is_users(run, figures.lane):
+            requests = formatting.count(failed, "more request")
+            notes.append(f"{words.subject(run, figures.lane)} lost {requests} after the undo")
+    return notes
 
 
 def _describe_origin(run: Run) -> str:

@@ -52,10 +52,8 @@ def of_unlimited_probe(run: Run, figures: ProbeFigures) -> list[LimitRow]:
     rows = [_make_row(run, figures.lane, "no limit", _OUTAGE, length, figure=figure)]
     if words.describe_lasting(words.recoveries_in(figures, None), figures.longest):
         rows.append(_make_row(run, figures.lane, "no limit", _RECOVERY, words.describe_recovery(figures)))
-    if figures.bad:
-        failed = f"{figures.bad} of {figures.samples}"
-        rows.append(_make_row(run, figures.lane, "no limit", _FAILED, failed))
-    return rows
+    failed = f"{figures.bad} of {figures.samples}"
+    return [*rows, _make_row(run, figures.lane, "no limit", _FAILED, failed)]
 
 
 def of_intended_outage(run: Run, outage: IntendedOutage) -> LimitRow:

@@ -128,8 +128,11 @@ class Services:
         """Note what a verdict alone would hide: Services whose pods were not hit, and why a probe had no response."""
         self.watched.look(self._lab.api)
         self._warn_of_crowding()
-        for text in self.watched.spared(only_unknown=self.has_table) if self._lab.monitor.names() else ():
-            self._lab.note(text)
+        if self._lab.monitor.names():
+            stopped_pods = [pod for pod in self._lab.monitor.recorder.read().pods if pod.stopping and pod.ready]
+            disturbed = {probe for pod in stopped_pods for probe in pod.probes}
+            for text in self.watched.spared(only_unknown=self.has_table, disturbed=disturbed):
+                self._lab.note(text)
         for probe, samples in self._lab.monitor.samples().items():
             never = len(samples) >= FEWEST and not any(sample.outcome == "ok" for sample in samples)
             if never and probe in self._lab.monitor.inside_names() and self._diagnose(probe, samples[-1]).down:

@@ -149,10 +149,14 @@ class Watched:
         known = probe in self._seen and self._seen[probe].compared
         return self.aimed and known and not any(seen.hit for seen in self._seen.values())
 
-    def spared(self, *, only_unknown: bool = False) -> list[str]:
-        """Return a sentence for each Service whose pods no fault is known to have hit."""
+    def spared(self, *, only_unknown: bool = False, disturbed: Collection[str] = ()) -> list[str]:
+        """Return a sentence for each Service whose pods no fault is known to have hit.
+
+        Args:
+            disturbed: the probes of Services of which a pod was seen to stop, also before any fault.
+        """
         told = []
-        for seen in self._seen.values():
+        for seen in (seen for probe, seen in self._seen.items() if probe not in disturbed):
             if seen.pods is None or (seen.pods and not seen.hit and not seen.compared):
                 lacks_selector = seen.found and not seen.found["spec"].get("selector")
                 why = "it has no selector" if lacks_selector else "cannot list pods"

@@ -106,6 +106,7 @@ class TestTable:
         assert table(summary)[1:] == ["FAIL | default/web: time to recover | over 30.0 s | 5 s"]
         assert "kept failing for 30.0 s" in summary.sentence
         assert "until the fault was undone" in summary.sentence
+        assert summary.notes == ("default/web lost 50 more requests after the undo",)
 
     def test_lost_writes_are_counted_unless_a_restore_loses_some_on_purpose(self) -> None:
         lost = requirements.writes(WritesCheck(1200, (4, 5), (), 0, 0))
