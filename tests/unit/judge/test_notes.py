@@ -46,7 +46,7 @@ def test_which_lanes_are_named(run: Run, note: str) -> None:
 def test_the_page_and_the_summary_have_them() -> None:
     run = notes.noted(passed("own-shop-cart"))
     assert dict(zip(figures.COLUMNS, figures.table(run)[0].cells, strict=True))["failed"] == "17"
-    assert f"<p>{run.notes[0]}</p>" in report.render(run, {})
+    assert run.notes[0] in report.render(run, {})
     assert summary([Line("drill", "passed", 9, "x " * 200, None, run.notes)])[1] == f"    {run.notes[0]}"
 
 

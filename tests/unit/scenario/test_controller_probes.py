@@ -112,7 +112,8 @@ def test_a_worker_that_was_not_ready_meanwhile_fails_it(
 
 
 @pytest.mark.parametrize(
-    ("seconds", "notes"), [(45, []), (90, ["a watch without pings was still deaf at the end, after 90 s"])]
+    ("seconds", "notes"),
+    [(45, []), (90, ["a watch without pings was still deaf at the end, after 90 s; Go's client has pings"])],
 )
 def test_a_deaf_watch_is_reported(world: World, seconds: float, notes: list[str]) -> None:
     deaf_for(world, seconds)

@@ -16,7 +16,7 @@ EVICTED = SimpleNamespace(name="probe", deleting=False, phase="Failed")
 
 def lab_with(pods: list[SimpleNamespace], last_sample: float, unasked: str = "") -> Mock:
     """Return a lab whose sampling ended at second 60."""
-    lab = Mock(shared=False)
+    lab = Mock(shared=False, requirements=[])
     lab.monitor.pod_node = "worker-2"
     lab.monitor.inside_names.return_value = ["pod-dns"]
     lab.monitor.unasked.return_value = unasked
