@@ -88,6 +88,7 @@ from kubedrill.scenario.checks.containers import Container, containers
 from kubedrill.scenario.checks.disk_check import DiskCheck
 from kubedrill.scenario.checks.failover_check import FailoverCheck
 from kubedrill.scenario.checks.runbook_check import RunbookCheck
+from kubedrill.scenario.checks.settings_check import SettingsCheck
 from kubedrill.scenario.controllers import dns_placement
 from kubedrill.scenario.controllers.controller_check import ControllerCheck, check_controllers
 from kubedrill.scenario.controllers.demands import Reaction
@@ -189,6 +190,7 @@ __all__ = [
     "Script",
     "SelfHosted",
     "ServiceDown",
+    "SettingsCheck",
     "ShortKubeletCertificate",
     "ShrinkBack",
     "SilenceConnections",

@@ -16,6 +16,7 @@ from kubedrill.api import (
     Node,
     NodeSnapshot,
     PutBack,
+    SettingsCheck,
     build,
     checkpoints,
     checks,
@@ -79,8 +80,8 @@ class Cutting(Console):
 def upgrade(lab: Lab, *, replicas: int = 2, linger: str = "5s") -> None:
     """Upgrade all nodes to the next Kubernetes version, interrupted half-way and resumed: no failed request.
 
-    No acknowledged write is lost. Skipping a minor is refused before anything changes. The cluster is put back to a
-    checkpoint at the end.
+    No acknowledged write is lost, and no setting of a static pod or a kubelet. Skipping a minor is refused before
+    anything changes. The cluster is put back to a checkpoint at the end.
 
     In its negative control, the Service has a single pod that terminates at once, and no disruption budget.
     """
@@ -123,6 +124,7 @@ def _run(lab: Lab, platform: cluster.Platform, console: Console, replicas: int, 
     workload.await_hello(lab, replicas)
     lab.baseline(5)
     _refused(lab, platform, old)
+    settings = SettingsCheck(lab)
     order = [*lab.control_planes(), *lab.workers()]
     second = order[1]
     lab.say(f"the first attempt is interrupted after the drain of {second.name}, before this node gets its new kubelet")
@@ -145,6 +147,7 @@ def _run(lab: Lab, platform: cluster.Platform, console: Console, replicas: int, 
     lab.hold(3)
     lab.verify()
     recovery.note_help_of_balancer(lab)
+    settings.require_kept()
     _complete(lab, there, version)
     lab.require_no_failure("service")
     lab.require_no_failure("pod-service")

@@ -14,7 +14,7 @@ from pathlib import Path
 from kubedrill.host.go import go_toolchain
 from kubedrill.system import paths, shell
 
-RELEASES = ("v1.32.0", "v1.33.4", "v1.34.3", "v1.35.4", "v1.36.5", "v1.37.2")
+RELEASES = ("v1.32.0", "v1.33.4", "v1.34.3", "v1.35.4", "v1.36.5", "v1.37.2", "v1.38.0-rc.0")
 TARGET = paths.repository() / "kubedrill" / "application" / "schemas.json"
 SOURCE = "api/openapi-spec/swagger.json of Kubernetes, by the Kubernetes Authors (Apache-2.0)"
 # OpenAPI 2 cannot describe the first two. The schema inside a CRD is large, and may hold anything.
@@ -24,8 +24,13 @@ SPECIAL = {"IntOrString": "int-or-string", "Quantity": "quantity", "JSONSchemaPr
 def download_specification(release: str) -> dict:
     argv, env = go_toolchain.go_command()
     command = [*argv, "mod", "download", "-json", f"k8s.io/kubernetes@{release}"]
-    module = json.loads(shell.run(command, env=env, cwd=Path(tempfile.gettempdir())).stdout)
-    return json.loads(Path(module["Dir"], "api/openapi-spec/swagger.json").read_text())
+    # Go unpacks a release that needs a newer Go, too, and then fails.
+    download = shell.run(command, env=env, cwd=Path(tempfile.gettempdir()), check=False)
+    modules = shell.run([*argv, "env", "GOMODCACHE"], env=env).stdout.strip()
+    specification = Path(modules, f"k8s.io/kubernetes@{release}", "api/openapi-spec/swagger.json")
+    if not specification.exists():
+        raise SystemExit(download.output)
+    return json.loads(specification.read_text())
 
 
 def name_type(schema: dict, definitions: dict, types: dict) -> str:

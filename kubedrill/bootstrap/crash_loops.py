@@ -1,4 +1,4 @@
-"""Find control plane components that keep crashing, and why."""
+"""Find control plane components that keep crashing or cannot start, and why."""
 
 from __future__ import annotations
 
@@ -33,6 +33,13 @@ done""",
 _REASON = re.compile(
     r'^(Error|error|panic|fatal|flag provided but not defined)\b|^[EF]\d{4} |"level":"(fatal|panic)"|command failed'
 )
+# What a kubelet logs about a static pod whose container it does not even create.
+_OBSTACLE = re.compile(
+    r"hostPath type check failed: [^\"\n]*|Could not process manifest file[^\n]*"
+    r"|(CreateContainer(Config)?Error|ErrImageNeverPull)[^\n]*"
+)
+_STATIC_POD = re.compile(r"etcd|kube-(apiserver|controller-manager|scheduler)")
+_KUBELET_LOG = ["journalctl", "--unit=kubelet", "--output=cat", "--no-pager", "--since=-45s"]
 _UNSEEN_FILE = "a component sees a file of its node only through a volume: add it to extraVolumes"
 
 
@@ -72,8 +79,29 @@ def find_crashes(node: Node) -> list[Crash]:
     return parse(node.run(LOOK, check=False, show=False, timeout=30).stdout)
 
 
+def find_obstacle(kubelet_log: str) -> tuple[str, str] | None:
+    """Return a static pod that the kubelet has failed to start again and again, and the reason."""
+    seen = set()
+    for line in kubelet_log.splitlines():
+        reason = _OBSTACLE.search(line)
+        component = _STATIC_POD.search(line)
+        if reason and component:
+            obstacle = (component[0], reason[0][:300])
+            if obstacle in seen:
+                return obstacle
+            seen.add(obstacle)
+    return None
+
+
 def require_no_crash_loop(node: Node, times: int = TIMES) -> None:
-    """Raise if a component of a node keeps crashing."""
+    """Raise if a component of a node keeps crashing, or its kubelet cannot start a static pod."""
+    if obstacle := find_obstacle(node.run(_KUBELET_LOG, check=False, show=False, timeout=30).stdout):
+        component, reason = obstacle
+        raise KubedrillError(
+            f"{component} cannot start on {node.name}",
+            evidence=[f"the kubelet said: {reason}"],
+            todo=["see the volumes, patches and hand edits of the configuration"],
+        )
     for crash in find_crashes(node)[:1]:
         if crash.times >= times:
             log_path = "journal.txt" if crash.part == "kubelet" else f"pods/kube-system_{crash.part}-*"

@@ -18,7 +18,7 @@ from kubedrill.images.nodes import essentials
 from kubedrill.kube import client, network, retry
 from kubedrill.kube.access import kubeconfig
 from kubedrill.kube.client import Kube
-from kubedrill.kube.components import loadbalancer
+from kubedrill.kube.components import loadbalancer, static_manifest
 from kubedrill.kube.components.storage import volumes_manifest
 from kubedrill.providers import speed
 from kubedrill.providers.base import File, Node
@@ -221,6 +221,7 @@ class FirstControlPlane:
             controllers_start.result()
             api_phases_run.result()
             self.await_controllers(node, api)
+            self._await_users_scheduler(node)
             if balancer is not None:
                 balancer.run(loadbalancer.check(node.name))
             last_phases = init_phases.last_phases(has_further_control_planes=has_further_control_planes)
@@ -236,6 +237,20 @@ class FirstControlPlane:
                 every=0.1,
                 what=f"the controller manager on {leader.name}",
                 transient=(client.ApiUnavailable,),
+            )
+
+    def _await_users_scheduler(self, node: Node) -> None:
+        """Wait until a scheduler with the user's settings runs. kubeadm would wait for four minutes."""
+        spec = self.context.spec
+        if not (spec.imported.files or "scheduler" in {*spec.extra_args, *spec.extra_volumes}):
+            return
+        with _add_logs_to_timeout(node, "kube-scheduler"):
+            self._wait_unless_crashing(
+                node,
+                lambda: static_manifest.is_healthy(node, "kube-scheduler"),
+                lambda health: health,
+                every=0.5,
+                what=f"the scheduler on {node.name}",
             )
 
     def _wait_unless_crashing(

@@ -46,6 +46,12 @@ def with_name(corefile: str, host: str) -> str:
     return f"{NAME}:53 {{\n    hosts {{\n        {host} {NAME}\n    }}\n}}\n{corefile}"
 
 
+def find_block(corefile: str) -> str:
+    """Return the block that `with_name` has added to a Corefile; '' if it has none."""
+    found = re.search(rf"^{re.escape(NAME)}:53 .*?^}}\n", corefile, re.MULTILINE | re.DOTALL)
+    return found[0] if found else ""
+
+
 def add_to_coredns(api: Kube, host: str) -> bool:
     """Add the host's name to CoreDNS's ConfigMap, if there is one. Return whether it was changed.
 

@@ -205,18 +205,19 @@ def phase_config(configuration: str, node: str, address: str) -> str:
     return to_yaml([init, yaml.safe_load(configuration)])
 
 
-def upgrade_config(version: str, *, has_own_dns: bool, is_control_plane: bool) -> str:
+def upgrade_config(version: str, *, has_own_dns: bool, is_control_plane: bool, has_patches: bool = False) -> str:
     """Return the configuration file for `kubeadm upgrade plan`, `apply` and `node`.
 
     Args:
         has_own_dns: whether CoreDNS is not the one that kubeadm would install. Then its phase is skipped: it has
             nothing to change, and would fail at a version that kubeadm does not know.
+        has_patches: whether a worker has patches. Control planes always have some.
     """
     checks = [*IGNORED_CHECKS, *(_DNS_CHECKS if has_own_dns else ())]
     common = {
         "ignorePreflightErrors": checks,
         "imagePullPolicy": "Never",
-        **({"patches": {"directory": PATCHES}} if is_control_plane else {}),
+        **({"patches": {"directory": PATCHES}} if is_control_plane or has_patches else {}),
         **({"skipPhases": ["addon/coredns"]} if has_own_dns else {}),
     }
     upgrade = {

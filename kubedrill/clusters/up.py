@@ -143,6 +143,8 @@ def up_while_locked(
     spec = _with_stored_version(platform, spec) if existing else _choose_version_for_workers(spec)
     plan = functools.partial(up_plan.describe, spec, found, merge=merge, bare=bare)
     wanted_version = spec.version() if existing else spec.wanted_kubernetes()
+    for warning in versions.warn_if_untested(wanted_version):
+        console.say(warning)
     with dry_run.preparing(lambda: plan(version=wanted_version)):
         remove_remains(provider, spec.name, found, console)
         requested_spec = spec = spec if existing else _fit_to_host(platform, spec, console)
@@ -180,6 +182,10 @@ def up_while_locked(
             return attach(provider, spec.name)
         with unproven_builds.on_trial(images.built if is_new else None, requested_spec, keep=keep):
             steps.run(publishing.publisher(cluster, merge, kubeconfig_errors))
+        if spec.imported.like:
+            from kubedrill.clusters import hand_edits
+
+            hand_edits.apply(attach(provider, spec.name), console)
     except BaseException as error:
         _clean_up(provider, spec.name, console, error, keep=keep or bool(existing))
         raise

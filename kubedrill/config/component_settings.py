@@ -5,14 +5,16 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Mapping, Sequence
 from pathlib import PurePosixPath
-from typing import Annotated
+from typing import Annotated, Any
 
-from pydantic import Field
+from pydantic import Field, SerializerFunctionWrapHandler, model_serializer
 
 from kubedrill.config import node_paths
+from kubedrill.config.edits import Edits
 from kubedrill.config.node_settings import Frozen
 from kubedrill.config.value_types import OneOrMore, Truth
 
+_ALWAYS_WRITTEN = ("kubeadm", "is_kubeadms", "files", "changes")
 _Path = Annotated[str, Field(pattern=r"^/[^\x00\n]*$")]
 
 
@@ -36,14 +38,31 @@ class Imported(Frozen):
         is_kubeadms: whether the configuration is a file of kubeadm, and so that of a real cluster.
         files: the digest of each copied file, by its path on control planes.
         changes: what was left out or changed.
+        like: the context of the cluster of which this one is a twin.
+        kubernetes: the version in the file, unless the user chose another. The cluster may have a substitute.
+        edits: a twin's hand edits, by the key of their node.
+        untried: in words, the hand edits that the twin lacks.
+        unread: in words, the parts of the other cluster that could not be read.
+        corefile: a twin's configuration of CoreDNS; '' for that of kubeadm.
         lines: where the file has each field of the kubelet and of kube-proxy, for kubeadm's errors.
     """
 
     is_kubeadms: bool = Field(default=False, alias="kubeadm")
     files: dict[str, str] = Field(default_factory=dict)
     changes: tuple[str, ...] = Field(default=(), strict=False)
+    like: str = ""
+    kubernetes: str = ""
+    edits: dict[str, Edits] = Field(default_factory=dict)
+    untried: tuple[str, ...] = Field(default=(), strict=False)
+    unread: tuple[str, ...] = Field(default=(), strict=False)
+    corefile: str = ""
     contents: dict[str, str] = Field(default_factory=dict, exclude=True, repr=False)
     lines: dict[str, str] = Field(default_factory=dict, exclude=True, repr=False)
+
+    @model_serializer(mode="wrap")
+    def _without_unused_keys(self, write: SerializerFunctionWrapHandler) -> dict[str, Any]:
+        """Leave out newer keys that are not used, because earlier releases refuse them."""
+        return {key: value for key, value in write(self).items() if value or key in _ALWAYS_WRITTEN}
 
     def with_files(self, contents: Mapping[str, str], changes: Sequence[str]) -> Imported:
         """Return the same with further files and changes."""

@@ -11,6 +11,7 @@ from typing import Any
 
 import yaml
 
+from kubedrill.config import file_kinds
 from kubedrill.errors import InvalidSpec
 
 # Spaces that word processors, web pages and Chinese keyboards insert. YAML takes them for letters.
@@ -80,6 +81,8 @@ class ConfigFile:
     ) -> None:
         self.name, self.content, self._root, self.is_kubeadms = name, content, root, is_kubeadms
         self._origins: Mapping[tuple[object, ...], tuple[object, ...]] = {}
+        # kubedrill has written the file of a twin, and the user may never see it.
+        self.is_twins = False
 
     def translated(
         self, content: dict[str, Any], origins: Mapping[tuple[object, ...], tuple[object, ...]]
@@ -87,11 +90,16 @@ class ConfigFile:
         """Return other content with the lines of this file. `origins` has the path of a new key in this file."""
         other = ConfigFile(self.name, content, self._root, is_kubeadms=self.is_kubeadms)
         other._origins = origins
+        other.is_twins = self.is_twins
         return other
 
     def locate(self, path: Sequence[object]) -> str:
         """Return 'FILE, line N' for a key. Reports keep it, so it lacks the file's directory."""
         return f"{Path(self.name).name}, line {self.line(path) or 1}"
+
+    def remark(self, path: Sequence[object], text: str) -> str:
+        """Return a remark about a key, after its place in a file that the user wrote."""
+        return text if self.is_twins else f"{self.locate(path)}: {text}"
 
     def line(self, path: Sequence[object]) -> int | None:
         """Return the line of a key, or of the closest key above it; None if the file has not even the first one."""
@@ -120,6 +128,7 @@ def read(config: Path, prepared: Callable[[str], str] = str) -> ConfigFile:
     except OSError as error:
         raise InvalidSpec(f"cannot read the configuration {name}", evidence=[str(error)]) from error
     text = prepared(_FENCES.sub("", decoded(data, name)))
+    file_kinds.require_no_cluster_api(name, text)
     is_kubeadms = bool(_KUBEADM.search(text)) and not _KIND.search(text)
     try:
         spaced = _SPACING.sub(lambda found: found[1] or " " * len(found[0]), text)
@@ -128,6 +137,9 @@ def read(config: Path, prepared: Callable[[str], str] = str) -> ConfigFile:
         root = _join_by_kind(spaced) if is_kubeadms else only_document(loader, second)
         content = None if root is None else loader.construct_document(root)
     except (yaml.YAMLError, ValueError, RecursionError) as error:  # the last two: `!!int x`, and thousands of brackets
+        file_kinds.require_no_template(name, text)
+        if not is_kubeadms:
+            file_kinds.require_no_manifests(name, text)
         evidence = _explained(error, text, is_secret=is_kubeadms)
         raise InvalidSpec(f"{name} is not YAML", evidence=evidence) from error
     if content is None:  # an empty file is valid: every key is optional

@@ -60,6 +60,11 @@ def is_within(path: str, directory: str) -> bool:
     return PurePosixPath(normal(path)).is_relative_to(normal(directory))
 
 
+def is_file_of_node(path: str) -> bool:
+    """Return whether every node has a file at a path."""
+    return normal(path) in _FILES
+
+
 def clash(path: str, *, flannel: bool = True) -> str:
     """Return why nothing can be mounted at a path in a node; '' if something can."""
     for needed, what in {**_NEEDED, **_CLOSED, **(_OF_FLANNEL if flannel else {})}.items():

@@ -9,10 +9,17 @@ from typing import Any
 
 import yaml
 
+from kubedrill.system import redaction
+
 SERVERS = "it names a server outside the cluster"
 ADDRESSES = "kubedrill chooses addresses and ports"
 IMAGES = "nodes run kubedrill's own images"
 CERTIFICATES = "the cluster gets its own keys and certificates"
+SECRET = "it holds a secret"
+USUAL_PATHS = "nodes keep kubeadm's usual paths"
+# A saved twin has this in place of each value that must not leave the user's cluster.
+WITHHELD = "<left out>"
+_PRIVATE = "it names a server outside the cluster, or holds a secret"
 _OF_THE_HOST = "nodes share the host's kernel, memory and disk"
 # By a pattern for the name of a flag or a field, in lower case and without dashes.
 _REASONS = {
@@ -23,7 +30,8 @@ _REASONS = {
     "clusterdns|.*cidr.*|serviceclusteriprange|resolvconf|clientconnection": ADDRESSES,
     ".*(cert|key|ca|crl)file|certdir|tlssni.*|kubeletclient.*|.*authority|.*kubeconfig": CERTIFICATES,
     "containerruntime.*|imageserviceendpoint|podinfra.*|networkplugin": "nodes run containerd",
-    "(data|wal|root|podlogs)dir|staticpodpath|podmanifestpath": "nodes keep kubeadm's usual paths",
+    "(data|wal|root|podlogs)dir|staticpodpath|podmanifestpath": USUAL_PATHS,
+    "tokenauthfile": SECRET,
     ".*cgroup.*|.*reserved.*|enforcenodeallocatable|eviction(hard|soft|minimum).*|imagegc.*": _OF_THE_HOST,
     ".*swap.*|protectkernel.*|(cpu|memory|topology)managerpolicy.*|oomscoreadj|conntrack": _OF_THE_HOST,
 }
@@ -33,12 +41,16 @@ _OF_KUBEADM = re.compile(
     r"|/etc/kubernetes/pki/(ca|sa|front-proxy-(ca|client)|apiserver(-(kubelet|etcd)-client)?"
     r"|etcd/(ca|peer|server|healthcheck-client))\.(crt|key|pub)"
 )
-_SERVER = re.compile(r"://|\b\d{1,3}(\.\d{1,3}){3}\b|(^|[=,])([\w-]+(\.[\w-]+)*|\[[\w:]+\]):\d+(,|$)")
+# A URL, an address of IPv4 or IPv6, or a host with a port.
+_SERVER = re.compile(
+    r"://|\b\d{1,3}(\.\d{1,3}){3}\b|\b[0-9a-f]{4}:[0-9a-f:]*:[0-9a-f]"
+    r"|(^|[=,@])([\w-]+(\.[\w-]+)*|\[[\w:]+\]):\d+(,|$)"
+)
 _ONLY_LOCAL = re.compile(r"(http://)?(0\.0\.0\.0|127\.0\.0\.1)(:\d+)?")
 # Components may serve their metrics and health on all of their node's addresses.
 _LISTENING = re.compile(r"(metrics|healthz)?bindaddress|listenmetricsurls")
-# These look like URLs, but are only names in tokens.
-_IDENTIFIERS = ("serviceaccountissuer", "apiaudiences")
+# The issuer of tokens looks like a URL, but every cluster has this name for its own API.
+_OWN_ISSUER = re.compile(r"https://kubernetes\.default\b[\w.-]*")
 # Why an item is taken out of a list in the API server's flags.
 UNWANTED_ITEMS = {
     "authorization-mode": {"Webhook": SERVERS},
@@ -46,7 +58,6 @@ UNWANTED_ITEMS = {
 }
 # A document is invalid if one of these lists loses all its items.
 _NEEDED_LISTS = ("providers", "resources", "authorizers", "clusters", "egressSelections")
-_SECRET_VARIABLE = re.compile(r"[A-Z_]*(KEY|TOKEN|SECRET|PASSWORD)[A-Z_]*")
 _GONE: Any = object()
 # Says whether a value of a document, given with its key, must go.
 IsUnwanted = Callable[[str, str], bool]
@@ -61,14 +72,23 @@ def why_left_out(component: str, name: str, value: str) -> str:
     """Return why a component does not get a flag or a field; '' if it does."""
     plain, value = name.replace("-", "").lower(), value.strip('"')
     is_local = component != "apiserver" and _LISTENING.fullmatch(plain) and _ONLY_LOCAL.fullmatch(value)
-    if is_local or plain in _IDENTIFIERS or is_created_by_kubeadm(value):
+    if is_local or is_created_by_kubeadm(value):
         return ""
     for pattern, reason in _REASONS.items():
         if re.fullmatch(pattern, plain):
             return reason
+    if WITHHELD in value:
+        return _PRIVATE
+    if redaction.holds_secret(name, value):
+        return SECRET
     if plain == "authentication" and not all(map(is_created_by_kubeadm, re.findall(r'"(/[^"]*)"', value))):
         return CERTIFICATES
-    return SERVERS if _SERVER.search(value) else ""
+    return SERVERS if names_server(_OWN_ISSUER.sub("", value)) else ""
+
+
+def names_server(text: str) -> bool:
+    """Return whether a text has a URL, an address, or a host with a port."""
+    return bool(_SERVER.search(text))
 
 
 def points_outside(key: str, value: str) -> bool:
@@ -78,9 +98,8 @@ def points_outside(key: str, value: str) -> bool:
     if key.lower().startswith("kubeconfig"):
         return bool(value) and not is_created_by_kubeadm(value)
     is_image = key == "path" and value.endswith("/image")
-    # Reports keep the manifests of static pods, with their variables.
-    is_secret = key == "name" and _SECRET_VARIABLE.fullmatch(value)
-    return bool(is_image or is_secret or _SERVER.search(value))
+    is_server = names_server(value) and not _ONLY_LOCAL.fullmatch(value)
+    return is_image or is_server or redaction.holds_secret(key, value)
 
 
 def prune(text: str, is_unwanted: IsUnwanted) -> tuple[str | None, list[str]]:

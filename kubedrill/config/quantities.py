@@ -1,4 +1,4 @@
-"""Parse Kubernetes' quantities, such as 500m and 2Gi.
+"""Parse Kubernetes' quantities, such as 500m and 2Gi, and Go's durations, such as 1m30s.
 
 The grammar is in k8s.io/apimachinery/pkg/api/resource/quantity.go.
 """
@@ -27,6 +27,8 @@ _FACTORS = {
 _NUMBER = r"[-+]?(?:\d+\.?\d*|\.\d+)"
 _WITH_SUFFIX = re.compile(rf"(?P<number>{_NUMBER})(?P<suffix>{'|'.join(_FACTORS)})")
 _WITHOUT_SUFFIX = re.compile(rf"{_NUMBER}(?:[eE][-+]?\d+)?")
+_SECONDS = {"h": 3600, "m": 60, "s": 1, "ms": 0.001}
+_PART_OF_DURATION = r"(\d+\.?\d*|\.\d+)(ms|[hms])"
 
 
 def is_quantity(quantity: object) -> bool:
@@ -44,3 +46,14 @@ def parse_quantity(quantity: object) -> float:
     if parts is None:
         return 0.0
     return float(parts["number"]) * _FACTORS[parts["suffix"]]
+
+
+def is_duration(value: object) -> bool:
+    """Return whether a value is a duration with units, such as '1m30s'."""
+    return isinstance(value, str) and bool(re.fullmatch(f"({_PART_OF_DURATION})+", value))
+
+
+def parse_duration(text: str, unit: str = "s") -> float:
+    """Return the seconds of '1m30s', or of a bare number in a unit; 0 for a text without numbers."""
+    parts = re.findall(f"{_PART_OF_DURATION}?", text)
+    return sum(float(number) * _SECONDS[own_unit or unit] for number, own_unit in parts)

@@ -58,6 +58,7 @@ ZONES = tuple(f"zone-{letter}" for letter in "abcdefghi")
 # Fields that are stored only if they are used, because earlier releases refuse a cluster with keys that they lack.
 _OF_IPV6 = ("ip_family", "pod_subnet_v6", "service_subnet_v6")
 _NEWER = ("network", "zones", *_OF_IPV6, "extra_volumes", "imported", "reboot_seconds")
+_COMPARED_IMPORTS = ("files", "edits", "corefile")
 # Members of an external etcd: the smallest number that survives the loss of one.
 ETCD_MEMBERS = 3
 # Validation context of a cluster that exists already.
@@ -372,14 +373,16 @@ class ClusterSpec(Frozen):
         """Compare with the configuration of an existing cluster: 'workers: 2 now, 3 requested'."""
         mine, theirs = self.model_dump(by_alias=True), other.model_dump(by_alias=True)
         wanted = self.wanted_kubernetes()
-        if wanted in (versions.DEFAULT, versions.PREVIOUS) or versions.covers(wanted, other.version()):
+        has_substitute = bool(self.imported.kubernetes) and self.imported.kubernetes == other.imported.kubernetes
+        if wanted in versions.FIXED or has_substitute or versions.covers(wanted, other.version()):
             mine["kubernetes"] = theirs["kubernetes"]
         for key in self.nodes.keys() & other.nodes.keys():
             asked, there = self.nodes[key].kubernetes, other.nodes[key].kubernetes
             if asked and versions.parse(asked, oldest=_ANY) == there:  # earlier releases stored 1.37.2 as 1.37
                 mine["nodes"][key]["kubernetes"] = there
         mine |= {key: theirs[key] for key in (*self.open_subnets(), "loadBalancer")}
-        mine["imported"] = {**theirs["imported"], "files": mine["imported"]["files"]}
+        for settings in (mine, theirs):
+            settings["imported"] = {key: settings["imported"].get(key) for key in _COMPARED_IMPORTS}
         return list(describe_differences(theirs, mine))
 
     def has_several_zones(self) -> bool:
@@ -396,17 +399,16 @@ class ClusterSpec(Frozen):
 
 
 def load(config: Path | None, flags: Mapping[str, Any], say: Callable[[str], None] = lambda _: None) -> ClusterSpec:
-    """Read a configuration file of kubedrill, kubeadm, kind, k3d or minikube, and let flags override it.
+    """Read a saved twin, or a file of kubedrill, kubeadm, kind, k3d or minikube, and let flags override it.
 
     Args:
         flags: values by alias or by name of the field. None means that the flag was not given.
     """
-    file = None if config is None else config_file.read(config, foreign.expanded)
-    if file and not file.content:
-        say(f"{file.name} is empty, so it changes no setting")
-    file = file and foreign.translated(file, say)
-    given = {key_of(key): value for key, value in file.content.items()} if file else {}
     flagged = {key_of(key): value for key, value in flags.items() if value is not None}
+    file = None if config is None else _read(config, flagged, say)
+    given = {key_of(key): value for key, value in file.content.items()} if file else {}
+    if "kubernetes" in flagged and file and file.is_kubeadms:  # the user's own choice is no substitute
+        given["imported"].pop("kubernetes", None)
     if isinstance(host := given.get("hostCluster"), Mapping) and "hostCluster" in flagged:
         flagged["hostCluster"] = {**host, **flagged["hostCluster"]}  # one flag for each of its keys
     sources = [file.name] if file else []
@@ -417,16 +419,30 @@ def load(config: Path | None, flags: Mapping[str, Any], say: Callable[[str], Non
         return file.line(path) if file and path[0] not in flagged else None
 
     spec = load_mapping({**given, **flagged}, source=" and ".join(sources), line=line)
-    if not (spec.extra_args or spec.extra_volumes or spec.patches or spec.imported.changes):
+    if not (spec.extra_args or spec.extra_volumes or spec.patches or spec.imported != Imported()):
         return spec
-    from kubedrill.config import anonymous_health, component_files  # few configurations need them
+    # Few configurations need these modules.
+    from kubedrill.config import anonymous_health, cautions, component_files, twin_edits
 
     if file and config:
-        spec = component_files.bring_along(spec, file, config.expanduser().parent)
-    spec = anonymous_health.allow(spec)
-    for change in spec.imported.changes:
-        say(change)
+        directory = config.expanduser() if file.is_twins else config.expanduser().parent
+        spec = component_files.bring_along(spec, file, directory)
+    spec = cautions.add_warnings(anonymous_health.allow(spec))
+    for remark in (*spec.imported.changes, *twin_edits.describe(spec.imported, spec.node_keys())):
+        say(remark)
     return spec
+
+
+def _read(config: Path, flagged: Mapping[str, Any], say: Callable[[str], None]) -> config_file.ConfigFile:
+    """Return a file, or the directory of a twin, with the keys of kubedrill."""
+    if config.expanduser().is_dir():
+        from kubedrill.config import twin_settings
+
+        return twin_settings.read(config.expanduser(), flagged)
+    file = config_file.read(config, foreign.expanded)
+    if not file.content:
+        say(f"{file.name} is empty, so it changes no setting")
+    return foreign.translated(file, say)
 
 
 def load_mapping(

@@ -151,6 +151,19 @@ def is_supported(version: str) -> bool:
     return is_exact(version) and number(version) >= number(OLDEST_MINOR)
 
 
+def is_untested(version: str) -> bool:
+    """Return whether a version is newer than all that kubedrill's own tests run."""
+    return version not in FIXED and number(minor_of(version)) > number(newest_minor())
+
+
+def warn_if_untested(version: str) -> list[str]:
+    """Return the warning for a version that is newer than all that kubedrill's own tests run."""
+    if not is_untested(version):
+        return []
+    tested = f"{OLDEST_MINOR} to {newest_minor()}"
+    return [f"warning: kubedrill is tested with Kubernetes {tested}, and not with {minor_of(version)}"]
+
+
 def etcd_serves(etcd: str, kubernetes: str) -> bool:
     """Return whether an etcd, such as '3.5.30' or '3.6.5-0', starts with the flags of a version of kubeadm.
 

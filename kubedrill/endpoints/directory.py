@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from kubedrill.config.spec import nearest
-from kubedrill.endpoints.parts import SetUpParts, list_node_words
+from kubedrill.endpoints.parts import SetUpParts, advise_rendered_file, list_node_words
 from kubedrill.endpoints.syntax import MAIN_FILES, ConfigSource, Files
 from kubedrill.errors import InvalidSpec
 
@@ -100,8 +100,9 @@ def _peek(file: Path) -> str:
 
 def _read_files(directory: Path, paths: dict[str, str]) -> Files:
     files = {name: _read_file(directory, path) for name, path in paths.items()}
-    for name in sorted(files.keys() & MAIN_FILES.values()):
-        _refuse_template(files[name])
+    for program, name in MAIN_FILES.items():
+        if name in files:
+            _refuse_template(files[name], program)
     return files
 
 
@@ -115,10 +116,10 @@ def _read_file(directory: Path, path: str) -> ConfigSource:
     return ConfigSource(path, text.removesuffix("\n") + "\n")
 
 
-def _refuse_template(source: ConfigSource) -> None:
+def _refuse_template(source: ConfigSource, program: str) -> None:
     for number, line in enumerate(source.text.split("\n"), 1):
         if _PLACEHOLDER.match(line) and not re.search("log|auth", line):
             raise InvalidSpec(
                 f"{source.path}:{number} has a placeholder of a template",
-                todo=["use the file as it is on your server"],
+                todo=[advise_rendered_file(program)],
             )

@@ -9,6 +9,7 @@ import re
 from collections.abc import Collection, Mapping, Sequence
 from posixpath import basename, commonpath, dirname
 
+from kubedrill.config import file_kinds
 from kubedrill.endpoints import syntax
 from kubedrill.endpoints.syntax import HAPROXY, KEEPALIVED, MAIN_FILES, NGINX
 from kubedrill.errors import InvalidSpec
@@ -22,6 +23,7 @@ _SIGNS_OF_MAIN = {KEEPALIVED: r"\b(vrrp_instance|include)\b", NGINX: r"\bevents\
 _CONFIG = re.compile(r"\.(cfg|conf)[^/]*$")
 _OLD_COPY = r"bak|bkp|old|orig|dist|rpm\w+|default|disabled|20\d\d-?\d\d-?\d\d"
 _NO_CONFIG = re.compile(rf"(~|[._-]({_OLD_COPY}|j2|tm?pl|template|erb|md|sh))$")
+_TEMPLATE = re.compile(r"[._-](j2|tm?pl|template|erb)$")
 # Words of a path that do not tell one node from another.
 _GENERIC = {*MAIN_FILES, "etc", "usr", "local", "conf", "cfg"}
 
@@ -63,6 +65,9 @@ class SetUpParts:
         for path, program in self._programs.items():
             is_part = path in self._configs or (program and program not in running)
             if is_part and self._texts[path].split() not in used_texts:
+                if _TEMPLATE.search(path) or file_kinds.has_placeholder(self._texts[path]):
+                    what = f"{path} is a template for {program}, with variables that only you know"
+                    raise InvalidSpec(what, todo=[advise_rendered_file(program)])
                 loaded = "conf.d" if program == HAPROXY else "a directory that an `include` names"
                 todo = [
                     f"if it is a node's whole file, save that text as NODE/{MAIN_FILES[program]}",
@@ -140,6 +145,12 @@ def _recognize(path: str, text: str) -> str:
     programs = [program for program, name in MAIN_FILES.items() if name == basename(path)]
     programs += [program for program, sign in _SIGNS.items() if re.search(sign, text)]
     return next(iter(programs), "")
+
+
+def advise_rendered_file(program: str) -> str:
+    """Return where a server keeps the file that a template has produced."""
+    path = f"/etc/{program}/{MAIN_FILES[program]}"
+    return f"copy the rendered file from a server that runs {program}: {path}"
 
 
 def _is_config(path: str) -> bool:

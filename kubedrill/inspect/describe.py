@@ -5,10 +5,11 @@ from __future__ import annotations
 import tomllib
 from typing import Any
 
-from kubedrill.inspect import files, parse, redact
+from kubedrill.inspect import files, parse
 from kubedrill.inspect.facts import ApiFacts, InspectedNode
 from kubedrill.inspect.find import Found
 from kubedrill.inspect.model import Check, Component, Flag, Gate, Source
+from kubedrill.system import redaction
 
 _WRAPPED = ("kubeletconfig", "kubeproxy.config.k8s.io", "kubecontrollermanager.config.k8s.io", "componentconfig")
 _BY_FLAG = "flags only, without the configuration file; configz has the values in effect"
@@ -137,7 +138,7 @@ class _Parts:
         answer = parse.answer(section)
         if answer is None:
             return Source(name, "", False, self._api.silent or "was not read")
-        content = redact.tree(parse.data(section))
+        content = redaction.tree(parse.data(section))
         if content is None:
             note = "responds with plain text instead of JSON" if answer.ok else answer.short
             return Source(name, _place(answer.url), False, note)
@@ -160,12 +161,12 @@ class _Parts:
                     Source("subnet.env", "/run/flannel/subnet.env", bool(lease), note, lease or None),
                 ]
             case "etcd" if self._pid:
-                status = redact.tree(parse.as_json(self._text("etcdctl")))
+                status = redaction.tree(parse.as_json(self._text("etcdctl")))
                 note = "" if status else "no response from etcdctl"
                 return [Source("endpoint status", "etcdctl endpoint status", bool(status), note, status)]
             case "containerd" if self._pid:
                 try:
-                    dump: dict[str, Any] | None = redact.tree(tomllib.loads(self._text("dump"))) or None
+                    dump: dict[str, Any] | None = redaction.tree(tomllib.loads(self._text("dump"))) or None
                 except tomllib.TOMLDecodeError:
                     dump = None
                 note = "" if dump else "no response from containerd"
@@ -177,10 +178,10 @@ class _Parts:
         section = self._api.sections.get(f"configmap {namespace} {config_map}")
         content = parse.data(section)
         if isinstance(content, dict) and key in content:
-            return Source(name, place, True, "", redact.scrub(content[key].strip("\n")))
+            return Source(name, place, True, "", redaction.scrub(content[key].strip("\n")))
         mounted = self._text("corefile") if name == "Corefile" else ""
         if mounted:
-            return Source(name, f"/proc/{self._pid}/root/etc/coredns/Corefile", True, "", redact.scrub(mounted))
+            return Source(name, f"/proc/{self._pid}/root/etc/coredns/Corefile", True, "", redaction.scrub(mounted))
         answer = parse.answer(section)
         return Source(name, place, False, answer.short if answer else self._api.silent or "was not read")
 

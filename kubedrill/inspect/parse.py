@@ -11,8 +11,8 @@ from typing import Any
 
 import yaml
 
-from kubedrill.inspect import redact
 from kubedrill.inspect.model import Flag, Gate
+from kubedrill.system import redaction
 
 _POD = re.compile(r"pod([0-9a-f]{8}[-_][0-9a-f_-]{27}|[0-9a-f]{32})")
 _CONTAINER = re.compile(r"[0-9a-f]{64}")
@@ -60,7 +60,7 @@ class UrlResponse:
             lines = [str(body["message"])] if "message" in body else known or lines
         # livez and readyz print a line for each of their checks; failed ones begin with [-].
         lines = [line for line in lines if line.startswith("[-]")] or lines
-        line = redact.scrub(lines[0])[:90] if lines else ""
+        line = redaction.scrub(lines[0])[:90] if lines else ""
         return line if self.ok else f"{self.status} {line}".strip()
 
 
@@ -138,7 +138,7 @@ def flags(words: Sequence[str]) -> tuple[Flag, ...]:
         name, equals, value = word.lstrip("-").partition("=")
         if not equals:
             value = rest.pop(0) if rest and not rest[0].startswith("-") else "true"
-        found.append(Flag(name, redact.value(name, value)))
+        found.append(Flag(name, redaction.value(name, value)))
     return tuple(found)
 
 

@@ -209,6 +209,18 @@ class Kube:
             raise ApiUnavailable(f"{path} is not a list", evidence=[said[-300:].decode(errors="replace")]) from error
         return items
 
+    def read(self, path: str, *, patience: float = 1) -> dict[str, Any] | None:
+        """Return the JSON object at a path; None if the API has nothing there."""
+        answer = self._request("GET", path, patience)
+        if answer.status == 404:
+            return None
+        if answer.status != 200:
+            raise _refused(path, answer)
+        try:
+            return dict(json.loads(answer.data))
+        except (ValueError, TypeError) as error:
+            raise ApiUnavailable(f"{path} is not a JSON object") from error
+
     def list_resources(self) -> dict[str, str]:
         """Return the path and the kind of each resource whose objects the API stores."""
         groups = json.loads(self._get("/apis"))["groups"]

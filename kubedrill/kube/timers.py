@@ -3,18 +3,17 @@
 from __future__ import annotations
 
 import contextlib
-import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from kubedrill.config.quantities import parse_duration
 from kubedrill.kube.client import ApiUnavailable, Kube
 
 MANAGER, SCHEDULER = "kube-controller-manager", "kube-scheduler"
 # The components by their keys in `extraArgs`.
 _COMPONENTS = {"apiserver": "kube-apiserver", "controllerManager": MANAGER, "scheduler": SCHEDULER, "etcd": "etcd"}
 _LEASES = "/apis/coordination.k8s.io/v1/namespaces/{}/leases"
-_UNITS = {"h": 3600, "m": 60, "s": 1, "ms": 0.001}
 
 
 @dataclass(frozen=True)
@@ -114,5 +113,4 @@ def _read_duration(lease: Mapping[str, Any] | None) -> float:
 
 def _parse(value: object, unit: str = "s") -> float:
     """Return the seconds of '1m30s', or of a number in a unit; 0 for None. Of a repeated flag, the last counts."""
-    text = str(value[-1] if isinstance(value, list) else value)
-    return sum(float(number) * _UNITS[own or unit] for number, own in re.findall(r"([0-9.]+)(ms|[hms])?", text))
+    return parse_duration(str(value[-1] if isinstance(value, list) else value), unit)

@@ -23,9 +23,9 @@ from kubedrill.images.nodes.store import HELLO
 from kubedrill.kube.namespaces import PROBE_LABEL
 from kubedrill.kube.network import to_yaml
 from kubedrill.probes.manifest import NAMESPACE, OWNER
-from kubedrill.probes.url_secrets import without_url
 from kubedrill.results import stored_words
 from kubedrill.results.run import ProbeInfo, Sample
+from kubedrill.system.redaction import without_url
 
 LOGS = "/var/log/pods"
 # Name of the Secret with the requests that may hold a token.

@@ -15,11 +15,11 @@ from urllib.parse import urlsplit
 from kubedrill.application.requests import GOOD, Request
 from kubedrill.errors import InvalidSpec, KubedrillError, TimedOut
 from kubedrill.host import proxy, tls
-from kubedrill.probes import url_secrets
 from kubedrill.probes.base import Answered, Probe, unanswered_read
 from kubedrill.probes.http import Head, Link, SocketAddress, Unanswered, ask_once, parse_head
-from kubedrill.probes.url_secrets import shown as shown
 from kubedrill.results.run import OWN, ProbeInfo
+from kubedrill.system import redaction
+from kubedrill.system.redaction import shorten_url as shown
 from kubedrill.system.wait import until
 
 _SERVICE = re.compile(
@@ -85,7 +85,7 @@ class OwnService:
     def secrets(self) -> set[str]:
         """What may be secret in the request, in each form in which another program may log it."""
         headers = [(name, value) for name, value in self.headers if name.lower() != "content-type"]
-        return url_secrets.secrets(self.text, headers) | url_secrets.of_body(self.body)
+        return redaction.list_url_secrets(self.text, headers) | redaction.list_body_secrets(self.body)
 
     @property
     def probe_name(self) -> str:

@@ -194,8 +194,9 @@ def _further(spec: ClusterSpec) -> Iterator[str]:
     if given["vm"]["driver"] != "virtualbox":
         given["vm"]["driver"] = "auto"
     given["hostCluster"].pop("image")  # another one with each version
-    given["files"] = given.pop("imported")["files"]
-    for key in ("nodes", "extraVolumes", "files"):
+    imported = given.pop("imported")
+    given |= {key: imported.get(key) for key in ("files", "edits", "corefile")}
+    for key in ("nodes", "extraVolumes", "files", "edits", "corefile"):
         # These are too long to read. A hash is enough to tell them apart.
         if long := given.pop(key):
             given[key] = sha256(json.dumps(long, sort_keys=True).encode()).hexdigest()[:8]

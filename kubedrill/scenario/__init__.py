@@ -87,8 +87,10 @@ class Scenario:
         for key in sorted(settings.keys() & self.needs.keys()):
             given, needed = settings[key], self.needs[key]
             if key == "kubernetes":
-                if needed == versions.PREVIOUS and given == versions.kubernetes_minors()[-2]:
-                    continue  # the nightly matrix upgrades to its newest version, whichever the default is
+                if needed == versions.PREVIOUS and given not in versions.FIXED:
+                    if versions.number(versions.minor_of(given)) >= versions.number(versions.newest_minor()):
+                        reasons.append(f"needs kubernetes before {versions.newest_minor()}, to upgrade from")
+                    continue
                 needed = versions.in_components(needed) or needed
             if key in COUNTS:
                 if needed > given:

@@ -12,6 +12,7 @@ from typing import Any
 
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.health import logs, status
+from kubedrill.config import twin_edits
 from kubedrill.errors import CommandFailed, KubedrillError
 from kubedrill.host.cpu import Taken
 from kubedrill.kube.access.kubeconfig import PREFIX
@@ -29,6 +30,7 @@ from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.sampling.monitor import POD, SECOND_POD
 from kubedrill.terminal.console import Console
 
+_REPORTED_IMPORTS = {"files", "like", "kubernetes", "edits"}
 _NAMESPACES = (workload.NAMESPACE, manifest.NAMESPACE)
 
 
@@ -77,7 +79,9 @@ class Caretaker:
         settings = spec.model_dump(mode="json", by_alias=True, exclude={"imported"})
         if not spec.extra_volumes:
             del settings["extraVolumes"]
-        return settings | ({"imported": {"files": spec.imported.files}} if spec.imported.files else {})
+        imported = spec.imported.model_dump(mode="json", by_alias=True, include=_REPORTED_IMPORTS)
+        imported = {key: value for key, value in imported.items() if value}
+        return settings | ({"imported": imported} if imported else {})
 
     def unhealthy(self, lab: Lab) -> list[str]:
         """Return why the cluster is not healthy after the drill; empty if it is healthy."""
@@ -107,6 +111,8 @@ class Caretaker:
         """
         if changes := self.cluster.spec.imported.changes:
             lab.fact("left out of your settings, or changed", "\n".join(changes))
+        if edits := twin_edits.describe(self.cluster.spec.imported, self.cluster.spec.node_keys()):
+            lab.fact("settings that are in no ConfigMap", "\n".join(edits))
         said = lab.kubectl_retrying("get", "namespace", *_NAMESPACES, "--ignore-not-found", "--output=json").stdout
         namespaces = json.loads(said)["items"] if said.strip() else []
         found = [item["metadata"] for item in namespaces]

@@ -152,9 +152,10 @@ class DrillItem(pytest.Item):
         request, drill = self.request, self.drill
         settings = cluster_settings.parse(self.settings)
         if request.config:
-            settings = cluster_settings.merge(cluster_settings.read_file(request.config, drill.needs), settings)
             # The cluster is to be the user's twin, so it gets no setting that only shortens the drill.
             drill = drill.lenient()
+            of_file = cluster_settings.read_file(request.config, drill.needs, chosen=settings)
+            settings = cluster_settings.merge(of_file, settings)
         if conflicts := drill.conflicts(settings):
             raise DrillInconclusive(f"no cluster to run it on: it {'; '.join(conflicts)}")
         self._require_name_for_services()

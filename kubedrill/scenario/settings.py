@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from kubedrill.config import config_file, foreign
+from kubedrill.config import config_file, foreign, twin_directory, twin_edits, twin_settings
 from kubedrill.config.spec import ClusterSpec, key_of, load, nearest
 from kubedrill.errors import InvalidSpec
 
@@ -39,13 +39,44 @@ def parse(pairs: Sequence[str]) -> dict[str, Any]:
     return {key: value if isinstance(usual[key], Mapping) else usual[key] for key, value in found.items()}
 
 
-def read_file(file: Path, needs: Mapping[str, Any], say: Callable[[str], None] = lambda _: None) -> dict[str, Any]:
-    """Return the settings of a configuration file, but for the name and the numbers of nodes that a drill needs."""
-    if not config_file.read(file, foreign.expanded).content:
+def read_file(
+    file: Path,
+    needs: Mapping[str, Any],
+    say: Callable[[str], None] = lambda _: None,
+    chosen: Mapping[str, Any] | None = None,
+) -> dict[str, Any]:
+    """Return the settings of a configuration file or a saved twin, without a name.
+
+    A drill decides the numbers of nodes for a file. To a twin, it only adds the nodes that it needs.
+
+    Args:
+        chosen: the settings of `--setting`, which win over those of the file.
+    """
+    chosen = chosen or {}
+    counts = {key: needs[key] for key in ("controlPlanes", "workers")}
+    if file.is_dir():
+        counts = _count_nodes_of_twin(file, counts, chosen)
+    elif not config_file.read(file, foreign.expanded).content:
         raise InvalidSpec(f"{file} is empty", todo=["to test the default settings, leave out --config"])
-    own = {"name": "drill", "controlPlanes": needs["controlPlanes"], "workers": needs["workers"]}
-    settings = load(file, own, say).as_settings()
-    return {key: value for key, value in settings.items() if key not in own}
+    version = {"kubernetes": chosen["kubernetes"]} if "kubernetes" in chosen else {}
+    spec = load(file, {"name": "drill", **counts, **version}, say)
+    if spec.imported.edits:
+        overriding = merge(needs.get("extraArgs", {}), chosen.get("extraArgs", {}))
+        imported = twin_edits.without_edits_of(spec.imported, overriding)
+        for change in imported.changes[len(spec.imported.changes) :]:
+            say(change)
+        spec = spec.model_copy(update={"imported": imported})
+    left_out = ["name"] if file.is_dir() else ["name", *counts]
+    return {key: value for key, value in spec.as_settings().items() if key not in left_out}
+
+
+def _count_nodes_of_twin(directory: Path, needed: Mapping[str, int], chosen: Mapping[str, Any]) -> dict[str, int]:
+    twin = twin_directory.read(directory)
+    counts = twin_settings.count_nodes(twin)
+    # A drill's pods cannot run on workers with taints.
+    tainted_workers = sum(bool(worker.taints) for worker in twin.workers)
+    least = {**needed, "workers": needed["workers"] + tainted_workers}
+    return {key: chosen.get(key, max(count, least[key])) for key, count in counts.items()}
 
 
 def path_of(pair: str) -> list[str]:

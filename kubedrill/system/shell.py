@@ -21,6 +21,7 @@ from typing import TextIO
 
 from kubedrill.errors import CommandFailed, MissingPrerequisite
 from kubedrill.system import background, endings, live_line, locales
+from kubedrill.system.redaction import without_logins as without_logins
 
 _STANDARD_ERROR = 2
 
@@ -44,11 +45,6 @@ def pasteable(argv: Sequence[str], env: Mapping[str, str] | None = None, cwd: Pa
     settings = [f"{key}={shlex.quote(without_logins(value))}" for key, value in (env or {}).items()]
     line = " ".join([*settings, shlex.join(argv)])
     return f"cd {shlex.quote(str(cwd))} && {line}" if cwd else line
-
-
-def without_logins(text: str) -> str:
-    """Return a text in which URLs have no names and passwords."""
-    return re.sub(r"(?<=://)[^/@\s]+@", "", text)
 
 
 def run(

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import IO, TYPE_CHECKING, Protocol, TextIO, cast
 
 from kubedrill.errors import KubedrillError
-from kubedrill.system import dry_run, endings, live_line, wait_words
+from kubedrill.system import dry_run, endings, live_line, redaction, wait_words
 from kubedrill.system.shell import pasteable
 from kubedrill.terminal import terminal_text
 from kubedrill.terminal.program_name import hinted
@@ -270,9 +270,7 @@ class Console:
 
     def redacted(self, text: str) -> str:
         """Return the text with '<secret>' in place of each hidden word."""
-        for word in self._hidden:
-            text = text.replace(word, "<secret>")
-        return text
+        return redaction.hide_words(text, self._hidden)
 
     @contextlib.contextmanager
     def step(self, what: str) -> Iterator[None]:

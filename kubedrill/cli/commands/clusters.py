@@ -6,6 +6,7 @@ Modules that `up` does not need are imported inside functions, so that `up` star
 from __future__ import annotations
 
 import os
+import shlex
 import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -39,8 +40,11 @@ def up(
     bare: bool = False,
     delete_data: bool = False,
     apply: Sequence[str] = (),
+    like: str | None = None,
 ) -> None:
     """Bring up a cluster, and print the commands to use and to remove it."""
+    if like is not None and (config or bare):
+        raise InvalidSpec("--like gives the cluster its settings", todo=["leave out --config and --bare"])
     if apply and bare:
         raise InvalidSpec("--bare creates no API that could take manifests", todo=["leave out --apply or --bare"])
     if [config, *apply].count("-") > 1:
@@ -50,9 +54,15 @@ def up(
     for line in omissions.describe(installation.omissions):
         console.say(printable(line))
 
-    requested_spec = _load_spec(console, config, flags)
+    if like is None:
+        requested_spec = _load_spec(console, config, flags)
+    else:
+        from kubedrill.twin import saving
+
+        with saving.save_temporarily(like, console.say) as directory:
+            requested_spec = _load_spec(console, str(directory), flags)
     platform = cluster.local_platform(console)
-    if not config:
+    if not config and like is None:
         requested_spec = _with_stored_settings(platform.provider, requested_spec)
     fault_journals.require_no_lab(requested_spec.name)
     result = bring_up(
@@ -69,6 +79,30 @@ def up(
         _hand_over_bare_nodes(console, result)
     else:
         _say_how_to_use(console, result)
+
+
+def save_twin(console: Console, like: str | None, target: str, *, has_other_flags: bool) -> None:
+    """Write the twin of a running cluster into a directory, and say how it would differ."""
+    from kubedrill.config import twin_directory
+    from kubedrill.twin import saving
+
+    if like is None or not target:
+        raise InvalidSpec("--save needs --like and a directory", todo=["invoke up --like CONTEXT --save DIRECTORY"])
+    if has_other_flags:
+        todo = [f"give them when you create the twin: invoke up --config {shlex.quote(target)}"]
+        raise InvalidSpec("--save creates no cluster, so it takes no flags for one", todo=todo)
+    directory = Path(target).expanduser()
+    twin_directory.require_unused(directory)
+    with saving.save_temporarily(like, console.say) as read_twin:
+        spec.load(read_twin, {}, console.say)
+        dry_run.stop_before_change(f"save the twin of {like} in {target}")
+        twin_directory.write(directory, {file.name: file.read_text() for file in read_twin.iterdir()})
+    console.say(f"saved the twin in {target}; add the files that the API cannot give, such as an audit policy")
+    console.line()
+    console.next_commands(
+        (f"invoke scenario ha-failover --config {shlex.quote(target)}", "break it"),
+        (f"invoke up --config {shlex.quote(target)}", "create it"),
+    )
 
 
 def _load_spec(console: Console, config: str | None, flags: Mapping[str, Any]) -> ClusterSpec:

@@ -20,8 +20,9 @@ def check(runbook: Runbook, drills: Sequence[Scenario], settings: Sequence[str],
     if not drills or not all(drill.runbook for drill in drills):
         raise InvalidSpec("--runbook works only with maintenance", todo=["name that drill alone"])
     playbooks.require_runnable(runbook, files.collect(runbook))
-    of_file = cluster_settings.read_file(Path(config).expanduser(), drills[0].needs) if config else {}
-    wanted = cluster_settings.merge(of_file, cluster_settings.parse(settings))
+    chosen = cluster_settings.parse(settings)
+    of_file = cluster_settings.read_file(Path(config).expanduser(), drills[0].needs, chosen=chosen) if config else {}
+    wanted = cluster_settings.merge(of_file, chosen)
     preparation.require_possible(spec.load(None, drills[0].within(wanted).needs))
 
 

@@ -23,13 +23,28 @@ from kubedrill.scenario.other_clusters.elsewhere import Elsewhere, require_share
 from kubedrill.scenario.request import DrillRequest
 from kubedrill.system import dry_run
 from kubedrill.terminal.console import Console, several
+from kubedrill.twin import saving
 
 
-def run(console: Console, request: DrillRequest, ledger: Ledger, *, everything: bool) -> int:
-    """Run the drills of a request, and return the exit status."""
+def run(console: Console, request: DrillRequest, ledger: Ledger, *, everything: bool, like: str | None = None) -> int:
+    """Run the drills of a request, and return the exit status.
+
+    Args:
+        like: the context of a cluster, on whose twin the drills run.
+    """
     request = replace(request, directories=tuple(discovery.folders()), is_dry=dry_run.is_on())
     all_drills = load_drills(request.directories)
     _require_known(request, [drill.name for drill in all_drills], everything=everything)
+    if like is None:
+        return _run_known(console, request, ledger, all_drills)
+    if request.config or request.cluster or request.checkpoint or request.elsewhere:
+        todo = ["leave out --config, --name, --context and --kubeconfig"]
+        raise InvalidSpec("--like describes a cluster that the drill creates", todo=todo)
+    with saving.save_temporarily(like, console.say) as directory:
+        return _run_known(console, replace(request, config=directory), ledger, all_drills)
+
+
+def _run_known(console: Console, request: DrillRequest, ledger: Ledger, all_drills: Sequence[Scenario]) -> int:
     drills = [drill for drill in all_drills if drill.name in request.names] or all_drills
     _check_cluster_flags(console, request, drills)
     _check_drill_flags(console, request, all_drills)
@@ -123,10 +138,12 @@ def _check_config(console: Console, request: DrillRequest, drill: Scenario) -> N
     if request.cluster or request.checkpoint or request.elsewhere:
         todo = ["leave out --name and --context"]
         raise InvalidSpec("--config is for a cluster that the drill creates", todo=todo)
-    if request.config.name == "-" or (request.config.exists() and not request.config.is_file()):
+    is_stream = request.config.exists() and not (request.config.is_file() or request.config.is_dir())
+    if request.config.name == "-" or is_stream:
         todo = ["give --config a file"]
         raise InvalidSpec("drills read their configuration again for each cluster", todo=todo)
-    cluster_settings.read_file(request.config, drill.needs, console.say)
+    chosen = cluster_settings.parse(request.settings)
+    cluster_settings.read_file(request.config, drill.lenient().needs, console.say, chosen)
 
 
 def _check_drill_flags(

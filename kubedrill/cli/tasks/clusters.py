@@ -42,7 +42,9 @@ _REMOVED = "nodes, disks with all volumes, checkpoints, network and kubeconfig e
         "image": "with --provider kubernetes: the image of nodes, if it is in a registry of your own",
         "etcd": "stacked (on control planes, the default) or external (on three nodes of its own)",
         "load_balancer": "give Services of type LoadBalancer an address; also for a cluster that exists",
-        "config": "YAML file with these and more settings, or one of kubeadm, kind, k3d or minikube; flags override it",
+        "config": "YAML file with these and more settings, one of kubeadm, kind, k3d or minikube, or a saved twin",
+        "like": "create a twin of the cluster of this context, which is only read",
+        "save": "with --like: only write the twin into this directory, for --config",
         "source": "packages (official), conda-forge (prebuilt) or modules (compiled); default: auto",
         "keep": "keep the nodes if the bring-up fails",
         "bare": "only create nodes, on which you run kubeadm yourself: invoke course by-hand",
@@ -59,6 +61,8 @@ _REMOVED = "nodes, disks with all volumes, checkpoints, network and kubeconfig e
         "zones": "N",
         "kubernetes": "VERSION",
         "config": "FILE",
+        "like": "CONTEXT",
+        "save": "DIRECTORY",
         "etcd": "stacked|external",
         "ip_family": "ipv4|dual|ipv6",
         "apply": "PATH",
@@ -85,16 +89,19 @@ def up(
     zones: str | None = None,
     ip_family: str | None = None,
     apply: Sequence[str] | None = None,
+    like: str | None = None,
+    save: str | None = None,
 ) -> None:
     """Create or repair a cluster, and add it to your kubeconfig.
 
     The first run builds the node image, which takes some minutes. On an existing cluster, it replaces what is missing,
-    and keeps the settings that you leave out.
+    and keeps the settings that you leave out. Flags override --config and --like.
 
     Examples:
         invoke up  # one control plane and two workers
         invoke up --name ha --control-planes 3
         invoke up --workers 3 --zones 3 --apply k8s/
+        invoke up --like production
         invoke up --config kubeadm-config.yaml --control-planes 3
     """
     from kubedrill.cli.commands import clusters
@@ -116,6 +123,10 @@ def up(
     host_cluster = {"context": context, "image": image}
     if context or image:
         given_settings["host_cluster"] = {key: value for key, value in host_cluster.items() if value}
+    if save is not None:
+        has_other_flags = bool(given_settings or config or apply or bare)
+        clusters.save_twin(console(), like, save, has_other_flags=has_other_flags)
+        return
     clusters.up(
         console(show_commands),
         config,
@@ -125,6 +136,7 @@ def up(
         bare=bare,
         delete_data=delete_data,
         apply=apply or (),
+        like=like,
     )
 
 

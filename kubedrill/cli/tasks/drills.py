@@ -51,6 +51,7 @@ def _explain_event() -> str:
         kubeconfig=DefaultCluster.NONE,
         fresh=DefaultCluster.OWN_CHOICE,
         config=DefaultCluster.OWN_CHOICE,
+        like=DefaultCluster.OWN_CHOICE,
     ),
     effect=ByFlag("run drills", list=READS_ONLY),
     klass=DrillNames,
@@ -65,7 +66,8 @@ def _explain_event() -> str:
         "keep": "keep the cluster that was created for the drills",
         "slow": "also run slow drills",
         "setting": "cluster setting, as in a configuration file: kubernetes=1.36, proxyMode=nftables; repeatable",
-        "config": "create the cluster with the settings of this file, such as one of kubeadm",
+        "config": "create the cluster with the settings of this file, such as one of kubeadm, or of a saved twin",
+        "like": "create a twin of the cluster of this context, which is only read",
         "show_commands": "print every command run in a node",
         "context": "run on this context of your kubeconfig: hello, drain and dns can run on any cluster",
         "allow": "with --context: api (default), or nodes for node-failure and static-pods, too",
@@ -96,6 +98,7 @@ def _explain_event() -> str:
         "drill": "NAME",
         "setting": "KEY=VALUE",
         "config": "FILE",
+        "like": "CONTEXT",
         "from_checkpoint": "CHECKPOINT",
         "stop_when": "LIMIT",
         "allow": "api|nodes",
@@ -111,7 +114,7 @@ def _explain_event() -> str:
     },
     sections={
         "Flags": ["list", "all", "slow"],
-        "Which cluster": ["name", "fresh", "keep", "provider", "setting", "config", "from_checkpoint"],
+        "Which cluster": ["name", "fresh", "keep", "provider", "setting", "like", "config", "from_checkpoint"],
         "Output": ["json", "verbose", "show_commands"],
         "Your application": ["service", "url", "within", "good", "header", "host", "target"],
         "Your data": ["delete_emptydir_data"],
@@ -175,6 +178,7 @@ def scenario(
     provider: str = "",
     json: bool = False,
     delete_emptydir_data: bool = False,
+    like: str | None = None,
 ) -> int:
     """Run drills: break a cluster, and measure the downtime.
 
@@ -183,7 +187,7 @@ def scenario(
     Examples:
         invoke scenario --list
         invoke scenario ha-failover
-        invoke scenario ha-failover --config kubeadm-config.yaml
+        invoke scenario ha-failover --like production
         invoke scenario endpoint-failover --endpoint ./my-load-balancer
         invoke scenario maintenance --runbook ops/patch-nodes.yml
         invoke scenario drain --name lab --service shop/web:8080/ --within "shop/web 2s"
@@ -224,7 +228,7 @@ def scenario(
             delete_emptydir_data=delete_emptydir_data,
             command_line=command_line.recall(),
         )
-        return command.run(console(), request, ledger, everything=all)
+        return command.run(console(), request, ledger, everything=all, like=like)
 
 
 @task(

@@ -25,6 +25,7 @@ from kubedrill.clusters.add_ons import addon_manager
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.clusters.container_images import load
 from kubedrill.clusters.data import node_data
+from kubedrill.clusters.edited_files import KUBELET_PATCH
 from kubedrill.clusters.health import outage, status
 from kubedrill.clusters.membership import drain, endpoint
 from kubedrill.clusters.upgrades import feature_gates, upgrade_parts
@@ -129,6 +130,8 @@ def upgrade(
         if versions.parse(wanted) == before.spec.kubernetes:
             console.say(f"{name} already has Kubernetes {there}")
             return cluster
+    for warning in versions.warn_if_untested(wanted):
+        console.say(warning)
     command = f"invoke upgrade --to {wanted} --name {name}"
     steps = _Steps(cluster, console, stay, f"{command} {node_data.FLAG}" if delete_data else command)
     steps.need_ready()
@@ -278,7 +281,10 @@ class _Steps:
 
     def _kubeadm(self, node: Node, version: str, own_dns: bool) -> None:
         plane = node.role == "control-plane"
-        config = kubeadm_config.upgrade_config(version, has_own_dns=own_dns, is_control_plane=plane)
+        has_patches = has_file(node, KUBELET_PATCH)
+        config = kubeadm_config.upgrade_config(
+            version, has_own_dns=own_dns, is_control_plane=plane, has_patches=has_patches
+        )
         node.write([File(kubeadm_config.UPGRADE_CONFIG, config)])
         self._console.wrote(node.name, kubeadm_config.UPGRADE_CONFIG, config)
         if node is not self._first:

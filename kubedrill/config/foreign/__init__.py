@@ -6,6 +6,7 @@ import os
 import re
 from collections.abc import Callable
 
+from kubedrill.config import file_kinds
 from kubedrill.config.config_file import ConfigFile
 from kubedrill.errors import InvalidSpec
 
@@ -40,7 +41,8 @@ def translated(file: ConfigFile, say: Callable[[str], None]) -> ConfigFile:
     from kubedrill.config.foreign import k3d, kind, kubeadm, minikube
     from kubedrill.config.foreign.translation import Translation
 
-    say(f"{file.name} is a file of {tool}: creating the same cluster with kubedrill")
+    if not file.is_twins:
+        say(f"{file.name} is a file of {tool}: creating the same cluster with kubedrill")
     translation = Translation(file, say)
     {"kubeadm": kubeadm, "kind": kind, "k3d": k3d, "minikube": minikube}[tool].translate(translation)
     return translation.result()
@@ -61,7 +63,7 @@ def _tool(file: ConfigFile) -> str:
         raise InvalidSpec(
             f"{file.name} is not a file of kubedrill, kubeadm, kind, k3d or minikube",
             evidence=[f"line {file.line(['apiVersion'])}: apiVersion: {version}"],
-            todo=["docs/coming-from-kind.md says what such a file contains"],
+            todo=["docs/coming-from-kind.md says what such a file contains", file_kinds.USE_LIKE],
         )
     if {"controlPlanes", "control_planes", "workers"} & content.keys():
         return ""

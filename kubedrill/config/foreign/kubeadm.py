@@ -10,13 +10,15 @@ import json
 import re
 from typing import Any
 
-from kubedrill.config import production, versions
+from kubedrill.config import file_kinds, production, versions
 from kubedrill.config.foreign import kind
 from kubedrill.config.foreign.translation import Part, Translation, dotted, ipv4
 from kubedrill.config.value_types import nearest
 from kubedrill.errors import InvalidSpec
 
 _VERSIONS = ("kubeadm.k8s.io/v1beta3", "kubeadm.k8s.io/v1beta4")
+# The first kubeadm that refuses v1beta3 (cmd/kubeadm/app/util/config/common.go).
+_WITHOUT_V1BETA3 = (1, 37)
 _KINDS = {
     "kubeadm.k8s.io": " ".join(f"{name}Configuration" for name in ("Cluster", "Init", "Join", "Reset", "Upgrade")),
     "kubelet.config.k8s.io": "KubeletConfiguration CredentialProviderConfig",
@@ -41,14 +43,19 @@ _FIELDS = {
     "timeouts timeoutForControlPlane ignorePreflightErrors dryRun featureGates controlPlane": _OWN_WAY,
     "skipPhases disabled": _ADD_ONS,
     "criSocket": "nodes run containerd",
-    "dataDir": "nodes keep kubeadm's usual paths",
+    "dataDir": production.USUAL_PATHS,
     "extraEnvs": "variables may hold proxies and credentials",
     "clusterName": "--name names the cluster",
 }
 _REASONS = {field: reason for fields, reason in _FIELDS.items() for field in fields.split()}
 _TRANSLATED = "networking podSubnet serviceSubnet dnsDomain kubernetesVersion etcd local external extraArgs"
 _KNOWN = [*_REASONS, *kind.COMPONENTS, *_TRANSLATED.split(), "extraVolumes", "nodeRegistration", "kubeletExtraArgs"]
-_USUAL = {
+# kubeadm's defaults, in lower case. Nobody chose them, so they are not reported.
+USUAL = {
+    "caCertificateValidityPeriod": "87600h0m0s",
+    "certificateValidityPeriod": "8760h0m0s",
+    "encryptionAlgorithm": "rsa-2048",
+    "imageRepository": "registry.k8s.io",
     "certificatesDir": "/etc/kubernetes/pki",
     "clusterName": "kubernetes",
     "dataDir": "/var/lib/etcd",
@@ -83,7 +90,7 @@ def _require_version(to: Translation, document: Part) -> None:
         raise InvalidSpec(
             f"{to.file.name} is a file of kubeadm, but kubedrill reads only v1beta3 and v1beta4",
             evidence=[f"line {to.file.line(origin)}: apiVersion: {version}"],
-            todo=["print your cluster's own: kubectl -n kube-system get configmap kubeadm-config -o yaml"],
+            todo=["convert it: kubeadm config migrate", file_kinds.USE_LIKE],
         )
     for group, kinds in _KINDS.items():
         if known and name not in known and name in kinds.split():
@@ -108,10 +115,19 @@ def _translate_node(to: Translation, document: Part, role: str) -> kind.Flags:
     registration, patches = document.part("nodeRegistration"), document.part("patches")
     flags: dict[str, kind.Flags] = {role: {}}
     kind.register(to, registration, [role], flags)
-    if directory := patches.text("directory"):
-        to.put(("patches",), directory, patches.path)
+    _translate_patches(to, patches)
     _finish(to, registration, patches, document)
     return flags[role]
+
+
+def _translate_patches(to: Translation, patches: Part) -> None:
+    """Take the patches of the first control plane, or else those of joining nodes."""
+    directory = patches.text("directory")
+    earlier = to.get("patches")
+    if directory and not earlier:
+        to.put(("patches",), directory, patches.path)
+    elif directory and directory.rstrip("/") != earlier.rstrip("/"):
+        to.leave_out(patches.path, f"all nodes get the patches in {earlier}; move these there")
 
 
 def _translate_cluster(to: Translation, cluster: Part) -> None:
@@ -154,11 +170,26 @@ def _is_usable(key: str, subnets: str) -> bool:
 
 def _translate_version(to: Translation, written: str, origin: tuple[object, ...]) -> None:
     found = re.search(r"1\.\d+(\.\d+)?", written)
-    oldest, newest = versions.OLDEST_MINOR, versions.newest_minor()
-    if found and versions.number(oldest) <= versions.number(versions.minor_of(found[0])) <= versions.number(newest):
-        to.kubernetes(found[0], origin)
-    elif written:
-        to.leave_out(origin, f"kubedrill runs {oldest} to {newest}; choose one with --kubernetes")
+    if not found:
+        if written:
+            to.leave_out(origin, "it names no version; choose one with --kubernetes")
+        return
+    version = found[0]
+    to.put(("imported", "kubernetes"), version, origin)
+    if versions.number(version) < versions.number(versions.OLDEST_MINOR):
+        to.put(("kubernetes",), versions.OLDEST_MINOR, origin)
+        to.tell(origin, f"kubedrill cannot run Kubernetes {version}; the nearest version is {versions.OLDEST_MINOR}")
+    else:
+        to.kubernetes(version, origin)
+    if versions.number(version) >= _WITHOUT_V1BETA3:
+        _warn_of_v1beta3(to, version)
+
+
+def _warn_of_v1beta3(to: Translation, version: str) -> None:
+    remark = f"kubeadm {version} itself would refuse v1beta3; with an older one, run: kubeadm config migrate"
+    for name, document in to.file.content.items():
+        if document.get("apiVersion") == _VERSIONS[0]:
+            to.tell((name, "apiVersion"), remark)
 
 
 def _translate_proxy(to: Translation, proxy: Part) -> None:
@@ -187,7 +218,7 @@ def _finish(to: Translation, *parts: Part) -> None:
                 evidence=[f"line {to.file.line(origin)}: kubeadm has no field {dotted(origin)}{_suggest(field)}"],
                 todo=["nothing was created; correct the file and run the command again"],
             )
-        to.leave_out_rest(part, _REASONS, _USUAL)
+        to.leave_out_rest(part, _REASONS, USUAL)
 
 
 def _suggest(field: str) -> str:

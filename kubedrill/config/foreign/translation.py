@@ -155,6 +155,10 @@ class Translation:
         there = [mount["hostPath"] for mount in mounts if node_paths.normal(mount["nodePath"]) == target]
         return str(Path(host).absolute()) in there if host else bool(there)
 
+    def get(self, key: str) -> Any:
+        """Return a setting, as far as the file is translated; None if it is not set."""
+        return self._settings.get(key)
+
     def has_flannel(self) -> bool:
         """Return whether the cluster gets flannel, as far as the file is translated."""
         return self._settings.get("network") != "none"
@@ -201,7 +205,7 @@ class Translation:
         """Say how the cluster differs from the file, and return the settings as a file of kubedrill."""
         differences = [difference for _, difference in sorted(self._differences.values())]
         if self.file.is_kubeadms:  # `load` says them, with those that concern flags and files
-            self._settings["imported"] = {"kubeadm": True, "changes": differences}
+            self._settings.setdefault("imported", {}).update(kubeadm=True, changes=differences)
         for difference in [] if self.file.is_kubeadms else differences:
             self._say(difference)
         return self.file.translated(self._settings, self._origins)
@@ -234,8 +238,9 @@ class Translation:
 
     def _at(self, origin: Keys, what: str) -> tuple[int, str]:
         line = self.file.line(origin) or 1
-        place = self.file.locate(origin) if self.file.is_kubeadms else f"{self.file.name}, line {line}"
-        return line, f"{place}: {what}"
+        if self.file.is_kubeadms:
+            return line, self.file.remark(origin, what)
+        return line, f"{self.file.name}, line {line}: {what}"
 
 
 def find_version(written: str) -> str:

@@ -141,6 +141,10 @@ class AvailableSources:
             yield from self._choices(exact, source)
             self.say(f"{exact} is not available here: another patch version replaces it")
             yield from self._choices(versions.minor_of(wanted), source)
+            if versions.is_untested(wanted):
+                nearest = versions.newest_minor()
+                self.say(f"{versions.minor_of(wanted)} is not available here: {nearest} replaces it")
+                yield from self._choices(nearest, source)
             return
         if source == AUTO and prefer in sources.NAMES:
             yield from self._of_cluster(wanted, prefer)

@@ -26,7 +26,16 @@ def headline(run: Run) -> str:
 
 def verdict(run: Run) -> str:
     """Return why a drill or a rehearsal has its verdict, in one line without the verdict's name."""
-    return _lines(run)[0]
+    return _lines(run)[0] + _name_substitute(run)
+
+
+def _name_substitute(run: Run) -> str:
+    """Return the end of the verdict if the cluster had another version than the user's file or twin."""
+    wanted = (run.cluster.get("imported") or {}).get("kubernetes")
+    version = run.kubernetes.removeprefix("v")
+    if not wanted or not version or f"{version}.".startswith(f"{wanted}."):
+        return ""
+    return f" (on Kubernetes {version}, since your {wanted} cannot run here)"
 
 
 def details(run: Run) -> list[str]:

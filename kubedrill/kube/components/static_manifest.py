@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import copy
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import PurePosixPath
@@ -78,12 +78,12 @@ class Manifest:
     @property
     def words(self) -> list[str]:
         """The component's command line."""
-        return _list_words(self.container)
+        return list_words(self.container)
 
     @property
     def flags(self) -> list[tuple[str, str]]:
         """The name and the value of each flag, in order. A flag may occur several times."""
-        return [(name, value) for name, value, _ in _parse_flags(self.words)]
+        return [(name, value) for name, value, _ in parse_flags(self.words)]
 
     def flag(self, name: str, default: str = "") -> str:
         """Return the value of a flag. If it occurs twice, the component takes the last one."""
@@ -137,7 +137,7 @@ class Manifest:
         container = self._find_container(pod)
         lists = [container[key] for key in ("command", "args") if container.get(key)]
         for words in lists:
-            for name, _, span in reversed(list(_parse_flags(words))):
+            for name, _, span in reversed(list(parse_flags(words))):
                 if name in without:
                     del words[span]
         lists[0][1:1] = flags
@@ -161,7 +161,7 @@ class Manifest:
 
     def _find_container(self, pod: dict[str, Any]) -> dict[str, Any]:
         for container in pod["spec"]["containers"]:
-            words = _list_words(container)
+            words = list_words(container)
             if words and PurePosixPath(words[0]).name == self.component:
                 found: dict[str, Any] = container
                 return found
@@ -249,11 +249,12 @@ def _name_pod(text: str) -> tuple[str, str] | None:
     return metadata.get("namespace") or "default", str(metadata["name"])
 
 
-def _list_words(container: dict[str, Any]) -> list[str]:
+def list_words(container: Mapping[str, Any]) -> list[str]:
+    """Return the command line of a container."""
     return [str(word) for key in ("command", "args") for word in container.get(key) or []]
 
 
-def _parse_flags(words: Sequence[str]) -> Iterator[tuple[str, str, slice]]:
+def parse_flags(words: Sequence[str]) -> Iterator[tuple[str, str, slice]]:
     """Yield the name, the value and the words of each flag: --a=b, --a b, or --a for true."""
     for index, word in enumerate(words):
         if not str(word).startswith("-"):

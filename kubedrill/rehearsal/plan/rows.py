@@ -17,6 +17,7 @@ from kubedrill.rehearsal.evidence import RowKind, TableRow
 from kubedrill.rehearsal.plan import service_probes
 from kubedrill.rehearsal.plan.given_limits import ALL
 from kubedrill.rehearsal.plan.settings import Settings, UserClient
+from kubedrill.system import redaction
 
 
 @dataclass(frozen=True)
@@ -195,7 +196,7 @@ def _describe(name: str, probe: OwnService, *, is_given: bool) -> TableRow:
         return TableRow(name, service, probe.probe_name, "gRPC health check", RowKind.HEALTH)
     path = address.path
     if is_given:  # its path may hold a token
-        path = own_service.shown(f"http://{address.netloc}{path}").partition(address.netloc)[2]
+        path = redaction.shorten_url(f"http://{address.netloc}{path}").partition(address.netloc)[2]
     if probe.as_kubelet and address.path != "/":
         return TableRow(name, service, probe.probe_name, f"health check {path}", RowKind.HEALTH)
     return TableRow(name, service, probe.probe_name, f"{probe.method or 'GET'} {path}")

@@ -6,8 +6,8 @@ from collections.abc import Collection, Sequence
 
 from kubedrill.application.pods import all_containers
 from kubedrill.kube.objects import Object
-from kubedrill.probes import url_secrets
 from kubedrill.scenario.lab import Lab
+from kubedrill.system import redaction
 
 _LONGEST = 300
 # The kubelet sends these errors in place of a log, and kubectl takes them for one.
@@ -21,7 +21,7 @@ _OF_KUBELET = (
 
 def one_line(lines: Sequence[str], secrets: Collection[str]) -> str:
     """Return the end of a program's output in one short line."""
-    return url_secrets.hidden(" | ".join(lines), secrets)[-_LONGEST:]
+    return redaction.hide_words(" | ".join(lines), secrets)[-_LONGEST:]
 
 
 def read_log(lab: Lab, pod: Object, *flags: str) -> list[str]:

@@ -36,7 +36,7 @@ def summarize(run: Run, surroundings: Surroundings) -> RunSummary:
     explained = Explained()
     if deciding := _find_deciding_limit(run):
         explained = causes.explain(run, deciding, surroundings.samples, surroundings.history)
-        sentence = sentence.removesuffix(f"; {deciding.found.get('explanation')}")
+        sentence = sentence.replace(f"; {deciding.found.get('explanation')}", "")
     all_causes = [*_list_failover_causes(run), *rehearsal_table.list_causes(run)]
     if explained.cause and not all_causes:
         all_causes = [explained.cause]
@@ -131,6 +131,8 @@ def _list_failures_after_undo(run: Run) -> list[str]:
 def _describe_origin(run: Run) -> str:
     cluster = run.cluster.get("name") or run.cluster.get("context")
     place = f" on {cluster}" if cluster else ""
+    if source := (run.cluster.get("imported") or {}).get("like"):
+        place = f" on a twin of {source}"
     version = f", kubedrill {run.version}" if run.version else ""
     return f"{run.drill}{place}, Kubernetes {run.kubernetes}, {_describe_start(run)}{version}"
 

@@ -7,9 +7,9 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from kubedrill.probes.url_secrets import HIDDEN, shown
 from kubedrill.report.summary import stored
 from kubedrill.results.run import Run
+from kubedrill.system.redaction import OMITTED, shorten_url
 from kubedrill.terminal import command_line
 from kubedrill.terminal.command_line import CommandLine
 
@@ -18,7 +18,7 @@ _TASKS = ("scenario", "measure", "rehearse")
 LEFT_OUT = ("drill", "all", "list", "keep", "verbose", "json", "show_commands", "out")
 # Flags whose values are names, numbers or paths.
 PUBLIC = (
-    *("name", "context", "kubeconfig", "from_checkpoint", "provider", "config", "setting"),
+    *("name", "context", "kubeconfig", "from_checkpoint", "provider", "config", "like", "setting"),
     *("image", "pull_secret", "allow", "target", "good", "host", "for_"),
     *("endpoint", "fault", "repeat", "compare", "runbook", "group"),
     *("filename", "chart", "values", "needs", "from_", "release_name", "baseline", "namespace"),
@@ -59,36 +59,36 @@ def _list_words(name: str, value: object) -> Iterator[str]:
 
 
 def _mask_all(_text: str) -> str:
-    return HIDDEN
+    return OMITTED
 
 
 def _mask_urls(text: str) -> str:
     prefix, scheme_end, rest = text.partition("://")
     name, equals, scheme = prefix.rpartition("=")
-    return f"{name}{equals}{shown(f'{scheme}://{rest}')}" if scheme_end else text
+    return f"{name}{equals}{shorten_url(f'{scheme}://{rest}')}" if scheme_end else text
 
 
 def _mask_header(text: str) -> str:
     name, colon, _ = text.partition(":")
-    return f"{name}: {HIDDEN}" if colon else HIDDEN
+    return f"{name}: {OMITTED}" if colon else OMITTED
 
 
 def _mask_assignment(text: str) -> str:
     name, equals, _ = text.partition("=")
-    return f"{name}={HIDDEN}" if equals else HIDDEN
+    return f"{name}={OMITTED}" if equals else OMITTED
 
 
 def _mask_request(text: str) -> str:
     """Mask '[METHOD] TARGET [BODY]'."""
     words = text.split()
     method = [words.pop(0)] if len(words) > 1 and words[0].isalpha() else []
-    body = [HIDDEN] if len(words) > 1 else []
-    return " ".join([*method, *map(shown, words[:1]), *body])
+    body = [OMITTED] if len(words) > 1 else []
+    return " ".join([*method, *map(shorten_url, words[:1]), *body])
 
 
 def _mask_limit(text: str) -> str:
     """A limit may name a Service by its whole URL."""
-    return " ".join(map(shown, text.split()))
+    return " ".join(map(shorten_url, text.split()))
 
 
 MASKS: dict[str, Callable[[str], str]] = {
@@ -97,7 +97,7 @@ MASKS: dict[str, Callable[[str], str]] = {
     "header": _mask_header,
     "variable": _mask_assignment,
     "set": _mask_assignment,
-    "url": shown,
+    "url": shorten_url,
     "service": _mask_request,
     "slow": _mask_request,
     "within": _mask_limit,

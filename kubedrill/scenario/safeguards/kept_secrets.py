@@ -8,10 +8,11 @@ from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from kubedrill.probes import manifest, url_secrets
+from kubedrill.probes import manifest
 from kubedrill.probes.own_service import OwnService
 from kubedrill.results.run import ClusterEvent
 from kubedrill.scenario.sampling.monitor import POD
+from kubedrill.system import redaction
 
 # The arguments of a probe in a list of processes.
 _ARGUMENTS = re.compile(r"(?<=/usr/local/bin/probe ).*")
@@ -20,7 +21,7 @@ _ARGUMENTS = re.compile(r"(?<=/usr/local/bin/probe ).*")
 def without(events: Sequence[ClusterEvent], services: Sequence[OwnService]) -> tuple[ClusterEvent, ...]:
     """Return events without the secrets of these services. The kubelet quotes the URL of a failed readiness probe."""
     words = _words(services)
-    return tuple(replace(event, message=url_secrets.hidden(event.message, words)) for event in events)
+    return tuple(replace(event, message=redaction.hide_words(event.message, words)) for event in events)
 
 
 def remove_from_logs(directory: Path, services: Sequence[OwnService]) -> None:
@@ -33,8 +34,8 @@ def remove_from_logs(directory: Path, services: Sequence[OwnService]) -> None:
         if file.suffix == ".gz":  # an older part of a pod's log
             file.unlink()
             continue
-        text = _ARGUMENTS.sub(url_secrets.HIDDEN, file.read_bytes().decode(errors="replace"))
-        file.write_bytes(url_secrets.hidden(text, words).encode())
+        text = _ARGUMENTS.sub(redaction.OMITTED, file.read_bytes().decode(errors="replace"))
+        file.write_bytes(redaction.hide_words(text, words).encode())
 
 
 def _words(services: Sequence[OwnService]) -> set[str]:

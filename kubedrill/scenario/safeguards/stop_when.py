@@ -15,9 +15,10 @@ from kubedrill.errors import InvalidSpec
 from kubedrill.faults.errors import HealFailed
 from kubedrill.judge.limits import FAILURES, LATENCY, RECOVERY_TIME
 from kubedrill.judge.verdict import Unmet
-from kubedrill.probes.own_service import OwnService, shown
+from kubedrill.probes.own_service import OwnService
 from kubedrill.scenario.measure import duration
 from kubedrill.system import endings
+from kubedrill.system.redaction import shorten_url
 
 # Short names of probes.
 PROBES = {"api": "api-read", "write": "api-write", "watch": "watch", "service": "pod-service", "dns": "pod-dns"}
@@ -65,11 +66,13 @@ class Limit:
         ]
         own = [service.probe_name for service in meant]
         if len(own) > 1:
-            raise InvalidSpec(f"'{shown(name)}' may mean several services", todo=["write it as in --service or --url"])
+            raise InvalidSpec(
+                f"'{shorten_url(name)}' may mean several services", todo=["write it as in --service or --url"]
+            )
         if not own and name not in PROBES:
             known = [*PROBES, *(service.name for service in services)]
             raise InvalidSpec(
-                f"there is no probe '{shown(name)}'{nearest(shown(name), known)}",
+                f"there is no probe '{shorten_url(name)}'{nearest(shorten_url(name), known)}",
                 evidence=[f"probes: {', '.join(known)}"],
                 todo=[
                     "begin the limit with one of these",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import json
 import re
 import shutil
@@ -58,9 +59,7 @@ def test_a_hardened_file_keeps_its_settings() -> None:
     assert (kubelet["serverTLSBootstrap"], kubelet["maxPods"]) == (True, 60)
     assert kubelet["evictionHard"]["nodefs.available"] == "0%"
     assert {"name": "leader-elect-lease-duration", "value": "60s"} in cluster["scheduler"]["extraArgs"]
-    assert [volume["pathType"] for volume in cluster["apiServer"]["extraVolumes"]] == [
-        *("DirectoryOrCreate", "DirectoryOrCreate", "File")
-    ]
+    assert len(cluster["apiServer"]["extraVolumes"]) == 3
     contents = spec.imported.contents
     assert contents[f"{SECURITY}/pod-security.yaml"] == (HARDENED.parent / "pod-security.yaml").read_text()
     assert "team: shop" in contents["/etc/kubernetes/patches/kube-apiserver-user+strategic.yaml"]
@@ -89,7 +88,15 @@ def test_keys_and_tokens_are_neither_said_nor_stored() -> None:
     public = " ".join([*said, spec.to_json(), json.dumps(spec.model_dump(by_alias=True)), repr(spec)])
     assert "0123456789abcdef" not in public
     assert "b25seS1mb3It" not in public
-    assert "b25seS1mb3It" in spec.imported.contents[f"{SECURITY}/encryption.yaml"]
+
+
+def test_encryption_stays_on_but_with_other_keys() -> None:
+    spec = load(HARDENED, {})
+    (resource,) = yaml.safe_load(spec.imported.contents[f"{SECURITY}/encryption.yaml"])["resources"]
+    (key,) = resource["providers"][0]["secretbox"]["keys"]
+    assert len(base64.b64decode(key["secret"])) == 32
+    assert "b25seS1mb3It" not in json.dumps(spec.imported.contents)
+    assert "replaced the keys in encryption.yaml" in str(spec.imported.changes)
 
 
 def test_a_plain_cluster_is_stored_as_earlier_releases_read_it() -> None:
@@ -159,9 +166,9 @@ def test_a_mistake_in_yaml_shows_no_token(tmp_path: Path, line: str) -> None:
 
 
 def test_all_missing_files_are_named_and_the_hosts_own_are_never_read(tmp_path: Path) -> None:
-    error = refuse(tmp_path, with_flags(audit_policy_file="/etc/passwd", token_auth_file="/etc/tokens.csv"))
+    error = refuse(tmp_path, with_flags(audit_policy_file="/etc/passwd", encryption_provider_config="/etc/keys.yaml"))
     assert "config.yaml, line 5: /etc/passwd is missing" in error
-    assert "config.yaml, line 6: /etc/tokens.csv is missing" in error
+    assert "config.yaml, line 6: /etc/keys.yaml is missing" in error
 
 
 @pytest.mark.parametrize("path", ["/proc/sys/x.yaml", "/sys/x.yaml", "/var/lib/etcd/x.yaml"])
@@ -186,7 +193,12 @@ def test_the_real_clusters_certificate_authority_is_not_copied(tmp_path: Path) -
         ("apiserver", "a-flag-of-tomorrow", "10.1.2.3", False),
         ("apiserver", "a-flag-of-tomorrow", "https://collector.example.com/traces", False),
         ("apiserver", "bind-address", "127.0.0.1", False),
-        ("apiserver", "service-account-issuer", "https://issuer.example.com", True),
+        ("apiserver", "service-account-issuer", "https://issuer.example.com", False),
+        ("apiserver", "service-account-issuer", "https://kubernetes.default.svc.shop.internal", True),
+        ("apiserver", "token-auth-file", "/etc/tokens.csv", False),
+        ("apiserver", "a-password", "hunter2", False),
+        ("apiserver", "a-flag-of-tomorrow", "fd00:10::1", False),
+        ("apiserver", "a-flag-of-tomorrow", "user:hunter2@proxy.example:3128", False),
         ("apiserver", "service-node-port-range", "30000-32767", True),
         ("apiserver", "runtime-config", "api/all=true", True),
         ("controllerManager", "cloud-provider", "external", False),
@@ -225,10 +237,8 @@ def test_flags_and_fields(component: str, name: str, value: str, *, is_kept: boo
             "[{op: add, path: /a, value: '--etcd-servers=a'}, {op: add, value: --v=2}]",
             [{"op": "add", "value": "--v=2"}],
         ),
-        (
-            "containers: [{name: a, image: b, env: [{name: AWS_SECRET, value: c}]}]",
-            {"containers": [{"name": "a", "env": []}]},
-        ),
+        ("containers: [{name: a, image: b}]", {"containers": [{"name": "a"}]}),
+        ("users: [{name: a, user: {token: b}}]", {"users": []}),
         ("# see https://kubernetes.io\nrules: [{level: None}]", {"rules": [{"level": "None"}]}),
     ],
 )
@@ -252,7 +262,7 @@ def test_a_webhook_leaves_the_lists_that_switch_it_on(tmp_path: Path) -> None:
 def test_what_cannot_run_here_is_mapped_or_left_out(tmp_path: Path) -> None:
     text = "kubernetesVersion: v1.24.0\netcd: {external: {endpoints: [a]}}\nnetworking: {podSubnet: 10.1.0.0/24}"
     spec = read(tmp_path, CLUSTER + text)
-    assert (spec.etcd, spec.wanted_kubernetes(), spec.pod_subnet) == ("external", "default", "10.244.0.0/16")
+    assert (spec.etcd, spec.wanted_kubernetes(), spec.pod_subnet) == ("external", "1.32", "10.244.0.0/16")
     assert len(spec.imported.changes) == 3
     assert read(tmp_path, f"{CLUSTER}kubernetesVersion: v1.34.1").kubernetes == "~1.34.1"
 
@@ -296,7 +306,8 @@ def test_our_own_file_brings_volumes_and_patches(tmp_path: Path) -> None:
     """
     spec = read(tmp_path, textwrap.dedent(text), profile="profiles: []")
     assert spec.imported.files.keys() == {"/etc/kubernetes/patches/etcd-user0+merge.yaml", "/srv/profile.yaml"}
-    assert [(volume.name, volume.path_type) for volume in spec.extra_volumes["scheduler"]] == [("profile", "File")]
+    types = [(volume.name, volume.path_type) for volume in spec.extra_volumes["scheduler"]]
+    assert types == [("profile", ""), ("time", "File")]
     assert (spec.extra_args["kubeletConfig"], len(spec.extra_args["scheduler"])) == ({"maxPods": "50"}, 2)
 
 

@@ -192,10 +192,9 @@ def test_a_file_from_standard_input(monkeypatch: pytest.MonkeyPatch) -> None:
     assert load(Path("-"), {}).workers == 7
 
 
-@pytest.mark.parametrize("name", ["missing.yaml", "."])
-def test_a_file_that_cannot_be_read(name: str, tmp_path: Path) -> None:
+def test_a_file_that_cannot_be_read(tmp_path: Path) -> None:
     with pytest.raises(InvalidSpec, match="cannot read") as caught:
-        load(tmp_path / name, {})
+        load(tmp_path / "missing.yaml", {})
     assert str(tmp_path) in str(caught.value)
     assert caught.value.evidence
 

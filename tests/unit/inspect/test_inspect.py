@@ -12,12 +12,12 @@ from pathlib import Path
 import pytest
 
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.inspect import as_data, blocks, describe, explain, find, gather, parse, redact
+from kubedrill.inspect import as_data, blocks, describe, explain, find, gather, parse
 from kubedrill.inspect.facts import ApiFacts, InspectedNode
 from kubedrill.inspect.known import KINDS
 from kubedrill.inspect.model import Component
 from kubedrill.kube import network
-from kubedrill.system import shell
+from kubedrill.system import redaction, shell
 from kubedrill.system.paths import repository
 from kubedrill.terminal import console as printing
 
@@ -268,25 +268,25 @@ def test_an_endpoint_that_refuses_is_told_with_its_reason() -> None:
 @pytest.mark.parametrize(
     ("name", "text", "shown"),
     [
-        ("initial-cluster-token", "abc", redact.HIDDEN),
-        ("token", "abcdef.0123456789abcdef", redact.HIDDEN),
-        ("bootstrapToken", "x", redact.HIDDEN),
+        ("initial-cluster-token", "abc", redaction.HIDDEN),
+        ("token", "abcdef.0123456789abcdef", redaction.HIDDEN),
+        ("bootstrapToken", "x", redaction.HIDDEN),
         ("enable-bootstrap-token-auth", "true", "true"),
         ("service-account-signing-key-file", "/etc/kubernetes/pki/sa.key", "/etc/kubernetes/pki/sa.key"),
         ("token-auth-file", "/etc/tokens.csv", "/etc/tokens.csv"),
-        ("etcd-servers", "https://root:geheim@10.0.0.1:2379", f"https://{redact.HIDDEN}@10.0.0.1:2379"),
-        ("manifest-url-header", "Authorization: Bearer abcdefghijkl", f"Authorization: Bearer {redact.HIDDEN}"),
-        ("note", "eyJhbGciOiJSUzI1NiJ9.eyJzdWIiOiJ4In0.c2ln", redact.HIDDEN),
+        ("etcd-servers", "https://root:geheim@10.0.0.1:2379", f"https://{redaction.HIDDEN}@10.0.0.1:2379"),
+        ("manifest-url-header", "Authorization: Bearer abcdefghijkl", f"Authorization: Bearer {redaction.HIDDEN}"),
+        ("note", "eyJhbGciOiJSUzI1NiJ9.eyJzdWIiOiJ4In0.c2ln", redaction.HIDDEN),
         ("plugins.io.containerd.cri", "registry.k8s.io/pause:3.10.2", "registry.k8s.io/pause:3.10.2"),
     ],
 )
 def test_secrets_are_not_told_and_paths_are(name: str, text: str, shown: str) -> None:
-    assert redact.value(name, text) == shown
+    assert redaction.value(name, text) == shown
 
 
 def test_private_keys_in_any_text_are_hidden() -> None:
     key = "-----BEGIN EC PRIVATE KEY-----\nMHcCAQ==\n-----END EC PRIVATE KEY-----"
-    assert redact.tree({"a": [f"before\n{key}\nafter"]}) == {"a": [f"before\n{redact.HIDDEN}\nafter"]}
+    assert redaction.tree({"a": [f"before\n{key}\nafter"]}) == {"a": [f"before\n{redaction.HIDDEN}\nafter"]}
 
 
 def test_flags_in_all_their_forms() -> None:
@@ -296,7 +296,7 @@ def test_flags_in_all_their_forms() -> None:
         "on": "true",
         "conf": "/etc/x",
         "last": "true",
-        "password": redact.HIDDEN,
+        "password": redaction.HIDDEN,
     }
 
 

@@ -8,7 +8,6 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill import report
 from kubedrill.cli.drill_summary import Line, summary
 from kubedrill.judge.verdict import Ending, judge
 from kubedrill.judge.words import notes
@@ -43,10 +42,9 @@ def test_which_lanes_are_named(run: Run, note: str) -> None:
     assert (noted.reason, notes.bare(noted)) == (f"1 requirement met{note}", run.reason)
 
 
-def test_the_page_and_the_summary_have_them() -> None:
+def test_the_figures_and_the_list_of_drills_have_them() -> None:
     run = notes.noted(passed("own-shop-cart"))
     assert dict(zip(figures.COLUMNS, figures.table(run)[0].cells, strict=True))["failed"] == "17"
-    assert run.notes[0] in report.render(run, {})
     assert summary([Line("drill", "passed", 9, "x " * 200, None, run.notes)])[1] == f"    {run.notes[0]}"
 
 

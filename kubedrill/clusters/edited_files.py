@@ -1,0 +1,109 @@
+"""Write hand edits into a manifest, a kubelet's file, or patches of kubeadm. Pure."""
+
+from __future__ import annotations
+
+import copy
+import hashlib
+from collections.abc import Sequence
+from typing import Any
+
+import yaml
+
+from kubedrill.config.edits import KUBELET, Edit
+from kubedrill.config.node_paths import PATCHES
+from kubedrill.config.patches import merge_fields
+from kubedrill.kube.components.static_manifest import Manifest
+from kubedrill.kube.settings import node_agents, static_pods
+
+# A worker has this patch if its kubelet has edits that survive an upgrade.
+KUBELET_PATCH = f"{PATCHES}/kubeletconfiguration-twin+merge.yaml"
+# The API server refuses the second flag if it has the first.
+_REPLACED_FLAGS = {"authorization-config": "authorization-mode"}
+
+
+def edit_kubelet(text: str, edits: Sequence[Edit]) -> str:
+    """Return a KubeletConfiguration with edits."""
+    document = yaml.safe_load(text)
+    for edit in edits:
+        # The first patch removes the field, so that a map is replaced instead of merged.
+        for value in (None, edit.value):
+            document = merge_fields(document, node_agents.nest({edit.name: value}))
+    return yaml.safe_dump(document)
+
+
+def edit_manifest(manifest: Manifest, edits: Sequence[Edit]) -> str:
+    """Return the manifest of a static pod with edits."""
+    flag_edits = [edit for edit in edits if edit.type == "flag"]
+    names = {edit.name for edit in flag_edits}
+    names |= {_REPLACED_FLAGS[edit.name] for edit in flag_edits if _replaces_another(edit)}
+    pod = copy.deepcopy(manifest.with_flags(_list_words(flag_edits), without=names).pod)
+    container = dict(static_pods.find_container(manifest.component, pod))
+    for edit in edits:
+        if edit.type == "resource":
+            container["resources"] = merge_fields(container.get("resources"), _as_resources([edit]))
+        elif edit.type == "volume":
+            _edit_volume(pod["spec"], container, edit)
+    containers = pod["spec"]["containers"]
+    pod["spec"]["containers"] = [container if one["name"] == container["name"] else one for one in containers]
+    return yaml.safe_dump(pod, sort_keys=False)
+
+
+def as_patches(edits: Sequence[Edit]) -> dict[str, str]:
+    """Return the patches by which kubeadm keeps the edits that survive an upgrade, by their paths."""
+    patches: dict[str, Any] = {}
+    for component in {edit.component for edit in edits}:
+        kept = [edit for edit in edits if edit.component == component and edit.survives]
+        if component == KUBELET:
+            patches[KUBELET_PATCH] = node_agents.nest({edit.name: edit.value for edit in kept})
+            continue
+        words = _list_words([edit for edit in kept if edit.type == "flag"])
+        patches[f"{PATCHES}/{component}-twin+json.yaml"] = [
+            {"op": "add", "path": "/spec/containers/0/command/-", "value": word} for word in words
+        ]
+        patches[f"{PATCHES}/{component}-twin+strategic.yaml"] = _as_strategic_patch(component, kept)
+    return {path: yaml.safe_dump(patch) for path, patch in patches.items() if patch}
+
+
+def _replaces_another(edit: Edit) -> bool:
+    return edit.name in _REPLACED_FLAGS and edit.value is not None
+
+
+def _list_words(flag_edits: Sequence[Edit]) -> list[str]:
+    return [f"--{edit.name}={text}" for edit in flag_edits for text in edit.list_texts()]
+
+
+def _as_resources(edits: Sequence[Edit]) -> dict[str, dict[str, str | None]]:
+    resources: dict[str, dict[str, str | None]] = {}
+    for edit in edits:
+        kind, _, name = edit.name.partition(".")
+        resources.setdefault(kind, {})[name] = None if edit.value is None else str(edit.value)
+    return resources
+
+
+def _edit_volume(pod_spec: dict[str, Any], container: dict[str, Any], edit: Edit) -> None:
+    mounts = container.get("volumeMounts") or []
+    container["volumeMounts"] = [mount for mount in mounts if mount["mountPath"] != edit.name]
+    used = {mount["name"] for mount in container["volumeMounts"]}
+    pod_spec["volumes"] = [volume for volume in pod_spec.get("volumes") or () if volume["name"] in used]
+    if edit.value is not None:
+        volume, mount = _as_volume_and_mount(edit)
+        pod_spec["volumes"].append(volume)
+        container["volumeMounts"].append(mount)
+
+
+def _as_volume_and_mount(edit: Edit) -> tuple[dict[str, Any], dict[str, Any]]:
+    name = f"edit-{hashlib.sha256(edit.name.encode()).hexdigest()[:8]}"
+    host_path = {"path": edit.value["hostPath"], "type": edit.value.get("pathType", "")}
+    mount = {"name": name, "mountPath": edit.name, "readOnly": bool(edit.value.get("readOnly"))}
+    return {"name": name, "hostPath": host_path}, mount
+
+
+def _as_strategic_patch(component: str, edits: Sequence[Edit]) -> dict[str, Any]:
+    """Return the patch for volumes and resources; empty if no edit has any."""
+    pairs = [_as_volume_and_mount(edit) for edit in edits if edit.type == "volume"]
+    resources = _as_resources([edit for edit in edits if edit.type == "resource"])
+    if not pairs and not resources:
+        return {}
+    mounts = [mount for _, mount in pairs]
+    container = {"name": component, "resources": resources, "volumeMounts": mounts}
+    return {"spec": {"containers": [container], "volumes": [volume for volume, _ in pairs]}}

@@ -1,0 +1,156 @@
+"""Give the nodes of a twin their hand edits: in their own files, and in no ConfigMap."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Collection, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+
+from kubedrill.bootstrap import crash_loops, host_name
+from kubedrill.clusters import edited_files, lifecycle
+from kubedrill.clusters.cluster import Cluster
+from kubedrill.config import corefile
+from kubedrill.config.edits import KUBELET, Edit
+from kubedrill.errors import TimedOut
+from kubedrill.kube.client import ApiUnavailable, Kube
+from kubedrill.kube.components import static_manifest
+from kubedrill.kube.settings import comparison, live
+from kubedrill.providers import text_files
+from kubedrill.providers.base import File, Node
+from kubedrill.providers.metadata import has_file
+from kubedrill.providers.nodes import of_role
+from kubedrill.system.wait import CheckResult, until
+from kubedrill.terminal.console import Reporter
+
+# Marker files in a node. They keep a later `up` from undoing what an upgrade or a user has changed.
+_EDITED = "/var/lib/kubedrill/hand-edits-done"
+_HAS_COREFILE = "/var/lib/kubedrill/corefile-done"
+_KUBELET_FILE = "/var/lib/kubelet/config.yaml"
+# Stops the containers of these names while the kubelet is down. The API server comes first: without
+# etcd it would accept requests and not respond, and a new kubelet would wait two minutes for it.
+_RESTART = """systemctl stop kubelet
+for name; do crictl ps --quiet --name "^$name\\$" | xargs -r crictl stop --timeout 1; done
+systemctl start kubelet"""
+# Seconds. Limits, not expectations.
+_RUNNING = 180
+_DNS = 120
+# Seconds between two looks for a component that cannot start.
+_FAILURE_CHECK = 10
+
+
+def apply(cluster: Cluster, console: Reporter) -> None:
+    """Make the edits that the nodes lack, and wait until the API shows each of them."""
+    _replace_corefile(cluster, console)
+    edits = {}
+    for key, of_node in cluster.spec.imported.edits.items():
+        for node in cluster.nodes:
+            if node.name == f"{cluster.spec.name}-{key}" and not has_file(node, _EDITED):
+                edits[node] = of_node
+    if not edits:
+        return
+
+    began_at = time.time()
+    with console.step("the nodes run with their hand edits"):
+        stopped = {edit.component for of_node in edits.values() for edit in of_node} - {KUBELET}
+        restarted = {*edits, *(of_role(cluster.nodes, "control-plane") if stopped else ())}
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(lambda node: _edit_node(node, edits.get(node, ()), stopped), restarted))
+        _await_edits(cluster, edits)
+    # The controllers may have lost their leases while etcd or the API server restarted.
+    lifecycle.wait_until_whole(cluster, console, [], began_at, resumed=[node.name for node in restarted])
+    for node in edits:
+        node.write([File(_EDITED, "")])
+
+
+def _edit_node(node: Node, edits: Sequence[Edit], stopped: Collection[str]) -> None:
+    """Change a node's files, and restart its kubelet and the components in `stopped`."""
+    texts = {}
+    for component in dict.fromkeys(edit.component for edit in edits):
+        own_edits = [edit for edit in edits if edit.component == component]
+        if component == KUBELET:
+            text = text_files.read(node, _KUBELET_FILE)[_KUBELET_FILE].decode()
+            texts[_KUBELET_FILE] = edited_files.edit_kubelet(text, own_edits)
+        elif manifest := static_manifest.find(node, component):
+            texts[manifest.path] = edited_files.edit_manifest(manifest, own_edits)
+    if patches := edited_files.as_patches(edits):
+        node.write([File(path, text, 0o600) for path, text in patches.items()])
+    for path, text in texts.items():
+        text_files.write(node, path, text)
+    components = ["kube-apiserver", *stopped] if stopped else []
+    node.run(["sh", "-c", _RESTART, "sh", *components], timeout=120)
+
+
+def _await_edits(cluster: Cluster, edits: Mapping[Node, Sequence[Edit]]) -> None:
+    api = Kube(cluster.admin_conf(), timeout=cluster.limit(3))
+    restart_limit = crash_loops.TIMES if cluster.slow == 1 else crash_loops.SLOW_TIMES
+    checked_at = time.monotonic()
+
+    def read_unless_failing() -> list[str]:
+        nonlocal checked_at
+        if time.monotonic() - checked_at > _FAILURE_CHECK:
+            checked_at = time.monotonic()
+            for node in edits:
+                crash_loops.require_no_crash_loop(node, restart_limit)
+        return _list_pending(api, edits)
+
+    try:
+        until(
+            read_unless_failing,
+            _is_nothing_pending,
+            within=cluster.limit(_RUNNING),
+            every=1,
+            what="the hand edits",
+            transient=(ApiUnavailable,),
+        )
+    except TimedOut as error:
+        todo = ["save the twin with --save, and remove that edit from twin.yaml"]
+        raise TimedOut(error.what, evidence=error.evidence, todo=todo) from error
+
+
+def _list_pending(api: Kube, edits: Mapping[Node, Sequence[Edit]]) -> list[str]:
+    """Return the edits that the API does not show yet, and the static pods that are not ready."""
+    states = live.read_nodes(api, [node.name for node in edits])
+    pending = []
+    for node, of_node in edits.items():
+        missing = comparison.list_missing(of_node, states[node.name])
+        pending += [f"{edit.describe()} on {node.name}" for edit in missing]
+    for pod in api.pods("kube-system", "tier=control-plane"):
+        if not pod.ready or pod.deleting:
+            pending.append(f"the pod {pod.name}")
+    return pending
+
+
+def _is_nothing_pending(pending: Sequence[str]) -> CheckResult:
+    return not pending, f"not running yet: {', '.join(pending)}" if pending else "all running"
+
+
+def _replace_corefile(cluster: Cluster, console: Reporter) -> None:
+    """Give CoreDNS the twin's configuration, if that differs from kubeadm's."""
+    wanted = cluster.spec.imported.corefile
+    control_planes = of_role(cluster.nodes, "control-plane")
+    if not wanted or any(has_file(node, _HAS_COREFILE) for node in control_planes):
+        return
+    api = Kube(cluster.admin_conf(), timeout=cluster.limit(5))
+    config_map = api.config_map("kube-system", "coredns")
+    current = config_map["data"]["Corefile"]
+    if corefile.clean(current)[0] != wanted:
+        data = {**config_map["data"], "Corefile": host_name.find_block(current) + wanted}
+        with console.step("CoreDNS runs with your Corefile"):
+            api.replace_config_map({**config_map, "data": data})
+            _restart_coredns(control_planes[0], round(cluster.limit(_DNS)))
+    for node in control_planes:
+        node.write([File(_HAS_COREFILE, "")])
+
+
+def _restart_coredns(node: Node, seconds: int) -> None:
+    rollout = ["kubectl", "--namespace=kube-system", "rollout"]
+    node.run([*rollout, "restart", "deployment/coredns"], timeout=seconds)
+    wait = [*rollout, "status", "deployment/coredns", f"--timeout={seconds}s"]
+    if node.run(wait, check=False, timeout=2 * seconds).status != 0:
+        logs = ["kubectl", "--namespace=kube-system", "logs", "--selector=k8s-app=kube-dns"]
+        last_lines = node.run([*logs, "--tail=2"], check=False, timeout=seconds).output.splitlines()
+        raise TimedOut(
+            "CoreDNS does not start with your Corefile",
+            evidence=list(dict.fromkeys(last_lines)),
+            todo=["save the twin with --save, and correct or remove its Corefile"],
+        )

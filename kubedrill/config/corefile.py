@@ -1,0 +1,117 @@
+"""Reduce a Corefile to what works in a twin, and names nothing of the user's network. Pure."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass, field
+
+from kubedrill.config import production
+from kubedrill.errors import InvalidSpec
+
+# These plugins need no file, name no host, and are in every build of CoreDNS.
+_HARMLESS = {
+    *("autopath", "bufsize", "cache", "cancel", "errors", "forward", "health", "kubernetes"),
+    *("loadbalance", "log", "loop", "minimal", "prometheus", "ready", "reload"),
+}
+_UNWANTED_OPTIONS = {"endpoint", "except", "kubeconfig", "tls", "tls_servername"}
+_ROOT = re.compile(r"(dns://)?\.(:53)?")
+_UPSTREAM = ["forward", ".", "/etc/resolv.conf"]
+_WORD = re.compile(r'"(?:\\.|[^"\\])*"|#.*|\S+')
+_DEEPEST = 8
+_PRIVATE = "it may name your hosts or files"
+
+
+@dataclass
+class _Directive:
+    words: list[str]
+    block: list[_Directive] = field(default_factory=list)
+
+
+def clean(text: str) -> tuple[str, list[str]]:
+    """Return the block for all zones without addresses and comments, and what was changed.
+
+    The text is empty if the Corefile has no such block that serves the cluster's names.
+
+    Raises:
+        InvalidSpec: the braces do not match.
+    """
+    changes = []
+    root = None
+    for server in _parse(text):
+        if root is None and any(_ROOT.fullmatch(word) for word in server.words):
+            root = server
+        else:
+            changes.append("left out the Corefile's blocks for other zones: they name your servers")
+    plugins = [_clean_plugin(plugin, changes) for plugin in (root.block if root else [])]
+    kept = [plugin for plugin in plugins if plugin]
+    if not any(plugin.words[0] == "kubernetes" for plugin in kept):
+        return "", ["left out the Corefile: its block for all zones lacks the plugin kubernetes"]
+    for plugin in ("health", "ready"):
+        if not any(other.words[0] == plugin for other in kept):
+            kept.append(_Directive([plugin]))
+            changes.append(f"added {plugin} to the Corefile: the probes of kubeadm's CoreDNS need it")
+    return _write(_Directive([".:53"], kept)), list(dict.fromkeys(changes))
+
+
+def _clean_plugin(plugin: _Directive, changes: list[str]) -> _Directive | None:
+    name, *arguments = plugin.words
+    if name == "forward" and arguments[:1] == ["."]:
+        if plugin.words != _UPSTREAM:
+            changes.append("CoreDNS forwards to the resolver of its node, and not to your servers")
+        return _Directive(_UPSTREAM, _clean_options(plugin, changes))
+    if name not in _HARMLESS or name == "forward":
+        changes.append(f"left out {name} of the Corefile: {_PRIVATE}")
+        return None
+    if _names_host(plugin):
+        changes.append(f"left out the address after {name} in the Corefile")
+        arguments = [word for word in arguments if not production.names_server(word)]
+    return _Directive([name, *arguments], _clean_options(plugin, changes))
+
+
+def _clean_options(plugin: _Directive, changes: list[str]) -> list[_Directive]:
+    options = []
+    for option in plugin.block:
+        if option.words[0] in _UNWANTED_OPTIONS or option.block or _names_host(option):
+            what = f"{option.words[0]} of {plugin.words[0]}"
+            changes.append(f"left out {what} in the Corefile: {_PRIVATE}")
+        else:
+            options.append(option)
+    return options
+
+
+def _names_host(directive: _Directive) -> bool:
+    return any(production.names_server(word) for word in directive.words)
+
+
+def _parse(text: str) -> list[_Directive]:
+    blocks: list[list[_Directive]] = [[]]
+    for number, line in enumerate(text.splitlines(), 1):
+        directive = None
+        for word in _WORD.findall(line):
+            if word.startswith("#"):
+                break
+            if word == "{" and blocks[-1] and len(blocks) < _DEEPEST:
+                blocks.append(blocks[-1][-1].block)
+                directive = None
+            elif word == "}" and len(blocks) > 1:
+                blocks.pop()
+                directive = None
+            elif word in ("{", "}"):
+                raise InvalidSpec(f"the Corefile has a brace too many in line {number}")
+            elif directive:
+                directive.words.append(word)
+            else:
+                directive = _Directive([word])
+                blocks[-1].append(directive)
+    if len(blocks) > 1:
+        raise InvalidSpec("the Corefile lacks a closing brace")
+    return blocks[0]
+
+
+def _write(directive: _Directive, depth: int = 0) -> str:
+    indent = "    " * depth
+    line = indent + " ".join(directive.words)
+    if not directive.block:
+        return f"{line}\n"
+    inner = "".join(_write(child, depth + 1) for child in directive.block)
+    return f"{line} {{\n{inner}{indent}}}\n"

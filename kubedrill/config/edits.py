@@ -1,0 +1,149 @@
+"""Hand edits: settings that a node has, and that kubeadm's ConfigMaps do not explain. Pure."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Annotated, Any, Literal, NamedTuple
+
+from pydantic import Field, model_validator
+
+from kubedrill.config import production, quantities
+from kubedrill.config.node_settings import Frozen
+from kubedrill.config.value_types import Truth, as_text
+from kubedrill.system import redaction
+
+KUBELET = "kubelet"
+# The key of each component in `extraArgs` of a cluster's configuration.
+ARGUMENT_KEYS = {
+    "kube-apiserver": "apiserver",
+    "kube-controller-manager": "controllerManager",
+    "kube-scheduler": "scheduler",
+    "etcd": "etcd",
+    KUBELET: "kubeletConfig",
+}
+LIKE_A_PATCH = (
+    "a patch of kubeadm or a flag of a kubelet looks the same in the API, but survives; "
+    "mark it `survives: true` in a saved twin"
+)
+_NAMES = {
+    "flag": r"\w[\w.-]*",
+    "volume": r"/[^\x00\n]*",
+    "resource": r"(requests|limits)\.[\w./-]+",
+    "field": r"\w[\w/-]*(\.[\w/-]+)*",
+}
+
+
+class SettingKey(NamedTuple):
+    """Identity of one setting of a component. The fields are those of `Edit`."""
+
+    component: str
+    type: str
+    name: str
+
+
+class Edit(Frozen):
+    """One setting of one node that differs from what kubeadm would write.
+
+    Args:
+        name: a flag without dashes, a volume's mountPath, 'limits.memory', or a field of the
+            kubelet, with dots between its levels.
+        value: None if the node lacks the setting. A repeated flag has a list.
+        survives: the user has declared that an upgrade keeps the setting.
+        is_default: the node has the default, although the ConfigMaps have another value.
+    """
+
+    component: Literal["kube-apiserver", "kube-controller-manager", "kube-scheduler", "etcd", "kubelet"]
+    type: Literal["flag", "volume", "resource", "field"]
+    name: str
+    value: Any = None
+    survives: Truth = False
+    is_default: Truth = Field(default=False, alias="default")
+
+    @model_validator(mode="after")
+    def _check(self) -> Edit:
+        if (self.component == KUBELET) != (self.type == "field"):
+            raise ValueError("the kubelet has fields; the others have flags, volumes and resources")
+        if not re.fullmatch(_NAMES[self.type], self.name):
+            raise ValueError(f"{self.name!r} is no name of a {self.type}")
+        if self.value is None and self.survives:
+            raise ValueError("only an edit with a value can survive")
+        if self.value not in (None, production.WITHHELD) and not self._has_valid_value():
+            raise ValueError(f"the {self.type} {self.name} cannot have this value")
+        return self
+
+    def _has_valid_value(self) -> bool:
+        if self.type == "flag":
+            values = self.value if isinstance(self.value, list) else [self.value]
+            return bool(values) and all(isinstance(as_text(value), str) for value in values)
+        if self.type == "volume":
+            path = self.value.get("hostPath") if isinstance(self.value, dict) else None
+            is_path = isinstance(path, str) and re.fullmatch(_NAMES["volume"], path)
+            return bool(is_path) and self.value.keys() <= {"hostPath", "readOnly", "pathType"}
+        return self.type == "field" or quantities.is_quantity(self.value)
+
+    @property
+    def key(self) -> SettingKey:
+        """The setting that this edit changes."""
+        return SettingKey(self.component, self.type, self.name)
+
+    def list_texts(self) -> list[str]:
+        """Return the value as text, or each value of a repeated flag."""
+        if self.value is None:
+            return []
+        if self.type == "flag" and isinstance(self.value, list):
+            return [str(as_text(value)) for value in self.value]
+        if isinstance(self.value, dict | list):
+            return [json.dumps(self.value, default=str)]
+        return [str(as_text(self.value))]
+
+    def why_left_out(self) -> str:
+        """Return why no twin can have this edit; '' if it can."""
+        if self.type in ("volume", "resource"):
+            return "only volumes with a hostPath are read" if self.value == production.WITHHELD else ""
+        component = ARGUMENT_KEYS[self.component]
+        name = self.name.partition(".")[0] if self.type == "field" else self.name
+        for text in self.list_texts() or [""]:
+            if reason := production.why_left_out(component, name, text):
+                return reason
+        return ""
+
+    def describe(self) -> str:
+        """Return the edit in words, without secrets: 'etcd --election-timeout=2500'."""
+        names = {"flag": f"--{self.name}", "volume": f"volume {self.name}"}
+        name = names.get(self.type, self.name)
+        if self.value is None:
+            return f"{self.component} without {name}"
+        if self.type == "volume" or self.value == production.WITHHELD:
+            return f"{self.component} {name}"
+        values = [redaction.value(self.name, text) for text in self.list_texts()]
+        return " ".join([self.component, *(f"{name}={value}" for value in values)])
+
+
+Edits = Annotated[tuple[Edit, ...], Field(strict=False)]
+
+
+def describe_all(edits_by_node: Mapping[str, Iterable[Edit]], nodes: Sequence[str]) -> list[str]:
+    """Return each edit once, with its nodes: 'kubelet maxPods=50 on worker-2'.
+
+    Args:
+        nodes: the keys of all nodes, such as control-plane-1.
+    """
+    nodes_by_edit: dict[str, list[str]] = {}
+    for node, edits in edits_by_node.items():
+        for edit in edits:
+            nodes_by_edit.setdefault(edit.describe(), []).append(node)
+    return [f"{edit} on {_name_nodes(found, nodes)}" for edit, found in nodes_by_edit.items()]
+
+
+def _name_nodes(found: Sequence[str], nodes: Sequence[str]) -> str:
+    groups = {
+        "all nodes": list(nodes),
+        "all control planes": [node for node in nodes if node.startswith("control-plane")],
+        "all workers": [node for node in nodes if node.startswith("worker")],
+    }
+    for name, members in groups.items():
+        if len(found) > 1 and set(found) == set(members):
+            return name
+    return ", ".join(found)

@@ -1,0 +1,56 @@
+"""Refuse files that people mistake for a cluster's configuration, and say what they are. Pure."""
+
+from __future__ import annotations
+
+import re
+
+from kubedrill.errors import InvalidSpec
+
+USE_LIKE = "or read the settings from the running cluster: --like CONTEXT"
+# Jinja, Go and Helm; envsubst and Terraform; ERB.
+_PLACEHOLDER = re.compile(r"\{\{.*?\}\}|\{%|\$\{\w[^}]*\}|%\{ ?(if|for)\b|<%")
+_COMMENT = re.compile(r"(^|\s)#.*")
+_CLUSTER_API = re.compile(r"""^[\s"'{-]*apiVersion["']?\s*:\s*["']?[\w.]*cluster\.x-k8s\.io/""", re.M)
+_KIND = re.compile(r"^kind:\s*(\w+)", re.MULTILINE)
+_OF_KUBERNETES = re.compile(r"^metadata:", re.MULTILINE)
+
+
+def has_placeholder(text: str) -> bool:
+    """Return whether a text has a placeholder of a template."""
+    return bool(_PLACEHOLDER.search(text))
+
+
+def refuse_template(name: str, line: int) -> InvalidSpec:
+    """Return the error for a template. Its line is not quoted, because it may hold a token."""
+    return InvalidSpec(
+        f"{name} is a template, and kubedrill does not know its variables",
+        evidence=[f"line {line} has a placeholder"],
+        todo=["take the rendered file from a control plane, often in /etc/kubernetes", USE_LIKE],
+    )
+
+
+def require_no_template(name: str, text: str) -> None:
+    """Raise InvalidSpec if a file has a placeholder outside its comments."""
+    for number, line in enumerate(text.splitlines(), 1):
+        if has_placeholder(_COMMENT.sub("", line)):
+            raise refuse_template(name, number)
+
+
+def require_no_cluster_api(name: str, text: str) -> None:
+    """Raise InvalidSpec for a file of Cluster API."""
+    if _CLUSTER_API.search(text):
+        raise InvalidSpec(
+            f"{name} is a file of Cluster API, whose controllers write kubeadm's configuration",
+            todo=["read the settings from the cluster that they made: --like CONTEXT"],
+        )
+
+
+def require_no_manifests(name: str, text: str) -> None:
+    """Raise InvalidSpec for a file with several objects of Kubernetes."""
+    kinds = _KIND.findall(text)
+    if len(kinds) > 1 and _OF_KUBERNETES.search(text) and "Simple" not in kinds:
+        listed = ", ".join(list(dict.fromkeys(kinds))[:5])
+        raise InvalidSpec(
+            f"{name} holds manifests ({listed}), and not the settings of a cluster",
+            todo=["to install them in a cluster: invoke up --apply FILE", USE_LIKE],
+        )

@@ -1,0 +1,98 @@
+"""Remove from kubeadm's patches what a cluster of kubedrill must not get, or cannot run. Pure."""
+
+from __future__ import annotations
+
+import json
+import re
+from dataclasses import dataclass, field
+from typing import Any
+
+import yaml
+
+from kubedrill.system import redaction
+
+_VARIABLES = "variables may hold proxies and credentials"
+_CONTAINERS = "nodes have no image for a further container"
+_ANONYMOUS_OFF = re.compile(r"--anonymous-auth=(false|f|0)", re.IGNORECASE)
+_GONE: Any = object()
+_Place = tuple[str, ...]
+
+
+@dataclass
+class CleanPatch:
+    """A patch without variables and further containers.
+
+    Args:
+        container: the name of the pod's own container.
+        removed: what was removed, with the reason.
+        turns_anonymous_off: the patch had that flag, which needs the cure of anonymous_health.py.
+    """
+
+    container: str
+    text: str
+    removed: list[tuple[str, str]] = field(default_factory=list)
+    turns_anonymous_off: bool = False
+
+    def __post_init__(self) -> None:
+        try:
+            documents = list(yaml.safe_load_all(self.text))
+        except yaml.YAMLError:  # kubeadm says what is wrong with it
+            return
+        kept = [self._clean_document(document) for document in documents if document is not None]
+        if self.removed or self.turns_anonymous_off:
+            is_json = self.text.lstrip()[0] in "[{" and len(kept) == 1
+            self.text = json.dumps(kept[0], default=str) if is_json else yaml.safe_dump_all(kept)
+
+    def _clean_document(self, document: Any) -> Any:
+        if not isinstance(document, list):
+            return self._clean(document, ())
+        operations = [self._clean_operation(operation) for operation in document]
+        return [operation for operation in operations if operation is not _GONE]
+
+    def _clean_operation(self, operation: Any) -> Any:
+        """Clean one operation of a JSON patch, as if its value stood at its path."""
+        if not isinstance(operation, dict) or "value" not in operation:
+            return operation
+        place = tuple(str(operation.get("path")).strip("/").split("/"))
+        for keys in zip(place, place[1:], place[2:], strict=False):
+            if keys[0] == "env":  # the operation does not say which variable it changes
+                return self._remove("a variable", _VARIABLES)
+            if keys[0] == "initContainers" or (keys[0] == "containers" and keys[1] != "0"):
+                return self._remove("a change of a further container", _CONTAINERS)
+        value = self._clean(operation["value"], place)
+        return _GONE if value is _GONE else {**operation, "value": value}
+
+    def _clean(self, value: Any, place: _Place) -> Any:
+        parent = place[-2] if len(place) > 1 else ""
+        name = str(value.get("name")) if isinstance(value, dict) else ""
+        if parent == "env" and not redaction.is_harmless_variable(name):
+            return self._remove(f"the variable {name}", _VARIABLES)
+        if parent == "envFrom":
+            return self._remove("envFrom", _VARIABLES)
+        if parent == "initContainers" or (parent == "containers" and name != self.container):
+            return self._remove(f"the container {name}", _CONTAINERS)
+        if isinstance(value, str) and _ANONYMOUS_OFF.fullmatch(value):
+            self.turns_anonymous_off = True
+            return _GONE
+        if isinstance(value, list):
+            items = [self._clean(item, (*place, str(number))) for number, item in enumerate(value)]
+            kept = [item for item in items if item is not _GONE]
+            # In a merge patch, an empty list would delete kubeadm's own items.
+            return _GONE if value and not kept else kept
+        if isinstance(value, dict):
+            fields = {key: self._clean(item, (*place, str(key))) for key, item in value.items()}
+            return {key: item for key, item in fields.items() if item is not _GONE}
+        return value
+
+    def _remove(self, what: str, reason: str) -> Any:
+        self.removed.append((what, reason))
+        return _GONE
+
+
+def merge_fields(base: Any, patch: Any) -> Any:
+    """Return a value after a merge patch: maps are merged, and anything else is replaced."""
+    if not isinstance(patch, dict):
+        return patch
+    base = base if isinstance(base, dict) else {}
+    merged = {**base, **{key: merge_fields(base.get(key), item) for key, item in patch.items()}}
+    return {key: item for key, item in merged.items() if item is not None}

@@ -1,0 +1,138 @@
+"""Read and write the directory in which the settings of a running cluster are saved."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Annotated, Literal
+
+import yaml
+from pydantic import Field, ValidationError
+
+from kubedrill.config import config_file
+from kubedrill.config.edits import Edits
+from kubedrill.config.node_settings import Frozen
+from kubedrill.config.value_types import Text
+from kubedrill.errors import InvalidSpec, KubedrillError
+
+TWIN, KUBEADM, COREFILE = "twin.yaml", "kubeadm.yaml", "Corefile"
+FILES = (TWIN, KUBEADM, COREFILE)
+MOST_WORKER_KINDS = 5
+MOST_CONTROL_PLANES = 9
+_MOST_BYTES = 2**20
+_HEADER = """\
+# The nodes of a running cluster. To create its twin: kubedrill up --config THIS_DIRECTORY
+# kubeadm.yaml has the ConfigMaps. The edits below are in none of them, so an upgrade drops them.
+# If an edit is a patch of kubeadm, or a flag of the kubelet, add `survives: true` to it.
+"""
+_Texts = Annotated[tuple[str, ...], Field(strict=False)]
+
+
+class TwinNode(Frozen):
+    """A control plane, or one kind of worker."""
+
+    zone: Text = ""
+    taints: _Texts = ()
+    edits: Edits = ()
+
+
+_Nodes = Annotated[tuple[TwinNode, ...], Field(strict=False)]
+
+
+class Twin(Frozen):
+    """What the API has shown of a cluster, apart from its ConfigMaps.
+
+    Args:
+        source: the context that was read.
+        network: the network plugin; '' if it is not known.
+        endpoint: how nodes reach the API: through a load balancer, through kube-vip, or at one
+            control plane; '' if that is not known.
+        unread: the parts that could not be read, each with the reason.
+        changes: what was left out while reading, each with the reason.
+    """
+
+    format: Literal[1]
+    source: Text
+    network: str = ""
+    endpoint: Literal["", "load-balancer", "kube-vip", "control-plane"] = ""
+    unread: _Texts = ()
+    changes: _Texts = ()
+    control_planes: _Nodes = Field(alias="controlPlanes", min_length=1, max_length=MOST_CONTROL_PLANES)
+    workers: _Nodes = Field(default=(), max_length=4 * MOST_WORKER_KINDS)
+
+
+def render(twin: Twin) -> str:
+    """Return the text of twin.yaml."""
+    content = twin.model_dump(mode="json", by_alias=True, exclude_defaults=True)
+    return _HEADER + yaml.safe_dump(content, sort_keys=False, width=200)
+
+
+def read(directory: Path) -> Twin:
+    """Return the content of twin.yaml in a directory."""
+    if not (directory / TWIN).is_file():
+        raise InvalidSpec(
+            f"{directory} is a directory without {TWIN}, so it is no saved twin",
+            todo=["name a file in it", "or save a twin: invoke up --like CONTEXT --save DIRECTORY"],
+        )
+    text = _read_text(directory / TWIN)
+    try:
+        return Twin.model_validate(yaml.safe_load(text))
+    except (yaml.YAMLError, RecursionError) as error:
+        evidence = [line.strip() for line in str(error).splitlines()]
+        raise InvalidSpec(f"{directory / TWIN} is not YAML", evidence=evidence) from error
+    except ValidationError as error:
+        raise InvalidSpec(
+            f"invalid twin ({directory / TWIN})",
+            evidence=[_explain(problem) for problem in error.errors()],
+            todo=["nothing was created; correct the file and run the command again"],
+        ) from None
+
+
+def read_corefile(directory: Path) -> str:
+    """Return the Corefile in a directory; '' if there is none."""
+    return _read_text(directory / COREFILE) if (directory / COREFILE).exists() else ""
+
+
+def require_unused(directory: Path) -> None:
+    """Raise unless a twin can be saved in a directory without replacing a file."""
+    if directory.exists() and not directory.is_dir():
+        raise InvalidSpec(f"{directory} is no directory", todo=["give --save another name"])
+    if existing := [name for name in FILES if (directory / name).exists()]:
+        raise InvalidSpec(
+            f"{directory} has {', '.join(existing)} already; nothing was changed",
+            todo=["save to another directory, and carry your own additions over"],
+        )
+
+
+def write(directory: Path, texts: Mapping[str, str]) -> None:
+    """Save the files of a twin, given by their names."""
+    require_unused(directory)
+    try:
+        directory.mkdir(parents=True, exist_ok=True)
+        # twin.yaml comes last, so that an interrupted save does not look like a twin.
+        for name in sorted(texts, key=lambda name: name == TWIN):
+            with (directory / name).open("x", encoding="utf-8") as file:
+                file.write(texts[name])
+    except OSError as error:
+        raise KubedrillError(f"cannot save the twin in {directory}", evidence=[str(error)]) from error
+
+
+def _read_text(file: Path) -> str:
+    try:
+        if not file.is_file() or file.stat().st_size > _MOST_BYTES:
+            raise InvalidSpec(f"{file} is no file of at most 1 MiB")
+        return config_file.decoded(file.read_bytes(), str(file))
+    except OSError as error:
+        raise InvalidSpec(f"cannot read {file}", evidence=[str(error)]) from error
+
+
+def _explain(problem: Mapping[str, object]) -> str:
+    location = problem["loc"]
+    assert isinstance(location, tuple)
+    # People count the items of a list from 1.
+    keys = [str(key + 1) if isinstance(key, int) else key for key in location]
+    if problem["type"] == "extra_forbidden":
+        return f"unknown key '{'.'.join(keys)}'"
+    if keys == ["format"]:
+        return "format: this kubedrill reads format 1; a newer one may have saved the twin"
+    return f"{'.'.join(keys) or 'the file'}: {str(problem['msg']).removeprefix('Value error, ')}"

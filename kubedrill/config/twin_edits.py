@@ -1,0 +1,128 @@
+"""Decide which hand edits a twin gets, and list them for the user."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING, Any
+
+from kubedrill.config import edits
+from kubedrill.config.component_settings import ExtraVolume, Imported
+from kubedrill.config.edits import Edit
+
+if TYPE_CHECKING:
+    from kubedrill.config.component_files import FileCollector
+    from kubedrill.config.spec import ClusterSpec
+
+_HAND_EDIT = "hand edit"
+_NEEDS_LOGIN = "the kubelet's probes have no login; kubedrill allows for that only in kubeadm.yaml"
+
+
+def check(spec: ClusterSpec, collector: FileCollector) -> Imported:
+    """Return a twin with the edits that it can have. The collector gets their files."""
+    kept: dict[str, tuple[Edit, ...]] = {}
+    left_out: dict[str, dict[str, list[Edit]]] = {}
+    for node, of_node in spec.imported.edits.items():
+        # Volumes come last, because each is adapted to the files that flags have brought along.
+        for edit in sorted(of_node, key=lambda edit: edit.type == "volume"):
+            adapted, reason = _adapt(edit, of_node, spec, collector)
+            if not reason:
+                kept[node] = (*kept.get(node, ()), adapted)
+            elif not edit.is_default:  # otherwise the twin has the default, too
+                left_out.setdefault(reason, {}).setdefault(node, []).append(edit)
+
+    untried = []
+    for reason, by_node in left_out.items():
+        for line in edits.describe_all(by_node, spec.node_keys()):
+            collector.tell(f"left out the hand edit {line}: {reason}")
+        fragile = {node: _list_fragile(of_node) for node, of_node in by_node.items()}
+        untried += edits.describe_all(fragile, spec.node_keys())
+    return spec.imported.model_copy(update={"edits": kept, "untried": tuple(untried)})
+
+
+def without_edits_of(imported: Imported, extra_args: Mapping[str, Mapping[str, Any]]) -> Imported:
+    """Return a twin without the hand edits that would override these settings."""
+
+    def is_overridden(edit: Edit) -> bool:
+        names = extra_args.get(edits.ARGUMENT_KEYS[edit.component], {})
+        return edit.name in names or (edit.type == "field" and edit.name.partition(".")[0] in names)
+
+    kept = {}
+    overridden = []
+    for key, of_node in imported.edits.items():
+        kept[key] = tuple(edit for edit in of_node if not is_overridden(edit))
+        overridden += [edit.describe() for edit in of_node if is_overridden(edit)]
+    reason = "--setting or the drill gives it a value"
+    changes = [f"left out the hand edit {edit}: {reason}" for edit in dict.fromkeys(overridden)]
+    update = {
+        "edits": {key: of_node for key, of_node in kept.items() if of_node},
+        "changes": (*imported.changes, *changes),
+    }
+    return imported.model_copy(update=update)
+
+
+def describe(imported: Imported, nodes: Sequence[str]) -> list[str]:
+    """Return the lines that list a twin's hand edits, and those in which control planes differ."""
+    groups: dict[str, dict[str, list[Edit]]] = {}
+    for key, of_node in imported.edits.items():
+        for edit in of_node:
+            groups.setdefault(_classify(edit), {}).setdefault(key, []).append(edit)
+    lines = []
+    for title in sorted(groups):
+        lines += [f"{title}: {edit}" for edit in edits.describe_all(groups[title], nodes)]
+    if uneven := _list_uneven_settings(imported, nodes):
+        lines.append(f"the control planes differ in: {', '.join(uneven)}")
+    if _HAND_EDIT in groups:
+        lines.append(f"an upgrade drops hand edits; {edits.LIKE_A_PATCH}")
+    return lines
+
+
+def _classify(edit: Edit) -> str:
+    if edit.survives:
+        return "survives an upgrade"
+    return "lags behind the ConfigMaps" if edit.is_default else _HAND_EDIT
+
+
+def _list_uneven_settings(imported: Imported, nodes: Sequence[str]) -> list[str]:
+    values = []
+    for node in nodes:
+        if node.startswith("control-plane"):
+            values.append({edit.key: edit.value for edit in imported.edits.get(node, ())})
+    uneven = []
+    for key in sorted(set().union(*values)):
+        if any(key not in of_node or of_node[key] != values[0].get(key) for of_node in values):
+            uneven.append(f"{key.name} of {key.component}")
+    return uneven
+
+
+def _list_fragile(of_node: Sequence[Edit]) -> list[Edit]:
+    return [edit for edit in of_node if not edit.survives]
+
+
+def _adapt(edit: Edit, of_node: Sequence[Edit], spec: ClusterSpec, collector: FileCollector) -> tuple[Edit, str]:
+    """Return an edit as the twin gets it, and why it is left out instead; '' if it is not."""
+    reason = edit.why_left_out()
+    if reason or edit.value is None or edit.type in ("resource", "field"):
+        return edit, reason
+    component = edits.ARGUMENT_KEYS[edit.component]
+    others = [other for other in of_node if other.component == edit.component]
+    others = [other for other in others if other.value is not None and not other.why_left_out()]
+
+    if edit.type == "volume":
+        flags = {**collector.flags.get(component, {}), **{one.name: one.value for one in others}}
+        volume = collector.adapt_volume(_as_volume(edit), flags)
+        if volume is None:
+            return edit, f"no flag of {component} reads it"
+        return edit.model_copy(update={"value": {**edit.value, "pathType": volume.path_type}}), ""
+
+    texts = edit.list_texts()
+    if edit.name == "anonymous-auth" and texts[-1].lower() in ("false", "f", "0"):
+        return edit, _NEEDS_LOGIN
+    volumes = [_as_volume(other) for other in others if other.type == "volume"]
+    volumes += spec.extra_volumes.get(component, ())
+    reason = collector.copy_file_of(component, edit.name, texts, volumes)
+    kept = collector.drop_unwanted_items(component, edit.name, texts)
+    return edit.model_copy(update={"value": kept if len(kept) > 1 else kept[0]}), reason
+
+
+def _as_volume(edit: Edit) -> ExtraVolume:
+    return ExtraVolume.model_validate({**edit.value, "name": edit.name, "mountPath": edit.name})

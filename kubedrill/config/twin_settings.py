@@ -1,0 +1,131 @@
+"""Turn the nodes of a saved twin into the settings of a cluster, and say how the two differ."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+from kubedrill.config import config_file, corefile, foreign, twin_directory
+from kubedrill.config.node_settings import CONTROL_PLANE_TAINT, ZONE
+from kubedrill.config.twin_directory import Twin, TwinNode
+from kubedrill.config.value_types import as_number
+from kubedrill.errors import InvalidSpec
+
+_MOST_NODES = 99
+_TEST_YOUR_OWN = "to test yours: invoke scenario endpoint-failover --endpoint DIRECTORY"
+
+
+def read(directory: Path, flags: Mapping[str, Any]) -> config_file.ConfigFile:
+    """Return a saved twin as a file with the keys of kubedrill.
+
+    Args:
+        flags: the user's settings that override the twin's. Here, the numbers of nodes matter.
+    """
+    twin = twin_directory.read(directory)
+    file = config_file.read(directory / twin_directory.KUBEADM)
+    if not file.is_kubeadms:
+        raise InvalidSpec(f"{file.name} is no file of kubeadm", todo=["save the twin again"])
+    file.is_twins = True
+    file = foreign.translated(file, lambda _: None)
+    file.content = _combine(file.content, twin, twin_directory.read_corefile(directory), flags)
+    return file
+
+
+def count_nodes(twin: Twin) -> dict[str, int]:
+    """Return the numbers of nodes of a twin to which nothing is added."""
+    count = min(len(twin.control_planes), 5)
+    # An even number of members tolerates as many failures as the next lower one.
+    odd_count = count if count % 2 else count - 1
+    return {"controlPlanes": odd_count, "workers": len(twin.workers)}
+
+
+def _combine(of_config_maps: Mapping[str, Any], twin: Twin, dns: str, flags: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the settings that the ConfigMaps gave, with the twin's nodes, edits and Corefile."""
+    counts = count_nodes(twin)
+    for key in counts.keys() & flags.keys():
+        count = as_number(flags[key])
+        if isinstance(count, int) and 0 <= count <= _MOST_NODES:  # `load` refuses any other
+            counts[key] = count
+    nodes = {
+        **_assign("control-plane", twin.control_planes, counts["controlPlanes"]),
+        **_assign("worker", twin.workers, counts["workers"]),
+    }
+    clean_corefile, dns_changes = corefile.clean(dns) if dns else ("", [])
+    changes = [
+        *_describe_network(twin),
+        *_describe_endpoint(twin, counts["controlPlanes"]),
+        *_describe_counts(twin, counts),
+        *(f"not read: {part}" for part in twin.unread),
+        *twin.changes,
+        *dns_changes,
+        *of_config_maps["imported"]["changes"],
+    ]
+    imported = {
+        **of_config_maps["imported"],
+        "like": twin.source,
+        "unread": twin.unread,
+        "changes": changes,
+        "edits": {key: node.edits for key, node in nodes.items() if node.edits},
+        "corefile": clean_corefile,
+    }
+    placed = {key: _place(key, node) for key, node in nodes.items()}
+    settings = {**of_config_maps.get("nodes", {}), **{key: one for key, one in placed.items() if one}}
+    return {**of_config_maps, **counts, "nodes": settings, "imported": imported}
+
+
+def _assign(role: str, kinds: Sequence[TwinNode], count: int) -> dict[str, TwinNode]:
+    """Return the nodes of a role by their keys: one of each kind, and then those that are added."""
+    nodes = list(kinds[:count])
+    models = [kind for kind in kinds if role == "control-plane" or not kind.taints]
+    while len(nodes) < count:
+        nodes.append(_make_added_node(models, len(nodes)))
+    return {f"{role}-{number}": node for number, node in enumerate(nodes, 1)}
+
+
+def _make_added_node(models: Sequence[TwinNode], index: int) -> TwinNode:
+    """Return a node with what all models have in common. Added nodes take the zones in turn."""
+    if not models:
+        return TwinNode()
+    first = models[0]
+    return TwinNode(
+        zone=models[index % len(models)].zone,
+        taints=tuple(taint for taint in first.taints if all(taint in one.taints for one in models)),
+        edits=tuple(edit for edit in first.edits if all(edit in one.edits for one in models)),
+    )
+
+
+def _place(key: str, node: TwinNode) -> dict[str, Any]:
+    """Return a node's zone and taints, as keys of `nodes` in a configuration."""
+    taints = [taint for taint in node.taints if taint != CONTROL_PLANE_TAINT]
+    if key.startswith("control-plane") and CONTROL_PLANE_TAINT not in node.taints:
+        taints.append(f"{CONTROL_PLANE_TAINT}-")
+    settings = {"labels": {ZONE: node.zone} if node.zone else {}, "taints": taints}
+    return {name: value for name, value in settings.items() if value}
+
+
+def _describe_network(twin: Twin) -> list[str]:
+    if twin.network == "flannel":
+        return []
+    return [f"network plugin: the twin has flannel instead of {twin.network or 'your own'}"]
+
+
+def _describe_endpoint(twin: Twin, control_planes: int) -> list[str]:
+    if control_planes == 1:
+        return ["load balancer: the twin has no kube-vip"] if twin.endpoint == "kube-vip" else []
+    if twin.endpoint == "control-plane":
+        return ["load balancer: the twin has one, but your nodes reach the API at one control plane"]
+    if twin.endpoint == "kube-vip":
+        return ["load balancer: the twin has kubedrill's own instead of kube-vip"]
+    return [f"load balancer: the twin has kubedrill's own; {_TEST_YOUR_OWN}"]
+
+
+def _describe_counts(twin: Twin, counts: Mapping[str, int]) -> list[str]:
+    lines = []
+    if counts["controlPlanes"] != len(twin.control_planes):
+        yours = len(twin.control_planes)
+        lines.append(f"control planes: the twin has {counts['controlPlanes']} instead of {yours}")
+    if counts["workers"] < len(twin.workers):
+        kinds = len(twin.workers)
+        lines.append(f"workers: the twin has only the first {counts['workers']} of {kinds} kinds")
+    return lines

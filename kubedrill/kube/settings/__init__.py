@@ -1,0 +1,1 @@
+"""The settings with which the components of a kubeadm cluster really run, and their defaults."""

@@ -1,0 +1,101 @@
+"""Find the settings in which a node differs from its defaults, or from the ConfigMaps. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+from kubedrill.config.edits import KUBELET, Edit, SettingKey
+from kubedrill.config.quantities import parse_quantity
+from kubedrill.kube.settings import node_agents, static_pods
+from kubedrill.kube.settings.static_pods import Settings
+
+# The settings of a node, by the components that could be read.
+NodeState = dict[str, Settings]
+_OF_MOUNT = ("hostPath", "readOnly")
+
+
+def read_kubelet(configuration: Mapping[str, Any]) -> Settings:
+    """Return the settings in a KubeletConfiguration: a kubelet's live one, or the ConfigMap's."""
+    fields = node_agents.flatten(configuration)
+    return {SettingKey(KUBELET, "field", path): value for path, value in fields.items()}
+
+
+def list_chosen(node: NodeState) -> list[Edit]:
+    """Return the settings of a node that somebody chose, in the ConfigMaps or by hand."""
+    chosen = []
+    for component, live in node.items():
+        for key in sorted({*live, *_list_required(component)}):
+            if key.name not in node_agents.OF_NETWORKING and not _is_default(key, live):
+                chosen.append(_as_edit(key, live))
+    return chosen
+
+
+def list_edits(component: str, live: Settings, configured: Settings) -> list[Edit]:
+    """Return the settings of a component that its ConfigMap and its defaults do not explain."""
+    edits = []
+    for key in sorted({*live, *configured, *_list_required(component)}):
+        is_default = _is_default(key, live)
+        if key in configured:
+            if not _is_as_configured(key, live, configured):
+                edits.append(_as_edit(key, live, is_default=is_default))
+        elif not is_default and key.name not in node_agents.OF_NETWORKING:
+            edits.append(_as_edit(key, live))
+    return edits
+
+
+def list_missing(edits: Iterable[Edit], node: NodeState) -> list[Edit]:
+    """Return the edits that a node does not run with."""
+    return [edit for edit in edits if not _has_edit(node.get(edit.component), edit)]
+
+
+def _has_edit(live: Settings | None, edit: Edit) -> bool:
+    if live is None:
+        return False
+    if edit.value is None and edit.type == "field":
+        return _is_default(edit.key, live)
+    if edit.value is None or edit.type != "flag":
+        return _is_same(edit.key, live.get(edit.key), edit.value)
+    # A patch appends a flag to kubeadm's own, and the last value counts.
+    value = live.get(edit.key)
+    texts = value if isinstance(value, list) else [value]
+    wanted = edit.list_texts()
+    return texts[-len(wanted) :] == wanted
+
+
+def _list_required(component: str) -> Settings:
+    """Return the defaults that a component lacks only if somebody has removed them."""
+    return {} if component == KUBELET else static_pods.list_defaults(component)
+
+
+def _is_default(key: SettingKey, live: Settings) -> bool:
+    value = live.get(key)
+    if key.component == KUBELET:
+        fields = {other.name: item for other, item in live.items()}
+        defaults = node_agents.list_kubelet_defaults(fields)
+        return value is None or node_agents.is_default(key.name, value, defaults)
+    default = static_pods.list_defaults(key.component).get(key)
+    return _is_same(key, value, default) or static_pods.is_occasional_default(key, value)
+
+
+def _is_as_configured(key: SettingKey, live: Settings, configured: Settings) -> bool:
+    if _is_same(key, live.get(key), configured[key]):
+        return True
+    # A kubelet omits some zeros, and fills in its defaults for others.
+    is_unset = key.component == KUBELET and configured[key] in (False, "0")
+    return is_unset and (key not in live or (configured[key] is not False and _is_default(key, live)))
+
+
+def _is_same(key: SettingKey, first: Any, second: Any) -> bool:
+    if first is None or second is None:
+        return first is second
+    if key.type == "resource":
+        return parse_quantity(first) == parse_quantity(second)
+    if key.type == "volume" and isinstance(first, dict) and isinstance(second, dict):
+        # The type only says how the kubelet checks the path.
+        return all((first.get(name) or None) == (second.get(name) or None) for name in _OF_MOUNT)
+    return node_agents.is_same(first, second) if key.type == "field" else bool(first == second)
+
+
+def _as_edit(key: SettingKey, live: Settings, *, is_default: bool = False) -> Edit:
+    return Edit.model_validate({**key._asdict(), "value": live.get(key), "default": is_default})

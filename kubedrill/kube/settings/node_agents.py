@@ -1,0 +1,175 @@
+"""The defaults of the kubelet and of kube-proxy, and the fields that differ from them. Pure.
+
+The defaults are those of 1.32 to 1.38: pkg/kubelet/apis/config/v1beta1/defaults.go, with
+kubeadm's own on top. A field that is not listed has a zero as its default.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from kubedrill.config.quantities import is_duration, parse_duration
+
+# Values by the path of their field, such as 'logging.verbosity'.
+Fields = dict[str, Any]
+
+KUBELET: Fields = {
+    "address": "0.0.0.0",
+    "authentication.webhook.cacheTTL": "2m0s",
+    "authentication.webhook.enabled": True,
+    "authorization.mode": "Webhook",
+    "authorization.webhook.cacheAuthorizedTTL": "5m0s",
+    "authorization.webhook.cacheUnauthorizedTTL": "30s",
+    "cgroupsPerQOS": True,
+    "configMapAndSecretChangeDetectionStrategy": "Watch",
+    "containerLogMaxFiles": 5,
+    "containerLogMaxSize": "10Mi",
+    "containerLogMaxWorkers": 1,
+    "containerLogMonitorInterval": "10s",
+    "contentType": "application/vnd.kubernetes.protobuf",
+    "cpuCFSQuota": True,
+    "cpuCFSQuotaPeriod": "100ms",
+    "cpuManagerPolicy": "none",
+    "cpuManagerReconcilePeriod": "10s",
+    "crashLoopBackOff.maxContainerRestartPeriod": "5m0s",
+    "enableControllerAttachDetach": True,
+    "enableDebugFlagsHandler": True,
+    "enableDebuggingHandlers": True,
+    "enableProfilingHandler": True,
+    "enableServer": True,
+    "enableSystemLogHandler": True,
+    "enforceNodeAllocatable": ["pods"],
+    "eventBurst": 100,
+    "eventRecordQPS": 50,
+    "evictionHard": {
+        "imagefs.available": "15%",
+        "imagefs.inodesFree": "5%",
+        "memory.available": "100Mi",
+        "nodefs.available": "10%",
+        "nodefs.inodesFree": "5%",
+    },
+    "evictionPressureTransitionPeriod": "5m0s",
+    "failSwapOn": True,
+    "fileCheckFrequency": "20s",
+    "hairpinMode": "promiscuous-bridge",
+    "healthzBindAddress": "127.0.0.1",
+    "healthzPort": 10248,
+    "httpCheckFrequency": "20s",
+    "imageGCHighThresholdPercent": 85,
+    "imageGCLowThresholdPercent": 80,
+    "imageMinimumGCAge": "2m0s",
+    "imagePullCredentialsVerificationPolicy": "NeverVerifyPreloadedImages",
+    "iptablesDropBit": 15,
+    "iptablesMasqueradeBit": 14,
+    "kubeAPIBurst": 100,
+    "kubeAPIQPS": 50,
+    "localStorageCapacityIsolation": True,
+    "logging.flushFrequency": "5s",
+    "logging.format": "text",
+    "makeIPTablesUtilChains": True,
+    "maxOpenFiles": 1000000,
+    "maxPods": 110,
+    "memoryManagerPolicy": "None",
+    "memoryReservationPolicy": "None",
+    "memoryThrottlingFactor": 0.9,
+    "nodeLeaseDurationSeconds": 40,
+    "nodeStatusMaxImages": 50,
+    "nodeStatusReportFrequency": "5m0s",
+    "nodeStatusUpdateFrequency": "10s",
+    "oomScoreAdj": -999,
+    "podLogsDir": "/var/log/pods",
+    "podPidsLimit": -1,
+    "port": 10250,
+    "registerNode": True,
+    "registryBurst": 10,
+    "registryPullQPS": 5,
+    "rotateCertificates": True,
+    "runtimeRequestTimeout": "2m0s",
+    "serializeImagePulls": True,
+    "staticPodPath": "/etc/kubernetes/manifests",
+    "streamingConnectionIdleTimeout": "4h0m0s",
+    "syncFrequency": "1m0s",
+    "topologyManagerPolicy": "none",
+    "topologyManagerScope": "container",
+    "volumePluginDir": "/usr/libexec/kubernetes/kubelet-plugins/volume/exec/",
+    "volumeStatsAggPeriod": "1m0s",
+    "clientCertificateKeyAlgorithm": "ECDSA-P256",
+    "serverCertificateKeyAlgorithm": "ECDSA-P256",
+}
+KUBE_PROXY: Fields = {
+    "bindAddress": "0.0.0.0",
+    "clientConnection.kubeconfig": "/var/lib/kube-proxy/kubeconfig.conf",
+    "iptables.localhostNodePorts": True,
+    "logging.flushFrequency": "5s",
+}
+# kubeadm, the kubelet or the container runtime fill these in, from the node or the cluster.
+_COMPUTED = {
+    *("apiVersion", "kind", "authentication.x509.clientCAFile", "cgroupDriver", "clusterCIDR"),
+    *("containerRuntimeEndpoint", "failCgroupV1", "providerID", "registerWithTaints"),
+    *("resolvConf", "singleProcessOOMKill", "tlsCertFile", "tlsPrivateKeyFile"),
+}
+# kubeadm derives these from the cluster's networking, so only the ConfigMap knows them.
+OF_NETWORKING = ("clusterDNS", "clusterDomain")
+
+
+def flatten(document: Mapping[str, Any], prefix: str = "") -> Fields:
+    """Return the fields that a configuration sets, but for computed ones.
+
+    A map stays whole if its own keys have dots, as those of evictionHard do.
+    """
+    fields: Fields = {}
+    for name, value in document.items():
+        path = f"{prefix}{name}"
+        if isinstance(value, dict) and not any("." in str(key) for key in value):
+            fields |= flatten(value, f"{path}.")
+        elif path not in _COMPUTED and not _is_unset(path, value):
+            fields[path] = value
+    return fields
+
+
+def nest(fields: Fields) -> dict[str, Any]:
+    """Return fields as a configuration has them."""
+    document: dict[str, Any] = {}
+    for path, value in fields.items():
+        *parents, name = path.split(".")
+        place = document
+        for parent in parents:
+            place = place.setdefault(parent, {})
+        place[name] = value
+    return document
+
+
+def is_default(path: str, value: object, defaults: Fields) -> bool:
+    """Return whether a field has the value that it has without any configuration."""
+    if path.startswith("featureGates."):  # a gate that is off may be on by default
+        return False
+    if path not in defaults:
+        return value in (None, False, "0")
+    default = defaults[path]
+    if isinstance(value, dict) and isinstance(default, dict):
+        return value.items() <= default.items()
+    return is_same(value, default)
+
+
+def is_same(first: object, second: object) -> bool:
+    """Return whether two values of a field mean the same, as '60s' and '1m0s' do."""
+    if is_duration(first) and is_duration(second):
+        return parse_duration(str(first)) == parse_duration(str(second))
+    return first == second
+
+
+def list_kubelet_defaults(fields: Fields) -> Fields:
+    """Return the kubelet's defaults, of which two depend on other fields."""
+    defaults = dict(KUBELET)
+    frequency = fields.get("nodeStatusUpdateFrequency")
+    if frequency and is_same(fields.get("nodeStatusReportFrequency"), frequency):
+        defaults["nodeStatusReportFrequency"] = frequency
+    if (fields.get("maxParallelImagePulls") or 0) > 1:
+        defaults["serializeImagePulls"] = False
+    return defaults
+
+
+def _is_unset(path: str, value: object) -> bool:
+    """Return whether a value is one that Go prints for a field that nobody has set."""
+    return value in (None, "", "0s", []) or (path == "logging.flushFrequency" and value == 0)

@@ -1,0 +1,159 @@
+"""Compare the flags, volumes and resources of static pods with those that kubeadm writes. Pure.
+
+The defaults are those of kubeadm 1.32 to 1.38: cmd/kubeadm/app/phases/controlplane and etcd.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from typing import Any
+
+from kubedrill.config import production
+from kubedrill.config.edits import SettingKey
+from kubedrill.config.value_types import as_arguments, as_text
+from kubedrill.kube.components.static_manifest import list_words, parse_flags
+
+Settings = dict[SettingKey, Any]
+
+_OF_CONTROLLERS = {"bind-address": "127.0.0.1", "leader-elect": "true"}
+_FLAGS = {
+    "kube-apiserver": {
+        "allow-privileged": "true",
+        "enable-admission-plugins": "NodeRestriction",
+        "enable-bootstrap-token-auth": "true",
+        "kubelet-preferred-address-types": "InternalIP,ExternalIP,Hostname",
+        "requestheader-allowed-names": "front-proxy-client",
+        "requestheader-extra-headers-prefix": "X-Remote-Extra-",
+        "requestheader-group-headers": "X-Remote-Group",
+        "requestheader-username-headers": "X-Remote-User",
+    },
+    "kube-controller-manager": {
+        **_OF_CONTROLLERS,
+        "controllers": "*,bootstrapsigner,tokencleaner",
+        "use-service-account-credentials": "true",
+    },
+    "kube-scheduler": _OF_CONTROLLERS,
+    "etcd": {
+        "client-cert-auth": "true",
+        "listen-metrics-urls": "http://127.0.0.1:2381",
+        "peer-client-cert-auth": "true",
+        "snapshot-count": "10000",
+    },
+}
+COMPONENTS = tuple(_FLAGS)
+# kubeadm writes these flags only in some versions, or with some configurations.
+_OCCASIONAL_FLAGS = {
+    "authorization-mode": "Node,RBAC",
+    "allocate-node-cidrs": "true",
+    "experimental-initial-corrupt-check": "true",
+    "experimental-watch-progress-notify-interval": "5s",
+    "feature-gates": "InitialCorruptCheck=true",
+    "listen-metrics-urls": "http://[::1]:2381",
+    "watch-progress-notify-interval": "5s",
+}
+# kubeadm computes these flags from the names, addresses and directories of a cluster.
+_COMPUTED_FLAGS = re.compile(
+    r"advertise-(address|client-urls)|secure-port|etcd-(servers|cafile|certfile|keyfile)"
+    r"|(requestheader-)?client-ca-file|root-ca-file|(tls|proxy-client|cluster-signing)-cert-file"
+    r"|(tls-private|proxy-client|cluster-signing|service-account(-signing|-private)?)-key-file"
+    r"|kubelet-client-(certificate|key)|service-cluster-ip-range|cluster-(cidr|name)"
+    r"|(authentication-|authorization-)?kubeconfig|name|data-dir|listen-(client|peer)-urls"
+    r"|initial-(advertise-peer-urls|cluster|cluster-state)|(peer-)?(cert|key|trusted-ca)-file"
+)
+_OWN_ISSUER = re.compile(r"https://kubernetes\.default\.svc\.[\w.-]+")
+_OWN_VOLUMES = re.compile(
+    r"ca-certs|k8s-certs|kubeconfig|flexvolume-dir|etcd-(data|certs(-\d+)?)"
+    r"|etc-pki(-ca-trust|-tls-certs)?|(etc|usr-share|usr-local-share)-ca-certificates"
+)
+_REQUESTS = {
+    "kube-apiserver": {"cpu": "250m"},
+    "kube-controller-manager": {"cpu": "200m"},
+    "kube-scheduler": {"cpu": "100m"},
+    "etcd": {"cpu": "100m", "memory": "100Mi"},
+}
+_SECTIONS = {
+    "kube-apiserver": "apiServer",
+    "kube-controller-manager": "controllerManager",
+    "kube-scheduler": "scheduler",
+}
+
+
+def find_container(component: str, pod: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return the container that runs a component. A sidecar may come before it."""
+    containers: list[Mapping[str, Any]] = pod["spec"]["containers"]
+    return next((one for one in containers if one["name"] == component), containers[0])
+
+
+def read_pod(component: str, pod: Mapping[str, Any]) -> Settings:
+    """Return the settings of a static pod, but for those that kubeadm computes."""
+    container = find_container(component, pod)
+    flags: dict[str, list[str]] = {}
+    for name, value, _ in parse_flags(list_words(container)):
+        flags.setdefault(name, []).append(value)
+    settings = _key_flags(component, flags)
+
+    volumes = {volume["name"]: volume for volume in pod["spec"].get("volumes") or ()}
+    for mount in container.get("volumeMounts") or ():
+        if not _OWN_VOLUMES.fullmatch(mount["name"]):
+            key = SettingKey(component, "volume", mount["mountPath"])
+            settings[key] = _describe_mount(mount, volumes.get(mount["name"], {}))
+
+    for kind in ("requests", "limits"):
+        for name, amount in ((container.get("resources") or {}).get(kind) or {}).items():
+            settings[SettingKey(component, "resource", f"{kind}.{name}")] = amount
+    return settings
+
+
+def list_defaults(component: str) -> Settings:
+    """Return the settings that kubeadm always gives a component."""
+    settings = _key_flags(component, _FLAGS[component])
+    for name, amount in _REQUESTS[component].items():
+        settings[SettingKey(component, "resource", f"requests.{name}")] = amount
+    return settings
+
+
+def read_configuration(component: str, cluster: Mapping[str, Any]) -> Settings:
+    """Return the settings that a ClusterConfiguration adds to a component's defaults."""
+    if component == "etcd":
+        section = (cluster.get("etcd") or {}).get("local") or {}
+    else:
+        section = cluster.get(_SECTIONS[component]) or {}
+    flags = as_arguments(section.get("extraArgs"))
+    assert isinstance(flags, dict)
+    settings = _key_flags(component, flags)
+    for volume in section.get("extraVolumes") or ():
+        if not _OWN_VOLUMES.fullmatch(volume["name"]):
+            host_path = {"hostPath": {"path": volume["hostPath"], "type": volume.get("pathType")}}
+            key = SettingKey(component, "volume", volume["mountPath"])
+            settings[key] = _describe_mount(volume, host_path)
+    return settings
+
+
+def is_occasional_default(key: SettingKey, value: object) -> bool:
+    """Return whether kubeadm may have written a flag that it does not always write."""
+    if key.name == "service-account-issuer":
+        return isinstance(value, str) and bool(_OWN_ISSUER.fullmatch(value))
+    return key.type == "flag" and value is not None and _OCCASIONAL_FLAGS.get(key.name) == value
+
+
+def _key_flags(component: str, flags: Mapping[str, Any]) -> Settings:
+    """Return flags as settings: a text for a single value, and a list for a repeated flag."""
+    settings: Settings = {}
+    for name, given in flags.items():
+        values = given if isinstance(given, list) else [given]
+        texts = ["" if value is None else str(as_text(value)) for value in values]
+        if not _COMPUTED_FLAGS.fullmatch(name):
+            settings[SettingKey(component, "flag", name)] = texts if len(texts) > 1 else texts[0]
+    return settings
+
+
+def _describe_mount(mount: Mapping[str, Any], volume: Mapping[str, Any]) -> Any:
+    if "hostPath" not in volume or mount.get("subPath") or mount.get("subPathExpr"):
+        return production.WITHHELD
+    fields = {
+        "hostPath": volume["hostPath"]["path"],
+        "readOnly": mount.get("readOnly"),
+        "pathType": volume["hostPath"].get("type"),
+    }
+    return {name: value for name, value in fields.items() if value}

@@ -1,0 +1,53 @@
+"""Check that every setting that somebody chose outlives an upgrade."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING
+
+from kubedrill.config import edits
+from kubedrill.config.edits import Edit
+from kubedrill.kube.settings import comparison, live
+from kubedrill.kube.settings.comparison import NodeState
+
+if TYPE_CHECKING:
+    from kubedrill.scenario.lab import Lab
+
+_CURE = "put each lost setting into the ConfigMap kubeadm-config or kubelet-config"
+
+
+class SettingsCheck:
+    """The settings of all nodes, as the API shows them when this object is created."""
+
+    def __init__(self, lab: Lab) -> None:
+        self._lab = lab
+        self._chosen = {key: comparison.list_chosen(state) for key, state in self._read().items()}
+
+    def require_kept(self) -> None:
+        """Require that each node still runs with all settings that were not its defaults."""
+        spec = self._lab.cluster.spec
+        lost = edits.describe_all(find_lost(self._chosen, self._read()), spec.node_keys())
+        if lost:
+            self._lab.require("the upgrade keeps every setting", False, f"it lost {'; '.join(lost)}")
+            self._lab.note(f"kubeadm writes a node's files anew from its ConfigMaps: {_CURE}")
+            if spec.imported.like:
+                self._lab.note(edits.LIKE_A_PATCH)
+        else:
+            count = sum(map(len, self._chosen.values()))
+            self._lab.require("the upgrade keeps every setting", True, f"all {count} are as before")
+        if spec.imported.untried:
+            untried = "; ".join(spec.imported.untried)
+            self._lab.note(f"the twin lacks these hand edits, which an upgrade drops, too: {untried}")
+        if spec.imported.unread:
+            self._lab.note(f"not read, and so not tested: {'; '.join(spec.imported.unread)}")
+
+    def _read(self) -> dict[str, NodeState]:
+        spec = self._lab.cluster.spec
+        keys = {f"{spec.name}-{key}": key for key in spec.node_keys()}
+        states = self._lab.read(lambda: live.read_nodes(self._lab.api, keys), within=60)
+        return {keys[node]: state for node, state in states.items()}
+
+
+def find_lost(chosen: Mapping[str, Sequence[Edit]], now: Mapping[str, NodeState]) -> dict[str, list[Edit]]:
+    """Return the settings that each node had, and has no longer."""
+    return {node: comparison.list_missing(before, now[node]) for node, before in chosen.items()}

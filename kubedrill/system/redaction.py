@@ -1,0 +1,153 @@
+"""Recognize secrets, and keep them out of all that kubedrill prints, saves or copies. Pure."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterable
+from typing import Any
+from urllib.parse import quote, unquote
+
+# Stands for a secret.
+HIDDEN = "<secret>"
+# Stands for text that nobody can tell from a secret.
+OMITTED = "..."
+
+# Names of secret values, such as --azure-token, bootstrapToken and etcd's --initial-cluster-token,
+# but not tokenCacheTTL or enable-bootstrap-token-auth.
+_NAME = re.compile(
+    r"(token|password|passwd|passphrase|secret|credentials?|(api|access|secret)[-_]?key)$",
+    re.IGNORECASE,
+)
+_TEXT = (
+    re.compile(r"-----BEGIN [A-Z ]*PRIVATE KEY-----.*?(-----END [A-Z ]*PRIVATE KEY-----|\Z)", re.DOTALL),
+    re.compile(r"\beyJ[\w-]{8,}\.[\w-]{8,}\.[\w-]*"),  # a JSON web token
+    re.compile(r"(?<![\w./-])[a-z0-9]{6}\.[a-z0-9]{16}(?![\w./-])"),  # a bootstrap token
+    re.compile(r"(?<=://)[^/\s:@]+:[^/\s@]+(?=@)"),  # a user and a password in a URL
+    re.compile(r"(?i)(?<=bearer )[\w.~+/=-]{8,}"),
+)
+# Any other variable may hold a login or name a proxy, whatever its name is.
+_HARMLESS_VARIABLES = re.compile(
+    r"GO(GC|MAXPROCS|MEMLIMIT|DEBUG|TRACEBACK)|TZ|KUBE_(FEATURE|CACHE|WATCHLIST)_\w+|DISABLE_HTTP2"
+    r"|HTTP2_(READ_IDLE|PING)_TIMEOUT_SECONDS"
+    r"|ETCD_(HEARTBEAT_INTERVAL|ELECTION_TIMEOUT|SNAPSHOT_COUNT|QUOTA_BACKEND_BYTES|LOG_LEVEL"
+    r"|AUTO_COMPACTION_(MODE|RETENTION)|MAX_(WALS|SNAPSHOTS|REQUEST_BYTES)|METRICS)"
+)
+# Nobody can tell a token from a name. So a path keeps only the parts that are usual for health
+# checks.
+_USUAL_IN_PATHS = re.compile(
+    r"(|-|v\d{1,2}|_{0,2}(actuator|alive|api|check|health|health-?check|healthy|healthz|heartbeat"
+    r"|index\.html|info|live|liveness|livez|metrics|ping|readiness|ready|readyz|startup|status|up"
+    r"|version)_{0,2})"
+)
+# What comes before the path: SCHEME://HOST:PORT, or NAMESPACE/NAME:PORT. A text without both may be
+# HOST/PATH.
+_URL_PARTS = re.compile(
+    r"(?P<place>[^/?#]*://[^/?#]*|[^/?#.:]+/[^/?#]*|[^/?#]*)"
+    r"(?P<path>[^?#]*)(?P<query>\?[^#]*)?(?P<fragment>#.*)?",
+    re.DOTALL,
+)
+# How Go's HTTP client begins an error: with the whole URL.
+_GO_URL = re.compile(r'^([A-Z][a-z]+|parse) "(?:[^"\\]|\\.)*": ')
+# Characters of the shortest text that is replaced in logs. A shorter one, such as '1', is a part of
+# too many others.
+_SHORTEST = 6
+
+
+def value(name: str, text: str) -> str:
+    """Return the value of a flag or field, with secrets replaced.
+
+    Args:
+        name: the name of the flag or field, which may mark the whole value as a secret.
+    """
+    if _NAME.search(name) and text not in ("", "true", "false") and not text.startswith("/"):
+        return HIDDEN
+    return scrub(text)
+
+
+def holds_secret(name: str, text: str) -> bool:
+    """Return whether the value of a flag or field is a secret, or contains one."""
+    return value(name, text) != text
+
+
+def is_harmless_variable(name: str) -> bool:
+    """Return whether an environment variable of a component is known to hold no secret."""
+    return bool(_HARMLESS_VARIABLES.fullmatch(name))
+
+
+def scrub(text: str) -> str:
+    """Replace private keys, tokens and passwords in a text."""
+    for pattern in _TEXT:
+        text = pattern.sub(HIDDEN, text)
+    return text
+
+
+def tree(data: Any, name: str = "") -> Any:
+    """Return data from JSON or TOML with every secret replaced."""
+    if isinstance(data, dict):
+        return {key: tree(item, str(key)) for key, item in data.items()}
+    if isinstance(data, list):
+        return [tree(item, name) for item in data]
+    return value(name, data) if isinstance(data, str) else data
+
+
+def hide_words(text: str, words: Iterable[str]) -> str:
+    """Return a text that another program wrote, with HIDDEN in place of each of these words."""
+    pattern = "|".join(map(re.escape, sorted(words, key=len, reverse=True)))
+    return re.sub(pattern, HIDDEN, text) if pattern else text
+
+
+def without_logins(text: str) -> str:
+    """Return a text in which URLs have no names and passwords."""
+    return re.sub(r"(?<=://)[^/@\s]+@", "", text)
+
+
+def without_url(detail: str) -> str:
+    """Return an error of the probe in a pod without the URL of its request."""
+    return _GO_URL.sub("", detail)
+
+
+def shorten_url(text: str) -> str:
+    """Return a URL without its login, query, fragment, and the unusual parts of its path.
+
+    NAMESPACE/NAME:PORT/PATH counts as a URL, too.
+    """
+    parts = _split_url(text)
+    place = re.sub(r"[^/]*@", "", parts["place"])
+    steps = parts["path"].split("/")
+    path = "/".join(step if _USUAL_IN_PATHS.fullmatch(step) else OMITTED for step in steps)
+    query = parts["query"] and f"?{OMITTED}"
+    fragment = parts["fragment"] and f"#{OMITTED}"
+    return f"{place}{path}{query}{fragment}"
+
+
+def list_url_secrets(text: str, headers: Iterable[tuple[str, str]]) -> set[str]:
+    """Return what may be secret in a URL and its headers, in each form that a program may log."""
+    parts = _split_url(text)
+    found = {parts["path"] + parts["query"], parts["query"][1:], parts["fragment"][1:]}
+    found.update(parts["path"].split("/"))
+    for pair in re.split("[?#&;]", parts["query"] + parts["fragment"]):
+        found.add(pair.partition("=")[2] or pair)
+    for _, content in headers:
+        # The last word is the token of 'Bearer TOKEN'.
+        found |= {content, *content.split()[-1:]}
+    forms: set[str] = set()
+    for secret in found:
+        forms |= {secret, unquote(secret), quote(secret), json.dumps(secret)[1:-1]}
+    public = shorten_url(text)
+    return {form for form in forms if len(form) >= _SHORTEST and form not in public}
+
+
+def list_body_secrets(body: str) -> set[str]:
+    """Return what may be secret in a request's body: the whole, and the values of JSON or a form."""
+    values = re.findall(r'"((?:[^"\\]|\\.)*)"(?=\s*[,}\]])', body)
+    values += re.findall(r"=([^&]*)", body)
+    values += re.findall(r"\d+", body)
+    forms = {body, *values, *map(unquote, [body, *values])}
+    return {form for form in forms if len(form) >= _SHORTEST}
+
+
+def _split_url(text: str) -> dict[str, str]:
+    found = _URL_PARTS.fullmatch(text)
+    assert found  # each part may be empty
+    return found.groupdict("")

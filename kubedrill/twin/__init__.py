@@ -1,0 +1,1 @@
+"""Read a running cluster through its API, and save what a twin of it needs: `--like`."""

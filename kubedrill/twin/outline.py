@@ -1,0 +1,189 @@
+"""Choose the nodes of a twin from those of a running cluster, and find their hand edits. Pure."""
+
+from __future__ import annotations
+
+import collections
+import re
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+
+from kubedrill.config import production, twin_directory
+from kubedrill.config.edits import KUBELET, Edit
+from kubedrill.config.node_settings import CONTROL_PLANE_TAINT
+from kubedrill.config.twin_directory import MOST_WORKER_KINDS, Twin, TwinNode
+from kubedrill.kube.settings import comparison, static_pods
+from kubedrill.kube.settings.static_pods import Settings
+from kubedrill.terminal.console import several
+from kubedrill.twin.source_nodes import SourceNode
+from kubedrill.twin.survey import Survey
+
+# Network plugins, by the beginning of their DaemonSet's name. The first that is found counts.
+_PLUGINS = {
+    "cilium": "Cilium",
+    "canal": "Canal",
+    "calico-node": "Calico",
+    "antrea-agent": "Antrea",
+    "kube-ovn": "Kube-OVN",
+    "kube-router": "kube-router",
+    "weave-net": "Weave Net",
+    "kindnet": "kindnet",
+    "kube-flannel": "flannel",
+    "flannel": "flannel",
+}
+# A cluster of kubedrill has this many, if the source's nodes cannot be listed.
+_USUAL_WORKERS = 2
+
+
+@dataclass(frozen=True)
+class Outline:
+    """A twin, and for each of its nodes the names of the source's nodes that it stands for."""
+
+    twin: Twin
+    models: dict[str, list[str]]
+
+
+def make(survey: Survey, context: str, changes: Sequence[str] = ()) -> Outline:
+    """Return the twin of a cluster. `changes` are those that the caller has made."""
+    nodes = _list_nodes(survey)
+    control_planes = [node for node in nodes if _is_control_plane(node, survey)]
+    workers = [node for node in nodes if node not in control_planes and node.is_linux]
+    kinds = _group_workers(workers, survey)
+    chosen_kinds = kinds[:MOST_WORKER_KINDS]
+    control_planes = control_planes[: twin_directory.MOST_CONTROL_PLANES]
+
+    twin_workers = [kind for kind, _ in chosen_kinds]
+    if survey.nodes is None:
+        twin_workers = [TwinNode()] * _USUAL_WORKERS
+    usual_control_plane = TwinNode(taints=(CONTROL_PLANE_TAINT,))
+    twin_control_planes = [_as_twin_node(node, survey) for node in control_planes]
+    twin = Twin.model_validate(
+        {
+            "format": 1,
+            "source": context,
+            "network": _find_plugin(survey),
+            "endpoint": _find_endpoint(survey, control_planes),
+            "unread": [*survey.unread, *_list_unread(survey, control_planes)],
+            "changes": [*_list_changes(survey, nodes, kinds[MOST_WORKER_KINDS:]), *changes],
+            "controlPlanes": twin_control_planes or [usual_control_plane],
+            "workers": twin_workers,
+        }
+    )
+    models = {f"control-plane-{n}": [node.name] for n, node in enumerate(control_planes, 1)}
+    models |= {f"worker-{n}": names for n, (_, names) in enumerate(chosen_kinds, 1)}
+    return Outline(twin, models)
+
+
+def _list_nodes(survey: Survey) -> Sequence[SourceNode]:
+    if survey.nodes is not None:
+        return survey.nodes
+    names = sorted(survey.mirror_pods or ())
+    return [SourceNode(name, True, taints=(CONTROL_PLANE_TAINT,)) for name in names]
+
+
+def _is_control_plane(node: SourceNode, survey: Survey) -> bool:
+    return node.is_control_plane or "kube-apiserver" in (survey.mirror_pods or {}).get(node.name, ())
+
+
+def _group_workers(workers: Sequence[SourceNode], survey: Survey) -> list[tuple[TwinNode, list[str]]]:
+    """Return each kind of worker with its nodes: those without taints first, then the commonest.
+
+    A worker whose kubelet was not read counts among the first kind of its zone and taints.
+    """
+    kinds: dict[str, tuple[TwinNode, list[str]]] = {}
+    first_kinds: dict[object, str] = {}
+    for node in sorted(workers, key=lambda node: node.name not in survey.kubelets):
+        twin_node = _as_twin_node(node, survey)
+        identity = twin_node.model_dump_json()
+        first_kind = first_kinds.setdefault(node.placement, identity)
+        if node.name not in survey.kubelets:
+            identity = first_kind
+        kinds.setdefault(identity, (twin_node, []))[1].append(node.name)
+    return sorted(kinds.values(), key=lambda kind: (bool(kind[0].taints), -len(kind[1]), kind[1]))
+
+
+def _as_twin_node(node: SourceNode, survey: Survey) -> TwinNode:
+    edits = []
+    for component, pod in sorted((survey.mirror_pods or {}).get(node.name, {}).items()):
+        configured = None
+        if survey.cluster is not None:
+            configured = static_pods.read_configuration(component, survey.cluster)
+        edits += _list_edits(component, static_pods.read_pod(component, pod), configured)
+    if node.name in survey.kubelets:
+        configured = None if survey.kubelet is None else comparison.read_kubelet(survey.kubelet)
+        edits += _list_edits(KUBELET, survey.kubelets[node.name], configured)
+    return TwinNode(zone=node.zone, taints=node.taints, edits=tuple(map(_withhold, edits)))
+
+
+def _list_edits(component: str, live: Settings, configured: Settings | None) -> list[Edit]:
+    edits = comparison.list_edits(component, live, configured or {})
+    if configured is not None:
+        return edits
+    # Without the ConfigMap, nothing shows that a setting is a hand edit.
+    with_values = [edit for edit in edits if edit.value is not None]
+    return [edit.model_copy(update={"survives": True}) for edit in with_values]
+
+
+def _withhold(edit: Edit) -> Edit:
+    if edit.value is None or not edit.why_left_out():
+        return edit
+    return edit.model_copy(update={"value": production.WITHHELD})
+
+
+def _find_plugin(survey: Survey) -> str:
+    for prefix, plugin in _PLUGINS.items():
+        if any(name.startswith(prefix) for name in survey.daemon_sets or ()):
+            return plugin
+    return ""
+
+
+def _find_endpoint(survey: Survey, control_planes: Sequence[SourceNode]) -> str:
+    if survey.has_kube_vip:
+        return "kube-vip"
+    if survey.cluster is None:
+        return ""
+    endpoint = str(survey.cluster.get("controlPlaneEndpoint") or "")
+    host = re.sub(r":\d+$", "", endpoint).strip("[]")
+    is_one_node = any(host in (node.name, *node.addresses) for node in control_planes)
+    return "control-plane" if is_one_node or not host else "load-balancer"
+
+
+def _list_unread(survey: Survey, control_planes: Sequence[SourceNode]) -> Iterator[str]:
+    has_external_etcd = bool(((survey.cluster or {}).get("etcd") or {}).get("external"))
+    if has_external_etcd:
+        yield "the settings of etcd, which is external and has no mirror pods"
+    if survey.mirror_pods is None:
+        return
+    for number, node in enumerate(control_planes, 1):
+        for component in static_pods.COMPONENTS:
+            is_expected = component != "etcd" or not has_external_etcd
+            if is_expected and component not in survey.mirror_pods.get(node.name, ()):
+                yield f"{component} of control-plane-{number}, which has no mirror pod"
+
+
+def _list_changes(
+    survey: Survey, nodes: Sequence[SourceNode], further_kinds: Sequence[tuple[TwinNode, list[str]]]
+) -> Iterator[str]:
+    if survey.proxy == {}:
+        yield "the twin has kube-proxy, but your cluster has no configuration of it"
+    if further_kinds:
+        workers = several(sum(len(names) for _, names in further_kinds), "worker")
+        yield f"left out {workers}: a twin has at most {MOST_WORKER_KINDS} kinds of workers"
+    if count := sum(not node.is_linux for node in nodes):
+        yield f"left out {several(count, 'node')} that do not run Linux"
+    versions = collections.Counter(node.version for node in nodes if node.name in survey.kubelets)
+    for version, count in sorted(versions.items()):
+        if version != survey.version:
+            yield f"all kubelets of the twin have one version; yours: {count} with {version}"
+    yield from dict.fromkeys(_list_unread_parts_of_pods(survey))
+
+
+def _list_unread_parts_of_pods(survey: Survey) -> Iterator[str]:
+    for pods in (survey.mirror_pods or {}).values():
+        for component, pod in sorted(pods.items()):
+            container = static_pods.find_container(component, pod)
+            variables = [one["name"] for one in container.get("env") or () if one.get("value")]
+            if variables:
+                yield f"left out the variables of {component}: {', '.join(variables)}"
+            for other in (*pod["spec"]["containers"], *(pod["spec"].get("initContainers") or ())):
+                if other is not container:
+                    yield f"left out the container {other['name']} of {component}"

@@ -1,0 +1,70 @@
+"""The nodes of a running cluster, as far as they matter to its twin. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from kubedrill.config.node_settings import CONTROL_PLANE_TAINT, ZONE
+
+_CONTROL_PLANE = CONTROL_PLANE_TAINT.partition(":")[0]
+# Kubernetes, autoscalers and network plugins set these for a while. Nothing in a twin would remove
+# them.
+_PASSING_TAINT = re.compile(
+    r"node\.(kubernetes\.io|cloudprovider\.kubernetes\.io|cilium\.io|cluster\.x-k8s\.io)/.*"
+    r"|.*ClusterAutoscaler|karpenter\.sh/.*|weave\.works/kured.*"
+)
+
+
+@dataclass(frozen=True)
+class SourceNode:
+    """One node of the cluster that is read.
+
+    Args:
+        addresses: its IP addresses and host names.
+    """
+
+    name: str
+    is_control_plane: bool
+    is_ready: bool = True
+    is_linux: bool = True
+    zone: str = ""
+    taints: tuple[str, ...] = ()
+    version: str = ""
+    addresses: tuple[str, ...] = ()
+
+    @property
+    def placement(self) -> tuple[str, tuple[str, ...]]:
+        """The zone and the taints, by which the scheduler tells this node from others."""
+        return self.zone, self.taints
+
+
+def from_items(items: Iterable[Mapping[str, Any]]) -> list[SourceNode]:
+    """Return the API's nodes: control planes first, and each role by name."""
+    nodes = [_from_item(item) for item in items]
+    return sorted(nodes, key=lambda node: (not node.is_control_plane, node.name))
+
+
+def _from_item(item: Mapping[str, Any]) -> SourceNode:
+    labels = item["metadata"].get("labels") or {}
+    status = item.get("status") or {}
+    conditions = {one["type"]: one["status"] for one in status.get("conditions") or ()}
+    taints = (item.get("spec") or {}).get("taints") or ()
+    lasting_taints = [taint for taint in taints if not _PASSING_TAINT.fullmatch(taint["key"])]
+    return SourceNode(
+        name=item["metadata"]["name"],
+        is_control_plane=_CONTROL_PLANE in labels,
+        is_ready=conditions.get("Ready") == "True",
+        is_linux=labels.get("kubernetes.io/os", "linux") == "linux",
+        zone=labels.get(ZONE, ""),
+        taints=tuple(sorted(map(_write_taint, lasting_taints))),
+        version=(status.get("nodeInfo") or {}).get("kubeletVersion", ""),
+        addresses=tuple(address["address"] for address in status.get("addresses") or ()),
+    )
+
+
+def _write_taint(taint: Mapping[str, str]) -> str:
+    value = f"={taint['value']}" if taint.get("value") else ""
+    return f"{taint['key']}{value}:{taint['effect']}"

@@ -1,0 +1,187 @@
+"""Read what a twin needs from a running cluster. Every request is a GET, and none is for a Secret."""
+
+from __future__ import annotations
+
+import itertools
+import time
+from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, field
+from typing import Any, TypeVar
+
+import yaml
+
+from kubedrill.errors import KubedrillError
+from kubedrill.kube.client import ApiForbidden, ApiUnavailable, Kube
+from kubedrill.kube.settings import live
+from kubedrill.kube.settings.static_pods import Settings
+from kubedrill.terminal.console import several
+from kubedrill.twin import source_nodes
+from kubedrill.twin.source_nodes import SourceNode
+
+T = TypeVar("T")
+
+# Seconds that a kubelet may take, and after which no further kubelet is asked.
+KUBELET_SECONDS, _ALL_KUBELETS_SECONDS = 3, 4
+_AT_ONCE = 16
+# All other requests may take this many times as long as that to a kubelet.
+_PATIENCE = 10
+_CONFIG_MAPS = "/api/v1/namespaces/kube-system/configmaps"
+
+
+@dataclass
+class Survey:
+    """All that was read of a cluster. It still holds addresses, and may hold secrets.
+
+    A part is None if a permission is missing, and empty if the cluster does not have it.
+
+    Args:
+        cluster: kubeadm's ClusterConfiguration.
+        kubelets: the live settings of those kubelets that responded, by node.
+        unread: each part that could not be read, with the reason.
+    """
+
+    version: str
+    cluster: Mapping[str, Any] | None = None
+    kubelet: Mapping[str, Any] | None = None
+    proxy: Mapping[str, Any] | None = None
+    corefile: str | None = None
+    nodes: Sequence[SourceNode] | None = None
+    mirror_pods: live.MirrorPods | None = None
+    daemon_sets: Sequence[str] | None = None
+    has_kube_vip: bool = False
+    kubelets: dict[str, Settings] = field(default_factory=dict)
+    unread: list[str] = field(default_factory=list)
+
+
+def read(api: Kube, context: str) -> Survey:
+    """Return what the user's permissions show of a cluster.
+
+    Raises:
+        ApiUnavailable: the API does not respond.
+        KubedrillError: kubeadm did not make the cluster.
+    """
+    version = (api.read("/version", patience=_PATIENCE) or {}).get("gitVersion", "")
+    survey = Survey(str(version))
+
+    def attempt(part: str, permission: str, request: Callable[[], T]) -> T | None:
+        try:
+            return request()
+        except ApiForbidden:
+            survey.unread.append(f"{part}, for lack of the permission to {permission}")
+            return None
+
+    def read_text(name: str, key: str) -> str | None:
+        def request() -> str:
+            config_map = api.read(f"{_CONFIG_MAPS}/{name}", patience=_PATIENCE) or {}
+            return str((config_map.get("data") or {}).get(key, ""))
+
+        return attempt(f"the ConfigMap {name}", "get it", request)
+
+    survey.cluster = _parse(read_text("kubeadm-config", "ClusterConfiguration"), "kubeadm-config")
+    survey.mirror_pods = attempt(
+        "hand edits of the static pods",
+        "list pods in kube-system",
+        lambda: live.read_mirror_pods(api, patience=_PATIENCE),
+    )
+    _require_kubeadm(survey, context)
+    if survey.mirror_pods:
+        survey.has_kube_vip = _has_kube_vip(api, next(iter(survey.mirror_pods)))
+    survey.kubelet = _parse(read_text("kubelet-config", "kubelet"), "kubelet-config")
+    survey.proxy = _parse(read_text("kube-proxy", "config.conf"), "kube-proxy")
+    survey.corefile = read_text("coredns", "Corefile")
+    survey.daemon_sets = attempt("the network plugin", "list daemonsets", lambda: _list_daemon_sets(api))
+    survey.nodes = attempt(
+        "the workers, zones, taints and hand edits of kubelets",
+        "list nodes",
+        lambda: source_nodes.from_items(api.items("/api/v1/nodes", patience=_PATIENCE)),
+    )
+    if survey.nodes:
+        attempt("hand edits of the kubelets", "get nodes/proxy", lambda: _ask_kubelets(api, survey))
+    return survey
+
+
+def _parse(text: str | None, name: str) -> Mapping[str, Any] | None:
+    if text is None:
+        return None
+    try:
+        return dict(yaml.safe_load(text) or {})
+    except (yaml.YAMLError, TypeError, ValueError):
+        # The parser's own message would quote the text.
+        raise KubedrillError(
+            f"the ConfigMap {name} does not hold valid YAML, so kubeadm cannot read it either",
+            todo=[f"see: kubectl --namespace kube-system get configmap {name} --output yaml"],
+        ) from None
+
+
+def _require_kubeadm(survey: Survey, context: str) -> None:
+    if survey.cluster or (survey.cluster is None and _has_pod_of_kubeadm(survey.mirror_pods)):
+        return
+    todo = [
+        f"check your workloads there: invoke checkup --context {context}",
+        f"run the drills that need no control plane: invoke scenario drain --context {context}",
+        "rehearse failures of your application: invoke rehearse --filename MANIFESTS",
+    ]
+    if survey.cluster is None and survey.mirror_pods is None:
+        raise KubedrillError(
+            f"cannot tell whether kubeadm made {context}: you may not read kube-system",
+            todo=["get the permissions in docs/test-your-settings.md"],
+        )
+    raise KubedrillError(
+        f"kubeadm did not make {context}, so kubedrill cannot build its control plane",
+        evidence=["it shows no configuration of kubeadm; managed clusters, k3s and RKE2 have none"],
+        todo=todo,
+    )
+
+
+def _has_pod_of_kubeadm(mirror_pods: live.MirrorPods | None) -> bool:
+    for pods in (mirror_pods or {}).values():
+        for pod in pods.values():
+            if any(name.startswith("kubeadm.") for name in pod["metadata"]["annotations"]):
+                return True
+    return False
+
+
+def _has_kube_vip(api: Kube, control_plane: str) -> bool:
+    selector = f"spec.nodeName={control_plane}"
+    pods = api.items(live.SYSTEM_PODS, patience=_PATIENCE, fieldSelector=selector)
+    return any(pod["metadata"]["name"].startswith("kube-vip") for pod in pods)
+
+
+def _list_daemon_sets(api: Kube) -> list[str]:
+    items = api.items("/apis/apps/v1/daemonsets", patience=_PATIENCE)
+    return [item["metadata"]["name"] for item in items]
+
+
+def _ask_kubelets(api: Kube, survey: Survey) -> None:
+    """Read as many kubelets as time allows: control planes first, then each group in turn."""
+    nodes = survey.nodes or ()
+    groups: dict[object, list[str]] = {}
+    for node in nodes:
+        if node.is_ready:
+            group = node.name if node.is_control_plane else node.placement
+            groups.setdefault(group, []).append(node.name)
+    turns = itertools.chain.from_iterable(itertools.zip_longest(*groups.values()))
+    deadline = time.monotonic() + _ALL_KUBELETS_SECONDS
+    refusals: list[ApiForbidden] = []
+
+    def ask(node: str) -> None:
+        if refusals or time.monotonic() > deadline:
+            return
+        try:
+            survey.kubelets[node] = live.read_kubelet(api, node)
+        except ApiForbidden as error:
+            refusals.append(error)
+        except ApiUnavailable:
+            return  # counted below
+
+    names = list(filter(None, turns))
+    if names:
+        ask(names[0])  # alone, so that a missing permission costs one refused request
+    with ThreadPoolExecutor(_AT_ONCE) as pool:
+        list(pool.map(ask, names[1:]))
+    if refusals and not survey.kubelets:
+        raise refusals[0]
+    if silent := len(nodes) - len(survey.kubelets):
+        kubelets = several(silent, "kubelet")
+        survey.unread.append(f"hand edits of {kubelets} of {len(nodes)}, for lack of a response in time")
