@@ -35,10 +35,9 @@ _REASON = re.compile(
 )
 # What a kubelet logs about a static pod whose container it does not even create.
 _OBSTACLE = re.compile(
-    r"hostPath type check failed: [^\"\n]*|Could not process manifest file[^\n]*"
-    r"|(CreateContainer(Config)?Error|ErrImageNeverPull)[^\n]*"
+    r'hostPath type check failed: [^"]*|(Could not process manifest file|CreateContainerConfigError).*'
 )
-_STATIC_POD = re.compile(r"etcd|kube-(apiserver|controller-manager|scheduler)")
+_STATIC_POD = "(etcd|kube-apiserver|kube-controller-manager|kube-scheduler)"
 _KUBELET_LOG = ["journalctl", "--unit=kubelet", "--output=cat", "--no-pager", "--since=-45s"]
 _UNSEEN_FILE = "a component sees a file of its node only through a volume: add it to extraVolumes"
 
@@ -79,14 +78,14 @@ def find_crashes(node: Node) -> list[Crash]:
     return parse(node.run(LOOK, check=False, show=False, timeout=30).stdout)
 
 
-def find_obstacle(kubelet_log: str) -> tuple[str, str] | None:
+def find_obstacle(kubelet_log: str, node: str) -> tuple[str, str] | None:
     """Return a static pod that the kubelet has failed to start again and again, and the reason."""
     seen = set()
     for line in kubelet_log.splitlines():
         reason = _OBSTACLE.search(line)
-        component = _STATIC_POD.search(line)
+        component = re.search(rf'[/"]{_STATIC_POD}(-{re.escape(node)}\b|\.yaml)', line)
         if reason and component:
-            obstacle = (component[0], reason[0][:300])
+            obstacle = (component[1], reason[0][:300])
             if obstacle in seen:
                 return obstacle
             seen.add(obstacle)
@@ -95,7 +94,8 @@ def find_obstacle(kubelet_log: str) -> tuple[str, str] | None:
 
 def require_no_crash_loop(node: Node, times: int = TIMES) -> None:
     """Raise if a component of a node keeps crashing, or its kubelet cannot start a static pod."""
-    if obstacle := find_obstacle(node.run(_KUBELET_LOG, check=False, show=False, timeout=30).stdout):
+    kubelet_log = node.run(_KUBELET_LOG, check=False, show=False, timeout=30).stdout
+    if obstacle := find_obstacle(kubelet_log, node.name):
         component, reason = obstacle
         raise KubedrillError(
             f"{component} cannot start on {node.name}",

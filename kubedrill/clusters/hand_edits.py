@@ -50,7 +50,7 @@ def apply(cluster: Cluster, console: Reporter) -> None:
         return
 
     began_at = time.time()
-    with console.step("the nodes run with their hand edits"):
+    with console.step("hand edits applied"):
         stopped = {edit.component for of_node in edits.values() for edit in of_node} - {KUBELET}
         restarted = {*edits, *(of_role(cluster.nodes, "control-plane") if stopped else ())}
         with ThreadPoolExecutor() as pool:
@@ -135,7 +135,7 @@ def _replace_corefile(cluster: Cluster, console: Reporter) -> None:
     current = config_map["data"]["Corefile"]
     if corefile.clean(current)[0] != wanted:
         data = {**config_map["data"], "Corefile": host_name.find_block(current) + wanted}
-        with console.step("CoreDNS runs with your Corefile"):
+        with console.step("your Corefile applied"):
             api.replace_config_map({**config_map, "data": data})
             _restart_coredns(control_planes[0], round(cluster.limit(_DNS)))
     for node in control_planes:

@@ -23,7 +23,7 @@ T = TypeVar("T")
 
 # Seconds that a kubelet may take, and after which no further kubelet is asked.
 KUBELET_SECONDS, _ALL_KUBELETS_SECONDS = 3, 4
-_AT_ONCE = 16
+_AT_ONCE, _TRIES = 16, 2
 # All other requests may take this many times as long as that to a kubelet.
 _PATIENCE = 10
 _CONFIG_MAPS = "/api/v1/namespaces/kube-system/configmaps"
@@ -157,16 +157,16 @@ def _ask_kubelets(api: Kube, survey: Survey) -> None:
     """Read as many kubelets as time allows: control planes first, then each group in turn."""
     nodes = survey.nodes or ()
     groups: dict[object, list[str]] = {}
-    for node in nodes:
-        if node.is_ready:
-            group = node.name if node.is_control_plane else node.placement
-            groups.setdefault(group, []).append(node.name)
+    # A node that is not Ready may keep a request waiting, so it is the last of its group.
+    for node in sorted(nodes, key=lambda node: not node.is_ready):
+        group = node.name if node.is_control_plane else node.placement
+        groups.setdefault(group, []).append(node.name)
     turns = itertools.chain.from_iterable(itertools.zip_longest(*groups.values()))
     deadline = time.monotonic() + _ALL_KUBELETS_SECONDS
     refusals: list[ApiForbidden] = []
 
     def ask(node: str) -> None:
-        if refusals or time.monotonic() > deadline:
+        if node in survey.kubelets or refusals or time.monotonic() > deadline:
             return
         try:
             survey.kubelets[node] = live.read_kubelet(api, node)
@@ -176,10 +176,10 @@ def _ask_kubelets(api: Kube, survey: Survey) -> None:
             return  # counted below
 
     names = list(filter(None, turns))
-    if names:
-        ask(names[0])  # alone, so that a missing permission costs one refused request
+    ask(names[0])  # alone, so that a missing permission costs one refused request
     with ThreadPoolExecutor(_AT_ONCE) as pool:
-        list(pool.map(ask, names[1:]))
+        for _ in range(_TRIES):
+            list(pool.map(ask, names))
     if refusals and not survey.kubelets:
         raise refusals[0]
     if silent := len(nodes) - len(survey.kubelets):

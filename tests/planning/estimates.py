@@ -134,7 +134,7 @@ TESTS: dict[str, float] = {
     "test_stock_kernel.py": 9,
     "test_stop_and_restore.py": 40,
     "test_transcripts.py": 180,
-    "test_twin.py": 330,
+    "test_twin.py": 560,
     "test_upgrade_behind_balancer.py": 900,
     "test_upgrade_drill.py": 180,
     "test_used_cluster.py*a_clash": 25,

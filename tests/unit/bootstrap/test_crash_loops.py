@@ -58,7 +58,8 @@ def test_where_all_is_well_or_nothing_is_told(text: str) -> None:
 @pytest.mark.parametrize(("times", "fails"), [(2, False), (3, True)])
 def test_only_what_ends_again_and_again_is_given_up(times: int, fails: bool) -> None:
     def answer(_: FakeNode, call: Call) -> Result:
-        assert list(call.argv) == crash_loops.LOOK
+        if list(call.argv) != crash_loops.LOOK:
+            return Result(0, "", "")
         return Result(0, f"# kube-apiserver {times}\nError: unknown flag: --no\n", "")
 
     provider = FakeProvider(script=answer)
@@ -83,3 +84,26 @@ def test_what_a_node_is_asked(tmp_path: Path) -> None:
     fakes = "systemctl() { echo 4; }; journalctl() { echo Started kubelet; echo panic: no; };"
     told = shell.run(["bash", "-c", f"{fakes} {script}"]).stdout
     assert crash_loops.parse(told) == [Crash("etcd", 10, ("Error: last",)), Crash("kubelet", 4, ("panic: no",))]
+
+
+WRONG_TYPE = "hostPath type check failed: /etc/localtime is not a directory"
+UNMOUNTED = (
+    'Error: MountVolume.SetUp failed for volume "time" (UniqueName: "kubernetes.io/host-path/2c21-time") '
+    'pod "{pod}" (UID: "2c21") : hostPath type check failed: /etc/localtime is not a directory\n'
+)
+
+
+@pytest.mark.parametrize(
+    ("pod", "times", "found"),
+    [
+        (
+            "kube-scheduler-node-1",
+            2,
+            ("kube-scheduler", WRONG_TYPE),
+        ),
+        ("kube-scheduler-node-1", 1, None),
+        ("etcd-backup-x7k2p", 9, None),
+    ],
+)
+def test_a_static_pod_that_cannot_mount_its_volume(pod: str, times: int, found: tuple[str, str] | None) -> None:
+    assert crash_loops.find_obstacle(UNMOUNTED.format(pod=pod) * times, "node-1") == found

@@ -92,7 +92,7 @@ ROWS = {
     "resume": Row(("",), flags=(NAME,), state="paused"),
     "scenario": Row(
         ("ha-failover", "hello", "drain --fresh", f"hello --name lab --from-checkpoint {CHECKPOINT}"),
-        ("ha-failovr", "", "hello --from-checkpoint x", "drain --runbook x", "drain --fault power"),
+        ("ha-failovr", "", "hello --from-checkpoint x", "drain --runbook x", "hello --like x", "drain --fault power"),
         (
             NAME,
             "--setting workers=x|--setting workers=0|--setting workers=3",
@@ -108,7 +108,7 @@ ROWS = {
     "test": Row(("", "--unit", "--more", "--host=amd64"), ("--host=x",), ("--slice x|--slice 1",)),
     "up": Row(
         ("", "--bare", "--config kind.yaml"),
-        ("--config wrong.yaml", "--config x", "--apply x", "--apply shop.yaml --bare"),
+        ("--config wrong.yaml", "--config x", "--like x", "--save x", "--apply x", "--apply shop.yaml --bare"),
         (
             NAME,
             VERSION,

@@ -74,7 +74,7 @@ def test_a_wildcard_takes_only_its_own_directory(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("files", "said"),
     [
-        ({"keepalived.conf": VRRP, "haproxy.cfg.j2": PROXY}, "haproxy.cfg.j2 configures haproxy"),
+        ({"keepalived.conf": VRRP, "haproxy.cfg.j2": PROXY}, "runs haproxy: /etc/haproxy/haproxy.cfg"),
         ({"haproxy.cfg": PROXY, "install.sh": f"cat <<END\n{VRRP}END"}, "install.sh configures keepalived"),
         ({"keepalived.conf": VRRP, "stream.conf": STREAM}, "stream.conf configures nginx"),
         ({"haproxy.cfg": PROXY, "more.cfg": OTHER_PROXY}, "more.cfg configures haproxy"),

@@ -75,6 +75,7 @@ def test_unknown_source_is_an_error_before_anything_is_looked_at(
         ("1.34", "auto", False, "conda-forge", "v1.34.9"),
         ("1.34.0", "auto", False, "conda-forge", "v1.34.0"),
         ("~1.33.9", "auto", False, "conda-forge", "v1.33.4"),
+        ("~1.99.1", "auto", False, "modules", versions.kubernetes_version("1.37")),
         ("1.37", "auto", False, "modules", versions.kubernetes_version("1.37")),
         ("1.37", "packages", None, "packages", versions.kubernetes_version("1.37")),
     ],

@@ -150,3 +150,14 @@ def test_a_rollback_that_inherits_an_outage_says_so() -> None:
     down = "shop/cart was down for 6.0 s during rollback"
     assert sentences.headline(run) == f"FAILED: {down} (allowed: 0 s); 60 refused"
     assert run.cells[0].causes[0].endswith("fix the release first")
+
+
+@pytest.mark.parametrize(
+    ("wanted", "ending"),
+    [("1.34.3", ""), ("1.34", ""), ("1.34.30", "1.34.30 cannot run here)"), ("1.30.4", "1.30.4 cannot run here)")],
+)
+def test_the_verdict_names_a_substitute_for_the_users_version(wanted: str, ending: str) -> None:
+    plain = replace(run_of({}), kubernetes="v1.34.3")
+    run = replace(plain, cluster={"imported": {"kubernetes": wanted}})
+    added = sentences.verdict(run).removeprefix(sentences.verdict(plain))
+    assert added == (ending and f" (on Kubernetes 1.34.3, since your {ending}")
