@@ -142,7 +142,14 @@ def _is_clusters_account(identity: Identity) -> bool:
 
 
 def _digest(value: object) -> str:
-    return hashlib.sha256(json.dumps(value, sort_keys=True).encode()).hexdigest()
+    return hashlib.sha256(json.dumps(_without_nulls(value), sort_keys=True).encode()).hexdigest()
+
+
+def _without_nulls(value: object) -> object:
+    """Before 1.34, the API shows `creationTimestamp: null` in templates. An upgrade ends that."""
+    if isinstance(value, dict):
+        return {key: _without_nulls(item) for key, item in value.items() if item is not None}
+    return list(map(_without_nulls, value)) if isinstance(value, list) else value
 
 
 def list_lost(saved: ClusterObjects, last: ClusterObjects, now: ClusterObjects | None) -> dict[Identity, Change]:

@@ -193,3 +193,9 @@ def test_losses_are_printed_after_ctrl_c(api: Api, capsys: pytest.CaptureFixture
     with pytest.raises(KeyboardInterrupt):
         api.play(body)
     assert "now gone: Secret shop/key" in "".join(capsys.readouterr())
+
+
+def test_a_null_that_a_newer_api_omits_is_no_change(api: Api) -> None:
+    saved = [item("Deployment", "shop/web", spec={"template": {"metadata": {"creationTimestamp": None}}})]
+    later = [item("Deployment", "shop/web", spec={"template": {"metadata": {}}})]
+    assert api.restore(saved, later).notes == ()
