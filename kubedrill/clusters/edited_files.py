@@ -37,14 +37,12 @@ def edit_manifest(manifest: Manifest, edits: Sequence[Edit]) -> str:
     names = {edit.name for edit in flag_edits}
     names |= {_REPLACED_FLAGS[edit.name] for edit in flag_edits if _replaces_another(edit)}
     pod = copy.deepcopy(manifest.with_flags(_list_words(flag_edits), without=names).pod)
-    container = dict(static_pods.find_container(manifest.component, pod))
+    container = static_pods.find_container(manifest.component, pod)
     for edit in edits:
         if edit.type == "resource":
             container["resources"] = merge_fields(container.get("resources"), _as_resources([edit]))
         elif edit.type == "volume":
             _edit_volume(pod["spec"], container, edit)
-    containers = pod["spec"]["containers"]
-    pod["spec"]["containers"] = [container if one["name"] == container["name"] else one for one in containers]
     return yaml.safe_dump(pod, sort_keys=False)
 
 

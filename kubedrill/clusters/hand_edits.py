@@ -11,7 +11,7 @@ from kubedrill.clusters import edited_files, lifecycle
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.config import corefile
 from kubedrill.config.edits import KUBELET, Edit
-from kubedrill.errors import TimedOut
+from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.kube.client import ApiUnavailable, Kube
 from kubedrill.kube.components import static_manifest
 from kubedrill.kube.settings import comparison, live
@@ -102,9 +102,9 @@ def _await_edits(cluster: Cluster, edits: Mapping[Node, Sequence[Edit]]) -> None
             what="the hand edits",
             transient=(ApiUnavailable,),
         )
-    except TimedOut as error:
-        todo = ["save the twin with --save, and remove that edit from twin.yaml"]
-        raise TimedOut(error.what, evidence=error.evidence, todo=todo) from error
+    except KubedrillError as error:
+        todo = ["correct or remove that hand edit in twin.yaml, which --save writes"]
+        raise KubedrillError(error.what, evidence=error.evidence, todo=todo) from error
 
 
 def _list_pending(api: Kube, edits: Mapping[Node, Sequence[Edit]]) -> list[str]:

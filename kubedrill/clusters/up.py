@@ -143,8 +143,6 @@ def up_while_locked(
     spec = _with_stored_version(platform, spec) if existing else _choose_version_for_workers(spec)
     plan = functools.partial(up_plan.describe, spec, found, merge=merge, bare=bare)
     wanted_version = spec.version() if existing else spec.wanted_kubernetes()
-    for warning in versions.warn_if_untested(wanted_version):
-        console.say(warning)
     with dry_run.preparing(lambda: plan(version=wanted_version)):
         remove_remains(provider, spec.name, found, console)
         requested_spec = spec = spec if existing else _fit_to_host(platform, spec, console)

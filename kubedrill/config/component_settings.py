@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import json
 from collections.abc import Mapping, Sequence
 from pathlib import PurePosixPath
 from typing import Annotated, Any
@@ -64,11 +65,24 @@ class Imported(Frozen):
         """Leave out newer keys that are not used, because earlier releases refuse them."""
         return {key: value for key, value in write(self).items() if value or key in _ALWAYS_WRITTEN}
 
+    def list_digests(self) -> dict[str, Any]:
+        """Return short values that differ if the files, the hand edits or the Corefile differ."""
+        edits = {}
+        for node, of_node in self.edits.items():
+            values = [edit.model_dump(mode="json") for edit in of_node]
+            edits[node] = _digest(json.dumps(values, sort_keys=True))
+        corefile = _digest(self.corefile) if self.corefile else None
+        return {"files": self.files, "edits": edits, "corefile": corefile}
+
     def with_files(self, contents: Mapping[str, str], changes: Sequence[str]) -> Imported:
         """Return the same with further files and changes."""
         contents = {**self.contents, **contents}
-        files = {path: hashlib.sha256(contents[path].encode()).hexdigest()[:8] for path in contents}
+        files = {path: _digest(contents[path]) for path in contents}
         return self.model_copy(update={"files": files, "contents": contents, "changes": (*self.changes, *changes)})
+
+
+def _digest(text: str) -> str:
+    return hashlib.sha256(text.encode()).hexdigest()[:8]
 
 
 def find_on_node(volumes: Sequence[ExtraVolume], path: str) -> str:

@@ -18,6 +18,7 @@ _ROOT = re.compile(r"(dns://)?\.(:53)?")
 _UPSTREAM = ["forward", ".", "/etc/resolv.conf"]
 _WORD = re.compile(r'"(?:\\.|[^"\\])*"|#.*|\S+')
 _DEEPEST = 8
+_CORRECT = "correct that file in the directory of the twin, or remove it"
 _PRIVATE = "it may name your hosts or files"
 
 
@@ -60,7 +61,7 @@ def _clean_plugin(plugin: _Directive, changes: list[str]) -> _Directive | None:
             changes.append("CoreDNS forwards to the resolver of its node, and not to your servers")
         return _Directive(_UPSTREAM, _clean_options(plugin, changes))
     if name not in _HARMLESS or name == "forward":
-        changes.append(f"left out {name} of the Corefile: {_PRIVATE}")
+        changes.append(f"left out {name} of the Corefile: it is none of the plugins known to be harmless")
         return None
     if _names_host(plugin):
         changes.append(f"left out the address after {name} in the Corefile")
@@ -97,14 +98,14 @@ def _parse(text: str) -> list[_Directive]:
                 blocks.pop()
                 directive = None
             elif word in ("{", "}"):
-                raise InvalidSpec(f"the Corefile has a brace too many in line {number}")
+                raise InvalidSpec(f"the Corefile has a brace too many in line {number}", todo=[_CORRECT])
             elif directive:
                 directive.words.append(word)
             else:
                 directive = _Directive([word])
                 blocks[-1].append(directive)
     if len(blocks) > 1:
-        raise InvalidSpec("the Corefile lacks a closing brace")
+        raise InvalidSpec("the Corefile lacks a closing brace", todo=[_CORRECT])
     return blocks[0]
 
 

@@ -51,6 +51,8 @@ _ONLY_LOCAL = re.compile(r"(http://)?(0\.0\.0\.0|127\.0\.0\.1)(:\d+)?")
 _LISTENING = re.compile(r"(metrics|healthz)?bindaddress|listenmetricsurls")
 # The issuer of tokens looks like a URL, but every cluster has this name for its own API.
 _OWN_ISSUER = re.compile(r"https://kubernetes\.default\b[\w.-]*")
+# In these flags, a word with a dot is the name of a host.
+_LISTS_OF_NAMES = ("serviceaccountissuer", "apiaudiences", "corsallowedorigins", "requestheaderallowednames")
 # Why an item is taken out of a list in the API server's flags.
 UNWANTED_ITEMS = {
     "authorization-mode": {"Webhook": SERVERS},
@@ -83,7 +85,9 @@ def why_left_out(component: str, name: str, value: str) -> str:
         return SECRET
     if plain == "authentication" and not all(map(is_created_by_kubeadm, re.findall(r'"(/[^"]*)"', value))):
         return CERTIFICATES
-    return SERVERS if names_server(_OWN_ISSUER.sub("", value)) else ""
+    foreign = _OWN_ISSUER.sub("", value)
+    has_host_name = plain in _LISTS_OF_NAMES and "." in foreign
+    return SERVERS if has_host_name or names_server(foreign) else ""
 
 
 def names_server(text: str) -> bool:

@@ -58,7 +58,6 @@ ZONES = tuple(f"zone-{letter}" for letter in "abcdefghi")
 # Fields that are stored only if they are used, because earlier releases refuse a cluster with keys that they lack.
 _OF_IPV6 = ("ip_family", "pod_subnet_v6", "service_subnet_v6")
 _NEWER = ("network", "zones", *_OF_IPV6, "extra_volumes", "imported", "reboot_seconds")
-_COMPARED_IMPORTS = ("files", "edits", "corefile")
 # Members of an external etcd: the smallest number that survives the loss of one.
 ETCD_MEMBERS = 3
 # Validation context of a cluster that exists already.
@@ -381,8 +380,7 @@ class ClusterSpec(Frozen):
             if asked and versions.parse(asked, oldest=_ANY) == there:  # earlier releases stored 1.37.2 as 1.37
                 mine["nodes"][key]["kubernetes"] = there
         mine |= {key: theirs[key] for key in (*self.open_subnets(), "loadBalancer")}
-        for settings in (mine, theirs):
-            settings["imported"] = {key: settings["imported"].get(key) for key in _COMPARED_IMPORTS}
+        mine["imported"], theirs["imported"] = self.imported.list_digests(), other.imported.list_digests()
         return list(describe_differences(theirs, mine))
 
     def has_several_zones(self) -> bool:
@@ -411,7 +409,7 @@ def load(config: Path | None, flags: Mapping[str, Any], say: Callable[[str], Non
         given["imported"].pop("kubernetes", None)
     if isinstance(host := given.get("hostCluster"), Mapping) and "hostCluster" in flagged:
         flagged["hostCluster"] = {**host, **flagged["hostCluster"]}  # one flag for each of its keys
-    sources = [file.name] if file else []
+    sources = [str(config) if file.is_twins else file.name] if file else []
     if not file or flagged:
         sources.append("the flags")
 
@@ -440,6 +438,9 @@ def _read(config: Path, flagged: Mapping[str, Any], say: Callable[[str], None]) 
 
         return twin_settings.read(config.expanduser(), flagged)
     file = config_file.read(config, foreign.expanded)
+    if {"format", "source"} <= file.content.keys():
+        todo = [f"name its directory: --config {config.parent}"]
+        raise InvalidSpec(f"{file.name} is only one file of a saved twin", todo=todo)
     if not file.content:
         say(f"{file.name} is empty, so it changes no setting")
     return foreign.translated(file, say)

@@ -81,9 +81,11 @@ def read(directory: Path) -> Twin:
         evidence = [line.strip() for line in str(error).splitlines()]
         raise InvalidSpec(f"{directory / TWIN} is not YAML", evidence=evidence) from error
     except ValidationError as error:
+        # pydantic also calls a list too short if it has refused the items.
+        problems = [problem for problem in error.errors() if problem["type"] != "too_short"]
         raise InvalidSpec(
             f"invalid twin ({directory / TWIN})",
-            evidence=[_explain(problem) for problem in error.errors()],
+            evidence=[_explain(problem) for problem in problems or error.errors()],
             todo=["nothing was created; correct the file and run the command again"],
         ) from None
 

@@ -69,8 +69,10 @@ def _combine(of_config_maps: Mapping[str, Any], twin: Twin, dns: str, flags: Map
         "edits": {key: node.edits for key, node in nodes.items() if node.edits},
         "corefile": clean_corefile,
     }
-    placed = {key: _place(key, node) for key, node in nodes.items()}
-    settings = {**of_config_maps.get("nodes", {}), **{key: one for key, one in placed.items() if one}}
+    settings = dict(of_config_maps.get("nodes", {}))
+    for key, node in nodes.items():
+        if placement := _place(key, node):
+            settings[key] = placement
     return {**of_config_maps, **counts, "nodes": settings, "imported": imported}
 
 
@@ -107,7 +109,9 @@ def _place(key: str, node: TwinNode) -> dict[str, Any]:
 def _describe_network(twin: Twin) -> list[str]:
     if twin.network == "flannel":
         return []
-    return [f"network plugin: the twin has flannel instead of {twin.network or 'your own'}"]
+    if not twin.network:
+        return ["network plugin: the twin has flannel, and yours is not known"]
+    return [f"network plugin: the twin has flannel instead of {twin.network}"]
 
 
 def _describe_endpoint(twin: Twin, control_planes: int) -> list[str]:
@@ -126,6 +130,6 @@ def _describe_counts(twin: Twin, counts: Mapping[str, int]) -> list[str]:
         yours = len(twin.control_planes)
         lines.append(f"control planes: the twin has {counts['controlPlanes']} instead of {yours}")
     if counts["workers"] < len(twin.workers):
-        kinds = len(twin.workers)
-        lines.append(f"workers: the twin has only the first {counts['workers']} of {kinds} kinds")
+        missing = [f"worker-{number + 1}" for number in range(counts["workers"], len(twin.workers))]
+        lines.append(f"workers: the twin lacks {', '.join(missing)}, since you asked for fewer")
     return lines

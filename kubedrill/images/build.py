@@ -85,6 +85,8 @@ def ensure(
         prefer: the source that 'auto' tries before all others: that of an existing cluster.
         settings: as for `first_clusters.suspects`.
     """
+    for warning in versions.warn_if_untested(kubernetes):
+        say(warning)
     suspects = first_clusters.Suspects() if prefer else first_clusters.suspects(settings)
     if source != AUTO:  # the user may want to try the same build again
         suspects = first_clusters.Suspects(bases=suspects.bases)

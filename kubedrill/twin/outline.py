@@ -184,6 +184,8 @@ def _list_unread_parts_of_pods(survey: Survey) -> Iterator[str]:
             variables = [one["name"] for one in container.get("env") or () if one.get("value")]
             if variables:
                 yield f"left out the variables of {component}: {', '.join(variables)}"
+            if static_pods.has_changed_liveness(component, pod):
+                yield f"left out the changed liveness probe of {component}; the twin has kubeadm's"
             for other in (*pod["spec"]["containers"], *(pod["spec"].get("initContainers") or ())):
                 if other is not container:
                     yield f"left out the container {other['name']} of {component}"

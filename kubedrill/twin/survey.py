@@ -124,11 +124,11 @@ def _require_kubeadm(survey: Survey, context: str) -> None:
     ]
     if survey.cluster is None and survey.mirror_pods is None:
         raise KubedrillError(
-            f"cannot tell whether kubeadm made {context}: you may not read kube-system",
+            f"cannot tell whether kubeadm made '{context}': you may not read kube-system",
             todo=["get the permissions in docs/test-your-settings.md"],
         )
     raise KubedrillError(
-        f"kubeadm did not make {context}, so kubedrill cannot build its control plane",
+        f"kubeadm did not make '{context}', so kubedrill cannot build its control plane",
         evidence=["it shows no configuration of kubeadm; managed clusters, k3s and RKE2 have none"],
         todo=todo,
     )

@@ -44,7 +44,8 @@ def up(
 ) -> None:
     """Bring up a cluster, and print the commands to use and to remove it."""
     if like is not None and (config or bare):
-        raise InvalidSpec("--like gives the cluster its settings", todo=["leave out --config and --bare"])
+        flag = "--config" if config else "--bare"
+        raise InvalidSpec("--like gives the cluster its settings", todo=[f"leave out {flag}"])
     if apply and bare:
         raise InvalidSpec("--bare creates no API that could take manifests", todo=["leave out --apply or --bare"])
     if [config, *apply].count("-") > 1:
@@ -61,6 +62,9 @@ def up(
 
         with saving.save_temporarily(like, console.say) as directory:
             requested_spec = _load_spec(console, str(directory), flags)
+        if like == f"{user_config.PREFIX}{requested_spec.name}":
+            what = f"a twin needs another name than '{requested_spec.name}', which is the cluster that it copies"
+            raise InvalidSpec(what, todo=["add: --name twin"])
     platform = cluster.local_platform(console)
     if not config and like is None:
         requested_spec = _with_stored_settings(platform.provider, requested_spec)
@@ -90,7 +94,7 @@ def save_twin(console: Console, like: str | None, target: str, *, has_other_flag
         raise InvalidSpec("--save needs --like and a directory", todo=["invoke up --like CONTEXT --save DIRECTORY"])
     if has_other_flags:
         todo = [f"give them when you create the twin: invoke up --config {shlex.quote(target)}"]
-        raise InvalidSpec("--save creates no cluster, so it takes no flags for one", todo=todo)
+        raise InvalidSpec("--save creates no cluster, so it takes no name and no settings for one", todo=todo)
     directory = Path(target).expanduser()
     twin_directory.require_unused(directory)
     with saving.save_temporarily(like, console.say) as read_twin:

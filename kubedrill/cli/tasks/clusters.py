@@ -124,7 +124,7 @@ def up(
     if context or image:
         given_settings["host_cluster"] = {key: value for key, value in host_cluster.items() if value}
     if save is not None:
-        has_other_flags = bool(given_settings or config or apply or bare)
+        has_other_flags = bool(given_settings or config or apply or bare or keep or delete_data or source != "auto")
         clusters.save_twin(console(), like, save, has_other_flags=has_other_flags)
         return
     clusters.up(

@@ -163,6 +163,8 @@ def upgrade(
         console.say(f"{', '.join(lagging)} will have Kubernetes {bundle.version}, too, instead of its own version")
         nodes = {key: settings.model_copy(update={"kubernetes": ""}) for key, settings in spec.nodes.items()}
         spec = spec.model_copy(update={"nodes": nodes})
+    # The new version is the user's choice, and no substitute for that of a file.
+    spec = spec.model_copy(update={"imported": spec.imported.model_copy(update={"kubernetes": ""})})
     steps.run(bundle, done)
     whole = replace(half, spec=spec.with_version(bundle.version), parts=upgrade_parts.after(half.parts, built))
     record.save(platform.provider, half, whole.ended("upgrade"))

@@ -81,9 +81,12 @@ def _is_default(key: SettingKey, live: Settings) -> bool:
 def _is_as_configured(key: SettingKey, live: Settings, configured: Settings) -> bool:
     if _is_same(key, live.get(key), configured[key]):
         return True
-    # A kubelet omits some zeros, and fills in its defaults for others.
-    is_unset = key.component == KUBELET and configured[key] in (False, "0")
-    return is_unset and (key not in live or (configured[key] is not False and _is_default(key, live)))
+    if key.component != KUBELET:
+        return False
+    # A kubelet omits a field that is false or 0, or replaces the 0 by its default.
+    if configured[key] is False:
+        return key not in live
+    return configured[key] in (0, "0") and _is_default(key, live)
 
 
 def _is_same(key: SettingKey, first: Any, second: Any) -> bool:

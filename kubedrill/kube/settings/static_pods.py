@@ -72,6 +72,7 @@ _REQUESTS = {
     "kube-scheduler": {"cpu": "100m"},
     "etcd": {"cpu": "100m", "memory": "100Mi"},
 }
+_LIVENESS = {"failureThreshold": 8, "periodSeconds": 10, "timeoutSeconds": 15}
 _SECTIONS = {
     "kube-apiserver": "apiServer",
     "kube-controller-manager": "controllerManager",
@@ -79,9 +80,9 @@ _SECTIONS = {
 }
 
 
-def find_container(component: str, pod: Mapping[str, Any]) -> Mapping[str, Any]:
+def find_container(component: str, pod: Mapping[str, Any]) -> dict[str, Any]:
     """Return the container that runs a component. A sidecar may come before it."""
-    containers: list[Mapping[str, Any]] = pod["spec"]["containers"]
+    containers: list[dict[str, Any]] = pod["spec"]["containers"]
     return next((one for one in containers if one["name"] == component), containers[0])
 
 
@@ -99,10 +100,21 @@ def read_pod(component: str, pod: Mapping[str, Any]) -> Settings:
             key = SettingKey(component, "volume", mount["mountPath"])
             settings[key] = _describe_mount(mount, volumes.get(mount["name"], {}))
 
-    for kind in ("requests", "limits"):
-        for name, amount in ((container.get("resources") or {}).get(kind) or {}).items():
-            settings[SettingKey(component, "resource", f"{kind}.{name}")] = amount
+    resources = container.get("resources") or {}
+    limits = resources.get("limits") or {}
+    for name, amount in limits.items():
+        settings[SettingKey(component, "resource", f"limits.{name}")] = amount
+    for name, amount in (resources.get("requests") or {}).items():
+        # The API fills in a missing request with the limit.
+        if name in _REQUESTS[component] or amount != limits.get(name):
+            settings[SettingKey(component, "resource", f"requests.{name}")] = amount
     return settings
+
+
+def has_changed_liveness(component: str, pod: Mapping[str, Any]) -> bool:
+    """Return whether the kubelet restarts a component sooner or later than kubeadm intends."""
+    probe = find_container(component, pod).get("livenessProbe")
+    return probe is not None and any(probe.get(name) != value for name, value in _LIVENESS.items())
 
 
 def list_defaults(component: str) -> Settings:

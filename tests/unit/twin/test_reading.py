@@ -27,7 +27,8 @@ def test_a_cluster_that_nobody_has_edited_has_no_edits(source: SourceCluster, tm
 def test_hand_edits_stay_on_their_nodes_and_out_of_the_config_maps(source: SourceCluster, tmp_path: Path) -> None:
     source.add_flag("abc", "etcd", "--election-timeout=2500")
     source.add_flag("b", "kube-apiserver", "--max-requests-inflight", "800")
-    source.container("c", "kube-scheduler")["resources"]["limits"] = {"memory": "1Gi"}
+    resources = {"limits": {"memory": "1Gi"}, "requests": {"cpu": "100m", "memory": "1Gi"}}
+    source.container("c", "kube-scheduler")["resources"] = resources
     source.container("c", "kube-scheduler")["command"].remove("--leader-elect=true")
     source.add_node("x", maxPods=50, featureGates={"SomeGate": False})
     said: list[str] = []
@@ -152,7 +153,7 @@ def test_a_missing_permission_leaves_its_part_out(source: SourceCluster, tmp_pat
 def test_a_managed_cluster_is_refused(source: SourceCluster, tmp_path: Path) -> None:
     source.pods = []
     del source.config_maps["kubeadm-config"]
-    with pytest.raises(KubedrillError, match=r"kubeadm did not make production(.|\n)*checkup --context production"):
+    with pytest.raises(KubedrillError, match=r"kubeadm did not make 'production'(.|\n)*checkup --context production"):
         source.save(tmp_path)
     assert not list(tmp_path.iterdir())
 
@@ -167,3 +168,10 @@ def test_a_file_that_the_api_cannot_give_is_added_by_the_user(source: SourceClus
     spec = load(tmp_path, {})
     assert spec.imported.contents == {"/srv/audit/policy.yaml": "rules: []"}
     assert [edit.name for edit in spec.imported.edits["control-plane-1"]] == ["audit-policy-file", "/audit"]
+
+
+@pytest.mark.parametrize(("failures", "is_named"), [(8, False), (11, True)])
+def test_a_changed_probe_is_named(source: SourceCluster, tmp_path: Path, failures: int, *, is_named: bool) -> None:
+    probe = {"failureThreshold": failures, "periodSeconds": 10, "timeoutSeconds": 15}
+    source.container("a", "etcd")["livenessProbe"] = probe
+    assert ("liveness probe of etcd" in str(source.twin(tmp_path).imported.changes)) == is_named

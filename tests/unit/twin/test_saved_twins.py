@@ -51,7 +51,7 @@ def test_edits_are_stored_and_tell_clusters_apart(source: SourceCluster, tmp_pat
     stored = ClusterSpec.from_json(edited.with_version("v1.34.3").to_json())
     assert stored.imported.edits == edited.imported.edits
     assert edited.differences(stored) == []
-    assert "maxPods" in str(edited.differences(plain))
+    assert "edits.worker-1" in str(edited.differences(plain))
     assert history.kind_of_cluster(edited) != history.kind_of_cluster(plain)
 
 
@@ -84,3 +84,15 @@ def test_a_slip_in_the_file_is_named(source: SourceCluster, tmp_path: Path, old:
 def test_another_directory_is_refused(tmp_path: Path) -> None:
     with pytest.raises(InvalidSpec, match="no saved twin"):
         load(tmp_path, {})
+
+
+def test_one_file_of_a_twin_points_to_the_directory(source: SourceCluster, tmp_path: Path) -> None:
+    with pytest.raises(InvalidSpec, match="name its directory"):
+        load(source.save(tmp_path) / "twin.yaml", {})
+
+
+def test_a_slip_in_the_only_control_plane_is_the_only_error(tmp_path: Path) -> None:
+    (tmp_path / "twin.yaml").write_text("{format: 1, source: a, controlPlanes: [{zones: b}]}")
+    with pytest.raises(InvalidSpec) as raised:
+        load(tmp_path, {})
+    assert raised.value.evidence == ("unknown key 'controlPlanes.1.zones'",)
