@@ -9,6 +9,7 @@ from typing import Any
 
 from kubedrill.judge import controllers, outages, recoveries
 from kubedrill.judge.limits import RECOVERY_TIME
+from kubedrill.judge.lost_settings import SETTINGS
 from kubedrill.judge.words import plain_reasons
 from kubedrill.judge.words.limit_words import milliseconds
 from kubedrill.results import probe_names, stored_words
@@ -262,6 +263,8 @@ def _of_values(run: Run, item: Requirement, found: Mapping[str, Any]) -> str:
         return f"{occasion}{colon}{took} (allowed: {found['limit']:g} s)"
     if item.kind == "writes" and found["lost"]:
         return f"etcd lost {found['lost']:.0f} of {found['acknowledged']:.0f} acknowledged writes (allowed: 0)"
+    if item.kind == SETTINGS and found["lost"]:
+        return f"the upgrade lost {several(len(found['lost']), 'setting')}: {'; '.join(found['lost'])}"
     if item.kind == "together" and item.proven:
         together = f"{' and '.join(found['lanes'])} were down together for {found['measured']:.2f} s"
         return f"{together} (allowed: one at a time)"

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
-from kubedrill.judge import controllers, failovers, load
+from kubedrill.judge import controllers, failovers, load, lost_settings
 from kubedrill.judge.words import readings, sentences
 from kubedrill.judge.words import requirement_sentences as words
 from kubedrill.report import formatting
@@ -37,6 +37,8 @@ def summarize(run: Run, surroundings: Surroundings) -> RunSummary:
     if deciding := _find_deciding_limit(run):
         explained = causes.explain(run, deciding, surroundings.samples, surroundings.history)
         sentence = sentence.replace(f"; {deciding.found.get('explanation')}", "")
+    elif lost_settings.has_any(run):
+        explained = Explained(cause=lost_settings.CAUSE, step=NextStep(lost_settings.CURE))
     all_causes = [*_list_failover_causes(run), *rehearsal_table.list_causes(run)]
     if explained.cause and not all_causes:
         all_causes = [explained.cause]

@@ -7,13 +7,12 @@ from typing import TYPE_CHECKING
 
 from kubedrill.config import edits
 from kubedrill.config.edits import Edit
+from kubedrill.judge import lost_settings
 from kubedrill.kube.settings import comparison, live
 from kubedrill.kube.settings.comparison import NodeState
 
 if TYPE_CHECKING:
     from kubedrill.scenario.lab import Lab
-
-_CURE = "put each lost setting into the ConfigMap kubeadm-config or kubelet-config"
 
 
 class SettingsCheck:
@@ -27,14 +26,10 @@ class SettingsCheck:
         """Require that each node still runs with all settings that were not its defaults."""
         spec = self._lab.cluster.spec
         lost = edits.describe_all(find_lost(self._chosen, self._read()), spec.node_keys())
-        if lost:
-            self._lab.require("the upgrade keeps every setting", False, f"it lost {'; '.join(lost)}")
-            self._lab.note(f"kubeadm writes a node's files anew from its ConfigMaps: {_CURE}")
-            if spec.imported.like:
-                self._lab.note(edits.LIKE_A_PATCH)
-        else:
-            count = sum(map(len, self._chosen.values()))
-            self._lab.require("the upgrade keeps every setting", True, f"all {count} are as before")
+        compared = sum(map(len, self._chosen.values()))
+        self._lab.add_requirement(lost_settings.require_none(lost, compared))
+        if lost and spec.imported.like:
+            self._lab.note(edits.LIKE_A_PATCH)
         if spec.imported.untried:
             untried = "; ".join(spec.imported.untried)
             self._lab.note(f"the twin lacks these hand edits, which an upgrade drops, too: {untried}")

@@ -99,7 +99,7 @@ def test_an_upgrade_of_the_twin_names_the_lost_settings(context: str, tmp_path: 
     assert all(f"hand edit: {edit}" in output for edit in FRAGILE), output
     run, report = upgrade(tmp_path)
     (kept,) = (requirement for requirement in run.requirements if "every setting" in requirement.text)
-    assert (run.verdict, kept.measured) == ("failed", f"it lost {'; '.join(FRAGILE)}")
+    assert (run.verdict, kept.found["lost"]) == ("failed", FRAGILE)
     for file in (*tmp_path.iterdir(), *report.rglob("*")):
         assert not file.is_file() or PASSWORD.encode() not in file.read_bytes(), file
 

@@ -16,6 +16,9 @@ from kubedrill.config.edits import Edit
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.kube.components.static_manifest import Manifest
 from kubedrill.kube.settings import comparison, static_pods
+from kubedrill.report.summary import compose
+from kubedrill.report.summary.stored import Surroundings
+from kubedrill.results.run import Requirement, Run
 from kubedrill.scenario.checks.settings_check import SettingsCheck
 
 SCHEDULER = "kube-scheduler"
@@ -69,20 +72,28 @@ def lab(source: SourceCluster) -> Mock:
     return lab
 
 
+def judged(lab: Mock) -> Requirement:
+    return lab.add_requirement.call_args.args[0]
+
+
 def test_a_lost_setting_fails_by_name(source: SourceCluster, lab: Mock) -> None:
     check = SettingsCheck(lab)
     source.kubelets[NODE]["maxPods"] = 110
     source.container(NODE, SCHEDULER)["command"].pop()
     check.require_kept()
-    lost = "it lost kube-scheduler --v=4 on control-plane-1; kubelet maxPods=50 on control-plane-1"
-    assert lab.require.call_args.args[1:] == (False, lost)
+    run = Run("upgrade", "", "failed", "", "", 60, {}, "", "", requirements=(judged(lab),), ended="")
+    summary = compose.summarize(run, Surroundings())
+    assert summary.sentence == (
+        "the upgrade lost 2 settings: kube-scheduler --v=4 on control-plane-1; kubelet maxPods=50 on control-plane-1"
+    )
+    assert "kubelet-config" in summary.next_steps[0].advice
 
 
 def test_a_pod_that_is_gone_keeps_nothing(source: SourceCluster, lab: Mock) -> None:
     check = SettingsCheck(lab)
     source.pods.remove(source.pod(NODE, SCHEDULER))
     check.require_kept()
-    assert lab.require.call_args.args[1] is False
+    assert not judged(lab).ok
 
 
 def test_new_defaults_and_new_settings_are_no_loss(source: SourceCluster, lab: Mock) -> None:
@@ -91,7 +102,7 @@ def test_new_defaults_and_new_settings_are_no_loss(source: SourceCluster, lab: M
     source.container(NODE, "etcd")["command"].remove("--experimental-watch-progress-notify-interval=5s")
     source.container(NODE, SCHEDULER)["command"].insert(1, "--v=2")  # a patch appends its own value
     check.require_kept()
-    assert lab.require.call_args.args[1] is True
+    assert judged(lab).ok
     lab.note.assert_not_called()
 
 
