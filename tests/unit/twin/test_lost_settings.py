@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from typing import Any
 from unittest.mock import Mock
 
@@ -14,6 +15,8 @@ from kubedrill.clusters import edited_files
 from kubedrill.config.component_settings import Imported
 from kubedrill.config.edits import Edit
 from kubedrill.config.spec import ClusterSpec
+from kubedrill.judge import verdict as run_verdict
+from kubedrill.judge.verdict import Ending
 from kubedrill.kube.components.static_manifest import Manifest
 from kubedrill.kube.settings import comparison, static_pods
 from kubedrill.report.summary import compose
@@ -81,7 +84,9 @@ def test_a_lost_setting_fails_by_name(source: SourceCluster, lab: Mock) -> None:
     source.kubelets[NODE]["maxPods"] = 110
     source.container(NODE, SCHEDULER)["command"].pop()
     check.require_kept()
-    run = Run("upgrade", "", "failed", "", "", 60, {}, "", "", requirements=(judged(lab),), ended="")
+    verdict = run_verdict.judge(Ending(), [judged(lab)], [])
+    run = Run("upgrade", "", verdict.verdict, verdict.reason, "", 60, {}, "", "", ended=Ending().error)
+    run = replace(run, requirements=(judged(lab),))
     summary = compose.summarize(run, Surroundings())
     assert summary.sentence == (
         "the upgrade lost 2 settings: kube-scheduler --v=4 on control-plane-1; kubelet maxPods=50 on control-plane-1"
