@@ -24,7 +24,7 @@ from kubedrill.api import (
 def drain(lab: Lab, *, replicas: int = 2, at_least: int = 1, linger: str = "5s") -> None:
     """Drain a worker under load: no request may fail while its pods move.
 
-    If a Service of the user's is watched, the drill ends once that has its answer. Otherwise it goes
+    If a Service of the user's is watched, the drill ends once that Service is judged. Otherwise it goes
     on to test a PodDisruptionBudget and taints with its own pods.
 
     Its negative controls take away one of the remedies below.

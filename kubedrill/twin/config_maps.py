@@ -16,7 +16,7 @@ from kubedrill.config import production
 from kubedrill.config.foreign import kind, kubeadm
 from kubedrill.config.value_types import as_arguments, as_text
 from kubedrill.kube.settings import node_agents
-from kubedrill.twin.survey import Survey
+from kubedrill.twin.survey import SourceSurvey
 
 _HEADER = """\
 # The ConfigMaps kubeadm-config, kubelet-config and kube-proxy, without defaults, addresses and
@@ -30,7 +30,7 @@ _KEPT = ("networking", "extraVolumes")
 _SECTIONS = {**kind.COMPONENTS, "etcd": "", "local": "etcd", "dns": "", "proxy": ""}
 
 
-def render(survey: Survey) -> str:
+def render(survey: SourceSurvey) -> str:
     """Return the text of a twin's kubeadm.yaml."""
     cluster = {
         "apiVersion": _API,

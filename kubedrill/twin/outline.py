@@ -15,7 +15,7 @@ from kubedrill.kube.settings import comparison, static_pods
 from kubedrill.kube.settings.static_pods import Settings
 from kubedrill.terminal.console import several
 from kubedrill.twin.source_nodes import SourceNode
-from kubedrill.twin.survey import Survey
+from kubedrill.twin.survey import SourceSurvey
 
 # Network plugins, by the beginning of their DaemonSet's name. The first that is found counts.
 _PLUGINS = {
@@ -42,7 +42,7 @@ class Outline:
     models: dict[str, list[str]]
 
 
-def make(survey: Survey, context: str, changes: Sequence[str] = ()) -> Outline:
+def make(survey: SourceSurvey, context: str, changes: Sequence[str] = ()) -> Outline:
     """Return the twin of a cluster. `changes` are those that the caller has made."""
     nodes = _list_nodes(survey)
     control_planes = [node for node in nodes if _is_control_plane(node, survey)]
@@ -73,18 +73,18 @@ def make(survey: Survey, context: str, changes: Sequence[str] = ()) -> Outline:
     return Outline(twin, models)
 
 
-def _list_nodes(survey: Survey) -> Sequence[SourceNode]:
+def _list_nodes(survey: SourceSurvey) -> Sequence[SourceNode]:
     if survey.nodes is not None:
         return survey.nodes
     names = sorted(survey.mirror_pods or ())
     return [SourceNode(name, True, taints=(CONTROL_PLANE_TAINT,)) for name in names]
 
 
-def _is_control_plane(node: SourceNode, survey: Survey) -> bool:
+def _is_control_plane(node: SourceNode, survey: SourceSurvey) -> bool:
     return node.is_control_plane or "kube-apiserver" in (survey.mirror_pods or {}).get(node.name, ())
 
 
-def _group_workers(workers: Sequence[SourceNode], survey: Survey) -> list[tuple[TwinNode, list[str]]]:
+def _group_workers(workers: Sequence[SourceNode], survey: SourceSurvey) -> list[tuple[TwinNode, list[str]]]:
     """Return each kind of worker with its nodes: those without taints first, then the commonest.
 
     A worker whose kubelet was not read counts among the first kind of its zone and taints.
@@ -101,7 +101,7 @@ def _group_workers(workers: Sequence[SourceNode], survey: Survey) -> list[tuple[
     return sorted(kinds.values(), key=lambda kind: (bool(kind[0].taints), -len(kind[1]), kind[1]))
 
 
-def _as_twin_node(node: SourceNode, survey: Survey) -> TwinNode:
+def _as_twin_node(node: SourceNode, survey: SourceSurvey) -> TwinNode:
     edits = []
     for component, pod in sorted((survey.mirror_pods or {}).get(node.name, {}).items()):
         configured = None
@@ -129,14 +129,14 @@ def _withhold(edit: Edit) -> Edit:
     return edit.model_copy(update={"value": production.WITHHELD})
 
 
-def _find_plugin(survey: Survey) -> str:
+def _find_plugin(survey: SourceSurvey) -> str:
     for prefix, plugin in _PLUGINS.items():
         if any(name.startswith(prefix) for name in survey.daemon_sets or ()):
             return plugin
     return ""
 
 
-def _find_endpoint(survey: Survey, control_planes: Sequence[SourceNode]) -> str:
+def _find_endpoint(survey: SourceSurvey, control_planes: Sequence[SourceNode]) -> str:
     if survey.has_kube_vip:
         return "kube-vip"
     if survey.cluster is None:
@@ -147,7 +147,7 @@ def _find_endpoint(survey: Survey, control_planes: Sequence[SourceNode]) -> str:
     return "control-plane" if is_one_node or not host else "load-balancer"
 
 
-def _list_unread(survey: Survey, control_planes: Sequence[SourceNode]) -> Iterator[str]:
+def _list_unread(survey: SourceSurvey, control_planes: Sequence[SourceNode]) -> Iterator[str]:
     has_external_etcd = bool(((survey.cluster or {}).get("etcd") or {}).get("external"))
     if has_external_etcd:
         yield "the settings of etcd, which is external and has no mirror pods"
@@ -161,7 +161,7 @@ def _list_unread(survey: Survey, control_planes: Sequence[SourceNode]) -> Iterat
 
 
 def _list_changes(
-    survey: Survey, nodes: Sequence[SourceNode], further_kinds: Sequence[tuple[TwinNode, list[str]]]
+    survey: SourceSurvey, nodes: Sequence[SourceNode], further_kinds: Sequence[tuple[TwinNode, list[str]]]
 ) -> Iterator[str]:
     if survey.proxy == {}:
         yield "the twin has kube-proxy, but your cluster has no configuration of it"
@@ -177,7 +177,7 @@ def _list_changes(
     yield from dict.fromkeys(_list_unread_parts_of_pods(survey))
 
 
-def _list_unread_parts_of_pods(survey: Survey) -> Iterator[str]:
+def _list_unread_parts_of_pods(survey: SourceSurvey) -> Iterator[str]:
     for pods in (survey.mirror_pods or {}).values():
         for component, pod in sorted(pods.items()):
             container = static_pods.find_container(component, pod)

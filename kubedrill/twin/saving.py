@@ -14,7 +14,7 @@ from kubedrill.remote.login import Login
 from kubedrill.terminal.terminal_text import printable
 from kubedrill.twin import config_maps, outline, survey
 from kubedrill.twin.outline import Outline
-from kubedrill.twin.survey import Survey
+from kubedrill.twin.survey import SourceSurvey
 
 _NAMED_MODELS = 3
 
@@ -34,7 +34,7 @@ def save_temporarily(context: str, say: Callable[[str], None]) -> Iterator[Path]
         yield Path(directory)
 
 
-def render(found: Survey, context: str) -> tuple[dict[str, str], Outline]:
+def render(found: SourceSurvey, context: str) -> tuple[dict[str, str], Outline]:
     """Return the files of a twin by their names, and the twin."""
     try:
         dns, dns_changes = corefile.clean(found.corefile) if found.corefile else ("", [])
@@ -58,7 +58,7 @@ def render(found: Survey, context: str) -> tuple[dict[str, str], Outline]:
     return texts, twin
 
 
-def _read(context: str) -> Survey:
+def _read(context: str) -> SourceSurvey:
     if not context:
         raise InvalidSpec("--like is empty", todo=["give it a context of your kubeconfig"])
     try:

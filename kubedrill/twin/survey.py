@@ -30,7 +30,7 @@ _CONFIG_MAPS = "/api/v1/namespaces/kube-system/configmaps"
 
 
 @dataclass
-class Survey:
+class SourceSurvey:
     """All that was read of a cluster. It still holds addresses, and may hold secrets.
 
     A part is None if a permission is missing, and empty if the cluster does not have it.
@@ -54,7 +54,7 @@ class Survey:
     unread: list[str] = field(default_factory=list)
 
 
-def read(api: Kube, context: str) -> Survey:
+def read(api: Kube, context: str) -> SourceSurvey:
     """Return what the user's permissions show of a cluster.
 
     Raises:
@@ -62,7 +62,7 @@ def read(api: Kube, context: str) -> Survey:
         KubedrillError: kubeadm did not make the cluster.
     """
     version = (api.read("/version", patience=_PATIENCE) or {}).get("gitVersion", "")
-    survey = Survey(str(version))
+    survey = SourceSurvey(str(version))
 
     def attempt(part: str, permission: str, request: Callable[[], T]) -> T | None:
         try:
@@ -114,7 +114,7 @@ def _parse(text: str | None, name: str) -> Mapping[str, Any] | None:
         ) from None
 
 
-def _require_kubeadm(survey: Survey, context: str) -> None:
+def _require_kubeadm(survey: SourceSurvey, context: str) -> None:
     if survey.cluster or (survey.cluster is None and _has_pod_of_kubeadm(survey.mirror_pods)):
         return
     todo = [
@@ -153,7 +153,7 @@ def _list_daemon_sets(api: Kube) -> list[str]:
     return [item["metadata"]["name"] for item in items]
 
 
-def _ask_kubelets(api: Kube, survey: Survey) -> None:
+def _ask_kubelets(api: Kube, survey: SourceSurvey) -> None:
     """Read as many kubelets as time allows: control planes first, then each group in turn."""
     nodes = survey.nodes or ()
     groups: dict[object, list[str]] = {}

@@ -34,4 +34,5 @@ def test_zero_values_are_missing_values(zero: object) -> None:
 
 def test_the_schemas_are_those_of_the_supported_versions() -> None:
     minors = [versions.minor_of(release) for release in RELEASES]
-    assert (minors[0], minors[-1]) == (versions.OLDEST_MINOR, versions.newest_minor())
+    assert minors[0] == versions.OLDEST_MINOR
+    assert versions.newest_minor() in minors

@@ -77,7 +77,7 @@ class TestDrills:
         checkpoint = "clean" if "--from-checkpoint" in typed else ""
         argv = ["invoke", "scenario", *typed]
         monkeypatch.setattr(sys, "argv", argv)
-        monkeypatch.setattr(scenario, "run", lambda _, request, __, everything: got.append((request, everything)))
+        monkeypatch.setattr(scenario, "run", lambda _, request, __, everything, like: got.append((request, everything)))
         Program(namespace=Collection.from_module(tasks)).run(argv, exit=False)
         assert got == [(DrillRequest(tuple(names), cluster=name, checkpoint=checkpoint, **flags), everything)]
 

@@ -75,7 +75,6 @@ def test_unknown_source_is_an_error_before_anything_is_looked_at(
         ("1.34", "auto", False, "conda-forge", "v1.34.9"),
         ("1.34.0", "auto", False, "conda-forge", "v1.34.0"),
         ("~1.33.9", "auto", False, "conda-forge", "v1.33.4"),
-        ("~1.99.1", "auto", False, "modules", versions.kubernetes_version("1.37")),
         ("1.37", "auto", False, "modules", versions.kubernetes_version("1.37")),
         ("1.37", "packages", None, "packages", versions.kubernetes_version("1.37")),
     ],
@@ -86,6 +85,14 @@ def test_the_quickest_source_that_has_the_version_is_taken(
     machine.conda = ["1.34.0", "1.34.9", "1.35.1"]
     built = machine.ensure(wanted, source, sites=sites)
     assert (built.source, built.store.kubernetes) == (chosen, version)
+
+
+def test_an_untested_version_of_a_file_gets_the_nearest_but_that_of_a_flag_does_not(machine: Machine) -> None:
+    machine.conda = ["1.34.9", "1.37.1"]
+    assert machine.ensure("~1.99.1", "conda-forge", sites=False).store.kubernetes == "v1.37.1"
+    assert machine.said[0].startswith("warning: kubedrill is tested with")
+    with pytest.raises(InvalidSpec, match="not available"):
+        machine.ensure("1.99.1", "conda-forge", sites=False)
 
 
 def test_a_version_that_nobody_has_is_refused(machine: Machine) -> None:
