@@ -1,4 +1,4 @@
-"""Reduce a Corefile to what works in a twin, and names nothing of the user's network. Pure."""
+"""Remove from a Corefile the user's hosts, and the plugins that a twin cannot run. Pure."""
 
 from __future__ import annotations
 

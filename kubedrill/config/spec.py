@@ -409,7 +409,9 @@ def load(config: Path | None, flags: Mapping[str, Any], say: Callable[[str], Non
         given["imported"].pop("kubernetes", None)
     if isinstance(host := given.get("hostCluster"), Mapping) and "hostCluster" in flagged:
         flagged["hostCluster"] = {**host, **flagged["hostCluster"]}  # one flag for each of its keys
-    sources = [str(config) if file.is_twins else file.name] if file else []
+    sources = []
+    if file:
+        sources.append(str(config) if file.is_twins else file.name)
     if not file or flagged:
         sources.append("the flags")
 

@@ -20,6 +20,7 @@ FILES = (TWIN, KUBEADM, COREFILE)
 MOST_WORKER_KINDS = 5
 MOST_CONTROL_PLANES = 9
 _MOST_BYTES = 2**20
+_CORRECT = "nothing was created; correct the file and run the command again"
 _HEADER = """\
 # The nodes of a running cluster. To create its twin: kubedrill up --config THIS_DIRECTORY
 # kubeadm.yaml has the ConfigMaps. The edits below are in none of them, so an upgrade drops them.
@@ -79,14 +80,14 @@ def read(directory: Path) -> Twin:
         return Twin.model_validate(yaml.safe_load(text))
     except (yaml.YAMLError, RecursionError) as error:
         evidence = [line.strip() for line in str(error).splitlines()]
-        raise InvalidSpec(f"{directory / TWIN} is not YAML", evidence=evidence) from error
+        raise InvalidSpec(f"{directory / TWIN} is not YAML", evidence=evidence, todo=[_CORRECT]) from error
     except ValidationError as error:
         # pydantic also calls a list too short if it has refused the items.
         problems = [problem for problem in error.errors() if problem["type"] != "too_short"]
         raise InvalidSpec(
             f"invalid twin ({directory / TWIN})",
             evidence=[_explain(problem) for problem in problems or error.errors()],
-            todo=["nothing was created; correct the file and run the command again"],
+            todo=[_CORRECT],
         ) from None
 
 
@@ -116,16 +117,17 @@ def write(directory: Path, texts: Mapping[str, str]) -> None:
             with (directory / name).open("x", encoding="utf-8") as file:
                 file.write(texts[name])
     except OSError as error:
-        raise KubedrillError(f"cannot save the twin in {directory}", evidence=[str(error)]) from error
+        todo = ["give --save a directory that you may write to"]
+        raise KubedrillError(f"cannot save the twin in {directory}", evidence=[str(error)], todo=todo) from error
 
 
 def _read_text(file: Path) -> str:
     try:
         if not file.is_file() or file.stat().st_size > _MOST_BYTES:
-            raise InvalidSpec(f"{file} is no file of at most 1 MiB")
+            raise InvalidSpec(f"{file} is no file of at most 1 MiB", todo=[_CORRECT])
         return config_file.decoded(file.read_bytes(), str(file))
     except OSError as error:
-        raise InvalidSpec(f"cannot read {file}", evidence=[str(error)]) from error
+        raise InvalidSpec(f"cannot read {file}", evidence=[str(error)], todo=[_CORRECT]) from error
 
 
 def _explain(problem: Mapping[str, object]) -> str:

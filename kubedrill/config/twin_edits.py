@@ -108,7 +108,8 @@ def _adapt(edit: Edit, of_node: Sequence[Edit], spec: ClusterSpec, collector: Fi
     others = [other for other in others if other.value is not None and not other.why_left_out()]
 
     if edit.type == "volume":
-        flags = {**collector.flags.get(component, {}), **{one.name: one.value for one in others}}
+        edited_flags = {other.name: other.value for other in others}
+        flags = collector.flags.get(component, {}) | edited_flags
         volume = collector.adapt_volume(_as_volume(edit), flags)
         if volume is None:
             return edit, f"no flag of {component} reads it"

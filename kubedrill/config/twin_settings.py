@@ -12,6 +12,7 @@ from kubedrill.config.twin_directory import Twin, TwinNode
 from kubedrill.config.value_types import as_number
 from kubedrill.errors import InvalidSpec
 
+# As MAX_WORKERS in spec.py, which imports this module.
 _MOST_NODES = 99
 _TEST_YOUR_OWN = "to test yours: invoke scenario endpoint-failover --endpoint DIRECTORY"
 
@@ -89,12 +90,12 @@ def _make_added_node(models: Sequence[TwinNode], index: int) -> TwinNode:
     """Return a node with what all models have in common. Added nodes take the zones in turn."""
     if not models:
         return TwinNode()
-    first = models[0]
-    return TwinNode(
-        zone=models[index % len(models)].zone,
-        taints=tuple(taint for taint in first.taints if all(taint in one.taints for one in models)),
-        edits=tuple(edit for edit in first.edits if all(edit in one.edits for one in models)),
-    )
+    taints = models[0].taints
+    edits = models[0].edits
+    for model in models[1:]:
+        taints = tuple(taint for taint in taints if taint in model.taints)
+        edits = tuple(edit for edit in edits if edit in model.edits)
+    return TwinNode(zone=models[index % len(models)].zone, taints=taints, edits=edits)
 
 
 def _place(key: str, node: TwinNode) -> dict[str, Any]:

@@ -181,9 +181,10 @@ def _list_unread_parts_of_pods(survey: SourceSurvey) -> Iterator[str]:
     for pods in (survey.mirror_pods or {}).values():
         for component, pod in sorted(pods.items()):
             container = static_pods.find_container(component, pod)
-            variables = [one["name"] for one in container.get("env") or () if one.get("value")]
-            if variables:
-                yield f"left out the variables of {component}: {', '.join(variables)}"
+            variables = container.get("env") or ()
+            names = [variable["name"] for variable in variables if variable.get("value")]
+            if names:
+                yield f"left out the variables of {component}: {', '.join(names)}"
             if static_pods.has_changed_liveness(component, pod):
                 yield f"left out the changed liveness probe of {component}; the twin has kubeadm's"
             for other in (*pod["spec"]["containers"], *(pod["spec"].get("initContainers") or ())):

@@ -83,7 +83,10 @@ _SECTIONS = {
 def find_container(component: str, pod: Mapping[str, Any]) -> dict[str, Any]:
     """Return the container that runs a component. A sidecar may come before it."""
     containers: list[dict[str, Any]] = pod["spec"]["containers"]
-    return next((one for one in containers if one["name"] == component), containers[0])
+    for container in containers:
+        if container["name"] == component:
+            return container
+    return containers[0]
 
 
 def read_pod(component: str, pod: Mapping[str, Any]) -> Settings:
