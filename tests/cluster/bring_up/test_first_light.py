@@ -18,10 +18,10 @@ from operator_login import operator
 from random_layers import directory, entry
 from workload import bootstrap_list, bootstrapped, in_pod, kubectl, manifest, running
 
-from kubedrill.clusters import up
+from kubedrill.clusters import lifecycle, up
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.clusters.container_images import load, registry
-from kubedrill.clusters.health import logs
+from kubedrill.clusters.health import host_sysctls, logs
 from kubedrill.config import spec
 from kubedrill.errors import Busy, InvalidSpec, NotFound
 from kubedrill.faults.temporary import listed
@@ -412,3 +412,36 @@ def test_a_user_with_a_token_and_one_role_measures_the_cluster(lab: Cluster, con
         assert all(count > 10 for count in samples.values()), samples
         left = kubectl(lab, "get", "all,configmaps", "--namespace", "kubedrill", "-o", "name").stdout.split()
         assert left == ["configmap/kube-root-ca.crt"]
+
+
+def test_a_pod_that_mounts_proc_sys_cannot_write_to_it_also_after_a_restart(lab: Cluster, console: Console) -> None:
+    """The pod writes back the value that it has read, so even a write that gets through changes nothing."""
+    worker = lab.node("worker-1")
+    mounted = {"all": "/proc/sys", "part": "/proc/sys/kernel", "one": "/proc/sys/kernel/printk_ratelimit_burst"}
+    files = ["/all/kernel/printk_ratelimit_burst", "/part/printk_ratelimit_burst", "/one"]
+    script = "; ".join(f'value=$(cat {file}); echo "$value" >{file} && echo written' for file in files)
+    container = {
+        "name": "writer",
+        "image": store.HELLO,
+        "imagePullPolicy": "Never",
+        "command": ["sh", "-c", f"exec >/dev/termination-log 2>&1; {script}; true"],
+        "securityContext": {"runAsUser": 0, "capabilities": {"add": ["SYS_ADMIN"]}},
+        "volumeMounts": [{"name": name, "mountPath": f"/{name}"} for name in mounted],
+    }
+    volumes = [{"name": name, "hostPath": {"path": path}} for name, path in mounted.items()]
+    pod = {"nodeName": worker.name, "restartPolicy": "Never", "containers": [container], "volumes": volumes}
+
+    def try_writes(name: str) -> list[str]:
+        item = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": pod}
+        kubectl(lab, "create", "-f", "-", stdin=json.dumps(item))
+        kubectl(lab, "wait", "pod", name, "--for=jsonpath={.status.phase}=Succeeded", "--timeout=55s")
+        message = "--output=jsonpath={.status.containerStatuses[0].state.terminated.message}"
+        lines = kubectl(lab, "get", "pod", name, message).stdout.splitlines()
+        kubectl(lab, "delete", "pod", name)
+        return [line.rpartition(": ")[2] for line in lines]
+
+    assert try_writes("before") == ["Read-only file system"] * 3
+    worker.kill()
+    lifecycle.start_and_wait(lab, console)
+    assert try_writes("after") == ["Read-only file system"] * 3
+    assert host_sysctls.describe_danger(lab.spec, worker) == []
