@@ -84,6 +84,7 @@ from kubedrill.runbooks.runbook import EXAMPLE as EXAMPLE_RUNBOOK
 from kubedrill.runbooks.runbook import Runbook
 from kubedrill.scenario import scenario, workload
 from kubedrill.scenario.checks import recovery
+from kubedrill.scenario.checks.agents_check import AgentsCheck
 from kubedrill.scenario.checks.containers import Container, containers
 from kubedrill.scenario.checks.disk_check import DiskCheck
 from kubedrill.scenario.checks.failover_check import FailoverCheck
@@ -110,6 +111,7 @@ __all__ = [
     "HOLLOW_LABEL",
     "NODE_GRACE",
     "ZONE",
+    "AgentsCheck",
     "ApiUnavailable",
     "BrokenJournal",
     "ChangeConfigMap",

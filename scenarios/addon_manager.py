@@ -230,7 +230,7 @@ def _top(lab: Lab, what: str) -> str:
     result = lab.kubectl("top", what, "--no-headers", *(["--all-namespaces"] if what == "pods" else []), check=False)
     lines = result.stdout.splitlines() if result.status == 0 else []
     known = {line.split()[0] for line in lines if "<unknown>" not in line}
-    namespaces = {"kube-system", "kube-flannel"} if lab.cluster.spec.network == "flannel" else {"kube-system"}
+    namespaces = {"kube-system", "kube-flannel"} if lab.cluster.spec.has_flannel else {"kube-system"}
     wanted = {node.name for node in lab.api.nodes()} if what == "nodes" else namespaces
     return "; ".join(" ".join(line.split()) for line in lines) if wanted <= known else ""
 

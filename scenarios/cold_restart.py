@@ -165,9 +165,9 @@ def _back(lab: Lab, how: str, began: float, since: float) -> None:
     recovery.await_answer(lab, "a write is acknowledged", ["api-write"], within=60, predicted=API[several] + 1)
     nodes = names([*lab.control_planes(), *lab.workers()])
     lab.expect(
-        "nodes are Ready, and flannel and CoreDNS work, all reported since the restart",
+        "nodes are Ready, and the pod network and CoreDNS work, all reported since the restart",
         lambda: lifecycle.look(lab.api),
-        lambda seen: lifecycle.is_whole(seen, nodes, nodes, since, flannel=lab.cluster.spec.network == "flannel"),
+        lambda seen: lifecycle.is_whole(seen, nodes, nodes, since, flannel=lab.cluster.spec.has_flannel),
         within=120,
         predicted=WHOLE[several],
     )

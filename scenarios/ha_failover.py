@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from kubedrill.api import (
+    AgentsCheck,
     CheckResult,
     ControllerProbes,
     KillNode,
@@ -60,6 +61,7 @@ class FailoverSetup:
     leader: Target
     control_plane: Target
     controllers: ControllerProbes
+    agents: AgentsCheck
     timers: Timers
 
     @property
@@ -106,7 +108,10 @@ def prepare(lab: Lab) -> FailoverSetup:
     has_external_etcd = etcd.alone(members[0])
     with lab.folded(""):
         lease_holders = {component: _find_lease_holder(lab, component) for component in COMPONENTS}
-    node = lab.endpoint.aim(lease_holders[COMPONENTS[0]].node)
+    agents = AgentsCheck(lab)
+    if agents.only_server:
+        lab.say(f"all agents of the network plugin reach the API at {agents.only_server}, so that node will die")
+    node = agents.only_server or lab.endpoint.aim(lease_holders[COMPONENTS[0]].node)
     if has_external_etcd:
         leader = lab.target(_find_etcd_leader(lab))
         control_plane = lab.target(Target(node, "control-plane node to kill"))
@@ -120,6 +125,7 @@ def prepare(lab: Lab) -> FailoverSetup:
         leader=leader,
         control_plane=control_plane,
         controllers=ControllerProbes(lab),
+        agents=agents,
         timers=recovery.read_timers(lab),
     )
     lab.baseline(8)
@@ -129,7 +135,7 @@ def prepare(lab: Lab) -> FailoverSetup:
 
 def kill_the_leader(lab: Lab, setup: FailoverSetup) -> Window:
     """Keep etcd's leader dead until the control plane and its clients have recovered. Return when it was down."""
-    with kill_first_nodes(lab, setup):
+    with kill_first_nodes(lab, setup), setup.agents.requiring_api_without(setup.control_plane.node):
         await_failover(lab, setup)
         # Wait before the node is back: it would reset the old connections, and so help their clients.
         setup.controllers.await_resumed(predicted=setup.controllers.NOTICED)

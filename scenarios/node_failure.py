@@ -128,6 +128,7 @@ def await_the_worker(lab: Lab, setup: NodeFailureSetup) -> None:
         within=120,
         predicted=5,
     )
+    recovery.await_plugin(lab)
     workload.await_hello(lab, setup.replicas, "the old pods are gone", predicted=5)
     lab.await_watched()
 

@@ -60,10 +60,15 @@ def _diagnose(lab: Lab, node: str, address: str, pod: str, ask: str) -> None:
     host = lab.node(node)
     route = host.run(["ip", "route", "get", address]).stdout.split("\n")[0].strip()
     lab.say(f"1. is there a route on {node}? {route}")
-    sent = _counter(host.run(["ip", "-s", "link", "show", "flannel.1"], check=False).stdout)
-    lab.in_pod(pod, ask, check=False)
-    after = _counter(host.run(["ip", "-s", "link", "show", "flannel.1"], check=False).stdout)
-    lab.say(f"2. does a packet leave through VXLAN? flannel.1 sent {sent} packets before a request, {after} after it")
+    if lab.cluster.spec.has_flannel:
+        sent = _counter(host.run(["ip", "-s", "link", "show", "flannel.1"], check=False).stdout)
+        lab.in_pod(pod, ask, check=False)
+        after = _counter(host.run(["ip", "-s", "link", "show", "flannel.1"], check=False).stdout)
+        lab.say(
+            f"2. does a packet leave through VXLAN? flannel.1 sent {sent} packets before a request, {after} after it"
+        )
+    else:
+        lab.say("2. does a packet leave the node? Your network plugin decides through which device")
     rules = host.run(["iptables", "-L", "FORWARD", "-n", "-v"]).stdout.splitlines()
     lab.say(f"3. who drops it? {rules[0].strip()}")
     dropping = [line.split() for line in rules if "DROP" in line]

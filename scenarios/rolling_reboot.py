@@ -104,7 +104,7 @@ def await_control_plane(lab: Lab) -> None:
 def await_system_pods(lab: Lab, node: Node, booted: float) -> None:
     """Wait until a node has reported itself and its pods since its boot, in seconds since 1970."""
     nodes = names([*lab.control_planes(), *lab.workers()])
-    has_flannel = lab.cluster.spec.network == "flannel"
+    has_flannel = lab.cluster.spec.has_flannel
     lab.expect(
         f"{node.name} has started its pods again",
         lambda: lifecycle.look(lab.api),

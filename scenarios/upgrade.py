@@ -214,8 +214,10 @@ def _complete(lab: Lab, there: Cluster, version: str) -> None:
     pods = lab.kubectl("--namespace", "kube-system", "get", "pods", "-o", IMAGES).stdout
     programs = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kube-proxy")
     images = sorted({line for line in pods.splitlines() if any(f"/{program}:" in line for program in programs)})
-    wanted = sorted(f"registry.k8s.io/{program}:{version}" for program in programs)
-    lab.require(f"every control plane and kube-proxy has {version}", images == wanted, ", ".join(images))
+    installed = [program for program in programs if program != "kube-proxy" or there.spec.has_kube_proxy]
+    wanted = sorted(f"registry.k8s.io/{program}:{version}" for program in installed)
+    proxy = f" and kube-proxy has {version}" if there.spec.has_kube_proxy else f" has {version}, and no kube-proxy"
+    lab.require(f"every control plane{proxy}", images == wanted, ", ".join(images))
     seen = status.cluster_status(there)
     lab.require(
         f"`invoke status` reports a healthy cluster with {version}",

@@ -6,7 +6,7 @@ from kubedrill.clusters.add_ons import addon_manifests as manifests
 from kubedrill.clusters.add_ons.addon_manager import Say, ask, render_files, survey
 from kubedrill.clusters.add_ons.addon_manager import bring_image as bring_image
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.errors import CommandFailed
+from kubedrill.errors import CommandFailed, KubedrillError
 from kubedrill.faults.control_plane.addons import ManageAddOns
 from kubedrill.faults.model import Plan
 from kubedrill.faults.perform import mend, perform, verify
@@ -22,6 +22,8 @@ def change(cluster: Cluster, *, managed: bool = True) -> ManageAddOns:
     Raises:
         KubedrillError: the API does not answer, or an object that kubeadm creates is missing.
     """
+    if not cluster.spec.has_kube_proxy:
+        raise KubedrillError(f"the add-on manager manages kube-proxy, and {cluster.spec.name} has none")
     found = survey(cluster)
     everything = [manifests.as_found(item) for items in found.values() for item in items]
     control_planes = tuple(node.name for node in of_role(cluster.nodes, "control-plane"))

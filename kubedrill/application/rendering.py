@@ -73,13 +73,16 @@ def is_chart(path: str) -> bool:
     return (chart / "Chart.yaml").is_file() or (chart.suffix == ".tgz" and chart.is_file())
 
 
-def render_chart(chart: HelmChart, namespace: str) -> str:
+def render_chart(chart: HelmChart, namespace: str, stored: Sequence[Object] = ()) -> str:
     """Return what `helm install` would create.
+
+    Args:
+        stored: the objects that the chart can look up.
 
     Raises:
         InvalidSpec: the chart or a file of values is missing, or Helm refuses them.
     """
-    return _dry_run(["template", "--validate", "--include-crds"], chart, namespace)
+    return _dry_run(["template", "--validate", "--include-crds"], chart, namespace, stored)
 
 
 def render_upgrade(
@@ -173,10 +176,14 @@ def _show(chart: HelmChart, part: str) -> str:
 
 
 def run_helm(
-    arguments: Sequence[str], what: str, environment: Mapping[str, str] | None = None
+    arguments: Sequence[str],
+    what: str,
+    environment: Mapping[str, str] | None = None,
+    *,
+    timeout: float = _TIMEOUT,
 ) -> str:
     """Return the output of Helm. Raise InvalidSpec with the words `what` if it fails."""
-    return _run([find_helm(), *arguments], what, environment)
+    return _run([find_helm(), *arguments], what, environment, timeout)
 
 
 def _require_chart(chart: HelmChart) -> None:
@@ -213,11 +220,16 @@ def _absolute(path: str) -> str:
     return str(Path(path).expanduser().absolute())
 
 
-def _run(command: Sequence[str], what: str, environment: Mapping[str, str] | None = None) -> str:
+def _run(
+    command: Sequence[str],
+    what: str,
+    environment: Mapping[str, str] | None = None,
+    timeout: float = _TIMEOUT,
+) -> str:
     try:
-        result = shell.run(command, env=environment or {}, check=False, timeout=_TIMEOUT)
+        result = shell.run(command, env=environment or {}, check=False, timeout=timeout)
     except CommandFailed as error:
-        raise InvalidSpec(what, evidence=[f"it did not end within {_TIMEOUT} s"]) from error
+        raise InvalidSpec(what, evidence=[f"it did not end within {timeout:g} s"]) from error
     if result.status:
         lines = [line for line in result.stderr.splitlines() if line.strip()]
         lines = [line for line in lines if not line.startswith(_ABOUT_FLAGS)]

@@ -17,6 +17,7 @@ from kubedrill.bootstrap import (
     losses,
     node_boot,
     node_specs,
+    plugin_readiness,
     user_settings,
 )
 from kubedrill.bootstrap.context import KUBEADM, BringUpContext
@@ -57,6 +58,7 @@ class _State:
     new_cluster: StartingCluster | None = None
     discovery_file: str = ""
     host_name: Future[HostName] = field(init=False)
+    kubeconfig: str = ""
     api: Kube = field(init=False)
     second_member_joined: threading.Event = field(default_factory=threading.Event)
     late_dns: list[Future[None]] = field(default_factory=list)
@@ -94,6 +96,7 @@ class BringUp:
         reset: nodes that exist, and must join again after a `kubeadm reset`.
         suspect: returns a reason, known from elsewhere, why the cluster does not become ready.
         plane_files: each new control plane gets them before kubeadm runs.
+        install_plugin: gets all nodes and a kubeconfig once they have joined, if the spec names a network plugin.
     """
 
     spec: ClusterSpec
@@ -109,6 +112,7 @@ class BringUp:
     reset: dict[str, Node] = field(default_factory=dict)
     suspect: Callable[[], KubedrillError | None] = lambda: None
     plane_files: Sequence[File] = ()
+    install_plugin: Callable[[Sequence[Node], str], None] | None = None
 
     def __post_init__(self) -> None:
         self._secrets = kubeadm_config.new_secrets()
@@ -176,6 +180,7 @@ class BringUp:
             BringUpStep("join control planes", self._join_control_planes, after=self._await_join_tokens),
             BringUpStep("join workers", self._join_workers, after=self._await_second_etcd_member),
             BringUpStep("publish the kubeconfig", self._publish_kubeconfig, after=self._await_end_of_init),
+            BringUpStep("install the network plugin", self._install_plugin),
             BringUpStep("install CoreDNS", self._queue_late_dns),
             BringUpStep("check the cluster", self._check_cluster, after=self._await_joins),
         ]
@@ -314,11 +319,19 @@ class BringUp:
     def _publish_kubeconfig(self, state: _State) -> None:
         """Hand admin.conf to the user, and connect with it. In an existing cluster, register deleted nodes again."""
         admin_conf = state.leader.run(["cat", "/etc/kubernetes/admin.conf"], show=False).stdout
-        state.api = Kube(state.publish(admin_conf), timeout=self._context.limit(5))
+        state.kubeconfig = state.publish(admin_conf)
+        state.api = Kube(state.kubeconfig, timeout=self._context.limit(5))
         if self.existing:
             nodes = [boot.result() for boot in state.nodes.values()]
             joined_nodes = [node for node in nodes if self._context.has_joined(node)]
             deleted_nodes.register_again(self.spec, joined_nodes, state.api, self.console, self._context.slowdown())
+
+    def _install_plugin(self, state: _State) -> None:
+        """Install the user's network plugin once all nodes have joined, and wait for its agents."""
+        if self.install_plugin:
+            self._await_joins(state)
+            self.install_plugin([state.nodes[key].result() for key in self.spec.node_keys()], state.kubeconfig)
+            plugin_readiness.await_agents(self._context, state.api)
 
     def _queue_late_dns(self, state: _State) -> None:
         """Install CoreDNS in the background, if `kubeadm init` has left it out."""
@@ -349,6 +362,8 @@ class BringUp:
         nodes = [state.nodes[key].result() for key in self.spec.node_keys()]
         hosts_files = state.pool.submit(host_name.add_to_nodes, nodes)
         await_ready_cluster(self._context, state.api, state.leader, self.suspect)
+        if self.spec.network == "none":
+            plugin_readiness.spread_dns(self._context, state.api, state.leader)
         user_settings.await_kubelets(self._context, state.api, state.leader)
         hosts_files.result()
         host_name.add_to_running_coredns(state.api)

@@ -72,7 +72,7 @@ def register_again(
 
 def _restart_kubelet_and_pods(spec: ClusterSpec, leader: Node, node: Node, within: float) -> None:
     script = ["systemctl stop kubelet", _STOP_PODS]
-    if spec.network == "flannel":
+    if spec.has_flannel:
         losses.delete_pods(leader, node.name, [FLANNEL_NAMESPACE])
         script += ["pkill -x flanneld", FORGET_SUBNET]
     node.run(["sh", "-c", "\n".join([*script, "systemctl start kubelet"])], timeout=within)

@@ -112,7 +112,7 @@ class FirstControlPlane:
         init.add_done_callback(pass_on_failure)
         with prefer_init_error(init):
             api, ca = api_and_ca.result()
-            if self.context.spec.network == "flannel":
+            if self.context.spec.has_flannel:
                 self._apply_flannel(leader)
             return StartingCluster(init, api, ca)
 
@@ -176,10 +176,9 @@ class FirstControlPlane:
             api_and_ca.set_result(self.await_api(node, init_phases.SUPER_ADMIN_CONF))
         with self.context.step(f"{node.name}: kubeadm init"):
             has_dns = not init_phases.is_dns_delayed(self.context.spec)
+            phases = init_phases.remaining_phases(dns=has_dns, proxy=self.context.spec.has_kube_proxy)
             upload_flags = ["--upload-certs"] if self.context.spec.control_planes > 1 else []
-            self.context.run_kubeadm(
-                node, [*init_phases.remaining_phases(dns=has_dns), *upload_flags], files_on_success=[File(JOINED, "")]
-            )
+            self.context.run_kubeadm(node, [*phases, *upload_flags], files_on_success=[File(JOINED, "")])
 
     def _run_phases_at_once(
         self,
@@ -216,6 +215,7 @@ class FirstControlPlane:
             api_phases = init_phases.api_phases(
                 has_further_control_planes=has_further_control_planes,
                 dns=not init_phases.is_dns_delayed(self.context.spec),
+                proxy=self.context.spec.has_kube_proxy,
             )
             api_phases_run = pool.submit(run_part, api_phases, "-meanwhile")
             controllers_start.result()

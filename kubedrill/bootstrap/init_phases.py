@@ -120,22 +120,26 @@ _OTHER_ROLES = {"feature-gates", "authorization-mode", "authorization-config", "
 # storage_rbac.go and storage_scheduling.go).
 MARKER_ROLE = "system:controller:attachdetach-controller"
 START_CONTROLLERS = ["sh", "-c", f"mv {HELD}/* {MANIFESTS} && rmdir {HELD}"]
-_DNS = "addon/coredns"
+_DNS, _PROXY = "addon/coredns", "addon/kube-proxy"
 # This phase binds admin.conf to its role, because it is the first to use that kubeconfig.
 _MARK = "mark-control-plane"
+
+
+def must_spread_dns(spec: ClusterSpec) -> bool:
+    """Return whether the pods of CoreDNS belong on different nodes, since the cluster should bear the loss of one."""
+    return (spec.control_planes > 1 or spec.has_several_zones()) and spec.workers > 0
 
 
 def is_dns_delayed(spec: ClusterSpec) -> bool:
     """Return whether CoreDNS is installed only once there are workers to run it.
 
-    If CoreDNS came earlier, all its pods would run on the first control plane, although a cluster with several, or
-    with zones, should bear the loss of one. kubeadm's documentation moves the pods once other nodes have joined.
+    If CoreDNS came earlier, all its pods would run on the first node that has a pod network. kubeadm's documentation
+    moves the pods once other nodes have joined.
     https://kubernetes.io/docs/setup/production-environment/tools/kubeadm/create-cluster-kubeadm/
 
-    Without flannel, no node runs CoreDNS before the user installs a network plugin.
+    With `network: none`, no node runs CoreDNS before `up` has ended.
     """
-    must_spread = spec.control_planes > 1 or spec.has_several_zones()
-    return must_spread and spec.workers > 0 and spec.network == "flannel"
+    return must_spread_dns(spec) if spec.has_flannel else spec.network != "none"
 
 
 def makes_usual_roles(spec: ClusterSpec) -> bool:
@@ -143,9 +147,10 @@ def makes_usual_roles(spec: ClusterSpec) -> bool:
     return not spec.feature_gates and not _OTHER_ROLES & set(spec.extra_args.get("apiserver", {}))
 
 
-def remaining_phases(*, dns: bool) -> list[str]:
+def remaining_phases(*, dns: bool, proxy: bool = True) -> list[str]:
     """Return the command for all phases that BEGIN leaves out."""
-    return only_phases(*(phase for phase in _AFTERWARDS if dns or phase != _DNS))
+    is_wanted = {_DNS: dns, _PROXY: proxy}
+    return only_phases(*(phase for phase in _AFTERWARDS if is_wanted.get(phase, True)))
 
 
 def last_phases(*, has_further_control_planes: bool) -> list[str]:
@@ -153,7 +158,7 @@ def last_phases(*, has_further_control_planes: bool) -> list[str]:
     return only_phases("wait-control-plane", *([] if has_further_control_planes else [_MARK]))
 
 
-def api_phases(*, has_further_control_planes: bool, dns: bool) -> list[str]:
+def api_phases(*, has_further_control_planes: bool, dns: bool, proxy: bool = True) -> list[str]:
     """Return the command for the phases that need an API server, but not its controllers.
 
     Args:
@@ -162,10 +167,11 @@ def api_phases(*, has_further_control_planes: bool, dns: bool) -> list[str]:
     # The tokens come last, because they tell other nodes that they may join.
     upload, tokens = _single_phase("upload-config", "all"), _single_phase("bootstrap-token")
     certificates = [[*_single_phase("upload-certs"), "--upload-certs"]] if has_further_control_planes else []
+    add_ons = {(True, True): "all", (True, False): "coredns", (False, True): "kube-proxy"}.get((dns, proxy))
     return in_parallel(
         [
             ["sh", "-c", " && ".join(map(shlex.join, [upload, *certificates, tokens]))],
-            _single_phase("addon", "all" if dns else "kube-proxy"),
+            *([_single_phase("addon", add_ons)] if add_ons else []),
             *([only_phases(_MARK)] if has_further_control_planes else []),
         ]
     )

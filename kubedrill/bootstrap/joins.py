@@ -186,7 +186,7 @@ class Joins:
         files += [node_specs.closed_services(spec), *(File(marker, "") for marker in markers)]
         if key.startswith("control-plane"):
             files += context.list_patches(node)
-        if node.name in context.reset and spec.network == "flannel":
+        if node.name in context.reset and spec.has_flannel:
             node.run(["sh", "-c", deleted_nodes.FORGET_SUBNET])
         node.write(files)
         context.console.wrote(node.name, kubeadm_config.JOIN_CONFIG, config)

@@ -140,7 +140,7 @@ def init_config(
             init,
             _cluster_config(spec, addresses, machine),
             kubelet_config(spec, machine),
-            _kube_proxy_config(spec, machine),
+            *([_kube_proxy_config(spec, machine)] if spec.has_kube_proxy else []),
         ]
     )
 
@@ -314,6 +314,8 @@ def _cluster_config(spec: ClusterSpec, addresses: Addresses, machine: NodeFacts)
         },
         "etcd": _etcd_config(spec, addresses, machine),
         "dns": without_none({"imageTag": machine.dns_tag}),
+        # kubeadm stores this with the cluster, so that no upgrade brings kube-proxy back.
+        **({} if spec.has_kube_proxy else {"proxy": {"disabled": True}}),
     }
 
 

@@ -54,7 +54,7 @@ def _await_service(context: BringUpContext, node: Node, command: list[str]) -> N
 
     `systemctl start` waits for the start that the boot has already begun. Polling would cost a process for each look.
     """
-    if context.spec.network == "none" and node.role != "load-balancer":
+    if not context.spec.has_flannel and node.role != "load-balancer":
         command = ["sh", "-c", f"{node_specs.NO_CNI} && {shlex.join(command)}"]
     timeout = context.limit(_BOOT)
     context.wait(

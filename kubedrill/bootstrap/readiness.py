@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Sequence
 
+from kubedrill.bootstrap import plugin_readiness
 from kubedrill.bootstrap.context import BringUpContext
 from kubedrill.bootstrap.flannel_restarts import FlannelRestarts
 from kubedrill.bootstrap.kubeadm_config import node_name
@@ -42,7 +43,7 @@ def await_ready_cluster(
     """Wait until all nodes and system pods are ready. Meanwhile, restart flannel where it is stuck."""
     spec = context.spec
     nodes = [node_name(spec, key) for key in spec.node_keys()]
-    has_flannel = spec.network == "flannel"
+    has_flannel = spec.has_flannel
     check_nodes, check_all = checks.nodes_able(nodes), checks.cluster_ready(nodes, flannel=has_flannel)
     namespaces = ("kube-system", FLANNEL_NAMESPACE)
     missing_pods = MissingPods(api, spec.name, nodes, namespaces, starting=0 if context.existing else _READY)
@@ -65,13 +66,14 @@ def await_ready_cluster(
             flannel.restart_where_stuck(cluster.nodes, api.pods(FLANNEL_NAMESPACE))
         return is_ready, reason
 
+    explain_plugin = (lambda: None) if has_flannel else plugin_readiness.explain_failure(context, api)
     with context.step(checks.goal(flannel=has_flannel)):
         context.wait(
             check_cluster,
             lambda result: result,
-            within=_READY,
-            every=0.1,
+            within=_READY if has_flannel else plugin_readiness.PLUGIN_SECONDS,
+            every=0.1 if has_flannel else 1,
             what="a cluster that is ready",
             transient=(ApiUnavailable,),
-            because=lambda: find_known_cause() or missing_pods.why(),
+            because=lambda: find_known_cause() or explain_plugin() or missing_pods.why(),
         )

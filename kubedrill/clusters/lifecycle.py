@@ -229,7 +229,7 @@ def wait_until_whole(
 ) -> None:
     """Wait until the API answers, all nodes are Ready, and flannel and CoreDNS work.
 
-    If the user installs the network plugin (`network: none`), flannel is ignored. Before there is a plugin, nodes only
+    If the network plugin is the user's, its pods count instead of flannel's. Before there is a plugin, nodes only
     have to be registered.
 
     Right after a start or a resume, the API still reports the state from before: every node is Ready and every pod is
@@ -250,7 +250,7 @@ def wait_until_whole(
         since += node_clock.ahead(of_role(cluster.nodes, "control-plane")[0])
     api = Kube(cluster.admin_conf(), timeout=cluster.limit(2))
     wanted = names(of_role(cluster.nodes, *KUBERNETES))
-    flannel = cluster.spec.network == "flannel"
+    flannel = cluster.spec.has_flannel
     starting = any(outage.is_starting(node, cluster.slow) for node in of_role(cluster.nodes, "control-plane"))
     missing = MissingPods(
         api, cluster.spec.name, wanted, _SYSTEM, starting=cluster.limit(outage.STARTING) if starting else 0
@@ -327,8 +327,10 @@ def require_running(cluster: Cluster, nodes: Sequence[Node] | None = None) -> No
 
 def look(api: Kube) -> Seen:
     """Ask the API for everything that `is_whole` checks."""
-    pods = tuple(pod for namespace in _SYSTEM for pod in api.pods(namespace))
-    return Seen(api.cluster(), api.heartbeats(), pods, api.leaders())
+    cluster = api.cluster()
+    namespaces = dict.fromkeys([*_SYSTEM, *(cluster.plugin.namespaces if cluster.plugin else ())])
+    pods = tuple(pod for namespace in namespaces for pod in api.pods(namespace))
+    return Seen(cluster, api.heartbeats(), pods, api.leaders())
 
 
 def _in(found: Mapping[str, State], state: State) -> list[str]:

@@ -9,6 +9,7 @@ import contextlib
 import functools
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
+from typing import TYPE_CHECKING
 
 from kubedrill.application.files import ManifestFile
 from kubedrill.bootstrap import bare_nodes, losses, node_specs, user_settings
@@ -17,9 +18,10 @@ from kubedrill.bootstrap.existing import examine, prepare_repair, remove_remains
 from kubedrill.bootstrap.node_specs import NodeImages
 from kubedrill.clusters import fault_journals, publishing, surroundings, unproven_builds, up_plan
 from kubedrill.clusters.cluster import Cluster, Platform, addresses, attach, log_folder
-from kubedrill.clusters.health import logs
+from kubedrill.clusters.health import host_sysctls, logs
 from kubedrill.clusters.user_manifests import UserManifests
 from kubedrill.config import versions
+from kubedrill.config.network_plugin import NetworkPlugin
 from kubedrill.config.node_kinds import CONTAINERS, PODS, VMS
 from kubedrill.config.node_settings import skew_problems
 from kubedrill.config.spec import ClusterSpec
@@ -36,6 +38,9 @@ from kubedrill.providers.vagrant.provider import driver_of
 from kubedrill.system import dry_run, paths, system_errors
 from kubedrill.system.locks import in_turn, only_one
 from kubedrill.terminal.console import Reporter
+
+if TYPE_CHECKING:
+    from kubedrill.clusters.network_plugin.install import PluginInstaller
 
 # Seconds after which a wait blames the faults that a drill has left.
 _SUSPECT_AFTER = 60
@@ -55,7 +60,7 @@ def up(
     once_serving: Callable[[Node], None] | None = None,
     plane_files: Callable[[ClusterSpec], Sequence[File]] | None = None,
 ) -> Cluster:
-    """Create or repair a cluster, and wait until all nodes are Ready and flannel and CoreDNS work.
+    """Create or repair a cluster, and wait until all nodes are Ready and the pod network and CoreDNS work.
 
     Args:
         source: what nodes are built from: 'auto', 'modules' or 'packages' (see images/build.py).
@@ -144,6 +149,9 @@ def up_while_locked(
     plan = functools.partial(up_plan.describe, spec, found, merge=merge, bare=bare)
     wanted_version = spec.version() if existing else spec.wanted_kubernetes()
     with dry_run.preparing(lambda: plan(version=wanted_version)):
+        installer = _prepare_plugin(platform, spec, console, existing)
+        if installer and is_new:
+            spec = spec.model_copy(update={"imported": spec.imported.with_files({}, installer.changes)})
         remove_remains(provider, spec.name, found, console)
         requested_spec = spec = spec if existing else _fit_to_host(platform, spec, console)
         images = _prepare_images(platform, spec, console, source, {**existing, **reset})
@@ -172,7 +180,9 @@ def up_while_locked(
         steps.reset = reset
         steps.plane_files = [*user_settings.list_files(spec, existing), *(plane_files(spec) if plane_files else ())]
         steps.suspect = fault_journals.suspect(leftover_error, cluster.limit(_SUSPECT_AFTER))
-        if spec.control_planes == 1:  # further ones join without their taint
+        if installer:
+            steps.install_plugin = functools.partial(installer.install, spec)
+        elif spec.control_planes == 1:  # further ones join without their taint
             steps.once_serving = once_serving or user_manifests.apply_early
         if bare:
             steps.create_bare_nodes()
@@ -195,6 +205,9 @@ def up_while_locked(
         restore_volumes(cluster)
         _equip_new_nodes(cluster, existing, console)
         cluster = _end_add_node(provider, cluster, kubeconfig_errors)
+    if existing or spec.network == "none":
+        for line in host_sysctls.describe_danger(spec, cluster.node(spec.node_keys()[0])):
+            console.say(line)
     _install_add_ons(platform, spec, cluster, existing, console)
 
     if cluster.upgrading:
@@ -204,6 +217,17 @@ def up_while_locked(
         raise publishing.not_updated(spec.name, kubeconfig_errors[0])
     user_manifests.finish(cluster)
     return cluster
+
+
+def _prepare_plugin(
+    platform: Platform, spec: ClusterSpec, console: Reporter, existing: Mapping[str, Node]
+) -> PluginInstaller | None:
+    """Return the installer of the user's network plugin, if the spec names one. Raise if it cannot be used."""
+    if not isinstance(spec.network, NetworkPlugin):
+        return None
+    from kubedrill.clusters.network_plugin import install
+
+    return install.prepare(platform, spec, console, existing, is_installed=losses.was_ready(list(existing.values())))
 
 
 def _with_stored_version(platform: Platform, spec: ClusterSpec) -> ClusterSpec:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from kubedrill.bootstrap.existing import ExistingNodes
 from kubedrill.config import versions
+from kubedrill.config.network_plugin import NetworkPlugin
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.terminal.console import several
 
@@ -26,6 +27,10 @@ def describe(
     if version != versions.DEFAULT:
         change += f", Kubernetes {version.removeprefix(versions.ABOUT)}"
     details = [] if found.is_new else _describe_repairs(spec, found)
+    if found.is_new and isinstance(spec.network, NetworkPlugin):
+        source = f"the chart {spec.network.chart}" if spec.network.chart else "its manifests"
+        proxy = "" if spec.has_kube_proxy else ", and no kube-proxy"
+        details.append(f"it would install the network plugin from {source}{proxy}")
     if bare:
         details.append("it would not run kubeadm")
     elif merge:

@@ -45,6 +45,8 @@ class Imported(Frozen):
         untried: in words, the hand edits that the twin lacks.
         unread: in words, the parts of the other cluster that could not be read.
         corefile: a twin's configuration of CoreDNS; '' for that of kubeadm.
+        missing_plugin: the network plugin of a twin's source, if the twin has flannel instead.
+        addresses: for each address of a twin's source, the placeholder that stands for it.
         lines: where the file has each field of the kubelet and of kube-proxy, for kubeadm's errors.
     """
 
@@ -57,6 +59,8 @@ class Imported(Frozen):
     untried: tuple[str, ...] = Field(default=(), strict=False)
     unread: tuple[str, ...] = Field(default=(), strict=False)
     corefile: str = ""
+    missing_plugin: str = Field(default="", alias="missingPlugin")
+    addresses: dict[str, str] = Field(default_factory=dict, exclude=True, repr=False)
     contents: dict[str, str] = Field(default_factory=dict, exclude=True, repr=False)
     lines: dict[str, str] = Field(default_factory=dict, exclude=True, repr=False)
 

@@ -19,9 +19,10 @@ from pydantic import (
     model_validator,
 )
 
-from kubedrill.config import config_file, foreign, ipv6, versions
+from kubedrill.config import config_file, foreign, ipv6, network_plugin, versions
 from kubedrill.config.component_settings import ExtraVolume, ExtraVolumes, Imported
 from kubedrill.config.differences import describe_differences
+from kubedrill.config.network_plugin import Network, NetworkPlugin
 from kubedrill.config.node_kinds import CONTAINERS, KINDS, NodeKind
 from kubedrill.config.node_kinds import PODS as IN_PODS
 from kubedrill.config.node_settings import (
@@ -139,9 +140,8 @@ class ClusterSpec(Frozen):
     etcd: Annotated[Literal["stacked", "external"], Word] = "stacked"
     pod_subnet: Annotated[str, AfterValidator(valid_subnet)] = Field(default=PODS, alias="podSubnet")
     service_subnet: Annotated[str, AfterValidator(_services)] = Field(default="10.96.0.0/16", alias="serviceSubnet")
-    proxy_mode: Annotated[Literal["iptables", "nftables"], Word] = Field(default="iptables", alias="proxyMode")
-    # `none` leaves the pod network, and network policies, to a plugin that the user installs.
-    network: Annotated[Literal["flannel", "none"], Word] = "flannel"
+    proxy_mode: Annotated[Literal["iptables", "nftables", "none"], Word] = Field(default="iptables", alias="proxyMode")
+    network: Network = "flannel"
     flannel_backend: Annotated[Literal["vxlan", "host-gw"], Word] = Field(default="vxlan", alias="flannelBackend")
     load_balancer: Truth = Field(default=False, alias="loadBalancer")
     feature_gates: Gates = Field(default_factory=dict, alias="featureGates")
@@ -206,6 +206,13 @@ class ClusterSpec(Frozen):
             raise ValueError(f"{services} and podSubnet {pods} overlap")
         return services
 
+    @field_validator("network")
+    @classmethod
+    def _routes_services(cls, network: Network, info: ValidationInfo) -> Network:
+        if network == "flannel" and info.data.get("proxy_mode") == "none":
+            raise ValueError("flannel needs kube-proxy; with proxyMode: none, name a plugin that routes Services")
+        return network
+
     @field_validator("ip_family")
     @classmethod
     def _can_have_ipv6(cls, family: str, info: ValidationInfo) -> str:
@@ -254,7 +261,7 @@ class ClusterSpec(Frozen):
             problems += [(key, f"there is no '{key}' in this cluster") for key in single if key not in keys]
             problems += port_problems(nodes, keys)
             if info.context != _THERE:
-                problems += mount_problems(nodes, keys, flannel=info.data.get("network") != "none")
+                problems += mount_problems(nodes, keys, flannel=info.data.get("network", "flannel") == "flannel")
         problems += unsupported(nodes, info.data.get("provider", ""))
         problems += size_problems(nodes, info.data.get("provider", ""))
         for key, settings in nodes.items():
@@ -272,6 +279,16 @@ class ClusterSpec(Frozen):
         return KINDS[self.provider]
 
     @property
+    def has_flannel(self) -> bool:
+        """Whether the pod network is kubedrill's own, and not a plugin of the user's."""
+        return self.network == "flannel"
+
+    @property
+    def has_kube_proxy(self) -> bool:
+        """Whether kubeadm installs kube-proxy."""
+        return self.proxy_mode != "none"
+
+    @property
     def domain(self) -> str:
         """The cluster's DNS domain. The kubelets' setting decides it for CoreDNS and the API server, too."""
         field = self.extra_args.get("kubeletConfig", {}).get("clusterDomain", DOMAIN)
@@ -281,7 +298,8 @@ class ClusterSpec(Frozen):
         """Return the settings that the user gave, with the content of their files, for `load`."""
         settings = self.model_dump(by_alias=True, exclude_unset=True)
         if "imported" in settings:
-            settings["imported"] |= {"contents": self.imported.contents, "lines": self.imported.lines}
+            unstored = ("contents", "lines", "addresses")
+            settings["imported"] |= {key: getattr(self.imported, key) for key in unstored}
         return settings
 
     def node_keys(self) -> tuple[str, ...]:
@@ -409,6 +427,8 @@ def load(config: Path | None, flags: Mapping[str, Any], say: Callable[[str], Non
         given["imported"].pop("kubernetes", None)
     if isinstance(host := given.get("hostCluster"), Mapping) and "hostCluster" in flagged:
         flagged["hostCluster"] = {**host, **flagged["hostCluster"]}  # one flag for each of its keys
+    directory = _find_directory(config, file)
+    _merge_networks(given, flagged, directory)
     sources = []
     if file:
         sources.append(str(config) if file.is_twins else file.name)
@@ -419,18 +439,35 @@ def load(config: Path | None, flags: Mapping[str, Any], say: Callable[[str], Non
         return file.line(path) if file and path[0] not in flagged else None
 
     spec = load_mapping({**given, **flagged}, source=" and ".join(sources), line=line)
+    if isinstance(spec.network, NetworkPlugin):
+        spec = spec.model_copy(update={"network": network_plugin.with_digest(spec.network)})
     if not (spec.extra_args or spec.extra_volumes or spec.patches or spec.imported != Imported()):
         return spec
     # Few configurations need these modules.
     from kubedrill.config import anonymous_health, cautions, component_files, twin_edits
 
-    if file and config:
-        directory = config.expanduser() if file.is_twins else config.expanduser().parent
+    if file:
         spec = component_files.bring_along(spec, file, directory)
     spec = cautions.add_warnings(anonymous_health.allow(spec))
     for remark in (*spec.imported.changes, *twin_edits.describe(spec.imported, spec.node_keys())):
         say(remark)
     return spec
+
+
+def _find_directory(config: Path | None, file: config_file.ConfigFile | None) -> Path:
+    """Return the directory in which the relative paths of a configuration begin."""
+    if config is None or file is None:
+        return Path()
+    return config.expanduser() if file.is_twins else config.expanduser().parent
+
+
+def _merge_networks(given: dict[str, Any], flagged: dict[str, Any], directory: Path) -> None:
+    """Give a plugin absolute paths, and let flags override single keys of the file's plugin."""
+    for settings, start in ((given, directory), (flagged, Path())):
+        if "network" in settings:
+            settings["network"] = network_plugin.anchor_paths(settings["network"], start)
+    if isinstance(given.get("network"), Mapping) and isinstance(flagged.get("network"), Mapping):
+        flagged["network"] = {**given["network"], **flagged["network"]}
 
 
 def _read(config: Path, flagged: Mapping[str, Any], say: Callable[[str], None]) -> config_file.ConfigFile:
@@ -486,7 +523,7 @@ def key_of(name: str) -> str:
 
 def _explain(problem: Any) -> Iterator[tuple[tuple[object, ...], str]]:
     """Yield each reason with the path of its key."""
-    first, *rest = problem["loc"] or ("",)
+    first, *rest = [part for part in problem["loc"] if part not in network_plugin.TAGS] or [""]
     path, got = (key_of(str(first)), *rest), problem["input"]
     location = ".".join(str(part) for part in path)
     if problem["type"] == "extra_forbidden" and location in ("controlPlaneEndpoint", "networking", "apiServer"):
@@ -499,6 +536,8 @@ def _explain(problem: Any) -> Iterator[tuple[tuple[object, ...], str]]:
             yield (*path, below), f"{location}: {text}"
     elif location == "kubernetes" and isinstance(got, int | float):
         yield path, f'kubernetes: write it in quotes, else it is a number: kubernetes: "{got}"'
+    elif location == "network":
+        yield path, f"network: write flannel, none, or {{chart: DIRECTORY, values: [FILE]}}, not {got!r}"
     elif problem["type"] in ("dict_type", "model_type"):
         given = "a list" if isinstance(got, list) else repr(got)
         yield path, f"{location}: write keys and values below it, not {given}"
@@ -520,4 +559,6 @@ def _known_keys(parents: tuple[Any, ...]) -> list[str]:
         model = VmSettings
     if parents and parents[0] == "hostCluster":
         model = HostSettings
-    return [field.alias or name for name, field in model.model_fields.items() if name != "imported"]
+    if parents and parents[0] == "network":
+        model = NetworkPlugin
+    return [field.alias or name for name, field in model.model_fields.items() if name not in ("imported", "digest")]

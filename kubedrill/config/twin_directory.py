@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Annotated, Literal
+from typing import Annotated, Any, Literal
 
 import yaml
 from pydantic import Field, ValidationError
@@ -17,6 +18,8 @@ from kubedrill.errors import InvalidSpec, KubedrillError
 
 TWIN, KUBEADM, COREFILE = "twin.yaml", "kubeadm.yaml", "Corefile"
 FILES = (TWIN, KUBEADM, COREFILE)
+# Only the temporary directory of `--like` has this file: a saved twin holds no address.
+ADDRESSES = "addresses.json"
 MOST_WORKER_KINDS = 5
 MOST_CONTROL_PLANES = 9
 _MOST_BYTES = 2**20
@@ -45,7 +48,8 @@ class Twin(Frozen):
 
     Args:
         source: the context that was read.
-        network: the network plugin; '' if it is not known.
+        plugin: the network plugin; '' if it is not known.
+        network: that plugin's chart or manifests, as in a configuration. The user adds it.
         endpoint: how nodes reach the API: through a load balancer, through kube-vip, or at one
             control plane; '' if that is not known.
         unread: the parts that could not be read, each with the reason.
@@ -54,7 +58,9 @@ class Twin(Frozen):
 
     format: Literal[1]
     source: Text
-    network: str = ""
+    plugin: str = ""
+    has_kube_proxy: bool = Field(default=True, alias="kubeProxy")
+    network: dict[str, Any] = Field(default_factory=dict)
     endpoint: Literal["", "load-balancer", "kube-vip", "control-plane"] = ""
     unread: _Texts = ()
     changes: _Texts = ()
@@ -94,6 +100,16 @@ def read(directory: Path) -> Twin:
 def read_corefile(directory: Path) -> str:
     """Return the Corefile in a directory; '' if there is none."""
     return _read_text(directory / COREFILE) if (directory / COREFILE).exists() else ""
+
+
+def read_addresses(directory: Path) -> dict[str, str]:
+    """Return the placeholder for each address of a cluster that was just read; none for a saved twin."""
+    if not (directory / ADDRESSES).is_file():
+        return {}
+    try:
+        return dict(json.loads(_read_text(directory / ADDRESSES)))
+    except (ValueError, TypeError) as error:
+        raise InvalidSpec(f"{directory / ADDRESSES} does not belong into a twin", todo=["remove it"]) from error
 
 
 def require_unused(directory: Path) -> None:

@@ -21,7 +21,7 @@ def read(directory: Path, flags: Mapping[str, Any]) -> config_file.ConfigFile:
     """Return a saved twin as a file with the keys of kubedrill.
 
     Args:
-        flags: the user's settings that override the twin's. Here, the numbers of nodes matter.
+        flags: the user's settings that override the twin's. Here, the numbers of nodes and the network matter.
     """
     twin = twin_directory.read(directory)
     file = config_file.read(directory / twin_directory.KUBEADM)
@@ -30,6 +30,7 @@ def read(directory: Path, flags: Mapping[str, Any]) -> config_file.ConfigFile:
     file.is_twins = True
     file = foreign.translated(file, lambda _: None)
     file.content = _combine(file.content, twin, twin_directory.read_corefile(directory), flags)
+    file.content["imported"]["addresses"] = twin_directory.read_addresses(directory)
     return file
 
 
@@ -53,8 +54,10 @@ def _combine(of_config_maps: Mapping[str, Any], twin: Twin, dns: str, flags: Map
         **_assign("worker", twin.workers, counts["workers"]),
     }
     clean_corefile, dns_changes = corefile.clean(dns) if dns else ("", [])
+    network = _choose_network(twin, flags)
+    has_flannel = {**network, **flags}.get("network", "flannel") == "flannel"
     changes = [
-        *_describe_network(twin),
+        *_describe_network(twin, has_flannel=has_flannel, proxy_mode={**network, **flags}.get("proxyMode")),
         *_describe_endpoint(twin, counts["controlPlanes"]),
         *_describe_counts(twin, counts),
         *(f"not read: {part}" for part in twin.unread),
@@ -65,6 +68,7 @@ def _combine(of_config_maps: Mapping[str, Any], twin: Twin, dns: str, flags: Map
     imported = {
         **of_config_maps["imported"],
         "like": twin.source,
+        "missingPlugin": twin.plugin if has_flannel and twin.plugin != "flannel" else "",
         "unread": twin.unread,
         "changes": changes,
         "edits": {key: node.edits for key, node in nodes.items() if node.edits},
@@ -74,7 +78,7 @@ def _combine(of_config_maps: Mapping[str, Any], twin: Twin, dns: str, flags: Map
     for key, node in nodes.items():
         if placement := _place(key, node):
             settings[key] = placement
-    return {**of_config_maps, **counts, "nodes": settings, "imported": imported}
+    return {**of_config_maps, **counts, **network, "nodes": settings, "imported": imported}
 
 
 def _assign(role: str, kinds: Sequence[TwinNode], count: int) -> dict[str, TwinNode]:
@@ -107,12 +111,32 @@ def _place(key: str, node: TwinNode) -> dict[str, Any]:
     return {name: value for name, value in settings.items() if value}
 
 
-def _describe_network(twin: Twin) -> list[str]:
-    if twin.network == "flannel":
-        return []
-    if not twin.network:
-        return ["network plugin: the twin has flannel, and yours is not known"]
-    return [f"network plugin: the twin has flannel instead of {twin.network}"]
+def _choose_network(twin: Twin, flags: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the twin's settings `network` and `proxyMode`. Only a plugin of the user's can replace kube-proxy."""
+    settings: dict[str, Any] = {"network": twin.network} if twin.network else {}
+    has_own_plugin = {**settings, **flags}.get("network", "flannel") != "flannel"
+    if has_own_plugin and not twin.has_kube_proxy:
+        settings["proxyMode"] = "none"
+    return settings
+
+
+def _describe_network(twin: Twin, *, has_flannel: bool, proxy_mode: str | None) -> list[str]:
+    lines = []
+    if has_flannel and not twin.plugin:
+        lines.append("network plugin: the twin has flannel, and yours is not known")
+    elif has_flannel and twin.plugin != "flannel":
+        lines.append(f"network plugin: the twin has flannel instead of {twin.plugin}; {_advise_on(twin.plugin)}")
+    if not twin.has_kube_proxy and proxy_mode != "none":
+        lines.append("the twin has kube-proxy, but your cluster has none")
+    return lines
+
+
+def _advise_on(plugin: str) -> str:
+    """Say how a twin gets the plugin of its source."""
+    keys = {"manifests": "calico.yaml"} if plugin == "Calico" else {"chart": "CHART", "values": "values.yaml"}
+    flags = " ".join(f"--setting network.{key}={value}" for key, value in keys.items())
+    in_file = ", ".join(f"{key}: {value}" for key, value in keys.items())
+    return f"to test yours, give a drill {flags}, or add to a saved twin.yaml: network: {{{in_file}}}"
 
 
 def _describe_endpoint(twin: Twin, control_planes: int) -> list[str]:

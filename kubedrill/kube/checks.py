@@ -6,6 +6,7 @@ import re
 from collections.abc import Callable, Collection, Mapping, Sequence
 
 from kubedrill.kube.client import ClusterSnapshot, NodeSnapshot, PodSnapshot, WorkloadSnapshot
+from kubedrill.kube.plugins import Plugin, PluginWorkload
 from kubedrill.system.wait import CheckResult
 from kubedrill.terminal.console import several
 
@@ -14,7 +15,12 @@ _NOT_READY = "node.kubernetes.io/not-ready:NoExecute"
 # Taints that the controller manager removes by itself once the node is healthy. All others, such as `unschedulable` of
 # a cordoned node, stay until somebody removes them.
 # https://kubernetes.io/docs/reference/labels-annotations-taints/#node-kubernetes-io-not-ready
-_PASSING = tuple(f"node.kubernetes.io/{why}" for why in ("not-ready", "unreachable", "network-unavailable"))
+_PASSING = (
+    "node.kubernetes.io/not-ready",
+    "node.kubernetes.io/unreachable",
+    "node.kubernetes.io/network-unavailable",
+    "node.cilium.io/agent-not-ready",  # Cilium's operator removes this one
+)
 # What the kubelet says of a node that lacks a network plugin. If more is missing, the message is a list in brackets. A
 # kubelet that has just started misses its CSINode, too, and takes that back only 10 s later.
 _NO_PLUGIN = re.compile(
@@ -76,6 +82,25 @@ def available(workload: WorkloadSnapshot | None, name: str, at_least: int) -> Ch
     return workload.available >= wanted, f"{name}: {workload.available} of {wanted} pods available"
 
 
+def workloads_ready(workloads: Sequence[PluginWorkload]) -> CheckResult:
+    """Check that all pods of some workloads of a network plugin are ready."""
+    results = []
+    for workload in workloads:
+        # A new DaemonSet desires no pod until its controller has looked at it.
+        desired = max(workload.desired, 1) if workload.is_agent else workload.desired
+        results.append((workload.ready >= desired, f"{workload.name}: {workload.ready} of {desired} pods ready"))
+    return combine(results)
+
+
+def plugin_ready(plugin: Plugin | None) -> CheckResult:
+    """Check that all pods of the user's network plugin are ready, if there is one."""
+    if plugin is None:
+        return True, "no workload of a network plugin is known"
+    if not plugin.agents:
+        return False, f"the operator of {plugin.name} has not created its agents yet"
+    return workloads_ready(plugin.workloads)
+
+
 def nodes_able(wanted: Collection[str]) -> Callable[[Sequence[NodeSnapshot]], CheckResult]:
     """Return a check that all wanted nodes are Ready and have a lease of flannel."""
     return lambda nodes: combine([nodes_ready(nodes, wanted), nodes_routed(nodes, wanted)])
@@ -85,7 +110,7 @@ def goal(*, flannel: bool) -> str:
     """Return what `cluster_ready` checks, for a step's title."""
     if flannel:
         return "all nodes Ready, flannel running, CoreDNS available"
-    return "all nodes joined, and Ready if there is a network plugin"
+    return "all nodes joined; with a network plugin, all Ready and CoreDNS available"
 
 
 def cluster_ready(wanted: Collection[str], *, flannel: bool = True) -> Callable[[ClusterSnapshot], CheckResult]:
@@ -94,15 +119,17 @@ def cluster_ready(wanted: Collection[str], *, flannel: bool = True) -> Callable[
     CoreDNS is ignored if every node is cordoned, because its evicted pods cannot be scheduled anywhere.
 
     Args:
-        flannel: False if the user installs the network plugin. Until then, no node is Ready, and CoreDNS cannot run.
+        flannel: False if the network plugin is the user's, whose pods must be ready then. Until the user has installed
+            it, no node is Ready, and CoreDNS cannot run.
     """
 
     def check(cluster: ClusterSnapshot) -> CheckResult:
         nowhere = bool(cluster.nodes) and all(node.unschedulable for node in cluster.nodes)
-        waiting = not flannel and without_plugin(cluster.nodes, wanted)
+        waiting = not flannel and cluster.plugin is None and without_plugin(cluster.nodes, wanted)
         network = [available(cluster.flannel, "flannel", len(wanted)), nodes_routed(cluster.nodes, wanted)]
         return combine(
             [
+                *([] if flannel else [plugin_ready(cluster.plugin)]),
                 (True, "no network plugin yet") if waiting else nodes_ready(cluster.nodes, wanted),
                 *(network if flannel else []),
                 # A cluster may run without kube-proxy.

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from kubedrill.errors import KubedrillError
-from kubedrill.kube import namespaces, objects, snapshots
+from kubedrill.kube import namespaces, objects, plugins, snapshots
 from kubedrill.kube.access.certificate_login import CertificateLogin
 from kubedrill.kube.access.credentials import Credentials
 from kubedrill.kube.snapshots import ClusterSnapshot as ClusterSnapshot
@@ -40,6 +40,7 @@ _NO_ANSWER = (
     # kubeadm's administrator may do everything, but an API server that is starting has not yet read the binding for it.
     'User "kubernetes-admin" cannot ',
 )
+_DAEMON_SETS, _DEPLOYMENTS = "/apis/apps/v1/daemonsets", "/apis/apps/v1/deployments"
 _LEASES = "/apis/coordination.k8s.io/v1/namespaces"
 _WRITE_HEADERS = {"Content-Type": "application/json", "User-Agent": "kubedrill"}
 _LED = ("kube-controller-manager", "kube-scheduler")
@@ -66,15 +67,27 @@ class Kube:
         self._pools = self._login.pools()
 
     def cluster(self) -> ClusterSnapshot:
-        """Return the nodes, CoreDNS, flannel and kube-proxy."""
-        daemon_sets = self.items(f"/apis/apps/v1/namespaces/{namespaces.FLANNEL}/daemonsets")
-        proxies = self._named("/apis/apps/v1/namespaces/kube-system/daemonsets", "kube-proxy")
-        return ClusterSnapshot(
-            nodes=self.nodes(),
-            coredns=self.coredns(),
-            flannel=next((snapshots.daemon_set(item) for item in daemon_sets), None),
-            kube_proxy=next((snapshots.daemon_set(item) for item in proxies), None),
-        )
+        """Return the nodes, CoreDNS, the network plugin and kube-proxy."""
+        daemon_sets = self.items(_DAEMON_SETS)
+        flannel = kube_proxy = None
+        for item in daemon_sets:
+            namespace, name = item["metadata"]["namespace"], item["metadata"]["name"]
+            if namespace == namespaces.FLANNEL and flannel is None:
+                flannel = snapshots.daemon_set(item)
+            if (namespace, name) == ("kube-system", "kube-proxy"):
+                kube_proxy = snapshots.daemon_set(item)
+        has_only_our_flannel = flannel is not None and not any(map(plugins.is_agent, daemon_sets))
+        plugin = None if has_only_our_flannel else plugins.find(daemon_sets, self.items(_DEPLOYMENTS))
+        return ClusterSnapshot(self.nodes(), self.coredns(), flannel, kube_proxy, plugin)
+
+    def plugin(self) -> plugins.Plugin | None:
+        """Return the user's network plugin; None if the cluster has none, or kubedrill's flannel."""
+        return plugins.find(self.items(_DAEMON_SETS), self.items(_DEPLOYMENTS))
+
+    def log(self, namespace: str, pod: str, container: str, lines: int) -> str:
+        """Return the last lines of a container's newest log."""
+        query = {"container": container, "tailLines": str(lines)}
+        return self._get(f"/api/v1/namespaces/{namespace}/pods/{pod}/log", query=query).decode(errors="replace")
 
     def coredns(self) -> WorkloadSnapshot | None:
         """Return CoreDNS, or None if the cluster has none."""

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from kubedrill.config.node_settings import ZONE
 from kubedrill.kube import objects
 from kubedrill.kube.objects import Object
+from kubedrill.kube.plugins import Plugin
 
 CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
 
@@ -84,12 +85,13 @@ class EventSnapshot:
 
 @dataclass(frozen=True)
 class ClusterSnapshot:
-    """The nodes and system workloads that `up` waits for, at one moment."""
+    """The nodes and system workloads that `up` waits for, at one moment. `plugin` is the user's."""
 
     nodes: tuple[NodeSnapshot, ...]
     coredns: WorkloadSnapshot | None
     flannel: WorkloadSnapshot | None
     kube_proxy: WorkloadSnapshot | None = None
+    plugin: Plugin | None = None
 
 
 def node(item: Object) -> NodeSnapshot:

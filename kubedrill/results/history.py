@@ -14,6 +14,7 @@ from typing import Annotated, Any, NamedTuple
 
 from pydantic import Field, TypeAdapter
 
+from kubedrill.config.network_plugin import NetworkPlugin
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.host.cpu import Taken
 from kubedrill.results.run import ProbeFigures, Run, Step
@@ -194,6 +195,9 @@ def _further(spec: ClusterSpec) -> Iterator[str]:
     if given["vm"]["driver"] != "virtualbox":
         given["vm"]["driver"] = "auto"
     given["hostCluster"].pop("image")  # another one with each version
+    if isinstance(spec.network, NetworkPlugin):
+        plugin = spec.network.without_places()
+        given["network"] = "-".join(filter(None, [plugin.chart, plugin.version, plugin.digest]))
     imported = given.pop("imported")
     given |= {key: imported.get(key) for key in ("files", "edits", "corefile")}
     for key in ("nodes", "extraVolumes", "files", "edits", "corefile"):

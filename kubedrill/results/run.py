@@ -32,7 +32,7 @@ Window = tuple[float, float]
 OWN = "own-"
 # Keys that are left out of a report if they are empty.
 _OF_REHEARSALS = ("cells", "with_fixes", "left_out", "later_controllers")
-_OF_SOME_DRILLS = ("summary", "readings", "endpoint", "holders", "failovers", "placement", "tasks")
+_OF_SOME_DRILLS = ("summary", "readings", "endpoint", "holders", "failovers", "placement", "tasks", "plugin")
 _OF_COMMANDS = ("command", "cluster_flags", "previous", "background")
 _OPTIONAL = (*_OF_REHEARSALS, *_OF_SOME_DRILLS, *_OF_COMMANDS, "failed_requests", "lanes_in_reason", "overload")
 PHASES = ("assumptions", "baseline", "fault", "heal", "converge", "verify")
@@ -413,6 +413,7 @@ class Run:
         command: repeats the run. All that may be a secret is masked.
         cluster_flags: those with which a command names the cluster.
         previous: the directory, beside this one, of the last run of the same `command`.
+        plugin: the user's network plugin with its version; '' for kubedrill's flannel, which is among the `parts`.
     """
 
     drill: str
@@ -459,6 +460,7 @@ class Run:
     command: str = ""
     cluster_flags: tuple[str, ...] = ()
     previous: str = ""
+    plugin: str = ""
 
 
 def save(run: Run, folder: Path) -> Path:

@@ -13,6 +13,7 @@ from typing import Any
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.health import logs, status
 from kubedrill.config import twin_edits
+from kubedrill.config.network_plugin import NetworkPlugin
 from kubedrill.errors import CommandFailed, KubedrillError
 from kubedrill.host.cpu import Taken
 from kubedrill.kube.access.kubeconfig import PREFIX
@@ -26,11 +27,12 @@ from kubedrill.report.summary import judged_figures
 from kubedrill.results import history
 from kubedrill.results.run import Run
 from kubedrill.scenario import workload
+from kubedrill.scenario.checks import recovery
 from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.sampling.monitor import POD, SECOND_POD
 from kubedrill.terminal.console import Console
 
-_REPORTED_IMPORTS = {"files", "like", "kubernetes", "edits"}
+_REPORTED_IMPORTS = {"files", "like", "kubernetes", "edits", "missing_plugin"}
 _NAMESPACES = (workload.NAMESPACE, manifest.NAMESPACE)
 
 
@@ -72,6 +74,8 @@ class Caretaker:
         # The namespaces that `clear` may delete: none until `prepare` has looked.
         self._ours: list[str] = []
         self._is_blocked = False
+        # The user's network plugin with its version, once `prepare` has found one.
+        self.plugin = ""
 
     def settings(self) -> Mapping[str, Any]:
         """Return what the report says about the cluster."""
@@ -79,15 +83,18 @@ class Caretaker:
         settings = spec.model_dump(mode="json", by_alias=True, exclude={"imported"})
         if not spec.extra_volumes:
             del settings["extraVolumes"]
+        if isinstance(spec.network, NetworkPlugin):
+            settings["network"] = spec.network.without_places().model_dump(mode="json")
         imported = spec.imported.model_dump(mode="json", by_alias=True, include=_REPORTED_IMPORTS)
         imported = {key: value for key, value in imported.items() if value}
         return settings | ({"imported": imported} if imported else {})
 
     def unhealthy(self, lab: Lab) -> list[str]:
         """Return why the cluster is not healthy after the drill; empty if it is healthy."""
+        within = recovery.PLUGIN_RESTART if self.plugin else 60
         try:
             lab.expect_quietly(
-                lambda: status.cluster_status(self.cluster), lambda found: (found.healthy, found.summary), within=60
+                lambda: status.cluster_status(self.cluster), lambda found: (found.healthy, found.summary), within=within
             )
         except KubedrillError as error:
             return [f"the cluster is not healthy after the drill: {'; '.join(error.evidence)}"]
@@ -113,6 +120,8 @@ class Caretaker:
             lab.fact("left out of your settings, or changed", "\n".join(changes))
         if edits := twin_edits.describe(self.cluster.spec.imported, self.cluster.spec.node_keys()):
             lab.fact("settings that are in no ConfigMap", "\n".join(edits))
+        if not self.cluster.spec.has_flannel:
+            self.plugin = str(lab.read(lab.api.plugin) or "")
         said = lab.kubectl_retrying("get", "namespace", *_NAMESPACES, "--ignore-not-found", "--output=json").stdout
         namespaces = json.loads(said)["items"] if said.strip() else []
         found = [item["metadata"] for item in namespaces]

@@ -297,6 +297,7 @@ class Lab:
 
     def _inject(self, fault: Fault, undos: contextlib.ExitStack) -> tuple[Fault, Entry, float]:
         """Inject a fault that `undos` will undo. Return it with its journal entry and its start."""
+        fault_effects.require_effect(fault, self.cluster)
         self.rollbacks.prepare(fault)
         start = self.now()
         with live_line.running(f"the fault to take effect: {fault.name} {fault.subject}"):

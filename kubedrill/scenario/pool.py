@@ -11,6 +11,7 @@ from contextlib import AbstractContextManager
 from kubedrill.clusters import checkpoints, cluster, down, fault_journals, up
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.clusters.health import status
+from kubedrill.config.network_plugin import HOW_TO_INSTALL
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import Busy, KubedrillError, MissingPrerequisite
 from kubedrill.faults.undo.journal import Journal
@@ -162,6 +163,7 @@ class Pool:
         name = self._choose_name(platform)
         self._spent.discard(name)  # a removed cluster may have had this name
         spec = drill.spec(name)
+        self._check_network(platform, drill, spec)
         support.require(platform, drill, spec, support.lacks_of_host(platform, spec, drill.kernel, self.console))
 
         if not dry_run.is_on():
@@ -184,6 +186,24 @@ class Pool:
             raise dry_run.Stopped(creation.change, [*creation.details, use]) from None
         support.require(platform, drill, spec, support.lacks_of_cluster(new_cluster, drill.kernel))
         return new_cluster
+
+    def _check_network(self, platform: Platform, drill: Scenario, spec: ClusterSpec) -> None:
+        """Raise if a new cluster would have no pod network. Say so if it lacks the plugin of the user's cluster."""
+        if spec.network == "none":
+            raise MissingPrerequisite(
+                "with `network: none`, a new cluster has no pod network",
+                todo=[f"name your plugin in the file of --config: {HOW_TO_INSTALL}"],
+            )
+        if not spec.has_flannel or "network" in drill.needs:
+            return
+        for name in platform.provider.clusters():
+            other = None if is_for_drills(name) else self._attach(platform, name)
+            if other and not other.spec.has_flannel:
+                self.console.say(
+                    f"the new cluster has flannel, and not the network plugin of {name}; "
+                    "to test that plugin, name it in the file of --config"
+                )
+                return
 
     def _choose_name(self, platform: Platform) -> str:
         """Return a name that no cluster has. Sessions in two containers can have the same process id."""

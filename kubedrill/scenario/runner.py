@@ -47,6 +47,8 @@ from kubedrill.terminal.console import Console, several
 
 # Seconds before an error in which an overload may have caused it. Most commands may take longer.
 _RECENT = 30
+# The drills' own probes whose requests go to a Service.
+_THROUGH_KUBE_PROXY = ("service", "address", "pod-service", "pod-dns", "pod-api")
 
 
 def runs() -> Path:
@@ -229,6 +231,7 @@ def _sample_and_judge(
     ending, doubts = _settle(drill_ending, caretaker, lab, watching)
 
     lab.require_trustworthy(clock.jumps())
+    _note_limits_of_kube_proxy(lab, caretaker.plugin)
     narrator.end()
     if (cpu_usage := stopwatch.taken()).words:
         lab.fact("the host's CPU was", cpu_usage.words)
@@ -345,7 +348,16 @@ def _build_run(
         placement=lab.services.watched.placement,
         background=tuple(lab.background),
         version=version.describe(),
+        plugin=caretaker.plugin,
     )
+
+
+def _note_limits_of_kube_proxy(lab: Lab, plugin: str) -> None:
+    """Say that limits on requests to Services were chosen for kube-proxy, if the user's plugin may route them."""
+    limited_probes = {requirement.rule.get("lane", "") for requirement in lab.requirements}
+    if plugin and not limited_probes.isdisjoint(_THROUGH_KUBE_PROXY):
+        role = "may route" if lab.cluster.spec.has_kube_proxy else "routes"
+        lab.note(f"the drill's limits on Services rest on kube-proxy's timing; here {plugin} {role} them")
 
 
 def _is_judged_broken(lab: Lab) -> bool:

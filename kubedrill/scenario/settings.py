@@ -35,7 +35,9 @@ def parse(pairs: Sequence[str]) -> dict[str, Any]:
             found = merge(found, {key: nested})
     if problems:
         raise InvalidSpec("invalid cluster settings", evidence=problems, todo=["docs/configuration.md lists the keys"])
-    usual = load(None, found).model_dump(by_alias=True)
+    # The plugin that replaces kube-proxy may stand in a file.
+    plugin = {"network": "none"} if str(found.get("proxyMode")).lower() == "none" else {}
+    usual = load(None, plugin | found).model_dump(by_alias=True)
     return {key: value if isinstance(usual[key], Mapping) else usual[key] for key, value in found.items()}
 
 
@@ -58,8 +60,9 @@ def read_file(
         counts = _count_nodes_of_twin(file, counts, chosen)
     elif not config_file.read(file, foreign.expanded).content:
         raise InvalidSpec(f"{file} is empty", todo=["to test the default settings, leave out --config"])
-    version = {"kubernetes": chosen["kubernetes"]} if "kubernetes" in chosen else {}
-    spec = load(file, {"name": "drill", **counts, **version}, say)
+    # What is said about the file depends on these.
+    overriding_keys = chosen.keys() & {"kubernetes", "network", "proxyMode"}
+    spec = load(file, {"name": "drill", **counts, **{key: chosen[key] for key in overriding_keys}}, say)
     if spec.imported.edits:
         overriding = merge(needs.get("extraArgs", {}), chosen.get("extraArgs", {}))
         imported = twin_edits.without_edits_of(spec.imported, overriding)

@@ -11,35 +11,29 @@ from kubedrill.config import production, twin_directory
 from kubedrill.config.edits import KUBELET, Edit
 from kubedrill.config.node_settings import CONTROL_PLANE_TAINT
 from kubedrill.config.twin_directory import MOST_WORKER_KINDS, Twin, TwinNode
+from kubedrill.kube import plugins
 from kubedrill.kube.settings import comparison, static_pods
 from kubedrill.kube.settings.static_pods import Settings
 from kubedrill.terminal.console import several
 from kubedrill.twin.source_nodes import SourceNode
 from kubedrill.twin.survey import SourceSurvey
 
-# Network plugins, by the beginning of their DaemonSet's name. The first that is found counts.
-_PLUGINS = {
-    "cilium": "Cilium",
-    "canal": "Canal",
-    "calico-node": "Calico",
-    "antrea-agent": "Antrea",
-    "kube-ovn": "Kube-OVN",
-    "kube-router": "kube-router",
-    "weave-net": "Weave Net",
-    "kindnet": "kindnet",
-    "kube-flannel": "flannel",
-    "flannel": "flannel",
-}
 # A cluster of kubedrill has this many, if the source's nodes cannot be listed.
 _USUAL_WORKERS = 2
 
 
 @dataclass(frozen=True)
 class Outline:
-    """A twin, and for each of its nodes the names of the source's nodes that it stands for."""
+    """A twin, and what it must not hold because it tells of the source's network.
+
+    Args:
+        models: for each node of the twin, the names of the source's nodes that it stands for.
+        addresses: for each address of the source's API and pods, the placeholder that stands for it.
+    """
 
     twin: Twin
     models: dict[str, list[str]]
+    addresses: dict[str, str]
 
 
 def make(survey: SourceSurvey, context: str, changes: Sequence[str] = ()) -> Outline:
@@ -60,7 +54,8 @@ def make(survey: SourceSurvey, context: str, changes: Sequence[str] = ()) -> Out
         {
             "format": 1,
             "source": context,
-            "network": _find_plugin(survey),
+            "plugin": plugins.name_known(survey.daemon_sets or ()),
+            "kubeProxy": _has_kube_proxy(survey),
             "endpoint": _find_endpoint(survey, control_planes),
             "unread": [*survey.unread, *_list_unread(survey, control_planes)],
             "changes": [*_list_changes(survey, nodes, kinds[MOST_WORKER_KINDS:]), *changes],
@@ -70,7 +65,7 @@ def make(survey: SourceSurvey, context: str, changes: Sequence[str] = ()) -> Out
     )
     models = {f"control-plane-{n}": [node.name] for n, node in enumerate(control_planes, 1)}
     models |= {f"worker-{n}": names for n, (_, names) in enumerate(chosen_kinds, 1)}
-    return Outline(twin, models)
+    return Outline(twin, models, _list_addresses(survey, control_planes))
 
 
 def _list_nodes(survey: SourceSurvey) -> Sequence[SourceNode]:
@@ -129,11 +124,28 @@ def _withhold(edit: Edit) -> Edit:
     return edit.model_copy(update={"value": production.WITHHELD})
 
 
-def _find_plugin(survey: SourceSurvey) -> str:
-    for prefix, plugin in _PLUGINS.items():
-        if any(name.startswith(prefix) for name in survey.daemon_sets or ()):
-            return plugin
-    return ""
+def _has_kube_proxy(survey: SourceSurvey) -> bool:
+    if survey.daemon_sets is None:
+        return survey.proxy != {}
+    return "kube-proxy" in survey.daemon_sets
+
+
+def _read_endpoint_host(survey: SourceSurvey) -> str:
+    endpoint = str((survey.cluster or {}).get("controlPlaneEndpoint") or "")
+    return re.sub(r":\d+$", "", endpoint).strip("[]")
+
+
+def _list_addresses(survey: SourceSurvey, control_planes: Sequence[SourceNode]) -> dict[str, str]:
+    addresses = {}
+    pod_subnets = ((survey.cluster or {}).get("networking") or {}).get("podSubnet") or ""
+    for subnet in filter(None, pod_subnets.split(",")):
+        addresses[subnet] = "POD_SUBNET"
+    # Without the nodes' addresses, the endpoint may be one control plane.
+    if survey.nodes is not None and (host := _read_endpoint_host(survey)):
+        addresses[host] = "API_ENDPOINT"
+    for number, node in enumerate(control_planes, 1):
+        addresses |= dict.fromkeys((node.name, *node.addresses), f"CONTROL_PLANE_{number}")
+    return addresses
 
 
 def _find_endpoint(survey: SourceSurvey, control_planes: Sequence[SourceNode]) -> str:
@@ -141,8 +153,7 @@ def _find_endpoint(survey: SourceSurvey, control_planes: Sequence[SourceNode]) -
         return "kube-vip"
     if survey.cluster is None:
         return ""
-    endpoint = str(survey.cluster.get("controlPlaneEndpoint") or "")
-    host = re.sub(r":\d+$", "", endpoint).strip("[]")
+    host = _read_endpoint_host(survey)
     is_one_node = any(host in (node.name, *node.addresses) for node in control_planes)
     return "control-plane" if is_one_node or not host else "load-balancer"
 
@@ -163,8 +174,8 @@ def _list_unread(survey: SourceSurvey, control_planes: Sequence[SourceNode]) -> 
 def _list_changes(
     survey: SourceSurvey, nodes: Sequence[SourceNode], further_kinds: Sequence[tuple[TwinNode, list[str]]]
 ) -> Iterator[str]:
-    if survey.proxy == {}:
-        yield "the twin has kube-proxy, but your cluster has no configuration of it"
+    if survey.proxy == {} and _has_kube_proxy(survey):
+        yield "kube-proxy has kubeadm's defaults, since your cluster has no ConfigMap of it"
     if further_kinds:
         workers = several(sum(len(names) for _, names in further_kinds), "worker")
         yield f"left out {workers}: a twin has at most {MOST_WORKER_KINDS} kinds of workers"

@@ -100,7 +100,8 @@ def save_twin(console: Console, like: str | None, target: str, *, has_other_flag
     with saving.save_temporarily(like, console.say) as read_twin:
         spec.load(read_twin, {}, console.say)
         dry_run.stop_before_change(f"save the twin of {like} in {target}")
-        twin_directory.write(directory, {file.name: file.read_text() for file in read_twin.iterdir()})
+        files = [file for file in read_twin.iterdir() if file.name in twin_directory.FILES]
+        twin_directory.write(directory, {file.name: file.read_text() for file in files})
     console.say(f"saved the twin in {target}; add the files that the API cannot give, such as an audit policy")
     console.line()
     console.next_commands(

@@ -59,6 +59,8 @@ def _print(console: Console, status: ClusterStatus, waiting: list[str]) -> None:
             console.line(line)
     for claim in status.lost_claims:
         console.line("\n".join(claim.lines()))
+    if status.plugin:
+        console.line(f"network plugin: {status.plugin}; {status.plugin_problem or 'all its pods are ready'}")
     if status.waits:
         console.line(status.waits)
     if status.hollow:

@@ -51,7 +51,7 @@ def provide(cluster: Cluster, docker: Docker, new: Sequence[Node], console: Repo
         policies: policies_manifest(policies, ",".join(cluster.spec.pod_subnets())),
         volumes: volumes_manifest(volumes, *helper),
     }
-    if cluster.spec.network == "none":  # the user's network plugin brings its own policies
+    if not cluster.spec.has_flannel:  # the user's network plugin brings its own policies
         del manifests[policies]
     for name, image in ((parts.POLICIES, policies), (parts.VOLUMES, volumes)):
         if cluster.parts and not parts.find(cluster.parts, name):  # the build has said so
@@ -99,7 +99,7 @@ def await_running(cluster: Cluster, console: Reporter) -> None:
 
     Once they have run, they are the user's, who may remove them.
     """
-    if cluster.spec.network != "none" and not _holder(cluster, _HAVE_RUN):
+    if cluster.spec.has_flannel and not _holder(cluster, _HAVE_RUN):
         _await_pods(cluster, console)
         of_role(cluster.nodes, "control-plane")[0].write([File(_HAVE_RUN, "")])
 

@@ -55,6 +55,7 @@ class ClusterStatus:
     Nor do `left_faults`, which drills have not undone. `reset` names the nodes on which
     `kubeadm reset` ran, and `without_etcd` the running nodes whose member of etcd does not run.
     All three are empty while a lab is open.
+    `plugin` is the user's network plugin with its version, and `plugin_problem` says which of its pods are not ready.
     """
 
     name: str
@@ -70,6 +71,8 @@ class ClusterStatus:
     left_faults: tuple[LeftFault, ...] = ()
     reset: tuple[str, ...] = ()
     without_etcd: tuple[str, ...] = ()
+    plugin: str = ""
+    plugin_problem: str = ""
 
     @property
     def of_hollow(self) -> str:
@@ -99,7 +102,7 @@ class ClusterStatus:
                 troubles.append(f"{node.name} is NotReady")
             elif node.kubernetes == "unknown":
                 troubles.append(f"{node.name} has not joined")
-        return troubles
+        return [*troubles, self.plugin_problem] if self.plugin_problem else troubles
 
     @property
     def api_in_words(self) -> str:
@@ -110,7 +113,7 @@ class ClusterStatus:
 def plugin_missing(spec: ClusterSpec, nodes: Collection[NodeSnapshot]) -> str:
     """Say what to install if a cluster has no pod network because its user chose `network: none`; '' if it has one."""
     wanted = [node_name(spec, key) for key in spec.node_keys()]
-    if spec.network == "flannel" or not checks.without_plugin(nodes, wanted):
+    if spec.has_flannel or not checks.without_plugin(nodes, wanted):
         return ""
     subnets = ",".join(spec.pod_subnets())
     return f"nodes are NotReady until you install a network plugin; set its subnet for pods to {subnets}"
@@ -159,6 +162,7 @@ def _ask_api(
     known: dict[str, NodeSnapshot] = {}
     hollow_ready = 0
     lost: tuple[LostClaim, ...] = ()
+    plugin = None
     try:
         off = half_restored(cluster.spec.name, cluster.restoring) if cluster.restoring else _off(cluster, states)
         if off:
@@ -167,6 +171,8 @@ def _ask_api(
         known = {node.name: node for node in api_of.nodes()}
         if cluster.spec.hollow:
             hollow_ready = sum(api_of.hollow().values())
+        if not cluster.spec.has_flannel:
+            plugin = api_of.plugin()
         api = ANSWERS
         with contextlib.suppress(client.ApiUnavailable):  # the nodes are known all the same
             lost = lost_claims(cluster, api_of)
@@ -189,7 +195,9 @@ def _ask_api(
         )
         for node in cluster.nodes
     )
-    wanted, waits = cluster.spec.count_nodes(), plugin_missing(cluster.spec, known.values())
+    wanted = cluster.spec.count_nodes()
+    waits = "" if plugin else plugin_missing(cluster.spec, known.values())
+    is_plugin_ready, plugin_state = checks.plugin_ready(plugin)
     healthy = (
         api == ANSWERS
         and not cluster.unfinished
@@ -198,6 +206,7 @@ def _ask_api(
         and (bool(waits) or all(known[node.name].ready for node in nodes if node.name in known))
         and len(known) == len(cluster.spec.node_keys())
         and hollow_ready >= cluster.spec.hollow
+        and is_plugin_ready
     )
     return ClusterStatus(
         cluster.spec.name,
@@ -210,6 +219,8 @@ def _ask_api(
         hollow_ready,
         waits,
         lost,
+        plugin=str(plugin or ""),
+        plugin_problem="" if is_plugin_ready else plugin_state,
     )
 
 

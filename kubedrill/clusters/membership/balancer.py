@@ -50,7 +50,17 @@ def create(platform: Platform, cluster: Cluster, new_spec: ClusterSpec, console:
     _reload(balancer, {kubeadm_config.node_name(new_spec, "control-plane-1"): addresses.node("control-plane-1")})
     control_planes, workers = of_role(cluster.nodes, "control-plane"), of_role(cluster.nodes, "worker")
     old_address, new_address = addresses.endpoint(cluster.spec), addresses.endpoint(new_spec)
-    endpoint.move(control_planes, workers, old_address, new_address, console, flannel=new_spec.network == "flannel")
+    endpoint.move(
+        control_planes,
+        workers,
+        old_address,
+        new_address,
+        console,
+        flannel=new_spec.has_flannel,
+        proxy=new_spec.has_kube_proxy,
+    )
+    if not new_spec.has_flannel:
+        console.say(f"if your network plugin names the API's address, it still uses {old_address}")
     record.save(
         provider, new_record, replace(new_record, api=replace(new_record.api, port=new_record.balancer_port, host=host))
     )
@@ -94,7 +104,15 @@ def bypass(provider: Provider, cluster: Cluster, staying_nodes: Sequence[Node], 
     control_planes, workers = of_role(staying_nodes, "control-plane"), of_role(staying_nodes, "worker")
     single_spec = cluster.spec.model_copy(update={"control_planes": 1})
     old_address, new_address = addresses.endpoint(cluster.spec), addresses.endpoint(single_spec)
-    endpoint.move(control_planes, workers, old_address, new_address, console, flannel=single_spec.network == "flannel")
+    endpoint.move(
+        control_planes,
+        workers,
+        old_address,
+        new_address,
+        console,
+        flannel=single_spec.has_flannel,
+        proxy=single_spec.has_kube_proxy,
+    )
 
 
 def configure(cluster: Cluster, spec: ClusterSpec, provider: Provider) -> None:

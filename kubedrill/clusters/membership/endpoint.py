@@ -42,6 +42,7 @@ def move(
     console: Steps,
     *,
     flannel: bool = True,
+    proxy: bool = True,
 ) -> None:
     """Move a cluster's API endpoint to another address. Repeating the move is harmless.
 
@@ -52,6 +53,7 @@ def move(
     Args:
         old_address: the address until now, which must serve during the move.
         flannel: False if the user installs the network plugin, which is left alone.
+        proxy: whether the cluster has kube-proxy.
     """
     leader, slow = control_planes[0], control_plane_flags.slowness_of(control_planes[0])
     is_balancer = new_address not in [node.address for node in control_planes]
@@ -68,12 +70,22 @@ def move(
     with console.step(f"API responding at {new_address}"):
         _await_api_at(leader, new_address, speed.limit(_SERVE_SECONDS, slow))
 
-    clients = "kubelets, kubeconfigs, kube-proxy and flannel" if flannel else "kubelets, kubeconfigs and kube-proxy"
-    with console.step(f"moving {clients} to {new_address}"):
-        _point_clients(control_planes, workers, old_address, new_address)
+    *clients, last_client = ["kubelets", "kubeconfigs", *_list_daemons(flannel=flannel, proxy=proxy)]
+    with console.step(f"moving {', '.join(clients)} and {last_client} to {new_address}"):
+        _point_clients(control_planes, workers, old_address, new_address, proxy=proxy)
         if flannel:
             variable = f"KUBERNETES_SERVICE_HOST={new_address}"
             leader.run(["kubectl", "--namespace", FLANNEL_NAMESPACE, "set", "env", "daemonset", _FLANNEL, variable])
+
+
+def _list_daemons(*, flannel: bool, proxy: bool) -> dict[str, tuple[str, str]]:
+    """Return the DaemonSets that know the API's address, each with its namespace and name."""
+    daemons = {}
+    if proxy:
+        daemons["kube-proxy"] = ("kube-system", "kube-proxy")
+    if flannel:
+        daemons["flannel"] = (FLANNEL_NAMESPACE, _FLANNEL)
+    return daemons
 
 
 def _renew_api_certificate(node: Node, configuration: str) -> None:
@@ -96,7 +108,9 @@ def _await_api_at(leader: Node, address: str, within: float) -> None:
     )
 
 
-def _point_clients(control_planes: Sequence[Node], workers: Sequence[Node], old_address: str, new_address: str) -> None:
+def _point_clients(
+    control_planes: Sequence[Node], workers: Sequence[Node], old_address: str, new_address: str, *, proxy: bool
+) -> None:
     """Replace the API's address in the kubeconfigs of administrators, workers and kube-proxy, and in cluster-info."""
     edit = f"s#https://{old_address}:{API_PORT}#https://{new_address}:{API_PORT}#"
     for node in control_planes:
@@ -104,13 +118,16 @@ def _point_clients(control_planes: Sequence[Node], workers: Sequence[Node], old_
         node.run(["sh", "-c", f"cd /etc/kubernetes && sed -i '{edit}' $(ls admin.conf super-admin.conf 2>/dev/null)"])
     for node in workers:
         node.run(["sh", "-c", f"sed -i '{edit}' {KUBELET_KUBECONFIG} && systemctl restart kubelet"])
-    for namespace, name in (("kube-public", "cluster-info"), ("kube-system", "kube-proxy")):
+    for namespace, name in (("kube-public", "cluster-info"), *_list_daemons(flannel=False, proxy=proxy).values()):
         script = f"kubectl -n {namespace} get configmap {name} -o yaml | sed '{edit}' | kubectl replace -f -"
         control_planes[0].run(["sh", "-c", script], timeout=60)
-    control_planes[0].run(["kubectl", "--namespace", "kube-system", "rollout", "restart", "daemonset", "kube-proxy"])
+    if proxy:
+        control_planes[0].run(
+            ["kubectl", "--namespace", "kube-system", "rollout", "restart", "daemonset", "kube-proxy"]
+        )
 
 
-def finish_move_back(leader: Node, console: Steps, *, flannel: bool = True) -> None:
+def finish_move_back(leader: Node, console: Steps, *, flannel: bool = True, proxy: bool = True) -> None:
     """Finish the move back to a single control plane, after the second one is gone.
 
     Wait until kube-proxy and flannel have restarted on every node, so that none of them needs the old address. One that
@@ -119,23 +136,14 @@ def finish_move_back(leader: Node, console: Steps, *, flannel: bool = True) -> N
 
     Args:
         flannel: False if the user installs the network plugin.
+        proxy: whether the cluster has kube-proxy.
     """
-    workloads = [("kube-system", "kube-proxy"), *([(FLANNEL_NAMESPACE, _FLANNEL)] if flannel else [])]
-    with console.step(f"restarting kube-proxy{' and flannel' if flannel else ''} on all nodes"):
-        for namespace, name in workloads:
-            leader.run(
-                [
-                    "kubectl",
-                    "--namespace",
-                    namespace,
-                    "rollout",
-                    "status",
-                    "daemonset",
-                    name,
-                    f"--timeout={_ROLLOUT_SECONDS}s",
-                ],
-                timeout=_ROLLOUT_SECONDS + 30,
-            )
+    daemons = _list_daemons(flannel=flannel, proxy=proxy)
+    if daemons:
+        with console.step(f"restarting {' and '.join(daemons)} on all nodes"):
+            for namespace, name in daemons.values():
+                status = ["rollout", "status", "daemonset", name, f"--timeout={_ROLLOUT_SECONDS}s"]
+                leader.run(["kubectl", "--namespace", namespace, *status], timeout=_ROLLOUT_SECONDS + 30)
     with console.step(f"{leader.name}: flags for a single control plane"):
         slow = control_plane_flags.slowness_of(leader)
         configuration = control_plane_flags.replace_flags(leader.run(READ).stdout, slow, is_single=True)

@@ -147,7 +147,9 @@ class NodeRemoval:
         """If one control plane is left, remove the load balancer, and point the user's kubeconfig at that node."""
         if not (api := self._direct_api):
             return
-        endpoint.finish_move_back(leader, self._console, flannel=self._new_spec.network == "flannel")
+        endpoint.finish_move_back(
+            leader, self._console, flannel=self._new_spec.has_flannel, proxy=self._new_spec.has_kube_proxy
+        )
         before_removal()
         if self._balancer:
             registry.forget(self._other_nodes, self._balancer.address)

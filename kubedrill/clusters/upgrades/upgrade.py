@@ -307,9 +307,10 @@ class _Steps:
             until_api_serves(node, self._serves)
         if node is self._planes[-1]:  # kubeadm upgrades add-ons with the last control plane
             missing = MissingPods(self._api, self._cluster.spec.name, names(self._nodes), ["kube-system"])
-            with self._console.step(f"kube-proxy {version} on every node"):
-                for kind, name in (("daemonset", "kube-proxy"), ("deployment", "coredns")):
-                    missing.until_rolled_out(self._first, kind, name, within=self._serves)
+            if self._cluster.spec.has_kube_proxy:
+                with self._console.step(f"kube-proxy {version} on every node"):
+                    missing.until_rolled_out(self._first, "daemonset", "kube-proxy", within=self._serves)
+            missing.until_rolled_out(self._first, "deployment", "coredns", within=self._serves)
 
     def _run_kubeadm(self, node: Node, *words: str) -> Result:
         argv = ["kubeadm", "upgrade", words[0], "--config", kubeadm_config.UPGRADE_CONFIG, *words[1:]]

@@ -85,9 +85,11 @@ def _networking(to: Translation, part: Part) -> None:
             to.tell((*part.path, key), "the IPv6 subnet is not used without ipFamily: dual")
         if subnets := ipv4(written) if family == "ipv4" else written:
             to.put((key,), subnets, (*part.path, key))
-    if str(part.left.get("kubeProxyMode", "")).lower() == "nftables":
+    has_own_plugin = part.text("disableDefaultCNI").lower() == "true"
+    proxy_modes = ("nftables", "none") if has_own_plugin else ("nftables",)
+    if str(part.left.get("kubeProxyMode", "")).lower() in proxy_modes:
         to.put(("proxyMode",), part.take("kubeProxyMode"), (*part.path, "kubeProxyMode"))
-    if part.text("disableDefaultCNI").lower() == "true":
+    if has_own_plugin:
         to.put(("network",), "none", (*part.path, "disableDefaultCNI"))
     to.leave_out_rest(part, _REASONS, _USUAL)
 

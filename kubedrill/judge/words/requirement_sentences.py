@@ -7,7 +7,7 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from kubedrill.judge import controllers, outages, recoveries
+from kubedrill.judge import controllers, lost_agents, outages, recoveries
 from kubedrill.judge.limits import RECOVERY_TIME
 from kubedrill.judge.lost_settings import SETTINGS
 from kubedrill.judge.words import plain_reasons
@@ -219,12 +219,16 @@ def describe_lasting(found: Sequence[Recovery], longest_outage: float) -> str:
 
 def without_limit(run: Run, figures: ProbeFigures) -> str:
     """Return what the clients of a probe saw in the whole run."""
-    who_was = _who_was(run, figures.lane)
     if not figures.bad:
-        return f"{who_was} never down; {_failed(figures)}"
+        return f"{_who_was(run, figures.lane)} never down; {_failed(figures)}"
+    return f"{describe_longest(run, figures, ' (no limit was set)')}; {_failed(figures)}"
+
+
+def describe_longest(run: Run, figures: ProbeFigures, remark: str = "") -> str:
+    """Return the longest outage of a probe, a remark on it, and whether its failures went on for longer."""
     start, end = max(figures.windows, key=lambda window: window[1] - window[0], default=(0, 0))
     lasting = describe_lasting(recoveries_in(figures, None), figures.longest)
-    return f"{who_was} {_length(figures, start, end)} (no limit was set){lasting}; {_failed(figures)}"
+    return f"{_who_was(run, figures.lane)} {_length(figures, start, end)}{remark}{lasting}"
 
 
 def _who_was(run: Run, probe: str) -> str:
@@ -265,6 +269,8 @@ def _of_values(run: Run, item: Requirement, found: Mapping[str, Any]) -> str:
         return f"etcd lost {found['lost']:.0f} of {found['acknowledged']:.0f} acknowledged writes (allowed: 0)"
     if item.kind == SETTINGS and found["lost"]:
         return f"the upgrade lost {several(len(found['lost']), 'setting')}: {'; '.join(found['lost'])}"
+    if item.kind == lost_agents.AGENTS and found["lost"]:
+        return lost_agents.describe(found)
     if item.kind == "together" and item.proven:
         together = f"{' and '.join(found['lanes'])} were down together for {found['measured']:.2f} s"
         return f"{together} (allowed: one at a time)"

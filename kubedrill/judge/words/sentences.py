@@ -8,10 +8,10 @@ from __future__ import annotations
 from functools import partial
 from itertools import chain
 
-from kubedrill.judge import controllers, failovers
+from kubedrill.judge import controllers, failovers, lost_agents
 from kubedrill.judge.limits import RECOVERY_TIME
 from kubedrill.judge.requirements import ANSWERED, AWAKE
-from kubedrill.judge.words import cell_sentences, notes, plain_reasons
+from kubedrill.judge.words import cell_sentences, notes, plain_reasons, worst_outage
 from kubedrill.judge.words import requirement_sentences as words
 from kubedrill.judge.words.requirement_sentences import requirement as requirement
 from kubedrill.judge.words.requirement_sentences import subject as subject
@@ -30,12 +30,16 @@ def verdict(run: Run) -> str:
 
 
 def _name_substitute(run: Run) -> str:
-    """Return the end of the verdict if the cluster had another version than the user's file or twin."""
-    wanted = (run.cluster.get("imported") or {}).get("kubernetes")
+    """Return the end of the verdict if the cluster had another version or plugin than the user's file or twin."""
+    imported = run.cluster.get("imported") or {}
+    substitutes = []
+    wanted = imported.get("kubernetes")
     version = run.kubernetes.removeprefix("v")
-    if not wanted or not version or f"{version}.".startswith(f"{wanted}."):
-        return ""
-    return f" (on Kubernetes {version}, since your {wanted} cannot run here)"
+    if wanted and version and not f"{version}.".startswith(f"{wanted}."):
+        substitutes.append(f"on Kubernetes {version}, since your {wanted} cannot run here")
+    if plugin := imported.get("missingPlugin"):
+        substitutes.append(f"with flannel instead of your {plugin}")
+    return f" ({'; '.join(substitutes)})" if substitutes else ""
 
 
 def details(run: Run) -> list[str]:
@@ -49,6 +53,21 @@ def list_unmet(run: Run) -> list[Requirement]:
 
 
 def _lines(run: Run) -> list[str]:
+    """Return the verdict's lines. If no limit on requests decides a failure, begin with what clients saw."""
+    first, *others = _list_reasons(run)
+    if run.verdict != "failed" or run.cells or any(item.proven for item in list_unmet(run)):
+        return [first, *others]
+    agents = lost_agents.find_missed(run)
+    if agents and first != (cause := requirement(run, agents)):
+        further = [line for line in others if line != f"also: {cause}"]
+        first, others = cause, [f"also: {first}", *further]
+    has_given_up = bool(run.ended) and any(step.kind == "fail" for step in run.steps)
+    if agents or (has_given_up and not run.by_requirements):
+        first = "; ".join(filter(None, [worst_outage.describe(run), first]))
+    return [first, *others]
+
+
+def _list_reasons(run: Run) -> list[str]:
     of_drills = chain.from_iterable(controllers.group_by_drill(run).values())
     of_controllers = controllers.describe_pass(of_drills) if run.verdict == "passed" else ""
     if of_controllers and all(cell.kind == "pods" for cell in run.cells):

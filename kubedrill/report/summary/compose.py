@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
-from kubedrill.judge import controllers, failovers, load, lost_settings
+from kubedrill.judge import controllers, failovers, load, lost_agents, lost_settings
 from kubedrill.judge.words import readings, sentences
 from kubedrill.judge.words import requirement_sentences as words
 from kubedrill.report import formatting
@@ -34,7 +34,10 @@ def summarize(run: Run, surroundings: Surroundings) -> RunSummary:
 
     sentence = sentences.verdict(run)
     explained = Explained()
-    if deciding := _find_deciding_limit(run):
+    if agents := lost_agents.find_missed(run):
+        cure = lost_agents.advise(agents.found)
+        explained = Explained(lost_agents.CAUSE, NextStep(cure) if cure else None)
+    elif deciding := _find_deciding_limit(run):
         explained = causes.explain(run, deciding, surroundings.samples, surroundings.history)
         sentence = sentence.replace(f"; {deciding.found.get('explanation')}", "")
     elif lost_settings.has_any(run):
@@ -136,7 +139,8 @@ def _describe_origin(run: Run) -> str:
     if source := (run.cluster.get("imported") or {}).get("like"):
         place = f" on a twin of {source}"
     version = f", kubedrill {run.version}" if run.version else ""
-    return f"{run.drill}{place}, Kubernetes {run.kubernetes}, {_describe_start(run)}{version}"
+    plugin = f", {run.plugin}" if run.plugin else ""
+    return f"{run.drill}{place}, Kubernetes {run.kubernetes}{plugin}, {_describe_start(run)}{version}"
 
 
 def _describe_start(run: Run) -> str:

@@ -28,6 +28,9 @@ _OPEN = 1
 _SKIPPED = 15
 _LONGEST_ELECTION = 60
 
+# Seconds for a network plugin on a node that has booted. Cilium's agent compiles its programs again.
+PLUGIN_RESTART = 300
+
 
 def read_timers(lab: Lab) -> Timers:
     """Return the timers of the running cluster. Call it before a fault. What it hides has Kubernetes' defaults."""
@@ -154,7 +157,7 @@ def seconds_to_settle(layout: Layout) -> float:
 
 
 def await_nodes(lab: Lab, *, within: float, predicted: float | None = None) -> None:
-    """Wait until all nodes of Kubernetes are Ready."""
+    """Wait until all nodes of Kubernetes are Ready, and then all pods of the user's network plugin."""
     wanted = names([*lab.control_planes(), *lab.workers()])
     lab.expect(
         "all nodes are Ready",
@@ -163,6 +166,14 @@ def await_nodes(lab: Lab, *, within: float, predicted: float | None = None) -> N
         within=within,
         predicted=predicted,
     )
+    await_plugin(lab)
+
+
+def await_plugin(lab: Lab) -> None:
+    """Wait until all pods of the user's network plugin are ready. A node is Ready long before its agent."""
+    if not lab.shared and not lab.cluster.spec.has_flannel:
+        what = "all pods of the network plugin are ready"
+        lab.expect(what, lab.api.plugin, checks.plugin_ready, within=PLUGIN_RESTART, every=1)
 
 
 def require_quorum(lab: Lab) -> None:

@@ -73,7 +73,7 @@ def check_health(lab: Lab, boots: Mapping[str, float], since: float) -> CheckRes
     if unready := client.unready(baseline.list_servers(lab, lab.cluster)):
         return False, "; ".join(unready)
     nodes, seen = names([*lab.control_planes(), *lab.workers()]), lifecycle.look(lab.api)
-    has_flannel = lab.cluster.spec.network == "flannel"
+    has_flannel = lab.cluster.spec.has_flannel
     results = [lifecycle.is_whole(seen, nodes, [], since, resumed=nodes, flannel=has_flannel)]
     results += [lifecycle.is_whole(seen, nodes, [node], boots[node], flannel=has_flannel) for node in boots]
     return min(results)

@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from types import UnionType
 
 from kubedrill.clusters.cluster import Cluster
+from kubedrill.faults import bypass
 from kubedrill.faults.delay import SlowNetwork, SlowService
 from kubedrill.faults.model import Fault, NotUndone, OnNode, OnNodes
 from kubedrill.faults.network import DropForward, PacketLoss, Partition
@@ -31,6 +32,12 @@ def list_emptied(faults: Iterable[Fault], cluster: Cluster) -> list[str]:
     """Return the nodes whose pods faults stop or evict."""
     whole_nodes = [fault for fault in faults if not (isinstance(fault, Drain) and fault.only)]
     return _list_nodes(whole_nodes, _STOPS_NODE | Drain, cluster)
+
+
+def require_effect(fault: Fault, cluster: Cluster) -> None:
+    """Raise FaultRefused if the user's network plugin would bypass a fault."""
+    if not cluster.spec.has_flannel:
+        bypass.require_effect(_unwrap(fault), cluster)
 
 
 def record_hits(fault: Fault, cluster: Cluster, watched: Watched) -> None:

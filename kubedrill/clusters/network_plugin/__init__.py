@@ -1,0 +1,1 @@
+"""Install the user's network plugin, from a Helm chart or from manifests."""

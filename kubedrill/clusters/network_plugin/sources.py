@@ -1,0 +1,176 @@
+"""Read the chart or the manifests of a network plugin, and fit them to one cluster."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import tempfile
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any
+
+from kubedrill.application import charts, files, objects, parsing, rendering
+from kubedrill.application.files import ManifestFile
+from kubedrill.application.rendering import HelmChart
+from kubedrill.clusters.network_plugin.addresses import API_ENDPOINT, AddressTranslator, list_overrides
+from kubedrill.config import config_file, patches
+from kubedrill.config.network_plugin import HOW_TO_INSTALL, NetworkPlugin
+from kubedrill.config.spec import ClusterSpec
+from kubedrill.errors import InvalidSpec
+from kubedrill.kube.network import API_PORT, Addresses
+from kubedrill.kube.objects import Object
+
+_USUAL_NAMESPACE = "kube-system"
+_PREFIX = "kubedrill-network-"
+# Schemas and keys hold no address that a plugin calls.
+_UNEXAMINED_KINDS = ("CustomResourceDefinition", "Secret")
+_MOST_PROBLEMS = 10
+_USE_PLACEHOLDERS = (
+    "for the API, write ${API_ENDPOINT} if yours is a load balancer, or ${CONTROL_PLANE_1} if it is one node",
+    "remove any other server; with a chart, a further file of values can override it",
+)
+
+
+@dataclass(frozen=True)
+class FittedPlugin:
+    """A plugin as one cluster gets it.
+
+    Args:
+        chart: None for manifests. Its files are in `directory`, a private and temporary one.
+        objects: those of the manifests, or those that the chart renders.
+        changes: in words, each value that differs from the user's.
+    """
+
+    chart: HelmChart | None
+    namespace: str
+    objects: Sequence[Object]
+    changes: Sequence[str]
+    directory: Path
+
+
+class PluginSource:
+    """The user's plugin on this machine. A chart from a repository or a registry is downloaded once."""
+
+    def __init__(self, plugin: NetworkPlugin) -> None:
+        if not plugin.chart and not plugin.manifests:
+            raise InvalidSpec("network needs a chart or manifests", todo=[f"write: {HOW_TO_INSTALL}"])
+        self._plugin = plugin
+        is_remote = plugin.chart and not plugin.is_chart_local
+        self._archive = _pull_chart(plugin) if is_remote else b""
+
+    @contextlib.contextmanager
+    def fitted(self, spec: ClusterSpec, addresses: Addresses) -> Iterator[FittedPlugin]:
+        """Yield the plugin with the addresses of a cluster.
+
+        Raises:
+            InvalidSpec: it names a server outside the cluster, or Helm cannot render it.
+        """
+        translator = AddressTranslator.of(spec, addresses)
+        namespace = self._plugin.namespace or _USUAL_NAMESPACE
+        with tempfile.TemporaryDirectory(prefix=_PREFIX) as name:
+            directory = Path(name)
+            if self._plugin.manifests:
+                chart = None
+                items = self._fit_manifests(translator)
+            else:
+                chart = self._fit_chart(translator, spec, directory)
+                items = _render(chart, namespace, translator)
+            yield FittedPlugin(chart, namespace, items, list(dict.fromkeys(translator.changes)), directory)
+
+    def _fit_manifests(self, translator: AddressTranslator) -> Sequence[Object]:
+        written = files.read(self._plugin.manifests, lambda _: None)
+        filled = [ManifestFile(manifest.name, translator.fill(manifest.text)) for manifest in written]
+        return _translate_objects(translator, objects.install(filled, "").objects)
+
+    def _fit_chart(self, translator: AddressTranslator, spec: ClusterSpec, directory: Path) -> HelmChart:
+        """Return the chart with the user's files of values, and with a last one that replaces addresses."""
+
+        def write(name: str, content: bytes) -> str:
+            (directory / name).write_bytes(content)
+            return str(directory / name)
+
+        path = write("chart.tgz", self._archive) if self._archive else self._plugin.chart
+        is_number = spec.kubernetes[:1].isdigit()
+        (chart,) = charts.of_flags(path, kubernetes=spec.kubernetes if is_number else "", release=self._plugin.release)
+        chart = rendering.identify(chart)
+
+        merged = rendering.read_defaults(chart) or {}
+        value_files = []
+        for number, name in enumerate(self._plugin.values, 1):
+            text = translator.fill(_read_text(name))
+            merged = patches.merge_fields(merged, _parse_values(name, text))
+            value_files.append(write(f"{number}-{Path(name).name}", text.encode()))
+        assert isinstance(merged, Mapping)
+        overrides = list_overrides(merged, translator.translate(merged))
+        _require_no_problems(translator)
+        value_files.append(write("addresses.json", json.dumps(overrides).encode()))
+        return replace(chart, values=value_files)
+
+
+def _pull_chart(plugin: NetworkPlugin) -> bytes:
+    with tempfile.TemporaryDirectory(prefix=_PREFIX) as directory:
+        flags = {"repo": plugin.repository, "version": plugin.version, "destination": directory}
+        arguments = [f"--{name}={value}" for name, value in flags.items() if value]
+        rendering.run_helm(["pull", *arguments, "--", plugin.chart], f"Helm cannot get the chart {plugin.chart}")
+        return next(Path(directory).glob("*.tgz")).read_bytes()
+
+
+def _render(chart: HelmChart, namespace: str, translator: AddressTranslator) -> Sequence[Object]:
+    """Return the objects of a chart. Raise if its templates have addresses, which no value can replace."""
+    cluster_info = _make_cluster_info(translator.own[API_ENDPOINT])
+    text = rendering.render_chart(chart, namespace, [cluster_info])
+    rendered = objects.objects(files.split_chart(chart, text))
+    _translate_objects(replace(translator, production={}, changes=[]), rendered)
+    return rendered
+
+
+def _read_text(name: str) -> str:
+    try:
+        return config_file.decoded(Path(name).read_bytes(), name)
+    except OSError as error:
+        raise InvalidSpec(f"network: cannot read {name}: {error.strerror}") from error
+
+
+def _parse_values(name: str, text: str) -> Mapping[str, Any]:
+    try:
+        documents = parsing.parse(text)
+    except parsing.Unreadable as error:
+        evidence = [f"line {error.line}: {error}"]
+        todo = ["if it is a template, save the result: helm get values RELEASE --namespace NAMESPACE --output yaml"]
+        raise InvalidSpec(f"network: {name} is not YAML", evidence=evidence, todo=todo) from None
+    values: Any = {}
+    for document in documents:
+        if not isinstance(document.value, Mapping):
+            raise InvalidSpec(f"network: {name} does not contain keys and values")
+        values = {**values, **document.value}
+    return dict(values)
+
+
+def _translate_objects(translator: AddressTranslator, items: Sequence[Object]) -> list[Object]:
+    translated = []
+    for item in items:
+        title = f"{item['kind']}/{item['metadata'].get('name', '')}"
+        translated.append(item if item["kind"] in _UNEXAMINED_KINDS else translator.translate(item, title))
+    _require_no_problems(translator)
+    return translated
+
+
+def _require_no_problems(translator: AddressTranslator) -> None:
+    if translator.problems:
+        raise InvalidSpec(
+            "the network plugin would reach for a server outside the cluster; nothing was created",
+            evidence=list(dict.fromkeys(translator.problems))[:_MOST_PROBLEMS],
+            todo=_USE_PLACEHOLDERS,
+        )
+
+
+def _make_cluster_info(endpoint: str) -> Object:
+    """Return kubeadm's ConfigMap in which Cilium's `k8sServiceHost: auto` looks up the API."""
+    kubeconfig = {"clusters": [{"cluster": {"server": f"https://{endpoint}:{API_PORT}"}}]}
+    return {
+        "apiVersion": "v1",
+        "kind": "ConfigMap",
+        "metadata": {"name": "cluster-info", "namespace": "kube-public"},
+        "data": {"kubeconfig": json.dumps(kubeconfig)},
+    }

@@ -1,0 +1,162 @@
+"""The setting `network`: flannel, nothing, or the user's plugin as a Helm chart or as manifests."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import re
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import Annotated, Any, Literal
+
+from pydantic import (
+    AfterValidator,
+    Discriminator,
+    Field,
+    SerializerFunctionWrapHandler,
+    Tag,
+    model_serializer,
+    model_validator,
+)
+
+from kubedrill.config.node_settings import Frozen
+from kubedrill.config.value_types import OneOrMore, Text, Word
+from kubedrill.errors import InvalidSpec
+from kubedrill.system import redaction
+
+# pydantic puts these into the path of an error, where the user has written no such key.
+TAGS = ("<name>", "<plugin>")
+HOW_TO_INSTALL = "network: {chart: DIRECTORY, values: [FILE]}"
+_MOST_BYTES = 16 << 20
+_MOST_FILES = 5000
+_CORRECT = "nothing was created; correct the settings and run the command again"
+
+_Paths = Annotated[tuple[str, ...], OneOrMore, Field(strict=False)]
+_Name = Annotated[str, Field(pattern=r"^([a-z0-9]([a-z0-9-]{0,51}[a-z0-9])?)?$")]
+
+
+def _without_login(text: str) -> str:
+    if re.search(r"://([^/]*@|.*\?)", text):
+        raise ValueError("write no login and no query: `helm repo add` or `helm registry login` keeps it")
+    return text
+
+
+_Source = Annotated[str, AfterValidator(_without_login)]
+
+
+class NetworkPlugin(Frozen):
+    """A network plugin that `up` installs.
+
+    Args:
+        chart: a directory, a .tgz file, an oci:// reference, or a name in a repository.
+        release: the name of Helm's release; '' for that of the chart.
+        digest: of the content of `values` and `manifests`. `with_digest` sets it.
+    """
+
+    chart: _Source = ""
+    repository: _Source = ""
+    version: Text = ""
+    values: _Paths = ()
+    release: _Name = ""
+    namespace: _Name = ""
+    manifests: _Paths = ()
+    digest: str = ""
+
+    @model_validator(mode="after")
+    def _has_one_source(self) -> NetworkPlugin:
+        of_chart = (self.chart, self.repository, self.version, self.values, self.release)
+        if self.manifests and (any(of_chart) or self.namespace):
+            raise ValueError("give either manifests, or a chart with its settings")
+        return self
+
+    @model_serializer(mode="wrap")
+    def _without_unused_keys(self, write: SerializerFunctionWrapHandler) -> dict[str, Any]:
+        return {key: value for key, value in write(self).items() if value}
+
+    @property
+    def is_chart_local(self) -> bool:
+        """Whether the chart is on this machine. `anchor_paths` has made its path absolute then."""
+        return self.chart.startswith("/")
+
+    def without_places(self) -> NetworkPlugin:
+        """Return what a report may tell: the names of the chart and the files, but not where they are."""
+        names = {
+            "chart": Path(self.chart).name,
+            "repository": "",
+            "values": tuple(Path(path).name for path in self.values),
+            "manifests": tuple(Path(path).name for path in self.manifests),
+        }
+        return self.model_copy(update=names)
+
+
+def _choose_form(given: object) -> str:
+    return TAGS[1] if isinstance(given, Mapping | NetworkPlugin) else TAGS[0]
+
+
+# `none` leaves the pod network, and network policies, to a plugin that the user installs by hand.
+Network = Annotated[
+    Annotated[Literal["flannel", "none"], Word, Tag(TAGS[0])] | Annotated[NetworkPlugin, Tag(TAGS[1])],
+    Discriminator(_choose_form),
+]
+
+
+def anchor_paths(given: object, directory: Path) -> object:
+    """Return the value of `network` with absolute paths. Relative ones begin in a directory."""
+    if not isinstance(given, Mapping):
+        return given
+
+    def anchor(path: object) -> object:
+        if not isinstance(path, str) or not path or "://" in path:
+            return path
+        return os.path.normpath(directory.absolute() / Path(path).expanduser())
+
+    anchored = dict(given)
+    for key in anchored.keys() & {"values", "manifests"}:
+        paths = given[key]
+        anchored[key] = list(map(anchor, paths)) if isinstance(paths, list | tuple) else anchor(paths)
+    chart = given.get("chart")
+    if isinstance(chart, str) and chart and not given.get("repository"):
+        is_path = chart.startswith((".", "~")) or chart.endswith(".tgz") or "/" not in chart
+        if is_path or (directory / chart).exists():
+            anchored["chart"] = anchor(chart)
+    return anchored
+
+
+def with_digest(plugin: NetworkPlugin) -> NetworkPlugin:
+    """Return a plugin with the digest of its files, by which a cluster shows that they have changed.
+
+    Raises:
+        InvalidSpec: a file is missing, or all together are too large.
+    """
+    digest = hashlib.sha256()
+    size = 0
+    try:
+        for count, file in enumerate(_list_files(plugin), 1):
+            size += file.stat().st_size
+            if size > _MOST_BYTES or count > _MOST_FILES:
+                limits = f"{_MOST_BYTES >> 20} MiB in {_MOST_FILES} files"
+                raise InvalidSpec(f"the files of `network` exceed {limits}", todo=[_CORRECT])
+            digest.update(file.read_bytes())
+    except OSError as error:
+        what = f"network: cannot read {error.filename}: {error.strerror}"
+        raise InvalidSpec(what, todo=[_CORRECT]) from error
+    return plugin.model_copy(update={"digest": digest.hexdigest()[:8]})
+
+
+def _list_files(plugin: NetworkPlugin) -> Iterator[Path]:
+    for name in (*plugin.values, *plugin.manifests):
+        path = Path(name)
+        if "://" in name:
+            raise InvalidSpec(
+                f"network: {redaction.shorten_url(name)} is a URL", todo=["download it, and name the file"]
+            )
+        if path.is_file():
+            yield path
+        elif path.is_dir() and name in plugin.manifests:
+            yield from sorted(filter(Path.is_file, path.rglob("*.*")))
+        else:
+            raise InvalidSpec(f"network: there is no file {name}", todo=[_CORRECT])
+    # A chart that wraps the plugin's own has the user's values inside.
+    own_values = Path(plugin.chart, "values.yaml")
+    if plugin.is_chart_local and own_values.is_file():
+        yield own_values

@@ -1,0 +1,50 @@
+"""Judge whether the agents of a network plugin have kept the API while a control plane was dead."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from kubedrill.results.run import Requirement, Run
+
+AGENTS = "agents"
+CAUSE = "without the API, agents learn of no change to Services, and cannot connect new pods"
+
+
+def require_none(plugin: str, node: str, lost: Sequence[str], watched: int, setting: str) -> Requirement:
+    """Return the requirement that each agent has heard from an API server since a node died.
+
+    Args:
+        lost: the nodes whose agents have not.
+        watched: the number of agents that had a connection before, and whose nodes stayed up.
+        setting: the one that names the dead node; '' if the agents were connected otherwise.
+    """
+    measured = f"not those on {', '.join(lost)}" if lost else f"all {watched} do"
+    return Requirement(
+        f"the agents of {plugin} reach the API without {node}",
+        measured,
+        ok=not lost,
+        rule={"kind": AGENTS},
+        found={"plugin": plugin, "node": node, "lost": list(lost), "watched": watched, "setting": setting},
+    )
+
+
+def find_missed(run: Run) -> Requirement | None:
+    """Return the requirement if agents have lost the API in a run."""
+    return next((item for item in run.requirements if item.kind == AGENTS and item.state == "not met"), None)
+
+
+def describe(found: Mapping[str, Any]) -> str:
+    """Return the sentence on agents that have lost the API."""
+    agents = f"{found['plugin']}'s agents"
+    if len(found["lost"]) < found["watched"]:
+        agents = f"{len(found['lost'])} of {found['watched']} agents of {found['plugin']}"
+    cause = f", the only address in {found['setting']}" if found["setting"] else ""
+    return f"{agents} lost the API with {found['node']}{cause}"
+
+
+def advise(found: Mapping[str, Any]) -> str:
+    """Return the cure; '' if no setting is known to be the cause."""
+    if not found["setting"]:
+        return ""
+    return f"set {found['setting']} to the API's load balancer; in a drill, that is ${{API_ENDPOINT}}"

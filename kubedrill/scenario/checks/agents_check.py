@@ -1,0 +1,130 @@
+"""Check that the agents of the user's network plugin keep the API when a control plane dies.
+
+The evidence is in the nodes: each agent's TCP connections to the API, and when they last got data.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass
+from functools import partial
+from typing import TYPE_CHECKING
+
+from kubedrill.errors import TimedOut
+from kubedrill.judge import lost_agents
+from kubedrill.judge.verdict import Inconclusive, Unmet
+from kubedrill.kube import plugins
+from kubedrill.kube.network import API_PORT
+from kubedrill.probes.api_from_pod import PING_AFTER, PING_TIMEOUT
+from kubedrill.system import live_line
+
+if TYPE_CHECKING:
+    from kubedrill.scenario.lab import Lab
+
+# Seconds from a node's death. client-go gives up a silent connection, and then backs off for up to 30 s.
+_RECONNECT = PING_AFTER + PING_TIMEOUT + 30
+_SETTINGS = {plugins.CILIUM: "k8sServiceHost"}
+_USUAL_SETTING = "KUBERNETES_SERVICE_HOST"
+# Prints the processes of the pods whose IDs match $0, and then the node's connections to the API.
+_LOOK = f"""\
+grep -lE "pod($0)" /proc/[0-9]*/cgroup 2>/dev/null
+ss --no-header --oneline --tcp --numeric --processes --info \
+    state established '( dport = :{API_PORT} or dport = :443 )'"""
+
+
+@dataclass(frozen=True)
+class ApiConnection:
+    """An open connection of an agent. `silent_seconds` have passed since it last got data."""
+
+    server: str
+    silent_seconds: float
+
+
+class AgentsCheck:
+    """The connections of all agents to the API, as they are when this object is created.
+
+    On kubedrill's own flannel, it checks nothing.
+
+    Attributes:
+        only_server: the control plane to which all agents are connected directly; '' if there is none.
+    """
+
+    def __init__(self, lab: Lab) -> None:
+        self._lab = lab
+        self._plugin = None if lab.cluster.spec.has_flannel else lab.read(lab.api.plugin)
+        self._pod_ids = self._list_pod_ids()
+        connections = {node: lab.read(partial(self._look, node)) for node in self._pod_ids}
+        self._connected_nodes = [node for node in connections if connections[node]]
+        servers = {connection.server for of_node in connections.values() for connection in of_node}
+        direct = [node.name for node in lab.control_planes() if servers == {node.address}]
+        self.only_server = direct[0] if direct else ""
+        if self._plugin and not self._connected_nodes:
+            lab.note(f"the agents of {self._plugin.name} were not checked: none has a connection to the API")
+
+    @contextlib.contextmanager
+    def requiring_api_without(self, dead_node: str) -> Iterator[None]:
+        """At the end of a block in which a node is dead, require that the agents have heard from the API.
+
+        That is checked also if the block gives up a wait, since it may be the cause.
+        """
+        died_at = self._lab.now()
+        try:
+            yield
+        except (Unmet, Inconclusive):
+            self._require_api(dead_node, died_at)
+            raise
+        self._require_api(dead_node, died_at)
+
+    def _require_api(self, dead_node: str, died_at: float) -> None:
+        lab = self._lab
+        watched = [node for node in self._connected_nodes if node != dead_node]
+        if not self._plugin or not watched:
+            return
+        deaf = list(watched)
+
+        def list_deaf() -> list[str]:
+            for node in list(deaf):
+                since_death = lab.now() - died_at
+                if any(connection.silent_seconds < since_death for connection in self._look(node)):
+                    deaf.remove(node)
+            return deaf
+
+        seconds_left = max(5.0, died_at + _RECONNECT - lab.now())
+        lab.read(list_deaf)  # raises if a node cannot be examined, which must not count as a deaf agent
+        with contextlib.suppress(TimedOut), live_line.running(f"the agents of {self._plugin.name} to reach the API"):
+            lab.expect_quietly(list_deaf, lambda nodes: (not nodes, ", ".join(nodes)), within=seconds_left, every=2)
+
+        setting = _SETTINGS.get(self._plugin.name, _USUAL_SETTING) if dead_node == self.only_server else ""
+        requirement = lost_agents.require_none(self._plugin.name, dead_node, deaf, len(watched), setting)
+        # A busy host may delay a new connection, but it does not choose the server.
+        lab.add_requirement(requirement, [] if setting else [(died_at, lab.now())])
+
+    def _list_pod_ids(self) -> dict[str, list[str]]:
+        pod_ids: dict[str, list[str]] = {}
+        for agent in self._plugin.agents if self._plugin else ():
+            for pod in self._lab.read(partial(self._lab.api.pods, agent.namespace)):
+                if pod.owner == f"DaemonSet/{agent.name}":
+                    pod_ids.setdefault(pod.node, []).append(pod.uid)
+        return pod_ids
+
+    def _look(self, node: str) -> list[ApiConnection]:
+        # With systemd's cgroups, a pod's ID has underscores.
+        pattern = "|".join(self._pod_ids[node]).replace("-", "[-_]")
+        return parse_connections(self._lab.node(node).run(["sh", "-c", _LOOK, pattern], show=False).stdout)
+
+
+def parse_connections(output: str) -> list[ApiConnection]:
+    """Return the connections of the listed processes, from the output of _LOOK."""
+    agent_pids = set(re.findall(r"^/proc/(\d+)/cgroup$", output, re.MULTILINE))
+    connections = []
+    for line in output.splitlines():
+        if agent_pids.isdisjoint(re.findall(r"\bpid=(\d+)", line)):
+            continue
+        server = line.split()[3].rpartition(":")[0].strip("[]").removeprefix("::ffff:")
+        # ss leaves out a time of 0 ms. Without any data, it gives the age of the connection.
+        silence = re.search(r"\blastrcv:(\d+)", line)
+        if "bytes_received:" in line:
+            connections.append(ApiConnection(server, int(silence[1]) / 1000 if silence else 0))
+    return connections
