@@ -52,11 +52,11 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Leave out VMs and emulated hosts unless `-m` asks for them, and sort. A plan does both itself."""
+    """Leave out VMs, emulated hosts and Cilium unless `-m` asks for them, and sort. A plan does both itself."""
     if config.getoption("slice") is not None or config.getoption("plan"):
         return
     asked = re.sub(r"not +\w+", "", str(config.getoption("markexpr")))
-    unasked = [mark for mark in ("vagrant", "host") if mark not in asked]
+    unasked = [mark for mark in ("vagrant", "host", "cilium") if mark not in asked]
     kept = [item for item in items if not any(map(item.get_closest_marker, unasked))]
     # Time may run out: drills first, then the quick tests without a cluster.
     kept.sort(key=lambda item: (item.path.name != "test_drills.py", item.nodeid.startswith("tests/cluster/")))

@@ -188,6 +188,24 @@ jobs:
           .venv/bin/invoke setup build
           .venv/bin/python -m pytest --ignore tests/unit -m "slow and not vagrant" --slice "$SLICE"
 
+  cilium:
+    name: drills on Cilium
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    permissions:
+      contents: read
+    steps:
+      - uses: actions/checkout@8e8c483db84b4bee98b60c0593521ed34d9990e8 # v6.0.1
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/install
+      - name: Run ha-failover on Cilium's official chart
+        env:
+          KUBEDRILL_TESTS_CILIUM: official
+        run: |
+          .venv/bin/invoke setup build
+          .venv/bin/python -m pytest tests/cilium -m cilium -k ha_failover
+
   # ubuntu-24.04 has KVM, but no package of Vagrant. So these drills run in Debian 12, as root and without systemd, like .ci/run.
   vms:
     name: drills in VMs

@@ -23,9 +23,23 @@ _BETWEEN_NODES = (Partition, PacketLoss, SlowNetwork)
 _OF_PODS = (DropForward, SlowService)
 
 
+def name_ebpf_plugin(devices: Collection[str]) -> str:
+    """Return the plugin that forwards with eBPF, given the nodes' devices; '' if there is none."""
+    return next((name for device, name in _WITH_EBPF.items() if device in devices), "")
+
+
+def list_devices(cluster: ClusterNodes) -> set[str]:
+    """Return the names of the network devices of all running nodes."""
+    devices: set[str] = set()
+    for node in cluster.nodes:
+        if node.role in KUBERNETES and node.state() == "running":
+            devices.update(node.run(["ls", "/sys/class/net"], show=False).stdout.split())
+    return devices
+
+
 def find_reason(fault: Fault, devices: Collection[str]) -> str:
     """Return why a fault would miss the packets of pods, given the nodes' devices; '' if it hits them."""
-    plugin = next((name for device, name in _WITH_EBPF.items() if device in devices), "")
+    plugin = name_ebpf_plugin(devices)
     if plugin and isinstance(fault, _OF_PODS):
         return f"{plugin} forwards the packets of pods with eBPF, past the rules of this fault"
     if plugin and isinstance(fault, _BETWEEN_NODES) and _TUNNELS.isdisjoint(devices):
@@ -39,10 +53,6 @@ def require_effect(fault: Fault, cluster: ClusterNodes) -> None:
     """Raise FaultRefused if the plugin of a cluster would bypass a fault."""
     if not isinstance(fault, (*_BETWEEN_NODES, *_OF_PODS)):
         return
-    devices: set[str] = set()
-    for node in cluster.nodes:
-        if node.role in KUBERNETES and node.state() == "running":
-            devices.update(node.run(["ls", "/sys/class/net"], show=False).stdout.split())
-    if reason := find_reason(fault, devices):
+    if reason := find_reason(fault, list_devices(cluster)):
         todo = ["choose a drill that kills, freezes or drains nodes"]
         raise FaultRefused(f"{reason} ({fault.name})", todo=todo)

@@ -76,6 +76,7 @@ class WorkflowMinutes(_StrictTable):
     build: float = Field(default=0, ge=0, strict=False)
     box: float = Field(default=0, ge=0, strict=False)
     slice: float = Field(default=0, ge=0, strict=False)
+    cilium: float = Field(default=0, ge=0, strict=False)
     page: float = Field(default=0, ge=0, strict=False)
 
 

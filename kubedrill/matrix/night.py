@@ -130,6 +130,7 @@ class Rota:
             # A plan cannot know which caches are evicted by the time the builds start.
             "builds": len(versions) * self._with_margin(table.minutes.setup + minutes.build),
             "the box": self._with_margin(minutes.box),
+            "Cilium": self._with_margin(minutes.cilium),
             "plan and page": self._with_margin(minutes.page),
         }
         return Night(tuple(jobs), tuple(slices), spent)

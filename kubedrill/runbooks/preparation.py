@@ -18,6 +18,7 @@ from kubedrill.config.node_kinds import CONTAINERS, KINDS
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.endpoints import guard, programs
 from kubedrill.errors import OF_CONTAINERS, KubedrillError
+from kubedrill.faults import bypass
 from kubedrill.faults.errors import FaultRefused
 from kubedrill.kube.components.static_pods import STATIC_PODS
 from kubedrill.providers.base import File, Node
@@ -130,7 +131,11 @@ def list_guard_files(cluster: Cluster) -> list[File]:
 
 
 def guard_nodes(cluster: Cluster) -> None:
-    """Give every node the guard, now and at each boot. Raise FaultRefused for older nodes."""
+    """Give every node the guard, now and at each boot. Raise FaultRefused if it would not hold."""
+    devices = () if cluster.spec.has_flannel else bypass.list_devices(cluster)
+    if plugin := bypass.name_ebpf_plugin(devices):
+        what = f"{plugin} can forward the packets of pods past the firewall that confines a runbook"
+        raise FaultRefused(what, todo=["leave out the setting network, to use flannel"])
     for node in cluster.nodes:
         if node.run(["test", "-e", _CONFINED_LOGIND], check=False, show=False).status:
             what = f"an older kubedrill created {node.name}, which cannot reboot as a server does"

@@ -157,10 +157,7 @@ class Lab:
     def node_port(self, service: str) -> int | None:
         """Return the node port of a Service of the drill. It differs from the manifest's if a user has that one."""
         services = self.read(lambda: self.api.items(f"/api/v1/namespaces/{self.namespace}/services"))
-        ports = [
-            entry["spec"]["ports"][0].get("nodePort") for entry in services if entry["metadata"]["name"] == service
-        ]
-        return ports[0] if ports else None
+        return workload.find_node_port(services, service)
 
     def in_pod(self, pod: str, command: str, *, check: bool = True) -> Result:
         """Run a shell command line in a pod of the drill's namespace."""
@@ -267,7 +264,9 @@ class Lab:
         self.moments.pause(HEARTBEAT)
 
     def _await_probes(self) -> None:
-        """Wait until pods sample, if the scheduler has to place them."""
+        """Wait until pods sample, unless they start at once, as they do on flannel."""
+        if not self.cluster.spec.has_flannel:
+            baseline.await_probe_pods(self)
 
     # Faults
 
@@ -322,9 +321,8 @@ class Lab:
             healed_at = None if self._journal.has(entry) else self._timed_from
             fault_effects.record_hits(fault, self.cluster, self.services.watched)
             self.spans.append(FaultSpan(fault.name, fault.subject, role, start, healed_at))
-        if undone_names := [
-            span.name for span in self.spans[len(self.spans) - len(injections) :] if span.healed is not None
-        ]:
+        new_spans = self.spans[len(self.spans) - len(injections) :]
+        if undone_names := [span.name for span in new_spans if span.healed is not None]:
             self._narrator.step("undone: " + ", ".join(undone_names), "heal")
 
     # Waiting
@@ -379,6 +377,8 @@ class Lab:
         self._wait_began = began_at = self.now()
         self._awaited_workloads.clear()
         is_before_faults = self._narrator.phase in ("assumptions", "baseline")
+        if is_before_faults and not self.cluster.spec.has_flannel:
+            within += baseline.FIRST_POD
         progress = WaitProgress(what, self._narrator, self.now)
         wait_text = wait_words.for_state(what)
 

@@ -194,7 +194,7 @@ class Pool:
                 "with `network: none`, a new cluster has no pod network",
                 todo=[f"name your plugin in the file of --config: {HOW_TO_INSTALL}"],
             )
-        if not spec.has_flannel or "network" in drill.needs:
+        if not spec.has_flannel or "network" in drill.needs or spec.imported.like:
             return
         for name in platform.provider.clusters():
             other = None if is_for_drills(name) else self._attach(platform, name)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import copy
 import math
-from collections.abc import Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Protocol
 
 from kubedrill.faults.model import Target
@@ -58,6 +58,15 @@ def await_hello(lab: Observer, replicas: int, what: str = "hello is ready", **li
     return lab.expect(
         what, lambda: lab.pods("hello"), lambda pods: checks.pods_running(pods, replicas), **{"within": 60, **limits}
     )
+
+
+def find_node_port(services: Iterable[Mapping[str, Any]], name: str) -> int | None:
+    """Return the first node port of a Service; None if it has none, or is not among these."""
+    for item in services:
+        if item["metadata"]["name"] == name:
+            port: int | None = item["spec"]["ports"][0].get("nodePort")
+            return port
+    return None
 
 
 def announce_hello(lab: WorkloadRunner) -> Target | None:

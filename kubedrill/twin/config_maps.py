@@ -27,7 +27,7 @@ _KUBELET = {"apiVersion": "kubelet.config.k8s.io/v1beta1", "kind": "KubeletConfi
 _PROXY = {"apiVersion": "kubeproxy.config.k8s.io/v1alpha1", "kind": "KubeProxyConfiguration"}
 # Of a ClusterConfiguration, only these fields keep their values.
 _KEPT = ("networking", "extraVolumes")
-_SECTIONS = {**kind.COMPONENTS, "etcd": "", "local": "etcd", "dns": "", "proxy": ""}
+_SECTIONS = {**kind.COMPONENTS, "etcd": "", "local": "etcd", "dns": ""}
 
 
 def render(survey: SourceSurvey) -> str:
@@ -39,7 +39,8 @@ def render(survey: SourceSurvey) -> str:
         "kubernetesVersion": survey.version,
     }
     for name, value in _clean_section(survey.cluster or {}, "").items():
-        cluster.setdefault(name, value)
+        if name != "proxy":  # twin.yaml says whether the cluster has kube-proxy
+            cluster.setdefault(name, value)
     documents = [cluster]
     if kubelet := _clean_fields(survey.kubelet, "kubeletConfig", node_agents.KUBELET):
         documents.append(_KUBELET | kubelet)

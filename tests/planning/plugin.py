@@ -49,7 +49,7 @@ def register(config: pytest.Config) -> None:
 def has_turn(item: pytest.Item) -> bool:
     """Return whether a test is in any plan."""
     marks = {mark.name for mark in item.iter_markers()}
-    is_too_long_for_ci = "host" in marks or {"vagrant", "slow"} <= marks
+    is_too_long_for_ci = bool({"host", "cilium"} & marks) or {"vagrant", "slow"} <= marks
     runs_before_the_plan = item.nodeid.startswith("tests/unit/")
     return not (is_too_long_for_ci or runs_before_the_plan)
 

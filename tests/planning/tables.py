@@ -75,6 +75,7 @@ _USED_GROUPS = (
 _HARDENED = "test_hardened_cluster.py*{}"
 _GUARD = "test_endpoints.py*the_guard"
 _RUNBOOK_GUARD = "test_maintenance.py*the_guard"
+_PLUGIN = "test_network_plugin.py*{}"
 _LOST = "test_controller_drills.py*control_plane_lost"
 
 # The start of a changed path, and the tests that it asks for; the most important first. After
@@ -87,6 +88,7 @@ CHANGES: dict[str, tuple[str, ...]] = {
     "kubedrill/clusters/container_images/": ("test_loaded_images.py",),
     "kubedrill/images/formats/plain_layers.py": ("test_loaded_images.py",),
     "kubedrill/providers/docker/node.py": ("contract/*[docker",),
+    "kubedrill/clusters/network_plugin/": (_PLUGIN.format("a_chart"), "test_network_plugin.py"),
     "kubedrill/bootstrap/": ("test_first_light.py", "test_several_control_planes.py"),
     "kubedrill/clusters/": ("test_stop_and_restore.py", "test_applications.py", "test_down.py"),
     "kubedrill/scenario/controllers/": ("test_operator_shapes.py", _SILENT_CONNECTIONS, _KOPF),
@@ -189,6 +191,7 @@ PARTS: dict[str, tuple[str, ...]] = {
     "a hardened ha-failover": (_HARDENED.format("[ha-failover]"), _HARDENED.format("[node-failure]")),
     "a hardened selfhosting": (_HARDENED.format("[selfhosting]"),),
     "a long election": (_HARDENED.format("long_election"), _HARDENED.format("misspelt")),
+    "agents that know one control plane": (_PLUGIN.format("ha_failover"),),
     "selfhosting-single": (_SELFHOSTING,),
     "a rehearsal on a named cluster": ("test_rehearse.py*a_named_cluster",),
     "a rehearsal of planted weaknesses": ("test_rehearse.py*planted",),

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.errors import TimedOut
@@ -10,16 +10,20 @@ from kubedrill.judge.load import Excuse
 from kubedrill.judge.verdict import Inconclusive
 from kubedrill.kube import client
 from kubedrill.kube.access import kubeconfig
-from kubedrill.kube.client import Kube
+from kubedrill.kube.client import Kube, PodSnapshot
 from kubedrill.kube.network import API_PORT
 from kubedrill.probes import manifest as probes
 from kubedrill.scenario import workload
 from kubedrill.scenario.checks import dns
 from kubedrill.scenario.observer import Observer
 from kubedrill.scenario.sampling.monitor import Monitor
+from kubedrill.system.wait import CheckResult
 
 # Seconds in which each probe must succeed again if it fails at the end of the baseline.
 AGAIN = 30
+# Further seconds for each wait before a fault, on a plugin of the user's. Cilium compiles a program for the first pod
+# of each node.
+FIRST_POD = 180
 
 
 def await_cluster(lab: Observer, cluster: Cluster) -> None:
@@ -36,6 +40,16 @@ def await_cluster(lab: Observer, cluster: Cluster) -> None:
             dns.right,
             within=90,
         )
+
+
+def await_probe_pods(lab: Observer) -> None:
+    """Wait until the pods that sample from inside have started, or were rejected."""
+
+    def have_started(pods: Sequence[PodSnapshot]) -> CheckResult:
+        pending = [pod.name for pod in pods if pod.phase == "Pending"]
+        return bool(pods) and not pending, f"pending: {', '.join(pending) or 'none yet'}"
+
+    lab.expect("a probe pod runs", lambda: lab.api.pods(probes.NAMESPACE), have_started, within=60, every=1)
 
 
 def require_probe_pods(lab: Observer) -> None:

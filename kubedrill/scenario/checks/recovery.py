@@ -27,9 +27,10 @@ _OPEN = 1
 # Seconds for which a proxy without checks may skip a server that has failed.
 _SKIPPED = 15
 _LONGEST_ELECTION = 60
-
 # Seconds for a network plugin on a node that has booted. Cilium's agent compiles its programs again.
 PLUGIN_RESTART = 300
+# Prints when a node booted, in seconds since 1970. A container's /proc/uptime is that of the host.
+_BOOT_TIME = "echo $(($(date +%s) - $(ps -o etimes= -p 1) - 1))"
 
 
 def read_timers(lab: Lab) -> Timers:
@@ -171,9 +172,23 @@ def await_nodes(lab: Lab, *, within: float, predicted: float | None = None) -> N
 
 def await_plugin(lab: Lab) -> None:
     """Wait until all pods of the user's network plugin are ready. A node is Ready long before its agent."""
-    if not lab.shared and not lab.cluster.spec.has_flannel:
-        what = "all pods of the network plugin are ready"
-        lab.expect(what, lab.api.plugin, checks.plugin_ready, within=PLUGIN_RESTART, every=1)
+    if lab.shared or lab.cluster.spec.has_flannel:
+        return
+
+    def read() -> CheckResult:
+        plugin = lab.api.plugin()
+        results = [checks.plugin_ready(plugin)]
+        # Soon after a node's boot, the API still has the state of its pods from before.
+        for agent in plugin.agents if plugin else ():
+            for pod in lab.api.pods(agent.namespace):
+                if pod.owner == f"DaemonSet/{agent.name}" and pod.node in boots:
+                    results.append(checks.started_since([pod], boots[pod.node]))
+        return checks.combine(results)
+
+    nodes = [node for node in (*lab.control_planes(), *lab.workers()) if node.state() == "running"]
+    boots = {node.name: int(node.run(["sh", "-c", _BOOT_TIME], show=False).stdout) for node in nodes}
+    what = "all pods of the network plugin are ready"
+    lab.expect(what, read, lambda result: result, within=PLUGIN_RESTART, every=1)
 
 
 def require_quorum(lab: Lab) -> None:

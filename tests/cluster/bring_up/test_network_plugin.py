@@ -1,0 +1,110 @@
+"""`network` installs a plugin: here flannel, from the chart and the manifest of its makers."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import drilling
+import pytest
+import upstream_flannel
+import yaml
+from verdicts import demand
+from workload import kubectl
+
+from kubedrill.clusters import down, lifecycle, up
+from kubedrill.clusters.cluster import Cluster, Platform
+from kubedrill.clusters.health import status
+from kubedrill.clusters.membership import scaling
+from kubedrill.config import spec
+from kubedrill.errors import Hopeless
+from kubedrill.judge.words import sentences
+from kubedrill.kube.client import Kube
+from kubedrill.scenario import runner
+from kubedrill.system.wait import until
+from kubedrill.terminal.console import Console
+
+# Slow: flannel's own CNI plugin is compiled.
+pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow, pytest.mark.usefixtures("user_config")]
+REPOSITORY, TAG = "flannel.test/flannel", "v1.2.3"
+IMAGE = f"{REPOSITORY}:{TAG}"
+
+
+@pytest.fixture(scope="module", autouse=True)
+def image(place: Platform, tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
+    """Only Docker has the image, and no registry."""
+    (archive,) = upstream_flannel.build_images(place, [IMAGE], tmp_path_factory.mktemp("flannel"))
+    place.docker.load_image(iter([archive.read_bytes()]))
+    yield
+    place.docker.remove_image(IMAGE)
+
+
+def write_chart_settings(directory: Path, **flannel: Any) -> dict[str, Any]:
+    image = {"image": {"repository": REPOSITORY, "tag": TAG}}
+    (directory / "values.yaml").write_text(yaml.safe_dump({"flannel": {**image, "flannel_cni": image, **flannel}}))
+    chart = upstream_flannel.find_sources() / "chart" / "kube-flannel"
+    return {"chart": str(chart), "values": [str(directory / "values.yaml")], "namespace": "kube-flannel"}
+
+
+@contextlib.contextmanager
+def brought_up(place: Platform, console: Console, **settings: Any) -> Iterator[Cluster]:
+    wanted = spec.load(None, {**settings, "name": f"plugin-{os.getpid()}"})
+    try:
+        yield up.up(place, wanted, console)
+    finally:
+        down.down(place.provider, wanted.name, console, quiet=True)
+
+
+def test_a_chart_gives_a_cluster_that_runs_drills_grows_and_restarts(
+    place: Platform, console: Console, tmp_path: Path
+) -> None:
+    # The chart's own subnet is 10.244.0.0/16, with which its pods would crash here.
+    settings = {"network": write_chart_settings(tmp_path), "podSubnet": "10.77.0.0/16"}
+    with brought_up(place, console, **settings) as lab:
+        api = Kube(lab.admin_conf())
+        assert len({pod.node for pod in api.pods("kube-system", "k8s-app=kube-dns") if pod.ready}) == 2
+        run, _ = runner.run(drilling.DRILLS["hello"], lab, console)
+        demand(run, "passed")
+        assert run.plugin == "flannel 1.2.3"
+        assert str(tmp_path) not in str(run.cluster)
+
+        grown = scaling.add(place, lab, console)
+        lifecycle.stop(grown, console)
+        lifecycle.start_and_wait(grown, console)
+        assert status.cluster_status(grown).healthy
+
+        daemon_set = ("--namespace=kube-flannel", "daemonset/kube-flannel-ds")
+        kubectl(grown, "set", "env", *daemon_set, "KUBERNETES_SERVICE_HOST=127.0.0.1", "KUBERNETES_SERVICE_PORT=1")
+        broken = until(lambda: status.cluster_status(grown), lambda seen: not seen.healthy, within=60, what="a problem")
+        assert broken.summary == "kube-flannel-ds: 3 of 4 pods ready"
+
+
+def test_a_plugin_that_crashes_ends_up_with_its_own_error(place: Platform, console: Console, tmp_path: Path) -> None:
+    network = write_chart_settings(tmp_path, args=["--kube-subnet-mgr", "--iface=missing0"])
+    with pytest.raises(Hopeless) as raised, brought_up(place, console, workers=0, network=network):
+        pytest.fail("the cluster came up")
+    assert re.match(r"the plugin's pod kube-flannel-ds-\w+ fails: its container kube-flannel", raised.value.what)
+    assert "missing0" in str(raised.value)
+
+
+def test_ha_failover_finds_agents_that_know_only_one_control_plane(
+    place: Platform, console: Console, tmp_path: Path
+) -> None:
+    text = (upstream_flannel.find_sources() / "Documentation" / "kube-flannel.yml").read_text()
+    items = list(filter(None, yaml.safe_load_all(re.sub(r"image: \S+", f"image: {IMAGE}", text))))
+    (daemon_set,) = (item for item in items if item["kind"] == "DaemonSet")
+    daemon_set["spec"]["template"]["spec"]["containers"][0]["env"] += [
+        {"name": "KUBERNETES_SERVICE_HOST", "value": "${CONTROL_PLANE_3}"},
+        {"name": "KUBERNETES_SERVICE_PORT", "value": "6443"},
+    ]
+    (tmp_path / "flannel.yaml").write_text(yaml.safe_dump_all(items))
+    network = {"manifests": [str(tmp_path / "flannel.yaml")]}
+    with brought_up(place, console, controlPlanes=3, network=network) as lab:
+        run, _ = runner.run(drilling.DRILLS["ha-failover"], lab, console)
+    demand(run, "failed")
+    cause = f"agents lost the API with {lab.spec.name}-control-plane-3, the only address in KUBERNETES_SERVICE_HOST"
+    assert cause in sentences.verdict(run)
