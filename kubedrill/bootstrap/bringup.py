@@ -340,11 +340,12 @@ class BringUp:
             state.late_dns = [state.pool.submit(self._install_dns, state, host_name)]
 
     def _install_dns(self, state: _State, host_name: HostName) -> None:
-        """Install CoreDNS once the workers are Ready, unless the cluster was ready before."""
+        """Install CoreDNS once the workers are Ready, unless an earlier `up` has come so far."""
         context, leader = self._context, state.leader
         for join in state.worker_joins:
             join.result()
-        if context.has_joined(leader) and has_file(leader, READY):
+        # kubeadm cannot repeat the phase: it would try to migrate the Corefile from a version that it does not know.
+        if context.has_joined(leader) and (has_file(leader, READY) or state.api.coredns()):
             return
         await_ready_workers(context, state.api, state.worker_keys)
         with context.step("CoreDNS"), ThreadPoolExecutor(max_workers=1, thread_name_prefix="up_dns") as pool:

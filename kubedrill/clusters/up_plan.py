@@ -29,6 +29,8 @@ def describe(
     details = [] if found.is_new else _describe_repairs(spec, found)
     if found.is_new and isinstance(spec.network, NetworkPlugin):
         source = f"the chart {spec.network.chart}" if spec.network.chart else "its manifests"
+        if values := spec.network.without_places().values:
+            source += f" with {' and '.join(values)}"
         proxy = "" if spec.has_kube_proxy else ", and no kube-proxy"
         details.append(f"it would install the network plugin from {source}{proxy}")
     if bare:

@@ -11,8 +11,8 @@ from typing import Annotated, Any, Literal
 
 from pydantic import (
     AfterValidator,
+    BeforeValidator,
     Discriminator,
-    Field,
     SerializerFunctionWrapHandler,
     Tag,
     model_serializer,
@@ -20,7 +20,7 @@ from pydantic import (
 )
 
 from kubedrill.config.node_settings import Frozen
-from kubedrill.config.value_types import OneOrMore, Text, Word
+from kubedrill.config.value_types import Text, Word
 from kubedrill.errors import InvalidSpec
 from kubedrill.system import redaction
 
@@ -31,8 +31,18 @@ _MOST_BYTES = 16 << 20
 _MOST_FILES = 5000
 _CORRECT = "nothing was created; correct the settings and run the command again"
 
-_Paths = Annotated[tuple[str, ...], OneOrMore, Field(strict=False)]
-_Name = Annotated[str, Field(pattern=r"^([a-z0-9]([a-z0-9-]{0,51}[a-z0-9])?)?$")]
+
+def _as_paths(given: object) -> object:
+    paths = [given] if isinstance(given, str) else given
+    if not isinstance(paths, list | tuple) or not all(isinstance(path, str) for path in paths):
+        raise ValueError("write the names of files")
+    return tuple(paths)
+
+
+def _valid_name(text: str) -> str:
+    if text and not re.fullmatch(r"[a-z0-9]([a-z0-9-]{0,51}[a-z0-9])?", text):
+        raise ValueError(f"write up to 53 lowercase letters, digits and hyphens, not {text!r}")
+    return text
 
 
 def _without_login(text: str) -> str:
@@ -41,6 +51,8 @@ def _without_login(text: str) -> str:
     return text
 
 
+_Paths = Annotated[tuple[str, ...], BeforeValidator(_as_paths)]
+_Name = Annotated[str, AfterValidator(_valid_name)]
 _Source = Annotated[str, AfterValidator(_without_login)]
 
 

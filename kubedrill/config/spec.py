@@ -70,6 +70,7 @@ COMPONENTS = ("apiserver", "controllerManager", "scheduler", "etcd", "kubelet", 
 DOMAIN = "cluster.local"
 ROLES = ("control-plane", "worker")
 
+_CHANGED_FILES = "network: the values or manifests have other content than the cluster got"
 _ROLE = r"(control-plane|worker)(-[1-9][0-9]*)?"
 
 
@@ -399,7 +400,8 @@ class ClusterSpec(Frozen):
                 mine["nodes"][key]["kubernetes"] = there
         mine |= {key: theirs[key] for key in (*self.open_subnets(), "loadBalancer")}
         mine["imported"], theirs["imported"] = self.imported.list_digests(), other.imported.list_digests()
-        return list(describe_differences(theirs, mine))
+        lines = list(describe_differences(theirs, mine))
+        return [_CHANGED_FILES if line.startswith("network.digest:") else line for line in lines]
 
     def has_several_zones(self) -> bool:
         """Return whether the nodes are in more than one zone, by `zones` or by their labels."""

@@ -75,9 +75,16 @@ def name_known(daemon_sets: Sequence[str]) -> str:
 
 def is_agent(daemon_set: Object) -> bool:
     """Return whether a DaemonSet configures the network of pods."""
-    volumes = daemon_set["spec"].get("template", {}).get("spec", {}).get("volumes") or ()
+    volumes = daemon_set.get("spec", {}).get("template", {}).get("spec", {}).get("volumes") or ()
     paths = [(volume.get("hostPath") or {}).get("path", "") for volume in volumes]
     return any(path.startswith(_CNI_DIRECTORY) for path in paths)
+
+
+def is_sign_of_plugin(item: Object) -> bool:
+    """Return whether an object of any kind is an agent, or an operator that creates agents."""
+    if item["kind"] == "DaemonSet":
+        return is_agent(item)
+    return item["kind"] == "Deployment" and _name(item) in _OPERATORS
 
 
 def find(daemon_sets: Sequence[Object], deployments: Sequence[Object]) -> Plugin | None:
@@ -91,9 +98,10 @@ def find(daemon_sets: Sequence[Object], deployments: Sequence[Object]) -> Plugin
     for item in daemon_sets:
         if any(_belong_together(item, agent) for agent in agents):
             workloads.append(_read_daemon_set(item))
+    node_count = max((workload.desired for workload in workloads), default=0)
     for item in deployments:
         if item in operators or any(_belong_together(item, agent) for agent in agents):
-            workloads.append(_read_deployment(item))
+            workloads.append(_read_deployment(item, node_count))
     if not agents:
         return Plugin(_OPERATORS[_name(operators[0])], "", tuple(workloads))
 
@@ -136,11 +144,13 @@ def _read_daemon_set(item: Object) -> PluginWorkload:
     )
 
 
-def _read_deployment(item: Object) -> PluginWorkload:
+def _read_deployment(item: Object, node_count: int) -> PluginWorkload:
+    replicas = item["spec"].get("replicas", 0)
     return PluginWorkload(
         namespace=item["metadata"]["namespace"],
         name=_name(item),
-        desired=item["spec"].get("replicas", 0),
+        # Such pods keep apart, so a small cluster has no room for all of them.
+        desired=min(replicas, node_count or replicas),
         ready=item.get("status", {}).get("readyReplicas", 0),
     )
 

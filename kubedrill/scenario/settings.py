@@ -10,6 +10,9 @@ from kubedrill.config import config_file, foreign, twin_directory, twin_edits, t
 from kubedrill.config.spec import ClusterSpec, key_of, load, nearest
 from kubedrill.errors import InvalidSpec
 
+# Each repetition of these settings adds an item. Of any other, the last one counts.
+_LISTS = (("network", "values"), ("network", "manifests"))
+
 
 def parse(pairs: Sequence[str]) -> dict[str, Any]:
     """Parse words such as 'controlPlanes=3' into keys and values of a cluster configuration.
@@ -30,6 +33,9 @@ def parse(pairs: Sequence[str]) -> dict[str, Any]:
             problems.append(f"unknown key '{key}'{nearest(key, fields)}")
         else:
             nested: Any = value
+            if (key, *below) in _LISTS:
+                earlier = found[key].get(below[0], []) if isinstance(found.get(key), Mapping) else []
+                nested = [*earlier, value]
             for name in reversed(below):
                 nested = {name: nested}
             found = merge(found, {key: nested})

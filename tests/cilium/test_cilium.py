@@ -13,11 +13,12 @@ from pathlib import Path
 from typing import Any
 
 import annotations
+import debian_13
 import pytest
 import yaml
 
 from kubedrill.clusters import cluster
-from kubedrill.system import paths, shell
+from kubedrill.system import shell
 from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cilium]
@@ -34,7 +35,7 @@ def chart() -> dict[str, Any]:
     """The setting `network`, without the values of a test."""
     if os.environ.get("KUBEDRILL_TESTS_CILIUM") == "official":
         return {"chart": "oci://quay.io/cilium/charts/cilium", "version": VERSION, "values": []}
-    directory = paths.cache() / f"cilium-{VERSION}"
+    directory = debian_13.cache_directory() / f"cilium-{VERSION}"
     sources = directory / "source" / "install" / "kubernetes" / "cilium"
     if not (sources.is_dir() and cluster.local_platform(Console()).docker.has_image(IMAGE)):
         shell.run([str(HERE / "build.sh"), str(directory), VERSION, IMAGE], timeout=3600)

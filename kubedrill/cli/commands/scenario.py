@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, replace
+from typing import Any
 
 from kubedrill.cli.commands import endpoint as endpoints
 from kubedrill.cli.commands import operations
@@ -14,6 +15,7 @@ from kubedrill.cli.drill_runs import launch
 from kubedrill.cli.drill_runs.ledger import Ledger
 from kubedrill.comparison import series
 from kubedrill.config import spec
+from kubedrill.config.network_plugin import NetworkPlugin
 from kubedrill.errors import InvalidSpec
 from kubedrill.results import outcomes
 from kubedrill.results.outcomes import DrillOutcome
@@ -111,9 +113,10 @@ def _check_cluster_flags(
     drills: Sequence[Scenario],
 ) -> None:
     """Raise unless the flags that choose or describe a cluster go together."""
-    cluster_settings.parse(request.settings)
-    if request.config:
-        _check_config(console, request, drills[0])
+    chosen = cluster_settings.parse(request.settings)
+    of_file = _check_config(console, request, drills[0]) if request.config else {}
+    if not request.cluster and not request.elsewhere:
+        _check_plugin(drills[0], cluster_settings.merge(of_file, chosen))
     if request.elsewhere:
         flags = (request.cluster, request.checkpoint, request.settings, request.endpoint)
         if any(flags) or request.compare or request.fresh:
@@ -132,8 +135,8 @@ def _check_cluster_flags(
         )
 
 
-def _check_config(console: Console, request: DrillRequest, drill: Scenario) -> None:
-    """Check the file of `--config`, and say what is left out of it."""
+def _check_config(console: Console, request: DrillRequest, drill: Scenario) -> dict[str, Any]:
+    """Return the settings in the file of `--config`, and say what is left out of it."""
     assert request.config
     if request.cluster or request.checkpoint or request.elsewhere:
         todo = ["leave out --name and --context"]
@@ -143,7 +146,17 @@ def _check_config(console: Console, request: DrillRequest, drill: Scenario) -> N
         todo = ["give --config a file"]
         raise InvalidSpec("drills read their configuration again for each cluster", todo=todo)
     chosen = cluster_settings.parse(request.settings)
-    cluster_settings.read_file(request.config, drill.lenient().needs, console.say, chosen)
+    return cluster_settings.read_file(request.config, drill.lenient().needs, console.say, chosen)
+
+
+def _check_plugin(drill: Scenario, settings: Mapping[str, Any]) -> None:
+    """Raise if the settings name a network plugin that the drill's cluster could not get."""
+    if isinstance(settings.get("network"), Mapping):
+        from kubedrill.clusters.network_plugin.sources import PluginSource
+
+        wanted = drill.within(settings).spec("drill")
+        assert isinstance(wanted.network, NetworkPlugin)
+        PluginSource(wanted.network).check(wanted)
 
 
 def _check_drill_flags(

@@ -61,6 +61,8 @@ def _print(console: Console, status: ClusterStatus, waiting: list[str]) -> None:
         console.line("\n".join(claim.lines()))
     if status.plugin:
         console.line(f"network plugin: {status.plugin}; {status.plugin_problem or 'all its pods are ready'}")
+    elif status.plugin_problem:
+        console.line(status.plugin_problem)
     if status.waits:
         console.line(status.waits)
     if status.hollow:

@@ -14,6 +14,7 @@ from kubedrill.clusters.data.lost_volumes import LostClaim, lost_claims
 from kubedrill.clusters.fault_journals import LeftFault
 from kubedrill.clusters.health import node_checks, outage
 from kubedrill.clusters.health.node_checks import NodeProblems
+from kubedrill.config.network_plugin import NetworkPlugin
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.kube import checks, client
@@ -113,7 +114,7 @@ class ClusterStatus:
 def plugin_missing(spec: ClusterSpec, nodes: Collection[NodeSnapshot]) -> str:
     """Say what to install if a cluster has no pod network because its user chose `network: none`; '' if it has one."""
     wanted = [node_name(spec, key) for key in spec.node_keys()]
-    if spec.has_flannel or not checks.without_plugin(nodes, wanted):
+    if spec.network != "none" or not checks.without_plugin(nodes, wanted):
         return ""
     subnets = ",".join(spec.pod_subnets())
     return f"nodes are NotReady until you install a network plugin; set its subnet for pods to {subnets}"
@@ -198,6 +199,8 @@ def _ask_api(
     wanted = cluster.spec.count_nodes()
     waits = "" if plugin else plugin_missing(cluster.spec, known.values())
     is_plugin_ready, plugin_state = checks.plugin_ready(plugin)
+    if api == ANSWERS and not plugin and isinstance(cluster.spec.network, NetworkPlugin):
+        is_plugin_ready, plugin_state = False, "the network plugin is missing"
     healthy = (
         api == ANSWERS
         and not cluster.unfinished

@@ -85,12 +85,12 @@ class AddressTranslator:
             return self._translate_port(value, path)
         if not isinstance(value, str) or not value or _ONLY_TEXT.search(path):
             return value
-        return self._translate_text(value, path)
+        return self._translate_text(self.fill(value), path)  # a chart's own values were not filled as a file
 
     def _translate_port(self, port: object, path: str) -> object:
         if not str(port).isdigit() or int(str(port)) == API_PORT:
             return port
-        self.changes.append(f"{path} is {API_PORT} here, the port of the API")
+        self.changes.append(f"set {path} to {API_PORT}, the port of this cluster's API")
         return str(API_PORT) if isinstance(port, str) else API_PORT
 
     def _translate_text(self, text: str, path: str) -> str:
@@ -100,11 +100,11 @@ class AddressTranslator:
         if is_pod_subnet and ":" not in text:
             translated = pod_subnet
         if translated != text:
-            self.changes.append(f"{path} has this cluster's subnet for pods")
+            self.changes.append(f"set {path} to this cluster's subnet for pods")
             return translated
 
         if _API_HOST.search(path) and re.search(r"[${<]", text):
-            self.problems.append(f"{path}: '{text}' is a placeholder of another tool")
+            self.problems.append(f"{path}: '{text}' is none of kubedrill's placeholders")
             return text
         is_document = "\n" in text.strip() or text.lstrip().startswith("{")
         if is_document:
@@ -117,7 +117,7 @@ class AddressTranslator:
         if not parts or is_subnet:
             return word
         host = parts["host"].strip("[]")
-        names_server = bool(parts["scheme"] or _SERVER.search(path))
+        names_server = bool(parts["scheme"] or parts["port"] or _SERVER.search(path))
         if not self._is_foreign(host, path, names_server=names_server):
             return word
 
@@ -125,7 +125,7 @@ class AddressTranslator:
         if placeholder not in self.own:
             self.problems.append(f"{path}: {host} is not in this cluster")
             return word
-        self.changes.append(f"{path} names {_describe(placeholder)}, as in your cluster")
+        self.changes.append(f"set {path} to {_describe(placeholder)}, which it names in your cluster")
         port = f":{API_PORT}" if parts["port"] and _API_HOST.search(path) else parts["port"]
         pieces = (parts["flag"], parts["scheme"], self.own[placeholder], port, parts["path"])
         return "".join(filter(None, pieces))

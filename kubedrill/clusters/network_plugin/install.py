@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import ipaddress
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -18,14 +17,11 @@ from kubedrill.config.network_plugin import NetworkPlugin
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError
 from kubedrill.images.formats import archives
-from kubedrill.kube.network import Addresses
 from kubedrill.providers.base import Node
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Reporter, several
 from kubedrill.terminal.terminal_text import printable
 
-# Stands in for the nodes' subnet until that is chosen. RFC 5737 keeps it out of every real network.
-_STAND_IN = Addresses(ipaddress.IPv4Network("192.0.2.0/24"))
 # Seconds for Helm with the chart's hooks, and for the CRDs of manifests to be served.
 _HELM_SECONDS, _CRD_SECONDS = 600, 60
 _UNKNOWN_KIND = "no matches for kind"
@@ -57,7 +53,7 @@ class PluginInstaller:
         with self.source.fitted(spec, clusters.addresses(self.platform.provider, spec.name)) as plugin:
             self._load_local_images(plugin, nodes)
             if plugin.chart:
-                self._run_helm(plugin, kubeconfig)
+                self._run_helm(plugin, nodes[0], kubeconfig)
             else:
                 self._apply(plugin, nodes[0])
 
@@ -77,7 +73,7 @@ class PluginInstaller:
                 with self.console.step(f"loaded {image}"):
                     load.distribute(archive, nodes)
 
-    def _run_helm(self, plugin: FittedPlugin, kubeconfig: str) -> None:
+    def _run_helm(self, plugin: FittedPlugin, control_plane: Node, kubeconfig: str) -> None:
         chart = plugin.chart
         assert chart
         kubeconfig_file = plugin.directory / "kubeconfig"
@@ -86,15 +82,16 @@ class PluginInstaller:
         environment = dict.fromkeys(rendering.OVERRIDES, "")
         environment |= {"KUBECONFIG": str(kubeconfig_file), "KUBECACHEDIR": str(plugin.directory)}
 
-        def run(command: str, *arguments: str) -> None:
-            flags = [f"--namespace={plugin.namespace}", f"--timeout={_HELM_SECONDS}s"]
-            what = f"helm {command} failed for the network plugin"
-            rendering.run_helm([command, *flags, *arguments], what, environment, timeout=_HELM_SECONDS + 30)
-
+        flags = [f"--namespace={plugin.namespace}", f"--timeout={_HELM_SECONDS}s", "--create-namespace"]
+        arguments = ["install", *flags, *rendering.list_arguments(chart)]
         with self.console.step(f"helm install {chart.release}"):
-            if self.existing:  # Helm refuses a release whose installation was interrupted
-                run("uninstall", "--ignore-not-found", "--no-hooks", "--", chart.release)
-            run("install", "--create-namespace", *rendering.list_arguments(chart))
+            if self.existing:
+                # Helm refuses a release that an interrupted `up` has begun. Without its record, it adopts the objects.
+                record = ["secret", f"--namespace={plugin.namespace}", f"--selector=owner=helm,name={chart.release}"]
+                control_plane.run(["kubectl", "delete", *record])
+            rendering.run_helm(
+                arguments, "Helm cannot install the network plugin", environment, timeout=_HELM_SECONDS + 30
+            )
 
     def _apply(self, plugin: FittedPlugin, control_plane: Node) -> None:
         # Without --server-side, kubectl copies each object into an annotation, for which CRDs are too large.
@@ -126,8 +123,7 @@ def prepare(
     if is_installed:
         return PluginInstaller(platform, console, None, existing)
     source = PluginSource(spec.network)
-    with source.fitted(spec, _STAND_IN) as plugin:
-        changes = [f"network plugin: {printable(change)}" for change in plugin.changes]
+    changes = [f"network plugin: {printable(change)}" for change in source.check(spec)]
     for change in changes:
         console.say(change)
     return PluginInstaller(platform, console, source, existing, changes)

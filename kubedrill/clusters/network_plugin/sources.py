@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import ipaddress
 import json
 import tempfile
 from collections.abc import Iterator, Mapping, Sequence
@@ -18,10 +19,13 @@ from kubedrill.config import config_file, patches
 from kubedrill.config.network_plugin import HOW_TO_INSTALL, NetworkPlugin
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec
+from kubedrill.kube import plugins
 from kubedrill.kube.network import API_PORT, Addresses
 from kubedrill.kube.objects import Object
 
 _USUAL_NAMESPACE = "kube-system"
+# Stands in for the nodes' subnet until that is chosen. RFC 5737 keeps it out of every real network.
+_STAND_IN = Addresses(ipaddress.IPv4Network("192.0.2.0/24"))
 _PREFIX = "kubedrill-network-"
 # Schemas and keys hold no address that a plugin calls.
 _UNEXAMINED_KINDS = ("CustomResourceDefinition", "Secret")
@@ -59,6 +63,16 @@ class PluginSource:
         is_remote = plugin.chart and not plugin.is_chart_local
         self._archive = _pull_chart(plugin) if is_remote else b""
 
+    def check(self, spec: ClusterSpec) -> Sequence[str]:
+        """Raise if a new cluster could not get the plugin. Return the values that it would get otherwise."""
+        with self.fitted(spec, _STAND_IN) as plugin:
+            if not any(map(plugins.is_sign_of_plugin, plugin.objects)):
+                raise InvalidSpec(
+                    "network: this is no network plugin, since no DaemonSet of it mounts /etc/cni/net.d",
+                    todo=["if it is one all the same, write `network: none`, and install it yourself"],
+                )
+            return plugin.changes
+
     @contextlib.contextmanager
     def fitted(self, spec: ClusterSpec, addresses: Addresses) -> Iterator[FittedPlugin]:
         """Yield the plugin with the addresses of a cluster.
@@ -79,7 +93,11 @@ class PluginSource:
             yield FittedPlugin(chart, namespace, items, list(dict.fromkeys(translator.changes)), directory)
 
     def _fit_manifests(self, translator: AddressTranslator) -> Sequence[Object]:
-        written = files.read(self._plugin.manifests, lambda _: None)
+        try:
+            written = files.read(self._plugin.manifests, lambda _: None)
+        except InvalidSpec as error:  # its advice names the flags of other commands
+            todo = [f"correct the file; if it belongs to a chart, write: {HOW_TO_INSTALL}"]
+            raise InvalidSpec(f"network: {error.what}", evidence=error.evidence, todo=todo) from None
         filled = [ManifestFile(manifest.name, translator.fill(manifest.text)) for manifest in written]
         return _translate_objects(translator, objects.install(filled, "").objects)
 
@@ -94,6 +112,7 @@ class PluginSource:
         is_number = spec.kubernetes[:1].isdigit()
         (chart,) = charts.of_flags(path, kubernetes=spec.kubernetes if is_number else "", release=self._plugin.release)
         chart = rendering.identify(chart)
+        _require_version(self._plugin, chart)
 
         merged = rendering.read_defaults(chart) or {}
         value_files = []
@@ -108,11 +127,23 @@ class PluginSource:
         return replace(chart, values=value_files)
 
 
+def _require_version(plugin: NetworkPlugin, chart: HelmChart) -> None:
+    """Raise if a chart on this machine is not the version that the user names. Helm would ignore that."""
+    wanted, found = plugin.version.removeprefix("v"), chart.versions[0].removeprefix("v") if chart.versions else ""
+    if plugin.is_chart_local and wanted and wanted != found:
+        what = f"network: the chart {plugin.chart} has the version {found}, and not {wanted}"
+        raise InvalidSpec(what, todo=["leave out `version`"])
+
+
 def _pull_chart(plugin: NetworkPlugin) -> bytes:
     with tempfile.TemporaryDirectory(prefix=_PREFIX) as directory:
         flags = {"repo": plugin.repository, "version": plugin.version, "destination": directory}
         arguments = [f"--{name}={value}" for name, value in flags.items() if value]
-        rendering.run_helm(["pull", *arguments, "--", plugin.chart], f"Helm cannot get the chart {plugin.chart}")
+        try:
+            rendering.run_helm(["pull", *arguments, "--", plugin.chart], f"Helm cannot get the chart {plugin.chart}")
+        except InvalidSpec as error:
+            todo = ["name a directory, an oci:// reference, or a chart with the URL of its `repository`"]
+            raise InvalidSpec(error.what, evidence=error.evidence, todo=todo) from None
         return next(Path(directory).glob("*.tgz")).read_bytes()
 
 
@@ -159,7 +190,7 @@ def _translate_objects(translator: AddressTranslator, items: Sequence[Object]) -
 def _require_no_problems(translator: AddressTranslator) -> None:
     if translator.problems:
         raise InvalidSpec(
-            "the network plugin would reach for a server outside the cluster; nothing was created",
+            "the network plugin names an address that the cluster does not have; nothing was created",
             evidence=list(dict.fromkeys(translator.problems))[:_MOST_PROBLEMS],
             todo=_USE_PLACEHOLDERS,
         )

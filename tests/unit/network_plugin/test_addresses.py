@@ -36,18 +36,18 @@ def test_placeholders_are_filled_and_other_variables_stay() -> None:
 @pytest.mark.parametrize(
     ("written", "translated", "line"),
     [
-        ({"k8sServiceHost": "192.168.1.12"}, {"k8sServiceHost": SECOND}, "names control-plane-2"),
-        ({"k8sServiceHost": "api.example.com"}, {"k8sServiceHost": BALANCER}, "names the API's endpoint"),
-        ({"k8sServicePort": 8443}, {"k8sServicePort": 6443}, "is 6443 here"),
+        ({"k8sServiceHost": "192.168.1.12"}, {"k8sServiceHost": SECOND}, "to control-plane-2"),
+        ({"k8sServiceHost": "api.example.com"}, {"k8sServiceHost": BALANCER}, "to the API's endpoint"),
+        ({"k8sServicePort": 8443}, {"k8sServicePort": 6443}, "to 6443"),
         (
             {"k8s": {"apiServerURLs": "https://192.168.1.12:8443"}},
             {"k8s": {"apiServerURLs": f"https://{SECOND}:6443"}},
-            "names control-plane-2",
+            "to control-plane-2",
         ),
         (
             {"env": [{"name": "KUBERNETES_SERVICE_HOST", "value": "192.168.1.12"}]},
             {"env": [{"name": "KUBERNETES_SERVICE_HOST", "value": SECOND}]},
-            "names control-plane-2",
+            "to control-plane-2",
         ),
         ({"masquerade": ["10.42.0.0/16"]}, {"masquerade": ["10.244.0.0/16"]}, "subnet for pods"),
         ({"ipPools": [{"cidr": "192.168.0.0/16"}]}, {"ipPools": [{"cidr": "10.244.0.0/16"}]}, "subnet for pods"),
@@ -78,6 +78,7 @@ def test_an_address_of_the_source_becomes_its_like_with_a_line(
         {"bgp": {"peers": [{"peerAddress": "192.168.1.1"}]}},
         {"clusters": [{"address": "east.mesh.example.com"}]},
         {"args": ["--kvstore=10.1.1.1:2379"]},
+        {"args": ["--server=api.prod.example.com:6443"]},
     ],
     ids=str,
 )

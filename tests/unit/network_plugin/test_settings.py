@@ -66,7 +66,7 @@ def test_a_cluster_with_other_values_differs(directory: Path) -> None:
     assert load(directory, text).differences(there) == []
     (directory / "values.yaml").write_text("k8sServiceHost: auto")
     (difference,) = load(directory, text).differences(there)
-    assert difference.startswith("network.digest: ")
+    assert difference == "network: the values or manifests have other content than the cluster got"
 
 
 @pytest.mark.parametrize(
@@ -78,6 +78,8 @@ def test_a_cluster_with_other_values_differs(directory: Path) -> None:
         ("network: {chart: net, manifests: values.yaml}", "give either manifests, or a chart"),
         ("network: {manifests: 'https://example.com/calico.yaml'}", "download it"),
         ("network: {chart: net, repository: 'https://me:hunter2@example.com'}", "write no login"),
+        ("network: {chart: net, values: {debug: true}}", "network.values: write the names of files"),
+        ("network: {chart: net, namespace: Bad_NS}", "write up to 53 lowercase letters"),
         ("proxyMode: none", "flannel needs kube-proxy"),
     ],
 )
@@ -93,6 +95,25 @@ def test_a_setting_overrides_one_key_of_the_files_plugin(directory: Path) -> Non
     chosen = settings.parse(["network.namespace=net", "proxyMode=none"])
     merged = settings.read_file(directory / "cluster.yaml", {"controlPlanes": 1, "workers": 2}, chosen=chosen)
     assert (merged["network"]["chart"], merged["network"]["namespace"]) == (f"{directory}/net", "net")
+
+
+def test_repeated_settings_add_files_of_values(directory: Path) -> None:
+    files = [str(directory / "values.yaml"), str(directory / "net" / "values.yaml")]
+    assert settings.parse([f"network.values={file}" for file in files]) == {"network": {"values": files}}
+
+
+def test_a_charts_own_values_may_have_placeholders(directory: Path) -> None:
+    (directory / "net" / "values.yaml").write_text("k8sServiceHost: ${API_ENDPOINT}")
+    assert render(load(directory, "network: {chart: net}\ncontrolPlanes: 3"))["host"] == "172.28.0.2"
+
+
+@pytest.mark.parametrize(
+    ("keys", "error"), [("", "this is no network plugin"), (", version: 2.0.0", "has the version 1.0.0, and not 2.0.0")]
+)
+def test_a_chart_that_is_not_what_was_meant_is_refused(directory: Path, keys: str, error: str) -> None:
+    wanted = load(directory, f"network: {{chart: net, values: values.yaml{keys}}}")
+    with pytest.raises(InvalidSpec, match=error):
+        PluginSource(wanted.network).check(wanted)
 
 
 def test_helm_gets_this_clusters_addresses(directory: Path) -> None:
