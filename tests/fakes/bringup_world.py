@@ -151,7 +151,7 @@ def run(monkeypatch: pytest.MonkeyPatch) -> Run:
         def events(self, _namespace: str) -> tuple[()]:
             return ()
 
-        def pods(self, _namespace: str) -> tuple[()]:
+        def pods(self, _namespace: str, _selector: str = "") -> tuple[()]:
             return ()
 
         def cluster(self) -> client.ClusterSnapshot:

@@ -27,6 +27,8 @@ class DrillLab:
         unmet: expectations that were not seen.
     """
 
+    shared = False
+
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
         self.endpoint = ApiEndpoint(cluster, float)

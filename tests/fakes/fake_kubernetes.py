@@ -135,6 +135,8 @@ class FakeKubernetes:
                 self.applied += [node.text(path) for path in words if path.endswith(".yaml")]
                 self.put(node, words[-1], "")
                 return OK
+            case ("cat", "/proc/1/mountinfo"):
+                return Result(0, "701 690 0:61 /sys /proc/sys ro,relatime - proc proc ro\n", "")
             case ("cat", path):
                 return Result(0, node.text(path), "") if path in node.disk else Result(1, "", f"cat: {path}: not there")
             case ("sh", "-c", _):
@@ -239,7 +241,7 @@ class FakeApi:
     def events(self, _namespace: str) -> tuple[()]:
         return ()
 
-    def pods(self, _namespace: str) -> tuple[()]:
+    def pods(self, _namespace: str, _selector: str = "") -> tuple[()]:
         return ()
 
     def cluster(self) -> ClusterSnapshot:

@@ -24,7 +24,7 @@ def is_protected(mountinfo: str) -> bool:
 
 def describe_danger(spec: ClusterSpec, node: Node) -> list[str]:
     """Return a warning and its cure if a running node does not protect the host; else nothing."""
-    if spec.kind.virtual or is_protected(node.run(["cat", "/proc/1/mountinfo"], check=False, show=False).stdout):
+    if spec.kind.virtual or is_protected(node.run(["cat", "/proc/1/mountinfo"], show=False).stdout):
         return []
     return [
         f"in {spec.name}, {_DANGER}, as Cilium does",

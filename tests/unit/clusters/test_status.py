@@ -19,6 +19,7 @@ from kubedrill.clusters.add_ons import applications
 from kubedrill.clusters.health import status
 from kubedrill.config.spec import load
 from kubedrill.kube.client import ApiUnavailable, NodeSnapshot
+from kubedrill.kube.plugins import Plugin, PluginWorkload
 from kubedrill.providers.base import NetworkSpec, NodeSpec
 from kubedrill.terminal.console import Console
 
@@ -38,6 +39,7 @@ class World:
         self.answers = True
         self.asked: list[str] = []
         self.services: list[Any] = []
+        self.network_plugin: Plugin | None = None
 
     def api(self, _text: str, **_: float) -> Any:
         """A client of its API."""
@@ -47,6 +49,10 @@ class World:
         """Those that are computers."""
         self.asked.append("nodes")
         return (NodeSnapshot("lab-control-plane-1", True, "", True, False, (), "172.28.0.11", "v1.37.2"),)
+
+    def plugin(self) -> Plugin | None:
+        """The user's network plugin."""
+        return self.network_plugin
 
     def items(self, _path: str) -> list[Any]:
         """Its Services."""
@@ -177,3 +183,12 @@ def test_an_api_that_refuses_gets_advice(capsys: pytest.CaptureFixture[str]) -> 
     seen = status.ClusterStatus("shop", "v1.34.3", "https://127.0.0.1:1", "/api/v1/nodes returned 403", False, ())
     status_command._print(Console(), seen, [])
     assert capsys.readouterr().out.endswith("repair it: invoke up --name shop\n")
+
+
+def test_a_cluster_is_healthy_only_if_the_pods_of_its_plugin_are(monkeypatch: pytest.MonkeyPatch) -> None:
+    world = world_of(monkeypatch, 0, network={"chart": "oci://charts.test/cilium"})
+    assert (world.status().healthy, world.status().summary) == (False, "the network plugin is missing")
+    world.network_plugin = Plugin("Cilium", "1.20.6", (PluginWorkload("n", "cilium", 1, 0, is_agent=True),))
+    assert (world.status().healthy, world.status().summary) == (False, "cilium: 0 of 1 pods ready")
+    world.network_plugin = Plugin("Cilium", "1.20.6", (PluginWorkload("n", "cilium", 1, 1, is_agent=True),))
+    assert (world.status().healthy, world.status().plugin) == (True, "Cilium 1.20.6")

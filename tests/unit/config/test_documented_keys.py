@@ -39,7 +39,7 @@ VALUES: dict[str, dict[str, Any]] = {
     "kubernetes": {"1.32": "1.32"},
     "podSubnet": {"10.244.0.0/16": "10.244.0.0/16"},
     "serviceSubnet": {f"10.96.0.0/{size}": f"10.96.0.0/{size}" for size in (12, 16, 22)},
-    "proxyMode": {"iptables": "iptables", "nftables": "nftables"},
+    "proxyMode": {"iptables": "iptables", "nftables": "nftables", "none": "none"},
     "network": {"flannel": "flannel", "none": "none"},
     "flannelBackend": {"vxlan": "vxlan", "host-gw": "host-gw"},
     "loadBalancer": {"true": True, "false": False, "yes": True, "'True'": True},
@@ -59,6 +59,7 @@ VALUES: dict[str, dict[str, Any]] = {
 }
 # Lines without which a value is invalid.
 NEEDS = {
+    ("proxyMode", "none"): "network: none\n",
     ("provider", "kubernetes"): "hostCluster: {context: big}\n",
     **{("hostCluster", one): PODS for one in VALUES["hostCluster"]},
 }

@@ -92,7 +92,7 @@ BAD: dict[str, tuple[dict[str, Any], list[str]]] = {
     "misspelt setting of VMs": ({"vm": {"workerCpu": 2}}, ["vm.workerCpu", "did you mean 'workerCpus'?"]),
     "VMs of negative size": ({"vm": {"workerMemory": -1}}, ["vm.workerMemory", "-1"]),
     "unknown proxy mode": ({"proxyMode": "ipvs"}, ["proxyMode", "nftables", "'ipvs'"]),
-    "a network plugin that kubedrill does not install": ({"network": "calico"}, ["network", "'none'", "'calico'"]),
+    "a network plugin that kubedrill does not install": ({"network": "calico"}, ["network", "chart", "'calico'"]),
     "misspelt key": ({"controlPlane": 3}, ["unknown key 'controlPlane'", "did you mean 'controlPlanes'?"]),
     "misspelt key by case": ({"podsubnet": "10.1.0.0/16"}, ["'podsubnet'", "did you mean 'podSubnet'?"]),
     "unknown key": ({"zzzzzz": 1}, ["unknown key 'zzzzzz'", "known: name, controlPlanes, workers"]),

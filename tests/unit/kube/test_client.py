@@ -212,32 +212,28 @@ class TestSnapshots:
     def test_what_up_waits_for(self, api: Api, kube: Kube) -> None:
         dns = {"metadata": {"name": "coredns"}, "spec": {"replicas": 2}, "status": {"availableReplicas": 1}}
         flannel = {
-            "metadata": {"name": "kube-flannel-ds"},
+            "metadata": {"name": "kube-flannel-ds", "namespace": "kube-flannel"},
             "spec": {},
             "status": {"desiredNumberScheduled": 3, "numberReady": 2},
         }
         api.lists("/api/v1/nodes")
         api.lists("/apis/apps/v1/namespaces/kube-system/deployments", dns)
-        api.lists("/apis/apps/v1/namespaces/kube-flannel/daemonsets", flannel)
-        api.lists("/apis/apps/v1/namespaces/kube-system/daemonsets", {**flannel, "metadata": {"name": "kube-proxy"}})
+        proxy = {**flannel, "metadata": {"name": "kube-proxy", "namespace": "kube-system"}}
+        api.lists("/apis/apps/v1/daemonsets", flannel, proxy)
         assert kube.cluster() == ClusterSnapshot(
             (),
             WorkloadSnapshot("coredns", 2, 1),
             WorkloadSnapshot("kube-flannel-ds", 3, 2),
             WorkloadSnapshot("kube-proxy", 3, 2),
         )
-        for one in (
-            "deployments?fieldSelector=metadata.name%3Dcoredns",
-            "daemonsets?fieldSelector=metadata.name%3Dkube-proxy",
-        ):
-            assert f"/apis/apps/v1/namespaces/kube-system/{one}" in api.asked
+        assert "/apis/apps/v1/namespaces/kube-system/deployments?fieldSelector=metadata.name%3Dcoredns" in api.asked
 
     def test_what_is_not_there_yet_is_not_available(self, api: Api, kube: Kube) -> None:
         dns: dict[str, Any] = {"metadata": {"name": "coredns"}, "spec": {"replicas": 2}, "status": {}}
         api.answers["/api/v1/nodes"] = (200, b'{"items": null}')
         api.lists("/apis/apps/v1/namespaces/kube-system/deployments", dns)
-        api.lists("/apis/apps/v1/namespaces/kube-flannel/daemonsets")
-        api.lists("/apis/apps/v1/namespaces/kube-system/daemonsets")
+        api.lists("/apis/apps/v1/daemonsets")
+        api.lists("/apis/apps/v1/deployments")
         assert kube.cluster() == ClusterSnapshot((), WorkloadSnapshot("coredns", 2, 0), None)
 
     def test_heartbeats(self, api: Api, kube: Kube) -> None:

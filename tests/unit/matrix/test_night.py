@@ -101,7 +101,7 @@ class TestOurs:
         ran = {name for night in nights for name in contents(night)}
         assert ran == set(contents(ours().everything()))
 
-    @pytest.mark.parametrize(("times", "why"), [(4, "leaves"), (9, "each night takes")])
+    @pytest.mark.parametrize(("times", "why"), [(3.5, "leaves"), (9, "each night takes")])
     def test_a_night_without_room_is_an_error(self, times: float, why: str) -> None:
         with pytest.raises(InvalidSpec, match="does not fit into 8 runner hours") as refused:
             ours().night(0, slower(times))

@@ -20,7 +20,7 @@ ROOT = paths.repository()
 # Seconds for a slice. A longer turn is a slice by itself.
 SLICE_BUDGET = 20 * 60
 # Tests that take too long for CI. docs/contributing.md has their commands.
-ELSEWHERE = ("host/", "test_vms", "contract/*[vagrant")
+ELSEWHERE = ("host/", "cilium/", "test_vms", "contract/*[vagrant")
 
 
 class Collector:

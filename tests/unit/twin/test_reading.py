@@ -112,11 +112,11 @@ def test_the_number_of_kinds_is_limited(source: SourceCluster, tmp_path: Path) -
 
 
 def test_the_plugin_and_the_load_balancer_come_first(source: SourceCluster, tmp_path: Path) -> None:
-    source.daemon_sets = ["cilium", "cilium-envoy"]
+    source.daemon_sets = ["cilium", "cilium-envoy", "kube-proxy"]
     with source.config_map("kubeadm-config") as cluster:
         del cluster["controlPlaneEndpoint"]
     plugin, balancer, *_ = source.twin(tmp_path).imported.changes
-    assert plugin == "network plugin: the twin has flannel instead of Cilium"
+    assert plugin.startswith("network plugin: the twin has flannel instead of Cilium; ")
     assert "your nodes reach the API at one control plane" in balancer
 
 
