@@ -54,13 +54,23 @@ Before=sysinit.target shutdown.target
 Conflicts=shutdown.target
 [Service]
 ExecStartPre=/bin/sh {HOME}/guard.sh
-# A runbook may flush all rules.
-ExecStart=/bin/sh -c 'nft monitor destroy tables | while read -r line; do \\
-    nft list table {guard.LASTING_TABLE} >/dev/null 2>&1 || nft -f {HOME}/guard.nft; done'
+ExecStart=/bin/sh {HOME}/keep_rules.sh {guard.LASTING_TABLE}
 ExecStop=-/bin/sh -c 'nft list set {guard.LASTING_TABLE} blocked >>{HOME}/blocked'
 [Install]
 RequiredBy=sysinit.target
 """
+# Deletes the rules, and expects them back. The monitor may begin to listen after the first attempt.
+_TRY_GUARD = f"""\
+for attempt in 1 2 3 4 5; do
+    nft delete table {guard.LASTING_TABLE}
+    for look in $(seq 20); do
+        sleep 0.1
+        nft list table {guard.LASTING_TABLE} >/dev/null 2>&1 &&
+            exec systemctl --quiet is-active kubedrill-guard
+    done
+    nft -f {HOME}/guard.nft
+done
+exit 1"""
 # Without default dependencies, the witness lives as long as the node's pods.
 _WITNESS_UNIT = f"""\
 [Unit]
@@ -143,6 +153,7 @@ def guard_nodes(cluster: Cluster) -> None:
     files = [
         *list_guard_files(cluster),
         File(f"{HOME}/guard.sh", read_asset("guard.sh")),
+        File(f"{HOME}/keep_rules.sh", read_asset("keep_rules.sh")),
         File(f"{_UNITS}/kubedrill-guard.service", _GUARD_UNIT),
         File(f"{_UNITS}/service.d/zz-kubedrill-runbook.conf", _CAPABILITIES),
     ]
@@ -151,6 +162,12 @@ def guard_nodes(cluster: Cluster) -> None:
         node.write(files)
         script = "systemctl --quiet enable kubedrill-guard && systemctl restart kubedrill-guard"
         node.run(["sh", "-c", script], timeout=cluster.limit(60))
+        trial = node.run(["sh", "-c", _TRY_GUARD], check=False, timeout=cluster.limit(60))
+        if trial.status:
+            raise FaultRefused(
+                f"the firewall of {node.name} does not return after a flush, so no runbook starts",
+                todo=[f"see why: invoke exec {node.name} 'journalctl --unit kubedrill-guard'"],
+            )
 
     with ThreadPoolExecutor() as pool:
         list(pool.map(guard_node, cluster.nodes))

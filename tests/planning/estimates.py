@@ -102,6 +102,7 @@ TESTS: dict[str, float] = {
     "test_minikube.py": 60,
     "test_network_plugin.py*ha_failover": 300,
     "test_network_plugin.py": 160,
+    "test_newer_nftables.py": 40,
     "test_node_ssh.py": 150,
     "test_official_packages.py": 40,
     "test_probe_pod.py": 30,

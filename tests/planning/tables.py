@@ -82,7 +82,7 @@ _LOST = "test_controller_drills.py*control_plane_lost"
 # these, a changed drill asks for DRILL_TESTS, and a changed test file for its own tests.
 CHANGES: dict[str, tuple[str, ...]] = {
     "kubedrill/endpoints/": (_GUARD,),
-    "kubedrill/runbooks/": (_RUNBOOK_GUARD,),
+    "kubedrill/runbooks/": ("test_newer_nftables.py", _RUNBOOK_GUARD),
     "kubedrill/faults/": ("test_faults_on_nodes.py", "test_used_cluster.py*kill_9"),
     "kubedrill/kube/components/static_manifest.py": ("test_used_cluster.py*kill_9",),
     "kubedrill/clusters/container_images/": ("test_loaded_images.py",),

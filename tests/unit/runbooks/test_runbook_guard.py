@@ -5,15 +5,19 @@ from __future__ import annotations
 import re
 from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 import run_world
 from run_world import World
 
 from kubedrill.api import EXAMPLE_RUNBOOK, Lab, RunbookCheck
+from kubedrill.config import spec
 from kubedrill.endpoints import guard
+from kubedrill.faults.errors import FaultRefused
 from kubedrill.runbooks import playbooks, preparation
 from kubedrill.runbooks.jump_host import JumpHost
+from kubedrill.system.shell import Result
 
 world = run_world.world  # a fixture
 
@@ -43,6 +47,28 @@ def test_all_nodes_are_guarded_before_the_jump_host_exists(
     monkeypatch.setattr(JumpHost, "remove", lambda _: None)
     world.run(body)
     assert guarded == [True, True]
+
+
+@pytest.mark.parametrize(
+    ("network", "failing", "output", "reason"),
+    [
+        ("flannel", "nft delete table", "", "does not return after a flush, so no runbook starts"),
+        ("none", "", "eth0 cilium_host", "Cilium can forward the packets of pods past the firewall"),
+    ],
+)
+def test_a_guard_that_would_not_hold_is_refused(
+    network: str,
+    failing: str,
+    output: str,
+    reason: str,
+) -> None:
+    def run(command: list[str], **_: object) -> Result:
+        return Result(int(bool(failing) and failing in command[-1]), output, "")
+
+    node = Mock(role="worker", address="172.28.0.101", run=run, state=lambda: "running")
+    cluster = Mock(nodes=[node], spec=spec.load(None, {"network": network}))
+    with pytest.raises(FaultRefused, match=reason):
+        preparation.guard_nodes(cluster)
 
 
 def test_the_guard_admits_neither_the_host_nor_the_users_containers() -> None:
