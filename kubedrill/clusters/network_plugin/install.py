@@ -99,7 +99,7 @@ class PluginInstaller:
         manifest = "\n".join(map(json.dumps, plugin.objects))
         with self.console.step(f"applied the network plugin's {several(len(plugin.objects), 'object')}"):
             result = until(
-                lambda: control_plane.run(command, stdin=manifest, check=False, timeout=300),
+                lambda: control_plane.run(command, stdin=manifest, check=False, show=False, timeout=300),
                 lambda attempt: (_UNKNOWN_KIND not in attempt.stderr, attempt.stderr.strip()),
                 within=_CRD_SECONDS,
                 every=2,

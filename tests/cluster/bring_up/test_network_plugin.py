@@ -37,8 +37,8 @@ IMAGE = f"{REPOSITORY}:{TAG}"
 @pytest.fixture(scope="module", autouse=True)
 def image(place: Platform, tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
     """Only Docker has the image, and no registry."""
-    (archive,) = upstream_flannel.build_images(place, [IMAGE], tmp_path_factory.mktemp("flannel"))
-    place.docker.load_image(iter([archive.read_bytes()]))
+    directory = tmp_path_factory.mktemp("flannel")
+    upstream_flannel.give_to_docker(place, upstream_flannel.build_image(place, IMAGE, directory), directory)
     yield
     place.docker.remove_image(IMAGE)
 

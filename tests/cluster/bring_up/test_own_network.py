@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import platform
 import re
+from dataclasses import replace
 
 import drilling
 import pytest
@@ -15,6 +17,7 @@ from kubedrill.clusters.container_images import load
 from kubedrill.clusters.health import status
 from kubedrill.clusters.membership import scaling
 from kubedrill.errors import MissingPrerequisite
+from kubedrill.images.formats import oci
 from kubedrill.scenario.pool import Pool
 from kubedrill.terminal.console import Console
 
@@ -29,9 +32,11 @@ _CNI = "cat /etc/cni/net.d/* 2>/dev/null"
 def manifest(lab: Cluster, place: Platform, tmp_path_factory: pytest.TempPathFactory) -> str:
     """Flannel's manifest, whose images all nodes have: they are compiled, since no registry may be within reach."""
     text = (upstream_flannel.find_sources() / "Documentation" / "kube-flannel.yml").read_text()
-    names = sorted(set(re.findall(r"image: (\S+)", text)))
-    for archive in upstream_flannel.build_images(place, names, tmp_path_factory.mktemp("flannel")):
-        load.archive(archive, cluster.attach(place.provider, lab.spec.name).nodes)
+    directory = tmp_path_factory.mktemp("flannel")
+    image = upstream_flannel.build_image(place, "", directory)
+    for name in set(re.findall(r"image: (\S+)", text)):
+        oci.archive(replace(image, name=name), platform.machine(), directory / "image.tar")
+        load.archive(directory / "image.tar", cluster.attach(place.provider, lab.spec.name).nodes)
     return text
 
 

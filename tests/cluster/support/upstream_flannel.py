@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import json
-import platform
-from collections.abc import Sequence
+import tarfile
 from dataclasses import replace
 from pathlib import Path
 
@@ -28,8 +27,8 @@ def find_sources() -> Path:
     return Path(module["Dir"])
 
 
-def build_images(place: Platform, names: Sequence[str], directory: Path) -> list[Path]:
-    """Return an archive for each name. Each image has all of flannel's programs."""
+def build_image(place: Platform, name: str, directory: Path) -> oci.Image:
+    """Return an image with all of flannel's programs."""
     argv, env = go_toolchain.go_command()
     installer = replace(components.load("flannel"), packages=(f"{_MODULE}/cmd/install_conf",), cgo=False)
     for tool in (GoComponent("flannel", _CNI_PLUGIN, ("tool",), "", "", (), False, ()), installer):
@@ -41,7 +40,15 @@ def build_images(place: Platform, names: Sequence[str], directory: Path) -> list
     }
     base = node_image.ensure_rootfs(place.docker, rootfs.choose(), print)
     layer = store.collect(place.docker, base, [*store.FIREWALL, "cp"])
-    archives = [directory / f"image-{number}.tar" for number in range(len(names))]
-    for name, archive in zip(names, archives, strict=True):
-        oci.archive(oci.Image(name, programs, base=layer), platform.machine(), archive)
-    return archives
+    return oci.Image(name, programs, base=layer)
+
+
+def give_to_docker(place: Platform, image: oci.Image, directory: Path) -> None:
+    """Create an image in Docker, which cannot load an OCI archive with each of its image stores."""
+    assert image.base
+    file = directory / "files.tar"
+    file.write_bytes(image.base)
+    with tarfile.open(file, "a") as tar:
+        for path, program in image.files.items():
+            oci.add(tar, path.lstrip("/"), program.read_bytes(), 0o755)
+    place.docker.import_image(file, image.name)
