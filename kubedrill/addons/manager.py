@@ -23,7 +23,8 @@ def change(cluster: Cluster, *, managed: bool = True) -> ManageAddOns:
         KubedrillError: the API does not answer, or an object that kubeadm creates is missing.
     """
     if not cluster.spec.has_kube_proxy:
-        raise KubedrillError(f"the add-on manager manages kube-proxy, and {cluster.spec.name} has none")
+        what = f"the add-on manager manages kube-proxy, and {cluster.spec.name} has none"
+        raise KubedrillError(what, todo=["use a cluster without `proxyMode: none`"])
     found = survey(cluster)
     everything = [manifests.as_found(item) for items in found.values() for item in items]
     control_planes = tuple(node.name for node in of_role(cluster.nodes, "control-plane"))

@@ -47,6 +47,7 @@ _WATCHED = {
     "worker": ("containerd", "kubelet"),
     "etcd": ("containerd", "kubelet", "etcd"),
 }
+_GUARD_SCRIPTS = ("guard.sh", "keep_rules.sh", "try_rules.sh")
 _GUARD_UNIT = f"""\
 [Unit]
 DefaultDependencies=no
@@ -59,18 +60,6 @@ ExecStop=-/bin/sh -c 'nft list set {guard.LASTING_TABLE} blocked >>{HOME}/blocke
 [Install]
 RequiredBy=sysinit.target
 """
-# Deletes the rules, and expects them back. The monitor may begin to listen after the first attempt.
-_TRY_GUARD = f"""\
-for attempt in 1 2 3 4 5; do
-    nft delete table {guard.LASTING_TABLE}
-    for look in $(seq 20); do
-        sleep 0.1
-        nft list table {guard.LASTING_TABLE} >/dev/null 2>&1 &&
-            exec systemctl --quiet is-active kubedrill-guard
-    done
-    nft -f {HOME}/guard.nft
-done
-exit 1"""
 # Without default dependencies, the witness lives as long as the node's pods.
 _WITNESS_UNIT = f"""\
 [Unit]
@@ -152,8 +141,7 @@ def guard_nodes(cluster: Cluster) -> None:
             raise FaultRefused(what, todo=["leave out --name, to get a new cluster"])
     files = [
         *list_guard_files(cluster),
-        File(f"{HOME}/guard.sh", read_asset("guard.sh")),
-        File(f"{HOME}/keep_rules.sh", read_asset("keep_rules.sh")),
+        *(File(f"{HOME}/{name}", read_asset(name)) for name in _GUARD_SCRIPTS),
         File(f"{_UNITS}/kubedrill-guard.service", _GUARD_UNIT),
         File(f"{_UNITS}/service.d/zz-kubedrill-runbook.conf", _CAPABILITIES),
     ]
@@ -162,8 +150,8 @@ def guard_nodes(cluster: Cluster) -> None:
         node.write(files)
         script = "systemctl --quiet enable kubedrill-guard && systemctl restart kubedrill-guard"
         node.run(["sh", "-c", script], timeout=cluster.limit(60))
-        trial = node.run(["sh", "-c", _TRY_GUARD], check=False, timeout=cluster.limit(60))
-        if trial.status:
+        trial = ["sh", f"{HOME}/try_rules.sh", *guard.LASTING_TABLE.split()]
+        if node.run(trial, check=False, timeout=cluster.limit(60)).status:
             raise FaultRefused(
                 f"the firewall of {node.name} does not return after a flush, so no runbook starts",
                 todo=[f"see why: invoke exec {node.name} 'journalctl --unit kubedrill-guard'"],

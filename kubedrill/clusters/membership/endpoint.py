@@ -118,7 +118,10 @@ def _point_clients(
         node.run(["sh", "-c", f"cd /etc/kubernetes && sed -i '{edit}' $(ls admin.conf super-admin.conf 2>/dev/null)"])
     for node in workers:
         node.run(["sh", "-c", f"sed -i '{edit}' {KUBELET_KUBECONFIG} && systemctl restart kubelet"])
-    for namespace, name in (("kube-public", "cluster-info"), *_list_daemons(flannel=False, proxy=proxy).values()):
+    config_maps = [("kube-public", "cluster-info")]
+    if proxy:
+        config_maps.append(("kube-system", "kube-proxy"))
+    for namespace, name in config_maps:
         script = f"kubectl -n {namespace} get configmap {name} -o yaml | sed '{edit}' | kubectl replace -f -"
         control_planes[0].run(["sh", "-c", script], timeout=60)
     if proxy:

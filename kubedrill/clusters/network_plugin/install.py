@@ -107,7 +107,8 @@ class PluginInstaller:
             )
             if result.status:
                 evidence = result.stderr.splitlines()[:10]
-                raise KubedrillError("the API refuses objects of the network plugin", evidence=evidence)
+                todo = ["correct the manifests, and create the cluster again"]
+                raise KubedrillError("the API refuses objects of the network plugin", evidence=evidence, todo=todo)
 
 
 def prepare(

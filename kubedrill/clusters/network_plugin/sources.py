@@ -26,6 +26,7 @@ from kubedrill.kube.objects import Object
 _USUAL_NAMESPACE = "kube-system"
 # Stands in for the nodes' subnet until that is chosen. RFC 5737 keeps it out of every real network.
 _STAND_IN = Addresses(ipaddress.IPv4Network("192.0.2.0/24"))
+_CORRECT = "correct `values`, and run the command again"
 _PREFIX = "kubedrill-network-"
 # Schemas and keys hold no address that a plugin calls.
 _UNEXAMINED_KINDS = ("CustomResourceDefinition", "Secret")
@@ -160,7 +161,7 @@ def _read_text(name: str) -> str:
     try:
         return config_file.decoded(Path(name).read_bytes(), name)
     except OSError as error:
-        raise InvalidSpec(f"network: cannot read {name}: {error.strerror}") from error
+        raise InvalidSpec(f"network: cannot read {name}: {error.strerror}", todo=[_CORRECT]) from error
 
 
 def _parse_values(name: str, text: str) -> Mapping[str, Any]:
@@ -173,7 +174,7 @@ def _parse_values(name: str, text: str) -> Mapping[str, Any]:
     values: Any = {}
     for document in documents:
         if not isinstance(document.value, Mapping):
-            raise InvalidSpec(f"network: {name} does not contain keys and values")
+            raise InvalidSpec(f"network: {name} does not contain keys and values", todo=[_CORRECT])
         values = {**values, **document.value}
     return dict(values)
 

@@ -73,6 +73,7 @@ class FailingPlugin:
             f"{subject} fails: its container {container['name']} has ended "
             f"with status {ending.get('exitCode', '?')}, after {several(restarts, 'restart')}",
             evidence=lines[-_QUOTED_LINES:],
+            todo=["correct the plugin's settings; to look at its pods first, add --keep to `up`"],
         )
 
     def _read_log(self, pod: Object, container: str) -> str:

@@ -52,7 +52,7 @@ def test_all_nodes_are_guarded_before_the_jump_host_exists(
 @pytest.mark.parametrize(
     ("network", "failing", "output", "reason"),
     [
-        ("flannel", "nft delete table", "", "does not return after a flush, so no runbook starts"),
+        ("flannel", "try_rules.sh", "", "does not return after a flush, so no runbook starts"),
         ("none", "", "eth0 cilium_host", "Cilium can forward the packets of pods past the firewall"),
     ],
 )
@@ -63,10 +63,11 @@ def test_a_guard_that_would_not_hold_is_refused(
     reason: str,
 ) -> None:
     def run(command: list[str], **_: object) -> Result:
-        return Result(int(bool(failing) and failing in command[-1]), output, "")
+        return Result(int(bool(failing) and failing in " ".join(command)), output, "")
 
     node = Mock(role="worker", address="172.28.0.101", run=run, state=lambda: "running")
-    cluster = Mock(nodes=[node], spec=spec.load(None, {"network": network}))
+    cluster = Mock(nodes=[node])
+    cluster.spec = spec.load(None, {"network": network})
     with pytest.raises(FaultRefused, match=reason):
         preparation.guard_nodes(cluster)
 
