@@ -26,6 +26,8 @@ def maintenance(lab: Lab, runbook: Runbook = EXAMPLE_RUNBOOK) -> None:
 
     lab.verify()
     check.require_quorum()
-    check.require_limits({"api-write": WRITES, "pod-service": 0})
+    # The only API server is down whenever it restarts.
+    has_spare_servers = len(lab.control_planes()) > 1
+    check.require_limits({"api-write": WRITES, "pod-service": 0} if has_spare_servers else {"pod-service": 0})
     check.require_evidence()
     check.sum_up()

@@ -41,7 +41,13 @@ def fetch(node: Node, say: Callable[[str], None]) -> Path:
 
 def fetch_tar(node: Node, say: Callable[[str], None], name: str, script: str, what: str) -> Path:
     """Return the cached /build/programs.tar that a script makes in the image of nodes."""
-    image = Docker().inspect_container(node.name)["Image"]
+    return fetch_in_image(Docker().inspect_container(node.name)["Image"], say, name, script, what)
+
+
+def fetch_in_image(
+    image: str, say: Callable[[str], None], name: str, script: str, what: str
+) -> Path:
+    """Return the cached /build/programs.tar that a script makes in an image."""
     target = paths.cache() / "packages" / f"{name}-{digest.content_address(image, script)}.tar"
     report = cache.timed(say, f"fetching {what}", f"fetched {what}")
 

@@ -28,7 +28,7 @@ from kubedrill.system import paths
 MIB = 2**20
 _ADDRESS = re.compile(r"(?<![0-9a-f])[0-9a-f]{16}(?![0-9a-f])")
 _OWN = tuple(f"kubedrill/{name}" for name in ("rootfs", "node", "kind-node", "kind-balancer"))
-_IMAGES = (*_OWN, pod_image.IMAGE, workshop.IMAGE)
+_IMAGES = (*_OWN, pod_image.IMAGE, workshop.IMAGE, "kubedrill/ansible")
 # Directories of the cache. Each entry in them is a complete file or directory.
 _DIRECTORIES = ("rootfs", "components", "packages", "boxes", "stores", "go", "loaded")
 # Earlier releases did not lock their working directories. No build takes a day, so a killed one left what is older.

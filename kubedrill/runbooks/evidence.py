@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import fnmatch
 import math
 import re
-from collections.abc import Collection, Iterator, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field, replace
 from itertools import pairwise
 
 from kubedrill.results.run import Phase, Window
@@ -42,15 +41,6 @@ class TaskLog:
             return f"during the task {' or '.join(names[-3:])}"
         return "after the last task" if self.tasks and window[0] > self.tasks[-1].end else "early"
 
-    def list_unknown_groups(self, known: Collection[str]) -> Iterator[tuple[str, str]]:
-        """Yield each play with a part of its hosts that names none of these groups and nodes."""
-        names = {*known, "all", "localhost", "127.0.0.1"}
-        for play, hosts in self.plays:
-            for part in re.split("[:,]", re.sub(r"\[.*?\]", "", hosts)):
-                pattern = part.strip().removeprefix("&")
-                if pattern and pattern[0] not in "!~" and not fnmatch.filter(names, pattern):
-                    yield play, pattern
-
 
 def parse_tasks(text: str, zero: float, end: float) -> TaskLog:
     """Return the log of assets/callback.py. `zero` is the start of the run on its clock."""
@@ -70,6 +60,17 @@ def parse_tasks(text: str, zero: float, end: float) -> TaskLog:
     return log
 
 
+@dataclass(frozen=True)
+class ProgramRun:
+    """A process of Kubernetes on a node. `server` is the address of a kubelet's API server."""
+
+    program: str
+    version: str
+    start: float
+    end: float = math.inf
+    server: str = ""
+
+
 @dataclass
 class NodeHistory:
     """What happened on a node. A time that has not ended ends at infinity.
@@ -83,6 +84,7 @@ class NodeHistory:
     reboots: list[Window] = field(default_factory=list)
     without_etcd: list[Window] = field(default_factory=list)
     restarted: set[str] = field(default_factory=set)
+    runs: list[ProgramRun] = field(default_factory=list)
 
     def list_outages(self) -> Iterator[tuple[str, Window]]:
         """Yield each reboot, until its etcd is back, and each other stop of etcd."""
@@ -96,7 +98,7 @@ class NodeHistory:
 
 def parse_history(text: str, zero: float) -> NodeHistory:
     """Return the log of assets/witness.py. Each time is one in which the state was certain."""
-    history, states = NodeHistory(), dict[str, str]()
+    history, states = NodeHistory(runs=_parse_runs(text, zero)), dict[str, str]()
     witness_end, etcd_end, has_run = None, None, set[str]()
     for stamp, subject, state in re.findall(r"(?m)^([\d.]+) (\S+) (\S+)$", text):
         time, before = float(stamp) - zero, states.get(subject, state)
@@ -125,6 +127,27 @@ def parse_history(text: str, zero: float) -> NodeHistory:
     if etcd_end is not None:
         history.without_etcd.append((etcd_end, math.inf))
     return history
+
+
+def _parse_runs(text: str, zero: float) -> list[ProgramRun]:
+    """Return the processes whose version the witness has found out."""
+    runs: list[ProgramRun] = []
+    # By program: the ID and the start of its process, and that process's place in `runs`.
+    processes: dict[str, tuple[str, float]] = {}
+    places: dict[str, int] = {}
+    for stamp, subject, state in re.findall(r"(?m)^([\d.]+) (\S+) (.+)$", text):
+        time = float(stamp) - zero
+        pid, *details = state.split()
+        if not details:
+            for program in list(places) if subject in ("boot", "witness") else [subject]:
+                if (place := places.pop(program, None)) is not None:
+                    runs[place] = replace(runs[place], end=time)
+            processes[subject] = (pid, time)
+        elif processes[subject][0] == pid:
+            version, server = details
+            places[subject] = len(runs)
+            runs.append(ProgramRun(subject, version, processes[subject][1], server=server))
+    return runs
 
 
 def list_down_together(histories: Mapping[str, NodeHistory], window: Window) -> list[str]:

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import io
 import os
+import posixpath
 import re
 import tarfile
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from itertools import product
 from pathlib import Path
@@ -16,16 +17,19 @@ from kubedrill.runbooks.runbook import GUIDE, Runbook
 
 MOST_FILES, MOST_MIB = 20_000, 100
 _SMALLER = "copy the runbook and what it needs into a directory of their own"
+KUBECONFIG = "a kubeconfig"
 _SECRETS = {
     "a private key": rb"PRIVATE KEY( BLOCK)?-----(\s|\\n)+(Proc-Type|[A-Za-z0-9+/]{40})"
     rb"|PuTTY-User-Key-File-\d:|AGE-SECRET-KEY-1\w{40}|LS0tLS1CRUdJTi\w{0,16}(UFJJVkFURS|QUklWQVRF|BSSVZBVE)",
-    "a kubeconfig": rb"""(?m)^kind: *["']?Config["']?\s*$|"kind": *"Config"|^current-context:""",
+    KUBECONFIG: rb"""(?m)^kind: *["']?Config["']?\s*$|"kind": *"Config"|^current-context:""",
 }
 _KEY_STORES = (".key", ".p12", ".pfx", ".jks")
 # In DER, a private key is a sequence that begins with a small version number.
 _BINARY_KEY = re.compile(rb"(?s)\x30(\x82..|\x81.|.)\x02\x01[\x00\x01\x03]")
 # Ansible's modules show keys and kubeconfigs in their examples.
 _CODE = ".py"
+_PASSWORD_FILE = re.compile(rb"(?m)^vault_password_file\s*[=:]\s*(\S+)")
+_USER_NAME = re.compile(r"[a-z_][a-z0-9_.-]{0,31}")
 _USER = re.compile(
     rb"""(?:remote_user|ansible(?:_ssh)?_user)["']?\s*[:=]\s*["']?([a-z_][a-z0-9_-]{0,31})\b"""
     rb"""|\b(?:ssh|scp|rsync)\b.{0,200}?[\s"']([a-z_][a-z0-9_-]{0,31})@"""
@@ -48,26 +52,26 @@ class RunbookFiles:
     links: dict[str, str]
     left_out: dict[str, str]
 
-    def list_users(self, runbook: Runbook) -> list[str]:
-        """Return the users as whom the runbook may log in."""
+    def list_users(self, runbook: Runbook, also: Iterable[str] = ()) -> list[str]:
+        """Return the users as whom the runbook may log in: those of its files, and `also`."""
         flags = [*runbook.arguments, *(f"{k}={v}" for k, v in runbook.variables.items())]
-        users = {"ubuntu", "debian", "admin", "ansible"}
+        users = {"ubuntu", "debian", "admin", "ansible", *filter(_USER_NAME.fullmatch, also)}
         for path, content in {**self.contents, "": " ".join(flags).encode()}.items():
             if "ansible_collections/" not in path:
                 users |= {b"".join(groups).decode() for groups in _USER.findall(content)}
         return sorted(users)
 
-    def pack(self) -> bytes:
-        """Return a tar of the files and links."""
+    def pack(self, below: str = "") -> bytes:
+        """Return a tar of the files and links, with their paths below a directory."""
         buffer = io.BytesIO()
         with tarfile.open(fileobj=buffer, mode="w") as tar:
             for path, content in self.contents.items():
-                entry = tarfile.TarInfo(path)
+                entry = tarfile.TarInfo(posixpath.join(below, path).lstrip("/"))
                 is_executable = path == self.main or os.access(self.directory / path, os.X_OK)
                 entry.size, entry.mode = len(content), 0o755 if is_executable else 0o644
                 tar.addfile(entry, io.BytesIO(content))
             for path, target in self.links.items():
-                entry = tarfile.TarInfo(path)
+                entry = tarfile.TarInfo(posixpath.join(below, path).lstrip("/"))
                 entry.type, entry.linkname = tarfile.SYMTYPE, target
                 tar.addfile(entry)
         return buffer.getvalue()
@@ -83,6 +87,7 @@ def collect(runbook: Runbook) -> RunbookFiles:
         directory = _find_directory(file, is_playbook=runbook.is_playbook)
         files = RunbookFiles(directory, file.relative_to(directory).as_posix(), {}, {}, {})
         _read_directory(files)
+        _leave_out_vault_password(files)
     except (OSError, RuntimeError) as error:  # the second is a loop of links
         what = f"cannot read {runbook.file}"
         raise InvalidSpec(what, evidence=[str(error)], todo=[_SMALLER]) from error
@@ -95,7 +100,9 @@ def collect(runbook: Runbook) -> RunbookFiles:
 
 def _find_directory(file: Path, *, is_playbook: bool) -> Path:
     """Playbooks often lie in playbooks/, beside ansible.cfg and roles/."""
-    for mark, directory in product(("ansible.cfg", "roles"), file.parents[:2]):
+    marks = list(product(("ansible.cfg", "roles"), file.parents[:2]))
+    marks += product(("ansible.cfg",), file.parents[2:3])
+    for mark, directory in marks:
         if is_playbook and (directory / mark).exists() and not _contains_home(directory):
             return directory
     if _contains_home(file.parent):
@@ -121,6 +128,14 @@ def _read_directory(files: RunbookFiles) -> None:
             files.links[path] = os.path.relpath(file.resolve(), file.parent)
         elif file.is_file():
             files.contents[path] = file.read_bytes()
+
+
+def _leave_out_vault_password(files: RunbookFiles) -> None:
+    """A vault has the secrets of production, so it stays closed."""
+    for name in _PASSWORD_FILE.findall(files.contents.get("ansible.cfg", b"")):
+        path = posixpath.normpath(name.decode(errors="replace"))
+        if files.contents.pop(path, None) is not None:
+            files.left_out[path] = "the password of a vault"
 
 
 def _walk(directory: Path) -> Iterator[Path]:

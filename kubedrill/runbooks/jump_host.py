@@ -3,45 +3,49 @@
 from __future__ import annotations
 
 import json
+import re
 import shlex
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from ipaddress import IPv4Network
-from pathlib import Path
 
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.health import logs
-from kubedrill.kube.components import etcd
-from kubedrill.providers.base import File, Node, names
+from kubedrill.providers.base import File, Node
 from kubedrill.providers.docker import labels
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.docker.node import DockerNode
 from kubedrill.providers.docker.provider import STORES, stores_of
 from kubedrill.providers.docker.shells import Shells
 from kubedrill.providers.nodes import of_role
-from kubedrill.runbooks import preparation
-from kubedrill.runbooks.files import RunbookFiles
+from kubedrill.runbooks import ansible_call, placeholders, preparation, work
+from kubedrill.runbooks.ansible_call import FILES
+from kubedrill.runbooks.assets import read_asset
+from kubedrill.runbooks.files import KUBECONFIG
+from kubedrill.runbooks.loading import LoadedRunbook
 from kubedrill.runbooks.preparation import HOME
 from kubedrill.runbooks.runbook import Runbook
 
 # Its number in the cluster's subnet. The load balancer has 2, and the proxy 3.
 _NUMBER = 4
 # Ansible loads the plugins of this directory whatever a user's ansible.cfg says.
-_PLUGINS, _CALLBACK = "/usr/lib/python3/dist-packages/ansible/plugins/callback", "callback.py"
-_FILES = f"{HOME}/files"
+_CALLBACK = "/usr/lib/python3/dist-packages/ansible/plugins/callback/callback.py"
 # If kubedrill is killed, it no longer touches this file. The container then ends after a minute.
 _ALIVE = "/tmp/alive"
 _WHILE_ALIVE = f"""\
 touch --date='15 minutes' {_ALIVE}
 while [ -n "$(find {_ALIVE} -newermt '60 seconds ago')" ]; do sleep 5; done"""
+# Its argument is the store with the cluster's binaries.
 _PREPARE = f"""\
 set -e; cd {HOME}
 nft -f guard.nft; cat hosts >>/etc/hosts
-tar --extract --file programs.tar --directory / --keep-directory-symlink
-kubedrill-store; ln -s /usr/bin/kubectl /usr/local/bin/
+for program in "$1"/bin/* "$1"/containerd/snapshots/*/fs/usr/local/bin/etcd[cu]tl; do
+    [ ! -e "$program" ] || [ -e "/usr/bin/${{program##*/}}" ] || ln -s "$program" /usr/bin/
+done
+ln -s /usr/bin/kubectl /usr/local/bin/
 ssh-keygen -q -t ed25519 -N '' -f key
-mkdir -p files /root/.ansible /root/.kube; cp kubeconfig /root/.kube/config
-ln -s {_FILES}/roles {_FILES}/collections /root/.ansible/
-: >tasks; : >output
+mkdir -p files /root/.kube; cp kubeconfig /root/.kube/config
+sh log_calls.sh
+touch tasks package-tasks output units-before
 """
 _SSH_CONFIG = f"""\
 IdentityFile {HOME}/key
@@ -56,6 +60,7 @@ _kubedrill() {{ printf '%s\\ttask\\t%s\\t\\n' "$EPOCHREALTIME" "$1" >>{HOME}/tas
 trap '_kubedrill "${{BASH_SOURCE##*/}}:$LINENO" "$_"' DEBUG
 """
 _MOST_LINES = 2000
+_MOST_BYTES = 2**20
 
 
 class JumpHost:
@@ -71,32 +76,42 @@ class JumpHost:
         )
         self._lines_read = 0
 
-    def create(self, archive: Path) -> dict[str, str]:
-        """Start the container, guard it, and return the secrets for `prepare_servers`."""
+    def create(
+        self, image: str, other_names: Mapping[str, str], more_stores: Mapping[str, str]
+    ) -> dict[str, str]:
+        """Start the container, guard it, and return the secrets for `prepare_servers`.
+
+        Args:
+            other_names: the addresses of names that resolve, besides those of the nodes.
+            more_stores: volumes with binaries, by their Kubernetes version.
+        """
         self.remove()
-        cluster, plane = self._cluster.spec.name, self._planes[0]
-        version, volume = next(iter(stores_of(self._docker, plane.name).items()))
-        binds = [f"{volume}:{STORES}/{version}:ro"]
+        cluster = self._cluster.spec.name
+        plane = self._planes[0]
+        own_stores = stores_of(self._docker, plane.name)
+        stores = own_stores | dict(more_stores)
+        binds = [f"{volume}:{STORES}/{version}:ro" for version, volume in stores.items()]
         self._docker.create_container(
             self.node.name,
-            self._docker.inspect_container(plane.name)["Image"],
+            image,
             host={"binds": binds, "cap_add": ["NET_ADMIN"]},
             network=labels.network(cluster),
             address=self.node.address,
             labels={labels.HELPS: cluster},
-            environment={"KUBEDRILL_STORE": version, "LANG": "C.UTF-8", "USER": "root"},
+            environment={"LANG": "C.UTF-8", "USER": "root"},
             entrypoint=["sh", "-c", _WHILE_ALIVE],
         )
         self._docker.act("start", self.node.name)
         kubeconfig = logs.text_of(plane.read_tree("/etc/kubernetes/admin.conf"))
         files = [
             File(f"{HOME}/kubeconfig", kubeconfig, 0o600),
-            File(f"{_PLUGINS}/{_CALLBACK}", preparation.read_asset(_CALLBACK)),
+            File(f"{HOME}/log_calls.sh", read_asset("log_calls.sh")),
+            File(_CALLBACK, read_asset("callback.py")),
             File("/etc/ssh/ssh_config", _SSH_CONFIG),
         ]
-        self.node.write([*preparation.list_guard_files(self._cluster), *files])
-        self.node.send(archive, f"{HOME}/programs.tar")
-        self.node.run(["sh", "-c", _PREPARE], timeout=self._cluster.limit(120))
+        self.node.write([*preparation.list_guard_files(self._cluster, other_names), *files])
+        store = f"{STORES}/{next(iter(own_stores))}"
+        self.node.run(["sh", "-c", _PREPARE, "sh", store], timeout=self._cluster.limit(120))
         return {name: self.read(name) for name in ("key", "key.pub", "kubeconfig")}
 
     def remove(self) -> None:
@@ -109,20 +124,43 @@ class JumpHost:
         """Return one of the jump host's own files."""
         return self.node.run(["cat", f"{HOME}/{name}"], timeout=60).stdout
 
-    def start(self, runbook: Runbook, files: RunbookFiles) -> None:
-        """Copy the runbook's directory, and start it in the background, without input."""
-        self._docker.put_archive(self.node.name, _FILES, files.pack())
-        if runbook.is_playbook:
-            call = _call_playbook(runbook, files)
-        else:
-            call = self._call_script(runbook, files)
+    def spread_file(self, path: str, source: Node, targets: Sequence[Node]) -> None:
+        """Copy a file from a node to the same path here, and on other nodes."""
+        copy = ["rsync", "--archive", "--mkpath"]
+        self.node.run([*copy, f"{source.name}:{path}", path], timeout=600)
+        for target in targets:
+            self.node.run([*copy, path, f"{target.name}:{path}"], timeout=600)
+
+    def read_output(self) -> str:
+        """Return the end of what the runbook has printed. It may hold secrets."""
+        command = ["tail", f"--bytes={_MOST_BYTES}", f"{HOME}/output"]
+        return self.node.run(command, show=False, timeout=60).stdout
+
+    def list_work(self) -> list[work.Work]:
+        """Return the work of the package modules that ran, and of commands in this container."""
+        found = work.find(preparation.read_commands(self.node))
+        for line in self.read("package-tasks").splitlines():
+            found += work.find_in_task(*json.loads(line))
+        return found
+
+    def start(self, runbook: Runbook, loaded: LoadedRunbook) -> None:
+        """Copy the runbook's directory, and start it in the background."""
+        for directory, archive in loaded.archives:
+            self._docker.put_archive(self.node.name, directory, archive)
+        call = (
+            _call_playbook(runbook, loaded)
+            if runbook.is_playbook
+            else self._call_script(runbook, loaded)
+        )
         texts = {
-            "inventory.json": json.dumps(self._make_inventory(runbook.list_groups())),
-            "variables.json": json.dumps(dict(runbook.variables)),
-            "trace.sh": _TRACE,
-            "run.sh": f"set -e\ncd {_FILES}\n{call}\n",
+            **loaded.texts,
+            f"{HOME}/trace.sh": _TRACE,
+            f"{HOME}/run.sh": f"set -e\ncd {FILES}\n{call}\n",
         }
-        self.node.write([File(f"{HOME}/{name}", text) for name, text in texts.items()])
+        for path, reason in loaded.files.left_out.items():
+            if reason == KUBECONFIG:
+                texts[f"{FILES}/{path}"] = self.read("kubeconfig")
+        self.node.write([File(path, text) for path, text in texts.items()])
         script = f"cd {HOME}; echo $$ >session; sh run.sh </dev/null >output 2>&1; echo $? >status"
         self.node.run(["sh", "-c", f"setsid --fork sh -c '{script}' >/dev/null 2>&1"], timeout=60)
 
@@ -143,41 +181,41 @@ class JumpHost:
         script = f"touch {_ALIVE}; ps -o comm= --sid $(cat {HOME}/session)"
         return self.node.run(["sh", "-c", script], check=False, timeout=60).stdout.split()
 
-    def _make_inventory(self, groups: Mapping[str, str]) -> dict[str, object]:
-        nodes = self._cluster.nodes
-        members = {
-            "control-planes": self._planes,
-            "workers": of_role(nodes, "worker"),
-            "etcd": etcd.etcd_nodes(nodes),
-            "all": preparation.list_servers(self._cluster),
-            "none": [],
-        }
-        hosts = {node.name: {"ansible_host": node.address} for node in members["all"]}
-        inventory: dict[str, object] = {"all": {"hosts": hosts}}
-        for group, kind in groups.items():
-            inventory[group] = {"hosts": dict.fromkeys(names(members[kind]))}
-        return inventory
+    def _call_script(self, runbook: Runbook, loaded: LoadedRunbook) -> str:
+        main = loaded.files.main
+        has_interpreter = loaded.files.contents[main].startswith(b"#!")
+        command = [f"./{main}"] if has_interpreter else ["bash", f"./{main}"]
+        # The answers never end, since each ssh of the script swallows some.
+        answers = "" if runbook.answer is None else f"yes -- {shlex.quote(runbook.answer)} | "
 
-    def _call_script(self, runbook: Runbook, files: RunbookFiles) -> str:
-        interpreter = [] if files.contents[files.main].startswith(b"#!") else ["bash"]
-        variables = [f"{name}={value}" for name, value in runbook.variables.items()]
-        call = shlex.join(["env", *variables, *interpreter, f"./{files.main}", *runbook.arguments])
+        def call_on(node: Node) -> str:
+            own = placeholders.fill(runbook, {placeholders.ADDRESS: node.address})
+            variables = [f"{name}={value}" for name, value in own.variables.items()]
+            return shlex.join(["env", *variables, *command, *own.arguments])
+
         if not runbook.on_control_planes:
-            return f"{_begin_task(files.main)}\nBASH_ENV={HOME}/trace.sh {call}"
+            return f"{_begin_task(main)}\n{answers}BASH_ENV={HOME}/trace.sh {call_on(self.node)}"
         lines = []
-        for plane in names(self._planes):
-            lines.append(_begin_task(f"{files.main} on {plane}"))
-            lines.append(f"rsync --archive --delete ./ {plane}:{_FILES}")
-            lines.append(shlex.join(["ssh", plane, f"cd {_FILES} && {call}"]))
+        for plane in self._planes:
+            lines.append(_begin_task(f"{main} on {plane.name}"))
+            lines.append(f"rsync --archive --delete ./ {plane.name}:{FILES}")
+            lines.append(
+                answers + shlex.join(["ssh", plane.name, f"cd {FILES} && {call_on(plane)}"])
+            )
         return "\n".join(lines)
 
 
-def _call_playbook(runbook: Runbook, files: RunbookFiles) -> str:
-    # Modules would log their arguments in the journal, which reports have.
-    settings = ["ANSIBLE_NO_TARGET_SYSLOG=1", "ANSIBLE_TRANSFORM_INVALID_GROUP_CHARS=ignore"]
-    options = [f"--inventory={HOME}/inventory.json", f"--extra-vars=@{HOME}/variables.json"]
-    call = ["ansible-playbook", *options, f"./{files.main}", *runbook.arguments]
-    return shlex.join(["env", *settings, *call])
+def list_host_names(loaded: LoadedRunbook) -> dict[str, str]:
+    """Return the name of each host of the user's, with the address of its node."""
+    aliases = loaded.inventory.list_aliases().items()
+    return {name: node.address for name, node in aliases if re.fullmatch(r"[A-Za-z][\w.-]*", name)}
+
+
+def _call_playbook(runbook: Runbook, loaded: LoadedRunbook) -> str:
+    answer = [] if runbook.answer is None else [f"KUBEDRILL_ANSWER={runbook.answer}"]
+    return shlex.join(
+        ["env", *ansible_call.ENVIRONMENT, *answer, "ansible-playbook", *loaded.arguments]
+    )
 
 
 def _begin_task(name: str) -> str:

@@ -9,7 +9,6 @@ import contextlib
 import re
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from importlib import resources
 from ipaddress import IPv4Network
 from pathlib import Path
 
@@ -23,15 +22,19 @@ from kubedrill.faults.errors import FaultRefused
 from kubedrill.kube.components.static_pods import STATIC_PODS
 from kubedrill.providers.base import File, Node
 from kubedrill.runbooks import scheduled_jobs
+from kubedrill.runbooks.assets import read_asset
 
 HOME = "/var/lib/kubedrill-runbook"
 _WITNESS = "witness.py"
 _UNITS = "/etc/systemd/system"
 _CONFINED_LOGIND = "/etc/systemd/logind.conf.d/container.conf"
-_OF_NODES = "openssh-server python3 python3-apt rsync"
-_OF_JUMP_HOST = "ansible-core openssh-client python3-jmespath python3-kubernetes rsync"
+# The revision of official packages, in all but a few releases.
+REVISION = "1.1"
+_FETCHED = "gpg openssh-server python3 python3-apt python3-debian python3-kubernetes rsync"
+# Packages that runbooks install, and whose programs the nodes have without dpkg's knowledge.
+_PRESENT = "apt-transport-https cri-tools curl etcd-client gnupg gnupg2 kubernetes-cni runc"
 # Installing compiles Python's modules once, and unpacking them takes a second. apt verifies all.
-_FETCH = """\
+FETCH = """\
 set -eu
 export DEBIAN_FRONTEND=noninteractive
 apt="apt-get --quiet -o Acquire::Retries=3 -o Acquire::Languages=none"
@@ -43,10 +46,11 @@ find usr etc/python3* etc/alternatives -cnewer /build/before ! -type d ! -path '
     tar --create --file /build/programs.tar --files-from -
 """
 _WATCHED = {
-    "control-plane": ("containerd", "kubelet", *STATIC_PODS),
-    "worker": ("containerd", "kubelet"),
+    "control-plane": ("containerd", "kubelet", "kube-proxy", *STATIC_PODS),
+    "worker": ("containerd", "kubelet", "kube-proxy"),
     "etcd": ("containerd", "kubelet", "etcd"),
 }
+_PREPARING_SCRIPTS = ("prepare.sh", "register_packages.sh", "log_calls.sh")
 _GUARD_SCRIPTS = ("guard.sh", "keep_rules.sh", "try_rules.sh")
 _GUARD_UNIT = f"""\
 [Unit]
@@ -71,10 +75,13 @@ StandardOutput=append:{HOME}/witness.log
 [Install]
 WantedBy=sysinit.target
 """
+# Sessions outlive a restart of sshd, but must end when a shutdown begins, as on a server. Ansible's
+# `reboot` would go on to ask a node that has lost its mounts, and take any other output for a boot.
 _SSH_UNIT = f"""\
 [Service]
 ExecStartPre=/bin/mkdir -p /run/sshd
 ExecStart=/usr/sbin/sshd -D -f {HOME}/sshd_config
+ExecStopPost=-/bin/sh -c '[ "$(systemctl is-system-running)" != stopping ] || pkill -KILL ^sshd'
 KillMode=process
 [Install]
 WantedBy=multi-user.target
@@ -84,18 +91,15 @@ _SETTINGS = {
     f"{_UNITS}/ssh.service": _SSH_UNIT,
     f"{HOME}/sshd_config": f"HostKey {HOME}/key\nAuthorizedKeysFile {HOME}/key.pub\n"
     "PasswordAuthentication no\nKbdInteractiveAuthentication no\nSubsystem sftp internal-sftp\n",
-    # Reports have the journal, so a runbook's commands must stay out of it.
-    "/etc/sudoers.d/kubedrill-runbook": "Defaults !syslog\nALL ALL=(ALL:ALL) NOPASSWD: ALL\n",
+    # Reports have the journal, so a runbook's commands must stay out of it. With fqdn, sudo warns
+    # whenever it cannot resolve the node's name.
+    "/etc/sudoers.d/kubedrill-runbook": "Defaults !syslog, !fqdn\n"
+    "ALL ALL=(ALL:ALL) NOPASSWD: ALL\n",
     "/etc/apt/apt.conf.d/zz-kubedrill-runbook": 'Dir::Etc::SourceList "/dev/null";\n'
     'Dir::Etc::SourceParts "/dev/null";\n',
 }
 _CAPABILITIES = "[Service]\nCapabilityBoundingSet=~CAP_SYS_TIME CAP_SYS_MODULE CAP_SYS_RAWIO\n"
 _END_SESSIONS = f"rm -f {_UNITS}/multi-user.target.wants/ssh.service; systemctl kill -s KILL ssh"
-
-
-def read_asset(name: str) -> str:
-    """Return the text of a file in assets/."""
-    return resources.files("kubedrill.runbooks").joinpath("assets", name).read_text("utf-8")
 
 
 def require_possible(spec: ClusterSpec) -> None:
@@ -110,10 +114,10 @@ def require_possible(spec: ClusterSpec) -> None:
                 raise FaultRefused(what, todo=["use a cluster whose mounts have readOnly: true"])
 
 
-def fetch_programs(node: Node, say: Callable[[str], None], *, for_jump_host: bool) -> Path:
+def fetch_programs(node: Node, say: Callable[[str], None]) -> Path:
     """Return a tar of the programs that a node's distribution has for runbooks."""
-    packages, what = (_OF_JUMP_HOST, "Ansible") if for_jump_host else (_OF_NODES, "sshd and Python")
-    return programs.fetch_tar(node, say, "runbook", _FETCH.format(packages=packages), what)
+    script = FETCH.format(packages=_FETCHED)
+    return programs.fetch_tar(node, say, "runbook", script, "sshd and Python")
 
 
 def list_servers(cluster: Cluster) -> list[Node]:
@@ -121,15 +125,16 @@ def list_servers(cluster: Cluster) -> list[Node]:
     return [node for node in cluster.nodes if node.role in _WATCHED]
 
 
-def list_guard_files(cluster: Cluster) -> list[File]:
-    """Return the firewall's rules, and the names of all nodes."""
+def list_guard_files(cluster: Cluster, other_names: Mapping[str, str]) -> list[File]:
+    """Return the firewall's rules, and the names that resolve. `other_names` have addresses."""
     subnet = IPv4Network(f"{cluster.nodes[0].address}/24", strict=False)
-    hosts = "".join(f"{node.address} {node.name}\n" for node in cluster.nodes)
+    addresses = {node.name: node.address for node in cluster.nodes} | dict(other_names)
+    hosts = "".join(f"{address} {name}\n" for name, address in addresses.items())
     rules = guard.lasting_rules(subnet, cluster.spec.pod_subnet, cluster.spec.service_subnet)
     return [File(f"{HOME}/guard.nft", rules), File(f"{HOME}/hosts", hosts)]
 
 
-def guard_nodes(cluster: Cluster) -> None:
+def guard_nodes(cluster: Cluster, other_names: Mapping[str, str] | None = None) -> None:
     """Give every node the guard, now and at each boot. Raise FaultRefused if it would not hold."""
     devices = () if cluster.spec.has_flannel else bypass.list_devices(cluster)
     if plugin := bypass.name_ebpf_plugin(devices):
@@ -140,7 +145,7 @@ def guard_nodes(cluster: Cluster) -> None:
             what = f"an older kubedrill created {node.name}, which cannot reboot as a server does"
             raise FaultRefused(what, todo=["leave out --name, to get a new cluster"])
     files = [
-        *list_guard_files(cluster),
+        *list_guard_files(cluster, other_names or {}),
         *(File(f"{HOME}/{name}", read_asset(name)) for name in _GUARD_SCRIPTS),
         File(f"{_UNITS}/kubedrill-guard.service", _GUARD_UNIT),
         File(f"{_UNITS}/service.d/zz-kubedrill-runbook.conf", _CAPABILITIES),
@@ -166,9 +171,12 @@ def prepare_servers(
 ) -> None:
     """Let the runbook log in. `secrets` has the texts of `key`, `key.pub` and `kubeconfig`."""
     files = [File(path, text) for path, text in _SETTINGS.items()]
-    files += [File(f"{HOME}/{name}", read_asset(name)) for name in ("prepare.sh", _WITNESS)]
+    files += [File(f"{HOME}/{name}", read_asset(name)) for name in (*_PREPARING_SCRIPTS, _WITNESS)]
     for name, text in secrets.items():
         files.append(File(f"{HOME}/{name}", text, 0o644 if name == "key.pub" else 0o600))
+
+    version = f"{cluster.spec.version().removeprefix('v')}-{REVISION}"
+    register = ["sh", f"{HOME}/register_packages.sh", version, *_FETCHED.split(), *_PRESENT.split()]
 
     def prepare_server(node: Node) -> None:
         watched = list(_WATCHED[node.role])
@@ -177,6 +185,7 @@ def prepare_servers(
         unit = _WITNESS_UNIT.format(programs=" ".join(watched))
         node.write([*files, File(f"{_UNITS}/kubedrill-witness.service", unit)])
         node.send(archive, f"{HOME}/programs.tar")
+        node.run(register, timeout=cluster.limit(120))
         node.run(["sh", f"{HOME}/prepare.sh", *users], timeout=cluster.limit(120))
 
     with ThreadPoolExecutor() as pool:
@@ -190,6 +199,12 @@ def list_leftovers(node: Node) -> list[str]:
     # This comes second, since a program may schedule a reboot just before it ends.
     command = ["sh", "-c", scheduled_jobs.SCRIPT, "sh", f"{HOME}/units-before"]
     return [*running, *scheduled_jobs.parse(node.run(command, show=False, timeout=30).stdout)]
+
+
+def read_commands(node: Node) -> str:
+    """Return the commands that may have upgraded or restored on a node. They may hold secrets."""
+    command = ["sh", "-c", read_asset("list_work.sh")]
+    return node.run(command, check=False, show=False, timeout=120).stdout
 
 
 def end_sessions(cluster: Cluster) -> None:

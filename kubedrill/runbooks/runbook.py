@@ -23,6 +23,12 @@ USUAL_GROUPS = {
     "all": "cluster k8s k8s_cluster k8s-cluster kubernetes",
     "none": "",
 }
+_NODE_KEYS = re.compile(r"((control-plane|worker|etcd)-\d+(,|$))+", re.ASCII)
+
+
+def list_usual_groups() -> dict[str, str]:
+    """Return the usual names of groups, each with its key of USUAL_GROUPS."""
+    return {name: kind for kind, names in USUAL_GROUPS.items() for name in names.split()}
 
 
 @dataclass(frozen=True)
@@ -31,9 +37,11 @@ class Runbook:
 
     Args:
         variables: extra variables of a playbook, or the environment of a script.
-        groups: by the name of a group, a key of USUAL_GROUPS.
+        groups: by the name of a group or a host, a key of USUAL_GROUPS, or keys of nodes.
         on_control_planes: run a script on each control plane in turn.
         reports_output: whether the report may have what the runbook prints.
+        upgrade_to: the version that the runbook upgrades the cluster to; '' if it does not.
+        answer: the text for each prompt; None if there is to be no prompt.
     """
 
     file: Path
@@ -42,6 +50,8 @@ class Runbook:
     groups: Mapping[str, str] = field(default_factory=dict)
     on_control_planes: bool = False
     reports_output: bool = False
+    upgrade_to: str = ""
+    answer: str | None = None
 
     @property
     def is_playbook(self) -> bool:
@@ -50,8 +60,7 @@ class Runbook:
 
     def list_groups(self) -> dict[str, str]:
         """Return the usual groups and the user's, each with its key of USUAL_GROUPS."""
-        usual = {name: kind for kind, names in USUAL_GROUPS.items() for name in names.split()}
-        return usual | dict(self.groups)
+        return list_usual_groups() | dict(self.groups)
 
     def dumps(self) -> str:
         """Return the runbook as text for `loads`."""
@@ -73,10 +82,14 @@ def from_flags(
     groups: Sequence[str],
     on_control_planes: bool,
     reports_output: bool,
+    *,
+    upgrade_to: str | None = None,
+    answer: str | None = None,
 ) -> Runbook | None:
     """Return the runbook of these flags; None without `--runbook`. Raise InvalidSpec for a slip."""
     if file is None:
-        if arguments or variables or groups or on_control_planes or reports_output:
+        has_value = upgrade_to is not None or answer is not None
+        if arguments or variables or groups or on_control_planes or reports_output or has_value:
             raise InvalidSpec("a flag for runbooks lacks --runbook", todo=[GUIDE])
         return None
     try:
@@ -88,22 +101,33 @@ def from_flags(
         Path(file).expanduser().absolute(),
         words,
         _parse_pairs("--variable", variables, r"[A-Za-z_]\w*"),
-        _parse_pairs("--group", groups, r"[A-Za-z_][\w.-]*"),
+        _parse_pairs("--group", groups, r"\w[\w.-]*"),
         on_control_planes,
         reports_output,
+        "" if upgrade_to is None else _parse_target(upgrade_to),
+        answer,
     )
     for name, kind in runbook.groups.items():
         if name == "all":
             raise InvalidSpec(
                 "the group 'all' always has all nodes", todo=["leave out --group all"]
             )
-        if kind not in USUAL_GROUPS:
-            todo = [f"after {name}=, write one of these: {', '.join(USUAL_GROUPS)}"]
+        if kind not in USUAL_GROUPS and not _NODE_KEYS.fullmatch(kind):
+            choices = f"{', '.join(USUAL_GROUPS)}, or a node such as worker-1"
+            todo = [f"after {name}=, write one of these: {choices}"]
             raise InvalidSpec(f"--group knows no nodes named '{kind}'", todo=todo)
     if runbook.is_playbook and on_control_planes:
         what = "--on-control-planes is for scripts; a playbook names its own hosts"
         raise InvalidSpec(what, todo=["leave out --on-control-planes"])
     return runbook
+
+
+def _parse_target(written: str) -> str:
+    """Return the value of `--upgrade-to` as 1.34 or 1.34.3."""
+    if not re.fullmatch(r"v?1\.\d{1,3}(\.\d{1,3})?", written, re.ASCII):
+        todo = ["write a version such as 1.34 or 1.34.3"]
+        raise InvalidSpec(f"--upgrade-to '{written}' is no version of Kubernetes", todo=todo)
+    return written.removeprefix("v")
 
 
 def _parse_pairs(flag: str, pairs: Sequence[str], pattern: str) -> dict[str, str]:

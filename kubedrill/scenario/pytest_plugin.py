@@ -7,9 +7,7 @@ gives its `DrillRequest` in place of the `--drill-*` options.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
-from dataclasses import replace
-from functools import partial, wraps
+from collections.abc import Generator, Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -146,7 +144,7 @@ class DrillItem(pytest.Item):
     def _get_cluster(self) -> Cluster:
         """Build the programs of the drill, and find or create a cluster with the user's settings."""
         from kubedrill.faults.errors import Unsupported
-        from kubedrill.scenario import runner
+        from kubedrill.scenario import runbook_drills, runner
         from kubedrill.scenario import settings as cluster_settings
 
         request, drill = self.request, self.drill
@@ -156,6 +154,9 @@ class DrillItem(pytest.Item):
             drill = drill.lenient()
             of_file = cluster_settings.read_file(request.config, drill.needs, chosen=settings)
             settings = cluster_settings.merge(of_file, settings)
+        drill = runbook_drills.choose_cluster(
+            drill, request.runbook, settings, is_new=not request.cluster, has_endpoint=bool(self.endpoint)
+        )
         if conflicts := drill.conflicts(settings):
             raise DrillInconclusive(f"no cluster to run it on: it {'; '.join(conflicts)}")
         self._require_name_for_services()
@@ -319,9 +320,11 @@ def pytest_pycollect_makeitem(collector: pytest.Module, name: str, obj: object) 
         from kubedrill.scenario.endpoint_swap import with_fault
 
         obj = with_fault(obj, request.fault)
-    if obj.runbook and request.runbook:
-        body: Callable[..., object] = obj.body
-        obj = replace(obj, body=wraps(body)(partial(body, runbook=request.runbook)))
+    if request.runbook:
+        from kubedrill.scenario import runbook_drills
+
+        if runbook_drills.takes_runbook(obj):
+            obj = runbook_drills.with_runbook(obj, request.runbook)
     return [DrillItem.from_parent(collector, name=obj.name, drill=obj)]
 
 

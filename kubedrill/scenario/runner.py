@@ -23,6 +23,7 @@ from kubedrill.faults.undo.journal import Journal
 from kubedrill.host import cpu
 from kubedrill.host.clock import RunClock
 from kubedrill.images.saved import loaded
+from kubedrill.judge.flaws import FLAWS
 from kubedrill.judge.requirements import WHOLE
 from kubedrill.judge.verdict import Ending, Inconclusive, InterruptedWithResults, RunDoubt, Unmet, judge, set_aside
 from kubedrill.judge.words import notes
@@ -362,7 +363,7 @@ def _note_limits_of_kube_proxy(lab: Lab, plugin: str) -> None:
 
 def _is_judged_broken(lab: Lab) -> bool:
     """Return whether the drill has found its cluster broken. That is a result then, and no reason for a doubt."""
-    return any(requirement.kind == WHOLE and not requirement.ok for requirement in lab.requirements)
+    return any(requirement.kind in (WHOLE, FLAWS) and not requirement.ok for requirement in lab.requirements)
 
 
 def _doubt_probes(lab: Lab, *, expects_samples: bool) -> list[RunDoubt]:

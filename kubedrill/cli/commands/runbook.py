@@ -1,34 +1,102 @@
-"""Check the value of `scenario --runbook` before anything starts, and show it for `--dry`."""
+"""Check the value of `scenario --runbook` before a cluster is made, and say what the run will be like."""
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Sequence
-from pathlib import Path
 
-from kubedrill.config import spec
-from kubedrill.errors import InvalidSpec
-from kubedrill.runbooks import files, playbooks, preparation
+from kubedrill.clusters import cluster as clusters
+from kubedrill.config import spec as cluster_spec
+from kubedrill.config.spec import ClusterSpec
+from kubedrill.errors import InvalidSpec, KubedrillError
+from kubedrill.images import build
+from kubedrill.providers.docker import daemon_host
+from kubedrill.runbooks import files, loading, placeholders, preparation, work
+from kubedrill.runbooks.inventory import InventoryNode
 from kubedrill.runbooks.runbook import Runbook
-from kubedrill.scenario import Scenario
+from kubedrill.runbooks.upgrades import offer
+from kubedrill.runbooks.work import Work
+from kubedrill.scenario import Scenario, runbook_drills
 from kubedrill.scenario import settings as cluster_settings
-from kubedrill.terminal.console import several
+from kubedrill.scenario.request import DrillRequest
+from kubedrill.system import dry_run
+from kubedrill.terminal.console import Console, several
 from kubedrill.terminal.terminal_text import printable
 
-
-def check(runbook: Runbook, drills: Sequence[Scenario], settings: Sequence[str], config: str) -> None:
-    """Raise if the runbook cannot run, or does not go with the drills or the settings."""
-    if not drills or not all(drill.runbook for drill in drills):
-        raise InvalidSpec("--runbook works only with maintenance", todo=["name that drill alone"])
-    playbooks.require_runnable(runbook, files.collect(runbook))
-    chosen = cluster_settings.parse(settings)
-    of_file = cluster_settings.read_file(Path(config).expanduser(), drills[0].needs, chosen=chosen) if config else {}
-    wanted = cluster_settings.merge(of_file, chosen)
-    preparation.require_possible(spec.load(None, drills[0].within(wanted).needs))
+_RESTORING_DRILL = "etcd-disaster"
+# The cluster has no addresses yet. This one is reserved for documentation.
+_ANY_ADDRESS = "192.0.2.1"
 
 
-def describe(runbook: Runbook) -> list[str]:
-    """Return what would go along with the runbook, and what would not."""
+def check(console: Console, request: DrillRequest, drills: Sequence[Scenario]) -> list[str]:
+    """Raise if the runbook cannot run or cannot pass. Return the lines of `--dry` about it."""
+    runbook = request.runbook
+    assert runbook
+    if not drills or not all(map(runbook_drills.takes_runbook, drills)):
+        what = f"--runbook works only with maintenance and {_RESTORING_DRILL}"
+        raise InvalidSpec(what, todo=["name one of these drills alone"])
+    checked_work = _choose_checked_work(runbook, drills)
     found = files.collect(runbook)
+    spec = _find_spec(console, request, runbook_drills.with_runbook(drills[0], runbook))
+    preparation.require_possible(spec)
+    if runbook.upgrade_to:
+        offer.require_next(spec.kubernetes, runbook.upgrade_to)
+
     lines = [f"the runbook would get {several(len(found.contents), 'file')} of {found.directory}"]
     lines += [f"  left out: {path} ({reason})" for path, reason in found.left_out.items()]
+    warnings: list[str] = []
+    try:
+        loaded = loading.load(runbook, found, _list_nodes(spec), checked_work, console.say)
+        lines += loaded.notes
+        warnings += loaded.warnings
+        if runbook.upgrade_to:
+            warnings += _offer_upgrade(console, runbook)
+    except dry_run.Stopped as step:
+        lines += [f"first it would {step.change or 'build the version to upgrade to'}", *step.details]
+    for warning in warnings:
+        console.say(printable(f"warning: {warning}"))
     return [printable(line) for line in lines]
+
+
+def _choose_checked_work(runbook: Runbook, drills: Sequence[Scenario]) -> Sequence[Work]:
+    has_snapshot = placeholders.SNAPSHOT in placeholders.list_used(runbook)
+    if any(drill.name == _RESTORING_DRILL for drill in drills):
+        if runbook.upgrade_to or drills[1:]:
+            raise InvalidSpec(f"{_RESTORING_DRILL} only restores", todo=["name it alone, and without --upgrade-to"])
+        if not has_snapshot:
+            todo = ["pass its path: --variable 'NAME={snapshot}', or --arguments '{snapshot}'"]
+            raise InvalidSpec("the runbook would not know where the snapshot is", todo=todo)
+        return [Work.RESTORE]
+    if has_snapshot:
+        raise InvalidSpec("this drill takes no snapshot for {snapshot}", todo=[Work.RESTORE.advice])
+    return work.OF_UPGRADE if runbook.upgrade_to else ()
+
+
+def _find_spec(console: Console, request: DrillRequest, drill: Scenario) -> ClusterSpec:
+    """Return the settings of the named cluster, or of the one that the drill will create."""
+    if request.cluster:
+        with contextlib.suppress(KubedrillError):  # the drill says why it cannot use that cluster
+            return clusters.attach(clusters.local_platform(console).provider, request.cluster).spec
+    chosen = cluster_settings.parse(request.settings)
+    of_file = cluster_settings.read_file(request.config, drill.needs, chosen=chosen) if request.config else {}
+    settings = cluster_settings.merge(of_file, chosen)
+    has_endpoint = bool(request.endpoint)
+    drill = runbook_drills.choose_cluster(drill, request.runbook, settings, is_new=True, has_endpoint=has_endpoint)
+    return cluster_spec.load(None, drill.within(settings).needs)
+
+
+def _list_nodes(spec: ClusterSpec) -> list[InventoryNode]:
+    keys = [*spec.node_keys(), *spec.etcd_keys()]
+    return [InventoryNode(f"{spec.name}-{key}", key, key.rpartition("-")[0], _ANY_ADDRESS) for key in keys]
+
+
+def _offer_upgrade(console: Console, runbook: Runbook) -> list[str]:
+    """Fetch the version to upgrade to, and say which it is. Return what may keep it from working here."""
+    platform = clusters.local_platform(console)
+    built, _ = build.upgrade_bundle(
+        platform.docker, runbook.upgrade_to, platform.missing, console.say, version_only=True
+    )
+    version = built.store.kubernetes.removeprefix("v")
+    console.say(f"apt will offer Kubernetes {version}-{preparation.REVISION}")
+    cgroup = daemon_host.of(platform.docker).cgroup_version()
+    return offer.list_warnings(version, [*runbook.variables.values(), *runbook.arguments], cgroup=cgroup)

@@ -19,7 +19,7 @@ from kubedrill.config.network_plugin import NetworkPlugin
 from kubedrill.errors import InvalidSpec
 from kubedrill.results import outcomes
 from kubedrill.results.outcomes import DrillOutcome
-from kubedrill.scenario import Scenario, discovery
+from kubedrill.scenario import Scenario, discovery, runbook_drills
 from kubedrill.scenario import settings as cluster_settings
 from kubedrill.scenario.other_clusters.elsewhere import Elsewhere, require_shared
 from kubedrill.scenario.request import DrillRequest
@@ -50,6 +50,10 @@ def _run_known(console: Console, request: DrillRequest, ledger: Ledger, all_dril
     drills = [drill for drill in all_drills if drill.name in request.names] or all_drills
     _check_cluster_flags(console, request, drills)
     _check_drill_flags(console, request, all_drills)
+    of_runbook = []
+    if request.runbook:
+        of_runbook = runbooks.check(console, request, drills if request.names else [])
+        drills = [runbook_drills.with_runbook(drill, request.runbook) for drill in drills]
 
     runs = 0
     request = replace(request, fresh=request.fresh or request.config is not None)
@@ -62,7 +66,7 @@ def _run_known(console: Console, request: DrillRequest, ledger: Ledger, all_dril
 
     if ledger.verdict == outcomes.PLANNED:
         change, details = _describe_plan(ledger.outcomes)
-        dry_run.stop_before_change(change, [*details, *_describe_files(request)])
+        dry_run.stop_before_change(change, [*details, *of_runbook, *_describe_endpoint(request)])
     if all(outcome.verdict == outcomes.SKIPPED for outcome in ledger.outcomes):
         console.line("INCONCLUSIVE: all drills were skipped")
     return outcomes.EXIT_STATUS[ledger.verdict]
@@ -164,7 +168,7 @@ def _check_drill_flags(
     request: DrillRequest,
     all_drills: Sequence[Scenario],
 ) -> None:
-    """Raise unless the drills can take the user's load balancer, runbook, checkpoint and URLs."""
+    """Raise unless the drills can take the user's load balancer, checkpoint and URLs."""
     named_drills = [drill for drill in all_drills if drill.name in request.names]
     if request.endpoint:
         endpoints.check(request.endpoint, named_drills, all_drills, request.settings)
@@ -172,8 +176,6 @@ def _check_drill_flags(
         planned = series.plan(request.repeat, request.compare, request.settings, request.endpoint)
         setups = [variant.endpoint for variant in planned.variants]
         endpoints.check_fault(request.fault, request.names, setups)
-    if request.runbook:
-        runbooks.check(request.runbook, named_drills, request.settings, str(request.config or ""))
     if request.checkpoint:
         operations.require_checkpoint(console, request.checkpoint, request.cluster)
     request.watching.require_good()
@@ -211,9 +213,8 @@ def _describe_plan(planned: Sequence[DrillOutcome]) -> tuple[str, list[str]]:
     return f"run {several(count, 'drill')}", lines
 
 
-def _describe_files(request: DrillRequest) -> list[str]:
-    """Return what the cluster would get of the user's runbook and load balancer."""
-    lines = runbooks.describe(request.runbook) if request.runbook else []
+def _describe_endpoint(request: DrillRequest) -> list[str]:
+    """Return what the cluster would get of the user's load balancer."""
     if request.endpoint or request.fault:
-        lines += endpoints.describe(request.endpoint or "default")
-    return lines
+        return endpoints.describe(request.endpoint or "default")
+    return []

@@ -82,10 +82,12 @@ def _explain_event() -> str:
         "compare": "run variants in turn, and say which is better: endpoint=kubeadm,keepalived, or a key of --setting",
         "verbose": VERBOSE,
         **_WATCHING,
-        "runbook": "with maintenance, run this playbook or script of yours",
+        "runbook": "with maintenance or etcd-disaster, run this playbook or script of yours",
+        "upgrade_to": "the runbook upgrades to this Kubernetes version; a new cluster starts one minor version lower",
+        "answer": "answer each prompt of the runbook with this text",
         "arguments": "for the runbook, as in a shell: --arguments='--tags reboot'",
         "variable": "extra variable of a playbook, or environment variable of a script; repeatable",
-        "group": "add a group to the inventory: cp=control-planes, or =workers, =etcd, =all, =none; repeatable",
+        "group": "map a group or host: cp=control-planes, or =workers, =etcd, =all, =none, =worker-1; repeatable",
         "on_control_planes": "run the script on each control plane in turn",
         "report_output": "keep the runbook's output in the report",
         "delete_emptydir_data": "let drills evict pods that have files in an emptyDir",
@@ -108,6 +110,8 @@ def _explain_event() -> str:
         "repeat": "N",
         "compare": "KEY=A,B",
         "runbook": "FILE",
+        "upgrade_to": "VERSION",
+        "answer": "TEXT",
         "arguments": "WORDS",
         "variable": "NAME=VALUE",
         "group": "NAME=NODES",
@@ -122,8 +126,10 @@ def _explain_event() -> str:
         "Your load balancer": ["endpoint", "fault"],
         "Your runbook": [
             "runbook",
+            "upgrade_to",
             "arguments",
             "variable",
+            "answer",
             "group",
             "on_control_planes",
             "report_output",
@@ -179,6 +185,8 @@ def scenario(
     json: bool = False,
     delete_emptydir_data: bool = False,
     like: str | None = None,
+    upgrade_to: str | None = None,
+    answer: str | None = None,
 ) -> int:
     """Run drills: break a cluster, and measure the downtime.
 
@@ -214,7 +222,16 @@ def scenario(
             config=Path(config).expanduser().absolute() if config else None,
             endpoint=endpoint or "",
             fault=fault or "",
-            runbook=from_flags(runbook, arguments, variable or (), group or (), on_control_planes, report_output),
+            runbook=from_flags(
+                runbook,
+                arguments,
+                variable or (),
+                group or (),
+                on_control_planes,
+                report_output,
+                upgrade_to=upgrade_to,
+                answer=answer,
+            ),
             watching=Watching.of(
                 url or (), service or (), within or (), good=good, headers=header or (), host=host, target=target
             ),

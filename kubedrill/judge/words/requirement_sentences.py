@@ -7,7 +7,7 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from kubedrill.judge import controllers, lost_agents, outages, recoveries
+from kubedrill.judge import controllers, flaws, lost_agents, outages, recoveries
 from kubedrill.judge.limits import RECOVERY_TIME
 from kubedrill.judge.lost_settings import SETTINGS
 from kubedrill.judge.words import plain_reasons
@@ -269,6 +269,8 @@ def _of_values(run: Run, item: Requirement, found: Mapping[str, Any]) -> str:
         return f"etcd lost {found['lost']:.0f} of {found['acknowledged']:.0f} acknowledged writes (allowed: 0)"
     if item.kind == SETTINGS and found["lost"]:
         return f"the upgrade lost {several(len(found['lost']), 'setting')}: {'; '.join(found['lost'])}"
+    if item.kind == flaws.FLAWS:
+        return "; ".join(found["problems"])
     if item.kind == lost_agents.AGENTS and found["lost"]:
         return lost_agents.describe(found)
     if item.kind == "together" and item.proven:

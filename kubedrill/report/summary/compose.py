@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
-from kubedrill.judge import controllers, failovers, load, lost_agents, lost_settings
+from kubedrill.judge import controllers, failovers, flaws, load, lost_agents, lost_settings
 from kubedrill.judge.words import readings, sentences
 from kubedrill.judge.words import requirement_sentences as words
 from kubedrill.report import formatting
@@ -40,6 +40,8 @@ def summarize(run: Run, surroundings: Surroundings) -> RunSummary:
     elif deciding := _find_deciding_limit(run):
         explained = causes.explain(run, deciding, surroundings.samples, surroundings.history)
         sentence = sentence.replace(f"; {deciding.found.get('explanation')}", "")
+    elif flawed := flaws.find_missed(run):
+        explained = Explained(step=NextStep("; ".join(flawed.found["cures"])))
     elif lost_settings.has_any(run):
         explained = Explained(cause=lost_settings.CAUSE, step=NextStep(lost_settings.CURE))
     all_causes = [*_list_failover_causes(run), *rehearsal_table.list_causes(run)]

@@ -163,7 +163,7 @@ def _describe_act(alike: Sequence[FaultSpan]) -> str:
     name = alike[0].name
     targets = list(dict.fromkeys(part for fault in alike for part in fault.target.split(", ")))
     if len(targets) > _MOST_TARGETS:
-        verb = name.removesuffix(" node") if name.endswith(" node") else f"{name} on"
+        verb = name.removesuffix(" node") if name.endswith(" node") else f"{name.removesuffix(' on')} on"
         return f"{verb} {len(targets)} nodes"
     return f"{name} {' and '.join(targets)}".strip()
 

@@ -1,12 +1,18 @@
 """A plugin of Ansible that logs plays, tasks and their failures. Runs in the jump host."""
 
+import json
+import os
 import time
 from pathlib import Path
 from typing import Any
 
 from ansible.plugins.callback import CallbackBase
+from ansible.utils.display import Display
 
 _LOG = Path("/var/lib/kubedrill-runbook/tasks")
+_PACKAGE_TASKS = _LOG.with_name("package-tasks")
+_PACKAGE_MODULES = ("apt", "package", "dnf", "yum")
+_ANSWER = "KUBEDRILL_ANSWER"
 
 
 def _write(kind: str, first: object = "", second: object = "") -> None:
@@ -21,6 +27,22 @@ def _read_name(item: Any) -> str:
     return str(
         source.get("name") if isinstance(source, dict) and "name" in source else item.get_name()
     )
+
+
+def _answer_prompts(answer: str) -> None:
+    """Let each `pause` that waits for a person get this answer. Workers inherit the change."""
+    prompt_until = Display.prompt_until
+
+    def answer_or_wait(display: Any, message: str, **options: Any) -> Any:
+        if options.get("seconds") is None:
+            return answer.encode()
+        return prompt_until(display, message, **options)
+
+    Display.prompt_until = answer_or_wait
+
+
+if _ANSWER in os.environ:
+    _answer_prompts(os.environ[_ANSWER])
 
 
 class CallbackModule(CallbackBase):  # type: ignore[misc]
@@ -40,7 +62,18 @@ class CallbackModule(CallbackBase):  # type: ignore[misc]
 
     v2_playbook_on_handler_task_start = v2_playbook_on_task_start
 
+    def v2_runner_on_ok(self, result: Any) -> None:
+        """Log what a package module was asked for. It may succeed or fail without calling apt."""
+        module = result._task.action.rpartition(".")[2]
+        if module in _PACKAGE_MODULES:
+            arguments = {name: str(value) for name, value in result._task_fields["args"].items()}
+            with _PACKAGE_TASKS.open("a") as log:
+                log.write(json.dumps([module, arguments]) + "\n")
+
+    v2_runner_item_on_ok = v2_runner_item_on_failed = v2_runner_on_ok
+
     def v2_runner_on_failed(self, result: Any, ignore_errors: bool = False) -> None:
+        self.v2_runner_on_ok(result)
         error = result._result.get("stderr") or result._result.get("msg", "")
         _write("ignored" if ignore_errors else "failed", result._host.get_name(), error)
 

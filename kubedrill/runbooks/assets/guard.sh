@@ -4,7 +4,7 @@ set -eu
 cd /var/lib/kubedrill-runbook
 nft -f guard.nft
 # Docker's resolver is out of reach, and Docker writes /etc/hosts anew at each start.
-grep -qxF "$(head -n 1 hosts)" /etc/hosts || cat hosts >>/etc/hosts
+missing=$(grep -vxFf /etc/hosts hosts) && echo "$missing" >>/etc/hosts
 # kubedrill-sysctls protects /proc/sys. Services lack the capabilities for the clock and for modules.
 mount -o remount,bind,ro /sys
 for path in /proc/sysrq-trigger /proc/irq /proc/bus /proc/fs /proc/acpi /proc/scsi; do

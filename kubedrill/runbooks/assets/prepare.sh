@@ -5,6 +5,7 @@ cd /var/lib/kubedrill-runbook
 if [ -e programs.tar ]; then
     tar --extract --file programs.tar --directory / --keep-directory-symlink
     rm programs.tar
+    ldconfig
 fi
 getent passwd sshd >/dev/null || useradd --system --no-create-home sshd
 for user in root "$@"; do
@@ -15,8 +16,9 @@ for user in root "$@"; do
     install -d -o "$user" "$home/.kube"
     [ -e "$home/.kube/config" ] || install -m 600 -o "$user" kubeconfig "$home/.kube/config"
 done
+sh log_calls.sh
 # Kubespray, and playbooks that follow it, call these by their paths.
-for program in kubectl kubeadm etcdctl; do
+for program in kubectl kubeadm etcdctl etcdutl; do
     [ -e /usr/local/bin/$program ] || ln -sf /usr/bin/$program /usr/local/bin/
 done
 echo '*** System restart required ***' >/run/reboot-required

@@ -1,11 +1,16 @@
 """Print when a node boots, and when some programs start and end. Runs in the node."""
 
+import contextlib
+import re
 import signal
+import subprocess  # noqa: TID251 (a node has no kubedrill)
 import sys
+import threading
 import time
 from pathlib import Path
 
 _PROC = Path("/proc")
+_KUBELET_KUBECONFIG = Path("/etc/kubernetes/kubelet.conf")
 _EVERY = 0.1
 # The kernel keeps so many characters of a program's name.
 _NAME_LENGTH = 15
@@ -31,6 +36,17 @@ def report(moment: float, subject: str, state: str) -> None:
     sys.stdout.flush()
 
 
+def report_version(program: str, pid: str) -> None:
+    """Ask the very binary that a process runs. The one on the disk may be newer."""
+    with contextlib.suppress(OSError, subprocess.SubprocessError):  # the process has ended
+        command = [f"/proc/{pid}/exe", "--version"]
+        output = subprocess.run(command, capture_output=True, text=True, timeout=120, check=True)
+        kubeconfig = _KUBELET_KUBECONFIG.read_text() if program == "kubelet" else ""
+        server = re.search(r"server: https://([^:\s]+)", kubeconfig)
+        if version := re.search(r"v(\d+\.\d+\.\d+)", output.stdout):
+            report(time.time(), program, f"{pid} {version[1]} {server[1] if server else '-'}")
+
+
 def watch(programs: list[str]) -> None:
     """Report changes until SIGTERM, which all processes get together at the end of a shutdown."""
     signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
@@ -46,6 +62,10 @@ def watch(programs: list[str]) -> None:
             pid = processes.get(program[:_NAME_LENGTH], "none")
             if pid != pids[program]:  # on a busy host, a late look must not make an absence longer
                 report(time.time() if pid == "none" else last_look, program, pid)
+                if pid != "none" and program.startswith("kube"):
+                    threading.Thread(
+                        target=report_version, args=(program, pid), daemon=True
+                    ).start()
             pids[program] = pid
         last_look = look
         if signal.sigtimedwait([signal.SIGTERM], _EVERY):

@@ -21,11 +21,20 @@ class SettingsCheck:
     def __init__(self, lab: Lab) -> None:
         self._lab = lab
         self._chosen = {key: comparison.list_chosen(state) for key, state in self._read().items()}
+        # By the key of a node, what `require_kept` has found.
+        self.lost: dict[str, list[Edit]] = {}
+
+    def ignore_own_patches(self) -> None:
+        """Leave out the edits that survive in production, and that only kubedrill's patches keep in the twin."""
+        for key, of_node in self._lab.cluster.spec.imported.edits.items():
+            patched = {edit.key for edit in of_node if edit.survives}
+            self._chosen[key] = [edit for edit in self._chosen.get(key, ()) if edit.key not in patched]
 
     def require_kept(self) -> None:
         """Require that each node still runs with all settings that were not its defaults."""
         spec = self._lab.cluster.spec
-        lost = edits.describe_all(find_lost(self._chosen, self._read()), spec.node_keys())
+        self.lost = find_lost(self._chosen, self._read())
+        lost = edits.describe_all(self.lost, spec.node_keys())
         compared = sum(map(len, self._chosen.values()))
         self._lab.add_requirement(lost_settings.require_none(lost, compared))
         if lost and spec.imported.like:

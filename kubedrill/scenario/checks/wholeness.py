@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import contextlib
 import re
 from collections.abc import Mapping
 from datetime import datetime
 
 from kubedrill.clusters import lifecycle
+from kubedrill.errors import KubedrillError
 from kubedrill.kube import client
 from kubedrill.kube.components import etcd
 from kubedrill.providers.base import Node
@@ -58,6 +60,14 @@ def list_cordoned(lab: Lab) -> dict[str, float | None]:
         added = taints.get("node.kubernetes.io/unschedulable")
         cordoned[node["metadata"]["name"]] = datetime.fromisoformat(added).timestamp() if added else None
     return cordoned
+
+
+def list_stopped_balancers(lab: Lab) -> list[str]:
+    """Return a sentence for each program of the user's load balancer that does not run."""
+    with contextlib.suppress(KubedrillError):  # a node that is down is damage of its own
+        stopped = lab.endpoint.list_stopped() if lab.endpoint.swapped else []
+        return [f"{program} is stopped on {host.node}" for host, program in stopped]
+    return []
 
 
 def check_health(lab: Lab, boots: Mapping[str, float], since: float) -> CheckResult:

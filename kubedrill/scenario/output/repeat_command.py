@@ -20,7 +20,7 @@ LEFT_OUT = ("drill", "all", "list", "keep", "verbose", "json", "show_commands", 
 PUBLIC = (
     *("name", "context", "kubeconfig", "from_checkpoint", "provider", "config", "like", "setting"),
     *("image", "pull_secret", "allow", "target", "good", "host", "for_"),
-    *("endpoint", "fault", "repeat", "compare", "runbook", "group"),
+    *("endpoint", "fault", "repeat", "compare", "runbook", "group", "upgrade_to"),
     *("filename", "chart", "values", "needs", "from_", "release_name", "baseline", "namespace"),
     *("event", "workers", "timeout", "interval", "accept"),
 )
@@ -93,6 +93,7 @@ def _mask_limit(text: str) -> str:
 
 MASKS: dict[str, Callable[[str], str]] = {
     "arguments": _mask_all,
+    "answer": _mask_all,
     "verify": _mask_all,
     "header": _mask_header,
     "variable": _mask_assignment,

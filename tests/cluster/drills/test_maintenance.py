@@ -118,7 +118,7 @@ def test_the_guard_holds_for_pods_and_after_a_reboot_or_a_flush(play: Play, lab:
 
 
 def test_a_runbook_that_does_nothing_has_no_verdict(play: Play, tmp_path: Path) -> None:
-    (tmp_path / "site.yml").write_text("- {name: Patch, hosts: planes, tasks: [ping: {}]}\n")
+    (tmp_path / "site.yml").write_text("- {name: Patch, hosts: planes, tasks: [ping: {}]}\n- hosts: all\n")
     run = play(tmp_path / "site.yml")
     assert run.verdict == "inconclusive"
     assert 'the play "Patch" finds its hosts: no node is in planes' in run.reason
@@ -126,6 +126,37 @@ def test_a_runbook_that_does_nothing_has_no_verdict(play: Play, tmp_path: Path) 
     run = play(tmp_path / "site.yml", groups={"planes": "control-planes"})
     assert run.verdict == "inconclusive"
     assert "nothing was rebooted, restarted, drained or renewed" in run.reason
+
+
+@pytest.mark.parametrize(
+    ("command", "advice"),
+    [
+        ("kubeadm upgrade apply v1.99.0", "--upgrade-to"),
+        ("apt-get install --yes kubelet=1.99.0-1.1", "--upgrade-to"),
+        ("etcdutl snapshot restore /root/missing.db", "etcd-disaster --runbook"),
+    ],
+)
+def test_work_that_is_not_checked_never_passes(
+    play: Play, lab: Cluster, tmp_path: Path, command: str, advice: str
+) -> None:
+    script = write_script(tmp_path, f"ssh {lab.node('worker-1').name} '{command}; systemctl restart kubelet'")
+    run = play(script)
+    assert run.verdict == "inconclusive"
+    assert advice in run.reason
+
+
+def test_a_session_ends_when_its_node_begins_to_shut_down(play: Play, lab: Cluster, tmp_path: Path) -> None:
+    """Ansible's `reboot` took sudo's warning about the missing /etc/hosts for the ID of a new boot."""
+    worker = lab.node("worker-2").name
+    late_look = "while mountpoint -q /etc/hosts; do sleep 0.01; done; echo late"
+    script = f"""
+    kubectl drain {worker} --ignore-daemonsets
+    test "$(ssh {worker} "unshare --mount sh -c 'umount /etc/hosts; sudo true'" 2>&1)" = ""
+    test "$(ssh {worker} 'reboot; {late_look}' 2>/dev/null)" = ""
+    sleep 5; until ssh -o ConnectTimeout=2 {worker} test ! -e /run/reboot-required; do sleep 2; done
+    kubectl uncordon {worker}"""
+    run = play(write_script(tmp_path, script))
+    assert "the runbook runs to its end" not in run.reason
 
 
 def test_ctrl_c_ends_the_runbook_in_all_nodes(lab: Cluster, tmp_path: Path) -> None:

@@ -66,7 +66,7 @@ def test_the_tasks_of_a_playbook() -> None:
     assert log.tasks == [Phase("Drain", 1, 3), Phase("Reboot", 3, 9)]
     assert log.failures == [TaskFailure("Drain", "w1", "no such node", True), TaskFailure("Reboot", "w1", "", False)]
     assert log.plays_without_hosts == ["Rest"]
-    assert list(log.list_unknown_groups(["workers", "k8s_master"])) == [("Patch", "cp")]
+    assert log.plays == [("Patch", "cp[0]:workers:!old"), ("Rest", "k8s_*")]
 
 
 def test_a_moment_names_each_task_that_it_may_be_in() -> None:

@@ -11,12 +11,10 @@ import pytest
 from kubedrill.config import spec
 from kubedrill.errors import InvalidSpec
 from kubedrill.faults.errors import FaultRefused
-from kubedrill.runbooks import files, playbooks, preparation
-from kubedrill.runbooks.runbook import EXAMPLE, Runbook, from_flags
+from kubedrill.runbooks import files, preparation
+from kubedrill.runbooks.runbook import Runbook, from_flags
 
 KEY = "-----BEGIN OPENSSH PRIVATE KEY-----\n" + "b3Bl" * 17 + "\n"
-VAULT = "$ANSIBLE_VAULT;1.1;AES256\n3132\n"
-ROLE = "- {hosts: all, roles: [patch]}"
 
 
 def write(directory: Path, texts: dict[str, str]) -> Path:
@@ -25,11 +23,6 @@ def write(directory: Path, texts: dict[str, str]) -> Path:
         (directory / path).parent.mkdir(parents=True, exist_ok=True)
         (directory / path).write_text(text)
     return directory / next(iter(texts))
-
-
-def check(directory: Path, texts: dict[str, str], **flags: object) -> None:
-    runbook = Runbook(write(directory / "ops", texts), **flags)
-    playbooks.require_runnable(runbook, files.collect(runbook))
 
 
 def test_keys_and_kubeconfigs_stay_on_the_host(tmp_path: Path) -> None:
@@ -81,48 +74,18 @@ def test_a_large_directory_is_refused_unread(tmp_path: Path) -> None:
         files.collect(Runbook(script))
 
 
-@pytest.mark.parametrize(
-    ("texts", "reason"),
-    [
-        ({"a.yml": ROLE}, "a.yml needs the role patch"),
-        ({"a.yml": "- import_playbook: b.yml", "b.yml": ROLE}, "b.yml needs the role patch"),
-        ({"a.yml": "- {hosts: all, tasks: [block: [ansible.builtin.include_role: {name: patch}]]}"}, "the role patch"),
-        ({"a.yml": ROLE, "roles/patch/tasks/main.yml": "- ansible.posix.sysctl: {}"}, "collection ansible.posix"),
-        ({"a.yml": ROLE, "roles/patch/vars/main.yml": "token: !vault |\n  1"}, "vars/main.yml needs the password"),
-        ({"a.yml": "- {hosts: all, vars_files: [vault.yml]}", "vault.yml": VAULT}, "vault.yml needs the password"),
-        ({"a.yml": "- hosts: all", "group_vars/all/vault": VAULT}, "vault needs the password"),
-        ({"a.yml": "- hosts: all", "ansible.cfg": "vault_password_file = x"}, "ansible.cfg needs the password"),
-        ({"a.yml": "- {hosts: all, vars_prompt: [name: sure]}"}, "prompts for sure"),
-        ({"a.yml": "- {hosts: all, tasks: [pause: {prompt: go on}]}"}, "waits for a person"),
-        ({"a.yml": "kind: Pod"}, "no list of plays"),
-        ({"a.yml": "- {name: a task, ping: {}}"}, "no list of plays"),
-        ({"a.sh": "#!/bin/sh\r\ntrue\r\n"}, "line endings"),
-        ({"a.yml": "- a\nb: ["}, "a.yml:2 is no YAML"),
-        ({"a.sh": "true\nread -r -p 'Sure? ' answer"}, "a.sh:2 prompts"),
-        ({"a.sh.j2": "true"}, "a template"),
-        ({"a.sh": f"cat <<E\n{KEY}E"}, "it counts as a private key"),
-    ],
-)
-def test_what_cannot_work_is_refused(tmp_path: Path, texts: dict[str, str], reason: str) -> None:
-    with pytest.raises(InvalidSpec, match=reason):
-        check(tmp_path, texts)
+def test_a_runbook_with_a_key_is_refused(tmp_path: Path) -> None:
+    with pytest.raises(InvalidSpec, match="it counts as a private key"):
+        files.collect(Runbook(write(tmp_path / "ops", {"a.sh": f"cat <<E\n{KEY}E"})))
 
 
-@pytest.mark.parametrize(
-    "texts",
-    [
-        {"a.yml": EXAMPLE.file.read_text()},
-        {"a.yml": "- {hosts: all, tasks: [a.b.c: {}]}", "collections/ansible_collections/a/b/MANIFEST.json": ""},
-        {"a.yml": "- {hosts: all, tasks: [{include_tasks: b.yml, when: false}]}", "b.yml": "- a.b.c: {}"},
-        {"a.yml": "- {hosts: all, tasks: [pause: {seconds: 1}, include_role: {name: '{{ role }}'}]}"},
-        {"a.yml": "- hosts: all", "group_vars/databases.yml": VAULT},
-        {"a.yml": "- {hosts: all, vars_prompt: [name: given]}"},
-        {"a.yml": "- &play {hosts: all, tasks: [import_playbook: a.yml]}\n- *play"},
-        {"a.sh": "if ! true; then\n    read -p 'Go on? '\nfi\nls | while read -r line; do :; done"},
-    ],
-)
-def test_what_may_work_is_accepted(tmp_path: Path, texts: dict[str, str]) -> None:
-    assert check(tmp_path, texts, variables={"given": "yes"}) is None
+def test_the_password_of_a_vault_stays_on_the_host(tmp_path: Path) -> None:
+    texts = {"playbooks/os/a.yml": "", "ansible.cfg": "vault_password_file = ./pass", "pass": "s3same"}
+    found = files.collect(Runbook(write(tmp_path / "ops", texts)))
+    assert (list(found.contents), found.left_out) == (
+        ["ansible.cfg", "playbooks/os/a.yml"],
+        {"pass": "the password of a vault"},
+    )
 
 
 def test_flags_survive_the_way_to_pytest() -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
-from unittest.mock import Mock
+from unittest.mock import MagicMock, Mock
 
 import pytest
 import run_world
@@ -15,8 +15,9 @@ from kubedrill.api import EXAMPLE_RUNBOOK, Lab, RunbookCheck
 from kubedrill.config import spec
 from kubedrill.endpoints import guard
 from kubedrill.faults.errors import FaultRefused
-from kubedrill.runbooks import playbooks, preparation
+from kubedrill.runbooks import ansible_image, loading, preparation
 from kubedrill.runbooks.jump_host import JumpHost
+from kubedrill.scenario.checks import runbook_session
 from kubedrill.system.shell import Result
 
 world = run_world.world  # a fixture
@@ -28,7 +29,7 @@ def test_all_nodes_are_guarded_before_the_jump_host_exists(
 ) -> None:
     guarded = []
 
-    def create(_jump_host: JumpHost, _archive: Path) -> dict[str, str]:
+    def create(_jump_host: JumpHost, *_: object) -> dict[str, str]:
         for name in world.provider.names():
             node = world.provider.node(name)
             has_rules = f"{preparation.HOME}/guard.nft" in node.disk
@@ -40,7 +41,9 @@ def test_all_nodes_are_guarded_before_the_jump_host_exists(
         with RunbookCheck(lab, EXAMPLE_RUNBOOK):
             pass
 
-    monkeypatch.setattr(playbooks, "require_runnable", lambda *_: None)
+    monkeypatch.setattr(runbook_session, "Docker", Mock())
+    monkeypatch.setattr(ansible_image, "ensure", lambda *_: "")
+    monkeypatch.setattr(loading, "load", lambda *_: MagicMock())
     monkeypatch.setattr(preparation, "fetch_programs", lambda *_, **__: Path())
     monkeypatch.setattr(preparation, "prepare_servers", lambda *_: None)
     monkeypatch.setattr(JumpHost, "create", create)

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable
+from dataclasses import replace
 from itertools import zip_longest
+from unittest.mock import Mock
 
 import pytest
 import run_world
@@ -12,13 +14,20 @@ from fake_kubernetes import ADMIN, FakeKubernetes
 from fake_provider import FakeProvider
 from run_world import World
 
-from kubedrill.api import EXAMPLE_RUNBOOK, Lab, RunbookCheck
+from kubedrill.api import EXAMPLE_RUNBOOK, Lab, RunbookCheck, SettingsCheck, names
+from kubedrill.endpoints.running import ApiEndpoint
+from kubedrill.judge.words import sentences
 from kubedrill.results.run import Phase, Run
 from kubedrill.runbooks import preparation
-from kubedrill.runbooks.evidence import NodeHistory, TaskFailure, TaskLog
+from kubedrill.runbooks.evidence import NodeHistory, ProgramRun, TaskFailure, TaskLog
+from kubedrill.runbooks.inventory import InventoryMap, UserInventory
 from kubedrill.runbooks.jump_host import JumpHost
+from kubedrill.runbooks.upgrades import node_packages, repository
+from kubedrill.runbooks.upgrades.node_packages import NodePackages
 from kubedrill.scenario.caretaker import Caretaker
 from kubedrill.scenario.checks import recovery, wholeness
+from kubedrill.scenario.checks.runbook_session import RunbookSession
+from kubedrill.scenario.checks.upgrade_check import UpgradeCheck
 
 world = run_world.world  # a fixture
 
@@ -43,7 +52,8 @@ def play(world: World, monkeypatch: pytest.MonkeyPatch) -> Play:
     monkeypatch.setattr(recovery, "await_requests", lambda _: None)
     for name in ("require_writes", "await_watched"):
         monkeypatch.setattr(Lab, name, lambda _: None)
-    monkeypatch.setattr(RunbookCheck, "_read_histories", lambda _: None)
+    monkeypatch.setattr(RunbookSession, "read_histories", lambda _: None)
+    monkeypatch.setattr(SettingsCheck, "_read", lambda _: {})
     monkeypatch.setattr(RunbookCheck, "_list_pods", lambda _: set())
     monkeypatch.setattr(Lab, "figures", lambda *_: run_world.FIGURES)
 
@@ -51,14 +61,24 @@ def play(world: World, monkeypatch: pytest.MonkeyPatch) -> Play:
         monkeypatch.setattr(wholeness, "list_cordoned", lambda _: state.get("cordoned", {}))
         monkeypatch.setattr(wholeness, "check_health", lambda *_: state.get("health", (True, "")))
         monkeypatch.setattr(wholeness, "list_renewed", lambda *_: set())
+        monkeypatch.setattr(preparation, "read_commands", lambda _: state.get("commands", ""))
+        monkeypatch.setattr(node_packages, "read", lambda *_: state.get("packages", NodePackages()))
+        monkeypatch.setattr(ApiEndpoint, "list_stopped", lambda _: state.get("stopped", []))
 
         def body(lab: Lab) -> None:
-            check = RunbookCheck(lab, EXAMPLE_RUNBOOK)
+            check = RunbookCheck(lab, replace(EXAMPLE_RUNBOOK, upgrade_to="1.34" if "output" in state else ""))
+            session = check._session
             lab.baseline(0, inside=None)
-            check._log, check._problem = log or TaskLog(TASKS), problem
+            session.log, session.problem = log or TaskLog(TASKS), problem
+            session._loaded = Mock(inventory=InventoryMap(UserInventory(), [], {}), made_groups=())
             check._certificates = {node.name: set() for node in lab.cluster.nodes}
-            servers = [node.name for node in preparation.list_servers(lab.cluster)]
-            check._histories = dict(zip_longest(servers, histories, fillvalue=NodeHistory()))
+            session.histories = dict(zip_longest(names(session.servers), histories, fillvalue=NodeHistory()))
+            if "stopped" in state:
+                lab.endpoint.swapped = Mock(floating=())
+                lab.endpoint.swapped.name = "keepalived"
+            if "output" in state:
+                session.output, session.offer = state["output"], Mock(old="1.33.4", new="1.34.3")
+                check._upgrade = UpgradeCheck(lab, session, session.offer)
             check.await_whole_cluster()
             lab.verify()
             check.require_quorum()
@@ -133,3 +153,56 @@ def test_no_pass_while_the_runbook_still_runs_in_the_background(play: Play, monk
     run = play(rebooting(11, 31))
     assert run.verdict == "inconclusive"
     assert "it left sleep on lab-control-plane-1" in run.reason
+
+
+@pytest.mark.parametrize("commands", ["kubeadm upgrade apply v1.34.3", "apt-get install kubelet=1.34.3-1.1"])
+def test_no_pass_for_an_upgrade_that_nobody_has_checked(play: Play, commands: str) -> None:
+    run = play(NodeHistory(restarted={"kubelet"}), commands=commands)
+    assert run.verdict == "inconclusive"
+    assert "--upgrade-to" in run.reason
+
+
+@pytest.mark.parametrize("histories", [[NodeHistory(restarted={"kubelet"})], [rebooting(11, 31)] * 3])
+def test_a_restore_gets_no_verdict(play: Play, histories: list[NodeHistory]) -> None:
+    run = play(*histories, commands="etcdutl snapshot restore a.db")
+    assert run.verdict == "inconclusive"
+    assert "etcd-disaster --runbook" in run.reason
+
+
+def test_a_load_balancer_that_stays_stopped_fails(play: Play) -> None:
+    run = play(rebooting(11, 31), stopped=[(Mock(node="control-plane-2"), "keepalived")])
+    assert run.verdict == "failed"
+    assert "keepalived is stopped on control-plane-2" in run.reason
+
+
+def running(version: str) -> list[NodeHistory]:
+    programs = ("kubelet", "kube-proxy", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
+    return [NodeHistory(runs=[ProgramRun(program, version, 0) for program in programs])] * 4
+
+
+def test_an_upgrade_passes_with_a_warning_about_holds(play: Play) -> None:
+    run = play(
+        *running("1.34.3"), output="", commands="kubeadm upgrade node", packages=NodePackages(unheld=["kubelet"])
+    )
+    assert run.verdict == "passed"
+    assert "upgraded 4 nodes from 1.33.4 to 1.34.3" in run.summary
+    assert any("without a hold: kubelet on lab-control-plane-1" in note for note in run.notes)
+
+
+@pytest.mark.parametrize(("output", "verdict"), [("", "failed"), ("Could not resolve host: a", "inconclusive")])
+def test_an_upgrade_of_nothing_never_passes(play: Play, output: str, verdict: str) -> None:
+    run = play(*running("1.33.4"), output=output)
+    assert run.verdict == verdict
+    assert "kubelet runs 1.33.4 on lab-control-plane-1" in run.reason
+
+
+@pytest.mark.parametrize(("source", "verdict"), [("1.33.4", "failed"), ("1.34.3", "inconclusive")])
+def test_an_upgrade_that_broke_off_fails_only_as_in_production(play: Play, source: str, verdict: str) -> None:
+    log = TaskLog(TASKS, [TaskFailure("Install", "lab-control-plane-1", "", is_ignored=False)])
+    output = "s3same: no available installation candidate for kubeadm=1.34.1-1.1"
+    packages = NodePackages(sources=[repository.url_of(source)])
+    run = play(*running("1.33.4"), log=log, problem="it failed", output=output, packages=packages)
+    assert run.verdict == verdict
+    assert "s3same" not in repr(run)
+    if verdict == "failed":
+        assert sentences.verdict(run).startswith('the task "Install" failed on lab-control-plane-1: apt\'s source')

@@ -9,9 +9,10 @@ import run_world
 from fake_node import Call
 from run_world import World
 
-from kubedrill.api import EXAMPLE_RUNBOOK, CommandFailed, Lab, Result, RunbookCheck
+from kubedrill.api import EXAMPLE_RUNBOOK, CommandFailed, Lab, Result
 from kubedrill.runbooks import scheduled_jobs
 from kubedrill.runbooks.jump_host import JumpHost
+from kubedrill.scenario.checks.runbook_session import RunbookSession
 
 world = run_world.world  # a fixture
 REBOOT = "USEC=4102444800000000\nWARN_WALL=1\nMODE=reboot\n"
@@ -74,9 +75,10 @@ def await_jobs(world: World, monkeypatch: pytest.MonkeyPatch) -> AwaitJobs:
             return Result(0, state, "")
 
         def body(lab: Lab) -> None:
-            check = RunbookCheck(lab, EXAMPLE_RUNBOOK)
-            check._servers = [worker]
-            problems.append(check._await_background_jobs())
+            session = RunbookSession(lab, EXAMPLE_RUNBOOK, ())
+            session.servers = [worker]
+            session.await_background_jobs()
+            problems.append(session.problem)
 
         world.broken = respond
         world.run(body)

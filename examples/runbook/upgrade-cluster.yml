@@ -1,0 +1,74 @@
+# Upgrades a kubeadm cluster by one minor version, one node at a time. Kubernetes must know each node by its name in
+# the inventory. Try it: kubedrill scenario maintenance --runbook examples/runbook/upgrade-cluster.yml --upgrade-to 1.34
+- name: Upgrade all nodes, the control planes first
+  hosts: control_plane:workers
+  become: true
+  gather_facts: false
+  serial: 1
+  any_errors_fatal: true
+  vars:
+    minor: "1.34"
+    is_control_plane: "{{ 'control_plane' in group_names }}"
+    is_first: "{{ inventory_hostname == groups['control_plane'][0] }}"
+  tasks:
+    # Each minor version has its own repository.
+    - name: Switch apt's source
+      ansible.builtin.replace:
+        path: /etc/apt/sources.list.d/kubernetes.list
+        regexp: /v1\.\d+/
+        replace: /v{{ minor }}/
+
+    - name: Install kubeadm
+      ansible.builtin.apt:
+        name: kubeadm={{ minor }}.*
+        update_cache: true
+        allow_change_held_packages: true
+
+    - name: Upgrade the node with kubeadm
+      ansible.builtin.shell: kubeadm upgrade {{ 'apply --yes $(kubeadm version -o short)' if is_first else 'node' }}
+
+    - name: Drain the node
+      ansible.builtin.command: kubectl drain {{ inventory_hostname }} --ignore-daemonsets --timeout=5m
+      delegate_to: localhost
+      become: false
+      register: drain
+      until: drain is succeeded
+
+    - name: Install the kubelet
+      ansible.builtin.apt:
+        name: ["kubelet={{ minor }}.*", "kubectl={{ minor }}.*"]
+        allow_change_held_packages: true
+
+    - name: Hold the packages again
+      ansible.builtin.command: apt-mark hold kubeadm kubelet kubectl
+
+    - name: Restart the kubelet
+      ansible.builtin.systemd_service:
+        name: kubelet
+        state: restarted
+        daemon_reload: true
+
+    - name: Wait until the node is Ready, and uncordon it
+      ansible.builtin.shell: |
+        node=node/{{ inventory_hostname }}
+        kubectl wait $node --timeout=5m --for=condition=Ready && kubectl uncordon $node
+      delegate_to: localhost
+      become: false
+      register: uncordon
+      until: uncordon is succeeded
+
+    # A new kubelet may restart the static pods, while the node shows Ready.
+    - name: Wait for etcd and the API server
+      ansible.builtin.shell: |
+        cd /etc/kubernetes
+        for _ in $(seq 15); do
+          etcdctl --cacert pki/etcd/ca.crt --cert pki/etcd/peer.crt --key pki/etcd/peer.key endpoint health --cluster &&
+            curl --fail --silent --insecure --max-time 5 https://127.0.0.1:6443/readyz || exit 1
+          sleep 1
+        done
+      when: is_control_plane
+      changed_when: false
+      register: health
+      until: health is succeeded
+      retries: 100
+      delay: 3

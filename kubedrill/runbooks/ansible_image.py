@@ -1,0 +1,81 @@
+"""Build the image in which runbooks are loaded and run: the nodes' distribution, with Ansible."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable
+from pathlib import Path
+
+from kubedrill.endpoints import programs
+from kubedrill.errors import BuildFailed, CommandFailed
+from kubedrill.host import cache, processor
+from kubedrill.images import build, digest
+from kubedrill.providers.docker.docker_client import BUILDER, Docker
+from kubedrill.providers.files import tar_stream
+from kubedrill.runbooks import preparation
+from kubedrill.runbooks.assets import read_asset
+from kubedrill.system import dry_run, paths, shell
+
+IMAGE = "kubedrill/ansible"
+CORE = "2.18.19"
+# `ansible` is upstream's selection of collections for this core. Later ones lack the callback yaml.
+_WHEELS = f"""\
+ansible-core=={CORE} --hash=sha256:00f53c10d97ce001f6e49857820901b3e8d2f234cb9f5fd9fdf8092c14109fa0
+ansible==11.13.0 --hash=sha256:7f1c9c6a6026ff214d9240647e4d2b019b2a9d4c7a2bc733932bcf92af80ab04
+"""
+_PACKAGES = (
+    "curl git gpg gpg-agent openssh-client rsync python3 python3-cryptography python3-jinja2 "
+    "python3-jmespath python3-jsonpatch python3-kubernetes python3-netaddr python3-packaging "
+    "python3-resolvelib python3-yaml"
+)
+# Seconds. The wheels have 60 MB.
+_DOWNLOAD = 1800
+
+
+def ensure(docker: Docker, say: Callable[[str], None]) -> str:
+    """Return the name of the image. Build the image if it is missing."""
+    script = read_asset("install_ansible.sh")
+    name = f"{IMAGE}:{digest.content_address(_WHEELS, _PACKAGES, script, *processor.mark())}"
+    if docker.has_image(name):
+        return name
+
+    dry_run.stop_before_change("fetch Ansible, and let it check the runbook")
+    base = build.ensure_base(docker, say)
+    fetch = preparation.FETCH.format(packages=_PACKAGES)
+    packages = programs.fetch_in_image(base, say, "ansible", fetch, "Python and ssh for Ansible")
+    report = cache.timed(say, f"fetching ansible-core {CORE}", "fetched Ansible")
+    with report, cache.workplace(paths.cache()) as directory:
+        wheels = _download_wheels(directory)
+        archives = [("/", tar_stream(wheel, f"/build/{wheel.name}")) for wheel in wheels]
+        archives.append(("/", tar_stream(packages, "/build/programs.tar")))
+        result, _ = docker.run_once(
+            base,
+            ["sh", "-c", script],
+            host={},
+            labels={BUILDER: "ansible"},
+            archives=archives,
+            keep=name,
+        )
+        if result.status:
+            raise _as_failure("Ansible could not be installed", result.output)
+    return name
+
+
+def _download_wheels(directory: Path) -> list[Path]:
+    """Download with this host's pip, which knows the user's index, proxy and certificates."""
+    requirements = directory / "requirements.txt"
+    requirements.write_text(_WHEELS)
+    pip = [sys.executable, "-m", "pip", "download", "--quiet", "--no-deps", "--only-binary=:all:"]
+    try:
+        shell.run([*pip, f"--requirement={requirements}", f"--dest={directory}"], timeout=_DOWNLOAD)
+    except CommandFailed as error:
+        raise _as_failure("pip could not fetch Ansible", error.output) from error
+    return sorted(directory.glob("*.whl"))
+
+
+def _as_failure(what: str, output: str) -> BuildFailed:
+    return BuildFailed(
+        f"{what}; nothing was changed",
+        evidence=output.splitlines()[-5:],
+        todo=[f"check that this works: pip download --no-deps ansible-core=={CORE}"],
+    )

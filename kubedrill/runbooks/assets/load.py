@@ -1,0 +1,189 @@
+"""Let Ansible load an inventory or a playbook, and save what it found. Runs without a network.
+
+load.py inventory|playbook RESULT ARGUMENTS_OF_ANSIBLE_PLAYBOOK...
+"""
+
+import json
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+from ansible import constants, context
+from ansible.cli import CLI
+from ansible.cli.playbook import PlaybookCLI
+from ansible.errors import AnsibleError
+from ansible.parsing.ajson import AnsibleJSONEncoder
+from ansible.playbook import Playbook
+from ansible.playbook.block import Block
+from ansible.playbook.helpers import load_list_of_blocks
+from ansible.playbook.role_include import IncludeRole
+from ansible.plugins.loader import add_all_plugin_dirs, callback_loader
+from ansible.template import Templar
+from ansible.utils.collection_loader import AnsibleCollectionConfig
+from ansible.vars.plugins import get_vars_from_inventory_sources, get_vars_from_path
+
+_ADDED_BY_ANSIBLE = ("inventory_file", "inventory_dir")
+_ENDS_EARLY = ("end_play", "end_host", "end_batch", "end_role")
+
+
+class AnsibleReader:
+    """Ansible's own objects, set up as `ansible-playbook` does it before its first task."""
+
+    def __init__(self, arguments: list[str]) -> None:
+        cli = PlaybookCLI(["ansible-playbook", *arguments])
+        CLI.run(cli)
+        self._path = str(Path(context.CLIARGS["args"][0]).absolute())
+        self._directory = str(Path(self._path).parent)
+        add_all_plugin_dirs(self._directory)
+        AnsibleCollectionConfig.playbook_paths = [self._directory]
+        self._loader, self._inventory, self._variables = cli._play_prereqs()
+        self._loader.set_basedir(self._directory)
+        self._followed: set[str] = set()
+
+    def read_inventory(self) -> dict[str, Any]:
+        """Return the sources of the inventory, its groups and its hosts."""
+        groups = {}
+        for name, group in self._inventory.groups.items():
+            children = [child.name for child in group.child_groups]
+            groups[name] = {"variables": group.vars, "children": children}
+        hosts = {name: self._read_host(host) for name, host in self._inventory.hosts.items()}
+        return {"sources": list(self._inventory._sources), "groups": groups, "hosts": hosts}
+
+    def _read_host(self, host: Any) -> dict[str, Any]:
+        own = {name: value for name, value in host.vars.items() if name not in _ADDED_BY_ANSIBLE}
+        found = {"groups": [group.name for group in host.get_groups()], "variables": own}
+        try:
+            sources = self._inventory._sources
+            own |= get_vars_from_inventory_sources(self._loader, sources, [host], "task")
+            own |= get_vars_from_path(self._loader, self._directory, [host], "task")
+        except AnsibleError as error:  # this matters only if a node stands for the host
+            return {**found, "error": error.message}
+        return found
+
+    def read_playbook(self) -> dict[str, Any]:
+        """Return the plays and tasks, and the users and variables of the inventory's hosts."""
+        if not callback_loader.has_plugin(constants.DEFAULT_STDOUT_CALLBACK):
+            raise AnsibleError(f"the callback {constants.DEFAULT_STDOUT_CALLBACK} was not found")
+        CLI.get_host_list(self._inventory, context.CLIARGS["subset"])
+        playbook = Playbook.load(self._path, variable_manager=self._variables, loader=self._loader)
+        plays = [self._read_play(play) for play in playbook.get_plays()]
+        return {"plays": plays, "group_variables": sorted(self._list_group_variables())}
+
+    def _list_group_variables(self) -> set[str]:
+        """Return the names of the variables in the files of group_vars."""
+        self._loader.set_basedir(self._directory)
+        groups = [group for group in self._inventory.groups.values() if group.get_hosts()]
+        sources = self._inventory._sources
+        names = set(get_vars_from_inventory_sources(self._loader, sources, groups, "task"))
+        return names | set(get_vars_from_path(self._loader, self._directory, groups, "task"))
+
+    def _read_play(self, play: Any) -> dict[str, Any]:
+        self._loader.set_basedir(play._included_path or self._directory)
+        variables = self._variables.get_vars(play=play)
+        patterns = self._fill(play.hosts, variables)
+        pattern = patterns if isinstance(patterns, str) else ",".join(map(str, patterns))
+        hosts = self._inventory.get_hosts(pattern) if "{{" not in pattern else []
+
+        users = [self._fill(play.remote_user, variables)]
+        for host in hosts:
+            of_host = self._variables.get_vars(play=play, host=host)
+            users.append(self._fill(of_host.get("ansible_user"), of_host))
+        prompts = []
+        for prompt in play.vars_prompt:
+            if "default" not in prompt and prompt["name"] not in self._variables.extra_vars:
+                prompts.append(prompt["name"])
+        blocks = [block.filter_tagged_tasks(variables) for block in play.compile()]
+        return {
+            "name": play.get_name(),
+            "hosts": pattern,
+            "has_hosts": bool(hosts),
+            "users": [str(user) for user in users if user],
+            "prompts": prompts,
+            "tasks": list(self._read_tasks(play, blocks, is_certain=bool(hosts))),
+        }
+
+    def _fill(self, value: Any, variables: dict[str, Any]) -> Any:
+        """Return a value with its variables filled in, as far as they are known before a run."""
+        try:
+            return Templar(loader=self._loader, variables=variables).template(value)
+        except AnsibleError:
+            return value
+
+    def _read_tasks(self, play: Any, items: Any, *, is_certain: bool) -> Iterator[dict[str, Any]]:
+        """Yield each task. One is certain if nothing but a failure can keep it from running."""
+        for task in _flatten(items):
+            module = task.action.rpartition(".")[2]
+            is_this_certain = is_certain and not task.when and not _is_in_rescue(task)
+            yield {
+                "name": task.get_name(),
+                "module": module,
+                "arguments": {name: str(value) for name, value in task.args.items()},
+                "loop": str(task.loop or ""),
+                "is_certain": is_this_certain,
+            }
+            if module == "meta" and task.args.get("_raw_params") in _ENDS_EARLY:
+                is_certain = False
+            if module in ("include_tasks", "include_role"):
+                included = self._follow(play, task, is_needed=is_this_certain)
+                yield from self._read_tasks(play, included, is_certain=is_this_certain)
+
+    def _follow(self, play: Any, task: Any, *, is_needed: bool) -> list[Any]:
+        """Return the blocks that an include would load, unless its target has a variable."""
+        target = str(task.args)
+        if "{{" in target or task.get_path() in self._followed:
+            return []
+        self._followed.add(task.get_path())
+        try:
+            blocks = self._load_include(play, task)
+        except AnsibleError:
+            if is_needed:
+                raise
+            return []
+        variables = self._variables.get_vars(play=play)
+        return [block.filter_tagged_tasks(variables) for block in blocks]
+
+    def _load_include(self, play: Any, task: Any) -> Any:
+        if isinstance(task, IncludeRole):
+            return task.get_block_list(play, self._variables, self._loader)[0]
+        beside = str(Path(task.get_path().rpartition(":")[0]).parent)
+        directories = [beside, *task.get_search_path()]
+        name = task.args["_raw_params"]
+        path = self._loader.path_dwim_relative_stack(directories, "tasks", name)
+        return load_list_of_blocks(
+            self._loader.load_from_file(path) or [],
+            play=play,
+            role=task._role,
+            loader=self._loader,
+            variable_manager=self._variables,
+        )
+
+
+def _flatten(items: Any) -> Iterator[Any]:
+    for item in items:
+        if isinstance(item, Block):
+            yield from _flatten([*item.block, *item.rescue, *item.always])
+        else:
+            yield item
+
+
+def _is_in_rescue(task: Any) -> bool:
+    while (parent := task._parent) is not None:
+        if isinstance(parent, Block) and any(item._uuid == task._uuid for item in parent.rescue):
+            return True
+        task = parent
+    return False
+
+
+def main(subject: str, result: str, *arguments: str) -> None:
+    """Save the inventory, the playbook, or Ansible's error."""
+    try:
+        reader = AnsibleReader(list(arguments))
+        found = reader.read_inventory() if subject == "inventory" else reader.read_playbook()
+    except AnsibleError as error:
+        found = {"error": error.message}
+    Path(result).write_text(json.dumps(found, cls=AnsibleJSONEncoder, preprocess_unsafe=True))
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])

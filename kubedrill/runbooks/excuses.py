@@ -1,0 +1,21 @@
+"""Recognize failures that only kubedrill's cluster causes, in the output of a runbook. Pure."""
+
+from __future__ import annotations
+
+import re
+
+_ONLY_HERE = {
+    r"Could not resolve|Temporary failure (in name )?resol|Name or service not known": (
+        "the firewall lets it reach nothing outside the cluster"
+    ),
+    r"ERROR (SystemVerification|Swap|NumCPU|Mem)": "kubeadm's checks refuse this host",
+    r"ERROR ImagePull|failed to (pull|resolve) (image|reference)": "the nodes lack an image",
+    r"Unable to locate package|No package matching": "apt lacks a package here",
+    r"command not found|sh: \d+: \S+: not found": "a command is missing here",
+    r"timed out waiting|context deadline exceeded": "a wait ran out, maybe since this host is slow",
+}
+
+
+def find(output: str) -> str:
+    """Return why a step may have failed only here; '' if the output shows no such reason."""
+    return next((text for pattern, text in _ONLY_HERE.items() if re.search(pattern, output)), "")

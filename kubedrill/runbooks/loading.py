@@ -1,0 +1,211 @@
+"""Load a runbook, and refuse one that cannot work. This needs no cluster."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import dataclass, field
+
+from kubedrill.errors import InvalidSpec
+from kubedrill.providers.docker.docker_client import Docker
+from kubedrill.runbooks import ansible_call, ansible_image, offline_ansible, placeholders, work
+from kubedrill.runbooks.files import RunbookFiles
+from kubedrill.runbooks.inventory import InventoryMap, InventoryNode, UserInventory
+from kubedrill.runbooks.offline_ansible import LoadedPlay, LoadedTask, OfflineAnsible
+from kubedrill.runbooks.runbook import GUIDE, Runbook
+from kubedrill.runbooks.work import PlannedWork, Work
+
+_ANSWER = "give the answer: --answer yes, or --answer '' for the key Enter"
+
+
+@dataclass(frozen=True)
+class LoadedRunbook:
+    """A runbook that can start, with all that its container needs.
+
+    Args:
+        archives: each a directory of the container, and a tar to unpack there.
+        texts: further files, by their paths in the container.
+        arguments: those of `ansible-playbook`.
+        users: who logs in to the nodes.
+        made_groups: patterns for the names of the groups that `group_by` makes.
+        notes: what is left out or replaced.
+        warnings: why the run may end without a verdict.
+    """
+
+    files: RunbookFiles
+    inventory: InventoryMap
+    archives: Sequence[tuple[str, bytes]]
+    texts: Mapping[str, str] = field(default_factory=dict)
+    arguments: Sequence[str] = ()
+    users: Sequence[str] = ()
+    made_groups: Sequence[str] = ()
+    notes: Sequence[str] = ()
+    warnings: Sequence[str] = ()
+
+
+def load(
+    runbook: Runbook,
+    files: RunbookFiles,
+    nodes: Sequence[InventoryNode],
+    checked_work: Collection[Work],
+    say: Callable[[str], None],
+) -> LoadedRunbook:
+    """Return a runbook that can start on these nodes. Raise InvalidSpec if it cannot pass.
+
+    Args:
+        checked_work: the work that the drill will check.
+    """
+    text = files.contents[files.main].decode(errors="replace")
+    if runbook.file.suffix == ".j2" or "\0" in text:
+        raise InvalidSpec(f"{files.main} is a template or a binary", todo=[GUIDE])
+    if runbook.is_playbook:
+        docker = Docker()
+        ansible = OfflineAnsible(docker, ansible_image.ensure(docker, say), files)
+        return load_playbook(runbook, files, nodes, checked_work, ansible)
+
+    _require_runnable_script(runbook, files.main, text)
+    return LoadedRunbook(
+        files,
+        InventoryMap(UserInventory(), nodes, runbook.groups),
+        [("/", files.pack(ansible_call.FILES))],
+        users=files.list_users(runbook),
+        warnings=_require_checked(list(work.find_in_script(files.main, text)), checked_work),
+    )
+
+
+def load_playbook(
+    runbook: Runbook,
+    files: RunbookFiles,
+    nodes: Sequence[InventoryNode],
+    checked_work: Collection[Work],
+    ansible: OfflineAnsible,
+) -> LoadedRunbook:
+    """Map the user's inventory to the nodes, and let Ansible load the playbook with the result."""
+    runbook = placeholders.fill(runbook, {placeholders.ADDRESS: "{{ansible_host}}"})
+    notes = []
+    if error := ansible.fetch_requirements():
+        notes.append(f"requirements.yml could not be installed: {error}")
+    sources, others = ansible_call.split_arguments(runbook.arguments)
+    texts = {ansible_call.VARIABLES: json.dumps(dict(runbook.variables))}
+    of_user = ansible.read_inventory(ansible_call.list_arguments(files.main, sources, []), texts)
+    if sources and not of_user.hosts:
+        todo = [f"name a file with hosts, relative to {files.directory}"]
+        raise InvalidSpec(f"Ansible finds no host in {', '.join(sources)}", todo=todo)
+
+    inventory = InventoryMap(of_user, nodes, runbook.groups)
+    for host in inventory.hosts.values():
+        if error := of_user.hosts[host].error:
+            raise offline_ansible.as_refusal(files.main, error)
+    places = ansible_call.place_inventories(of_user.sources, list(files.contents))
+    texts |= dict.fromkeys(places, json.dumps(inventory.build()))
+    arguments = ansible_call.list_arguments(files.main, places, others)
+    try:
+        playbook = ansible.read_playbook(arguments, texts)
+    except InvalidSpec as refusal:
+        evidence = [*refusal.evidence, *notes]
+        raise InvalidSpec(refusal.what, evidence=evidence, todo=refusal.todo) from None
+
+    tasks = [task for play in playbook.plays for task in play.tasks]
+    made_groups = [_as_pattern(task) for task in tasks if task.module == "group_by"]
+    _require_answers(runbook, playbook.plays, tasks)
+    warnings = _require_hosts(files.main, playbook.plays, inventory, made_groups)
+    warnings += _require_checked(_list_planned_work(tasks), checked_work)
+    notes += _describe_inventory(of_user, inventory, playbook.group_variables)
+    users = {user for play in playbook.plays for user in play.users}
+    return LoadedRunbook(
+        files,
+        inventory,
+        ansible.archives,
+        texts,
+        arguments,
+        users=files.list_users(runbook, also=users),
+        made_groups=made_groups,
+        notes=notes,
+        warnings=warnings,
+    )
+
+
+def advise_on_group(group: str) -> str:
+    """Say how to give nodes to a group or a host."""
+    return f"add --group {group}=control-planes, =workers, =all, =none or a node, such as =worker-1"
+
+
+def _require_runnable_script(runbook: Runbook, name: str, text: str) -> None:
+    if text.partition("\n")[0].endswith("\r"):
+        raise InvalidSpec(f"{name} has the line endings of Windows", todo=["save it with LF"])
+    prompt = re.search(r"(?m)^(read\s+(-\w+\s+)*-\w*p|select\s)", text)
+    if prompt and runbook.answer is None:
+        line = text.count("\n", 0, prompt.start()) + 1
+        raise InvalidSpec(f"{name}:{line} prompts for input", todo=[_ANSWER])
+
+
+def _require_answers(
+    runbook: Runbook, plays: Sequence[LoadedPlay], tasks: Sequence[LoadedTask]
+) -> None:
+    for play in plays:
+        for name in play.prompts:
+            todo = [f"give its value: --variable {name}=VALUE"]
+            raise InvalidSpec(f'the play "{play.name}" prompts for {name}', todo=todo)
+    for task in tasks if runbook.answer is None else ():
+        has_duration = not task.arguments.keys().isdisjoint(("seconds", "minutes"))
+        if task.module == "pause" and task.is_certain and not has_duration:
+            raise InvalidSpec(f'the task "{task.name}" waits for a person', todo=[_ANSWER])
+
+
+def _require_hosts(
+    main: str, plays: Sequence[LoadedPlay], inventory: InventoryMap, made_groups: Sequence[str]
+) -> list[str]:
+    """Return a warning for each unknown group. Raise if no play would reach a node for that."""
+    unknown: list[str] = []
+    for play in plays:
+        unknown += inventory.list_unknown_groups(play.hosts, made_groups)
+    unknown = list(dict.fromkeys(unknown))
+    if unknown and not any(play.has_hosts for play in plays):
+        what = f"{main} is for {', '.join(unknown)}, and no node is in there"
+        raise InvalidSpec(what, todo=[advise_on_group(unknown[0])])
+    return [f"no node is in {group}; {advise_on_group(group)}" for group in unknown]
+
+
+def _as_pattern(task: LoadedTask) -> str:
+    """Return the pattern for the groups of a `group_by`: os_* for the key os_{{ family }}."""
+    return re.sub(r"\{[{%].*[}%]\}", "*", task.arguments.get("key", ""))
+
+
+def _list_planned_work(tasks: Sequence[LoadedTask]) -> list[PlannedWork]:
+    planned = []
+    for task in tasks:
+        for found in work.find_in_task(task.module, task.arguments, task.loop):
+            # A playbook that sets up a cluster installs packages, too, and may be worth a run.
+            is_certain = task.is_certain and found is not Work.INSTALL
+            planned.append(PlannedWork(found, f'the task "{task.name}"', is_certain))
+    return planned
+
+
+def _require_checked(planned: Sequence[PlannedWork], checked_work: Collection[Work]) -> list[str]:
+    """Raise if the runbook is sure to do unchecked work. Return a warning if it may do so."""
+    warnings: dict[Work, str] = {}
+    for item in planned:
+        if item.work in checked_work:
+            continue
+        what = f"{item.place} {item.work.value}, which this run would not check"
+        if item.is_certain:
+            raise InvalidSpec(what, todo=[item.work.advice])
+        warnings.setdefault(
+            item.work, f"{what}, so it cannot pass if that runs; {item.work.advice}"
+        )
+    return list(warnings.values())
+
+
+def _describe_inventory(
+    of_user: UserInventory, inventory: InventoryMap, group_variables: Sequence[str]
+) -> list[str]:
+    notes = []
+    if inventory.hosts:
+        pairs = [f"{key} for {host}" for key, host in inventory.hosts.items()]
+        notes.append(f"nodes stand for your hosts: {', '.join(pairs)}")
+    elif of_user.hosts:
+        notes.append("no node stands for a host of yours, so the hosts' own variables are left out")
+    if replaced := inventory.list_replaced_settings(group_variables):
+        notes.append(f"your connection settings are replaced: {', '.join(replaced)}")
+    return notes

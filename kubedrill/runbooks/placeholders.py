@@ -1,0 +1,31 @@
+"""Fill in the values that only the drill knows, such as {snapshot}, in variables and arguments."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import replace
+
+from kubedrill.runbooks.runbook import Runbook
+
+# The address of the node on which a task or a script runs.
+ADDRESS = "address"
+SNAPSHOT = "snapshot"
+# Jinja's {{name}} and the shell's ${name} stay as they are.
+_PLACEHOLDER = re.compile(r"(?<![{$])\{([a-z][a-z0-9-]*)\}")
+
+
+def fill(runbook: Runbook, values: Mapping[str, str]) -> Runbook:
+    """Return a runbook with values in place of their placeholders. Other braces stay."""
+
+    def fill_text(text: str) -> str:
+        return _PLACEHOLDER.sub(lambda found: values.get(found[1], found[0]), text)
+
+    variables = {name: fill_text(value) for name, value in runbook.variables.items()}
+    return replace(runbook, variables=variables, arguments=tuple(map(fill_text, runbook.arguments)))
+
+
+def list_used(runbook: Runbook) -> set[str]:
+    """Return the names in braces that a runbook's variables and arguments have."""
+    texts = [*runbook.variables.values(), *runbook.arguments]
+    return {name for text in texts for name in _PLACEHOLDER.findall(text)}

@@ -1,0 +1,145 @@
+"""Give nodes the images of an upgrade, under the names that a plain kubeadm expects."""
+
+from __future__ import annotations
+
+import io
+import json
+import tarfile
+from collections.abc import Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+from pathlib import PurePosixPath
+
+import yaml
+
+from kubedrill.clusters.cluster import Cluster
+from kubedrill.clusters.container_images import load
+from kubedrill.clusters.container_images.load import CTR_IMAGES
+from kubedrill.host import cache, processor
+from kubedrill.images.formats import oci
+from kubedrill.providers.base import KUBERNETES, File, Node
+from kubedrill.providers.docker.provider import STORES
+from kubedrill.providers.nodes import of_role
+from kubedrill.runbooks.upgrades.offer import UpgradeOffer
+from kubedrill.system import paths
+
+_REGISTRY = "registry.k8s.io"
+_KUBECTL = ("kubectl", "--namespace=kube-system")
+_PULL = 600
+
+
+def fetch(cluster: Cluster, offer: UpgradeOffer) -> None:
+    """Put the new version's images into all nodes. The firewall must not be there yet."""
+    nodes = of_role(cluster.nodes, *KUBERNETES)
+    present = _list_digests(nodes[0])
+    with cache.workplace(paths.cache()) as directory:
+        for name, image in offer.bundle.images.items():
+            if name.startswith(f"{_REGISTRY}/") and name not in present:
+                archive = directory / "image.tar"
+                base = image.base and with_directories(image.base)
+                oci.archive(replace(image, base=base), processor.of_nodes(), archive)
+                load.distribute(load.Archive(archive, (name,)), nodes)
+    for name in offer.bundle.pulled:
+        _run_on_each(nodes, ["crictl", "pull", name])
+
+
+def with_directories(layer: bytes) -> bytes:
+    """Return a layer that lists each of its directories. Only such a one is unpacked just once."""
+    buffer = io.BytesIO()
+    listed: set[str] = {"."}
+    with tarfile.open(fileobj=io.BytesIO(layer)) as old, tarfile.open(None, "w", buffer) as new:
+        for entry in old:
+            for parent in map(str, reversed(PurePosixPath(entry.name).parents)):
+                if parent not in listed:
+                    directory = tarfile.TarInfo(parent)
+                    directory.type, directory.mode = tarfile.DIRTYPE, 0o755
+                    new.addfile(directory)
+                    listed.add(parent)
+            new.addfile(entry, old.extractfile(entry) if entry.isreg() else None)
+            listed.add(entry.name)
+    return buffer.getvalue()
+
+
+def offer_to_kubeadm(cluster: Cluster, jump_host: Node, offer: UpgradeOffer) -> list[str]:
+    """Let `kubeadm upgrade` find each image, and let its pulls succeed.
+
+    Returns:
+        The components that keep their real version, since the nodes lack the official images.
+    """
+    nodes = of_role(cluster.nodes, *KUBERNETES)
+    first = of_role(nodes, "control-plane")[0]
+    old_names = _list_wanted(jump_host, offer.old)
+    new_names = _list_wanted(jump_host, offer.new)
+    aliases = choose_aliases([*old_names, *new_names], list(_list_digests(first)))
+    for alias, name in aliases.items():
+        _run_on_each(nodes, [*CTR_IMAGES, "tag", "--local", "--force", name, alias])
+    _serve_manifests(first, nodes, jump_host)
+
+    kept = ["etcd"] if offer.old_store.etcd_tag else []
+    if offer.old_store.dns_tag:
+        _rename_coredns(cluster, first, next(name for name in old_names if "/coredns:" in name))
+        kept.append("CoreDNS")
+    return kept
+
+
+def choose_aliases(wanted: Sequence[str], present: Sequence[str]) -> dict[str, str]:
+    """Return for each missing image one of the same repository, which can stand for it."""
+    by_repository = {name.rpartition(":")[0]: name for name in present}
+    aliases = {}
+    for name in wanted:
+        repository = name.rpartition(":")[0]
+        # A component of Kubernetes in another version would fake the upgrade.
+        if name not in present and repository in by_repository and "/kube-" not in repository:
+            aliases[name] = by_repository[repository]
+    return aliases
+
+
+def _list_wanted(jump_host: Node, version: str) -> list[str]:
+    kubeadm = f"{STORES}/v{version}/bin/kubeadm"
+    command = [kubeadm, "config", "images", "list", f"--kubernetes-version={version}"]
+    return jump_host.run(command, timeout=60).stdout.split()
+
+
+def _list_digests(node: Node) -> Mapping[str, str]:
+    """Return the digest of each image of the official registry that a node has, by its name."""
+    rows = node.run([*CTR_IMAGES, "list"], show=False, timeout=60).stdout.splitlines()
+    digests = {}
+    for name, _, digest, *_ in map(str.split, rows):
+        if name.startswith(f"{_REGISTRY}/") and "@" not in name:
+            digests[name] = digest
+    return digests
+
+
+def _serve_manifests(source: Node, nodes: Sequence[Node], jump_host: Node) -> None:
+    """Answer pulls with the manifests alone. The nodes have the layers, and so ask for none."""
+    files = []
+    for name, digest in _list_digests(source).items():
+        command = ["ctr", "--namespace=k8s.io", "content", "get", digest]
+        manifest = source.run(command, show=False, timeout=60).stdout
+        repository, _, tag = name.removeprefix(f"{_REGISTRY}/").rpartition(":")
+        for reference in (tag, digest):
+            files.append(File(f"/srv/www/v2/{repository}/manifests/{reference}", manifest))
+    jump_host.write(files)
+    path = f"/etc/containerd/certs.d/{_REGISTRY}/hosts.toml"
+    for node in nodes:
+        node.write([File(path, f'server = "http://{jump_host.address}"\n')])
+
+
+def _rename_coredns(cluster: Cluster, node: Node, image: str) -> None:
+    """Run CoreDNS under the name that kubeadm would have given it. It refuses unknown versions."""
+    read = [*_KUBECTL, "get", "configmap", "kubeadm-config", "--output=json"]
+    data = json.loads(node.run(read, show=False).stdout)["data"]
+    configuration = yaml.safe_load(data["ClusterConfiguration"])
+    configuration.get("dns", {}).pop("imageTag", None)
+    patch = json.dumps({"data": {"ClusterConfiguration": yaml.safe_dump(configuration)}})
+    node.run([*_KUBECTL, "patch", "configmap", "kubeadm-config", "--patch", patch], show=False)
+
+    seconds = round(cluster.limit(120))
+    node.run([*_KUBECTL, "set", "image", "deployment/coredns", f"coredns={image}"])
+    wait = [*_KUBECTL, "rollout", "status", "deployment/coredns", f"--timeout={seconds}s"]
+    node.run(wait, timeout=2 * seconds)
+
+
+def _run_on_each(nodes: Sequence[Node], command: Sequence[str]) -> None:
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(lambda node: node.run(command, timeout=_PULL), nodes))

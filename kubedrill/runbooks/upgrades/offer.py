@@ -1,0 +1,100 @@
+"""Choose the two versions of an upgrade, and say beforehand what cannot work with them."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+
+from kubedrill.clusters.cluster import Cluster, Platform
+from kubedrill.clusters.upgrades import upgrade_parts
+from kubedrill.config import versions
+from kubedrill.errors import InvalidSpec
+from kubedrill.images import build
+from kubedrill.images.nodes.bundle import Bundle
+from kubedrill.images.nodes.store import Store
+from kubedrill.runbooks.preparation import REVISION
+
+# From this version on, kubeadm refuses cgroup v1: kubernetes/kubernetes pull 134744.
+_NEEDS_CGROUP_2 = (1, 35)
+
+
+@dataclass(frozen=True)
+class UpgradeOffer:
+    """The stores with the binaries of both versions, and the images of the new one."""
+
+    old_store: Store
+    new_store: Store
+    bundle: Bundle
+
+    @property
+    def old(self) -> str:
+        """The cluster's version, such as 1.33.4."""
+        return self.old_store.kubernetes.removeprefix("v")
+
+    @property
+    def new(self) -> str:
+        """The version to upgrade to."""
+        return self.new_store.kubernetes.removeprefix("v")
+
+
+def choose_start(target: str) -> str:
+    """Return the version of a new cluster for which the user has named none."""
+    start = versions.minor_before(target)
+    if versions.number(start) < versions.number(versions.OLDEST_MINOR):
+        raise InvalidSpec(
+            f"an upgrade to {target} starts at {start}, which is older than kubedrill can run",
+            todo=[f"write --upgrade-to {versions.next_minor(versions.OLDEST_MINOR)}, or newer"],
+        )
+    return start
+
+
+def require_next(start: str, target: str) -> None:
+    """Raise InvalidSpec unless the target is newer, by one minor version at most.
+
+    Either version may lack its patch version.
+    """
+    start = versions.FIXED.get(start, start).removeprefix(versions.ABOUT).removeprefix("v")
+    start_minor = versions.minor_of(start)
+    next_minor = versions.next_minor(start_minor)
+    target_minor = versions.minor_of(target)
+    todo = [f"write --upgrade-to {next_minor}"]
+    if versions.number(target_minor) > versions.number(next_minor):
+        raise InvalidSpec(f"from {start} to {target} is more than one minor version", todo=todo)
+    is_comparable = versions.is_exact(start) and versions.is_exact(target)
+    is_older_minor = versions.number(target_minor) < versions.number(start_minor)
+    if is_older_minor or (is_comparable and versions.number(target) <= versions.number(start)):
+        raise InvalidSpec(f"the cluster has {start}, so {target} is no upgrade", todo=todo)
+
+
+def find(
+    platform: Platform, cluster: Cluster, target: str, say: Callable[[str], None]
+) -> UpgradeOffer:
+    """Build or fetch what is missing of both versions. Raise if the cluster cannot be upgraded."""
+    docker, missing = platform.docker, platform.missing
+    require_next(cluster.spec.version(), target)
+    old = build.ensure(docker, cluster.spec.kubernetes, missing, say, prefer=cluster.source)
+    new, bundle = build.upgrade_bundle(docker, target, missing, say, prefer=cluster.source)
+    offer = UpgradeOffer(old.store, new.store, bundle)
+    require_next(offer.old, offer.new)
+    upgrade_parts.require_etcd_serves(cluster, offer.new)
+    upgrade_parts.require_official(cluster, new, "run the drill again")
+    return offer
+
+
+def list_warnings(version: str, texts: Iterable[str], *, cgroup: int) -> list[str]:
+    """Return why an upgrade to an exact version may break off here, and not in production.
+
+    Args:
+        texts: the runbook's variables and arguments.
+    """
+    warnings = []
+    if cgroup == 1 and versions.number(version) >= _NEEDS_CGROUP_2:
+        warnings.append(
+            f"kubeadm {version} refuses this host's cgroup v1; the run gets no verdict unless the "
+            "runbook passes --ignore-preflight-errors=SystemVerification"
+        )
+    patch = re.compile(rf"(?<![\d.]){re.escape(versions.minor_of(version))}\.\d+")
+    if others := sorted({found for text in texts for found in patch.findall(text)} - {version}):
+        warnings.append(f"your flags name {', '.join(others)}, but apt has {version}-{REVISION}")
+    return warnings

@@ -1,0 +1,180 @@
+"""Say what went wrong in an upgrade, and whether it would go wrong in production, too. Pure.
+
+A runbook is blamed only for a cause that was observed. A sentence never quotes its output, which
+may hold secrets.
+"""
+
+from __future__ import annotations
+
+import math
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+
+from kubedrill.config import versions
+from kubedrill.judge.flaws import Flaw
+from kubedrill.runbooks import excuses
+from kubedrill.runbooks.evidence import NodeHistory, ProgramRun, TaskLog
+from kubedrill.runbooks.preparation import REVISION
+from kubedrill.runbooks.upgrades import repository
+from kubedrill.runbooks.upgrades.node_packages import NodePackages
+
+_KUBELET, _API_SERVER = "kubelet", "kube-apiserver"
+_PROGRAMS = {
+    "control-plane": (
+        _KUBELET,
+        _API_SERVER,
+        "kube-controller-manager",
+        "kube-scheduler",
+        "kube-proxy",
+    ),
+    "worker": (_KUBELET, "kube-proxy"),
+}
+# The words of apt-get, and those of Ansible's module.
+_NO_SUCH_VERSION = re.compile(
+    r"Version '([\d.*-]+)' for 'kube\w+' was not found"
+    r"|installation candidate for kube\w+=([\d.*-]+)"
+)
+_IN_PRODUCTION_TOO = {
+    r"Held packages were changed": Flaw(
+        "apt refused to change a held package", "release the package first: apt-mark unhold"
+    ),
+    r"than the kubeadm (minor )?(release|version)": Flaw(
+        "kubeadm is older than the version to apply", "install the new kubeadm first"
+    ),
+    r"cannot delete DaemonSet-managed": Flaw(
+        "the drain refused the pods of DaemonSets", "add --ignore-daemonsets to kubectl drain"
+    ),
+    r"unknown flag: --delete-local-data": Flaw(
+        "kubectl drain no longer has --delete-local-data", "write --delete-emptydir-data"
+    ),
+}
+
+
+@dataclass(frozen=True)
+class UpgradedNode:
+    """What is known of a node after the runbook."""
+
+    name: str
+    role: str
+    address: str
+    history: NodeHistory
+    packages: NodePackages
+
+
+@dataclass(frozen=True)
+class FailureCauses:
+    """Why steps of a runbook failed: its own mistakes, and what only this cluster lacks."""
+
+    mistakes: Sequence[Flaw] = ()
+    excuse: str = ""
+
+
+def diagnose(output: str, nodes: Sequence[UpgradedNode], old: str, new: str) -> FailureCauses:
+    """Return the causes that a runbook's output shows, given the nodes on which it failed."""
+    excuse = excuses.find(output)
+    mistakes = [item for pattern, item in _IN_PRODUCTION_TOO.items() if re.search(pattern, output)]
+    if missing := _NO_SUCH_VERSION.search(output):
+        asked = missing[1] or missing[2]
+        of_apt = list(_explain_missing_version(asked, nodes, old, new))
+        if not of_apt:
+            excuse = f"it asks apt for {asked}, and apt has {new}-{REVISION} here"
+        mistakes = of_apt or mistakes
+    # A step that failed only here may have caused what looks like a mistake.
+    return FailureCauses(excuse=excuse) if excuse else FailureCauses(mistakes)
+
+
+def _explain_missing_version(
+    asked: str, nodes: Sequence[UpgradedNode], old: str, new: str
+) -> Iterator[Flaw]:
+    old_source, new_source = repository.url_of(old), repository.url_of(new)
+    unswitched = [node.name for node in nodes if list(node.packages.sources) == [old_source]]
+    if unswitched and old_source != new_source and asked.startswith(versions.minor_of(new)):
+        yield Flaw(
+            f"apt's source on {', '.join(unswitched)} is still that of {versions.minor_of(old)}",
+            f"before the installation, switch apt's source to {new_source}, and update apt",
+        )
+    if asked.endswith("-00"):
+        yield Flaw(
+            f"no official package has the version {asked}",
+            f"write {new}-{REVISION}, or {new}-*: the suffix -00 ended with Kubernetes 1.28",
+        )
+
+
+def list_old_programs(
+    nodes: Sequence[UpgradedNode], new: str, log: TaskLog
+) -> tuple[list[Flaw], list[Flaw]]:
+    """Return the programs that do not run the new version.
+
+    Returns:
+        Those whose node shows the runbook's mistake, and those for which a step may have failed.
+    """
+    not_restarted = []
+    behind: dict[str, list[str]] = {}
+    for node in nodes:
+        for program in _PROGRAMS.get(node.role, (_KUBELET,)):
+            running = _find_running(node.history, program)
+            if running and running.version == new:
+                continue
+            state = f"runs {running.version}" if running else "does not run"
+            if running and program == _KUBELET and node.packages.installed.get(program) == new:
+                not_restarted.append(_describe_missing_restart(node, state, log))
+            else:
+                behind.setdefault(f"{program} {state}", []).append(node.name)
+    cure = "on every node, install kubeadm, run kubeadm upgrade, and then install the kubelet"
+    others = [Flaw(f"{state} on {', '.join(names)}", cure) for state, names in behind.items()]
+    return not_restarted, others
+
+
+def _find_running(history: NodeHistory, program: str) -> ProgramRun | None:
+    runs = [run for run in history.runs if run.program == program and run.end == math.inf]
+    return runs[-1] if runs else None
+
+
+def _describe_missing_restart(node: UpgradedNode, state: str, log: TaskLog) -> Flaw:
+    installed_at = node.packages.written.get(_KUBELET, 0)
+    moment = log.describe_moment((installed_at, installed_at))
+    return Flaw(
+        f"the kubelet on {node.name} still {state}: it was installed {moment}, and not restarted",
+        "after the installation, run: systemctl daemon-reload && systemctl restart kubelet",
+    )
+
+
+def list_skews(nodes: Sequence[UpgradedNode], log: TaskLog) -> list[Flaw]:
+    """Return each kubelet that had a newer minor version than an API server that it used."""
+    planes = {node.address: node for node in nodes if node.role == "control-plane"}
+    flaws = []
+    for node in nodes:
+        if node.role in _PROGRAMS and (skew := next(_find_skews(node, planes), None)):
+            moment, description = skew
+            flaws.append(
+                Flaw(
+                    f"{description}, {log.describe_moment((moment, moment))}",
+                    "upgrade each control plane before its kubelet, and all before any worker",
+                )
+            )
+    return flaws
+
+
+def _find_skews(
+    node: UpgradedNode, planes: Mapping[str, UpgradedNode]
+) -> Iterator[tuple[float, str]]:
+    for kubelet in _list_runs(node, _KUBELET):
+        # Any other address is that of a load balancer, which leads to all of them.
+        used = [planes[kubelet.server]] if kubelet.server in planes else planes.values()
+        for plane in used:
+            for server in _list_runs(plane, _API_SERVER):
+                together_from = max(kubelet.start, server.start)
+                is_together = together_from < min(kubelet.end, server.end)
+                if is_together and _minor(kubelet) > _minor(server):
+                    newer = f"the kubelet on {node.name} ran {kubelet.version}"
+                    older = f"the API server on {plane.name} ran {server.version}"
+                    yield together_from, f"{newer} while {older}"
+
+
+def _list_runs(node: UpgradedNode, program: str) -> list[ProgramRun]:
+    return [run for run in node.history.runs if run.program == program]
+
+
+def _minor(run: ProgramRun) -> tuple[int, ...]:
+    return versions.number(run.version)[:2]

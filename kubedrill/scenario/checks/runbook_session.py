@@ -1,0 +1,299 @@
+"""Prepare the cluster of a drill for a runbook, run it, and keep what it did."""
+
+from __future__ import annotations
+
+import contextlib
+import math
+from collections.abc import Collection, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+
+from kubedrill.clusters import cluster as clusters
+from kubedrill.clusters.health import logs
+from kubedrill.errors import KubedrillError, TimedOut
+from kubedrill.judge import requirements as rules
+from kubedrill.providers import node_clock
+from kubedrill.providers.docker.docker_client import Docker
+from kubedrill.results.run import FaultSpan, Requirement
+from kubedrill.runbooks import ansible_image, evidence, files, jump_host, loading, placeholders, preparation, work
+from kubedrill.runbooks.evidence import NodeHistory, TaskFailure, TaskLog
+from kubedrill.runbooks.inventory import InventoryNode
+from kubedrill.runbooks.jump_host import JumpHost
+from kubedrill.runbooks.loading import LoadedRunbook
+from kubedrill.runbooks.runbook import Runbook
+from kubedrill.runbooks.upgrades import images, offer, repository
+from kubedrill.runbooks.upgrades.offer import UpgradeOffer
+from kubedrill.runbooks.work import Work
+from kubedrill.scenario.lab import Lab
+from kubedrill.system import live_line
+from kubedrill.terminal.console import Console
+from kubedrill.terminal.terminal_text import printable
+
+MOST_MINUTES = 60
+RUNS_TO_ITS_END = "the runbook runs to its end"
+# Seconds in which a runbook's background jobs must end.
+_BACKGROUND = 180
+# A shorter task gets no bar in the timeline. The loops of a script have thousands.
+_SHORTEST_TASK = 0.05
+_MOST_NAMED = 10
+
+
+class RunbookSession:
+    """One runbook on the cluster of a drill, from `begin` to `end`.
+
+    Args:
+        checked_work: the work that the drill checks.
+        values: those of the drill's own placeholders.
+
+    Attributes:
+        offer: the versions of `--upgrade-to`.
+        output: the end of what the runbook printed. It may hold secrets.
+        problem: why the runbook did not run to its end; '' if it did.
+        zero: the start of the run on the nodes' clock.
+        ended: when the runbook and its background jobs had ended, in seconds of the run.
+    """
+
+    def __init__(
+        self, lab: Lab, runbook: Runbook, checked_work: Collection[Work], values: Mapping[str, str] | None = None
+    ) -> None:
+        self._lab = lab
+        self._screen = Console()
+        self._checked_work = checked_work
+        self._loaded: LoadedRunbook | None = None
+        self._files = files.collect(runbook)
+        self.runbook = placeholders.fill(runbook, {**self._list_addresses(), **(values or {})})
+        self.name = self._files.main
+        self.jump_host = JumpHost(lab.cluster)
+        self.servers = preparation.list_servers(lab.cluster)
+        self.offer: UpgradeOffer | None = None
+        self.log = TaskLog()
+        self.histories: dict[str, NodeHistory] = {}
+        self.output = ""
+        self._work: list[Work] = []
+        self._blocked: dict[str, list[str]] = {}
+        self.problem = ""
+        self.zero = 0.0
+        self.ended = 0.0
+
+    def _list_addresses(self) -> dict[str, str]:
+        cluster = self._lab.cluster
+        addresses = {self._key_of(node.name): node.address for node in cluster.nodes}
+        endpoint = addresses.get("load-balancer", addresses["control-plane-1"])
+        return {
+            **addresses,
+            "endpoint": self._lab.endpoint.addresses.floating if self._lab.endpoint.floats else endpoint,
+        }
+
+    def _key_of(self, node: str) -> str:
+        return node.removeprefix(f"{self._lab.cluster.spec.name}-")
+
+    def begin(self) -> None:
+        """Load the runbook, guard the nodes, and give them what it expects of servers."""
+        lab = self._lab
+        preparation.require_possible(lab.cluster.spec)
+        image = ansible_image.ensure(Docker(), lab.say)
+        programs = preparation.fetch_programs(self.servers[0], lab.say)
+        began = lab.now()
+        with contextlib.ExitStack() as on_error, live_line.running("the nodes to be prepared"):
+            nodes = [
+                InventoryNode(node.name, self._key_of(node.name), node.role, node.address) for node in self.servers
+            ]
+            with ThreadPoolExecutor() as pool:
+                loaded = pool.submit(loading.load, self.runbook, self._files, nodes, self._checked_work, lab.say)
+                if self.runbook.upgrade_to:
+                    platform = clusters.local_platform(self._screen)
+                    self.offer = offer.find(platform, lab.cluster, self.runbook.upgrade_to, lab.say)
+            self._loaded = loaded.result()
+            other_names = jump_host.list_host_names(self._loaded)
+            stores = {}
+            if self.offer:
+                images.fetch(lab.cluster, self.offer)
+                other_names[repository.HOST] = self.jump_host.node.address
+                stores = {store.kubernetes: store.volume for store in (self.offer.old_store, self.offer.new_store)}
+            on_error.callback(self.jump_host.remove)
+            preparation.guard_nodes(lab.cluster, other_names)
+            secrets = self.jump_host.create(image, other_names, stores)
+            preparation.prepare_servers(lab.cluster, programs, secrets, self._loaded.users)
+            if self.offer:
+                self._serve_upgrade(self.offer)
+            on_error.pop_all()
+        lab.say(
+            f"the nodes have sshd and Python, and reach only each other from now on (after {lab.now() - began:.1f} s)"
+        )
+        self._note_preparation(self._loaded)
+
+    def _serve_upgrade(self, upgrade: UpgradeOffer) -> None:
+        lab = self._lab
+        with ThreadPoolExecutor() as pool:
+            serving = pool.submit(repository.serve, self.jump_host.node, self.servers, upgrade)
+            kept = images.offer_to_kubeadm(lab.cluster, self.jump_host.node, upgrade)
+            serving.result()
+        lab.say(f"apt's source is that of {upgrade.old}, and {repository.url_of(upgrade.new)} has {upgrade.new}")
+        lab.fact("upgrade", f"from {upgrade.old} to {upgrade.new}")
+        if kept:
+            lab.note(f"{' and '.join(kept)} kept the same binaries: these nodes lack the official images")
+
+    def _note_preparation(self, loaded: LoadedRunbook) -> None:
+        lab = self._lab
+        lab.fact("runbook", self.name)
+        if left_out := [f"{path} ({why})" for path, why in self._files.left_out.items()]:
+            lab.note(f"left out of the runbook's directory: {name_some(left_out)}")
+        for note in loaded.notes:
+            lab.note(printable(note))
+
+    def end(self) -> None:
+        """End the runbook in its container and in all nodes."""
+        with live_line.running("the runbook to end in all nodes"):
+            try:
+                self.jump_host.remove()
+            finally:
+                preparation.end_sessions(self._lab.cluster)
+
+    def run(self) -> None:
+        """Run the runbook, and show its output."""
+        assert self._loaded, "call `begin` first"
+        lab = self._lab
+        self.zero = node_clock.ahead(self.jump_host.node, lab.now)
+        lab.change(f"running {self.name}")
+        self.jump_host.start(self.runbook, self._loaded)
+        status = None
+        with contextlib.suppress(TimedOut), live_line.running("the runbook"):
+            status = lab.expect_quietly(
+                lambda: self.jump_host.follow(self._show),
+                lambda status: status is not None,
+                within=60 * MOST_MINUTES,
+                every=1,
+            )
+
+        self.ended = lab.from_now()
+        self.log = evidence.parse_tasks(self.jump_host.read("tasks"), self.zero, self.ended)
+        self.output = self.jump_host.read_output()
+        self._work = self.jump_host.list_work()
+        lab.tasks = [task for task in self.log.tasks if task.end - task.start >= _SHORTEST_TASK]
+        self._blocked["the runbook"] = preparation.list_blocked(self.jump_host.node)
+        if status is None:
+            self.end()
+            self.problem = f"it did not end within {MOST_MINUTES} minutes"
+        elif status:
+            self.problem = self._describe_failure(status)
+        lab.say(f"the runbook has ended: {self.problem}" if self.problem else "the runbook has ended")
+
+    def await_background_jobs(self) -> None:
+        """Wait for all that the runbook has started. One of these jobs may be about to reboot a node."""
+        if self.problem:
+            return
+        left: list[str] = []
+
+        def list_leftovers() -> list[str]:
+            left[:] = self.jump_host.list_leftovers()
+            for node in self.servers:
+                try:
+                    jobs = preparation.list_leftovers(node)
+                except KubedrillError:
+                    # A node between two boots has no jobs. A slow one may have any.
+                    jobs = ["jobs that could not be listed"] if node.state() == "running" else []
+                left.extend(f"{job} on {node.name}" for job in jobs)
+            return left
+
+        with contextlib.suppress(TimedOut), live_line.running("the runbook's background jobs to end"):
+            self._lab.expect_quietly(list_leftovers, lambda found: not found, within=_BACKGROUND, every=2)
+        self.ended = self._lab.now()
+        if left:
+            self.problem = f"it left {name_some(left)}, still pending after {_BACKGROUND} s"
+
+    def read_commands(self) -> str:
+        """Return what ran on the nodes of kubeadm, apt and etcd's tools. It may hold secrets."""
+        commands = []
+        for node in self.servers:
+            with contextlib.suppress(KubedrillError):  # a node that stays down fails the run
+                commands.append(preparation.read_commands(node))
+        return "\n".join(commands)
+
+    def list_unchecked_work(self) -> list[Work]:
+        """Return what the runbook did or tried, and the drill does not check."""
+        done = {*self._work, *work.find(self.read_commands())}
+        return [kind for kind in Work if kind in done and kind not in self._checked_work]
+
+    def list_unknown_groups(self) -> list[tuple[str, str]]:
+        """Return each play that named a group which has no nodes by mistake, with that group."""
+        assert self._loaded
+        inventory, made_groups = self._loaded.inventory, self._loaded.made_groups
+        unknown = []
+        for play, hosts in self.log.plays:
+            unknown += [(play, group) for group in inventory.list_unknown_groups(hosts, made_groups)]
+        return unknown
+
+    def find_failure(self) -> TaskFailure | None:
+        """Return the task at which a playbook broke off."""
+        return next((failure for failure in reversed(self.log.failures) if not failure.is_ignored), None)
+
+    def read_histories(self) -> None:
+        """Read what each node has witnessed so far."""
+        for node in self.servers:
+            text = logs.text_of(node.read_tree(f"{preparation.HOME}/witness.log"))
+            self.histories[node.name] = evidence.parse_history(text, self.zero)
+
+    def record_histories(self) -> None:
+        """Add what the nodes have witnessed to the run's history, and make its faults of that."""
+        lab = self._lab
+        self.read_histories()
+        for node, history in self.histories.items():
+            lab.monitor.recorder.add_witness(node, history.reboots, history.without_etcd)
+            if history.reboots:
+                lab.services.watched.struck([node])
+            for name, (start, end) in history.list_outages():
+                lab.spans.append(FaultSpan(name, node, "", start, end if end < math.inf else None))
+            with contextlib.suppress(KubedrillError):  # the node is down
+                self._blocked[node] = preparation.list_blocked(lab.node(node))
+        lab.spans.sort(key=lambda span: span.injected)
+        self._note_blocked()
+
+    def doubt(self, wanted: str, seen: str) -> None:
+        """Keep the run from passing, if something else was seen than was wanted."""
+        if seen:
+            self._lab.add_requirement(rules.excused(Requirement(wanted, seen, False), ""))
+
+    def doubt_unchecked(self, unchecked: Sequence[Work]) -> None:
+        """Keep the run from passing if the runbook did work that nobody has checked."""
+        for kind in unchecked[:1]:
+            self.doubt("all of the runbook's work is checked", f"it {kind.value}; {kind.advice}")
+
+    def doubt_unknown_groups(self) -> None:
+        """Keep the run from passing if a play missed its hosts."""
+        for play, group in self.list_unknown_groups():
+            self.doubt(f'the play "{play}" finds its hosts', f"no node is in {group}; {loading.advise_on_group(group)}")
+
+    def note_skipped_parts(self) -> None:
+        """Name the plays without hosts, and the failures that the runbook ignored."""
+        for play in self.log.plays_without_hosts:
+            self._lab.note(f'the play "{play}" had no hosts')
+        for failure in [item for item in self.log.failures if item.is_ignored][:_MOST_NAMED]:
+            self._lab.note(f'the task "{failure.task}" failed on {failure.node}, and the runbook went on')
+
+    def _note_blocked(self) -> None:
+        sources: dict[str, list[str]] = {}
+        for source, targets in self._blocked.items():
+            if targets:
+                sources.setdefault(name_some(sorted(set(targets))), []).append(source)
+        for named_targets, blocked_sources in sources.items():
+            self._lab.note(f"the guard kept {', '.join(blocked_sources)} from: {named_targets}")
+
+    def _show(self, line: str) -> None:
+        if self.runbook.reports_output and line:
+            self._lab.say(f"| {printable(line)}")
+        elif line:
+            self._screen.line(f"           | {printable(line)}")
+
+    def _describe_failure(self, status: int) -> str:
+        failure = self.find_failure()
+        if failure is None:
+            where = f' in the task "{self.log.tasks[-1].name}"' if self.log.tasks else ""
+            return f"it ended with status {status}{where}; its output tells why"
+        failed = f'the task "{failure.task}" failed on {failure.node}'
+        self._show(f"{failed}: {failure.error}")
+        return f"{failed}: {failure.error}" if self.runbook.reports_output else f"{failed}; its error is above"
+
+
+def name_some(items: Sequence[str]) -> str:
+    """Return the first items of a list, and the number of the others."""
+    more = f" and {len(items) - _MOST_NAMED} more" if items[_MOST_NAMED:] else ""
+    return ", ".join(items[:_MOST_NAMED]) + more
