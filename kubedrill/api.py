@@ -88,6 +88,7 @@ from kubedrill.scenario.checks.agents_check import AgentsCheck
 from kubedrill.scenario.checks.containers import Container, containers
 from kubedrill.scenario.checks.disk_check import DiskCheck
 from kubedrill.scenario.checks.failover_check import FailoverCheck
+from kubedrill.scenario.checks.restore_check import RestoreCheck
 from kubedrill.scenario.checks.runbook_check import RunbookCheck
 from kubedrill.scenario.checks.settings_check import SettingsCheck
 from kubedrill.scenario.controllers import dns_placement
@@ -183,6 +184,7 @@ __all__ = [
     "Registry",
     "RemoveStaticPod",
     "RenewCertificates",
+    "RestoreCheck",
     "RestoreSnapshot",
     "Restored",
     "Result",

@@ -14,7 +14,9 @@ from kubedrill.api import (
     LoseMember,
     LoseQuorum,
     Node,
+    RestoreCheck,
     Restored,
+    Runbook,
     etcd,
     etcd_faults,
     ledger,
@@ -43,13 +45,19 @@ DROPPED = 6.5
 
 
 @scenario(control_planes=3, workers=1, reuse=False)
-def etcd_disaster(lab: Lab, *, stale: bool = False) -> None:
+def etcd_disaster(lab: Lab, *, stale: bool = False, runbook: Runbook | None = None) -> None:
     """Destroy a member of etcd and replace it; then destroy two of three, and restore a snapshot that is too old.
 
     Nothing acknowledged before the snapshot may be missing. What came after it is lost, and told.
 
+    With --runbook, the user's own playbook or script restores a snapshot instead.
+
     In its negative control, the snapshot is older than its owner believes.
     """
+    if runbook:
+        _restore_by_runbook(lab, runbook)
+        return
+
     members = etcd.etcd_nodes(lab.cluster.nodes)
     require_no_clash(lab.cluster, *map(LoseMember, names(members)))
     workload.run_hello(lab, 1)
@@ -76,6 +84,18 @@ def etcd_disaster(lab: Lab, *, stale: bool = False) -> None:
     lab.require_downtime("service", 2)
     lab.require_writes(restored)
     lab.require_linearizable(restored)
+
+
+def _restore_by_runbook(lab: Lab, runbook: Runbook) -> None:
+    with RestoreCheck(lab, runbook) as check:
+        workload.run_hello(lab, 1)
+        lab.baseline(5, every=0.5)
+        check.take_snapshot()
+        check.run_runbook()
+        check.require_working_cluster()
+
+    lab.verify()
+    check.sum_up()
 
 
 def _member_lost(lab: Lab, victim: Node) -> float:

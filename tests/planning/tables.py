@@ -75,6 +75,8 @@ _USED_GROUPS = (
 _HARDENED = "test_hardened_cluster.py*{}"
 _GUARD = "test_endpoints.py*the_guard"
 _RUNBOOK_GUARD = "test_maintenance.py*the_guard"
+_UPGRADES = "test_runbook_upgrades.py*{}"
+_RESTORES = "test_runbook_restores.py*{}"
 _PLUGIN = "test_network_plugin.py*{}"
 _LOST = "test_controller_drills.py*control_plane_lost"
 
@@ -82,7 +84,13 @@ _LOST = "test_controller_drills.py*control_plane_lost"
 # these, a changed drill asks for DRILL_TESTS, and a changed test file for its own tests.
 CHANGES: dict[str, tuple[str, ...]] = {
     "kubedrill/endpoints/": (_GUARD,),
-    "kubedrill/runbooks/": ("test_newer_nftables.py", _RUNBOOK_GUARD),
+    "kubedrill/runbooks/": (
+        "test_loading_playbooks.py",
+        "test_newer_nftables.py",
+        _RUNBOOK_GUARD,
+        _UPGRADES.format("not_switched"),
+        _RESTORES.format("example_passes"),
+    ),
     "kubedrill/faults/": ("test_faults_on_nodes.py", "test_used_cluster.py*kill_9"),
     "kubedrill/kube/components/static_manifest.py": ("test_used_cluster.py*kill_9",),
     "kubedrill/clusters/container_images/": ("test_loaded_images.py",),
@@ -182,6 +190,13 @@ PARTS: dict[str, tuple[str, ...]] = {
     "the guard of endpoints": (_GUARD,),
     "the guard of runbooks": (_RUNBOOK_GUARD,),
     "maintenance": ("test_maintenance.py*the_drill_passes", "test_maintenance.py*its_remedy"),
+    "unchecked work of runbooks": ("test_maintenance.py*not_checked", "test_maintenance.py*a_session_ends"),
+    "a sound upgrade by a runbook": (_UPGRADES.format("example_passes"),),
+    "an upgrade of all nodes at once": (_UPGRADES.format("at_once"),),
+    "an upgrade from the old source": (_UPGRADES.format("not_switched"),),
+    "an upgrade that loses a hand edit": (_UPGRADES.format("hand_edit"),),
+    "a sound restore by a runbook": (_RESTORES.format("example_passes"),),
+    "restores of one member": (_RESTORES.format("outdated"), _RESTORES.format("unused")),
     "endpoint-failover": ("test_endpoints.py*the_drill_passes",),
     "advice on endpoints": ("test_endpoints.py*advice_leads",),
     "endpoints before a slow etcd": ("test_endpoints.py*a_stall",),

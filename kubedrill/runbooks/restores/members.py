@@ -1,0 +1,99 @@
+"""Ask a member of etcd what it has and whom it knows. No answer needs a quorum, or the API."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+from dataclasses import dataclass, replace
+from typing import Any
+
+from kubedrill.errors import KubedrillError
+from kubedrill.kube.components import etcd, static_manifest
+from kubedrill.kube.network import etcd_peer
+from kubedrill.providers.base import Node
+
+_PKI = "/etc/kubernetes/pki/etcd"
+# The node's own etcdctl works whichever way the runbook has started etcd.
+_ETCDCTL = (
+    "etcdctl",
+    f"--cacert={_PKI}/ca.crt",
+    f"--cert={_PKI}/peer.crt",
+    f"--key={_PKI}/peer.key",
+)
+_BRIEFLY = ("--dial-timeout=1s", "--command-timeout=3s")
+
+
+@dataclass(frozen=True)
+class Peer:
+    """A member as the list of members has it."""
+
+    url: str
+    is_learner: bool = False
+
+
+@dataclass(frozen=True)
+class MemberView:
+    """The member on one node.
+
+    Args:
+        url: the address at which its peers should know it.
+        keys: the names of the keys that were asked for, and that it has; None if it is silent.
+        directory: the data directory of its manifest, on the node.
+    """
+
+    node: str
+    url: str
+    keys: frozenset[str] | None = None
+    cluster: int = 0
+    version: str = ""
+    peers: tuple[Peer, ...] = ()
+    directory: str = ""
+
+
+def read(node: Node, prefix: str) -> MemberView:
+    """Return the member of a node, with its keys below a prefix."""
+    view = MemberView(node.name, etcd_peer(node.address))
+    with contextlib.suppress(KubedrillError):  # the runbook may have moved or broken the manifest
+        if manifest := static_manifest.find(node, "etcd"):
+            view = replace(view, directory=etcd.DataDirectory.of(manifest).on_node)
+    try:
+        status = _read_status(node)
+        listing = ["get", "--consistency=s", "--prefix", "--keys-only", prefix]
+        keys = _run(node, *_ETCDCTL, *_BRIEFLY, *listing).split()
+        members = json.loads(_run(node, *etcd.ASK_PEER, f"{view.url}/members"))
+    except (KubedrillError, ValueError):
+        return view
+    peers = [Peer(member["peerURLs"][0], member.get("isLearner", False)) for member in members]
+    return replace(
+        view,
+        keys=frozenset(key.removeprefix(prefix) for key in keys),
+        cluster=status["header"]["cluster_id"],
+        version=status["version"],
+        peers=tuple(peers),
+    )
+
+
+def save_snapshot(node: Node, path: str) -> None:
+    """Save a snapshot on the node of a member, for all users to read."""
+    script = 'mkdir -p "${0%/*}" && "$@" snapshot save "$0" && chmod 644 "$0"'
+    node.run(["sh", "-c", script, path, *_ETCDCTL], timeout=120)
+
+
+def read_revision(node: Node) -> int:
+    """Return the newest revision that a member has."""
+    return int(_read_status(node)["header"]["revision"])
+
+
+def is_compacted(node: Node, revision: int) -> bool:
+    """Return whether a member's history begins after a revision, as a raised revision makes it."""
+    command = [*_ETCDCTL, *_BRIEFLY, "get", f"--rev={revision}", "/"]
+    return "has been compacted" in node.run(command, check=False, show=False, timeout=30).output
+
+
+def _read_status(node: Node) -> Any:
+    output = _run(node, *_ETCDCTL, *_BRIEFLY, "endpoint", "status", "--write-out=json")
+    return json.loads(output)[0]["Status"]
+
+
+def _run(node: Node, *command: str) -> str:
+    return node.run(command, show=False, timeout=30).stdout

@@ -1,0 +1,144 @@
+"""Say what is wrong with a restored etcd, and with the API servers in front of it. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
+
+from kubedrill.judge.flaws import Flaw
+from kubedrill.runbooks.restores.members import MemberView
+
+# Only the snapshot has the first marker. The second was written after it.
+IN_SNAPSHOT, LATER = "in-the-snapshot", "after-the-snapshot"
+RAISE_REVISION = "add --bump-revision 1000000000 --mark-compacted to etcdutl snapshot restore"
+_ON_EVERY_MEMBER = (
+    "stop etcd on all members, restore the same snapshot on each, and give each its --name, its "
+    "--initial-advertise-peer-urls, and the --initial-cluster of all"
+)
+_NUMBERS = {2: "two", 3: "three", 4: "four", 5: "five"}
+_REMOVED_COMMAND = re.compile(r"(?m)^etcdctl\b.*?\b(snapshot (?:restore|status))\b")
+
+
+@dataclass(frozen=True)
+class RestoreTrace:
+    """A directory that a restore has written on a node, and the task that ran then."""
+
+    node: str
+    directory: str
+    moment: str
+
+
+def list_wrong_data(members: Sequence[MemberView], traces: Sequence[RestoreTrace]) -> list[Flaw]:
+    """Return a flaw unless each member that responds has the data of the snapshot."""
+    responding = [member for member in members if member.keys is not None]
+    restored = [member.node for member in responding if is_restored(member.keys)]
+    unchanged = [member for member in responding if LATER in (member.keys or ())]
+    empty = [member for member in responding if not member.keys]
+    flaws = []
+    if unchanged and restored:
+        share = f"only {len(restored)} of {len(members)} members"
+        old = ", ".join(member.node for member in unchanged)
+        verb = "was" if len(restored) == 1 else "were"
+        problem = f"{share} {verb} restored: etcd on {old} still has the data of after the snapshot"
+        flaws.append(Flaw(problem, _ON_EVERY_MEMBER))
+    elif unchanged:
+        flaws.append(_explain_old_data(unchanged, traces))
+    if empty:
+        names = ", ".join(member.node for member in empty)
+        cure = f"restore into the directory that etcd reads, {empty[0].directory}"
+        flaws.append(Flaw(f"etcd on {names} has started without any data", cure))
+    return flaws
+
+
+def _explain_old_data(members: Sequence[MemberView], traces: Sequence[RestoreTrace]) -> Flaw:
+    directories = {member.node: member.directory for member in members}
+    for trace in traces:
+        if directories.get(trace.node) == trace.directory:
+            return Flaw(
+                f"nothing was restored: {trace.directory} on {trace.node} was replaced "
+                f"{trace.moment}, but etcd went on with its old files",
+                "move etcd's manifest away while the kubelet runs, and wait until etcd has ended",
+            )
+    for trace in traces:
+        if used := directories.get(trace.node):
+            return Flaw(
+                f"nothing was restored: {trace.directory} on {trace.node} was written "
+                f"{trace.moment}, but etcd reads {used}",
+                f"stop etcd, and restore into {used}; or change the hostPath in etcd's manifest",
+            )
+    return Flaw(
+        "nothing was restored: etcd still has the data of after the snapshot",
+        "see in the runbook's output why etcdutl snapshot restore did not run, or failed",
+    )
+
+
+def list_wrong_members(members: Sequence[MemberView]) -> list[Flaw]:
+    """Return the flaws in the lists of members, which should all name each node as a voter."""
+    responding = [member for member in members if member.keys is not None]
+    if (count := _count_clusters(responding)) > 1:
+        return [Flaw(f"etcd is {_NUMBERS.get(count, count)} separate clusters", _ON_EVERY_MEMBER)]
+
+    nodes = {member.url: member.node for member in members}
+    peers = dict.fromkeys(peer for member in responding for peer in member.peers)
+    flaws = []
+    for peer in peers:
+        if peer.url not in nodes:
+            problem = f"etcd knows a member at {peer.url}, which is not the address of a node"
+            cure = "restore with the node's address in --initial-cluster and in its peer URLs"
+            flaws.append(Flaw(problem, cure))
+        elif peer.is_learner:
+            problem = f"etcd on {nodes[peer.url]} is a learner, and does not vote"
+            flaws.append(Flaw(problem, "promote it: etcdctl member promote ID"))
+    listed = {peer.url for peer in peers}
+    if responding and not flaws and (missing := [nodes[url] for url in nodes if url not in listed]):
+        flaws.append(Flaw(f"etcd has no member on {', '.join(missing)}", _ON_EVERY_MEMBER))
+    return flaws
+
+
+def _count_clusters(members: Sequence[MemberView]) -> int:
+    """Members that were restored alone and alike have the same ID, and do not know each other."""
+    clusters: list[MemberView] = []
+    for member in members:
+        if not any(_are_together(member, other) for other in clusters):
+            clusters.append(member)
+    return len(clusters)
+
+
+def _are_together(first: MemberView, second: MemberView) -> bool:
+    return first.cluster == second.cluster and len(first.peers) > 1 and len(second.peers) > 1
+
+
+def list_silent_members(members: Sequence[MemberView]) -> list[Flaw]:
+    """Return a flaw if members do not respond."""
+    silent = [member.node for member in members if member.keys is None]
+    cure = "put etcd's manifest back, and start the kubelet; the report has etcd's log"
+    return [Flaw(f"etcd does not respond on {', '.join(silent)}", cure)] if silent else []
+
+
+def list_wrong_servers(shown: Mapping[str, Sequence[Collection[str]] | None]) -> list[Flaw]:
+    """Return the flaws of API servers, given the markers in each response; None for no response."""
+    silent = [node for node, responses in shown.items() if responses is None]
+    stale = [
+        node for node, responses in shown.items() if not all(map(is_restored, responses or ()))
+    ]
+    flaws = []
+    if stale:
+        problem = f"the API server on {', '.join(stale)} still shows data of after the snapshot"
+        flaws.append(Flaw(problem, f"stop all API servers during the restore, or {RAISE_REVISION}"))
+    if silent:
+        cure = "put its manifest back, and start the kubelet; the report has its log"
+        flaws.append(Flaw(f"the API server does not respond on {', '.join(silent)}", cure))
+    return flaws
+
+
+def is_restored(markers: Collection[str] | None) -> bool:
+    """Return whether these are the markers of the snapshot."""
+    return markers is not None and IN_SNAPSHOT in markers and LATER not in markers
+
+
+def list_removed_commands(commands: str, version: str) -> list[str]:
+    """Return the commands that an etcd of this version has accepted, and that etcd 3.6 lacks."""
+    if not re.match(r"3\.[0-5]\.", version):
+        return []
+    return list(dict.fromkeys(_REMOVED_COMMAND.findall(commands)))

@@ -1,0 +1,222 @@
+"""The acts of `etcd-disaster --runbook`: let a user's runbook restore a snapshot, and judge the result."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+from typing import Any
+
+from kubedrill.errors import KubedrillError, TimedOut
+from kubedrill.judge import flaws
+from kubedrill.judge.flaws import Flaw
+from kubedrill.kube.client import ApiUnavailable, Kube
+from kubedrill.kube.components import etcd
+from kubedrill.results.run import Window
+from kubedrill.runbooks import excuses, placeholders, preparation
+from kubedrill.runbooks.restores import members, problems
+from kubedrill.runbooks.restores.members import MemberView
+from kubedrill.runbooks.restores.problems import IN_SNAPSHOT, LATER, RestoreTrace
+from kubedrill.runbooks.runbook import Runbook
+from kubedrill.runbooks.work import Work
+from kubedrill.scenario import workload
+from kubedrill.scenario.checks import baseline, recovery
+from kubedrill.scenario.checks.runbook_session import RUNS_TO_ITS_END, RunbookSession
+from kubedrill.scenario.lab import Lab, names
+from kubedrill.system import live_line
+
+_SNAPSHOT = f"{preparation.HOME}/backups/snapshot.db"
+# A line of runbooks/assets/list_work.sh.
+_TRACE = re.compile(r"(?m)^etcdutl snapshot restore at ([\d.]+) into (.*)/member/snap$")
+_NEW_PODS = "after-the-restore"
+# Seconds. A kubelet waits up to two minutes for an API server without etcd before it starts the next etcd.
+_HEALING = 180
+# Seconds. Controllers and kubelets pause for up to a minute after a long outage.
+_ACTING = 120
+_RESTART_CONTROLLERS = f"restart the controller managers, schedulers and kubelets, or {problems.RAISE_REVISION}"
+
+
+class RestoreCheck:
+    """A restore by a runbook. The block prepares the nodes, and ends the runbook. Nothing is undone."""
+
+    def __init__(self, lab: Lab, runbook: Runbook) -> None:
+        self._lab = lab
+        self._session = RunbookSession(lab, runbook, [Work.RESTORE], {placeholders.SNAPSHOT: _SNAPSHOT})
+        self._nodes = etcd.etcd_nodes(lab.cluster.nodes)
+        self._servers = baseline.list_servers(lab, lab.cluster)
+        self._members: list[MemberView] = []
+        self._old_revision = 0
+        self._began = 0.0
+
+    def __enter__(self) -> RestoreCheck:
+        self._session.begin()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._session.end()
+
+    def take_snapshot(self) -> None:
+        """Save a snapshot that has one marker, and lacks another."""
+        lab, source = self._lab, self._nodes[0]
+        lab.apply(_marker(IN_SNAPSHOT))
+        lab.command(f"etcdctl snapshot save {_SNAPSHOT}     (on {source.name})")
+        members.save_snapshot(source, _SNAPSHOT)
+        others = [node for node in dict.fromkeys([*lab.control_planes(), *self._nodes]) if node is not source]
+        self._session.jump_host.spread_file(_SNAPSHOT, source, others)
+        lab.kubectl_retrying("delete", "configmap", IN_SNAPSHOT, "--namespace", lab.namespace, "--ignore-not-found")
+        lab.apply(_marker(LATER))
+        lab.say(f"only the snapshot has the ConfigMap {IN_SNAPSHOT}, and only the cluster has {LATER}")
+        self._old_revision = lab.read(lambda: members.read_revision(source))
+
+    def run_runbook(self) -> None:
+        """Run the runbook, and show its output."""
+        session = self._session
+        self._began = self._lab.now()
+        session.run()
+        session.await_background_jobs()
+        if session.problem:
+            session.doubt(RUNS_TO_ITS_END, "; ".join(filter(None, [session.problem, excuses.find(session.output)])))
+        session.doubt_unchecked(session.list_unchecked_work())
+        session.doubt_unknown_groups()
+
+    def require_working_cluster(self) -> None:
+        """Require the snapshot's data, one etcd, and a cluster that acts on a new write."""
+        lab = self._lab
+        if not self._session.problem and self._require_restored() and self._require_new_pods():
+            took = lab.now() - self._began
+            lab.fact("from the start of the runbook until the cluster worked again", f"{took:.0f} s")
+            lab.summary = f"{self._session.name} restored the snapshot, and the cluster worked again after {took:.0f} s"
+            self._warn_of_lower_revision()
+            recovery.await_answer(lab, "writes succeed", ["api-write"], within=_ACTING)
+            recovery.await_requests(lab)
+        self._session.record_histories()
+        self._note_removed_commands()
+        self._session.note_skipped_parts()
+
+    def sum_up(self) -> None:
+        """Add the outage of writes to the summary. Call this once sampling has ended."""
+        lab = self._lab
+        if lab.summary:
+            lab.summary += f"; writes were down for {lab.figures('api-write').longest:.0f} s"
+
+    def _require_restored(self) -> bool:
+        lab = self._lab
+        began = lab.now()
+        found = self._await_none("the restored etcd", self._list_flaws, _HEALING)
+        # Data and lists of members do not depend on the speed of this host.
+        traces = self._read_traces()
+        certain = [*problems.list_wrong_data(self._members, traces), *problems.list_wrong_members(self._members)]
+        text = "all API servers show the snapshot, from one etcd with all members"
+        if found and not traces and (excuse := excuses.find(self._session.output)):
+            self._session.doubt(text, f"nothing was restored, but {excuse}")
+        elif certain or not found:
+            lab.add_requirement(flaws.require_none(text, certain, "they do"))
+        else:
+            self._require_in_time(text, found, (began, lab.now()))
+        return not found
+
+    def _require_new_pods(self) -> bool:
+        began = self._lab.now()
+        found = self._await_none("a new pod on every node", self._list_idle_components, _ACTING)
+        text = "a new write reaches all API servers, and controllers and kubelets act on it"
+        self._require_in_time(text, found, (began, self._lab.now()))
+        return not found
+
+    def _require_in_time(self, text: str, found: Sequence[Flaw], waited: Window) -> None:
+        """Add a requirement whose flaws a busy host could explain."""
+        requirement = flaws.require_none(text, found, "each node runs a new pod")
+        self._lab.add_requirement(replace(requirement, proven=False), [waited])
+
+    def _await_none(self, what: str, list_flaws: Callable[[], list[Flaw]], seconds: float) -> list[Flaw]:
+        """Wait until there are no flaws. Return those that are left in the end."""
+        found: list[Flaw] = []
+
+        def look() -> list[Flaw]:
+            found[:] = list_flaws()
+            return found
+
+        with contextlib.suppress(TimedOut), live_line.running(what):
+            self._lab.expect_quietly(look, lambda left: not left, within=seconds, every=2)
+        return found
+
+    def _list_flaws(self) -> list[Flaw]:
+        prefix = f"/registry/configmaps/{self._lab.namespace}/"
+        with ThreadPoolExecutor() as pool:
+            self._members = list(pool.map(lambda node: members.read(node, prefix), self._nodes))
+        of_etcd = [
+            *problems.list_wrong_data(self._members, ()),
+            *problems.list_wrong_members(self._members),
+            *problems.list_silent_members(self._members),
+        ]
+        path = f"/api/v1/namespaces/{self._lab.namespace}/configmaps"
+        return of_etcd or problems.list_wrong_servers(
+            {name: _list_names(api, path) for name, api in self._servers.items()}
+        )
+
+    def _list_idle_components(self) -> list[Flaw]:
+        """Create a DaemonSet, and return the first part of the cluster that has not acted on it."""
+        lab = self._lab
+        try:
+            lab.kubectl("apply", "--filename=-", stdin=workload.manifest(_pods_everywhere()), timeout=20)
+            pods = lab.api.pods(lab.namespace, f"app={_NEW_PODS}")
+        except KubedrillError:
+            return [Flaw("the API accepts no write", "see the logs of etcd and the API servers in the report")]
+        for name, api in self._servers.items():
+            responses = _list_names(api, f"/apis/apps/v1/namespaces/{lab.namespace}/daemonsets")
+            if not responses or not all(_NEW_PODS in response for response in responses):
+                cure = f"restart all API servers, or {problems.RAISE_REVISION}"
+                return [Flaw(f"the API server on {name} does not show a new write", cure)]
+        nodes = names([*lab.control_planes(), *lab.workers()])
+        if len(pods) < len(nodes):
+            return [Flaw("the controller manager does not create the pods of a new DaemonSet", _RESTART_CONTROLLERS)]
+        if not all(pod.node for pod in pods):
+            return [Flaw("the scheduler does not place new pods", _RESTART_CONTROLLERS)]
+        if idle := [node for node in nodes if not any(pod.node == node and pod.ready for pod in pods)]:
+            return [Flaw(f"the kubelet on {', '.join(idle)} does not start a new pod", _RESTART_CONTROLLERS)]
+        return []
+
+    def _read_traces(self) -> list[RestoreTrace]:
+        session = self._session
+        traces = []
+        for node in self._nodes:
+            with contextlib.suppress(KubedrillError):  # the node is down
+                for stamp, directory in _TRACE.findall(preparation.read_commands(node)):
+                    written = float(stamp) - session.zero
+                    traces.append(RestoreTrace(node.name, directory, session.log.describe_moment((written, written))))
+        return traces
+
+    def _warn_of_lower_revision(self) -> None:
+        if not members.is_compacted(self._nodes[0], self._old_revision):
+            self._lab.note(
+                "warning: the restore lowered etcd's revision, so any client that was not restarted may keep stale "
+                f"data; {problems.RAISE_REVISION}"
+            )
+
+    def _note_removed_commands(self) -> None:
+        version = next((member.version for member in self._members if member.version), "")
+        for command in problems.list_removed_commands(self._session.read_commands(), version):
+            removal = f"etcd {version} accepts `etcdctl {command}`, but 3.6 has removed it"
+            self._lab.note(f"warning: {removal}; write `etcdutl {command}`")
+
+
+def _list_names(api: Kube, path: str) -> list[set[str]] | None:
+    """Return the objects that an API server lists from etcd, and those from its cache; None if it does not respond."""
+    try:
+        responses = [api.items(path), api.items(path, resourceVersion="0")]
+    except ApiUnavailable:
+        return None
+    return [{item["metadata"]["name"] for item in items} for items in responses]
+
+
+def _marker(name: str) -> dict[str, Any]:
+    return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name, "namespace": workload.NAMESPACE}}
+
+
+def _pods_everywhere() -> dict[str, Any]:
+    daemon_set = workload.daemon_set(_NEW_PODS, "")
+    pod = daemon_set["spec"]["template"]["spec"]
+    del pod["nodeSelector"]
+    pod["tolerations"] = [{"operator": "Exists"}]
+    return daemon_set

@@ -1,0 +1,105 @@
+"""Ansible itself loads a playbook before a cluster is made, in a container without a network."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import pytest
+
+from kubedrill.errors import InvalidSpec
+from kubedrill.runbooks import files, loading, work
+from kubedrill.runbooks.inventory import InventoryNode
+from kubedrill.runbooks.runbook import EXAMPLE, Runbook
+
+pytestmark = [pytest.mark.engine, pytest.mark.slow]
+NODES = [
+    InventoryNode("lab-control-plane-1", "control-plane-1", "control-plane", "172.28.0.11"),
+    InventoryNode("lab-worker-1", "worker-1", "worker", "172.28.0.101"),
+]
+VAULT = "$ANSIBLE_VAULT;1.1;AES256\n" + (b"00\n00\n00").hex() + "\n"
+ROLE = "- {hosts: all, roles: [patch]}"
+CONFIG = "[defaults]\ninventory = inventory/hosts.ini\nvault_password_file = ~/missing\nstdout_callback = yaml\n"
+HOSTS = "[masters]\nanna ansible_host=10.0.0.1 rack=7\n[workers]\nbert\n[databases]\ndb\n"
+
+
+def load(directory: Path, texts: dict[str, str], **flags: object) -> loading.LoadedRunbook:
+    for path, text in texts.items():
+        (directory / path).parent.mkdir(parents=True, exist_ok=True)
+        (directory / path).write_text(text)
+    runbook = Runbook(directory / next(iter(texts)), **flags)
+    return loading.load(runbook, files.collect(runbook), NODES, (), print)
+
+
+@pytest.mark.parametrize(
+    ("texts", "reason"),
+    [
+        ({"a.yml": "- import_playbook: b.yml", "b.yml": ROLE}, "the role 'patch' was not found"),
+        ({"a.yml": "- {hosts: all, tasks: [include_role: {name: patch}]}"}, "the role 'patch' was not found"),
+        ({"a.yml": ROLE, "roles/patch/tasks/main.yml": "- a.b.c: {}"}, "couldn't resolve module/action 'a.b.c'"),
+        ({"a.yml": "- {hosts: all, vars_files: [v.yml]}", "v.yml": VAULT}, "needs v.yml, which is encrypted"),
+        ({"a.yml": "- hosts: all", "group_vars/all/vault": VAULT}, "needs group_vars/all/vault"),
+        ({"a.yml": "- {hosts: all, vars_prompt: [name: sure]}"}, "prompts for sure"),
+        (
+            {"a.yml": "- {hosts: all, tasks: [include_tasks: b.yml]}", "b.yml": "- command: kubeadm upgrade node"},
+            "calls kubeadm upgrade",
+        ),
+        ({"a.yml": "kind: Pod"}, "must be a list of plays"),
+    ],
+)
+def test_what_cannot_work_is_refused(tmp_path: Path, texts: dict[str, str], reason: str) -> None:
+    with pytest.raises(InvalidSpec, match=reason):
+        load(tmp_path, texts)
+
+
+def test_an_ordinary_repository_loads(tmp_path: Path) -> None:
+    playbook = """
+- hosts: "{{ target }}"
+  tasks:
+    - modprobe: {name: overlay}
+    - ansible.posix.sysctl: {name: a, value: 1}
+    - kubernetes.core.k8s_drain: {name: a}
+    - ansible.builtin.deb822_repository: {name: a}
+    - {include_role: {name: missing}, when: false}
+    - {command: kubeadm upgrade node, tags: never}
+    - block: [ping: {}]
+      rescue: [command: etcdutl snapshot restore a.db]
+"""
+    texts = {
+        "playbooks/patch.yml": playbook,
+        "ansible.cfg": CONFIG,
+        "inventory/hosts.ini": HOSTS,
+        "inventory/group_vars/masters.yml": "{ansible_user: '{{ admin }}', admin: boss, ansible_port: 2222}",
+        "inventory/group_vars/databases.yml": VAULT,
+        "inventory/host_vars/anna.yml": "token: !vault |\n  " + VAULT.replace("\n", "\n  "),
+        "inventory/host_vars/db.yml": VAULT,
+        "requirements.yml": "collections: [community.general]",
+    }
+    loaded = load(tmp_path, texts, variables={"target": "anna"})
+
+    assert "boss" in loaded.users
+    assert loaded.notes == [
+        "nodes stand for your hosts: control-plane-1 for anna, worker-1 for bert",
+        "your connection settings are replaced: ansible_host, ansible_port",
+    ]
+    (warning,) = loaded.warnings
+    assert "restores etcd" in warning
+    inventory = json.loads(next(text for path, text in loaded.texts.items() if "/inventory/" in path))
+    assert inventory["all"]["hosts"]["lab-control-plane-1"]["rack"] == 7
+
+
+def test_the_users_code_has_no_network_and_is_not_on_the_host(tmp_path: Path) -> None:
+    script = f"""#!/bin/sh
+mkdir -p {tmp_path} && touch {tmp_path}/ran
+echo '{{"masters": ["'$(awk -F '[: ]+' 'NR > 2 {{ print $2 }}' /proc/net/dev | grep -c eth)'-cards"]}}'
+"""
+    (tmp_path / "hosts.sh").touch(mode=0o755)
+    loaded = load(tmp_path, {"a.yml": "- hosts: all", "hosts.sh": script}, arguments=("-i", "hosts.sh"))
+    assert loaded.inventory.hosts == {"control-plane-1": "0-cards"}
+    assert not (tmp_path / "ran").exists()
+
+
+@pytest.mark.parametrize("name", ["patch-nodes.yml", "upgrade-cluster.yml", "restore-etcd.yml"])
+def test_the_examples_load(name: str) -> None:
+    runbook = Runbook(EXAMPLE.file.with_name(name))
+    assert not loading.load(runbook, files.collect(runbook), NODES, list(work.Work), print).warnings

@@ -1,0 +1,58 @@
+"""`etcd-disaster --runbook`: the example passes, and each mistake in it fails with its own cause."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+from runbook_runs import EXAMPLES, change_example, run_drill
+from verdicts import demand
+
+from kubedrill.results.run import Run
+
+pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
+EXAMPLE = "restore-etcd.yml"
+ONE_PLANE = ("--setting", "controlPlanes=1")
+
+
+def restore(runbook: Path, *flags: str) -> Run:
+    return run_drill("etcd-disaster", runbook, "--variable", "snapshot_file={snapshot}", *flags)
+
+
+def test_the_example_passes() -> None:
+    run = restore(EXAMPLES / EXAMPLE)
+    demand(run, "passed")
+    assert run.summary.startswith(f"{EXAMPLE} restored the snapshot, and the cluster worked again after ")
+    assert not [note for note in run.notes if note.startswith("warning")]
+
+
+def test_an_outdated_restore_passes_with_warnings(tmp_path: Path) -> None:
+    changes = [(r" --bump-revision \d+ --mark-compacted", ""), ("etcdutl snapshot restore", "etcdctl snapshot restore")]
+    run = restore(change_example(EXAMPLE, tmp_path, *changes), *ONE_PLANE, "--setting", "kubernetes=1.33.4")
+    demand(run, "passed")
+    assert any("lowered etcd's revision" in note for note in run.notes)
+    assert any("3.6 has removed it" in note for note in run.notes)
+
+
+def test_an_unused_directory_fails(tmp_path: Path) -> None:
+    changes = [
+        ("data_dir: /var/lib/etcd", "data_dir: /var/lib/restored"),
+        ("shell: mv /var/lib/etcd", "shell: cp -a /var/lib/etcd"),
+    ]
+    run = restore(change_example(EXAMPLE, tmp_path, *changes), *ONE_PLANE)
+    demand(run, "failed")
+    assert "nothing was restored: /var/lib/restored on " in run.reason
+    assert 'during the task "Restore the snapshot", but etcd reads /var/lib/etcd' in run.reason
+
+
+def test_members_without_their_list_fail(tmp_path: Path) -> None:
+    run = restore(change_example(EXAMPLE, tmp_path, (r"\n +--name .*?\{\{ members \}\}", "")))
+    demand(run, "failed")
+    assert "etcd is three separate clusters" in run.reason
+
+
+def test_one_member_of_three_fails(tmp_path: Path) -> None:
+    changes = [("hosts: control_plane\n", "hosts: control_plane[0]\n"), (r"    - name: Wait for the API.*?\n\n", "")]
+    run = restore(change_example(EXAMPLE, tmp_path, *changes))
+    demand(run, "failed")
+    assert "only 1 of 3 members was restored" in run.reason
