@@ -21,6 +21,7 @@ from kubedrill.runbooks.files import RunbookFiles
 from kubedrill.runbooks.inventory import UserInventory
 from kubedrill.runbooks.preparation import HOME
 from kubedrill.runbooks.runbook import GUIDE
+from kubedrill.system import redaction
 from kubedrill.terminal.terminal_text import printable
 
 _Found = TypeVar("_Found")
@@ -109,7 +110,7 @@ class OfflineAnsible:
         )
         self.archives.append((posixpath.dirname(REQUIRED), archive))
         errors = re.findall(r"(?m)^ERROR! (.*)", result.stdout)
-        return printable(errors[0][:200]) if errors else ""
+        return printable(redaction.without_logins(errors[0])[:200]) if errors else ""
 
     def read_inventory(self, arguments: Sequence[str], texts: Mapping[str, str]) -> UserInventory:
         """Return the inventory that `ansible-playbook` would use with these arguments."""

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from kubedrill.clusters import cluster as clusters
 from kubedrill.config import spec as cluster_spec
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.errors import InvalidSpec, KubedrillError
+from kubedrill.errors import BuildFailed, DaemonUnavailable, InvalidSpec, KubedrillError, MissingPrerequisite
 from kubedrill.images import build
 from kubedrill.providers.docker import daemon_host
 from kubedrill.runbooks import files, loading, placeholders, preparation, work
@@ -44,18 +44,32 @@ def check(console: Console, request: DrillRequest, drills: Sequence[Scenario]) -
 
     lines = [f"the runbook would get {several(len(found.contents), 'file')} of {found.directory}"]
     lines += [f"  left out: {path} ({reason})" for path, reason in found.left_out.items()]
-    warnings: list[str] = []
     try:
-        loaded = loading.load(runbook, found, _list_nodes(spec), checked_work, console.say)
-        lines += loaded.notes
-        warnings += loaded.warnings
+        lines += _load(console, runbook, found, spec, checked_work)
         if runbook.upgrade_to:
-            warnings += _offer_upgrade(console, runbook)
+            _warn(console, _offer_upgrade(console, runbook))
     except dry_run.Stopped as step:
         lines += [f"first it would {step.change or 'build the version to upgrade to'}", *step.details]
+    return [printable(line) for line in lines]
+
+
+def _load(
+    console: Console, runbook: Runbook, found: files.RunbookFiles, spec: ClusterSpec, checked_work: Sequence[Work]
+) -> Sequence[str]:
+    """Load the runbook, print its warnings, and return its notes."""
+    try:
+        loaded = loading.load(runbook, found, _list_nodes(spec), checked_work, console.say)
+    except (BuildFailed, DaemonUnavailable, MissingPrerequisite) as error:
+        # This host is at fault, and not the runbook. The drill meets that again, and is inconclusive.
+        _warn(console, [f"the playbook could not be checked yet: {error.what}"])
+        return []
+    _warn(console, loaded.warnings)
+    return loaded.notes
+
+
+def _warn(console: Console, warnings: Sequence[str]) -> None:
     for warning in warnings:
         console.say(printable(f"warning: {warning}"))
-    return [printable(line) for line in lines]
 
 
 def _choose_checked_work(runbook: Runbook, drills: Sequence[Scenario]) -> Sequence[Work]:
