@@ -28,7 +28,8 @@ from kubedrill.runbooks.runbook import Runbook
 # Its number in the cluster's subnet. The load balancer has 2, and the proxy 3.
 _NUMBER = 4
 # Ansible loads the plugins of this directory whatever a user's ansible.cfg says.
-_CALLBACK = "/usr/lib/python3/dist-packages/ansible/plugins/callback/callback.py"
+_PLUGINS = "/usr/lib/python3/dist-packages/ansible/plugins/callback"
+_CALLBACK = "callback.py"
 # If kubedrill is killed, it no longer touches this file. The container then ends after a minute.
 _ALIVE = "/tmp/alive"
 _WHILE_ALIVE = f"""\
@@ -106,7 +107,7 @@ class JumpHost:
         files = [
             File(f"{HOME}/kubeconfig", kubeconfig, 0o600),
             File(f"{HOME}/log_calls.sh", read_asset("log_calls.sh")),
-            File(_CALLBACK, read_asset("callback.py")),
+            File(f"{_PLUGINS}/{_CALLBACK}", read_asset(_CALLBACK)),
             File("/etc/ssh/ssh_config", _SSH_CONFIG),
         ]
         self.node.write([*preparation.list_guard_files(self._cluster, other_names), *files])

@@ -16,7 +16,7 @@ from kubedrill.runbooks.offline_ansible import LoadedPlay, LoadedTask, OfflineAn
 from kubedrill.runbooks.runbook import GUIDE, Runbook
 from kubedrill.runbooks.work import PlannedWork, Work
 
-_ANSWER = "give the answer: --answer yes, or --answer '' for the key Enter"
+_ANSWER = "say what to type: --answer yes, or --answer '' for the key Enter"
 
 
 @dataclass(frozen=True)

@@ -84,7 +84,7 @@ def _explain_event() -> str:
         **_WATCHING,
         "runbook": "with maintenance or etcd-disaster, run this playbook or script of yours",
         "upgrade_to": "the runbook upgrades to this Kubernetes version; a new cluster starts one minor version lower",
-        "answer": "answer each prompt of the runbook with this text",
+        "answer": "type this text at each prompt of the runbook",
         "arguments": "for the runbook, as in a shell: --arguments='--tags reboot'",
         "variable": "extra variable of a playbook, or environment variable of a script; repeatable",
         "group": "map a group or host: cp=control-planes, or =workers, =etcd, =all, =none, =worker-1; repeatable",

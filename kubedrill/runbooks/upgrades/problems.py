@@ -109,7 +109,7 @@ def list_old_programs(
     Returns:
         Those whose node shows the runbook's mistake, and those for which a step may have failed.
     """
-    not_restarted = []
+    not_restarted: dict[tuple[str, str], list[str]] = {}
     behind: dict[str, list[str]] = {}
     for node in nodes:
         for program in _PROGRAMS.get(node.role, (_KUBELET,)):
@@ -118,12 +118,14 @@ def list_old_programs(
                 continue
             state = f"runs {running.version}" if running else "does not run"
             if running and program == _KUBELET and node.packages.installed.get(program) == new:
-                not_restarted.append(_describe_missing_restart(node, state, log))
+                installed_at = node.packages.written.get(_KUBELET, 0)
+                moment = log.describe_moment((installed_at, installed_at))
+                not_restarted.setdefault((state, moment), []).append(node.name)
             else:
                 behind.setdefault(f"{program} {state}", []).append(node.name)
     cure = "on every node, install kubeadm, run kubeadm upgrade, and then install the kubelet"
     others = [Flaw(f"{state} on {', '.join(names)}", cure) for state, names in behind.items()]
-    return not_restarted, others
+    return [_describe_missing_restart(*key, names) for key, names in not_restarted.items()], others
 
 
 def _find_running(history: NodeHistory, program: str) -> ProgramRun | None:
@@ -131,11 +133,10 @@ def _find_running(history: NodeHistory, program: str) -> ProgramRun | None:
     return runs[-1] if runs else None
 
 
-def _describe_missing_restart(node: UpgradedNode, state: str, log: TaskLog) -> Flaw:
-    installed_at = node.packages.written.get(_KUBELET, 0)
-    moment = log.describe_moment((installed_at, installed_at))
+def _describe_missing_restart(state: str, moment: str, nodes: Sequence[str]) -> Flaw:
+    kubelet = f"the kubelet on {', '.join(nodes)}"
     return Flaw(
-        f"the kubelet on {node.name} still {state}: it was installed {moment}, and not restarted",
+        f"{kubelet} still {state}: it was installed {moment}, and not restarted",
         "after the installation, run: systemctl daemon-reload && systemctl restart kubelet",
     )
 

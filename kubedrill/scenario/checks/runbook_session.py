@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import math
+import re
 from collections.abc import Collection, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
@@ -35,6 +36,7 @@ _BACKGROUND = 180
 # A shorter task gets no bar in the timeline. The loops of a script have thousands.
 _SHORTEST_TASK = 0.05
 _MOST_NAMED = 10
+_COLOR = re.compile(r"\x1b\[[0-9;]*m")
 
 
 class RunbookSession:
@@ -278,6 +280,7 @@ class RunbookSession:
             self._lab.note(f"the guard kept {', '.join(blocked_sources)} from: {named_targets}")
 
     def _show(self, line: str) -> None:
+        line = _COLOR.sub("", line)
         if self.runbook.reports_output and line:
             self._lab.say(f"| {printable(line)}")
         elif line:

@@ -47,7 +47,7 @@ def test_kubelets_that_are_not_restarted_fail(tmp_path: Path) -> None:
     changes = without_task("Restart the kubelet"), without_task("Hold the packages again")
     run = upgrade(change_example(EXAMPLE, tmp_path, *changes), *ONE_PLANE)
     demand(run, "failed")
-    assert run.reason.count('it was installed during the task "Install the kubelet", and not restarted') == 3
+    assert 'it was installed during the task "Install the kubelet", and not restarted' in run.reason
     assert any("without a hold" in note for note in run.notes)
 
 

@@ -53,7 +53,8 @@ def test_what_is_imported_is_declared_and_nothing_else() -> None:
     owners = {name: {normal(one) for one in known.get(name, ())} for name in found}
     undeclared = {name: str(found[name]) for name, owner in owners.items() if not owner & declared()}
     assert undeclared == {}
-    assert declared() - set().union(*owners.values()) == set()
+    # pip runs as a program, and uv installs none unless it is declared.
+    assert declared() - set().union(*owners.values()) == {"pip"}
 
 
 def test_an_import_in_a_function_counts(tmp_path: Path) -> None:
