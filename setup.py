@@ -1,4 +1,6 @@
-"""What pyproject.toml cannot say: the files beside the package that a wheel must hold, in kubedrill/shipped."""
+"""What pyproject.toml cannot say: the files beside the package that a wheel must hold,
+in kubedrill/shipped.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +33,9 @@ class WithShipped(build_py):
         for name in SHIPPED:
             source = ROOT / name
             if source.is_dir():
-                shutil.copytree(source, target / name, ignore=shutil.ignore_patterns("__pycache__", "*.pyc"))
+                shutil.copytree(
+                    source, target / name, ignore=shutil.ignore_patterns("__pycache__", "*.pyc")
+                )
             elif source.exists():
                 shutil.copy2(source, target / name)
         record_commit(target)

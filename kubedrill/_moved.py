@@ -23,7 +23,9 @@ class _CurrentModuleLoader(SourceFileLoader):
 
 
 class _Finder:
-    def find_spec(self, name: str, path: Sequence[str] | None = None, target: object = None) -> ModuleSpec | None:
+    def find_spec(
+        self, name: str, path: Sequence[str] | None = None, target: object = None
+    ) -> ModuleSpec | None:
         """Choose the loader of a module of kubedrill. Leave all other modules to Python."""
         if name in MOVED:
             # Some of them had modules below them, which Python looks for in packages only.
@@ -34,5 +36,6 @@ class _Finder:
         return spec
 
 
-# First, or Python would find the old name of a submodule in its renamed package, and load it a second time.
+# First, or Python would find the old name of a submodule in its renamed package, and load it a
+# second time.
 sys.meta_path.insert(0, _Finder())

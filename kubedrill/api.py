@@ -1,6 +1,7 @@
 """What kubedrill offers to drills and other programs. Everything else may move.
 
-The names of `__all__` are stable. Of the modules among them, the members that a shipped drill uses are stable.
+The names of `__all__` are stable. Of the modules among them, the members that a shipped drill uses
+are stable.
 """
 
 from __future__ import annotations
@@ -21,7 +22,13 @@ from kubedrill.clusters.upgrades import upgrade as upgrades
 from kubedrill.config import versions
 from kubedrill.config.node_settings import ZONE
 from kubedrill.endpoints.causes import Harm
-from kubedrill.errors import CommandFailed, InvalidSpec, KubedrillError, MissingPrerequisite, NotFound
+from kubedrill.errors import (
+    CommandFailed,
+    InvalidSpec,
+    KubedrillError,
+    MissingPrerequisite,
+    NotFound,
+)
 from kubedrill.faults import perform, targets, user_data
 from kubedrill.faults import pods as pod_faults
 from kubedrill.faults.changes import ChangeFile, ChangeObject, Objects, Script
@@ -30,9 +37,18 @@ from kubedrill.faults.control_plane import config as config_faults
 from kubedrill.faults.control_plane import etcd as etcd_faults
 from kubedrill.faults.control_plane import selfhosting_manifests
 from kubedrill.faults.control_plane.addons import ManageAddOns
-from kubedrill.faults.control_plane.certificates import JoinToken, RenewCertificates, ShortKubeletCertificate
+from kubedrill.faults.control_plane.certificates import (
+    JoinToken,
+    RenewCertificates,
+    ShortKubeletCertificate,
+)
 from kubedrill.faults.control_plane.config import ChangeConfigMap, Reconfigure, Scale
-from kubedrill.faults.control_plane.etcd import EtcdSnapshot, LoseMember, LoseQuorum, RestoreSnapshot
+from kubedrill.faults.control_plane.etcd import (
+    EtcdSnapshot,
+    LoseMember,
+    LoseQuorum,
+    RestoreSnapshot,
+)
 from kubedrill.faults.control_plane.selfhosting import SelfHosted
 from kubedrill.faults.control_plane.slow_disk import SlowDisk
 from kubedrill.faults.delay import SlowNetwork, SlowService
@@ -52,7 +68,13 @@ from kubedrill.faults.model import (
     Text,
     node_name,
 )
-from kubedrill.faults.network import Direction, DropForward, PacketLoss, Partition, SilenceConnections
+from kubedrill.faults.network import (
+    Direction,
+    DropForward,
+    PacketLoss,
+    Partition,
+    SilenceConnections,
+)
 from kubedrill.faults.node.hollow_nodes import SilenceHollowNodes
 from kubedrill.faults.node.memory import FillMemory
 from kubedrill.faults.node.nodes import KillNode, PauseNode, PowerOff, StopDocker, StopNode

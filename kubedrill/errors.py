@@ -1,4 +1,7 @@
-"""All errors of kubedrill. Each one says what happened, shows evidence, and suggests what to do next."""
+"""All errors of kubedrill.
+
+Each one says what happened, shows evidence, and suggests what to do next.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +23,9 @@ class KubedrillError(Exception):
         todo: what to try next, one suggestion each.
     """
 
-    def __init__(self, what: str, *, evidence: Sequence[str] = (), todo: Sequence[str] = ()) -> None:
+    def __init__(
+        self, what: str, *, evidence: Sequence[str] = (), todo: Sequence[str] = ()
+    ) -> None:
         super().__init__(what)
         self.what = what
         self.evidence = tuple(evidence)
@@ -47,7 +52,9 @@ class CommandFailed(KubedrillError):
         where: the name of the node, or "this machine".
     """
 
-    def __init__(self, command: str, status: int | None, output: str, where: str, *, todo: Sequence[str] = ()) -> None:
+    def __init__(
+        self, command: str, status: int | None, output: str, where: str, *, todo: Sequence[str] = ()
+    ) -> None:
         ending = "timed out" if status is None else f"exit status {status}"
         said = _REFUSAL.search(output)
         super().__init__(

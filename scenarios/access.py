@@ -1,4 +1,6 @@
-"""Who may do what: RBAC, node authorization, admission and anonymous requests; and where refusals are logged."""
+"""Who may do what: RBAC, node authorization, admission and anonymous requests;
+and where refusals are logged.
+"""
 
 from __future__ import annotations
 
@@ -33,16 +35,17 @@ FOLDER = "/etc/kubernetes/kubedrill-audit"
 LOG, POLICY = f"{FOLDER}/audit.log", f"{FOLDER}/policy.yaml"
 READER = "reader"
 ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"
-# Seconds, as measured by the drill configuration-change: the grace period of the old API server, the kubelet's next
-# check, and the start of the new API server.
+# Seconds, as measured by the drill configuration-change: the grace period of the old API server,
+# the kubelet's next check, and the start of the new API server.
 RESTART = 41
-# Seconds. The only API server restarts twice. Each time, the controller manager and the scheduler exit, and exit again
-# while the API server is still down. Before each further start, the kubelet waits longer: 10 s, 20 s, 40 s.
+# Seconds. The only API server restarts twice. Each time, the controller manager and the scheduler
+# exit, and exit again while the API server is still down. Before each further start, the kubelet
+# waits longer: 10 s, 20 s, 40 s.
 # https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/#restart-policy
 CONTROLLERS = 40 + 20
 SECRETS = f"/api/v1/namespaces/{workload.NAMESPACE}/secrets"
-# Options of curl that identify the client: the token in the reader's pod, no credentials on a node, the certificate of
-# a kubelet, and a token that nobody signed.
+# Options of curl that identify the client: the token in the reader's pod, no credentials on a node,
+# the certificate of a kubelet, and a token that nobody signed.
 AS_READER = f'--cacert {ACCOUNT}/ca.crt --header "Authorization: Bearer $(cat {ACCOUNT}/token)"'
 ON_NODE = "--cacert /etc/kubernetes/pki/ca.crt"
 AS_KUBELET = f"{ON_NODE} --cert /var/lib/kubelet/pki/kubelet-client-current.pem"
@@ -56,8 +59,10 @@ class AccessCheck:
 
     Args:
         client: options of curl that identify the client.
-        user: the name that the audit log must give the client; '' if the client must not be recognized.
-        decision: the expected decision of the authorizers, allow or forbid; '' if the request must not reach them.
+        user: the name that the audit log must give the client; '' if the client must not be
+            recognized.
+        decision: the expected decision of the authorizers, allow or forbid; '' if the request must
+            not reach them.
         options: more options of curl.
         pod: send the request from the reader's pod instead of the worker.
     """
@@ -74,7 +79,9 @@ class AccessCheck:
 
 @dataclass(frozen=True)
 class ApiResponse:
-    """An answer: its HTTP status, the ID of the request in the audit log, and the message of a refusal."""
+    """An answer: its HTTP status, the ID of the request in the audit log,
+    and the message of a refusal.
+    """
 
     status: int
     audit: str
@@ -100,7 +107,9 @@ def trials(kubelet: str, other: str) -> list[AccessCheck]:
             "allow",
             pod=True,
         ),
-        AccessCheck("the token may not read Secrets", AS_READER, SECRETS, 403, reader, "forbid", pod=True),
+        AccessCheck(
+            "the token may not read Secrets", AS_READER, SECRETS, 403, reader, "forbid", pod=True
+        ),
         AccessCheck(
             "the token may not list pods in another namespace",
             AS_READER,
@@ -155,17 +164,37 @@ def trials(kubelet: str, other: str) -> list[AccessCheck]:
             "allow",
             f"{PATCH} '{role}'",
         ),
-        AccessCheck("an anonymous client may read /livez", ON_NODE, "/livez", 200, "system:anonymous", "allow"),
-        AccessCheck("an anonymous client may not read Secrets", ON_NODE, SECRETS, 403, "system:anonymous", "forbid"),
         AccessCheck(
-            "a token without a valid signature is refused, even for /livez", AS_STRANGER, "/livez", 401, "", ""
+            "an anonymous client may read /livez",
+            ON_NODE,
+            "/livez",
+            200,
+            "system:anonymous",
+            "allow",
+        ),
+        AccessCheck(
+            "an anonymous client may not read Secrets",
+            ON_NODE,
+            SECRETS,
+            403,
+            "system:anonymous",
+            "forbid",
+        ),
+        AccessCheck(
+            "a token without a valid signature is refused, even for /livez",
+            AS_STRANGER,
+            "/livez",
+            401,
+            "",
+            "",
         ),
     ]
 
 
 @scenario(control_planes=1, workers=2, reuse=False)
 def access(lab: Lab, *, guarded: bool = True) -> None:
-    """Send forbidden requests: with a token, a kubelet's certificate, no credentials; find each one in the audit log.
+    """Send forbidden requests: with a token, a kubelet's certificate, no credentials;
+    find each one in the audit log.
 
     The audit log is switched on for the first control plane, whose API server is asked directly.
 
@@ -173,7 +202,12 @@ def access(lab: Lab, *, guarded: bool = True) -> None:
     """
     plane, (worker, other) = lab.control_planes()[0], lab.workers()[:2]
     settings = lab.kubectl(
-        "get", "configmap", "--namespace=kube-system", "kubeadm-config", "-o", "jsonpath={.data.ClusterConfiguration}"
+        "get",
+        "configmap",
+        "--namespace=kube-system",
+        "kubeadm-config",
+        "-o",
+        "jsonpath={.data.ClusterConfiguration}",
     ).stdout
     _require_no_clash(plane, settings)
     lab.apply(workload.deployment("hello", 1), workload.service("hello", workload.NODE_PORT))
@@ -187,7 +221,9 @@ def access(lab: Lab, *, guarded: bool = True) -> None:
     )
     lab.baseline(5)
 
-    lab.say(f"switch on the audit log on {plane.name}: {POLICY} says which requests are logged to {LOG}")
+    lab.say(
+        f"switch on the audit log on {plane.name}: {POLICY} says which requests are logged to {LOG}"
+    )
     lab.command(f"kubeadm init phase control-plane apiserver --config FILE     (on {plane.name})")
     balancer = "load-balancer" if len(lab.control_planes()) > 1 else ""
     config = kubeadm_config.phase_config(audited(settings), plane.name, plane.address)
@@ -211,14 +247,19 @@ def access(lab: Lab, *, guarded: bool = True) -> None:
         for trial in trials(worker.name, other.name):
             _tried(lab, plane, worker, trial)
         _granted(lab, plane, worker)
-        own = f"crictl logs $(crictl ps --quiet --name '^{COMPONENT}$') 2>&1 | grep -c 'Unable to authenticate'"
+        own = (
+            f"crictl logs $(crictl ps --quiet --name '^{COMPONENT}$') 2>&1 | grep -c 'Unable to "
+            "authenticate'"
+        )
         log = plane.run(["sh", "-c", own], check=False, show=False)
         lab.command(f"crictl logs $(crictl ps --quiet --name {COMPONENT}) | grep authenticate")
         lab.fact(
             "the API server's own log tells of",
-            f"{log.stdout.strip()} requests that it could not authenticate; only the audit log has forbidden requests",
+            f"{log.stdout.strip()} requests that it could not authenticate; "
+            "only the audit log has forbidden requests",
         )
-    # If this was the only API server, the controller manager and the scheduler have exited meanwhile, and must restart.
+    # If this was the only API server, the controller manager and the scheduler have exited
+    # meanwhile, and must restart.
     lab.apply(workload.deployment("hello", 2))
     workload.await_hello(
         lab,
@@ -240,7 +281,9 @@ def access(lab: Lab, *, guarded: bool = True) -> None:
 
 def _tried(lab: Lab, plane: Node, worker: Node, trial: AccessCheck) -> None:
     """Send a request, and find it in the audit log by the ID in the response."""
-    lab.command(f"{_line(plane, trial)}     (in {f'the pod {READER}' if trial.pod else worker.name})")
+    lab.command(
+        f"{_line(plane, trial)}     (in {f'the pod {READER}' if trial.pod else worker.name})"
+    )
     answer = lab.read(lambda: _ask(lab, plane, worker, trial))
     lab.require(
         f"{trial.what}: {trial.status}",
@@ -268,7 +311,11 @@ def _granted(lab: Lab, plane: Node, worker: Node) -> None:
     trial = AccessCheck("", AS_READER, SECRETS, 200, "", "", pod=True)
     for wanted, line in ((200, "create"), (403, "delete")):
         arguments = ["rolebinding", "more", "--namespace", workload.NAMESPACE]
-        more = ["--role=secrets", f"--serviceaccount={workload.NAMESPACE}:{READER}"] if line == "create" else []
+        more = (
+            ["--role=secrets", f"--serviceaccount={workload.NAMESPACE}:{READER}"]
+            if line == "create"
+            else []
+        )
         lab.command(f"kubectl {' '.join([line, *arguments, *more])}")
         lab.kubectl(line, *arguments, *more)
         lab.from_now()
@@ -291,7 +338,10 @@ def _livez() -> AccessCheck:
 
 def _line(plane: Node, trial: AccessCheck) -> str:
     options = f" {trial.options}" if trial.options else ""
-    return f"curl --include --silent {trial.client}{options} https://{plane.address}:{API_PORT}{trial.path}"
+    return (
+        f"curl --include --silent {trial.client}{options} "
+        f"https://{plane.address}:{API_PORT}{trial.path}"
+    )
 
 
 def _ask(lab: Lab, plane: Node, worker: Node, trial: AccessCheck) -> ApiResponse:
@@ -305,14 +355,18 @@ def answer_of(text: str) -> ApiResponse:
     """Parse the output of `curl --include`."""
     head, _, body = text.replace("\r\n", "\n").partition("\n\n")
     first, *lines = head.split("\n")
-    headers = {name.lower(): value.strip() for name, _, value in (line.partition(":") for line in lines)}
+    headers = {
+        name.lower(): value.strip() for name, _, value in (line.partition(":") for line in lines)
+    }
     try:
         content: Any = json.loads(body)
     except ValueError:
         content = None
     message = content.get("message", "") if isinstance(content, dict) else ""
     words = first.split()
-    return ApiResponse(int(words[1]) if len(words) > 1 else 0, headers.get("audit-id", ""), str(message))
+    return ApiResponse(
+        int(words[1]) if len(words) > 1 else 0, headers.get("audit-id", ""), str(message)
+    )
 
 
 def _audit(plane: Node, identity: str) -> Mapping[str, Any]:
@@ -325,9 +379,15 @@ def _audit(plane: Node, identity: str) -> Mapping[str, Any]:
 
 
 def told(entry: Mapping[str, Any]) -> tuple[str, str, int]:
-    """Return the client, the authorizers' decision and the HTTP status from an entry of the audit log."""
+    """Return the client, the authorizers' decision and the HTTP status from an entry of
+    the audit log.
+    """
     decision = (entry.get("annotations") or {}).get("authorization.k8s.io/decision", "")
-    return (entry.get("user") or {}).get("username", ""), decision, int(entry["responseStatus"]["code"])
+    return (
+        (entry.get("user") or {}).get("username", ""),
+        decision,
+        int(entry["responseStatus"]["code"]),
+    )
 
 
 def policy() -> dict[str, Any]:
@@ -341,19 +401,30 @@ def policy() -> dict[str, Any]:
         "omitStages": ["RequestReceived"],
         "rules": [
             {"level": "None", "userGroups": ["system:masters", "kubeadm:cluster-admins"]},
-            {"level": "None", "users": ["system:apiserver", "system:kube-controller-manager", "system:kube-scheduler"]},
+            {
+                "level": "None",
+                "users": [
+                    "system:apiserver",
+                    "system:kube-controller-manager",
+                    "system:kube-scheduler",
+                ],
+            },
             {"level": "Metadata"},
         ],
     }
 
 
 def _require_no_clash(plane: Node, settings: str) -> None:
-    """Stop before the first change if the audit log would replace the user's own, or drop a setting."""
+    """Stop before the first change if the audit log would replace the user's own,
+    or drop a setting.
+    """
     manifest = static_manifest.read(plane, COMPONENT)
     for name, _ in manifest.flags:
         if name.startswith("audit-"):
             raise manifest.clash(name, "the drill needs an audit log of its own")
-    config_faults.require_no_edits(plane, COMPONENT, kubeadm_config.phase_config(settings, plane.name, plane.address))
+    config_faults.require_no_edits(
+        plane, COMPONENT, kubeadm_config.phase_config(settings, plane.name, plane.address)
+    )
 
 
 def audited(settings: str) -> str:
@@ -362,31 +433,44 @@ def audited(settings: str) -> str:
     flags |= {"audit-log-maxsize": "100", "audit-log-maxbackup": "1"}
     cluster = yaml.safe_load(kubeadm_config.with_arguments(settings, "apiServer", flags))
     volume = {"name": "audit", "hostPath": FOLDER, "mountPath": FOLDER, "pathType": "Directory"}
-    cluster["apiServer"]["extraVolumes"] = [*(cluster["apiServer"].get("extraVolumes") or []), volume]
+    cluster["apiServer"]["extraVolumes"] = [
+        *(cluster["apiServer"].get("extraVolumes") or []),
+        volume,
+    ]
     return to_yaml([cluster])
 
 
 def objects(nodes: Sequence[str]) -> list[dict[str, Any]]:
-    """Return the reader with its rights and its pod, and for each node a pod with its own Secret."""
+    """Return the reader with its rights and its pod,
+    and for each node a pod with its own Secret.
+    """
     pods = [_pod(READER, nodes[0], {"serviceAccountName": READER})]
     secrets = []
     for node in nodes:
         name = f"of-{node}"
-        secrets.append({**_object("v1", "Secret", name), "stringData": {"word": "none of your business"}})
+        secrets.append(
+            {**_object("v1", "Secret", name), "stringData": {"word": "none of your business"}}
+        )
         volume = [{"name": "secret", "secret": {"secretName": name}}]
         pods.append(_pod(name, node, {"volumes": volume, "automountServiceAccountToken": False}))
     return [
         _object("v1", "ServiceAccount", READER),
         _role("pods", "pods", ["get", "list"]),
         _role("secrets", "secrets", ["get", "list"]),
-        _binding("pods", "pods", {"kind": "ServiceAccount", "name": READER, "namespace": workload.NAMESPACE}),
+        _binding(
+            "pods",
+            "pods",
+            {"kind": "ServiceAccount", "name": READER, "namespace": workload.NAMESPACE},
+        ),
         *secrets,
         *pods,
     ]
 
 
 def loose() -> dict[str, Any]:
-    """Return a RoleBinding that defeats node authorization: every kubelet may read every Secret in the namespace."""
+    """Return a RoleBinding that defeats node authorization:
+    every kubelet may read every Secret in the namespace.
+    """
     group = {"kind": "Group", "name": "system:nodes", "apiGroup": "rbac.authorization.k8s.io"}
     return _binding("loose", "secrets", group)
 
@@ -400,7 +484,15 @@ def _pod(name: str, node: str, more: Mapping[str, Any]) -> dict[str, Any]:
     }
     pod = _object("v1", "Pod", name)
     pod["metadata"]["labels"] = {"app": READER}
-    return {**pod, "spec": {"nodeName": node, "terminationGracePeriodSeconds": 2, "containers": [container], **more}}
+    return {
+        **pod,
+        "spec": {
+            "nodeName": node,
+            "terminationGracePeriodSeconds": 2,
+            "containers": [container],
+            **more,
+        },
+    }
 
 
 def _role(name: str, resource: str, verbs: Sequence[str]) -> dict[str, Any]:
@@ -415,4 +507,8 @@ def _binding(name: str, role: str, subject: Mapping[str, str]) -> dict[str, Any]
 
 
 def _object(version: str, kind: str, name: str) -> dict[str, Any]:
-    return {"apiVersion": version, "kind": kind, "metadata": {"name": name, "namespace": workload.NAMESPACE}}
+    return {
+        "apiVersion": version,
+        "kind": kind,
+        "metadata": {"name": name, "namespace": workload.NAMESPACE},
+    }

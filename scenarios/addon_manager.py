@@ -1,4 +1,6 @@
-"""Add-ons under a manager: it restores what its manifests say, and leaves users' own settings alone."""
+"""Add-ons under a manager: it restores what its manifests say,
+and leaves users' own settings alone.
+"""
 
 from __future__ import annotations
 
@@ -24,20 +26,23 @@ from kubedrill.api import (
 )
 from kubedrill.api import addon_manager as manager
 
-# Seconds: the manager checks every 5 s, and its calls of kubectl take one more. On average a restore takes half of
-# that.
+# Seconds: the manager checks every 5 s, and its calls of kubectl take one more. On average a
+# restore takes half of that.
 PUT_BACK = addon_manifests.PERIOD + 1
 # Seconds. A manager that takes ten times as long is not slow: it does not work.
 AT_MOST = 10 * PUT_BACK
 # Seconds. metrics-server starts, and needs two samples of each kubelet.
 TOP = 10 + 2 * metrics_server.RESOLUTION
 COMMENT = "# written by kubedrill's drill\n"
-UNLABELLED = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: unlabelled, namespace: kube-system}\n"
+UNLABELLED = (
+    "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: unlabelled, namespace: kube-system}\n"
+)
 
 
 @scenario(control_planes=1, workers=1, reuse=False)
 def addon_manager(lab: Lab, *, managed: bool = True) -> None:
-    """Put add-ons under a manager and change them by hand: it restores its manifests, and keeps users' settings.
+    """Put add-ons under a manager and change them by hand: it restores its manifests,
+    and keeps users' settings.
 
     Its negative control applies the same manifests once, without a manager.
     """
@@ -65,7 +70,11 @@ def addon_manager(lab: Lab, *, managed: bool = True) -> None:
         _files_come_and_go(lab)
         _the_manager_itself(lab)
     lab.expect(
-        "CoreDNS and kube-proxy are as before the drill", partial(_found, lab), _same(change), within=60, predicted=1
+        "CoreDNS and kube-proxy are as before the drill",
+        partial(_found, lab),
+        _same(change),
+        within=60,
+        predicted=1,
     )
     lab.require("no object carries the manager's label", *_unlabelled(lab))
     lab.hold(3)
@@ -87,7 +96,13 @@ def _coredns_is_deleted(lab: Lab) -> None:
         predicted=PUT_BACK,
     )
     there = lab.now()
-    lab.expect("CoreDNS serves again", lambda: lab.api.cluster().coredns, _serves, within=60, predicted=PUT_BACK + 4)
+    lab.expect(
+        "CoreDNS serves again",
+        lambda: lab.api.cluster().coredns,
+        _serves,
+        within=60,
+        predicted=PUT_BACK + 4,
+    )
     lab.fact("CoreDNS put back after", f"{there - began:.1f} s")
     lab.fact("CoreDNS serves again after", f"{lab.now() - began:.1f} s")
 
@@ -105,7 +120,9 @@ def _fields_are_put_back(lab: Lab) -> None:
         ("daemonset", "kube-proxy", patch, path, before),
     ):
         lab.change(f"patch the {kind} {name}: {json.dumps(change)}")
-        lab.kubectl("--namespace", "kube-system", "patch", kind, name, "--patch", json.dumps(change))
+        lab.kubectl(
+            "--namespace", "kube-system", "patch", kind, name, "--patch", json.dumps(change)
+        )
         began = lab.now()
         lab.expect(
             f"{'.'.join(where)} of {name} is {wanted} again",
@@ -121,7 +138,9 @@ def _settings_are_the_users(lab: Lab, change: ManageAddOns) -> None:
     """Check that the manager creates a missing ConfigMap, but never changes an existing one."""
     path = ("data", "Corefile")
     documents = yaml.safe_load_all(dict(change.files)["coredns.yaml"])
-    original = next(_at(document, path) for document in documents if document["kind"] == "ConfigMap")
+    original = next(
+        _at(document, path) for document in documents if document["kind"] == "ConfigMap"
+    )
     mine = COMMENT + original
     lab.change("write a comment into CoreDNS's ConfigMap, and wait for three checks")
     lab.kubectl(
@@ -150,9 +169,14 @@ def _settings_are_the_users(lab: Lab, change: ManageAddOns) -> None:
 def _files_come_and_go(lab: Lab) -> None:
     lab.change("add a manifest without the label, and remove the manifest of metrics-server")
     for node in lab.control_planes():
-        node.run(["sh", "-c", f"cat >{addon_manifests.DIRECTORY}/unlabelled.yaml"], stdin=UNLABELLED)
+        node.run(
+            ["sh", "-c", f"cat >{addon_manifests.DIRECTORY}/unlabelled.yaml"], stdin=UNLABELLED
+        )
         node.run(["rm", f"{addon_manifests.DIRECTORY}/{metrics_server.FILE}"])
-    for kind, name in (("deployment", metrics_server.NAME), ("apiservice", metrics_server.API_SERVICE)):
+    for kind, name in (
+        ("deployment", metrics_server.NAME),
+        ("apiservice", metrics_server.API_SERVICE),
+    ):
         lab.expect(
             f"the {kind} {name} is pruned",
             partial(_get, lab, kind, name),
@@ -169,7 +193,9 @@ def _files_come_and_go(lab: Lab) -> None:
     )
     refused = _get(lab, "configmap", "unlabelled") is None
     lab.require(
-        "a manifest without the label is not applied", refused, "no ConfigMap" if refused else "the ConfigMap exists"
+        "a manifest without the label is not applied",
+        refused,
+        "no ConfigMap" if refused else "the ConfigMap exists",
     )
 
 
@@ -178,7 +204,9 @@ def _the_manager_itself(lab: Lab) -> None:
 
     The manager is a static pod, so kubectl can delete only its mirror pod.
     """
-    holder = lab.target(lab.read(lambda: targets.lease_holder(lab.cluster, "kube-controller-manager")))
+    holder = lab.target(
+        lab.read(lambda: targets.lease_holder(lab.cluster, "kube-controller-manager"))
+    )
     pod = f"{addon_manifests.NAME}-{holder.node}"
     log = _logs(lab)
     for wanted in (
@@ -197,8 +225,12 @@ def _the_manager_itself(lab: Lab) -> None:
     lab.expect(
         "the kubelet has created the manager's mirror pod again",
         partial(_get, lab, "pod", pod),
-        lambda found: (_uid(found) not in ("", before) and _at(found, ("status", "phase")) == "Running", _uid(found)),
-        # The mirror pod returns when the kubelet next syncs the pod, 60 to 90 s after the last time.
+        lambda found: (
+            _uid(found) not in ("", before) and _at(found, ("status", "phase")) == "Running",
+            _uid(found),
+        ),
+        # The mirror pod returns when the kubelet next syncs the pod, 60 to 90 s after the last
+        # time.
         within=120,
         predicted=45,
     )
@@ -222,21 +254,31 @@ def _logs(lab: Lab) -> str:
     """Return the logs of the managers on all control planes."""
     directory = f"/var/log/pods/kube-system_{addon_manifests.NAME}-*/{addon_manifests.NAME}"
     nodes = lab.control_planes()
-    return "".join(node.run(["sh", "-c", f"cat {directory}/*.log"], check=False).stdout for node in nodes)
+    return "".join(
+        node.run(["sh", "-c", f"cat {directory}/*.log"], check=False).stdout for node in nodes
+    )
 
 
 def _top(lab: Lab, what: str) -> str:
-    """Return the output of `kubectl top` for all nodes, or for all pods; empty while it is incomplete."""
-    result = lab.kubectl("top", what, "--no-headers", *(["--all-namespaces"] if what == "pods" else []), check=False)
+    """Return the output of `kubectl top` for all nodes, or for all pods;
+    empty while it is incomplete.
+    """
+    result = lab.kubectl(
+        "top", what, "--no-headers", *(["--all-namespaces"] if what == "pods" else []), check=False
+    )
     lines = result.stdout.splitlines() if result.status == 0 else []
     known = {line.split()[0] for line in lines if "<unknown>" not in line}
-    namespaces = {"kube-system", "kube-flannel"} if lab.cluster.spec.has_flannel else {"kube-system"}
+    namespaces = (
+        {"kube-system", "kube-flannel"} if lab.cluster.spec.has_flannel else {"kube-system"}
+    )
     wanted = {node.name for node in lab.api.nodes()} if what == "nodes" else namespaces
     return "; ".join(" ".join(line.split()) for line in lines) if wanted <= known else ""
 
 
 def _get(lab: Lab, kind: str, name: str) -> dict[str, Any] | None:
-    text = lab.kubectl("--namespace", "kube-system", "get", kind, name, "--ignore-not-found", "-o", "json").stdout
+    text = lab.kubectl(
+        "--namespace", "kube-system", "get", kind, name, "--ignore-not-found", "-o", "json"
+    ).stdout
     found: dict[str, Any] | None = json.loads(text) if text.strip() else None
     return found
 
@@ -246,7 +288,10 @@ def _found(lab: Lab) -> str:
 
 
 def _same(change: ManageAddOns) -> Callable[[str], CheckResult]:
-    return lambda found: (found == change.found, "the same" if found == change.found else "not the same yet")
+    return lambda found: (
+        found == change.found,
+        "the same" if found == change.found else "not the same yet",
+    )
 
 
 def _unlabelled(lab: Lab) -> tuple[bool, str]:
@@ -260,7 +305,10 @@ def _unlabelled(lab: Lab) -> tuple[bool, str]:
 def _serves(coredns: WorkloadSnapshot | None) -> CheckResult:
     if coredns is None:
         return False, "no Deployment"
-    return coredns.available == coredns.desired > 0, f"{coredns.available} of {coredns.desired} pods available"
+    return (
+        coredns.available == coredns.desired > 0,
+        f"{coredns.available} of {coredns.desired} pods available",
+    )
 
 
 def _uid(found: dict[str, Any] | None) -> str:

@@ -1,4 +1,6 @@
-"""Certificates expire, are renewed and rotate; a node refuses to join if the CA is not the pinned one."""
+"""Certificates expire, are renewed and rotate;
+a node refuses to join if the CA is not the pinned one.
+"""
 
 from __future__ import annotations
 
@@ -32,31 +34,34 @@ from kubedrill.api import (
 
 CURRENT, SHORT = certificate_faults.CURRENT, certificate_faults.SHORT
 BALANCER = "load-balancer"
-# Seconds for which the short certificates are valid. They are so short that the drill can watch them expire in real
-# time.
+# Seconds for which the short certificates are valid. They are so short that the drill can watch
+# them expire in real time.
 VALID, KUBELET_VALID = 45, 40
-# Seconds until the kubelet has its next certificate. A kubelet requests it after 70 to 90 % of the old one's life
-# (jitteryDuration in client-go's util/certificate). kubeadm dates a certificate back by five minutes, so here the
-# kubelet requests the next one as soon as it has started; one time in 17 up to 4 s later.
+# Seconds until the kubelet has its next certificate. A kubelet requests it after 70 to 90 % of the
+# old one's life (jitteryDuration in client-go's util/certificate). kubeadm dates a certificate back
+# by five minutes, so here the kubelet requests the next one as soon as it has started; one time in
+# 17 up to 4 s later.
 ROTATED = 3
-# Seconds until each component is healthy again. The kubelet restarts the container of a static pod as soon as it
-# notices. The API server is ready some 5 s later. Meanwhile the controller manager and the scheduler have exited, as
-# they do if they cannot renew their lease for 10 s, and were restarted. A container that exits a second time within 10
-# minutes restarts after 10 s.
+# Seconds until each component is healthy again. The kubelet restarts the container of a static pod
+# as soon as it notices. The API server is ready some 5 s later. Meanwhile the controller manager
+# and the scheduler have exited, as they do if they cannot renew their lease for 10 s, and were
+# restarted. A container that exits a second time within 10 minutes restarts after 10 s.
 # https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/#restart-policy
 RESTART = {"etcd": 6, "kube-apiserver": 9, "kube-controller-manager": 12, "kube-scheduler": 12}
 PKI = "/etc/kubernetes/pki"
 HASH = "openssl pkey -pubin -outform der | openssl dgst -sha256 -r | cut -d' ' -f1"
 # Everything that a join would change: checksums of the files, and the process ID of the kubelet.
 STATE = (
-    "find /etc/kubernetes /var/lib/kubelet/config.yaml /var/lib/kubelet/pki -path /etc/kubernetes/kubedrill-removed "
+    "find /etc/kubernetes /var/lib/kubelet/config.yaml /var/lib/kubelet/pki -path "
+    "/etc/kubernetes/kubedrill-removed "
     "-prune -o -type f -exec sha256sum {} + | sort -k 2; systemctl show kubelet --property MainPID"
 )
 
 
 @scenario(control_planes=1, workers=1, etcd="stacked", reuse=False)
 def certificates(lab: Lab, *, renewed: bool = True) -> None:
-    """Let a control plane's certificates expire, renew those of all control planes in turn, and refuse a false CA.
+    """Let a control plane's certificates expire, renew those of all control planes in turn,
+    and refuse a false CA.
 
     In its negative control, nobody renews the expired certificates.
     """
@@ -72,18 +77,28 @@ def certificates(lab: Lab, *, renewed: bool = True) -> None:
     lab.command("kubeadm certs check-expiration")
     _told(lab, victim, settings)
     lab.say(
-        f"{victim.name} gets certificates that expire in {VALID} s (certificateValidityPeriod: {VALID}s in the "
+        f"{victim.name} gets certificates that expire in {VALID} s (certificateValidityPeriod: "
+        f"{VALID}s in the "
         "ClusterConfiguration, v1beta4); its API server loads the new file without a restart"
     )
     lab.command(f"kubeadm certs renew all --config FILE     (on {victim.name})")
     short = _config(victim, settings, VALID)
-    with lab.fault(RenewCertificates(victim.name, short, BALANCER if several else ""), role="a control plane"):
+    with lab.fault(
+        RenewCertificates(victim.name, short, BALANCER if several else ""), role="a control plane"
+    ):
         lab.from_now()
-        lab.command(f"curl --cacert {PKI}/ca.crt https://{victim.address}:{API_PORT}/readyz     (on {victim.name})")
+        lab.command(
+            f"curl --cacert {PKI}/ca.crt https://{victim.address}:{API_PORT}/readyz     (on "
+            f"{victim.name})"
+        )
         lab.expect(
             f"clients refuse the API server of {victim.name}: its certificate has expired",
             lambda: (
-                victim.run(["sh", "-c", certificate_faults.serving(victim.address)], check=False, show=False).stderr
+                victim.run(
+                    ["sh", "-c", certificate_faults.serving(victim.address)],
+                    check=False,
+                    show=False,
+                ).stderr
             ),
             lambda said: ("expired" in said, said.partition("\n")[0] or "it responds"),
             within=VALID + 60,
@@ -100,7 +115,9 @@ def certificates(lab: Lab, *, renewed: bool = True) -> None:
             f"{len(invalid)} of {len(left)}",
         )
         if renewed:
-            lab.change(f"renew the certificates of {victim.name} for a year, and restart its static pods")
+            lab.change(
+                f"renew the certificates of {victim.name} for a year, and restart its static pods"
+            )
             lab.command(f"kubeadm certs renew all --config FILE     (on {victim.name})")
             victim.run(
                 ["kubeadm", "certs", "renew", "all", "--config", "/dev/stdin"],
@@ -111,7 +128,10 @@ def certificates(lab: Lab, *, renewed: bool = True) -> None:
         _in_again(lab, victim, several)
     ended = lab.now()
     for node in planes[:-1]:
-        lab.say(f"renew the certificates of {node.name} before they expire, while the load balancer leaves it out")
+        lab.say(
+            f"renew the certificates of {node.name} before they expire, "
+            "while the load balancer leaves it out"
+        )
         lab.command(f"{loadbalancer.set_state(node.name, 'drain')[-1]}     (on {BALANCER})")
         lab.command(f"kubeadm certs renew all --config FILE     (on {node.name})")
         with lab.fault(RenewCertificates(node.name, _config(node, settings), BALANCER)):
@@ -141,21 +161,31 @@ def _felt(lab: Lab, several: bool, between: tuple[float, float]) -> None:
             lab.require_downtime(probe, limit)
         return
     for probe in ("api-read", "api-write"):
-        lab.require_downtime(probe, 60, between=between, when="the certificate of the only API server expires")
+        lab.require_downtime(
+            probe, 60, between=between, when="the certificate of the only API server expires"
+        )
 
 
 def _pinned(lab: Lab, worker: Node) -> None:
-    """Try to join with the hash of another CA that has the same name, then check that the right hash is accepted."""
+    """Try to join with the hash of another CA that has the same name,
+    then check that the right hash is accepted.
+    """
     endpoint = yaml.safe_load(
-        lab.kubectl("config", "view", "--minify", "--kubeconfig", "/etc/kubernetes/admin.conf", "-o", "json").stdout
+        lab.kubectl(
+            "config", "view", "--minify", "--kubeconfig", "/etc/kubernetes/admin.conf", "-o", "json"
+        ).stdout
     )["clusters"][0]["cluster"]["server"]
     true = _output(worker, f"openssl x509 -pubkey -noout -in {PKI}/ca.crt | {HASH}")
     false = _output(
         worker,
-        "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj /CN=kubernetes "
+        "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj "
+        "/CN=kubernetes "
         f"-keyout /dev/null 2>/dev/null | openssl x509 -pubkey -noout | {HASH}",
     )
-    lab.say(f"{worker.name} tries to join with the hash of another CA, which has the same name and another key")
+    lab.say(
+        f"{worker.name} tries to join with the hash of another CA, "
+        "which has the same name and another key"
+    )
     with lab.fault(JoinToken(worker.name)):
         secret = '(.data."token-id" | @base64d) + "." + (.data."token-secret" | @base64d)'
         token = (
@@ -165,34 +195,59 @@ def _pinned(lab: Lab, worker: Node) -> None:
         )
         before, nodes = _output(worker, STATE), lab.kubectl("get", "nodes,csr", "-o", "name").stdout
         lab.command(
-            f"kubeadm join {endpoint.removeprefix('https://')} --token ... --discovery-token-ca-cert-hash "
+            f"kubeadm join {endpoint.removeprefix('https://')} --token ... "
+            "--discovery-token-ca-cert-hash "
             f"sha256:{false[:12]}...     (on {worker.name})"
         )
-        worker.write([File(certificate_faults.JOIN, join_file(worker.name, endpoint, token, false), 0o600)])
-        refused = worker.run(["kubeadm", "join", "--config", certificate_faults.JOIN], check=False, timeout=120)
+        worker.write(
+            [File(certificate_faults.JOIN, join_file(worker.name, endpoint, token, false), 0o600)]
+        )
+        refused = worker.run(
+            ["kubeadm", "join", "--config", certificate_faults.JOIN], check=False, timeout=120
+        )
         said = refused.output.replace(token, "...").strip().splitlines()
         why = next((line for line in said if "pinned" in line), said[-1] if said else "nothing")
-        lab.require("kubeadm join refuses a CA with another hash", refused.status != 0 and "pinned" in why, why[-160:])
-        same = _output(worker, STATE) == before and lab.kubectl("get", "nodes,csr", "-o", "name").stdout == nodes
+        lab.require(
+            "kubeadm join refuses a CA with another hash",
+            refused.status != 0 and "pinned" in why,
+            why[-160:],
+        )
+        same = (
+            _output(worker, STATE) == before
+            and lab.kubectl("get", "nodes,csr", "-o", "name").stdout == nodes
+        )
         lab.require(
             "the refused join changed no file, process, Node or certificate request",
             same,
             "all as before" if same else "something differs",
         )
-        worker.write([File(certificate_faults.JOIN, join_file(worker.name, endpoint, token, true), 0o600)])
+        worker.write(
+            [File(certificate_faults.JOIN, join_file(worker.name, endpoint, token, true), 0o600)]
+        )
         lab.command(
-            f"kubeadm join phase preflight ... sha256:{true[:12]}...     (the hash of this cluster's CA; checks only)"
+            f"kubeadm join phase preflight ... sha256:{true[:12]}... "
+            "    (the hash of this cluster's CA; checks only)"
         )
         right = worker.run(
-            ["kubeadm", "join", "phase", "preflight", "--config", certificate_faults.JOIN], check=False, timeout=120
+            ["kubeadm", "join", "phase", "preflight", "--config", certificate_faults.JOIN],
+            check=False,
+            timeout=120,
         )
-        lab.require("kubeadm join accepts the hash of this cluster's CA", right.status == 0, f"status {right.status}")
+        lab.require(
+            "kubeadm join accepts the hash of this cluster's CA",
+            right.status == 0,
+            f"status {right.status}",
+        )
 
 
 def _rotation(lab: Lab, worker: Node) -> None:
-    """Check that a kubelet requests its next certificate by itself, long before the old one expires."""
+    """Check that a kubelet requests its next certificate by itself,
+    long before the old one expires.
+    """
     plane = lab.control_planes()[0]
-    lab.say(f"the kubelet of {worker.name} gets a client certificate that expires in {KUBELET_VALID} s")
+    lab.say(
+        f"the kubelet of {worker.name} gets a client certificate that expires in {KUBELET_VALID} s"
+    )
     lab.command(
         f"kubeadm kubeconfig user --client-name system:node:{worker.name} --org system:nodes "
         f"--validity-period {KUBELET_VALID}s     (on {plane.name})"
@@ -230,7 +285,10 @@ def _rotation(lab: Lab, worker: Node) -> None:
         found = lab.expect(
             "the kubelet has requested and received a new certificate",
             lambda: _output(worker, look),
-            lambda text: ("will not expire" in text and SHORT not in text, text.replace("\n", ", ")),
+            lambda text: (
+                "will not expire" in text and SHORT not in text,
+                text.replace("\n", ", "),
+            ),
             within=KUBELET_VALID + 30,
             predicted=ROTATED,
         )
@@ -248,7 +306,10 @@ def _rotation(lab: Lab, worker: Node) -> None:
             predicted=KUBELET_VALID,
         )
         lab.expect(
-            f"{worker.name} is Ready", lab.api.nodes, lambda nodes: checks.nodes_ready(nodes, [worker.name]), within=30
+            f"{worker.name} is Ready",
+            lab.api.nodes,
+            lambda nodes: checks.nodes_ready(nodes, [worker.name]),
+            within=30,
         )
         lab.require(
             "the kubelet rotated its certificate",
@@ -261,7 +322,10 @@ def _restarted(lab: Lab, node: Node) -> None:
     """Stop the container of each static pod: only a new process reads the new certificates."""
     for component in certificate_faults.STATIC_PODS:
         before = _output(node, f'crictl ps --quiet --name "^{component}$"')
-        lab.command(f"{certificate_faults.stop(f'$(crictl ps --quiet --name {component})')}     (on {node.name})")
+        lab.command(
+            f"{certificate_faults.stop(f'$(crictl ps --quiet --name {component})')}     (on "
+            f"{node.name})"
+        )
         lab.from_now()
         if before:  # otherwise it is waiting for its next start, and will read them then
             node.run(["sh", "-c", certificate_faults.stop(before)], timeout=30)
@@ -277,18 +341,24 @@ def _restarted(lab: Lab, node: Node) -> None:
 def _healthy(node: Node, component: str, before: str) -> CheckResult:
     now = _output(node, f'crictl ps --quiet --name "^{component}$"')
     if component == "kube-apiserver":  # its certificate must be valid, too
-        answer = node.run(["sh", "-c", certificate_faults.serving(node.address)], check=False, show=False)
+        answer = node.run(
+            ["sh", "-c", certificate_faults.serving(node.address)], check=False, show=False
+        )
         is_healthy, seen = answer.status == 0, answer.output
     else:
         is_healthy, seen = static_manifest.is_healthy(node, component)
-    return bool(now) and now != before and is_healthy, f"container {now[:12] or 'none'}, {seen[-120:]}"
+    return bool(
+        now
+    ) and now != before and is_healthy, f"container {now[:12] or 'none'}, {seen[-120:]}"
 
 
 def _in_again(lab: Lab, node: Node, several: bool) -> None:
     lab.from_now()
     lab.expect(
         f"the certificate of the API server of {node.name} is trusted",
-        lambda: node.run(["sh", "-c", certificate_faults.serving(node.address)], check=False, show=False),
+        lambda: node.run(
+            ["sh", "-c", certificate_faults.serving(node.address)], check=False, show=False
+        ),
         lambda answer: (answer.status == 0, answer.output.strip().partition("\n")[0]),
         within=30,
         predicted=1,
@@ -307,7 +377,10 @@ def _told(lab: Lab, node: Node, settings: str) -> Mapping[str, float]:
     ).stdout
     left = residuals(text)
     soon = min(left, key=lambda name: left[name])
-    lab.say(f"{node.name}: {len(left)} certificates, the first to expire is {soon}: {left[soon]:.0f} s left")
+    lab.say(
+        f"{node.name}: {len(left)} certificates, the first to expire is {soon}: "
+        f"{left[soon]:.0f} s left"
+    )
     return left
 
 
@@ -360,7 +433,12 @@ def _config(node: Node, settings: str, seconds: int | None = None) -> str:
 
 def _settings(lab: Lab) -> str:
     return lab.kubectl(
-        "get", "configmap", "--namespace=kube-system", "kubeadm-config", "-o", "jsonpath={.data.ClusterConfiguration}"
+        "get",
+        "configmap",
+        "--namespace=kube-system",
+        "kubeadm-config",
+        "-o",
+        "jsonpath={.data.ClusterConfiguration}",
     ).stdout
 
 

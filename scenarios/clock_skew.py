@@ -1,4 +1,6 @@
-"""A node's clock is far ahead, so all certificates seem to have expired and no client is accepted."""
+"""A node's clock is far ahead, so all certificates seem to have expired and no
+client is accepted.
+"""
 
 from __future__ import annotations
 
@@ -10,13 +12,15 @@ AHEAD = 400 * 24 * 3600
 
 @scenario(workers=0, provider="vagrant")
 def clock_skew(lab: Lab, *, healed: bool = True) -> None:
-    """Set a control plane's clock 400 days ahead: its API server refuses all clients until the clock is right again.
+    """Set a control plane's clock 400 days ahead:
+    its API server refuses all clients until the clock is right again.
 
     Its negative control leaves the clock wrong.
     """
     leader = lab.control_planes()[0]
     lab.say(
-        "prediction: the API server checks certificates against its own clock, so all client certificates seem expired"
+        "prediction: the API server checks certificates against its own clock, "
+        "so all client certificates seem expired"
     )
     workload.run_hello(lab, 1)
     lab.baseline(4)
@@ -28,7 +32,9 @@ def clock_skew(lab: Lab, *, healed: bool = True) -> None:
             lambda works: (not works, "reads succeed"),
             within=60,
         )
-        told = leader.run(["sh", "-c", "kubectl get --raw /readyz 2>&1 | tail -n 1"], check=False, timeout=120)
+        told = leader.run(
+            ["sh", "-c", "kubectl get --raw /readyz 2>&1 | tail -n 1"], check=False, timeout=120
+        )
         lab.fact("what a client on the node is told", told.stdout.strip()[:200])
     serves = recovery.require(lab, within=60, when="once the clock is right")
     if serves:  # without the API nobody can read the writes back

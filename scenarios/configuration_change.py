@@ -1,4 +1,6 @@
-"""The API servers get new flags, one control plane after another; then a flag that they do not know."""
+"""The API servers get new flags, one control plane after another;
+then a flag that they do not know.
+"""
 
 from __future__ import annotations
 
@@ -31,30 +33,34 @@ MANIFESTS = pod_faults.MANIFESTS
 COMPONENT = "kube-apiserver"
 BALANCER = "load-balancer"
 NAMESPACE, CONFIG_MAP, KEY = "kube-system", "kubeadm-config", "ClusterConfiguration"
-# Feature gates that only the API server reads, that users do not notice, and that are off in Kubernetes 1.36 and 1.37.
-# The drill takes the first one that is off on every control plane. So the others matter only once Kubernetes has
-# switched that one on, or removed it. (KMSv1 allows an old kind of encryption, which nobody configures here.)
+# Feature gates that only the API server reads, that users do not notice, and that are off in
+# Kubernetes 1.36 and 1.37.
+# The drill takes the first one that is off on every control plane. So the others matter only once
+# Kubernetes has switched that one on, or removed it. (KMSv1 allows an old kind of encryption, which
+# nobody configures here.)
 GATES = ("APIServingWithRoutine", "ShardedListAndWatch", "KMSv1")
 FLAG = {"event-ttl": "2h0m0s"}
 BAD = {"no-such-flag": "true"}
-# Seconds. An API server that is told to terminate stops listening at once, but runs for its whole grace period (30 s,
-# terminationGracePeriodSeconds) while clients watch through it. The kubelet checks every 10 to 15 s whether the next
-# one may start (allowPodStart in pkg/kubelet/pod_workers.go). The new one then needs some 5 s until it is ready.
+# Seconds. An API server that is told to terminate stops listening at once, but runs for its whole
+# grace period (30 s, terminationGracePeriodSeconds) while clients watch through it. The kubelet
+# checks every 10 to 15 s whether the next one may start (allowPodStart in
+# pkg/kubelet/pod_workers.go). The new one then needs some 5 s until it is ready.
 ENDS, LOOKS, STARTS = 30, 12.5, 5
 GONE = ENDS + LOOKS / 2
 RESTART = GONE + STARTS
-# Seconds. The kubelet of a control plane reports to its own API server, and its node becomes NotReady after 50 s of
-# silence (--node-monitor-grace-period). If a rollout waits longer than that for one control plane, the machine is
-# slow.
+# Seconds. The kubelet of a control plane reports to its own API server, and its node becomes
+# NotReady after 50 s of silence (--node-monitor-grace-period). If a rollout waits longer than that
+# for one control plane, the machine is slow.
 PATIENCE = 90
-# Seconds between two checks inside a node. Each check runs a command there, and five checks per second would take half
-# a core from the component that is starting.
+# Seconds between two checks inside a node. Each check runs a command there, and five checks per
+# second would take half a core from the component that is starting.
 LOOK = 1.0
 
 
 @scenario(control_planes=3, workers=1, reuse=False)
 def configuration_change(lab: Lab, *, at_once: bool = False) -> None:
-    """Roll out a feature gate and a flag to the API servers, then an unknown flag; users notice neither.
+    """Roll out a feature gate and a flag to the API servers, then an unknown flag;
+    users notice neither.
 
     Its negative control changes all control planes at once instead of one after another.
     """
@@ -63,10 +69,15 @@ def configuration_change(lab: Lab, *, at_once: bool = False) -> None:
     workload.run_hello(lab, 1)
     gate = _a_gate_that_is_off(lab)
     found, manifests = configuration(lab), {node.name: _sum(node) for node in planes}
-    wanted = kubeadm_config.with_arguments(found, "apiServer", {"feature-gates": f"{gate}=true", **FLAG})
+    wanted = kubeadm_config.with_arguments(
+        found, "apiServer", {"feature-gates": f"{gate}=true", **FLAG}
+    )
     lab.baseline(8)
 
-    lab.say("change the ConfigMap first, so that later joins and upgrades keep the flags (apiServer.extraArgs)")
+    lab.say(
+        "change the ConfigMap first, "
+        "so that later joins and upgrades keep the flags (apiServer.extraArgs)"
+    )
     lab.command(f"kubectl edit configmap --namespace {NAMESPACE} {CONFIG_MAP}")
     with lab.fault(ChangeConfigMap(NAMESPACE, CONFIG_MAP, KEY, found, wanted)):
         with contextlib.ExitStack() as changed:
@@ -92,16 +103,21 @@ def configuration_change(lab: Lab, *, at_once: bool = False) -> None:
     lab.require(
         "manifests and ConfigMap are as before, byte for byte",
         same and now == manifests,
-        f"{sum(now[name] == manifests[name] for name in now)} of {len(now)} manifests the same, ConfigMap "
+        f"{sum(now[name] == manifests[name] for name in now)} of {len(now)} manifests the "
+        "same, ConfigMap "
         f"{'the same' if same else 'changed'}",
     )
     for number, _ in enumerate(planes, 1):
         lab.fact(
-            f"the API of control plane {number} itself was down at most", f"{lab.figures(f'cp-{number}').longest:.1f} s"
+            f"the API of control plane {number} itself was down at most",
+            f"{lab.figures(f'cp-{number}').longest:.1f} s",
         )
-    lab.require_never_together([f"cp-{number}" for number, _ in enumerate(planes, 1)], "API servers")
-    # On a small machine, a starting API server uses both cores for some seconds, and requests of others wait longer
-    # than the probe does. An API server without a replacement is away for 40 s and more.
+    lab.require_never_together(
+        [f"cp-{number}" for number, _ in enumerate(planes, 1)], "API servers"
+    )
+    # On a small machine, a starting API server uses both cores for some seconds, and requests of
+    # others wait longer than the probe does. An API server without a replacement is away for 40 s
+    # and more.
     lab.require_downtime("api-read", 2)
     lab.require_downtime("api-write", 2)
     lab.require_no_failure("service")
@@ -109,7 +125,9 @@ def configuration_change(lab: Lab, *, at_once: bool = False) -> None:
 
 
 def _require_no_clash(lab: Lab) -> None:
-    """Stop before the first change if the rollout would drop a setting of the user's, or overrule it."""
+    """Stop before the first change if the rollout would drop a setting of the user's,
+    or overrule it.
+    """
     found = configuration(lab)
     for node in lab.control_planes():
         config = kubeadm_config.phase_config(found, node.name, node.address)
@@ -125,13 +143,20 @@ def _change(node: Node, wanted: str) -> Reconfigure:
 
 
 def _tell(lab: Lab, node: Node) -> None:
-    lab.say(f"take {node.name} out of the load balancer first, so that its API server gets no new connections")
+    lab.say(
+        f"take {node.name} out of the load balancer first, "
+        "so that its API server gets no new connections"
+    )
     lab.command(f"{loadbalancer.set_state(node.name, 'drain')[-1]}     (on {BALANCER})")
     lab.command(
-        f"cp {MANIFESTS}/{COMPONENT}.yaml /root/     (on {node.name}; the kubelet starts all files in its directory)"
+        f"cp {MANIFESTS}/{COMPONENT}.yaml /root/     (on {node.name}; "
+        "the kubelet starts all files in its directory)"
     )
     lab.command(f"kubeadm init phase control-plane apiserver --config FILE     (on {node.name})")
-    lab.say("FILE: the ClusterConfiguration of the ConfigMap, and an InitConfiguration with this node's own address")
+    lab.say(
+        "FILE: the ClusterConfiguration of the ConfigMap, "
+        "and an InitConfiguration with this node's own address"
+    )
 
 
 def _healthy(lab: Lab, changed: list[Node], planes: list[Node]) -> None:
@@ -142,7 +167,8 @@ def _healthy(lab: Lab, changed: list[Node], planes: list[Node]) -> None:
     """
     for node in changed:
         lab.expect(
-            f"the API server of {node.name} runs with the flags of its manifest, and its /readyz says ok",
+            f"the API server of {node.name} runs with the flags of its manifest, "
+            "and its /readyz says ok",
             partial(perform.holds, lab.cluster, config_faults.as_written(node.name, COMPONENT)),
             _itself,
             within=PATIENCE,
@@ -158,8 +184,13 @@ def _healthy(lab: Lab, changed: list[Node], planes: list[Node]) -> None:
 def _differs(lab: Lab, node: Node, gate: str) -> None:
     """Check that kubeadm changed only the requested flags."""
     lab.command(f"diff /root/{COMPONENT}.yaml {MANIFESTS}/{COMPONENT}.yaml     (on {node.name})")
-    saved = node.run(["sh", "-c", f"cat $(ls -tr {pod_faults.REMOVED}/{COMPONENT}.*.yaml | head -1)"], show=False)
-    old, new = static_manifest.Manifest(COMPONENT, saved.stdout), static_manifest.read(node, COMPONENT)
+    saved = node.run(
+        ["sh", "-c", f"cat $(ls -tr {pod_faults.REMOVED}/{COMPONENT}.*.yaml | head -1)"], show=False
+    )
+    old, new = (
+        static_manifest.Manifest(COMPONENT, saved.stdout),
+        static_manifest.read(node, COMPONENT),
+    )
     changed = {name for name, _ in set(old.flags) ^ set(new.flags)}
     lab.require(
         f"{node.name}: kubeadm changed these flags, and no others",
@@ -171,7 +202,9 @@ def _differs(lab: Lab, node: Node, gate: str) -> None:
 def _in_force(lab: Lab, gate: str) -> None:
     for node in lab.control_planes():
         on, flagz = _gates(lab, node).get(gate), _own(lab, node, "/flagz")
-        told = next((line for line in flagz.splitlines() if line.startswith("event-ttl")), "no /flagz")
+        told = next(
+            (line for line in flagz.splitlines() if line.startswith("event-ttl")), "no /flagz"
+        )
         lab.require(
             f"{node.name}: the gate {gate} is on, and the flag is in force",
             on == 1 and (told == "no /flagz" or FLAG["event-ttl"] in told),
@@ -180,7 +213,9 @@ def _in_force(lab: Lab, gate: str) -> None:
 
 
 def _wrong(lab: Lab, good: str) -> None:
-    """Set a flag that the API server does not know: kubeadm writes it, and only the API server itself refuses it."""
+    """Set a flag that the API server does not know: kubeadm writes it,
+    and only the API server itself refuses it.
+    """
     planes = lab.control_planes()
     first, others = planes[0], planes[1:]
     bad = kubeadm_config.with_arguments(good, "apiServer", BAD)
@@ -198,7 +233,11 @@ def _wrong(lab: Lab, good: str) -> None:
                 predicted=GONE + 1,
                 every=LOOK,
             )
-            lab.require("the log names the flag", "--no-such-flag" in said, said.strip().splitlines()[-1][:160])
+            lab.require(
+                "the log names the flag",
+                "--no-such-flag" in said,
+                said.strip().splitlines()[-1][:160],
+            )
             lab.require(
                 "the health check of the rollout fails, so the rollout stops here",
                 *_not(perform.holds(lab.cluster, config_faults.as_written(first.name, COMPONENT))),
@@ -224,7 +263,10 @@ def _wrong(lab: Lab, good: str) -> None:
             lab.command(f"mv /root/{COMPONENT}.yaml {MANIFESTS}/     (on {first.name})")
         _healthy(lab, [first], planes)
         lab.fact("from the wrong flag to a healthy control plane", f"{lab.now() - began:.1f} s")
-        lab.command(f"kubectl edit configmap --namespace {NAMESPACE} {CONFIG_MAP}     (restore the flags that work)")
+        lab.command(
+            f"kubectl edit configmap --namespace {NAMESPACE} {CONFIG_MAP}     (restore the "
+            "flags that work)"
+        )
 
 
 def configuration(lab: Lab) -> str:
@@ -237,7 +279,9 @@ def _a_gate_that_is_off(lab: Lab) -> str:
     lab.command("kubectl get --raw /metrics | grep kubernetes_feature_enabled")
     states = [_gates(lab, node) for node in lab.control_planes()]
     gate = next((name for name in GATES if all(state.get(name) == 0 for state in states)), "")
-    lab.assume_true("a feature gate that is off on every control plane", bool(gate), gate or f"none of {GATES}")
+    lab.assume_true(
+        "a feature gate that is off on every control plane", bool(gate), gate or f"none of {GATES}"
+    )
     return gate
 
 
@@ -247,13 +291,19 @@ def _gates(lab: Lab, node: Node) -> dict[str, int]:
 
 def feature_gates(metrics: str) -> dict[str, int]:
     """Return the feature gates in a component's metrics: {name: 1 if it is on, else 0}."""
-    lines = [line for line in metrics.splitlines() if line.startswith("kubernetes_feature_enabled{")]
-    return {line.split('name="')[1].split('"')[0]: int(float(line.rsplit(" ", 1)[1])) for line in lines}
+    lines = [
+        line for line in metrics.splitlines() if line.startswith("kubernetes_feature_enabled{")
+    ]
+    return {
+        line.split('name="')[1].split('"')[0]: int(float(line.rsplit(" ", 1)[1])) for line in lines
+    }
 
 
 def _own(lab: Lab, node: Node, path: str) -> str:
     """Return a page of one control plane's API server, bypassing the load balancer."""
-    return lab.kubectl(f"--server=https://{node.address}:6443", "get", "--raw", path, check=False).stdout
+    return lab.kubectl(
+        f"--server=https://{node.address}:6443", "get", "--raw", path, check=False
+    ).stdout
 
 
 def _behind(lab: Lab) -> list[str]:
@@ -261,14 +311,21 @@ def _behind(lab: Lab) -> list[str]:
 
 
 def _last_words(node: Node) -> str:
-    """Return the log of the API server's newest container if that has exited; empty if it is running."""
-    listed = node.run(["crictl", "ps", "--all", "--name", COMPONENT, "-o", "json"], show=False).stdout
+    """Return the log of the API server's newest container if that has exited;
+    empty if it is running.
+    """
+    listed = node.run(
+        ["crictl", "ps", "--all", "--name", COMPONENT, "-o", "json"], show=False
+    ).stdout
     containers = sorted(
-        json.loads(listed or "{}").get("containers") or [], key=lambda container: int(container["createdAt"])
+        json.loads(listed or "{}").get("containers") or [],
+        key=lambda container: int(container["createdAt"]),
     )
     if not containers or containers[-1]["state"] != "CONTAINER_EXITED":
         return ""
-    return node.run(["crictl", "logs", "--tail", "5", containers[-1]["id"]], check=False, show=False).output
+    return node.run(
+        ["crictl", "logs", "--tail", "5", containers[-1]["id"]], check=False, show=False
+    ).output
 
 
 def _sum(node: Node) -> str:

@@ -2,18 +2,30 @@
 
 from __future__ import annotations
 
-from kubedrill.api import Interruption, Lab, PowerOff, check_controllers, dns_placement, names, recovery, scenario
+from kubedrill.api import (
+    Interruption,
+    Lab,
+    PowerOff,
+    check_controllers,
+    dns_placement,
+    names,
+    recovery,
+    scenario,
+)
 
 
 @scenario(workers=2, controllers=True)
 def control_plane_lost(lab: Lab, *, seconds: float = 60) -> None:
-    """Kill all control-plane nodes for 60 s: Services and DNS must go on, and afterwards every controller must work.
+    """Kill all control-plane nodes for 60 s: Services and DNS must go on,
+    and afterwards every controller must work.
 
     Its negative control ties CoreDNS to the control plane.
     """
     with dns_placement.move_to_workers(lab), check_controllers(lab) as controllers:
         dns_placement.note_place(lab)
-        with lab.fault(PowerOff((tuple(names(lab.control_planes())),), orderly=False), role="the control plane"):
+        with lab.fault(
+            PowerOff((tuple(names(lab.control_planes())),), orderly=False), role="the control plane"
+        ):
             dead = lab.now()
             lab.hold(seconds)
         recovery.await_api(lab, within=180, predicted=10)

@@ -29,7 +29,8 @@ _DATA = "/data/written"
     prefers=["extraArgs"],
 )
 def database_node(lab: Lab, *, volume: bool = True) -> None:
-    """Kill the node of a database: its pod cannot move, because its volume cannot; with the node, all data is back.
+    """Kill the node of a database: its pod cannot move, because its volume cannot; with the node,
+    all data is back.
 
     Its negative control has no volume, so the data dies with the pod.
     """
@@ -60,7 +61,9 @@ def database_node(lab: Lab, *, volume: bool = True) -> None:
         )
         lab.command(f"kubectl delete pod {pod.name} --force")
         lab.from_now()
-        lab.kubectl("delete", "pod", pod.name, "--namespace", lab.namespace, "--force", "--grace-period=0")
+        lab.kubectl(
+            "delete", "pod", pod.name, "--namespace", lab.namespace, "--force", "--grace-period=0"
+        )
         if volume:
             lab.expect(
                 "a new pod waits for the node that has the volume",
@@ -81,11 +84,15 @@ def database_node(lab: Lab, *, volume: bool = True) -> None:
     found = lab.in_pod(pod.name, f"cat {_DATA}", check=False).stdout.strip()
     lab.hold(2)
     lab.verify()
-    lab.require("what the database had written is there", found == "acknowledged", found or "nothing")
+    lab.require(
+        "what the database had written is there", found == "acknowledged", found or "nothing"
+    )
 
 
 def _database(volume: bool) -> dict[str, Any]:
-    """Return a StatefulSet of one pod, whose data is in a volume of the default class or in the pod itself."""
+    """Return a StatefulSet of one pod, whose data is in a volume of the default class or in
+    the pod itself.
+    """
     made = workload.deployment("hello", 1, tolerate=TOLERATE, spread=False)
     pod = made["spec"]["template"]["spec"]
     pod["containers"][0]["volumeMounts"] = [{"name": "data", "mountPath": "/data"}]
@@ -107,4 +114,7 @@ def _gone(nodes: Sequence[NodeSnapshot], name: str) -> CheckResult:
 
 
 def _where(pods: Sequence[PodSnapshot]) -> str:
-    return ", ".join(f"{pod.name}: {pod.why or pod.node}{', terminating' if pod.deleting else ''}" for pod in pods)
+    return ", ".join(
+        f"{pod.name}: {pod.why or pod.node}{', terminating' if pod.deleting else ''}"
+        for pod in pods
+    )

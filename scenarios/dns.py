@@ -24,32 +24,36 @@ NAMESPACE, DEPLOYMENT, KEY = "kube-system", "coredns", "Corefile"
 SELECTOR = "k8s-app=kube-dns"
 WRONG_DOMAIN = "cluster.drill"
 WRONG_ZONE = f"kubernetes {WRONG_DOMAIN} "
-# Seconds for which a pod still responds after it is told to terminate (lameduck of the plugin health, in kubeadm's
-# Corefile).
+# Seconds for which a pod still responds after it is told to terminate (lameduck of the plugin
+# health, in kubeadm's Corefile).
 LAMEDUCK = 5
-# Seconds. A pod starts in about 2 s here, and its readiness is probed every second. kube-proxy follows within a second.
+# Seconds. A pod starts in about 2 s here, and its readiness is probed every second. kube-proxy
+# follows within a second.
 READY, PROXY = 3, 1
-# Seconds. The kubelet lists running containers every second (PLEG). It restarts a container at once after its first
-# death.
+# Seconds. The kubelet lists running containers every second (PLEG). It restarts a container at once
+# after its first death.
 DIED = 1
 # Seconds that the kubelet waits after the second death.
 # https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/#restart-policy
 BACK_OFF = 10
-# Seconds, shortest and longest. The kubelet updates the files of a pod's ConfigMaps when it syncs the pod, 60 to 90 s
-# after the last time (syncFrequency 1 min, and up to half as much jitter). CoreDNS reads its file every 30 s
-# (https://coredns.io/plugins/reload/). Its jitter of 15 s means up to 7.5 s less or more (setup.go of that plugin).
+# Seconds, shortest and longest. The kubelet updates the files of a pod's ConfigMaps when it syncs
+# the pod, 60 to 90 s after the last time (syncFrequency 1 min, and up to half as much jitter).
+# CoreDNS reads its file every 30 s (https://coredns.io/plugins/reload/). Its jitter of 15 s means
+# up to 7.5 s less or more (setup.go of that plugin).
 SYNC, RELOAD = (60, 90), (22.5, 37.5)
 
 
 @scenario(control_planes=1, workers=2, shared=True)
 def dns(lab: Lab, *, alone: bool = False, mended: bool = True) -> None:
-    """Scale CoreDNS, kill one of its pods, then all, break and repair its Corefile; names fail only when they must.
+    """Scale CoreDNS, kill one of its pods, then all, break and repair its Corefile;
+    names fail only when they must.
 
     Its negative controls take a remedy away, and end after the part that tests this remedy.
 
     Args:
         alone: kill CoreDNS while it has a single pod, so that no other can take over.
-        mended: whether the Corefile is repaired during the run; False leaves that to the end of the run.
+        mended: whether the Corefile is repaired during the run; False leaves that to the end of the
+            run.
     """
     asking = workload.run_hello(lab, 2)[0].name
     if lab.shared:
@@ -57,7 +61,11 @@ def dns(lab: Lab, *, alone: bool = False, mended: bool = True) -> None:
         return
     found, replicas = corefile(lab), len(servers(lab))
     lab.assume_true("CoreDNS has two pods, kubeadm's default", replicas == 2, f"{replicas} pods")
-    lab.assume_true("the Corefile is kubeadm's", _zone(lab) in found and "reload" in found, f"{len(found)} characters")
+    lab.assume_true(
+        "the Corefile is kubeadm's",
+        _zone(lab) in found and "reload" in found,
+        f"{len(found)} characters",
+    )
     lab.baseline(5)
     if alone:
         with lab.fault(Scale(NAMESPACE, DEPLOYMENT, replicas, 1)):
@@ -79,14 +87,22 @@ def dns(lab: Lab, *, alone: bool = False, mended: bool = True) -> None:
     same = (corefile(lab) == found, len(servers(lab)) == replicas)
 
     lab.verify()
-    for what, part in (("scaling", scaled), ("deleting one pod", deleted), ("an unreadable Corefile", unreadable)):
+    for what, part in (
+        ("scaling", scaled),
+        ("deleting one pod", deleted),
+        ("an unreadable Corefile", unreadable),
+    ):
         lab.require_downtime("pod-dns", 0, between=part, when=what)
     _require_crash(lab, crash)
     gap = _gap(lab, all_gone)
     lab.require("users notice when all pods of CoreDNS die", gap > 0, f"longest outage {gap:.2f} s")
     lab.require_downtime("pod-dns", 15, between=all_gone, when="all pods died")
     away = _gap(lab, broken)
-    lab.require("names fail while the Corefile has the wrong zone", away > 5, f"none resolved for {away:.1f} s")
+    lab.require(
+        "names fail while the Corefile has the wrong zone",
+        away > 5,
+        f"none resolved for {away:.1f} s",
+    )
     lab.fact("DNS down while the zone was wrong", f"{away:.1f} s")
     lab.require(
         "CoreDNS has its old Corefile and number of pods",
@@ -96,9 +112,11 @@ def dns(lab: Lab, *, alone: bool = False, mended: bool = True) -> None:
 
 
 def _gently(lab: Lab) -> None:
-    """Run the parts that leave others their names: CoreDNS is scaled, and one of its pods is deleted.
+    """Run the parts that leave others their names: CoreDNS is scaled,
+    and one of its pods is deleted.
 
-    A single query may be lost: the node of the client remembers for a while to which pod it sent a port's last query.
+    A single query may be lost: the node of the client remembers for a while to which pod it sent a
+    port's last query.
     """
     replicas = len(servers(lab))
     lab.assume_true("CoreDNS has several pods", replicas > 1, f"{replicas} pods")
@@ -113,16 +131,22 @@ def _gently(lab: Lab) -> None:
 def _scaled(lab: Lab, replicas: int) -> tuple[float, float]:
     """Add a pod to CoreDNS, and remove it again.
 
-    A new pod gets queries once it is ready. A pod that is told to terminate gets none any more, 5 s before it ends.
+    A new pod gets queries once it is ready. A pod that is told to terminate gets none any more, 5 s
+    before it ends.
     """
     began = lab.now()
-    lab.command(f"kubectl scale --namespace {NAMESPACE} deployment/{DEPLOYMENT} --replicas={replicas + 1}")
+    lab.command(
+        f"kubectl scale --namespace {NAMESPACE} deployment/{DEPLOYMENT} --replicas={replicas + 1}"
+    )
     with lab.fault(Scale(NAMESPACE, DEPLOYMENT, replicas, replicas + 1)):
         _settled(lab, replicas + 1, READY)
         lab.hold(PROXY + 1)
-        lab.command(f"kubectl scale --namespace {NAMESPACE} deployment/{DEPLOYMENT} --replicas={replicas}")
+        lab.command(
+            f"kubectl scale --namespace {NAMESPACE} deployment/{DEPLOYMENT} --replicas={replicas}"
+        )
     lab.say(
-        f"prediction: the removed pod responds for another {LAMEDUCK} s (lameduck), and gets no queries after {PROXY} s"
+        f"prediction: the removed pod responds for another {LAMEDUCK} s (lameduck), "
+        f"and gets no queries after {PROXY} s"
     )
     _settled(lab, replicas, LAMEDUCK + 1)
     return began, lab.now()
@@ -141,12 +165,15 @@ def _one_is_deleted(lab: Lab) -> tuple[float, float]:
 def _one_dies(lab: Lab) -> tuple[float, float]:
     """Kill one pod of CoreDNS, twice.
 
-    Until the kubelet notices and kube-proxy knows, the dead pod still gets its share of the queries.
+    Until the kubelet notices and kube-proxy knows, the dead pod still gets its share of the
+    queries.
     """
     pod, began = servers(lab)[0], lab.now()
     lab.say(
-        f"prediction: the queries to {pod.name} are lost for up to {DIED + PROXY} s. The kubelet restarts its "
-        f"container at once; after a second death within ten minutes it waits {BACK_OFF} s (back-off)"
+        f"prediction: the queries to {pod.name} are lost for up to {DIED + PROXY} s. "
+        "The kubelet restarts its "
+        f"container at once; after a second death within ten minutes it waits {BACK_OFF} "
+        "s (back-off)"
     )
     for times, wait in enumerate((0, BACK_OFF), 1):
         with lab.fault(_kill(pod), role="runs CoreDNS"):
@@ -164,7 +191,10 @@ def _one_dies(lab: Lab) -> tuple[float, float]:
 def _all_die(lab: Lab) -> tuple[float, float]:
     pods, began = servers(lab), lab.now()
     with lab.fault(*(_kill(pod) for pod in pods), role="run CoreDNS"):
-        before, fresh = {pod.name: pod.restarts for pod in pods}, min(pods, key=lambda pod: pod.restarts)
+        before, fresh = (
+            {pod.name: pod.restarts for pod in pods},
+            min(pods, key=lambda pod: pod.restarts),
+        )
         lab.expect(
             f"{fresh.name}, which had not died before, is ready again",
             lambda: servers(lab),
@@ -183,12 +213,17 @@ def _all_die(lab: Lab) -> tuple[float, float]:
 
 
 def _unreadable(lab: Lab, asking: str, found: str) -> tuple[float, float]:
-    """Break the syntax of the Corefile: running pods keep their old configuration, and new pods cannot start."""
+    """Break the syntax of the Corefile: running pods keep their old configuration,
+    and new pods cannot start.
+    """
     began, pods = lab.now(), servers(lab)
     lab.command(
-        f"kubectl edit configmap --namespace {NAMESPACE} {DEPLOYMENT}     (a mistake: the last brace is missing)"
+        f"kubectl edit configmap --namespace {NAMESPACE} {DEPLOYMENT}     (a mistake: "
+        "the last brace is missing)"
     )
-    with lab.fault(ChangeConfigMap(NAMESPACE, DEPLOYMENT, KEY, found, found.rstrip().removesuffix("}"))):
+    with lab.fault(
+        ChangeConfigMap(NAMESPACE, DEPLOYMENT, KEY, found, found.rstrip().removesuffix("}"))
+    ):
         _nudge(lab)
         lab.command(f"kubectl logs --namespace {NAMESPACE} --selector {SELECTOR}")
         lab.expect(
@@ -202,8 +237,15 @@ def _unreadable(lab: Lab, asking: str, found: str) -> tuple[float, float]:
         told = _said(lab, pods[0].name, "parse failed", began)
         lab.say(f"{pods[0].name}: {told}")
         answers = [_answer(lab, asking, pod.ip) for pod in pods]
-        lab.require("all pods go on with their old Corefile", bool(answers) and all(answers), ", ".join(answers))
-        lab.command(f"kubectl delete pod --namespace {NAMESPACE} {pods[0].name}     (the new pod must read the file)")
+        lab.require(
+            "all pods go on with their old Corefile",
+            bool(answers) and all(answers),
+            ", ".join(answers),
+        )
+        lab.command(
+            f"kubectl delete pod --namespace {NAMESPACE} {pods[0].name}     (the new pod must "
+            "read the file)"
+        )
         lab.from_now()
         lab.kubectl("delete", "pod", "--namespace", NAMESPACE, pods[0].name, "--wait=false")
         crashing = lab.expect(
@@ -213,7 +255,11 @@ def _unreadable(lab: Lab, asking: str, found: str) -> tuple[float, float]:
             within=60,
             predicted=DIED + 2,
         )
-        name = next(pod.name for pod in crashing if pod.restarts and pod.name not in {pod.name for pod in pods})
+        name = next(
+            pod.name
+            for pod in crashing
+            if pod.restarts and pod.name not in {pod.name for pod in pods}
+        )
         lab.command(f"kubectl logs --namespace {NAMESPACE} {name} --previous")
         why = lab.expect(
             "the log of the new pod says why",
@@ -223,7 +269,9 @@ def _unreadable(lab: Lab, asking: str, found: str) -> tuple[float, float]:
             every=1,
         )
         lab.require("the log names the line of the Corefile", "/etc/coredns/Corefile:" in why, why)
-    lab.command(f"kubectl delete pod --namespace {NAMESPACE} {name}     (a new pod starts without back-off)")
+    lab.command(
+        f"kubectl delete pod --namespace {NAMESPACE} {name}     (a new pod starts without back-off)"
+    )
     lab.from_now()
     lab.kubectl("delete", "pod", "--namespace", NAMESPACE, name, "--wait=false")
     _settled(lab, len(pods), READY)
@@ -233,16 +281,20 @@ def _unreadable(lab: Lab, asking: str, found: str) -> tuple[float, float]:
 def _names_vanish(
     lab: Lab, asking: str, found: str, around: Callable[[Fault], Fault] = lambda fault: fault
 ) -> tuple[float, float]:
-    """Write a valid Corefile with the wrong zone: CoreDNS accepts it, all pods are Ready, and no name is found."""
+    """Write a valid Corefile with the wrong zone: CoreDNS accepts it, all pods are Ready,
+    and no name is found.
+    """
     began, pods = lab.now(), servers(lab)
     until_all = _late(SYNC, len(pods)) + _late(RELOAD, 1)
     lab.say(
-        f"prediction: the kubelet updates the file within {SYNC[1]} s, and CoreDNS reads it within another "
+        f"prediction: the kubelet updates the file within {SYNC[1]} s, "
+        "and CoreDNS reads it within another "
         f"{RELOAD[1]:g} s: about {until_all:.0f} s in all, at most {SYNC[1] + RELOAD[1]:.0f} s"
     )
     wrong = found.replace(_zone(lab), WRONG_ZONE)
     lab.command(
-        f"kubectl edit configmap --namespace {NAMESPACE} {DEPLOYMENT}     ({_zone(lab)}-> {WRONG_ZONE.strip()})"
+        f"kubectl edit configmap --namespace {NAMESPACE} {DEPLOYMENT}     ({_zone(lab)}-> "
+        f"{WRONG_ZONE.strip()})"
     )
     with lab.fault(around(ChangeConfigMap(NAMESPACE, DEPLOYMENT, KEY, found, wrong))):
         lab.expect(
@@ -281,7 +333,16 @@ def _nudge(lab: Lab) -> None:
     Any change of a pod makes its kubelet sync the pod, and that updates these files.
     """
     for change in ("drill=look", "drill-"):
-        line = ("annotate", "pod", "--namespace", NAMESPACE, "--selector", SELECTOR, change, "--overwrite")
+        line = (
+            "annotate",
+            "pod",
+            "--namespace",
+            NAMESPACE,
+            "--selector",
+            SELECTOR,
+            change,
+            "--overwrite",
+        )
         lab.command(f"kubectl {' '.join(line)}")
         lab.kubectl(*line)
 
@@ -337,8 +398,8 @@ def _said(lab: Lab, pod: str, what: str, since: float) -> str:
 def _last_words(lab: Lab, pod: str) -> str:
     """Return what a crashing pod logs about its Corefile; empty while no log mentions it.
 
-    This reads the present log and the one before. The last line alone would not do: standard output and standard error
-    reach the log in either order.
+    This reads the present log and the one before. The last line alone would not do: standard output
+    and standard error reach the log in either order.
     """
     for which in ((), ("--previous",)):
         log = lab.kubectl("logs", "--namespace", NAMESPACE, pod, *which, check=False).stdout
@@ -357,7 +418,9 @@ def _answer(lab: Lab, asking: str, server: str, domain: str = "") -> str:
     return "" if answer.status else answer.stdout.strip()
 
 
-def _answers(lab: Lab, asking: str, pods: Sequence[PodSnapshot], domain: str = "") -> dict[str, str]:
+def _answers(
+    lab: Lab, asking: str, pods: Sequence[PodSnapshot], domain: str = ""
+) -> dict[str, str]:
     return {pod.name: _answer(lab, asking, pod.ip, domain) for pod in pods}
 
 
@@ -372,17 +435,25 @@ def _told(answers: Mapping[str, str]) -> str:
 def _restarted(pods: Sequence[PodSnapshot], *, before: Mapping[str, int]) -> CheckResult:
     """Check that every pod has restarted its container, and is ready."""
     now = {pod.name: pod for pod in pods}
-    done = all(name in now and now[name].restarts > count and now[name].ready for name, count in before.items())
+    done = all(
+        name in now and now[name].restarts > count and now[name].ready
+        for name, count in before.items()
+    )
     return done, ", ".join(
-        f"{pod.name}: {pod.restarts} restarts, {'ready' if pod.ready else 'not ready'}" for pod in pods
+        f"{pod.name}: {pod.restarts} restarts, {'ready' if pod.ready else 'not ready'}"
+        for pod in pods
     )
 
 
 def _crashing(pods: Sequence[PodSnapshot], before: set[str]) -> CheckResult:
     new = [pod for pod in pods if pod.name not in before]
-    return any(pod.restarts >= 1 for pod in new), ", ".join(f"{pod.name}: {pod.restarts} restarts" for pod in new)
+    return any(pod.restarts >= 1 for pod in new), ", ".join(
+        f"{pod.name}: {pod.restarts} restarts" for pod in new
+    )
 
 
 def _late(within: tuple[float, float], count: int) -> float:
-    """Return when the last of several processes should act, if each acts once per period, at a random moment."""
+    """Return when the last of several processes should act, if each acts once per period,
+    at a random moment.
+    """
     return sum(within) / 2 * count / (count + 1)

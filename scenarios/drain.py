@@ -24,8 +24,8 @@ from kubedrill.api import (
 def drain(lab: Lab, *, replicas: int = 2, at_least: int = 1, linger: str = "5s") -> None:
     """Drain a worker under load: no request may fail while its pods move.
 
-    If a Service of the user's is watched, the drill ends once that Service is judged. Otherwise it goes
-    on to test a PodDisruptionBudget and taints with its own pods.
+    If a Service of the user's is watched, the drill ends once that Service is judged. Otherwise it
+    goes on to test a PodDisruptionBudget and taints with its own pods.
 
     Its negative controls take away one of the remedies below.
 
@@ -41,16 +41,22 @@ def drain(lab: Lab, *, replicas: int = 2, at_least: int = 1, linger: str = "5s")
     require_no_lost_request(lab)
     if tests_own_rules:
         lab.summary = "the drill's Service lost no request while its node was drained"
-        # Sampling has ended: these pods take the CPU as they start, and a late response then says nothing.
+        # Sampling has ended: these pods take the CPU as they start, and a late response then says
+        # nothing.
         try_each_taint(lab, victim.node)
 
 
 def run_pods(lab: Lab, replicas: int, at_least: int, linger: str) -> Target:
-    """Run the pods of hello with their Service and PodDisruptionBudget, and return the worker to drain."""
-    # In a cluster that others use, too, the drain evicts only the drill's own pods, so any worker will do.
+    """Run the pods of hello with their Service and PodDisruptionBudget,
+    and return the worker to drain.
+    """
+    # In a cluster that others use, too, the drain evicts only the drill's own pods, so any worker
+    # will do.
     victim = None if lab.shared else _choose_worker(lab)
     objects = [
-        workload.deployment("hello", replicas, spread=False, linger=linger, near=victim.node if victim else ""),
+        workload.deployment(
+            "hello", replicas, spread=False, linger=linger, near=victim.node if victim else ""
+        ),
         workload.service("hello", workload.NODE_PORT),
     ]
     if at_least:
@@ -73,20 +79,32 @@ def drain_the_node(lab: Lab, victim: Target, replicas: int, *, has_budget: bool)
             within=60,
         )
         if has_budget and not lab.shared:  # this cordons a second node
-            with lab.folded("checking with the drill's own pods that a PodDisruptionBudget stops a drain"):
+            with lab.folded(
+                "checking with the drill's own pods that a PodDisruptionBudget stops a drain"
+            ):
                 _require_budget_stops_drain(lab, moved_pods[0].node, replicas)
-    lab.expect(f"{node} accepts new pods again", lab.api.nodes, lambda nodes: _is_schedulable(nodes, node), within=30)
+    lab.expect(
+        f"{node} accepts new pods again",
+        lab.api.nodes,
+        lambda nodes: _is_schedulable(nodes, node),
+        within=30,
+    )
     lab.await_watched()
 
 
 def require_no_lost_request(lab: Lab) -> None:
-    """Require that each request to the Service succeeded, from outside the cluster and from a pod."""
+    """Require that each request to the Service succeeded,
+    from outside the cluster and from a pod.
+    """
     lab.require_no_failure("service")
     lab.require_no_failure("pod-service")
 
 
 def try_each_taint(lab: Lab, node: str) -> None:
-    """Check the three effects of a taint. A shared cluster is spared: a taint evicts the pods of others, too."""
+    """Check the three effects of a taint.
+
+    A shared cluster is spared: a taint evicts the pods of others, too.
+    """
     if lab.shared:
         return
     with lab.folded("checking with the drill's own pods what each kind of taint does"):
@@ -99,13 +117,17 @@ def try_each_taint(lab: Lab, node: str) -> None:
         )
         with lab.fault(Taint(node, "drill=yes:NoSchedule")):
             pod_count = sum(pod.node == node for pod in lab.pods("tainted"))
-            lab.require("NoSchedule leaves running pods alone", pod_count == 1, f"{pod_count} on {node}")
+            lab.require(
+                "NoSchedule leaves running pods alone", pod_count == 1, f"{pod_count} on {node}"
+            )
             _expect_eviction_by_taint(lab, node)
         _require_pod_avoids_taint(lab, node)
 
 
 def _choose_worker(lab: Lab) -> Target | None:
-    """Return the worker with the user's watched pods, else one where a drain deletes nothing; None if any will do."""
+    """Return the worker with the user's watched pods, else one where a drain deletes nothing;
+    None if any will do.
+    """
     workers = [worker.name for worker in lab.workers()]
     if watched_worker := lab.aim(workers):
         bystanders.assume_drainable(lab, watched_worker.node)
@@ -117,7 +139,8 @@ def _choose_worker(lab: Lab) -> Target | None:
         return Target(safe_workers[0], "has no data of other pods")
     allowed_workers = [worker for worker in workers if bystanders.may_drain(lab, worker)]
     if not allowed_workers:
-        bystanders.assume_drainable(lab, workers[0])  # raises, and names the data at risk, unless that has just gone
+        # Raises, and names the data at risk, unless that has just gone.
+        bystanders.assume_drainable(lab, workers[0])
         return None
     return Target(allowed_workers[0], "has only data that may be deleted")
 
@@ -127,12 +150,24 @@ def _require_budget_stops_drain(lab: Lab, node: str, replicas: int) -> None:
     lab.apply(workload.budget("hello", replicas))
     only_hello = f"--pod-selector={workload.selector('hello')}"
     with lab.fault(Cordon(node), role="runs the pods of hello now"):
-        result = lab.kubectl("drain", node, "--ignore-daemonsets", only_hello, "--timeout=8s", check=False, timeout=30)
+        result = lab.kubectl(
+            "drain",
+            node,
+            "--ignore-daemonsets",
+            only_hello,
+            "--timeout=8s",
+            check=False,
+            timeout=30,
+        )
     output = result.output if result.status else "the node was drained"
     has_waited = "Cannot evict pod as it would violate the pod's disruption budget" in output
-    reason = next((line for line in output.splitlines() if "disruption budget" in line), output.strip()[-100:])
+    reason = next(
+        (line for line in output.splitlines() if "disruption budget" in line), output.strip()[-100:]
+    )
     lab.require(
-        "a drain that would break the PodDisruptionBudget waits, and says why", has_waited, reason.strip()[:160]
+        "a drain that would break the PodDisruptionBudget waits, and says why",
+        has_waited,
+        reason.strip()[:160],
     )
     lab.apply(workload.budget("hello", replicas - 1))
 
@@ -163,19 +198,29 @@ def _require_pod_avoids_taint(lab: Lab, node: str) -> None:
             lambda pods: checks.pods_running(pods, 1),
             within=40,
         )[0]
-    lab.require("PreferNoSchedule places a pod on another node if possible", new_pod.node != node, new_pod.node)
+    lab.require(
+        "PreferNoSchedule places a pod on another node if possible",
+        new_pod.node != node,
+        new_pod.node,
+    )
 
 
 def _have_moved(pods: Sequence[PodSnapshot], node: str, replicas: int) -> CheckResult:
     ready_count = sum(pod.ready and not pod.deleting and pod.node != node for pod in pods)
     left_count = sum(pod.node == node for pod in pods)
-    return ready_count == replicas and not left_count, f"{ready_count} ready elsewhere, {left_count} left on {node}"
+    return (
+        ready_count == replicas and not left_count,
+        f"{ready_count} ready elsewhere, {left_count} left on {node}",
+    )
 
 
 def _is_schedulable(nodes: Sequence[NodeSnapshot], name: str) -> CheckResult:
     node = next(node for node in nodes if node.name == name)
     state = "cordoned" if node.unschedulable else "not cordoned"
-    return not node.unschedulable and node.ready, f"it is {state}, taints: {', '.join(node.taints) or 'none'}"
+    return (
+        not node.unschedulable and node.ready,
+        f"it is {state}, taints: {', '.join(node.taints) or 'none'}",
+    )
 
 
 def _locate(pods: Sequence[PodSnapshot]) -> str:

@@ -7,13 +7,15 @@ from collections.abc import Collection
 
 from kubedrill.api import FailoverCheck, Harm, KubedrillError, Lab, scenario, workload
 
-# Seconds. A controller gives its Lease up after so long without the API (--leader-elect-renew-deadline).
+# Seconds. A controller gives its Lease up after so long without the API
+# (--leader-elect-renew-deadline).
 RECOVERY = 10
 
 
 @scenario(control_planes=3, workers=1, endpoint=True)
 def endpoint_failover(lab: Lab, *, harms: Collection[Harm] = tuple(Harm)) -> None:
-    """Break the API's load balancer or floating address in several ways: clients must recover within 10 s.
+    """Break the API's load balancer or floating address in several ways:
+    clients must recover within 10 s.
 
     `--endpoint` chooses the set-up. Its negative control is a floating address without a check.
     """
@@ -38,7 +40,9 @@ def play_faults(lab: Lab, check: FailoverCheck, harms: Collection[Harm]) -> None
         active = check.active_node()
         # A local proxy dies together with its only clients.
         if not layout.is_local:
-            check.play("the active node loses its power", Harm.POWER, active, is_limited=has_standby)
+            check.play(
+                "the active node loses its power", Harm.POWER, active, is_limited=has_standby
+            )
         if active not in [lab.node(server).name for server in layout.planes]:
             check.play("a control plane loses its power", Harm.POWER, check.active_server())
     if Harm.API_STOPS in harms:
@@ -48,13 +52,26 @@ def play_faults(lab: Lab, check: FailoverCheck, harms: Collection[Harm]) -> None
     if Harm.PROXY_DIES in harms and layout.proxy:
         title = "the proxy stays down"
         check.play(title, Harm.PROXY_DIES, check.active_node(), is_limited=has_standby)
-        lab.note("the drill keeps the proxy down; after a mere crash, systemd or the kubelet may restart it")
+        lab.note(
+            "the drill keeps the proxy down; "
+            "after a mere crash, systemd or the kubelet may restart it"
+        )
     if Harm.CUT_OFF in harms and has_standby:
         check.play("the holder loses its peers", Harm.CUT_OFF, check.active_node())
 
 
 def remove_hello(lab: Lab) -> None:
-    """End the pod now. Once the endpoint is swapped back, its kubelet needs 10 s to find the API again."""
-    flags = (f"--namespace={lab.namespace}", "--all", "--now", "--wait=false", "--request-timeout=5s")
-    with contextlib.suppress(KubedrillError):  # the endpoint may be broken, and the clean-up follows
+    """End the pod now.
+
+    Once the endpoint is swapped back, its kubelet needs 10 s to find the API again.
+    """
+    flags = (
+        f"--namespace={lab.namespace}",
+        "--all",
+        "--now",
+        "--wait=false",
+        "--request-timeout=5s",
+    )
+    # The endpoint may be broken, and the clean-up follows.
+    with contextlib.suppress(KubedrillError):
         lab.kubectl("delete", "deployments,replicasets,pods", *flags, timeout=10)

@@ -1,4 +1,6 @@
-"""etcd loses one member, which is replaced, and then its quorum for good: the cluster is restored from a snapshot."""
+"""etcd loses one member, which is replaced, and then its quorum for good:
+the cluster is restored from a snapshot.
+"""
 
 from __future__ import annotations
 
@@ -34,19 +36,22 @@ BUMP = etcd_faults.BUMP
 MANIFEST = "/etc/kubernetes/manifests/etcd.yaml"
 # Seconds until a member that does not respond counts as gone. It is asked before it is replaced.
 GONE = 3
-# Seconds until a new member has all data and a vote. The kubelet starts the member as soon as it sees the manifest. The
-# time includes an election: the second member of two counts as soon as it is added, so the first one has no quorum
-# and stops leading until the second is running (etcd's CheckQuorum).
+# Seconds until a new member has all data and a vote. The kubelet starts the member as soon as it
+# sees the manifest. The time includes an election: the second member of two counts as soon as it is
+# added, so the first one has no quorum and stops leading until the second is running (etcd's
+# CheckQuorum).
 JOINS = GONE + 10
 # Seconds until the API server is ready, which restarts to read the restored store.
 API_SERVER = 8
-# Seconds until the load balancer drops an API server without etcd: 2 s to its next check, and two checks of 2 s.
+# Seconds until the load balancer drops an API server without etcd: 2 s to its next check, and two
+# checks of 2 s.
 DROPPED = 6.5
 
 
 @scenario(control_planes=3, workers=1, reuse=False)
 def etcd_disaster(lab: Lab, *, stale: bool = False, runbook: Runbook | None = None) -> None:
-    """Destroy a member of etcd and replace it; then destroy two of three, and restore a snapshot that is too old.
+    """Destroy a member of etcd and replace it; then destroy two of three,
+    and restore a snapshot that is too old.
 
     Nothing acknowledged before the snapshot may be missing. What came after it is lost, and told.
 
@@ -71,16 +76,36 @@ def etcd_disaster(lab: Lab, *, stale: bool = False, runbook: Runbook | None = No
     check = lab.monitor.writes_check(restored)
     writes = ledger(lab.monitor.samples()["api-write"])
     gone = [write.end for write in writes if write.number in set(check.rolled_back)]
-    before = max((write.end for write in writes if write.outcome == "ok" and write.end < restored.at), default=0.0)
-    known = max((write.end for write in writes if (write.revision or BUMP) <= restored.revision), default=before)
-    back = min((write.end for write in writes if write.outcome == "ok" and write.end > restored.at), default=lab.now())
-    lab.fact("RPO: acknowledged and lost", f"{len(gone)} writes, of the {before - known:.1f} s before the disaster")
-    lab.fact("RTO: from the last write to the first one after the restore", f"{back - before:.1f} s")
-    lab.require("writes after the snapshot are lost, and reported as lost", bool(gone), f"{len(gone)} writes")
+    before = max(
+        (write.end for write in writes if write.outcome == "ok" and write.end < restored.at),
+        default=0.0,
+    )
+    known = max(
+        (write.end for write in writes if (write.revision or BUMP) <= restored.revision),
+        default=before,
+    )
+    back = min(
+        (write.end for write in writes if write.outcome == "ok" and write.end > restored.at),
+        default=lab.now(),
+    )
+    lab.fact(
+        "RPO: acknowledged and lost",
+        f"{len(gone)} writes, of the {before - known:.1f} s before the disaster",
+    )
+    lab.fact(
+        "RTO: from the last write to the first one after the restore", f"{back - before:.1f} s"
+    )
+    lab.require(
+        "writes after the snapshot are lost, and reported as lost",
+        bool(gone),
+        f"{len(gone)} writes",
+    )
     lab.require_within("after the disaster writes are acknowledged again", before, back, 60)
     for probe, limit in (("api-read", 3), ("api-write", 6)):
         lab.require_downtime(probe, limit, between=one_lost, when="one member lost")
-        lab.require_recovery(probe, GONE + DROPPED + limit, between=(one_lost[0], repair), when="one member lost")
+        lab.require_recovery(
+            probe, GONE + DROPPED + limit, between=(one_lost[0], repair), when="one member lost"
+        )
     lab.require_downtime("service", 2)
     lab.require_writes(restored)
     lab.require_linearizable(restored)
@@ -105,12 +130,18 @@ def _member_lost(lab: Lab, victim: Node) -> float:
         lab.expect(
             "two members are healthy, and writes succeed",
             lambda: (len(etcd.healthy(lab.cluster)), lab.monitor.silent_for("api-write")),
-            lambda seen: (seen[0] == 2 and seen[1] < 1, f"{seen[0]} healthy, silent for {seen[1]:.1f} s"),
+            lambda seen: (
+                seen[0] == 2 and seen[1] < 1,
+                f"{seen[0]} healthy, silent for {seen[1]:.1f} s",
+            ),
             within=60,
         )
         lab.hold(DROPPED)
         recovery.await_requests(lab)
-        lab.say("a member without its data cannot return under its old ID: remove it, and add a new member")
+        lab.say(
+            "a member without its data cannot return under its old ID: "
+            "remove it, and add a new member"
+        )
         lab.command(
             f"etcdctl member remove ID; etcdctl member add {victim.name} "
             f"--peer-urls={network.etcd_peer(victim.address)}"
@@ -133,16 +164,24 @@ def _quorum_lost(lab: Lab, members: Sequence[Node], stale: bool) -> Restored:
         lab.say(f"the snapshot holds revision {revision}; {saved['totalSize'] / 1e6:.1f} MB")
         lab.hold(5)
         if stale:
-            status: list[dict[str, Any]] = json.loads(_etcd(survivor, etcd.ETCDCTL, "endpoint status -w json"))
+            status: list[dict[str, Any]] = json.loads(
+                _etcd(survivor, etcd.ETCDCTL, "endpoint status -w json")
+            )
             revision = int(status[0]["Status"]["header"]["revision"])
             lab.say(f"its owner believes that it holds revision {revision}")
             lab.hold(2)
         with lab.fault(LoseQuorum(survivor.name, tuple(names(others))), role="two of three"):
-            lab.expect("writes stop", _silent(lab, "api-write"), _at_least(3), within=30, predicted=3)
-            lab.say(f"{survivor.name} has all data, but alone it has no quorum: nothing can be read or written")
+            lab.expect(
+                "writes stop", _silent(lab, "api-write"), _at_least(3), within=30, predicted=3
+            )
+            lab.say(
+                f"{survivor.name} has all data, but alone it has no quorum: "
+                "nothing can be read or written"
+            )
             lab.command(
                 f"etcdutl snapshot restore {snapshot} --data-dir {data}/new --name {survivor.name} "
-                f"--initial-cluster {survivor.name}={network.etcd_peer(survivor.address)} --bump-revision {BUMP} "
+                f"--initial-cluster {survivor.name}={network.etcd_peer(survivor.address)} "
+                f"--bump-revision {BUMP} "
                 "--mark-compacted"
             )
             lab.command(f"mv {data}/new/member {data}/     (on {survivor.name}, with etcd stopped)")
@@ -157,7 +196,9 @@ def _quorum_lost(lab: Lab, members: Sequence[Node], stale: bool) -> Restored:
                 predicted=len(others) * GONE + API_SERVER + 2,
             )
             for node in others:
-                lab.command(f"etcdctl member add {node.name} --peer-urls={network.etcd_peer(node.address)}")
+                lab.command(
+                    f"etcdctl member add {node.name} --peer-urls={network.etcd_peer(node.address)}"
+                )
                 lab.command(_start(node))
                 lab.from_now()
                 for action in etcd_faults.rejoin(lab.cluster, node.name):
@@ -182,7 +223,8 @@ def _whole(lab: Lab, predicted: float) -> None:
 def _start(node: Node) -> str:
     """Return the command that starts a new member, as the story shows it."""
     return (
-        f"mv /root/etcd.yaml {MANIFEST}     (on {node.name}, with an empty data directory; the manifest has the "
+        f"mv /root/etcd.yaml {MANIFEST}     (on {node.name}, with an empty data directory; "
+        "the manifest has the "
         "current members in --initial-cluster, and --initial-cluster-state=existing)"
     )
 

@@ -25,18 +25,21 @@ from kubedrill.api import (
 
 # Seconds. HAProxy removes a server after 2 failed checks, 0.5 s apart.
 BALANCER = 1.5
-# Seconds for which API servers send every third request to a dead member of an external etcd. Their client takes the
-# members in turn, and gives a connection up only after this time without an acknowledgement. No flag changes that
-# (keepaliveTimeout in k8s.io/apiserver/pkg/storage/storagebackend/factory).
+# Seconds for which API servers send every third request to a dead member of an external etcd. Their
+# client takes the members in turn, and gives a connection up only after this time without an
+# acknowledgement. No flag changes that (keepaliveTimeout in
+# k8s.io/apiserver/pkg/storage/storagebackend/factory).
 GIVE_UP = 10
-# Seconds that a recovery may take beyond an outage: the kill itself, and a request that waits for its timeout.
+# Seconds that a recovery may take beyond an outage: the kill itself, and a request that waits for
+# its timeout.
 KILL = 2
 # The controller manager comes first: etcd's leadership is moved to the node that holds its lease.
 COMPONENTS = ("kube-controller-manager", "kube-scheduler")
 # The part of the run for which the limits hold. Without quorum, the API must be down.
 ONE_DOWN = "while one etcd member is down"
 DEAD_SERVER = (
-    "nothing closes their connections to a dead node: client-go pings after 30 s of silence, and gives up 15 s later"
+    "nothing closes their connections to a dead node: "
+    "client-go pings after 30 s of silence, and gives up 15 s later"
 )
 DEAD_MEMBER = f"for {GIVE_UP} s, API servers send every third request to the dead etcd member"
 # What dies first if etcd has nodes of its own.
@@ -71,7 +74,10 @@ class FailoverSetup:
 
     @property
     def election_seconds(self) -> float:
-        """The longest election of etcd. Without a leader, no API server is ready, and no Lease can be taken."""
+        """The longest election of etcd.
+
+        Without a leader, no API server is ready, and no Lease can be taken.
+        """
         return 2 * self.timers.etcd_timeout
 
     @property
@@ -82,7 +88,8 @@ class FailoverSetup:
 
 @scenario(control_planes=3, workers=2, endpoint=True)
 def ha_failover(lab: Lab, *, balanced: bool = True) -> None:
-    """Kill the control-plane node that leads etcd, then two nodes at once: no acknowledged write may be lost.
+    """Kill the control-plane node that leads etcd, then two nodes at once:
+    no acknowledged write may be lost.
 
     If etcd has nodes of its own, its leader dies together with a control-plane node. Then two of
     etcd's three nodes die.
@@ -110,7 +117,10 @@ def prepare(lab: Lab) -> FailoverSetup:
         lease_holders = {component: _find_lease_holder(lab, component) for component in COMPONENTS}
     agents = AgentsCheck(lab)
     if agents.only_server:
-        lab.say(f"all agents of the network plugin reach the API at {agents.only_server}, so that node will die")
+        lab.say(
+            f"all agents of the network plugin reach the API at {agents.only_server}, "
+            "so that node will die"
+        )
     node = agents.only_server or lab.endpoint.aim(lease_holders[COMPONENTS[0]].node)
     if has_external_etcd:
         leader = lab.target(_find_etcd_leader(lab))
@@ -134,10 +144,14 @@ def prepare(lab: Lab) -> FailoverSetup:
 
 
 def kill_the_leader(lab: Lab, setup: FailoverSetup) -> Window:
-    """Keep etcd's leader dead until the control plane and its clients have recovered. Return when it was down."""
+    """Keep etcd's leader dead until the control plane and its clients have recovered.
+
+    Return when it was down.
+    """
     with kill_first_nodes(lab, setup), setup.agents.requiring_api_without(setup.control_plane.node):
         await_failover(lab, setup)
-        # Wait before the node is back: it would reset the old connections, and so help their clients.
+        # Wait before the node is back: it would reset the old connections, and so help their
+        # clients.
         setup.controllers.await_resumed(predicted=setup.controllers.NOTICED)
         recovery.await_requests(lab)
     one_member_down = lab.windows()[-len(setup.first_victims)]
@@ -155,17 +169,24 @@ def kill_first_nodes(lab: Lab, setup: FailoverSetup) -> AbstractContextManager[N
 
 
 def lose_the_quorum(lab: Lab, setup: FailoverSetup) -> float:
-    """Kill both followers of etcd, then bring them back. Return for how many seconds no write had succeeded."""
+    """Kill both followers of etcd, then bring them back.
+
+    Return for how many seconds no write had succeeded.
+    """
     lab.moments.pause()
     leader = _find_etcd_leader(lab).node
     followers = [member for member in setup.members if member != leader]
     lab.say("now kill two of three etcd members: without a quorum, the API must stop on purpose")
     with lab.fault(*(KillNode(follower) for follower in followers), role="etcd loses its quorum"):
         for what, probe in (("writes stop", "api-write"), ("reads stop", "api-read")):
-            lab.expect(what, partial(lab.monitor.silent_for, probe), _has_stopped, within=30, predicted=3)
+            lab.expect(
+                what, partial(lab.monitor.silent_for, probe), _has_stopped, within=30, predicted=3
+            )
         lab.hold(5)
         seconds_without_writes = lab.monitor.silent_for("api-write")
-    recovery.await_answer(lab, "reads succeed again", ["api-read"], within=90 + setup.election_seconds, predicted=8)
+    recovery.await_answer(
+        lab, "reads succeed again", ["api-read"], within=90 + setup.election_seconds, predicted=8
+    )
     await_healthy_control_plane(lab, setup.timers)
     setup.controllers.await_resumed()
     lab.hold(1)
@@ -173,11 +194,15 @@ def lose_the_quorum(lab: Lab, setup: FailoverSetup) -> float:
 
 
 def require_quick_failover(lab: Lab, setup: FailoverSetup, *, during: Window) -> None:
-    """Limit what clients and controllers saw while one member of etcd was down, and write the drill's summary."""
+    """Limit what clients and controllers saw while one member of etcd was down,
+    and write the drill's summary.
+    """
     api_recovery = 0.0
     for probe, seconds in (("api-read", 3), ("api-write", 6)):
         limit = setup.give_up_seconds + seconds
-        api_recovery = max(api_recovery, lab.require_recovery(probe, limit + KILL, between=during, when=ONE_DOWN))
+        api_recovery = max(
+            api_recovery, lab.require_recovery(probe, limit + KILL, between=during, when=ONE_DOWN)
+        )
         lab.require_downtime(probe, limit, between=during, when=ONE_DOWN)
     lab.require_downtime("service", 2, between=during, when=ONE_DOWN)
 
@@ -200,7 +225,10 @@ def require_consistent_writes(lab: Lab, seconds_without_writes: float) -> None:
 
 
 def negative_control(lab: Lab) -> None:
-    """Judge the requests to the killed control plane itself, instead of those to the load balancer. This must fail."""
+    """Judge the requests to the killed control plane itself, instead of those to the load balancer.
+
+    This must fail.
+    """
     setup = prepare(lab)
     with kill_first_nodes(lab, setup):
         await_failover(lab, setup)
@@ -212,7 +240,9 @@ def negative_control(lab: Lab) -> None:
 
 
 def await_failover(lab: Lab, setup: FailoverSetup) -> None:
-    """Wait until the API, etcd, the controller manager and the scheduler work without the dead node."""
+    """Wait until the API, etcd, the controller manager and the scheduler work without
+    the dead node.
+    """
     timers = setup.timers
     recovery.blame_election(lab, timers)
     recovery.await_api(
@@ -256,12 +286,18 @@ def _await_new_lease_holder(lab: Lab, setup: FailoverSetup, component: str) -> N
 
 
 def _schedule_a_third_pod(lab: Lab, setup: FailoverSetup) -> None:
-    """Scale hello up and wait for the new pod, which shows that the controller manager and the scheduler work."""
+    """Scale hello up and wait for the new pod,
+    which shows that the controller manager and the scheduler work.
+    """
     takeover = setup.timers.takeover
     # Scale once: kubectl in a loop would take the cores that a new controller manager needs.
-    scale = partial(lab.kubectl, "scale", f"--namespace={lab.namespace}", "deployment/hello", "--replicas=3")
+    scale = partial(
+        lab.kubectl, "scale", f"--namespace={lab.namespace}", "deployment/hello", "--replicas=3"
+    )
     with lab.folded(""):
-        lab.expect("the API accepts a third replica", scale, lambda _: True, within=45 + takeover, every=1)
+        lab.expect(
+            "the API accepts a third replica", scale, lambda _: True, within=45 + takeover, every=1
+        )
     lab.expect(
         "a new pod is scheduled and runs",
         partial(lab.pods, "hello"),
@@ -278,7 +314,10 @@ def _move_etcd_leadership(lab: Lab, node: str) -> Target:
     old_leader = _find_etcd_leader(lab)
     if old_leader.node == node:
         return old_leader
-    lab.say(f"move etcd's leadership from {old_leader.node} to {node}, so that one death hits as much as it can")
+    lab.say(
+        f"move etcd's leadership from {old_leader.node} to {node}, "
+        "so that one death hits as much as it can"
+    )
 
     def hand_over() -> Target:
         # On busy cores the handover may time out, and etcd may elect another leader meanwhile.
@@ -287,7 +326,12 @@ def _move_etcd_leadership(lab: Lab, node: str) -> Target:
             etcd.move_leader(lab.cluster, leader.node, node)
         return leader
 
-    return lab.expect(f"{node} leads etcd", hand_over, lambda leader: (leader.node == node, str(leader)), within=90)
+    return lab.expect(
+        f"{node} leads etcd",
+        hand_over,
+        lambda leader: (leader.node == node, str(leader)),
+        within=90,
+    )
 
 
 def _find_etcd_leader(lab: Lab) -> Target:

@@ -10,14 +10,17 @@ from kubedrill.api import Fault, Lab, PodSnapshot, scenario, workload
 
 @scenario(workers=1, shared=True)
 def hello(lab: Lab, *, broken: Fault | None = None) -> None:
-    """Deploy hello; its pods must reach each other across nodes, the API and the Service, and resolve names.
+    """Deploy hello; its pods must reach each other across nodes, the API and the Service,
+    and resolve names.
 
     Its negative control breaks the pod network during the checks.
     """
     # Two nodes are enough: with a single worker, the control plane is the other one.
     everywhere = len(lab.workers()) == 1
     first, second = workload.run_hello(lab, 2, everywhere=everywhere)
-    lab.assume_true("the pods are on different nodes", first.node != second.node, f"{first.node}, {second.node}")
+    lab.assume_true(
+        "the pods are on different nodes", first.node != second.node, f"{first.node}, {second.node}"
+    )
     lab.baseline(5)
     with lab.fault(broken) if broken else contextlib.nullcontext():
         _look(lab, first, second)
@@ -30,14 +33,28 @@ def hello(lab: Lab, *, broken: Fault | None = None) -> None:
 def _look(lab: Lab, first: PodSnapshot, second: PodSnapshot) -> None:
     """Repeat the checks that the course does by hand."""
     wait = round(5 * lab.patience)
-    family, host, record = ("-6 ", f"[{second.ip}]", " AAAA") if ":" in second.ip else ("", second.ip, "")
+    family, host, record = (
+        ("-6 ", f"[{second.ip}]", " AAAA") if ":" in second.ip else ("", second.ip, "")
+    )
     pinged = lab.in_pod(
         first.name, f"nping {family}--tcp-connect -c 3 -p {workload.PORT} {second.ip}", check=False
     ).stdout
-    lab.require("nping from pod to pod across nodes loses nothing", "Failed: 0 (0.00%)" in pinged, _lost(pinged))
-    answer = lab.in_pod(first.name, f"curl -sS -m {wait} http://{host}:{workload.PORT}/", check=False).stdout
-    lab.require("an HTTP request from pod to pod is served by that pod", second.name in answer, answer.strip())
-    version = lab.in_pod(first.name, f"curl -sS -k -m {wait} https://kubernetes.default/version", check=False).stdout
+    lab.require(
+        "nping from pod to pod across nodes loses nothing",
+        "Failed: 0 (0.00%)" in pinged,
+        _lost(pinged),
+    )
+    answer = lab.in_pod(
+        first.name, f"curl -sS -m {wait} http://{host}:{workload.PORT}/", check=False
+    ).stdout
+    lab.require(
+        "an HTTP request from pod to pod is served by that pod",
+        second.name in answer,
+        answer.strip(),
+    )
+    version = lab.in_pod(
+        first.name, f"curl -sS -k -m {wait} https://kubernetes.default/version", check=False
+    ).stdout
     lab.require(
         "a pod reaches the API: curl -k https://kubernetes.default",
         lab.cluster.spec.version() in version,

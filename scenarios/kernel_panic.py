@@ -7,7 +7,8 @@ from kubedrill.api import Fault, KernelPanic, Lab, NotUndone, recovery, scenario
 
 @scenario(workers=0, provider="vagrant")
 def kernel_panic(lab: Lab, *, healed: bool = True) -> None:
-    """Let a control plane's kernel panic: it hangs until it is reset, and then no acknowledged write is lost.
+    """Let a control plane's kernel panic: it hangs until it is reset,
+    and then no acknowledged write is lost.
 
     Its negative control does not reset the VM.
     """
@@ -17,7 +18,10 @@ def kernel_panic(lab: Lab, *, healed: bool = True) -> None:
     panic: Fault = KernelPanic(leader.name)
     with lab.fault(panic if healed else NotUndone(panic)):
         lab.require_seen(
-            "the API is silent", lambda: lab.monitor.silent_for("api-read"), recovery.silent(lab), within=60
+            "the API is silent",
+            lambda: lab.monitor.silent_for("api-read"),
+            recovery.silent(lab),
+            within=60,
         )
         lab.require_seen(
             "the serial console shows the panic",

@@ -1,4 +1,6 @@
-"""All workers lose their heartbeats, and Kubernetes takes their healthy pods out of every Service."""
+"""All workers lose their heartbeats, and Kubernetes takes their healthy pods out of
+every Service.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +38,8 @@ Window = tuple[float, float]
 
 @scenario(workers=2, reuse=False)
 def lost_heartbeats(lab: Lab, *, watchdog: bool = True) -> None:
-    """Freeze all workers' kubelets: healthy pods leave every Service, but not with the controller manager stopped.
+    """Freeze all workers' kubelets: healthy pods leave every Service,
+    but not with the controller manager stopped.
 
     Its negative control leaves the controller manager running.
     """
@@ -54,7 +57,9 @@ def lost_heartbeats(lab: Lab, *, watchdog: bool = True) -> None:
     lab.verify()
     limit, when = REPORTS + PROXY, "after the kubelets went on"
     took = lab.require_recovery("pod-service", limit, between=(thawed, guarded[0]), when=when)
-    when = "while the controller manager is stopped" if watchdog else "while the kubelets hang again"
+    when = (
+        "while the controller manager is stopped" if watchdog else "while the kubelets hang again"
+    )
     lab.require_downtime("pod-service", 0, between=guarded, when=when)
     lab.summary = sum_up(lab, (frozen, thawed), took)
 
@@ -78,8 +83,13 @@ def lose_all_endpoints(lab: Lab, timers: Timers) -> Window:
     return frozen, thawed
 
 
-def freeze_under_a_watchdog(lab: Lab, timers: Timers, managers: Sequence[RemoveStaticPod]) -> Window:
-    """Freeze the kubelets for as long again, while nobody judges their heartbeats. Return that time."""
+def freeze_under_a_watchdog(
+    lab: Lab, timers: Timers, managers: Sequence[RemoveStaticPod]
+) -> Window:
+    """Freeze the kubelets for as long again, while nobody judges their heartbeats.
+
+    Return that time.
+    """
     lab.say("again, but with the controller manager stopped, as Gardener's watchdog would")
     start = lab.now()
     with lab.fault(*managers, role="marks silent nodes") if managers else contextlib.nullcontext():
@@ -88,20 +98,30 @@ def freeze_under_a_watchdog(lab: Lab, timers: Timers, managers: Sequence[RemoveS
         lab.hold(2)  # a kubelet that wakes may report its runtime as down, until its next look
         recovery.await_nodes(lab, within=60)
     have_leaders = partial(checks.led_since, since=time.time())
-    lab.expect("the controller manager leads again", lab.api.leaders, have_leaders, within=60 + timers.takeover)
+    lab.expect(
+        "the controller manager leads again",
+        lab.api.leaders,
+        have_leaders,
+        within=60 + timers.takeover,
+    )
     lab.hold(timers.node_monitor)  # its first look at the nodes
     await_recovery(lab)
     return start, lab.now()
 
 
 def freeze_kubelets(lab: Lab) -> contextlib.AbstractContextManager[None]:
-    """Freeze each worker's kubelet for a block. Before Kubernetes 1.35, a restart would mark its pods as not ready."""
+    """Freeze each worker's kubelet for a block.
+
+    Before Kubernetes 1.35, a restart would mark its pods as not ready.
+    """
     faults = [FreezeProcess(worker, "kubelet") for worker in names(lab.workers())]
     return lab.fault(*faults, role="sends its node's heartbeats")
 
 
 def await_recovery(lab: Lab) -> None:
-    """Wait until all nodes and pods count as ready, and requests have shown whether they succeed."""
+    """Wait until all nodes and pods count as ready,
+    and requests have shown whether they succeed.
+    """
     recovery.await_nodes(lab, within=60)
     workload.await_hello(lab, 2)
     lab.await_watched()
@@ -117,7 +137,8 @@ def sum_up(lab: Lab, freeze: Window, took: float) -> str:
         return ""
     return (
         f"every request failed from {starts[0] - frozen:.0f} s after the kubelets hung until "
-        f"{took:.0f} s after they went on; with the controller manager stopped, the drill's Service lost none"
+        f"{took:.0f} s after they went on; "
+        "with the controller manager stopped, the drill's Service lost none"
     )
 
 

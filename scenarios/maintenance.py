@@ -12,9 +12,11 @@ LINGER = 10
 
 @scenario(control_planes=3, workers=2, endpoint=True, runbook=True)
 def maintenance(lab: Lab, runbook: Runbook = EXAMPLE_RUNBOOK) -> None:
-    """Run the playbook or script of --runbook: etcd must keep its quorum, and the cluster be whole afterwards.
+    """Run the playbook or script of --runbook: etcd must keep its quorum,
+    and the cluster be whole afterwards.
 
-    Without that flag, it runs kubedrill's example. Its negative control is a playbook without `serial`.
+    Without that flag, it runs kubedrill's example. Its negative control is a playbook without
+    `serial`.
     """
     with RunbookCheck(lab, runbook) as check:
         lab.apply(workload.budget("hello", 1))
@@ -28,6 +30,8 @@ def maintenance(lab: Lab, runbook: Runbook = EXAMPLE_RUNBOOK) -> None:
     check.require_quorum()
     # The only API server is down whenever it restarts.
     has_spare_servers = len(lab.control_planes()) > 1
-    check.require_limits({"api-write": WRITES, "pod-service": 0} if has_spare_servers else {"pod-service": 0})
+    check.require_limits(
+        {"api-write": WRITES, "pod-service": 0} if has_spare_servers else {"pod-service": 0}
+    )
     check.require_evidence()
     check.sum_up()

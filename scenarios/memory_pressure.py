@@ -37,8 +37,8 @@ class Tenant(NamedTuple):
     important: bool = False
 
 
-# In the order of their eviction. The kubelet first takes pods that use more than they request; of those, the lowest
-# priority; and of those, the largest excess
+# In the order of their eviction. The kubelet first takes pods that use more than they request; of
+# those, the lowest priority; and of those, the largest excess
 # (https://kubernetes.io/docs/concepts/scheduling-eviction/node-pressure-eviction/#pod-selection-for-kubelet-eviction).
 TENANTS = (
     Tenant("best-effort", 50, {}),
@@ -50,23 +50,38 @@ TENANTS = (
 
 @scenario(workers=2, nodes={"worker": {"memory": "1Gi"}}, prefers=["nodes"])
 def memory_pressure(lab: Lab, *, priority: bool = True) -> None:
-    """Fill the memory of a worker; the kubelet must evict its pods in the order of QoS and priority.
+    """Fill the memory of a worker; the kubelet must evict its pods in the order of
+    QoS and priority.
 
     Args:
         priority: whether the pod that uses most has a higher priority; False is a negative control.
     """
     spec, workers = lab.cluster.spec, names(lab.workers())
     sized = [name for name in workers if spec.settings(name.removeprefix(f"{spec.name}-")).memory]
-    lab.assume_true("a worker has a size", bool(sized), ", ".join(sized) or "none has `memory` in the configuration")
+    lab.assume_true(
+        "a worker has a size",
+        bool(sized),
+        ", ".join(sized) or "none has `memory` in the configuration",
+    )
     node = lab.target(lab.aim(sized) or Target(sized[-1], "has a size")).node
     bystanders.assume_drainable(lab, node)
     workload.run_hello(lab, 2)
     lab.baseline(5, inside=next(name for name in workers if name != node))
-    important = {"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass", "metadata": {"name": PRIORITY}}
+    important = {
+        "apiVersion": "scheduling.k8s.io/v1",
+        "kind": "PriorityClass",
+        "metadata": {"name": PRIORITY},
+    }
     # A pod keeps its priority when the class is gone.
-    with lab.fault(Objects(to_yaml([{**important, "value": 1000}])), role="a PriorityClass for a new pod"):
+    with lab.fault(
+        Objects(to_yaml([{**important, "value": 1000}])), role="a PriorityClass for a new pod"
+    ):
         lab.apply(*(_pod(tenant, node, priority=priority) for tenant in TENANTS))
-    lab.assume(f"four pods hold memory on {node}", lambda: lab.pods("tenant"), partial(checks.pods_running, count=4))
+    lab.assume(
+        f"four pods hold memory on {node}",
+        lambda: lab.pods("tenant"),
+        partial(checks.pods_running, count=4),
+    )
 
     lab.assume(
         "the kubelet has measured their memory, by which it ranks them",
@@ -91,13 +106,19 @@ def memory_pressure(lab: Lab, *, priority: bool = True) -> None:
             within=180,
             every=1,
         )
-    lab.expect(f"{node} takes pods again", lab.api.nodes, lambda nodes: _pressed(nodes, node, wanted=False), within=90)
+    lab.expect(
+        f"{node} takes pods again",
+        lab.api.nodes,
+        lambda nodes: _pressed(nodes, node, wanted=False),
+        within=90,
+    )
     lab.await_watched()
 
     lab.verify()
     in_order = evicted == [tenant.name for tenant in TENANTS]
     lab.require("pods are evicted in the order of QoS and priority", in_order, ", ".join(evicted))
-    # An eviction for memory has no grace period, so a few requests may still go to the pod of hello that is gone.
+    # An eviction for memory has no grace period, so a few requests may still go to the pod of hello
+    # that is gone.
     lab.require_failures("service", 5)
 
 
@@ -113,16 +134,28 @@ def _pod(tenant: Tenant, node: str, *, priority: bool) -> dict[str, Any]:
 
 
 def _unmeasured(lab: Lab, node: str) -> list[str]:
-    """Return the tenants whose memory the kubelet has yet to see. It measures each pod every 10 to 15 s."""
-    pods = json.loads(lab.kubectl("get", "--raw", f"/api/v1/nodes/{node}/proxy/stats/summary").stdout)["pods"]
+    """Return the tenants whose memory the kubelet has yet to see.
+
+    It measures each pod every 10 to 15 s.
+    """
+    pods = json.loads(
+        lab.kubectl("get", "--raw", f"/api/v1/nodes/{node}/proxy/stats/summary").stdout
+    )["pods"]
     ours = [pod for pod in pods if pod["podRef"]["namespace"] == lab.namespace]
     seen = {pod["podRef"]["name"]: pod.get("memory", {}).get("workingSetBytes", 0) for pod in ours}
     return [tenant.name for tenant in TENANTS if seen.get(tenant.name, 0) < tenant.uses << 20]
 
 
 def _evicted(lab: Lab, node: str, since: str) -> list[str]:
-    """Return the tenants that the kubelet has evicted, in order. The API would not tell that from a kill or an exit."""
-    log = lab.node(node).run(["journalctl", "--unit=kubelet", f"--since={since}", "--output=cat"], show=False).stdout
+    """Return the tenants that the kubelet has evicted, in order.
+
+    The API would not tell that from a kill or an exit.
+    """
+    log = (
+        lab.node(node)
+        .run(["journalctl", "--unit=kubelet", f"--since={since}", "--output=cat"], show=False)
+        .stdout
+    )
     found = re.findall(f'{EVICTED}" pod="{lab.namespace}/([^"]+)"', log)
     return [name for name in dict.fromkeys(found) if any(name == tenant.name for tenant in TENANTS)]
 

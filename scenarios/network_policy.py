@@ -15,7 +15,8 @@ _DIG_TIMED_OUT = 9
 
 @scenario(workers=2, kernel=["nfqueue"])
 def network_policy(lab: Lab, *, forbidden: bool = True) -> None:
-    """Forbid all traffic in a namespace, then allow names and one kind of client: only that client gets a response.
+    """Forbid all traffic in a namespace, then allow names and one kind of client:
+    only that client gets a response.
 
     Its negative control has no policies, so everybody gets a response.
     """
@@ -48,7 +49,10 @@ def network_policy(lab: Lab, *, forbidden: bool = True) -> None:
     first = _first_request(lab)
     if forbidden:
         lab.apply(
-            _policy("names", {"podSelector": {}, "egress": [{"ports": [{"port": 53, "protocol": "UDP"}]}]}),
+            _policy(
+                "names",
+                {"podSelector": {}, "egress": [{"ports": [{"port": 53, "protocol": "UDP"}]}]},
+            ),
             _policy("to-hello", {**_of("friend"), "egress": [{"to": [_of("hello")]}]}),
             _policy("from-friend", {**_of("hello"), "ingress": [{"from": [_of("friend")]}]}),
         )
@@ -56,22 +60,35 @@ def network_policy(lab: Lab, *, forbidden: bool = True) -> None:
     refused = lab.in_pod(client["stranger"], _ASK, check=False)
     lab.verify()
     lab.require(
-        "the stranger still gets no response", refused.status != 0, refused.output.partition("\n")[0] or "a response"
+        "the stranger still gets no response",
+        refused.status != 0,
+        refused.output.partition("\n")[0] or "a response",
     )
-    lab.require("the first request of a new pod gets no response", first == _DIG_TIMED_OUT, f"dig exited with {first}")
+    lab.require(
+        "the first request of a new pod gets no response",
+        first == _DIG_TIMED_OUT,
+        f"dig exited with {first}",
+    )
 
 
 def _first_request(lab: Lab) -> int:
     """Run a pod that sends a DNS request as soon as it starts. Return the exit status of dig."""
     (hello,) = workload.deployment("newcomer", 1)["spec"]["template"]["spec"]["containers"]
-    container = {"name": "dig", "image": hello["image"], "imagePullPolicy": "IfNotPresent", "command": _LOOK_UP}
+    container = {
+        "name": "dig",
+        "image": hello["image"],
+        "imagePullPolicy": "IfNotPresent",
+        "command": _LOOK_UP,
+    }
     about = {"name": "newcomer", "namespace": workload.NAMESPACE}
     pod = {"restartPolicy": "Never", "containers": [container]}
     lab.apply({"apiVersion": "v1", "kind": "Pod", "metadata": about, "spec": pod})
     status = "jsonpath={.status.containerStatuses[0].state.terminated.exitCode}"
     ended = lab.expect(
         "a new pod sends a request and ends",
-        lambda: lab.kubectl("--namespace", workload.NAMESPACE, "get", "pod", "newcomer", "-o", status, check=False),
+        lambda: lab.kubectl(
+            "--namespace", workload.NAMESPACE, "get", "pod", "newcomer", "-o", status, check=False
+        ),
         lambda result: (result.stdout.isdigit(), result.output.strip() or "not ended"),
         within=60,
     )

@@ -23,7 +23,8 @@ from kubedrill.api import (
     workload,
 )
 
-# Seconds: the grace period of a new cluster, and the toleration of the drill's own pods. Both shorten the drill.
+# Seconds: the grace period of a new cluster, and the toleration of the drill's own pods. Both
+# shorten the drill.
 GRACE, TOLERATE = 20, 5
 # Seconds from NotReady until kube-proxy on each node has dropped the dead pods.
 PROXY = 5
@@ -54,13 +55,17 @@ class NodeFailureSetup:
 
 @scenario(workers=2, shared=True, extraArgs=TUNED, prefers=["extraArgs"])
 def node_failure(lab: Lab) -> None:
-    """Kill a worker; its pods must be replaced on another node in the time that the settings predict."""
+    """Kill a worker; its pods must be replaced on another node in the time that the
+    settings predict.
+    """
     run(lab, tolerate=TOLERATE)
 
 
 @scenario(workers=2, slow=True, extraArgs=DEFAULTS, prefers=["extraArgs"])
 def node_failure_default(lab: Lab) -> None:
-    """Kill a worker of a cluster with Kubernetes' defaults: replacing its pods takes about six minutes."""
+    """Kill a worker of a cluster with Kubernetes' defaults:
+    replacing its pods takes about six minutes.
+    """
     run(lab, tolerate=None)
 
 
@@ -68,7 +73,8 @@ def run(lab: Lab, *, tolerate: int | None, replicas: int = 2) -> None:
     """Run the drill. Its predictions follow from the cluster's timers.
 
     Args:
-        tolerate: tolerationSeconds of the pods for a node that is gone; None for the cluster's default.
+        tolerate: tolerationSeconds of the pods for a node that is gone; None for the cluster's
+            default.
         replicas: number of pods behind the Service. With a single pod, no other can take over.
     """
     setup = prepare(lab, tolerate, replicas)
@@ -79,7 +85,9 @@ def run(lab: Lab, *, tolerate: int | None, replicas: int = 2) -> None:
 
 
 def prepare(lab: Lab, tolerate: int | None, replicas: int) -> NodeFailureSetup:
-    """Print the prediction, run the pods of hello, choose the worker to kill, and measure the healthy cluster."""
+    """Print the prediction, run the pods of hello, choose the worker to kill,
+    and measure the healthy cluster.
+    """
     timers = recovery.read_timers(lab)
     toleration = timers.toleration if tolerate is None else tolerate
     _say_prediction(lab, timers, toleration)
@@ -93,22 +101,35 @@ def prepare(lab: Lab, tolerate: int | None, replicas: int) -> NodeFailureSetup:
     )
     pods = workload.await_hello(lab, replicas, "the pods of hello are ready")
 
-    # In a cluster that kubedrill did not create, some nodes cannot bear the fault, and are not among these workers.
+    # In a cluster that kubedrill did not create, some nodes cannot bear the fault, and are not
+    # among these workers.
     node_of_pod = next((pod.node for pod in pods if pod.node in workers), pods[0].node)
     announcer = None if watched_worker else workload.announce_hello(lab)
-    victim = lab.target(watched_worker or announcer or Target(node_of_pod, "runs a pod of hello", "kubectl get pods"))
+    victim = lab.target(
+        watched_worker
+        or announcer
+        or Target(node_of_pod, "runs a pod of hello", "kubectl get pods")
+    )
     # The node is back once the pods of hello run elsewhere, and it has booted.
     bystanders.assume_killable(lab, victim.node, toleration + 60)
     if all(pod.node != victim.node for pod in pods):
-        lab.note(f"{victim.node} takes no pod of hello, so the drill does not show how fast pods are replaced")
+        lab.note(
+            f"{victim.node} takes no pod of hello, "
+            "so the drill does not show how fast pods are replaced"
+        )
 
     survivor = next((worker for worker in workers if worker != victim.node), "")
     lab.baseline(5, inside=survivor, dense=True)
-    return NodeFailureSetup(victim, replicas, timers, toleration, announces_address=announcer is not None)
+    return NodeFailureSetup(
+        victim, replicas, timers, toleration, announces_address=announcer is not None
+    )
 
 
 def kill_the_worker(lab: Lab, setup: NodeFailureSetup) -> Window:
-    """Keep the worker dead until requests succeed again. Return when it died, and when its pods were replaced."""
+    """Keep the worker dead until requests succeed again.
+
+    Return when it died, and when its pods were replaced.
+    """
     killed_at = lab.now()
     with lab.fault(KillNode(setup.victim), role=setup.victim.role):
         _await_taint(lab, setup.victim.node, setup.timers)
@@ -134,21 +155,27 @@ def await_the_worker(lab: Lab, setup: NodeFailureSetup) -> None:
 
 
 def require_timely_replacement(lab: Lab, setup: NodeFailureSetup, until_replaced: Window) -> None:
-    """Require that requests recovered and pods were replaced as soon as the timers allow, and write the summary."""
+    """Require that requests recovered and pods were replaced as soon as the timers allow,
+    and write the summary.
+    """
     timers = setup.timers
     killed_at, replaced_at = until_replaced
     lab.fact("from the kill to all pods ready elsewhere", f"{replaced_at - killed_at:.1f} s")
 
-    # Until the node is NotReady, kube-proxy sends every second new connection to the dead pod. So single requests fail,
-    # but there is no long gap in which nothing succeeds.
+    # Until the node is NotReady, kube-proxy sends every second new connection to the dead pod. So
+    # single requests fail, but there is no long gap in which nothing succeeds.
     probe = "pod-service" if lab.shared else "service"
     lab.require_downtime(probe, 5, between=until_replaced, when=UNTIL_REPLACED, by_chance=True)
     recovery_limit = timers.node_grace + timers.node_monitor + PROXY
-    recovery_seconds = lab.require_recovery("pod-service", recovery_limit, between=lab.span(), when=WHILE_DEAD)
+    recovery_seconds = lab.require_recovery(
+        "pod-service", recovery_limit, between=lab.span(), when=WHILE_DEAD
+    )
     if setup.announces_address:
         _require_address_moved(lab, until_replaced, recovery_limit)
 
-    replacement_limit = timers.not_ready + timers.heartbeat / 2 + timers.node_monitor + setup.toleration + 15
+    replacement_limit = (
+        timers.not_ready + timers.heartbeat / 2 + timers.node_monitor + setup.toleration + 15
+    )
     lab.require_within("the pods were replaced", killed_at, replaced_at, replacement_limit)
     lab.summary = _sum_up(recovery_seconds, replaced_at - killed_at)
     _note_dead_node_port(lab)
@@ -156,15 +183,19 @@ def require_timely_replacement(lab: Lab, setup: NodeFailureSetup, until_replaced
 
 def _say_prediction(lab: Lab, timers: Timers, toleration: float) -> None:
     lab.say(
-        f"prediction: the last lease is {timers.heartbeat / 2:g} s old on average, the grace period "
-        f"{timers.node_grace:g} s, and the controller manager checks every {timers.node_monitor:g} s: NotReady about "
+        f"prediction: the last lease is {timers.heartbeat / 2:g} s old on average, "
+        "the grace period "
+        f"{timers.node_grace:g} s, "
+        f"and the controller manager checks every {timers.node_monitor:g} s: NotReady about "
         f"{timers.not_ready:g} s after the kill, eviction {toleration:g} s later"
     )
     recovery.say_own_toleration(lab, timers, toleration)
 
 
 def _await_taint(lab: Lab, node: str, timers: Timers) -> None:
-    """Wait until Kubernetes has marked a dead node as NotReady, and then tainted it as unreachable."""
+    """Wait until Kubernetes has marked a dead node as NotReady,
+    and then tainted it as unreachable.
+    """
     lab.expect(
         f"{node} is NotReady",
         lab.api.nodes,
@@ -182,7 +213,9 @@ def _await_taint(lab: Lab, node: str, timers: Timers) -> None:
 
 
 def _await_replacement(lab: Lab, setup: NodeFailureSetup) -> None:
-    """Wait until the pods on the dead node are evicted, and enough pods are ready on other nodes."""
+    """Wait until the pods on the dead node are evicted,
+    and enough pods are ready on other nodes.
+    """
     node = setup.victim.node
     seconds_to_eviction = setup.timers.not_ready + setup.toleration
     lab.expect(
@@ -206,16 +239,23 @@ def _require_address_moved(lab: Lab, until_replaced: Window, recovery_limit: flo
     speaker_count = len(lab.workers()) + len(lab.control_planes())
     move_limit = metallb.longest_move(speaker_count)
     lab.require_downtime("address", move_limit, between=until_replaced, when=UNTIL_REPLACED)
-    lab.require_recovery("address", max(move_limit, recovery_limit), between=lab.span(), when=WHILE_DEAD)
+    lab.require_recovery(
+        "address", max(move_limit, recovery_limit), between=lab.span(), when=WHILE_DEAD
+    )
 
 
 def _sum_up(recovery_seconds: float, replacement_seconds: float) -> str:
     outcome = f"recovered in {recovery_seconds:.1f} s" if recovery_seconds else "lost no request"
-    return f"a worker died; the drill's Service {outcome}, and its pods were replaced in {replacement_seconds:.0f} s"
+    return (
+        f"a worker died; the drill's Service {outcome}, "
+        f"and its pods were replaced in {replacement_seconds:.0f} s"
+    )
 
 
 def _note_dead_node_port(lab: Lab) -> None:
-    """The probe `service` calls each worker in turn, the dead one too, as a client without health checks does."""
+    """The probe `service` calls each worker in turn, the dead one too,
+    as a client without health checks does.
+    """
     node_ports = lab.figures("service").recoveries[0] if lab.has_probe("service") else None
     if node_ports and node_ports.seconds is None:
         failed = f"{node_ports.failed} of {node_ports.samples} requests"
@@ -229,13 +269,21 @@ def _is_not_ready(nodes: Sequence[NodeSnapshot], name: str) -> CheckResult:
 
 def _has_taint(nodes: Sequence[NodeSnapshot], name: str, prefix: str) -> CheckResult:
     node = next(node for node in nodes if node.name == name)
-    return any(taint.startswith(prefix) for taint in node.taints), f"taints: {', '.join(node.taints) or 'none'}"
+    return any(
+        taint.startswith(prefix) for taint in node.taints
+    ), f"taints: {', '.join(node.taints) or 'none'}"
 
 
 def _are_ready_elsewhere(pods: Sequence[PodSnapshot], node: str, wanted_count: int) -> CheckResult:
     ready_count = sum(pod.ready and not pod.deleting and pod.node != node for pod in pods)
-    return ready_count >= wanted_count, f"{ready_count} of {wanted_count} ready elsewhere ({_locate(pods)})"
+    return (
+        ready_count >= wanted_count,
+        f"{ready_count} of {wanted_count} ready elsewhere ({_locate(pods)})",
+    )
 
 
 def _locate(pods: Sequence[PodSnapshot]) -> str:
-    return ", ".join(f"{pod.name} on {pod.node or 'no node'}{' terminating' if pod.deleting else ''}" for pod in pods)
+    return ", ".join(
+        f"{pod.name} on {pod.node or 'no node'}{' terminating' if pod.deleting else ''}"
+        for pod in pods
+    )

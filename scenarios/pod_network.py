@@ -1,4 +1,5 @@
-"""The FORWARD chain of iptables drops packets: traffic between nodes stops, although all nodes stay Ready.
+"""The FORWARD chain of iptables drops packets: traffic between nodes stops,
+although all nodes stay Ready.
 
 The course calls this a trap.
 """
@@ -10,15 +11,24 @@ from kubedrill.api import DropForward, Fault, Lab, names, scenario, workload
 
 @scenario(workers=2, kernel=["iptables"])
 def pod_network(lab: Lab) -> None:
-    """Let the workers' FORWARD chain drop packets: pods on different nodes lose contact, while all nodes stay Ready."""
+    """Let the workers' FORWARD chain drop packets: pods on different nodes lose contact,
+    while all nodes stay Ready.
+    """
     run(lab, DropForward(tuple(names(lab.workers()))))
 
 
 def run(lab: Lab, fault: Fault) -> None:
-    """Run the drill. Its fault is an argument, so that the negative control can leave out the undo."""
+    """Run the drill.
+
+    Its fault is an argument, so that the negative control can leave out the undo.
+    """
     first, second = workload.run_hello(lab, 2)
     ask = f"curl -sS -m 2 -o /dev/null http://{second.ip}:{workload.PORT}/healthz"
-    lab.assume_true("pod reaches pod before the fault", lab.in_pod(first.name, ask, check=False).status == 0, ask)
+    lab.assume_true(
+        "pod reaches pod before the fault",
+        lab.in_pod(first.name, ask, check=False).status == 0,
+        ask,
+    )
     lab.baseline(5, inside=first.node)
 
     with lab.fault(fault):
@@ -56,7 +66,9 @@ def run(lab: Lab, fault: Fault) -> None:
 
 
 def _diagnose(lab: Lab, node: str, address: str, pod: str, ask: str) -> None:
-    """Find the cause as a person would: is there a route, does the packet leave through VXLAN, and who drops it?"""
+    """Find the cause as a person would: is there a route, does the packet leave through VXLAN,
+    and who drops it?
+    """
     host = lab.node(node)
     route = host.run(["ip", "route", "get", address]).stdout.split("\n")[0].strip()
     lab.say(f"1. is there a route on {node}? {route}")
@@ -65,7 +77,8 @@ def _diagnose(lab: Lab, node: str, address: str, pod: str, ask: str) -> None:
         lab.in_pod(pod, ask, check=False)
         after = _counter(host.run(["ip", "-s", "link", "show", "flannel.1"], check=False).stdout)
         lab.say(
-            f"2. does a packet leave through VXLAN? flannel.1 sent {sent} packets before a request, {after} after it"
+            f"2. does a packet leave through VXLAN? flannel.1 sent {sent} packets before a "
+            f"request, {after} after it"
         )
     else:
         lab.say("2. does a packet leave the node? Your network plugin decides through which device")

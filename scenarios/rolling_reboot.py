@@ -27,7 +27,8 @@ LINGER = 10
 
 @scenario(control_planes=3, workers=2, endpoint=True)
 def rolling_reboot(lab: Lab, *, awaits_etcd: bool = True) -> None:
-    """Drain, reboot and await each node in turn: etcd must keep its quorum, and the Service lose no request.
+    """Drain, reboot and await each node in turn: etcd must keep its quorum,
+    and the Service lose no request.
 
     Its negative control goes on as soon as a node shows Ready, and ends after two nodes.
     """

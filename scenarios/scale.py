@@ -1,7 +1,8 @@
 """The cluster grows to three control planes and three workers, and shrinks back, under load.
 
-The second control plane brings a load balancer. The probes keep using the API endpoint of the beginning. So while the
-load balancer exists, an extra probe samples the API through it, as the users' kubeconfig does.
+The second control plane brings a load balancer. The probes keep using the API endpoint of the
+beginning. So while the load balancer exists, an extra probe samples the API through it, as the
+users' kubeconfig does.
 """
 
 from __future__ import annotations
@@ -31,24 +32,27 @@ from kubedrill.api import (
 MOST = 3
 LATE = workload.NODE_PORT + 1
 THROUGH_BALANCER = "api-balancer"
-# Seconds for which a control plane that is cut off stays behind the load balancer, in a negative control. The load
-# balancer's checks notice that after some 1.5 s.
+# Seconds for which a control plane that is cut off stays behind the load balancer, in a negative
+# control. The load balancer's checks notice that after some 1.5 s.
 CUT_OFF = 3
-# Seconds between two requests of a probe. Six nodes run on your machine in the end, and leave few cores for sampling.
+# Seconds between two requests of a probe. Six nodes run on your machine in the end, and leave few
+# cores for sampling.
 EVERY = 0.2
-# Predicted seconds. A worker boots and joins. A control plane also waits for its member of etcd. The first additional
-# control plane brings the load balancer. A node that leaves is drained, and its pods take time to terminate.
+# Predicted seconds. A worker boots and joins. A control plane also waits for its member of etcd.
+# The first additional control plane brings the load balancer. A node that leaves is drained, and
+# its pods take time to terminate.
 WORKER, PLANE, BALANCER, LEAVES = 6, 25, 15, 10
 
 
 @scenario(control_planes=1, workers=1, reuse=False)
 def scale(lab: Lab, *, drained: bool = True, balanced: bool = True) -> None:
-    """Grow to three control planes and three workers and shrink back: no failed request, no lost write.
+    """Grow to three control planes and three workers and shrink back: no failed request,
+    no lost write.
 
     Args:
         drained: whether workers are drained before they are removed; False is a negative control.
-        balanced: whether a control plane leaves the load balancer before its API server stops; False is a negative
-            control.
+        balanced: whether a control plane leaves the load balancer before its API server stops;
+            False is a negative control.
     """
     spec = lab.cluster.spec
     size = (spec.control_planes, spec.workers)
@@ -67,7 +71,8 @@ def scale(lab: Lab, *, drained: bool = True, balanced: bool = True) -> None:
     began = lab.now()
     # If the cluster had several control planes before, all probes use the load balancer anyway.
     reads = "api-read" if spec.control_planes > 1 else THROUGH_BALANCER
-    # When the first control plane began to leave, and when nobody needed the load balancer any more.
+    # When the first control plane began to leave, and when nobody needed the load balancer any
+    # more.
     leaving: list[float] = []
 
     def grow(role: str) -> None:
@@ -77,7 +82,9 @@ def scale(lab: Lab, *, drained: bool = True, balanced: bool = True) -> None:
         lab.from_now()
         lab.cluster = scaling.add(platform, lab.cluster, console, control_plane=plane)
         if first:
-            title = "API read through the load balancer while there is one, each on a new connection"
+            title = (
+                "API read through the load balancer while there is one, each on a new connection"
+            )
             lab.monitor.add(THROUGH_BALANCER, title, lab.cluster.server)
         new = (lab.control_planes() if plane else lab.workers())[-1].name
         lab.expect(
@@ -94,13 +101,19 @@ def scale(lab: Lab, *, drained: bool = True, balanced: bool = True) -> None:
         lab.command(f"invoke remove-node {old} --name {spec.name}")
         with contextlib.ExitStack() as cut:
             if plane and not balanced:
-                cut.enter_context(lab.fault(Partition(old, ("load-balancer",)), role="the control plane that leaves"))
+                cut.enter_context(
+                    lab.fault(
+                        Partition(old, ("load-balancer",)), role="the control plane that leaves"
+                    )
+                )
                 lab.hold(CUT_OFF)
             lab.from_now()
             lab.cluster = scaling.remove(
                 platform.provider, lab.cluster, old, console, drained=drained, unbalanced=unbalanced
             )
-        lab.expect(f"{old} is gone", lab.api.nodes, partial(_has_not, old), within=60, predicted=LEAVES)
+        lab.expect(
+            f"{old} is gone", lab.api.nodes, partial(_has_not, old), within=60, predicted=LEAVES
+        )
 
     def unbalanced() -> None:
         leaving.append(lab.now())
@@ -114,7 +127,8 @@ def scale(lab: Lab, *, drained: bool = True, balanced: bool = True) -> None:
         lab.cluster = cluster.attach(platform.provider, spec.name)
         while key := whole_cluster.surplus(lab.cluster.spec, *size):
             shrink(key)
-        whole_cluster.shrink(platform, spec.name, *size, console)  # a load balancer whose control plane never joined
+        # A load balancer whose control plane never joined.
+        whole_cluster.shrink(platform, spec.name, *size, console)
         lab.cluster = cluster.attach(platform.provider, spec.name)
 
     with lab.way_back(ShrinkBack(*size), back):
@@ -123,10 +137,18 @@ def scale(lab: Lab, *, drained: bool = True, balanced: bool = True) -> None:
         while len(lab.control_planes()) < MOST:
             grow("control-plane")
         grown = lab.now()
-        lab.fact(f"grown to {len(lab.control_planes())}+{len(lab.workers())} in", f"{grown - began:.0f} s")
-        # One member for each control plane. If etcd has nodes of its own, their number stays the same.
+        lab.fact(
+            f"grown to {len(lab.control_planes())}+{len(lab.workers())} in",
+            f"{grown - began:.0f} s",
+        )
+        # One member for each control plane. If etcd has nodes of its own, their number stays the
+        # same.
         healthy, members = etcd.healthy(lab.cluster), etcd.etcd_nodes(lab.cluster.nodes)
-        lab.require(f"etcd has {len(members)} healthy members", len(healthy) == len(members), ", ".join(healthy))
+        lab.require(
+            f"etcd has {len(members)} healthy members",
+            len(healthy) == len(members),
+            ", ".join(healthy),
+        )
         lab.say("spread hello over the new workers, too: kubectl rollout restart")
         lab.kubectl("--namespace", workload.NAMESPACE, "rollout", "restart", "deployment", "hello")
         lab.from_now()
@@ -146,7 +168,9 @@ def scale(lab: Lab, *, drained: bool = True, balanced: bool = True) -> None:
     after = {node.name: node.address for node in lab.cluster.nodes}
     lab.require("the nodes are the same as before", after == before, ", ".join(sorted(after)))
     healthy = etcd.healthy(lab.cluster)
-    lab.require("etcd has the same members as before", bool(had) and healthy == had, ", ".join(healthy))
+    lab.require(
+        "etcd has the same members as before", bool(had) and healthy == had, ", ".join(healthy)
+    )
     lab.require_no_failure("service")
     lab.require_downtime("api-read", 3)
     lab.require_downtime("api-write", 6)
@@ -154,7 +178,9 @@ def scale(lab: Lab, *, drained: bool = True, balanced: bool = True) -> None:
         first, *rest = leaving
         if reads == THROUGH_BALANCER:
             lab.require_downtime(THROUGH_BALANCER, 3)
-        lab.require_downtime(reads, 0, between=(first, (rest or [lab.now()])[-1]), when="control planes leave")
+        lab.require_downtime(
+            reads, 0, between=(first, (rest or [lab.now()])[-1]), when="control planes leave"
+        )
     lab.require_writes()
 
 

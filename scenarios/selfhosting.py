@@ -1,4 +1,6 @@
-"""Kubernetes runs Kubernetes: the control plane's static pods become DaemonSets, and must survive failures."""
+"""Kubernetes runs Kubernetes: the control plane's static pods become DaemonSets,
+and must survive failures.
+"""
 
 from __future__ import annotations
 
@@ -37,10 +39,11 @@ FLAG = "--event-ttl=55m0s"
 CONTROLLERS = ("kube-scheduler", "kube-controller-manager")
 # Seconds. The checkpoint checks every 3 s, and a component then starts in about 5 s.
 CHECK_SECONDS, START_SECONDS = 3, 5
-# Seconds of downtime that the only API server may cost: the old one ends, and a kubelet and the new one start slowly.
+# Seconds of downtime that the only API server may cost: the old one ends, and a kubelet and the new
+# one start slowly.
 SINGLE_RESTART = 60
-# Seconds between two checks whether a process itself serves. Each check starts a dozen processes on the node, and five
-# checks per second would take a core from the component that is starting.
+# Seconds between two checks whether a process itself serves. Each check starts a dozen processes on
+# the node, and five checks per second would take a core from the component that is starting.
 LOOK_EACH = 1.0
 # Seconds between two lists of the components' pods, which are large.
 LOOK_API = 0.5
@@ -48,20 +51,26 @@ LOOK_API = 0.5
 
 @scenario(control_planes=3, workers=1, reuse=False)
 def selfhosting(lab: Lab) -> None:
-    """Move the control plane to DaemonSets, restart it, boot it cold, move it back; only that boot stops the API."""
+    """Move the control plane to DaemonSets, restart it, boot it cold, move it back;
+    only that boot stops the API.
+    """
     run(lab)
 
 
 @scenario(control_planes=1, workers=1, reuse=False)
 def selfhosting_single(lab: Lab) -> None:
-    """Like selfhosting, with a single control plane: its API is down only while its one API server restarts."""
+    """Like selfhosting, with a single control plane:
+    its API is down only while its one API server restarts.
+    """
     run(lab)
 
 
 def run(lab: Lab, *, checkpoint: bool = True) -> None:
     """Run the drill. Its negative control removes the checkpoint before the cold boot."""
     control_planes = names(lab.control_planes())
-    self_hosted = SelfHosted(tuple(control_planes), "load-balancer" if len(control_planes) > 1 else "")
+    self_hosted = SelfHosted(
+        tuple(control_planes), "load-balancer" if len(control_planes) > 1 else ""
+    )
     lease_seconds = prepare(lab, self_hosted)
     with lab.fault(self_hosted):
         began_at = lab.from_now()
@@ -80,18 +89,27 @@ def run(lab: Lab, *, checkpoint: bool = True) -> None:
 
 
 def prepare(lab: Lab, self_hosted: SelfHosted) -> float:
-    """Run the drill's pods, and measure the healthy cluster. Return the seconds that a new leader waits for a Lease."""
+    """Run the drill's pods, and measure the healthy cluster.
+
+    Return the seconds that a new leader waits for a Lease.
+    """
     require_no_clash(lab.cluster, self_hosted)
     workload.run_hello(lab, 2, spread=False)
     lease_seconds = recovery.read_timers(lab).takeover
-    # Ten requests a second on each probe would take half of the CPU time that starting components have on two cores.
+    # Ten requests a second on each probe would take half of the CPU time that starting components
+    # have on two cores.
     lab.baseline(5, every=0.5)
     return lease_seconds
 
 
 def pivot_to_daemon_sets(lab: Lab, control_planes: Sequence[str], lease_seconds: float) -> None:
-    """Replace the static pods of the control plane by DaemonSets: first the controllers, then each API server."""
-    lab.say(f"switch on the checkpoint, which starts components when the API is down: systemctl enable --now {TIMER}")
+    """Replace the static pods of the control plane by DaemonSets: first the controllers,
+    then each API server.
+    """
+    lab.say(
+        "switch on the checkpoint, which starts components when the API is down: "
+        f"systemctl enable --now {TIMER}"
+    )
     for node in control_planes:
         lab.node(node).run(["systemctl", "enable", "--quiet", "--now", TIMER])
     _share_ports(lab, control_planes)
@@ -101,21 +119,30 @@ def pivot_to_daemon_sets(lab: Lab, control_planes: Sequence[str], lease_seconds:
     lab.expect(
         f"instances of the DaemonSets renew the leases of {' and '.join(CONTROLLERS)}",
         lab.api.leaders,
-        lambda renewals: (all(renewals.get(name, 0) > pivoted_at for name in CONTROLLERS), str(renewals)),
+        lambda renewals: (
+            all(renewals.get(name, 0) > pivoted_at for name in CONTROLLERS),
+            str(renewals),
+        ),
         within=45 + lease_seconds,
     )
 
 
 def delete_pods(lab: Lab, control_planes: Sequence[str], lease_seconds: float) -> None:
-    """Delete the components' pods on the last control plane, and wait until their DaemonSets have replaced them."""
-    victims = [pod for pod in lab.read(partial(_list_hosted_pods, lab)) if pod.node == control_planes[-1]]
+    """Delete the components' pods on the last control plane,
+    and wait until their DaemonSets have replaced them.
+    """
+    victims = [
+        pod for pod in lab.read(partial(_list_hosted_pods, lab)) if pod.node == control_planes[-1]
+    ]
     # The only API server must outlive the deletion of the others' pods.
     batches = [victims] if len(control_planes) > 1 else [[pod] for pod in reversed(victims)]
     for batch in batches:
         pod_names = [pod.name for pod in batch]
         command = f"kubectl -n kube-system delete pod {' '.join(pod_names)}"
         lab.change(f"{command}: unlike a static pod, it ends, and is replaced")
-        lab.kubectl_retrying(*SYSTEM, "delete", "pod", *pod_names, "--wait=false", "--ignore-not-found")
+        lab.kubectl_retrying(
+            *SYSTEM, "delete", "pod", *pod_names, "--wait=false", "--ignore-not-found"
+        )
         for pod in batch:
             component = pod.labels[hosted.LABEL]
             lab.expect(
@@ -124,19 +151,37 @@ def delete_pods(lab: Lab, control_planes: Sequence[str], lease_seconds: float) -
                 partial(_does_one_serve_on_each, control_planes, old_uids={pod.uid}),
                 within=160 + lease_seconds,
                 every=LOOK_API,
-                predicted=START_SECONDS + CHECK_SECONDS if len(control_planes) > 1 else 9 + START_SECONDS,
+                predicted=START_SECONDS + CHECK_SECONDS
+                if len(control_planes) > 1
+                else 9 + START_SECONDS,
             )
         _await_end_of_checkpoints(lab, control_planes)
 
 
 def roll_out_a_flag(lab: Lab, control_planes: Sequence[str], lease_seconds: float) -> None:
-    """Roll out new pods of all components: the API servers get another flag, and the others restart."""
-    patch = json.dumps([{"op": "add", "path": "/spec/template/spec/containers/0/command/-", "value": FLAG}])
+    """Roll out new pods of all components: the API servers get another flag,
+    and the others restart.
+    """
+    patch = json.dumps(
+        [{"op": "add", "path": "/spec/template/spec/containers/0/command/-", "value": FLAG}]
+    )
     commands = {
-        "kube-apiserver": ["patch", "daemonset", hosted.daemon_set_name("kube-apiserver"), "--type=json", "-p", patch]
+        "kube-apiserver": [
+            "patch",
+            "daemonset",
+            hosted.daemon_set_name("kube-apiserver"),
+            "--type=json",
+            "-p",
+            patch,
+        ]
     }
     for controller in CONTROLLERS:
-        commands[controller] = ["rollout", "restart", "daemonset", hosted.daemon_set_name(controller)]
+        commands[controller] = [
+            "rollout",
+            "restart",
+            "daemonset",
+            hosted.daemon_set_name(controller),
+        ]
 
     old_uids = {pod.uid for pod in lab.read(partial(_list_hosted_pods, lab))}
     lab.from_now()
@@ -153,13 +198,22 @@ def roll_out_a_flag(lab: Lab, control_planes: Sequence[str], lease_seconds: floa
             predicted=(START_SECONDS + CHECK_SECONDS) * len(control_planes),
         )
 
-    command_lines = [lab.node(node).run(["pgrep", "-a", "-f", "^kube-apiserver "]).stdout for node in control_planes]
+    command_lines = [
+        lab.node(node).run(["pgrep", "-a", "-f", "^kube-apiserver "]).stdout
+        for node in control_planes
+    ]
     count = sum(FLAG in line for line in command_lines)
-    lab.require(f"every API server runs with {FLAG}", count == len(control_planes), f"{count} of {len(control_planes)}")
+    lab.require(
+        f"every API server runs with {FLAG}",
+        count == len(control_planes),
+        f"{count} of {len(control_planes)}",
+    )
 
 
 def require_started_by_daemon_sets(lab: Lab, node: str) -> None:
-    """Require that `invoke components NODE`, which knows nothing of this drill, finds a DaemonSet behind each."""
+    """Require that `invoke components NODE`, which knows nothing of this drill,
+    finds a DaemonSet behind each.
+    """
     starters = [
         component.started.kind
         for component in inspect.components_of(lab.cluster, node)
@@ -167,11 +221,17 @@ def require_started_by_daemon_sets(lab: Lab, node: str) -> None:
     ]
     count = starters.count("DaemonSet")
     are_all_hosted = count == len(starters) == len(hosted.COMPONENTS)
-    lab.require("`invoke components` finds each started by a DaemonSet", are_all_hosted, f"{count} of {len(starters)}")
+    lab.require(
+        "`invoke components` finds each started by a DaemonSet",
+        are_all_hosted,
+        f"{count} of {len(starters)}",
+    )
 
 
 def reboot_one_of_several(lab: Lab, control_planes: Sequence[str]) -> None:
-    """Reboot the last control plane, unless it is the only one, and wait until its DaemonSets' pods serve again."""
+    """Reboot the last control plane, unless it is the only one,
+    and wait until its DaemonSets' pods serve again.
+    """
     if len(control_planes) == 1:
         return
     lab.say(f"a control plane reboots: {control_planes[-1]}")
@@ -181,27 +241,39 @@ def reboot_one_of_several(lab: Lab, control_planes: Sequence[str]) -> None:
     _await_end_of_checkpoints(lab, control_planes)
 
 
-def boot_cold(lab: Lab, control_planes: Sequence[str], lease_seconds: float, *, has_checkpoint: bool) -> float:
-    """Cut the power of all nodes for 2 s, and wait until the cluster works again. Return the run's time then.
+def boot_cold(
+    lab: Lab, control_planes: Sequence[str], lease_seconds: float, *, has_checkpoint: bool
+) -> float:
+    """Cut the power of all nodes for 2 s, and wait until the cluster works again.
+
+    Return the run's time then.
 
     Without a checkpoint, the API must stay down: that is the negative control.
     """
     if not has_checkpoint:
         _remove_checkpoint(lab, control_planes)
     all_nodes = names(lab.cluster.nodes)
-    lab.say(f"cut the power of {', '.join(all_nodes)}: at boot, no API can tell the kubelets what to run")
+    lab.say(
+        f"cut the power of {', '.join(all_nodes)}: "
+        "at boot, no API can tell the kubelets what to run"
+    )
     with lab.fault(*(KillNode(node) for node in all_nodes), role="all nodes at once"):
         lab.hold(2)
     powered_at = lab.from_now()
     recovery.await_api(
-        lab, "the API responds: the checkpoint started it", within=90, predicted=CHECK_SECONDS + 3 * START_SECONDS
+        lab,
+        "the API responds: the checkpoint started it",
+        within=90,
+        predicted=CHECK_SECONDS + 3 * START_SECONDS,
     )
     responded_at = lab.now()
 
     _await_hosted_pods(lab, control_planes, within=180, predicted=40)
     _await_end_of_checkpoints(lab, control_planes)
     recovery.await_nodes(lab, within=100 + lease_seconds, predicted=40)
-    recovery.await_answer(lab, "hello responds", ["service"], within=100 + lease_seconds, predicted=40)
+    recovery.await_answer(
+        lab, "hello responds", ["service"], within=100 + lease_seconds, predicted=40
+    )
     recovery.await_apis(lab, within=60, predicted=40)
     lab.require_within("after the cold boot the API was back", powered_at, responded_at, 60)
     lab.hold(2)
@@ -209,12 +281,17 @@ def boot_cold(lab: Lab, control_planes: Sequence[str], lease_seconds: float, *, 
 
 
 def await_static_pods(lab: Lab, control_planes: Sequence[str]) -> None:
-    """Wait until the undo has brought kubeadm's static pods back, and require that no pod of a DaemonSet is left."""
+    """Wait until the undo has brought kubeadm's static pods back,
+    and require that no pod of a DaemonSet is left.
+    """
     for component in hosted.COMPONENTS:
         lab.expect(
             f"{component} is kubeadm's static pod again",
             partial(_list_static_pods, lab, component, control_planes),
-            lambda pods: (len(pods) == len(control_planes) and all(pod.ready for pod in pods), _describe(pods)),
+            lambda pods: (
+                len(pods) == len(control_planes) and all(pod.ready for pod in pods),
+                _describe(pods),
+            ),
             within=90,
             predicted=15,
         )
@@ -223,19 +300,32 @@ def await_static_pods(lab: Lab, control_planes: Sequence[str]) -> None:
     lab.hold(3)
 
 
-def require_short_outages(lab: Lab, before_boots: tuple[float, float], booted_at: float, undo_seconds: float) -> None:
-    """Limit the API's outages before and after the boots, require that no write was lost, and write the summary."""
+def require_short_outages(
+    lab: Lab, before_boots: tuple[float, float], booted_at: float, undo_seconds: float
+) -> None:
+    """Limit the API's outages before and after the boots, require that no write was lost,
+    and write the summary.
+    """
     recovery.note_help_of_balancer(lab)
-    # With several control planes, another one always responds. But three API servers that start at once on one machine
-    # leave little CPU to others. A single API server restarts three times: for the flag that lets two share its port,
-    # after its pod is deleted, and for the return to a static pod.
+    # With several control planes, another one always responds. But three API servers that start at
+    # once on one machine leave little CPU to others. A single API server restarts three times: for
+    # the flag that lets two share its port, after its pod is deleted, and for the return to a
+    # static pod.
     limit = 10 if len(lab.control_planes()) > 1 else SINGLE_RESTART
     began_at, rolled_out_at = before_boots
     for probe in ("api-read", "api-write"):
-        lab.require_downtime(probe, limit, between=before_boots, when="pivot, rollouts, deletion, changed flag")
-        lab.require_downtime(probe, limit, between=(booted_at, lab.now()), when="return to static pods")
+        lab.require_downtime(
+            probe, limit, between=before_boots, when="pivot, rollouts, deletion, changed flag"
+        )
+        lab.require_downtime(
+            probe, limit, between=(booted_at, lab.now()), when="return to static pods"
+        )
         windows = lab.figures(probe).windows
-        outages = [end - start for start, end in windows if began_at <= start < rolled_out_at or start >= booted_at]
+        outages = [
+            end - start
+            for start, end in windows
+            if began_at <= start < rolled_out_at or start >= booted_at
+        ]
         extent = f"{len(outages)}, {sum(outages):.1f} s in all"
         lab.fact(f"{probe}: moments without a response, but for the boots", extent)
     lab.fact("the way back took", f"{undo_seconds:.0f} s")
@@ -244,10 +334,15 @@ def require_short_outages(lab: Lab, before_boots: tuple[float, float], booted_at
 
 
 def _share_ports(lab: Lab, nodes: Sequence[str]) -> None:
-    """Restart the static pods with the flags that let a second process share their ports: steps 1 to 3."""
+    """Restart the static pods with the flags that let a second process share their ports:
+    steps 1 to 3.
+    """
     for component in hosted.COMPONENTS:
         pods = lab.read(partial(_list_static_pods, lab, component, nodes))
-        lab.say(f"1/9: who starts {component}? kubectl -n kube-system get pod {component}-{nodes[0]} -o yaml")
+        lab.say(
+            f"1/9: who starts {component}? kubectl -n kube-system get pod "
+            f"{component}-{nodes[0]} -o yaml"
+        )
         is_static = len(pods) == len(nodes) and all(pod.owner == f"Node/{pod.node}" for pod in pods)
         owners = ", ".join(pod.owner for pod in pods)
         lab.assume_true(f"{component} is a static pod on each control plane", is_static, owners)
@@ -261,12 +356,17 @@ def _share_ports(lab: Lab, nodes: Sequence[str]) -> None:
             for component in reversed(hosted.COMPONENTS):
                 has_flag = f"pgrep -a -f '^{component} ' | grep -q -e '{hosted.SHARE}'"
                 command = ["sh", "-c", f"{has_flag} && {AGENT} static-serves {component}"]
-                what = f"3/9: the static pod of {component} on {node} serves again, and can share its port"
+                what = (
+                    f"3/9: the static pod of {component} on {node} serves again, "
+                    "and can share its port"
+                )
                 _await_command(lab, what, node, command, within=180, predicted=2 * START_SECONDS)
 
 
 def _pivot(lab: Lab, components: Sequence[str], groups: Sequence[Sequence[str]]) -> None:
-    """Turn the static pods of components into DaemonSets, on one group of nodes after another: steps 4 to 9."""
+    """Turn the static pods of components into DaemonSets, on one group of nodes after another:
+    steps 4 to 9.
+    """
     began_at = lab.from_now()
     _create_daemon_sets(lab, components, template_node=groups[0][0])
     labelled_nodes: list[str] = []
@@ -276,24 +376,40 @@ def _pivot(lab: Lab, components: Sequence[str], groups: Sequence[Sequence[str]])
             _start_hosted_pods(lab, components, group, labelled_nodes)
             _stop_static_pods(lab, components, group)
     recovery.await_api(lab, "9/9: /readyz of the API says ok", within=30, predicted=1)
-    lab.fact(f"{' and '.join(components)}: from static pods to DaemonSets", f"{lab.now() - began_at:.1f} s")
+    lab.fact(
+        f"{' and '.join(components)}: from static pods to DaemonSets",
+        f"{lab.now() - began_at:.1f} s",
+    )
 
 
 def _create_daemon_sets(lab: Lab, components: Sequence[str], template_node: str) -> None:
     """Create a DaemonSet from the static pod of each component: steps 4 and 5."""
     node = lab.node(template_node)
-    manifests = [node.run(["cat", f"{HOME}/as-found/{name}.shared"], show=False).stdout for name in components]
+    manifests = [
+        node.run(["cat", f"{HOME}/as-found/{name}.shared"], show=False).stdout
+        for name in components
+    ]
     lab.say(
-        f"4/9: build a DaemonSet from the pod of {' and '.join(components)}: no ports (they would keep a second pod "
-        "off the node), the node's address from status.hostIP, only control planes with a label, all taints "
+        f"4/9: build a DaemonSet from the pod of {' and '.join(components)}: "
+        "no ports (they would keep a second pod "
+        "off the node), the node's address from status.hostIP, "
+        "only control planes with a label, all taints "
         "tolerated, no token"
     )
-    lab.say("5/9: kubectl apply -f daemonset.yaml: it starts no pod, because no node has its label yet")
-    lab.kubectl_retrying("apply", "--validate=false", "-f", "-", stdin=to_yaml(map(hosted.daemon_set, manifests)))
+    lab.say(
+        "5/9: kubectl apply -f daemonset.yaml: it starts no pod, because no node has its label yet"
+    )
+    lab.kubectl_retrying(
+        "apply", "--validate=false", "-f", "-", stdin=to_yaml(map(hosted.daemon_set, manifests))
+    )
 
 
-def _start_hosted_pods(lab: Lab, components: Sequence[str], group: Sequence[str], all_nodes: Sequence[str]) -> None:
-    """Label a group of nodes for the DaemonSets, and wait until their pods serve on all labelled nodes: step 6."""
+def _start_hosted_pods(
+    lab: Lab, components: Sequence[str], group: Sequence[str], all_nodes: Sequence[str]
+) -> None:
+    """Label a group of nodes for the DaemonSets,
+    and wait until their pods serve on all labelled nodes: step 6.
+    """
     labels = [f"{hosted.node_label(component)}=" for component in components]
     lab.change(f"6/9: kubectl label node {' '.join([*group, *labels])}")
     lab.kubectl_retrying("label", "node", *group, *labels, "--overwrite")
@@ -309,9 +425,12 @@ def _start_hosted_pods(lab: Lab, components: Sequence[str], group: Sequence[str]
 
 
 def _stop_static_pods(lab: Lab, components: Sequence[str], group: Sequence[str]) -> None:
-    """Remove the manifests of components from a group of nodes, and wait until their pods are gone: steps 7 and 8."""
+    """Remove the manifests of components from a group of nodes,
+    and wait until their pods are gone: steps 7 and 8.
+    """
     lab.change(
-        f"7/9: mv the manifest of {' and '.join(components)} out of {MANIFESTS}: the kubelet stops the static pod"
+        f"7/9: mv the manifest of {' and '.join(components)} out of {MANIFESTS}: "
+        "the kubelet stops the static pod"
     )
     for node in group:
         lab.node(node).run(["rm", *(f"{MANIFESTS}/{component}.yaml" for component in components)])
@@ -328,7 +447,9 @@ def _stop_static_pods(lab: Lab, components: Sequence[str], group: Sequence[str])
 
 @contextlib.contextmanager
 def _keep_out_of_balancer(lab: Lab, nodes: Sequence[str]) -> Iterator[None]:
-    """Take control planes out of the load balancer for the duration of the block, then wait until they are back in."""
+    """Take control planes out of the load balancer for the duration of the block,
+    then wait until they are back in.
+    """
     for node in nodes:
         lab.node("load-balancer").run(loadbalancer.set_state(node, "drain"))
     yield
@@ -341,15 +462,22 @@ def _keep_out_of_balancer(lab: Lab, nodes: Sequence[str]) -> Iterator[None]:
 def _remove_checkpoint(lab: Lab, nodes: Sequence[str]) -> None:
     lab.say("remove the checkpoint")
     for node in nodes:
-        lab.node(node).run(["sh", "-c", f"systemctl disable --quiet --now {TIMER}; rm -r {HOME}/checkpoint"])
+        lab.node(node).run(
+            ["sh", "-c", f"systemctl disable --quiet --now {TIMER}; rm -r {HOME}/checkpoint"]
+        )
 
 
 def _await_end_of_checkpoints(lab: Lab, nodes: Sequence[str]) -> None:
-    """Wait until no component runs from a checkpoint's manifest: the DaemonSets' pods have taken over."""
+    """Wait until no component runs from a checkpoint's manifest:
+    the DaemonSets' pods have taken over.
+    """
     command = ["sh", "-c", f"ls {MANIFESTS} | grep -x -E '({'|'.join(hosted.COMPONENTS)})[.]yaml'"]
 
     def list_manifests() -> list[str]:
-        files_by_node = {node: lab.node(node).run(command, check=False, show=False).stdout.split() for node in nodes}
+        files_by_node = {
+            node: lab.node(node).run(command, check=False, show=False).stdout.split()
+            for node in nodes
+        }
         return [f"{node}: {' '.join(files)}" for node, files in files_by_node.items() if files]
 
     lab.expect(
@@ -361,11 +489,20 @@ def _await_end_of_checkpoints(lab: Lab, nodes: Sequence[str]) -> None:
 
 
 def _change_daemon_set_once(lab: Lab, daemon_set: str, command: Sequence[str]) -> None:
-    """Run a kubectl command that changes the template of a DaemonSet, until the API has accepted it.
+    """Run a kubectl command that changes the template of a DaemonSet,
+    until the API has accepted it.
 
-    The command would make another change each time. So it is repeated only if the DaemonSet's generation is unchanged.
+    The command would make another change each time. So it is repeated only if the DaemonSet's
+    generation is unchanged.
     """
-    read_generation = (*SYSTEM, "get", "daemonset", daemon_set, "-o", "jsonpath={.metadata.generation}")
+    read_generation = (
+        *SYSTEM,
+        "get",
+        "daemonset",
+        daemon_set,
+        "-o",
+        "jsonpath={.metadata.generation}",
+    )
     old_generation = lab.kubectl_retrying(*read_generation).stdout
 
     def change_unless_done() -> Result:
@@ -376,15 +513,27 @@ def _change_daemon_set_once(lab: Lab, daemon_set: str, command: Sequence[str]) -
 
 
 def _await_hosted_pods(lab: Lab, nodes: Sequence[str], *, within: float, predicted: float) -> None:
-    """Wait until the containers of the DaemonSets' pods run on these nodes, and respond themselves."""
-    # The API server comes first, because it is the last to serve: each check takes CPU time from those that start.
+    """Wait until the containers of the DaemonSets' pods run on these nodes,
+    and respond themselves.
+    """
+    # The API server comes first, because it is the last to serve: each check takes CPU time from
+    # those that start.
     for component in reversed(hosted.COMPONENTS):
         for node in nodes:
             what = f"the DaemonSet's {component} serves on {node}"
-            _await_command(lab, what, node, [AGENT, "own-serves", component], within=within, predicted=predicted)
+            _await_command(
+                lab,
+                what,
+                node,
+                [AGENT, "own-serves", component],
+                within=within,
+                predicted=predicted,
+            )
 
 
-def _await_command(lab: Lab, what: str, node: str, command: list[str], *, within: float, predicted: float) -> None:
+def _await_command(
+    lab: Lab, what: str, node: str, command: list[str], *, within: float, predicted: float
+) -> None:
     """Repeat a command in a node until it succeeds."""
     lab.expect(
         what,
@@ -398,7 +547,11 @@ def _await_command(lab: Lab, what: str, node: str, command: list[str], *, within
 
 def _list_static_pods(lab: Lab, component: str, nodes: Sequence[str]) -> list[PodSnapshot]:
     pod_names = {f"{component}-{node}" for node in nodes}
-    return [pod for pod in lab.api.pods("kube-system", f"component={component}") if pod.name in pod_names]
+    return [
+        pod
+        for pod in lab.api.pods("kube-system", f"component={component}")
+        if pod.name in pod_names
+    ]
 
 
 def _list_hosted_pods(lab: Lab, component: str = "") -> Sequence[PodSnapshot]:
@@ -409,9 +562,15 @@ def _list_hosted_pods(lab: Lab, component: str = "") -> Sequence[PodSnapshot]:
 def _does_one_serve_on_each(
     nodes: Sequence[str], pods: Sequence[PodSnapshot], old_uids: Collection[str] = ()
 ) -> CheckResult:
-    """Check that one pod serves on each node, that none of them is an old one, and that no other pod is left."""
-    serving_pods = [pod for pod in pods if pod.ready and not pod.deleting and pod.uid not in old_uids]
-    is_complete = sorted(pod.node for pod in serving_pods) == sorted(nodes) and len(pods) == len(nodes)
+    """Check that one pod serves on each node, that none of them is an old one,
+    and that no other pod is left.
+    """
+    serving_pods = [
+        pod for pod in pods if pod.ready and not pod.deleting and pod.uid not in old_uids
+    ]
+    is_complete = sorted(pod.node for pod in serving_pods) == sorted(nodes) and len(pods) == len(
+        nodes
+    )
     return is_complete, f"{len(serving_pods)} of {len(nodes)} serve ({_describe(pods)})"
 
 

@@ -53,7 +53,8 @@ class Aftermath:
 
 @scenario(workers=2)
 def sick_node(lab: Lab, *, tainted: bool = True) -> None:
-    """Stop a worker's runtime, then kill it: its pods stay in their Services, until a taint must end that.
+    """Stop a worker's runtime, then kill it: its pods stay in their Services,
+    until a taint must end that.
 
     Its negative control leaves the taint out.
     """
@@ -64,7 +65,9 @@ def sick_node(lab: Lab, *, tainted: bool = True) -> None:
 
     with lab.fault(StopUnit(victim, "containerd"), role=victim.role):
         is_sick = partial(_is_not_ready, victim.node)
-        lab.expect(f"{victim.node} reports NotReady", lab.api.nodes, is_sick, within=90, predicted=35)
+        lab.expect(
+            f"{victim.node} reports NotReady", lab.api.nodes, is_sick, within=90, predicted=35
+        )
         eviction = lab.now() + timers.toleration
         with lab.fault(KillNode(victim), role="is NotReady"):
             harm = outwait_a_clean_death(lab, victim.node, timers, eviction)
@@ -95,7 +98,9 @@ def run_pods(lab: Lab) -> Target:
 
 
 def outwait_a_clean_death(lab: Lab, node: str, timers: Timers, eviction: float) -> Aftermath:
-    """Let the time pass in which Kubernetes takes the pods of a healthy node that dies out of use."""
+    """Let the time pass in which Kubernetes takes the pods of a healthy node that
+    dies out of use.
+    """
     death, clean = lab.now(), timers.node_grace + timers.node_monitor + PROXY
     lab.say(f"after a clean death, requests would stop failing within {clean:g} s")
     lab.hold((clean + LOOK) / lab.cluster.slow)
@@ -113,7 +118,10 @@ def declare_out_of_service(lab: Lab, node: str, *, tainted: bool) -> tuple[float
         lab.require_seen(
             "the dead node's pods run elsewhere, also the StatefulSet's",
             lambda: [*lab.pods("hello"), *lab.pods(STATEFUL)],
-            lambda pods: (node not in _list_nodes(pods) and checks.pods_running(pods, 3)[0], _locate(pods)),
+            lambda pods: (
+                node not in _list_nodes(pods) and checks.pods_running(pods, 3)[0],
+                _locate(pods),
+            ),
             within=REPLACED,
         )
         recovery.await_requests(lab)
@@ -123,14 +131,17 @@ def declare_out_of_service(lab: Lab, node: str, *, tainted: bool) -> tuple[float
 def sum_up(lab: Lab, harm: Aftermath, took: float) -> str:
     """Say what the sickness has added to a clean death, and how soon the taint ended that."""
     start, end = harm.window
-    sent = [sample for sample in lab.monitor.samples()["pod-service"] if start <= sample.start < end]
+    sent = [
+        sample for sample in lab.monitor.samples()["pod-service"] if start <= sample.start < end
+    ]
     failed = sum(sample.outcome != "ok" for sample in sent)
     if not harm.is_routed:
         return "this cluster took the dead pod out of its Service by itself, as after a clean death"
     if not failed:
         lab.doubts.append("the dead pod was still in its Service, but no request was seen to fail")
     return (
-        f"{failed} of {len(sent)} requests still failed {start - harm.death:.0f} s after the death, "
+        f"{failed} of {len(sent)} requests still failed {start - harm.death:.0f} s "
+        "after the death, "
         f"when a clean one would have been over; the eviction was due after "
         f"{harm.eviction - harm.death:.0f} s; the taint out-of-service ended that in {took:.1f} s"
     )

@@ -7,12 +7,17 @@ from kubedrill.api import Interruption, Lab, SilenceConnections, check_controlle
 
 @scenario(workers=2, controllers=True, kernel=["nft_ct"])
 def silent_connections(lab: Lab) -> None:
-    """Silence every open connection to the API, while new ones work: every controller must watch again in time.
+    """Silence every open connection to the API, while new ones work:
+    every controller must watch again in time.
 
     Its negative control adds a controller that has neither pings nor a timeout.
     """
     with check_controllers(lab) as controllers:
-        with lab.fault(SilenceConnections(tuple(names(lab.control_planes()))), role="runs an API server"):
+        with lab.fault(
+            SilenceConnections(tuple(names(lab.control_planes()))), role="runs an API server"
+        ):
             # The undo would let the old connections speak again, so everything must work before it.
-            controllers.await_recovery(Interruption(since=lab.now(), zero=lab.now(), is_silent=True))
+            controllers.await_recovery(
+                Interruption(since=lab.now(), zero=lab.now(), is_silent=True)
+            )
         controllers.require_recovery()

@@ -1,4 +1,6 @@
-"""The network gets slow: between two nodes, towards a Service, and around etcd's leader until it is replaced."""
+"""The network gets slow: between two nodes, towards a Service,
+and around etcd's leader until it is replaced.
+"""
 
 from __future__ import annotations
 
@@ -22,12 +24,14 @@ from kubedrill.api import (
 
 # Milliseconds for the first two faults.
 DELAY, JITTER = 100, 10
-# Delays around etcd's leader, in election timeouts. A follower begins an election after one or two of those without a
-# heartbeat. A sudden delay is one such silence; after it, heartbeats arrive at their usual rate again.
+# Delays around etcd's leader, in election timeouts. A follower begins an election after one or two
+# of those without a heartbeat. A sudden delay is one such silence; after it, heartbeats arrive at
+# their usual rate again.
 STEPS = (0.25, 0.5, 1, 1.5, 2, 3)
 # Milliseconds. `SlowNetwork` takes no longer delay.
 LONGEST = 10_000
-# A write takes several round trips of etcd. With more delay than this, they may exceed the probe's timeout of 1 s.
+# A write takes several round trips of etcd. With more delay than this, they may exceed the probe's
+# timeout of 1 s.
 WRITABLE = 100
 # Seconds of each fault, unless its delay is longer than half of that.
 LASTS = 6
@@ -36,7 +40,8 @@ _PINGS = 50
 
 @scenario(control_planes=3, workers=1, etcd="stacked", kernel=["delay"])
 def slow_network(lab: Lab, *, healed: bool = True) -> None:
-    """Delay packets between nodes, to a Service, and from etcd's leader, ever longer until etcd elects another.
+    """Delay packets between nodes, to a Service, and from etcd's leader,
+    ever longer until etcd elects another.
 
     Args:
         healed: whether the first delay ends; False is a negative control.
@@ -47,7 +52,10 @@ def slow_network(lab: Lab, *, healed: bool = True) -> None:
     lab.baseline(5)
     _between_nodes(lab, healed=healed)
 
-    with lab.fault(SlowService.of(lab.cluster, f"{lab.namespace}/hello", DELAY, JITTER), role="the drill's Service"):
+    with lab.fault(
+        SlowService.of(lab.cluster, f"{lab.namespace}/hello", DELAY, JITTER),
+        role="the drill's Service",
+    ):
         began = lab.now()
         lab.hold(15)  # enough requests for a percentile, even if a busy host sends two a second
         slow_service = (began, lab.now() - 0.5)
@@ -69,21 +77,32 @@ def slow_network(lab: Lab, *, healed: bool = True) -> None:
     lab.require_latency("service", expected + 0.15, between=slow_service, when=when)
     lab.require_failures("service", 0, between=slow_service, when=when)
     if lost_at > WRITABLE:
-        lab.require_downtime("api-write", 5, between=writable, when=f"while etcd's leader is {WRITABLE} ms away")
+        lab.require_downtime(
+            "api-write", 5, between=writable, when=f"while etcd's leader is {WRITABLE} ms away"
+        )
     lab.require_writes()
 
 
 def _require_election(lab: Lab, lost_at: int, *, tolerated: int, certain: int) -> None:
-    """Require that etcd elected another leader between two delays. `lost_at` is 0 if it never did."""
+    """Require that etcd elected another leader between two delays.
+
+    `lost_at` is 0 if it never did.
+    """
     longest = min(certain, LONGEST)
-    lab.fact("etcd lost its leader at a delay of", f"{lost_at} ms" if lost_at else f"more than {longest} ms")
+    lab.fact(
+        "etcd lost its leader at a delay of",
+        f"{lost_at} ms" if lost_at else f"more than {longest} ms",
+    )
     seen = f"it lost its leader at {lost_at} ms" if lost_at else "it never elected another"
     stays = f"etcd keeps its leader up to {min(tolerated, longest)} ms"
     if certain <= LONGEST:
         lab.require(f"{stays}, and elects another by {certain} ms", lost_at > tolerated, seen)
     else:
         lab.require(stays, not lost_at or lost_at > tolerated, seen)
-        lab.note(f"with this --election-timeout, no delay of up to {LONGEST} ms is sure to cause an election")
+        lab.note(
+            "with this --election-timeout, "
+            f"no delay of up to {LONGEST} ms is sure to cause an election"
+        )
 
 
 def _between_nodes(lab: Lab, *, healed: bool) -> None:
@@ -94,7 +113,9 @@ def _between_nodes(lab: Lab, *, healed: bool) -> None:
     with lab.fault(fault if healed else NotUndone(fault), role="a worker"):
         added = _round_trip(lab, worker, plane) - before
     lab.require(
-        f"a round trip takes {DELAY} ms longer, within 10 %", abs(added - DELAY) <= DELAY / 10, f"{added:.1f} ms"
+        f"a round trip takes {DELAY} ms longer, within 10 %",
+        abs(added - DELAY) <= DELAY / 10,
+        f"{added:.1f} ms",
     )
     lab.expect(
         "a round trip is as fast as before",
@@ -113,7 +134,10 @@ def _round_trip(lab: Lab, node: str, other: str) -> float:
 
 
 def _leader_stays(lab: Lab, delay: int) -> bool:
-    """Delay the packets of etcd's leader to the other members for a while. Return whether it led all the time."""
+    """Delay the packets of etcd's leader to the other members for a while.
+
+    Return whether it led all the time.
+    """
     leader = lab.read(lambda: targets.etcd_leader(lab.cluster))
     others = [name for name in names(lab.control_planes()) if name != leader.node]
     term = _term(lab, others)
@@ -121,7 +145,8 @@ def _leader_stays(lab: Lab, delay: int) -> bool:
         lab.hold(max(LASTS, 2 * delay / 1000))
     stays = _term(lab, others) == term
     lab.say(
-        f"at {delay} ms, {leader.node} {'still leads' if stays else 'has lost its followers: there was an election'}"
+        f"at {delay} ms, {leader.node} "
+        f"{'still leads' if stays else 'has lost its followers: there was an election'}"
     )
     return stays
 
@@ -129,5 +154,7 @@ def _leader_stays(lab: Lab, delay: int) -> bool:
 def _term(lab: Lab, members: Sequence[str]) -> int:
     """Return the newest term that members know. Each election begins a new one."""
     status = ["sh", "-c", f"{etcd.ETCDCTL} endpoint status -w json"]
-    said = lab.read(lambda: [lab.node(name).run(status, timeout=30, show=False).stdout for name in members])
+    said = lab.read(
+        lambda: [lab.node(name).run(status, timeout=30, show=False).stdout for name in members]
+    )
     return max(int(term) for text in said for term in re.findall(r'"raftTerm":([0-9]+)', text))

@@ -1,4 +1,7 @@
-"""Static pods: a kubelet starts them from a file, without the API. The drill also shows how a DaemonSet differs."""
+"""Static pods: a kubelet starts them from a file, without the API.
+
+The drill also shows how a DaemonSet differs.
+"""
 
 from __future__ import annotations
 
@@ -30,14 +33,17 @@ from kubedrill.api import (
 )
 
 MANIFESTS = pod_faults.MANIFESTS
-# Seconds. The kubelet is notified of changes in its directory (inotify), and also lists the directory every 20 s
-# (fileCheckFrequency: https://kubernetes.io/docs/reference/config-api/kubelet-config.v1beta1/). If it did not
-# exist before, the kubelet only lists it. kubeadm creates none on workers.
+# Seconds. The kubelet is notified of changes in its directory (inotify), and also lists the
+# directory every 20 s (fileCheckFrequency:
+# https://kubernetes.io/docs/reference/config-api/kubelet-config.v1beta1/). If it did not exist
+# before, the kubelet only lists it. kubeadm creates none on workers.
 LISTED, NOTICED, START = 20, 1, 2
-# Shortest and longest. A static pod waits for the end of the last one of its name, for which the kubelet looks after
-# 10 to 15 s (backOffPeriod and jitter, allowPodStart in pkg/kubelet/pod_workers.go).
+# Shortest and longest. A static pod waits for the end of the last one of its name, for which the
+# kubelet looks after 10 to 15 s (backOffPeriod and jitter, allowPodStart in
+# pkg/kubelet/pod_workers.go).
 FOLLOWS = (10, 15)
-# The same. A kubelet syncs each pod again 60 to 90 s after the last time (syncFrequency, up to half as much jitter).
+# The same. A kubelet syncs each pod again 60 to 90 s after the last time (syncFrequency, up to half
+# as much jitter).
 RESYNC = (60, 90)
 NAME = "by-file"
 MIRROR, HASH = "kubernetes.io/config.mirror", "kubernetes.io/config.hash"
@@ -45,24 +51,35 @@ MIRROR, HASH = "kubernetes.io/config.mirror", "kubernetes.io/config.hash"
 
 @scenario(control_planes=1, workers=1, shared=True)
 def static_pods(lab: Lab, *, static: bool = True) -> None:
-    """Create, change and remove a static pod; kubectl cannot delete it, and it needs neither API nor scheduler.
+    """Create, change and remove a static pod; kubectl cannot delete it,
+    and it needs neither API nor scheduler.
 
     Its negative control uses a plain pod of the same name instead of a static one.
     """
     workload.run_hello(lab, 1)
     worker = lab.workers()[0]
-    lab.say(f"the kubelet of {worker.name} runs every manifest in {MANIFESTS} (staticPodPath in its configuration)")
-    # Keep the pod that samples from inside off the worker: a drain would remove it, since no controller owns it.
+    lab.say(
+        f"the kubelet of {worker.name} runs every manifest in {MANIFESTS} (staticPodPath in its "
+        "configuration)"
+    )
+    # Keep the pod that samples from inside off the worker: a drain would remove it, since no
+    # controller owns it.
     lab.baseline(5, inside=(lab.control_planes() or lab.workers())[-1].name)
     known = worker.run(["test", "-d", MANIFESTS], check=False).status == 0
     if lab.shared:
-        said = worker.run(["grep", "-s", "^staticPodPath:", "/var/lib/kubelet/config.yaml"], check=False).stdout.strip()
+        said = worker.run(
+            ["grep", "-s", "^staticPodPath:", "/var/lib/kubelet/config.yaml"], check=False
+        ).stdout.strip()
         lab.assume_true(
             f"the kubelet runs the manifests in {MANIFESTS}",
             said.endswith(f" {MANIFESTS}"),
             said or "no",
         )
-    with lab.fault(StaticPod(worker.name, NAME, manifest(NAME), lab.namespace)) if static else lab.fault():
+    with (
+        lab.fault(StaticPod(worker.name, NAME, manifest(NAME), lab.namespace))
+        if static
+        else lab.fault()
+    ):
         if not static:
             lab.apply(_pod(f"{NAME}-{worker.name}", nodeName=worker.name))
         pod = _appears(lab, worker, known)
@@ -76,12 +93,17 @@ def static_pods(lab: Lab, *, static: bool = True) -> None:
             _without_the_api(lab, worker)
             _against_a_daemon_set(lab, worker)
         lab.command(f"rm {MANIFESTS}/{NAME}.yaml     (on {worker.name})")
-    lab.say("the undo of the fault removed the file, and waited until container and mirror pod were gone")
+    lab.say(
+        "the undo of the fault removed the file, "
+        "and waited until container and mirror pod were gone"
+    )
     _removed(lab, worker)
     workload.await_hello(lab, 1)
     lab.verify()
     left = worker.run(["sh", "-c", f"ls -A {MANIFESTS}"], check=False).stdout.split()
-    lab.require("the directory of manifests is as before", not left, ", ".join(left) or "empty or missing")
+    lab.require(
+        "the directory of manifests is as before", not left, ", ".join(left) or "empty or missing"
+    )
 
 
 def manifest(name: str, linger: str = "0s") -> str:
@@ -90,7 +112,9 @@ def manifest(name: str, linger: str = "0s") -> str:
 
 
 def _pod(name: str, *, linger: str = "0s", **more: str) -> dict[str, Any]:
-    spec = workload.deployment(name, 1, spread=False, linger=linger, grace=2)["spec"]["template"]["spec"]
+    spec = workload.deployment(name, 1, spread=False, linger=linger, grace=2)["spec"]["template"][
+        "spec"
+    ]
     metadata = {"name": name, "namespace": workload.NAMESPACE, "labels": {"app": NAME}}
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": {**spec, **more}}
 
@@ -98,9 +122,13 @@ def _pod(name: str, *, linger: str = "0s", **more: str) -> dict[str, Any]:
 def _appears(lab: Lab, worker: Node, known: bool) -> PodSnapshot:
     lab.command(f"cp {NAME}.yaml {MANIFESTS}/     (on {worker.name})")
     lab.say(
-        f"prediction: the kubelet notices the file at once, and the pod is ready {NOTICED + START} s later"
+        "prediction: the kubelet notices the file at once, "
+        f"and the pod is ready {NOTICED + START} s later"
         if known
-        else f"prediction: {MANIFESTS} is a new directory, so the kubelet gets no notice, and lists it every {LISTED} s"
+        else (
+            f"prediction: {MANIFESTS} is a new directory, so the kubelet gets no notice, "
+            f"and lists it every {LISTED} s"
+        )
     )
     lab.command(f"kubectl get pods --namespace {lab.namespace} -o wide")
     pod = lab.expect(
@@ -111,7 +139,9 @@ def _appears(lab: Lab, worker: Node, known: bool) -> PodSnapshot:
         predicted=(NOTICED if known else LISTED / 2) + START,
     )[0]
     expected = f"{NAME}-{worker.name}"
-    lab.require("the mirror pod is named after the file's pod and its node", pod.name == expected, pod.name)
+    lab.require(
+        "the mirror pod is named after the file's pod and its node", pod.name == expected, pod.name
+    )
     lab.require(
         "the mirror pod has the annotation of a mirror, and the Node owns it",
         MIRROR in pod.annotations and pod.owner == f"Node/{worker.name}",
@@ -121,11 +151,14 @@ def _appears(lab: Lab, worker: Node, known: bool) -> PodSnapshot:
 
 
 def _deleted_by_kubectl(lab: Lab, worker: Node, pod: PodSnapshot) -> None:
-    """Check that kubectl deletes only the mirror pod: the kubelet still has the file, and creates another one."""
+    """Check that kubectl deletes only the mirror pod: the kubelet still has the file,
+    and creates another one.
+    """
     before = _container(lab, worker, pod.name)
     line = ("delete", "pod", "--namespace", lab.namespace, pod.name, "--wait=false")
     lab.say(
-        f"prediction: the deletion only marks the mirror pod; the kubelet notices at its next sync of the static pod, "
+        "prediction: the deletion only marks the mirror pod; "
+        "the kubelet notices at its next sync of the static pod, "
         f"{RESYNC[0]} to {RESYNC[1]} s after the last"
     )
     lab.command(f"kubectl {' '.join(line)}")
@@ -153,9 +186,13 @@ def _changed(lab: Lab, worker: Node) -> None:
     The kubelet calculates the pod's uid from the file's content and the node's name.
     """
     before, old = _ready_now(lab), _container(lab, worker, f"{NAME}-{worker.name}")
-    lab.command(f"sed -i s/0s/1s/ {MANIFESTS}/{NAME}.yaml     (on {worker.name}; there is no rollout of a static pod)")
+    lab.command(
+        f"sed -i s/0s/1s/ {MANIFESTS}/{NAME}.yaml     (on {worker.name}; "
+        "there is no rollout of a static pod)"
+    )
     lab.say(
-        f"prediction: the kubelet stops the old pod at once, and checks {FOLLOWS[0]} to {FOLLOWS[1]} s later whether "
+        "prediction: the kubelet stops the old pod at once, "
+        f"and checks {FOLLOWS[0]} to {FOLLOWS[1]} s later whether "
         "the new pod of the same name may start"
     )
     lab.from_now()
@@ -171,7 +208,8 @@ def _changed(lab: Lab, worker: Node) -> None:
     lab.require(
         "a changed file gives a new pod: another uid, another hash, another container",
         new.pod_uid != old.pod_uid and new.id != old.id,
-        f"{HASH} {before.annotations.get(HASH, '')[:8]} before, {after.annotations.get(HASH, '')[:8]} after",
+        f"{HASH} {before.annotations.get(HASH, '')[:8]} before, "
+        f"{after.annotations.get(HASH, '')[:8]} after",
     )
 
 
@@ -183,7 +221,8 @@ def _without_the_scheduler(lab: Lab, worker: Node) -> None:
         for toleration in spec.get("tolerations", [])
     ]
     lab.require(
-        "no scheduler placed the pod: the kubelet set spec.nodeName, and the pod tolerates every NoExecute",
+        "no scheduler placed the pod: "
+        "the kubelet set spec.nodeName, and the pod tolerates every NoExecute",
         spec["nodeName"] == worker.name and "everything:NoExecute" in tolerations,
         f"nodeName {spec['nodeName']}, tolerations {', '.join(tolerations)}",
     )
@@ -196,8 +235,14 @@ def _drained(lab: Lab, worker: Node) -> None:
     with lab.fault(Cordon(worker.name)):
         lab.command(f"kubectl {' '.join(line)}")
         refused = lab.kubectl(*line, check=False).output
-        said = next((text for text in refused.splitlines() if "DaemonSet" in text), refused.strip()[-120:])
-        lab.require("a drain stops at pods of DaemonSets, and says so", "DaemonSet" in said, said.strip()[:160])
+        said = next(
+            (text for text in refused.splitlines() if "DaemonSet" in text), refused.strip()[-120:]
+        )
+        lab.require(
+            "a drain stops at pods of DaemonSets, and says so",
+            "DaemonSet" in said,
+            said.strip()[:160],
+        )
     messages = lab.kubectl(*line, "--ignore-daemonsets", "--dry-run=client").output
     lab.command(f"kubectl drain {worker.name} --force --delete-emptydir-data --ignore-daemonsets")
     with lab.fault(Drain(worker.name)):
@@ -216,7 +261,9 @@ def _drained(lab: Lab, worker: Node) -> None:
 def _malformed(lab: Lab, worker: Node) -> None:
     """Check that the kubelet logs an error about a malformed file. Nobody else reads the file."""
     lab.command(f"echo 'kind: Pod: broken' > {MANIFESTS}/malformed.yaml     (on {worker.name})")
-    with lab.fault(StaticPod(worker.name, "malformed", "apiVersion: v1\nkind: Pod: broken\n", lab.namespace)):
+    with lab.fault(
+        StaticPod(worker.name, "malformed", "apiVersion: v1\nkind: Pod: broken\n", lab.namespace)
+    ):
         lab.command(f"journalctl -u kubelet | grep malformed     (on {worker.name})")
         line = lab.expect(
             "the kubelet logs an error",
@@ -233,15 +280,25 @@ def _malformed(lab: Lab, worker: Node) -> None:
 
 
 def _without_the_api(lab: Lab, worker: Node) -> None:
-    """Check that a kubelet starts static pods while no API server is running, as when a control plane boots."""
+    """Check that a kubelet starts static pods while no API server is running,
+    as when a control plane boots.
+    """
     name = "without-api"
     mirror = f"{name}-{worker.name}"
     with contextlib.ExitStack() as until_the_end:
-        with lab.fault(*(RemoveStaticPod(node.name, "kube-apiserver") for node in lab.control_planes())):
+        with lab.fault(
+            *(RemoveStaticPod(node.name, "kube-apiserver") for node in lab.control_planes())
+        ):
             lab.expect(
-                "the API does not respond", lambda: _answers(lab), lambda said: (not said, said), within=40, predicted=3
+                "the API does not respond",
+                lambda: _answers(lab),
+                lambda said: (not said, said),
+                within=40,
+                predicted=3,
             )
-            until_the_end.enter_context(lab.fault(StaticPod(worker.name, name, manifest(name), lab.namespace)))
+            until_the_end.enter_context(
+                lab.fault(StaticPod(worker.name, name, manifest(name), lab.namespace))
+            )
             lab.command(f"crictl ps     (on {worker.name}; kubectl needs an API server)")
             lab.expect(
                 "a static pod starts without an API server",
@@ -250,9 +307,14 @@ def _without_the_api(lab: Lab, worker: Node) -> None:
                 within=40,
                 predicted=NOTICED + START,
             )
-            lab.require("still no API server responds", not _answers(lab), _answers(lab) or "connection refused")
+            lab.require(
+                "still no API server responds",
+                not _answers(lab),
+                _answers(lab) or "connection refused",
+            )
         lab.expect(
-            f"the API is back, and has the mirror pod after the kubelet's next sync ({RESYNC[0]} to {RESYNC[1]} s "
+            f"the API is back, and has the mirror pod after the kubelet's next sync ({RESYNC[0]} "
+            f"to {RESYNC[1]} s "
             "after the last)",
             lambda: _named(lab.pods(NAME), mirror),
             _ready,
@@ -269,17 +331,31 @@ def _answers(lab: Lab) -> str:
 
 
 def _against_a_daemon_set(lab: Lab, worker: Node) -> None:
-    """Compare with a DaemonSet. It also runs a pod on each node, but the controller manager creates its pods."""
+    """Compare with a DaemonSet.
+
+    It also runs a pod on each node, but the controller manager creates its pods.
+    """
     lab.apply(workload.daemon_set("by-controller", worker.name))
     first = _by_controller(lab, "the DaemonSet's pod is Ready")
     lab.command(f"kubectl delete pod --namespace {lab.namespace} {first.name}")
     lab.from_now()
     lab.kubectl("delete", "pod", "--namespace", lab.namespace, first.name, "--wait=false")
-    second = _by_controller(lab, "the controller manager has created another pod", other_than=first.uid)
-    lab.require("the new pod has another name", first.name != second.name, f"{first.name}, {second.name}")
+    second = _by_controller(
+        lab, "the controller manager has created another pod", other_than=first.uid
+    )
+    lab.require(
+        "the new pod has another name", first.name != second.name, f"{first.name}, {second.name}"
+    )
     lab.command(f"kubectl rollout restart --namespace {lab.namespace} daemonset/by-controller")
     lab.kubectl("rollout", "restart", "--namespace", lab.namespace, "daemonset/by-controller")
-    status = ("rollout", "status", "--namespace", lab.namespace, "daemonset/by-controller", "--timeout=60s")
+    status = (
+        "rollout",
+        "status",
+        "--namespace",
+        lab.namespace,
+        "daemonset/by-controller",
+        "--timeout=60s",
+    )
     said = lab.kubectl(*status).stdout.strip().splitlines()[-1]
     lab.require("kubectl can roll out a DaemonSet", "successfully rolled out" in said, said)
     _under_a_taint(lab, worker)
@@ -302,7 +378,11 @@ def _under_a_taint(lab: Lab, worker: Node) -> None:
         )
         lab.hold(3)
         there = lab.read(lambda: lab.pods("by-controller"))
-        lab.require("the DaemonSet does not tolerate the taint, and creates no pod", not there, _where(there))
+        lab.require(
+            "the DaemonSet does not tolerate the taint, and creates no pod",
+            not there,
+            _where(there),
+        )
     _by_controller(lab, "without the taint the DaemonSet creates its pod")
 
 
@@ -323,19 +403,28 @@ def _without_the_controller_manager(lab: Lab, worker: Node) -> None:
         _deleted_by_kubectl(lab, worker, _ready_now(lab))
         there = lab.read(lambda: lab.pods("by-controller"))
         lab.require(
-            "without a controller manager a DaemonSet's pod is not replaced, while a static pod's mirror is",
+            "without a controller manager a DaemonSet's pod is not replaced, "
+            "while a static pod's mirror is",
             not there,
             f"DaemonSet: {_where(there)}",
         )
     takeover = recovery.read_timers(lab).manager.takeover
-    _by_controller(lab, "with the controller manager the DaemonSet has its pod again", predicted=takeover + START)
+    _by_controller(
+        lab,
+        "with the controller manager the DaemonSet has its pod again",
+        predicted=takeover + START,
+    )
 
 
 def _runs_controllers(node: Node) -> bool:
-    return node.run(["pgrep", "-f", "^kube-controller-manager "], check=False, show=False).status == 0
+    return (
+        node.run(["pgrep", "-f", "^kube-controller-manager "], check=False, show=False).status == 0
+    )
 
 
-def _by_controller(lab: Lab, what: str, other_than: str = "", predicted: float = START) -> PodSnapshot:
+def _by_controller(
+    lab: Lab, what: str, other_than: str = "", predicted: float = START
+) -> PodSnapshot:
     """Wait for the only pod of the DaemonSet, and return it."""
     pods = lab.expect(
         what,
@@ -352,7 +441,12 @@ def _removed(lab: Lab, worker: Node) -> None:
     name = "leaving"
     with lab.fault(StaticPod(worker.name, name, manifest(name), lab.namespace)):
         mirror = f"{name}-{worker.name}"
-        lab.expect("another static pod is Ready", lambda: _named(lab.pods(NAME), mirror), _ready, within=LISTED + 30)
+        lab.expect(
+            "another static pod is Ready",
+            lambda: _named(lab.pods(NAME), mirror),
+            _ready,
+            within=LISTED + 30,
+        )
         lab.command(f"rm {MANIFESTS}/{name}.yaml     (on {worker.name})")
         lab.from_now()
         worker.run(["rm", f"{MANIFESTS}/{name}.yaml"])
@@ -381,7 +475,9 @@ def _container(lab: Lab, worker: Node, pod: str) -> Container:
 
 def _journal(worker: Node, file: str) -> str:
     """Return the newest line of the kubelet's log with an error about a file."""
-    lines = worker.run(["journalctl", "--unit=kubelet", "--no-pager", "--lines=400"], show=False).stdout.splitlines()
+    lines = worker.run(
+        ["journalctl", "--unit=kubelet", "--no-pager", "--lines=400"], show=False
+    ).stdout.splitlines()
     return next((line.strip() for line in reversed(lines) if file in line and "err" in line), "")
 
 
@@ -399,11 +495,16 @@ def _another(pods: Sequence[PodSnapshot], uid: str) -> CheckResult:
 
 
 def _hashed(pods: Sequence[PodSnapshot], before: str) -> CheckResult:
-    """Check that there is exactly one pod, that it is ready, and that it comes from another file than the old one."""
+    """Check that there is exactly one pod, that it is ready,
+    and that it comes from another file than the old one.
+    """
     other = len(pods) == 1 and pods[0].annotations.get(HASH, "") != before
     return other and _ready(pods)[0], _where(pods)
 
 
 def _where(pods: Sequence[PodSnapshot]) -> str:
-    states = (f"{pod.name} {'terminating' if pod.deleting else 'ready' if pod.ready else pod.phase}" for pod in pods)
+    states = (
+        f"{pod.name} {'terminating' if pod.deleting else 'ready' if pod.ready else pod.phase}"
+        for pod in pods
+    )
     return ", ".join(states) or "no pod"

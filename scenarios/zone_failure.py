@@ -39,7 +39,8 @@ PROXY = 5
     kernel=["nft_rt"],
 )
 def zone_failure(lab: Lab, *, spread: bool = True) -> None:
-    """Cut a zone off, then cut its power; an application that is spread over zones must survive both.
+    """Cut a zone off, then cut its power; an application that is spread over zones
+    must survive both.
 
     Beside it runs one whose pods are all in that zone, which is down until they are replaced.
 
@@ -61,7 +62,12 @@ def zone_failure(lab: Lab, *, spread: bool = True) -> None:
     workload.await_hello(lab, REPLICAS)
     _await_unspread(lab, lost)
     unspread = lab.watch(f"{lab.namespace}/unspread:80/")
-    lab.baseline(5, inside=next(name for name in names(lab.workers()) if name not in lost), every=0.2, dense=True)
+    lab.baseline(
+        5,
+        inside=next(name for name in names(lab.workers()) if name not in lost),
+        every=0.2,
+        dense=True,
+    )
 
     cut = _lose(lab, zone, lost, [Partition(name, tuple(others)) for name in lost], "is cut off")
     _move_back(lab, lost)
@@ -69,15 +75,23 @@ def zone_failure(lab: Lab, *, spread: bool = True) -> None:
     lab.await_watched()
 
     lab.verify()
-    # This machine still reaches a zone that is cut off, so only a client in another zone sees that fault.
-    for probe, how, between in (("pod-service", "is cut off", cut), ("service", "has no power", dead)):
+    # This machine still reaches a zone that is cut off, so only a client in another zone sees that
+    # fault.
+    for probe, how, between in (
+        ("pod-service", "is cut off", cut),
+        ("service", "has no power", dead),
+    ):
         when = f"while {zone} {how}"
-        # Until its nodes are NotReady, kube-proxy sends every third connection to the lost zone. Those fail.
+        # Until its nodes are NotReady, kube-proxy sends every third connection to the lost zone.
+        # Those fail.
         limit = 5 + names_fail if probe == "pod-service" else 5
         lab.require_downtime(probe, limit, between=between, when=when, by_chance=True)
         lab.require_recovery("pod-service", dropped, between=between, when=when)
         start, end = between
-        down = max((to - at for at, to in lab.figures(unspread).windows if at < end and to > start), default=0)
+        down = max(
+            (to - at for at, to in lab.figures(unspread).windows if at < end and to > start),
+            default=0,
+        )
         lab.require(f"the application in one zone is down {when}", down > 5, f"for {down:.1f} s")
     lab.require_writes()
 
@@ -85,14 +99,24 @@ def zone_failure(lab: Lab, *, spread: bool = True) -> None:
 def _choose(lab: Lab) -> tuple[str, str, list[str]]:
     """Return a zone, a worker in it, and all nodes that the zone takes with it."""
     zones = {node.name: node.zone for node in lab.read(lab.api.nodes)}
-    zones |= {node.name: lab.cluster.spec.zone_of(node.name) for node in lab.cluster.nodes if node.role == "etcd"}
+    zones |= {
+        node.name: lab.cluster.spec.zone_of(node.name)
+        for node in lab.cluster.nodes
+        if node.role == "etcd"
+    }
     workers = [name for name in names(lab.workers()) if zones.get(name)]
     known = sorted({zones[name] for name in workers})
     lab.assume_true(
-        "workers are in several zones", len(known) > 1, ", ".join(known) or "none has a zone (up --zones 3)"
+        "workers are in several zones",
+        len(known) > 1,
+        ", ".join(known) or "none has a zone (up --zones 3)",
     )
     with_dns = {zones.get(node) for node in _dns_nodes(lab)}
-    without_dns = [Target(name, "is in a zone without CoreDNS") for name in workers if zones[name] not in with_dns]
+    without_dns = [
+        Target(name, "is in a zone without CoreDNS")
+        for name in workers
+        if zones[name] not in with_dns
+    ]
     default = without_dns[-1] if without_dns else Target(workers[-1], "is the last worker")
     target = lab.target(lab.aim(workers[::-1]) or default)
     zone = zones[target.node]
@@ -100,7 +124,9 @@ def _choose(lab: Lab) -> tuple[str, str, list[str]]:
     members, planes = names(etcd.etcd_nodes(lab.cluster.nodes)), names(lab.control_planes())
     if 2 * len(set(members) - set(lost)) <= len(members) or set(planes) <= set(lost):
         spared = [name for name in lost if name in (*members, *planes)]
-        lab.note(f"{', '.join(spared)} is spared: the control plane would not survive the loss of {zone}")
+        lab.note(
+            f"{', '.join(spared)} is spared: the control plane would not survive the loss of {zone}"
+        )
         lost = [name for name in lost if name not in spared]
     lab.fact(f"nodes of {zone}", ", ".join(lost))
     return zone, target.node, lost
@@ -114,30 +140,40 @@ def _dns_nodes(lab: Lab) -> set[str]:
 def _allow_for_dns(lab: Lab, zone: str, lost: Sequence[str]) -> float:
     """Return the seconds for which names may fail if the zone is lost.
 
-    Each lookup sends several queries. While half of them go to a lost pod of CoreDNS, nearly no lookup succeeds.
+    Each lookup sends several queries. While half of them go to a lost pod of CoreDNS, nearly no
+    lookup succeeds.
     """
     if _dns_nodes(lab).isdisjoint(lost):
         return 0
-    lab.note(f"{zone} has a pod of CoreDNS, so pods can resolve few names until its node is NotReady")
+    lab.note(
+        f"{zone} has a pod of CoreDNS, so pods can resolve few names until its node is NotReady"
+    )
     timers = recovery.read_timers(lab)
     return timers.node_grace + timers.node_monitor
 
 
 def _await_unspread(lab: Lab, lost: Sequence[str]) -> None:
     pods = lab.assume(
-        "the second application is ready", lambda: lab.pods("unspread"), lambda pods: checks.pods_running(pods, 2)
+        "the second application is ready",
+        lambda: lab.pods("unspread"),
+        lambda pods: checks.pods_running(pods, 2),
     )
     nodes = sorted({pod.node for pod in pods})
     lab.assume_true("all its pods are in the zone", set(nodes) <= set(lost), ", ".join(nodes))
 
 
 def _move_back(lab: Lab, lost: Sequence[str]) -> None:
-    """Delete the pods that replaced those of the zone. Kubernetes does not move them back by itself."""
+    """Delete the pods that replaced those of the zone.
+
+    Kubernetes does not move them back by itself.
+    """
     replaced = workload.await_hello(lab, REPLICAS, "the old pods are gone")
     going = [max(replaced, key=lambda pod: pod.started), *lab.read(lambda: lab.pods("unspread"))]
     lab.change("kubectl delete pod: the scheduler places new ones in the zone again")
     pods = [pod.name for pod in going]
-    lab.kubectl_retrying("delete", "pods", "--namespace", lab.namespace, "--ignore-not-found", "--wait=false", *pods)
+    lab.kubectl_retrying(
+        "delete", "pods", "--namespace", lab.namespace, "--ignore-not-found", "--wait=false", *pods
+    )
     hello = workload.await_hello(lab, REPLICAS)
     there = [pod.name for pod in hello if pod.node in lost]
     lab.assume_true("hello has a pod in the zone again", bool(there), ", ".join(there) or "none")
@@ -145,8 +181,13 @@ def _move_back(lab: Lab, lost: Sequence[str]) -> None:
     lab.hold(2)
 
 
-def _lose(lab: Lab, zone: str, lost: Sequence[str], faults: Sequence[Fault], how: str) -> tuple[float, float]:
-    """Lose the zone until its pods are replaced, then wait for its return. Return when it was lost."""
+def _lose(
+    lab: Lab, zone: str, lost: Sequence[str], faults: Sequence[Fault], how: str
+) -> tuple[float, float]:
+    """Lose the zone until its pods are replaced, then wait for its return.
+
+    Return when it was lost.
+    """
     detect = recovery.read_timers(lab).not_ready
     with lab.fault(*faults, role=f"{zone} {how}"):
         lab.expect(
@@ -182,7 +223,11 @@ def _gone(nodes: Sequence[NodeSnapshot], lost: Sequence[str]) -> CheckResult:
 
 def _taints(nodes: Sequence[NodeSnapshot], lost: Sequence[str]) -> list[str]:
     return [
-        taint for node in nodes if node.name in lost for taint in node.taints if taint.startswith("node.kubernetes.io/")
+        taint
+        for node in nodes
+        if node.name in lost
+        for taint in node.taints
+        if taint.startswith("node.kubernetes.io/")
     ]
 
 

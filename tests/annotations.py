@@ -7,7 +7,10 @@ from collections.abc import Sequence
 # What the reason of such a skip says (verdicts.py, deadline.py).
 NO_VERDICT = "this machine was too busy for a verdict"
 NO_TIME = "minutes are left of CI's time"
-_KINDS = (("Inconclusive", NO_VERDICT, "this machine was too busy"), ("Not begun", NO_TIME, "CI's time ran out"))
+_KINDS = (
+    ("Inconclusive", NO_VERDICT, "this machine was too busy"),
+    ("Not begun", NO_TIME, "CI's time ran out"),
+)
 
 
 def lines(skipped: Sequence[tuple[str, str]]) -> list[str]:
@@ -25,7 +28,8 @@ def lines(skipped: Sequence[tuple[str, str]]) -> list[str]:
 
 
 def warnings(skipped: Sequence[tuple[str, str]]) -> list[str]:
-    """Workflow commands that show as warnings of the run; none where no test was skipped for want of time.
+    """Workflow commands that show as warnings of the run;
+    none where no test was skipped for want of time.
 
     One for each reason there is: GitHub shows ten of a step.
 
@@ -36,7 +40,9 @@ def warnings(skipped: Sequence[tuple[str, str]]) -> list[str]:
     for title, kind, _ in _KINDS:
         found = [f"{test}: {reason}" for test, reason in skipped if kind in reason]
         if found:
-            told.append(f"::warning title={title}::" + _escaped(f"tests of clusters: {len(found)}", *found))
+            told.append(
+                f"::warning title={title}::" + _escaped(f"tests of clusters: {len(found)}", *found)
+            )
     return told
 
 

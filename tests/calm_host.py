@@ -33,7 +33,10 @@ class CalmHost:
         self.waited = 0.0
 
     def await_calm(self) -> None:
-        """Return at once if the host was calm since the last call. Else wait, while patience lasts."""
+        """Return at once if the host was calm since the last call.
+
+        Else wait, while patience lasts.
+        """
         began = self._clock.monotonic()
         with contextlib.suppress(TimedOut):
             until(

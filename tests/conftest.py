@@ -27,18 +27,26 @@ _LATE_FILES = pytest.StashKey[dict[Path, str]]()
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption(
-        "--update-golden", action="store_true", help="write the golden files anew from what the code renders now"
+        "--update-golden",
+        action="store_true",
+        help="write the golden files anew from what the code renders now",
     )
     parser.addoption(
         "--on",
         metavar="CLUSTER",
         default="",
-        help="run the tests of one module of tests/cluster on this cluster instead of one of their own, and leave it",
+        help=(
+            "run the tests of one module of tests/cluster on this cluster instead of one of their "
+            "own, and leave it"
+        ),
     )
     planning.add_options(parser)
     counts.add_options(parser)
     parser.addoption(
-        "--host-processor", choices=PROCESSORS, default="amd64", help="of the host that `-m host` emulates"
+        "--host-processor",
+        choices=PROCESSORS,
+        default="amd64",
+        help="of the host that `-m host` emulates",
     )
 
 
@@ -52,14 +60,22 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Leave out VMs, emulated hosts and Cilium unless `-m` asks for them, and sort. A plan does both itself."""
+    """Leave out VMs, emulated hosts and Cilium unless `-m` asks for them, and sort.
+
+    A plan does both itself.
+    """
     if config.getoption("slice") is not None or config.getoption("plan"):
         return
     asked = re.sub(r"not +\w+", "", str(config.getoption("markexpr")))
     unasked = [mark for mark in ("vagrant", "host", "cilium") if mark not in asked]
     kept = [item for item in items if not any(map(item.get_closest_marker, unasked))]
     # Time may run out: drills first, then the quick tests without a cluster.
-    kept.sort(key=lambda item: (item.path.name != "test_drills.py", item.nodeid.startswith("tests/cluster/")))
+    kept.sort(
+        key=lambda item: (
+            item.path.name != "test_drills.py",
+            item.nodeid.startswith("tests/cluster/"),
+        )
+    )
     left = set(items) - set(kept)
     config.hook.pytest_deselected(items=[item for item in items if item in left])
     items[:] = kept
@@ -98,30 +114,45 @@ def _skip_if_late(item: pytest.Item) -> None:
         return
     late_files = item.config.stash.setdefault(_LATE_FILES, {})
     ends = os.environ.get(deadline.VARIABLE, "")
-    why = late_files.get(item.path) or deadline.lacking(ends, time.time(), item.stash[planning.SECONDS])
+    why = late_files.get(item.path) or deadline.lacking(
+        ends, time.time(), item.stash[planning.SECONDS]
+    )
     if why:
         late_files[item.path] = why
         pytest.skip(why)
 
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)
-def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> Generator[None, None, None]:
-    """Name skipped tests but unit tests, just before pytest's closing line: nobody looks for them elsewhere."""
+def pytest_terminal_summary(
+    terminalreporter: pytest.TerminalReporter,
+) -> Generator[None, None, None]:
+    """Name skipped tests but unit tests, just before pytest's closing line:
+    nobody looks for them elsewhere.
+    """
     yield
-    reports = [one for one in terminalreporter.stats.get("skipped", []) if not one.nodeid.startswith("tests/unit/")]
+    reports = [
+        one
+        for one in terminalreporter.stats.get("skipped", [])
+        if not one.nodeid.startswith("tests/unit/")
+    ]
     skipped = [(one.nodeid, one.longrepr[2]) for one in reports]
     on_github = os.environ.get("GITHUB_ACTIONS") == "true"
     if (waited := terminalreporter.config.stash[_CALM_HOST].waited) > 1:
         terminalreporter.write_line(f"Required tests waited {waited:.0f} s for a calm host.")
-    for line in [*annotations.lines(skipped), *(annotations.warnings(skipped) if on_github else [])]:
+    for line in [
+        *annotations.lines(skipped),
+        *(annotations.warnings(skipped) if on_github else []),
+    ]:
         terminalreporter.write_line(line)
 
 
 @pytest.fixture(autouse=True)
 def _usual_signals(request: pytest.FixtureRequest) -> Generator[None, None, None]:
-    """Let signals work in tests marked `signals`, and in their child processes, however pytest was started.
+    """Let signals work in tests marked `signals`, and in their child processes,
+    however pytest was started.
 
-    `nohup` ignores SIGHUP, and `&` in a script SIGINT. During all other tests the run keeps that protection.
+    `nohup` ignores SIGHUP, and `&` in a script SIGINT. During all other tests the run keeps that
+    protection.
     """
     usual = {signal.SIGHUP: signal.SIG_DFL, signal.SIGINT: signal.default_int_handler}
     marked = request.node.get_closest_marker("signals")
@@ -141,7 +172,9 @@ def _hints_name_no_cluster() -> None:
 
 @pytest.fixture
 def golden(request: pytest.FixtureRequest) -> Callable[[str, str], None]:
-    """Compare a text with tests/data/golden/NAME; `pytest --update-golden` writes that file instead."""
+    """Compare a text with tests/data/golden/NAME;
+    `pytest --update-golden` writes that file instead.
+    """
 
     def compare(name: str, text: str) -> None:
         file = GOLDEN / name
@@ -149,14 +182,24 @@ def golden(request: pytest.FixtureRequest) -> Callable[[str, str], None]:
             file.parent.mkdir(parents=True, exist_ok=True)
             file.write_text(text)
             return
-        advice = f"if that is meant: pytest {request.node.path} --update-golden, then read `git diff {file}`"
+        advice = (
+            f"if that is meant: pytest {request.node.path} --update-golden, "
+            f"then read `git diff {file}`"
+        )
         if not file.exists():
             pytest.fail(f"there is no golden file {file}; {advice}", pytrace=False)
         before = file.read_text()
         if before != text:
             lines = difflib.unified_diff(
-                before.splitlines(), text.splitlines(), f"golden/{name}", "rendered now", lineterm=""
+                before.splitlines(),
+                text.splitlines(),
+                f"golden/{name}",
+                "rendered now",
+                lineterm="",
             )
-            pytest.fail("\n".join([f"{file} differs from what is rendered now; {advice}", *lines]), pytrace=False)
+            pytest.fail(
+                "\n".join([f"{file} differs from what is rendered now; {advice}", *lines]),
+                pytrace=False,
+            )
 
     return compare

@@ -1,4 +1,6 @@
-"""The option `--counts` of a plain `invoke test`: progress in place of dots, and a file of totals."""
+"""The option `--counts` of a plain `invoke test`: progress in place of dots,
+and a file of totals.
+"""
 
 from __future__ import annotations
 
@@ -56,7 +58,9 @@ class Counts:
         live_line.now(f"{self._finished} of {self._total} are done")
 
     @pytest.hookimpl(wrapper=True)
-    def pytest_report_teststatus(self) -> Generator[None, tuple[str, str, str], tuple[str, str, str]]:
+    def pytest_report_teststatus(
+        self,
+    ) -> Generator[None, tuple[str, str, str], tuple[str, str, str]]:
         outcome, _, word = yield
         return outcome, "", word
 

@@ -14,7 +14,9 @@ DOCS = paths.repository() / "docs"
 
 
 def drills_table() -> list[str]:
-    """A row for each drill: its name, title and cluster from the code, and its seconds from the manual."""
+    """A row for each drill: its name, title and cluster from the code,
+    and its seconds from the manual.
+    """
     page = (DOCS / "drills.md").read_text()
     seconds = dict(re.findall(r"^\| `(.+?)` \| .* \| (\d+) \|", page, flags=re.MULTILINE))
     rows = []
@@ -26,7 +28,11 @@ def drills_table() -> list[str]:
 
 def configuration_keys() -> list[str]:
     """The keys of a configuration file."""
-    return [field.alias or name for name, field in ClusterSpec.model_fields.items() if name != "imported"]
+    return [
+        field.alias or name
+        for name, field in ClusterSpec.model_fields.items()
+        if name != "imported"
+    ]
 
 
 def table(page: Path, heading: str) -> list[str]:

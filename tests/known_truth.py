@@ -123,7 +123,9 @@ def find_recovery(history: History) -> float:
     if failed:
         last = failed[-1]
         halfway = (began + during[last].start) / 2
-        others = [item for item in failed[:-1] if item >= last - 20 or during[item].start >= halfway]
+        others = [
+            item for item in failed[:-1] if item >= last - 20 or during[item].start >= halfway
+        ]
         if during[last].failure == "timeout" and 20 <= last < len(during) - 1 and not others:
             failed.pop()
     return find_response(during, failed[-1], math.inf) - began if failed else 0.0
@@ -143,7 +145,8 @@ def check_history(seed: int) -> Counter[str]:
     """Judge one history by each kind of limit, and return how often each state came.
 
     Raises:
-        AssertionError: a true figure is outside its bounds, or a state is the opposite of the truth.
+        AssertionError: a true figure is outside its bounds, or a state is the opposite of the
+            truth.
     """
     dice = random.Random(seed)
     history = make_history(dice)
@@ -169,7 +172,9 @@ def check_history(seed: int) -> Counter[str]:
     outage = find_outage(history)
     is_true = {"met": outage <= 2.3 + history.interval, "not met": outage > 0, "undecided": True}
     assert is_true[state], f"seed {seed}: an outage of {outage} s, but a limit of 0 s is {state}"
-    states["0 s: met, although a skipped request would have failed"] += state == "met" and outage > 0
+    states["0 s: met, although a skipped request would have failed"] += (
+        state == "met" and outage > 0
+    )
     return states
 
 

@@ -20,10 +20,13 @@ def fill_old_module(module: ModuleType) -> None:
     """Fill an old module with the contents of the modules that have replaced it."""
     successors = [import_module(name) for name in MOVED[module.__name__]]
     for successor in successors:
-        for old, new in RENAMED.get(successor.__name__, {}).items():  # `import *` does not ask __getattr__
+        # `import *` does not ask __getattr__.
+        for old, new in RENAMED.get(successor.__name__, {}).items():
             if new in vars(successor):
                 setattr(successor, old, getattr(successor, new))
-        vars(module).update({name: value for name, value in vars(successor).items() if not name.startswith("__")})
+        vars(module).update(
+            {name: value for name, value in vars(successor).items() if not name.startswith("__")}
+        )
     vars(module)["__getattr__"] = partial(_find_old_name, module)
     if len(successors) == 1:
         # One module under both names: what a program changes in one, it changes in the other.
@@ -34,7 +37,9 @@ def fill_old_module(module: ModuleType) -> None:
 
 
 def add_old_names(module: ModuleType) -> None:
-    """Let a current module, and the public classes and functions that it defines, accept their old names."""
+    """Let a current module, and the public classes and functions that it defines,
+    accept their old names.
+    """
     if module.__name__ in RENAMED or module.__name__ in ALSO_IN:
         vars(module)["__getattr__"] = partial(_find_old_name, module)
     old_names: dict[str, str] = {}
@@ -42,7 +47,11 @@ def add_old_names(module: ModuleType) -> None:
         if f"{module.__name__}.".startswith(f"{package}."):
             old_names |= names
     for name, value in list(vars(module).items()):
-        if name.startswith("_") or not callable(value) or getattr(value, "__module__", "") != module.__name__:
+        if (
+            name.startswith("_")
+            or not callable(value)
+            or getattr(value, "__module__", "") != module.__name__
+        ):
             continue
         if isinstance(value, type):
             _add_old_members(value, old_names)
@@ -52,7 +61,8 @@ def add_old_names(module: ModuleType) -> None:
     _add_star_names(module, STAR_NAMES.get(module.__name__, ""))
     if module.__name__ == "kubedrill.probes.sampler":
         _accept_old_probes(module.Sampler)
-    if module.__name__ == "kubedrill.faults.model":  # for a program's own faults, which define `plans` themselves
+    # For a program's own faults, which define `plans` themselves.
+    if module.__name__ == "kubedrill.faults.model":
         module.Described.ways = _Alias("plans")
 
 
@@ -64,12 +74,18 @@ def _add_star_names(module: ModuleType, old_names: str) -> None:
 
 
 def _find_old_name(module: ModuleType, name: str) -> object:
-    """Return what a module once had under this name. Other modules are imported only now, when a program asks."""
+    """Return what a module once had under this name.
+
+    Other modules are imported only now, when a program asks.
+    """
     if new_name := RENAMED.get(module.__name__, {}).get(name):
         return attrgetter(new_name)(module)
-    # Python and pytest look for optional names in each module, and Python for a submodule before it imports one.
+    # Python and pytest look for optional names in each module, and Python for a submodule before it
+    # imports one.
     is_optional = name.startswith(("_", "pytest"))
-    if not is_optional and not ("__path__" in vars(module) and find_spec(f"{module.__name__}.{name}")):
+    if not is_optional and not (
+        "__path__" in vars(module) and find_spec(f"{module.__name__}.{name}")
+    ):
         for successor in MOVED.get(module.__name__) or ALSO_IN.get(module.__name__, ()):
             if hasattr(holder := import_module(successor), name):
                 return getattr(holder, name)
@@ -92,7 +108,9 @@ def _add_old_members(cls: type, old_names: dict[str, str]) -> None:
             members.add(old)
 
 
-def _accept_old_keywords(function: Callable[..., Any], old_names: dict[str, str]) -> Callable[..., Any]:
+def _accept_old_keywords(
+    function: Callable[..., Any], old_names: dict[str, str]
+) -> Callable[..., Any]:
     """Return a function that also takes its renamed parameters under their old names."""
     parameters = _list_parameters(function)
     keywords = {old_names[new]: new for new in parameters & old_names.keys()}
@@ -101,7 +119,8 @@ def _accept_old_keywords(function: Callable[..., Any], old_names: dict[str, str]
 
     @wraps(function)
     def call(*values: Any, **named: Any) -> Any:
-        # The old name wins, since dataclasses.replace() passes each field under its new name as well.
+        # The old name wins, since dataclasses.replace() passes each field under its new name as
+        # well.
         renamed = {new: named.pop(old) for old, new in keywords.items() if old in named}
         return function(*values, **(named | renamed))
 
@@ -110,7 +129,9 @@ def _accept_old_keywords(function: Callable[..., Any], old_names: dict[str, str]
 
 
 def _accept_old_probes(sampler_class: Any) -> None:
-    """Let a sampler take a program's own probe, which has its `probe_info` under the name `lane`."""
+    """Let a sampler take a program's own probe,
+    which has its `probe_info` under the name `lane`.
+    """
     create = sampler_class.__init__
 
     @wraps(create)
@@ -123,7 +144,10 @@ def _accept_old_probes(sampler_class: Any) -> None:
 
 
 def _list_parameters(function: Any) -> set[str]:
-    """Return the names of a function's parameters. `inspect.signature` would slow down each command."""
+    """Return the names of a function's parameters.
+
+    `inspect.signature` would slow down each command.
+    """
     code = getattr(function, "__wrapped__", function).__code__
     return set(code.co_varnames[: code.co_argcount + code.co_kwonlyargcount])
 
@@ -135,7 +159,11 @@ class _Alias:
         self._new_name = new_name
 
     def __get__(self, instance: object, owner: type) -> object:
-        return getattr(owner, self._new_name, self) if instance is None else getattr(instance, self._new_name)
+        return (
+            getattr(owner, self._new_name, self)
+            if instance is None
+            else getattr(instance, self._new_name)
+        )
 
     def __set__(self, instance: object, value: object) -> None:
         setattr(instance, self._new_name, value)

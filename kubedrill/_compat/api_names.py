@@ -1,4 +1,7 @@
-"""Older names that `kubedrill.api` still offers. They are assigned here, so that type checkers know them."""
+"""Older names that `kubedrill.api` still offers.
+
+They are assigned here, so that type checkers know them.
+"""
 
 from kubedrill.faults.model import ClusterView, NotUndone
 from kubedrill.faults.node.nodes import StopDocker

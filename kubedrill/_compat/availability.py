@@ -13,7 +13,11 @@ def error_share(figures: ProbeFigures) -> float:
 
 
 def judgeable(
-    figures: ProbeFigures, lane: ProbeInfo, minimum_samples: int, max_stall: float, max_overhead: float
+    figures: ProbeFigures,
+    lane: ProbeInfo,
+    minimum_samples: int,
+    max_stall: float,
+    max_overhead: float,
 ) -> Verdict:
     """Return whether a probe has enough samples, and its sampler used little enough of a core."""
     is_enough = figures.samples >= minimum_samples and figures.overhead <= max_overhead

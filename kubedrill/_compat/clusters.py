@@ -26,7 +26,9 @@ from kubedrill.system import shell
 
 
 def require_no_unfinished_removal(cluster: Cluster) -> None:
-    """Raise if the removal of the second control plane was interrupted: some nodes know the load balancer no more."""
+    """Raise if the removal of the second control plane was interrupted:
+    some nodes know the load balancer no more.
+    """
     cluster.require_finished(ignore=["restore", "upgrade", "add-node"])
 
 
@@ -37,7 +39,9 @@ def first_ports(provider: Provider, name: str) -> Mapping[str, str]:
 
 
 def without_ports(known: Mapping[str, str], ports: Mapping[str, str]) -> dict[str, str]:
-    """Return the stored strings of a cluster without its load balancer; unchanged if `ports` is empty."""
+    """Return the stored strings of a cluster without its load balancer;
+    unchanged if `ports` is empty.
+    """
     forgotten = (FIRST_PORT, FIRST_HOST, BALANCER_PORT) if ports else ()
     return {**{key: value for key, value in known.items() if key not in forgotten}, **ports}
 
@@ -71,7 +75,9 @@ def measure(node: Node) -> float:
 
 
 def factor(seconds: float) -> float:
-    """Return how many times slower than real hardware a node is that took this many seconds for the work."""
+    """Return how many times slower than real hardware a node is that took this many
+    seconds for the work.
+    """
     times = seconds / REFERENCE
     return 1.0 if times < _WORTH_IT else round(min(times, _MOST), 1)
 
@@ -84,7 +90,8 @@ def standing(log: str) -> Standing:
     """Return how far a new member of etcd has come.
 
     Returns:
-        'overtaken' if the member has its first snapshot, but has not seen its own registration in etcd's log since.
+        'overtaken' if the member has its first snapshot, but has not seen its own registration in
+        etcd's log since.
     """
     if '"published local member to cluster through raft"' in log:
         return "serves"
@@ -98,10 +105,12 @@ def elsewhere(
     mine: Callable[[str], bool] = is_own_address,
     host: str | None = None,
 ) -> str:
-    """Return why this process cannot reach ports that Docker publishes on 127.0.0.1. Empty if it can.
+    """Return why this process cannot reach ports that Docker publishes on 127.0.0.1.
 
-    Docker's machine has the gateways of Docker's bridges among its own addresses. A container does not, even if
-    it was given Docker's socket.
+    Empty if it can.
+
+    Docker's machine has the gateways of Docker's bridges among its own addresses. A container does
+    not, even if it was given Docker's socket.
 
     Args:
         host: the host in DOCKER_HOST; '' for a unix socket. None: find out.
@@ -116,15 +125,25 @@ def elsewhere(
     known = list(gateways)
     if not known or any(map(mine, known)):
         return ""
-    return "this process is in a container or network of its own, and Docker publishes the API on 127.0.0.1 outside"
+    return (
+        "this process is in a container or network of its own, "
+        "and Docker publishes the API on 127.0.0.1 outside"
+    )
 
 
 def candidates() -> dict[str, Version]:
-    """Return the Go releases that apt can install, by package. Empty without apt. Takes about a second."""
+    """Return the Go releases that apt can install, by package.
+
+    Empty without apt. Takes about a second.
+    """
     if not shutil.which("apt-cache"):
         return {}
-    listed = shell.run(["apt-cache", "search", "--names-only", r"^golang-1\.[0-9]+-go$"], check=False, timeout=60)
-    return offered(["golang-go", *(line.split()[0] for line in listed.stdout.splitlines() if line.strip())])
+    listed = shell.run(
+        ["apt-cache", "search", "--names-only", r"^golang-1\.[0-9]+-go$"], check=False, timeout=60
+    )
+    return offered(
+        ["golang-go", *(line.split()[0] for line in listed.stdout.splitlines() if line.strip())]
+    )
 
 
 def __getattr__(name: str) -> str:

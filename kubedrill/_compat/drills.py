@@ -58,7 +58,9 @@ def _inventory_of(workloads: Sequence[Workload]) -> Inventory:
 
 
 # The commands that are for one cluster.
-_OF_CLUSTER = re.compile(r"invoke (?:course --(?:exam --check|exam|break|check|hint|solution|undo)|shell \S+)")
+_OF_CLUSTER = re.compile(
+    r"invoke (?:course --(?:exam --check|exam|break|check|hint|solution|undo)|shell \S+)"
+)
 
 
 def for_cluster(line: str, cluster: str) -> str:
@@ -82,7 +84,9 @@ def node_of_pod(cluster: ClusterNodes, selector: str, namespace: str = "default"
     Raises:
         NoTarget: no such pod is ready, or the API does not answer.
     """
-    text = _kubectl(cluster, "get", "pods", "--namespace", namespace, "--selector", selector, "-o", "json")
+    text = _kubectl(
+        cluster, "get", "pods", "--namespace", namespace, "--selector", selector, "-o", "json"
+    )
     ready = sorted(
         (pod["metadata"]["name"], pod["spec"].get("nodeName", ""))
         for pod in json.loads(text)["items"]
@@ -99,11 +103,12 @@ def node_of_pod(cluster: ClusterNodes, selector: str, namespace: str = "default"
 
 
 def log_lines(tree: bytes, pod: str, namespace: str = NAMESPACE) -> list[str]:
-    """Return the lines that the containers of a pod printed, including earlier restarts and rotated files.
+    """Return the lines that the containers of a pod printed,
+    including earlier restarts and rotated files.
 
     Args:
-        tree: a tar of the node's /var/log/pods, from `node.read_tree(LOGS)`. Read it one timeout after the end of the
-            run or later, because an open request has no line yet.
+        tree: a tar of the node's /var/log/pods, from `node.read_tree(LOGS)`. Read it one timeout
+            after the end of the run or later, because an open request has no line yet.
     """
     return [line for lines in process_logs(tree, pod, namespace) for line in lines]
 
@@ -119,15 +124,20 @@ def while_off(
 
 
 def worst(run: Run) -> ProbeFigures | None:
-    """Return the figures of the probe with the longest downtime in total; None if nothing was sampled."""
-    return max((item for item in run.figures if item.samples), key=lambda item: item.downtime, default=None)
+    """Return the figures of the probe with the longest downtime in total;
+    None if nothing was sampled.
+    """
+    return max(
+        (item for item in run.figures if item.samples), key=lambda item: item.downtime, default=None
+    )
 
 
 def headline(run: Run) -> str:
     """Return the most important figure of a run.
 
-    That is the first requirement of the drill that is not met, else the first that is undecided, else the first that is
-    met. Without requirements it is the probe that was down longest: only the drill can say which probes matter.
+    That is the first requirement of the drill that is not met, else the first that is undecided,
+    else the first that is met. Without requirements it is the probe that was down longest: only the
+    drill can say which probes matter.
     """
     required = min(run.requirements, key=lambda item: STATES.index(item.state), default=None)
     if required:
@@ -143,7 +153,8 @@ def headline(run: Run) -> str:
 def says_nothing(told: str) -> bool:
     """Return whether an error text from a JUnit file belongs to an inconclusive drill.
 
-    This is for outside programs. The properties `verdict` and `cause` of each test case say the same.
+    This is for outside programs. The properties `verdict` and `cause` of each test case say the
+    same.
     """
     return told.startswith(str(DrillInconclusive.__doc__))
 

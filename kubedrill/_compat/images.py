@@ -37,20 +37,34 @@ def ensure_store(
 def contents(
     docker: Docker, kubernetes: str, suite: rootfs.Suite, compiler: str, say: Callable[[str], None]
 ) -> tuple[Store, list[oci.Image], dict[str, Path]]:
-    """Build the contents of a store of the source 'modules': its images, and kubeadm, kubelet and kubectl."""
+    """Build the contents of a store of the source 'modules': its images, and kubeadm,
+    kubelet and kubectl.
+    """
     return OfSource(docker, kubernetes, suite, compiler, frozenset(), say).contents()
 
 
-def ensure_node_image(docker: Docker, suite: rootfs.Suite, compiler: str, say: Callable[[str], None]) -> str:
-    """Return the name of the node image of the source 'modules'. Build the image if it is missing."""
+def ensure_node_image(
+    docker: Docker, suite: rootfs.Suite, compiler: str, say: Callable[[str], None]
+) -> str:
+    """Return the name of the node image of the source 'modules'.
+
+    Build the image if it is missing.
+    """
     minor = versions.newest_minor()
     # A builder gets all parts of its list, and Kubernetes would take 18 minutes to compile.
-    own = tuple(part for part in sources.usual(sources.MODULES, minor, suite) if part.name in (*BINARIES, CNI))
+    own = tuple(
+        part
+        for part in sources.usual(sources.MODULES, minor, suite)
+        if part.name in (*BINARIES, CNI)
+    )
     return Builder(docker, minor, suite, own, frozenset(), say, compiler).node_image()
 
 
 class OfSource(Builder):
-    """Builder of the usual list of a source. Released versions had a class with these arguments for each source."""
+    """Builder of the usual list of a source.
+
+    Released versions had a class with these arguments for each source.
+    """
 
     SOURCE = sources.MODULES
 
@@ -63,7 +77,10 @@ class OfSource(Builder):
         missing: frozenset[str],
         say: Callable[[str], None],
     ) -> None:
-        """Choose the list. Without a compiler, the source 'packages' leaves out all that is compiled."""
+        """Choose the list.
+
+        Without a compiler, the source 'packages' leaves out all that is compiled.
+        """
         lists = sources.lists(self.SOURCE, kubernetes, suite)
         without = compiler is None and self.SOURCE == sources.PACKAGES
         listed = next(parts for parts in lists if sources.is_complete(parts) != without)
@@ -80,14 +97,23 @@ class Packages(OfSource):
     SOURCE = sources.PACKAGES
 
 
-def convert(source: Path, target: Path, platform: str, name: str = "", *, trusted: bool = False) -> tuple[str, ...]:
+def convert(
+    source: Path, target: Path, platform: str, name: str = "", *, trusted: bool = False
+) -> tuple[str, ...]:
     """Return the full names of `convert_with_digests`."""
     return tuple(convert_with_digests(source, target, platform, name, trusted=trusted))
 
 
 def store_parts(kubernetes: str) -> tuple[str, ...]:
     """Return the components that a store of the source 'modules' is made of."""
-    return (f"kubernetes-{kubernetes}", "etcd", "coredns", "flannel", "kubedrill", *essentials.PARTS)
+    return (
+        f"kubernetes-{kubernetes}",
+        "etcd",
+        "coredns",
+        "flannel",
+        "kubedrill",
+        *essentials.PARTS,
+    )
 
 
 def conda_programs(version: str, say: Callable[[str], None]) -> Path:
@@ -115,7 +141,9 @@ def etcd_version(folder: Path) -> str:
 
 
 def for_more_nodes(docker: Docker, made: NodeImages, node: str, version: str) -> NodeImages:
-    """Return the images for further nodes of a cluster of containers, with the image store of an existing one."""
+    """Return the images for further nodes of a cluster of containers,
+    with the image store of an existing one.
+    """
     return with_store(made, stores_of(docker, node), version)
 
 

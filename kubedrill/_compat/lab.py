@@ -15,7 +15,11 @@ class _BaseOfLab(type):
     """Metaclass that lets every `Lab` count as an instance of its former base classes."""
 
     def __subclasscheck__(cls, subclass: type) -> bool:
-        return issubclass(subclass, Lab) if cls.__module__ == __name__ else super().__subclasscheck__(subclass)
+        return (
+            issubclass(subclass, Lab)
+            if cls.__module__ == __name__
+            else super().__subclasscheck__(subclass)
+        )
 
     def __instancecheck__(cls, instance: object) -> bool:
         return issubclass(type(instance), cls)
@@ -24,7 +28,9 @@ class _BaseOfLab(type):
 class Requirements(Lab, metaclass=_BaseOfLab):
     """A `Lab` with the released constructor, which takes no journal."""
 
-    def __init__(self, cluster: Cluster, monitor: Monitor, narrator: Narrator, now: Callable[[], float]) -> None:
+    def __init__(
+        self, cluster: Cluster, monitor: Monitor, narrator: Narrator, now: Callable[[], float]
+    ) -> None:
         super().__init__(cluster, monitor, Journal.of(cluster.spec.name), narrator, now)
 
 

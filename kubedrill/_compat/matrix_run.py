@@ -19,10 +19,12 @@ from kubedrill.system.shell import TerminalExit
 
 Run = Callable[[Sequence[str]], TerminalExit]
 Outcome = Literal["passed", "failed", "inconclusive"]
-# Exit statuses of interrupted commands: those of kubedrill after these signals or a closed pipe, and those of programs
-# that do not handle them. pytest's status 2 is not included: it means Ctrl-C, but also that a file of drills cannot be
-# imported.
-ENDED = tuple(status for number in (*endings.SIGNALS, signal.SIGPIPE) for status in (128 + number, -number))
+# Exit statuses of interrupted commands: those of kubedrill after these signals or a closed pipe,
+# and those of programs that do not handle them. pytest's status 2 is not included: it means Ctrl-C,
+# but also that a file of drills cannot be imported.
+ENDED = tuple(
+    status for number in (*endings.SIGNALS, signal.SIGPIPE) for status in (128 + number, -number)
+)
 
 
 @dataclass(frozen=True)
@@ -36,17 +38,26 @@ class DrillResult:
     reason: str = ""
 
 
-def run(jobs: Sequence[Job], say: Callable[[str], None], attended: Run = shell.attended) -> list[DrillResult]:
+def run(
+    jobs: Sequence[Job], say: Callable[[str], None], attended: Run = shell.attended
+) -> list[DrillResult]:
     """Run jobs in order. If one fails or crashes, the others still run; Ctrl-C ends all of them."""
     results: list[DrillResult] = []
     for number, job in enumerate(jobs, 1):
-        say(f"job {number} of {len(jobs)}: {job.name}, about {job.minutes:.0f} minutes: {', '.join(job.drills)}")
+        say(
+            f"job {number} of {len(jobs)}: {job.name}, about {job.minutes:.0f} minutes: "
+            f"{', '.join(job.drills)}"
+        )
         ending = attended([sys.executable, "-m", "kubedrill", "setup", *_provider(job)])
         if _interrupted(ending):
             return results + _left(jobs, results)
         if ending.status:
-            # These drills count as failed, not as inconclusive. Otherwise nobody would notice drills that never run.
-            results += [DrillResult(job.name, drill, "failed", 0, "invoke setup failed") for drill in job.drills]
+            # These drills count as failed, not as inconclusive. Otherwise nobody would notice
+            # drills that never run.
+            results += [
+                DrillResult(job.name, drill, "failed", 0, "invoke setup failed")
+                for drill in job.drills
+            ]
             continue
         for group in job.groups:
             ending, found = _group(job, group, attended)
@@ -66,8 +77,22 @@ def command(group: Group, junit: Path) -> list[str]:
     """Return the pytest command that runs a group's drills on a new cluster, which they share."""
     directory = paths.repository()
     return [
-        *(sys.executable, "-m", "pytest", "--capture=no", "--show-capture=no", "-q", "-p", "no:cacheprovider"),
-        *(f"--rootdir={directory}", f"--junitxml={junit}", "--drill-fresh", str(directory / "scenarios")),
+        *(
+            sys.executable,
+            "-m",
+            "pytest",
+            "--capture=no",
+            "--show-capture=no",
+            "-q",
+            "-p",
+            "no:cacheprovider",
+        ),
+        *(
+            f"--rootdir={directory}",
+            f"--junitxml={junit}",
+            "--drill-fresh",
+            str(directory / "scenarios"),
+        ),
         *(f"--drill={name}" for name in group.drills),
         *(f"--drill-with={word}" for word in settings.words(group.settings)),
     ]
@@ -76,7 +101,8 @@ def command(group: Group, junit: Path) -> list[str]:
 def read(job: str, drills: Sequence[str], junit: Path, ending: TerminalExit) -> list[DrillResult]:
     """Return the results of drills from a JUnit file.
 
-    A drill that is missing in the file did not run. It counts as failed, or as inconclusive if pytest was interrupted.
+    A drill that is missing in the file did not run. It counts as failed, or as inconclusive if
+    pytest was interrupted.
     """
     cases: dict[str, DrillResult] = {}
     try:
@@ -87,14 +113,20 @@ def read(job: str, drills: Sequence[str], junit: Path, ending: TerminalExit) -> 
         name, seconds = case.get("name", ""), float(case.get("time", "0"))
         cases[name] = DrillResult(job, name, _outcome(case), seconds, _reason(case))
     outcome: Outcome = "inconclusive" if _interrupted(ending) else "failed"
-    why = "interrupted" if _interrupted(ending) else f"did not run: pytest ended with status {ending.status}"
+    why = (
+        "interrupted"
+        if _interrupted(ending)
+        else f"did not run: pytest ended with status {ending.status}"
+    )
     return [cases.get(name, DrillResult(job, name, outcome, 0, why)) for name in drills]
 
 
 def _left(jobs: Sequence[Job], results: Sequence[DrillResult]) -> list[DrillResult]:
     """Return a result for each drill that did not run because of the interruption."""
     done = {(result.job, result.drill) for result in results}
-    left = [(job.name, drill) for job in jobs for drill in job.drills if (job.name, drill) not in done]
+    left = [
+        (job.name, drill) for job in jobs for drill in job.drills if (job.name, drill) not in done
+    ]
     return [DrillResult(name, drill, "inconclusive", 0, "interrupted") for name, drill in left]
 
 
@@ -118,8 +150,8 @@ def _provider(job: Job) -> list[str]:
 def _outcome(case: ElementTree.Element) -> Outcome:
     """Return the outcome of a drill.
 
-    A missing verdict is excused only by busy cores. Every other cause must be fixed by somebody, so the drill counts as
-    failed.
+    A missing verdict is excused only by busy cores. Every other cause must be fixed by somebody, so
+    the drill counts as failed.
     """
     told = _properties(case)
     if told.get("verdict") == "inconclusive" and told.get("cause") != "other":
@@ -131,7 +163,9 @@ def _outcome(case: ElementTree.Element) -> Outcome:
 
 
 def _reason(case: ElementTree.Element) -> str:
-    """Return why a drill did not pass: the drill's own reason, or the exception of a crash without traceback."""
+    """Return why a drill did not pass: the drill's own reason,
+    or the exception of a crash without traceback.
+    """
     problem = next((child for child in case if child.tag in ("failure", "error", "skipped")), None)
     if problem is None:
         return ""

@@ -2,12 +2,21 @@
 
 _OLD_JUDGE = "kubedrill._compat.judging"
 _LAB = (_OLD_JUDGE, "kubedrill.scenario.lab", "kubedrill._compat.lab")
-_AVAILABILITY = ("kubedrill.judge.writes", "kubedrill.judge.outages", "kubedrill._compat.availability")
+_AVAILABILITY = (
+    "kubedrill.judge.writes",
+    "kubedrill.judge.outages",
+    "kubedrill._compat.availability",
+)
 _RULES = ("kubedrill.judge.requirements", _OLD_JUDGE)
 _VERDICT = (_OLD_JUDGE, "kubedrill.judge.verdict")
-# Modules that have kept their names in another package: the old package, the new one, and the modules.
+# Modules that have kept their names in another package: the old package, the new one, and the
+# modules.
 _REGROUPED = (
-    ("kubedrill", "kubedrill.bootstrap", "bringup external_etcd init_phases join_phases joins node_specs"),
+    (
+        "kubedrill",
+        "kubedrill.bootstrap",
+        "bringup external_etcd init_phases join_phases joins node_specs",
+    ),
     ("kubedrill", "kubedrill.cli.commands", "operations"),
     ("kubedrill", "kubedrill.clusters", "checkpoints lifecycle"),
     ("kubedrill", "kubedrill.clusters.add_ons", "hollow_parts"),
@@ -15,7 +24,11 @@ _REGROUPED = (
     ("kubedrill", "kubedrill.clusters.health", "logs status"),
     ("kubedrill", "kubedrill.clusters.membership", "scaling"),
     ("kubedrill", "kubedrill.clusters.upgrades", "upgrade"),
-    ("kubedrill", "kubedrill.config", "config_file foreign node_kinds node_settings spec value_types versions"),
+    (
+        "kubedrill",
+        "kubedrill.config",
+        "config_file foreign node_kinds node_settings spec value_types versions",
+    ),
     ("kubedrill", "kubedrill.faults.undo", "journal"),
     ("kubedrill", "kubedrill.host", "doctor kernel"),
     ("kubedrill", "kubedrill.host.docker", "capabilities dockerd"),
@@ -28,14 +41,30 @@ _REGROUPED = (
     ("kubedrill", "kubedrill.system", "endings locks paths shell system_errors wait"),
     ("kubedrill", "kubedrill.terminal", "console program_name"),
     ("kubedrill.addons", "kubedrill.clusters.add_ons", "metrics_server"),
-    ("kubedrill.anatomy", "kubedrill.inspect", "describe explain facts files find gather known model parse"),
+    (
+        "kubedrill.anatomy",
+        "kubedrill.inspect",
+        "describe explain facts files find gather known model parse",
+    ),
     ("kubedrill.anatomy", "kubedrill.inspect", "table"),
-    ("kubedrill.clusters", "kubedrill.clusters.add_ons", "applications hollow_nodes hollow_parts services"),
+    (
+        "kubedrill.clusters",
+        "kubedrill.clusters.add_ons",
+        "applications hollow_nodes hollow_parts services",
+    ),
     ("kubedrill.clusters", "kubedrill.clusters.container_images", "load registry spare_images"),
     ("kubedrill.clusters", "kubedrill.clusters.health", "certificates logs outage status usage"),
     ("kubedrill.clusters", "kubedrill.clusters.membership", "balancer drain endpoint scaling"),
-    ("kubedrill.clusters", "kubedrill.clusters.upgrades", "feature_gates upgrade upgrade_etcd upgrade_kubelet"),
-    ("kubedrill.faults", "kubedrill.faults.control_plane", "addons certificates config etcd selfhosting"),
+    (
+        "kubedrill.clusters",
+        "kubedrill.clusters.upgrades",
+        "feature_gates upgrade upgrade_etcd upgrade_kubelet",
+    ),
+    (
+        "kubedrill.faults",
+        "kubedrill.faults.control_plane",
+        "addons certificates config etcd selfhosting",
+    ),
     ("kubedrill.faults", "kubedrill.faults.control_plane", "selfhosting_manifests"),
     ("kubedrill.faults", "kubedrill.faults.node", "hollow_nodes nodes processes scheduling vms"),
     ("kubedrill.faults", "kubedrill.faults.undo", "journal whole_cluster"),
@@ -44,21 +73,45 @@ _REGROUPED = (
     ("kubedrill.host", "kubedrill.host.go", "go_release go_toolchain"),
     ("kubedrill.host", "kubedrill.host.vms", "kvm_probe libvirtd setup_vms"),
     ("kubedrill.images", "kubedrill.host", "cache"),
-    ("kubedrill.images", "kubedrill.images.compiled", "align compiling components kubernetes_modules"),
+    (
+        "kubedrill.images",
+        "kubedrill.images.compiled",
+        "align compiling components kubernetes_modules",
+    ),
     ("kubedrill.images", "kubedrill.images.formats", "archives oci push"),
-    ("kubedrill.images", "kubedrill.images.nodes", "bootstrap_objects bundle essentials metallb node_image pod_image"),
+    (
+        "kubedrill.images",
+        "kubedrill.images.nodes",
+        "bootstrap_objects bundle essentials metallb node_image pod_image",
+    ),
     ("kubedrill.images", "kubedrill.images.nodes", "rootfs store store_disk vagrant_box"),
-    ("kubedrill.images", "kubedrill.images.prebuilt", "conda_client conda_forge debian_programs official_packages"),
+    (
+        "kubedrill.images",
+        "kubedrill.images.prebuilt",
+        "conda_client conda_forge debian_programs official_packages",
+    ),
     ("kubedrill.images", "kubedrill.images.selection", "available releases"),
-    ("kubedrill.kube", "kubedrill.kube.access", "credentials kubeconfig kubeconfig_files kubeconfig_lock"),
+    (
+        "kubedrill.kube",
+        "kubedrill.kube.access",
+        "credentials kubeconfig kubeconfig_files kubeconfig_lock",
+    ),
     ("kubedrill.kube", "kubedrill.kube.access", "kubeconfig_yaml rbac"),
-    ("kubedrill.kube", "kubedrill.kube.components", "etcd loadbalancer metallb policies static_pods storage"),
+    (
+        "kubedrill.kube",
+        "kubedrill.kube.components",
+        "etcd loadbalancer metallb policies static_pods storage",
+    ),
     ("kubedrill.kube", "kubedrill.kube.diagnosis", "missing_pods refusals"),
     ("kubedrill.providers", "kubedrill.providers.vagrant", "hypervisor ssh virsh"),
     ("kubedrill.repairs", "kubedrill.course", "by_hand catalogue pages practice questions shop"),
     ("kubedrill.scenario", "kubedrill.kube.components", "etcd"),
     ("kubedrill.scenario", "kubedrill.scenario.checks", "containers dns recovery"),
-    ("kubedrill.scenario", "kubedrill.scenario.other_clusters", "elsewhere remote_lab remote_monitor"),
+    (
+        "kubedrill.scenario",
+        "kubedrill.scenario.other_clusters",
+        "elsewhere remote_lab remote_monitor",
+    ),
     ("kubedrill.scenario", "kubedrill.scenario.output", "mistakes narrator"),
     ("kubedrill.scenario", "kubedrill.scenario.safeguards", "stop_when"),
     ("kubedrill.scenario", "kubedrill.scenario.sampling", "monitor pod_time trial"),
@@ -165,7 +218,10 @@ MOVED: dict[str, tuple[str, ...]] = {
     "kubedrill.providers.places": ("kubedrill.providers.combined",),
     "kubedrill.providers.vagrant_machines": ("kubedrill.providers.vagrant.vagrant_cli",),
     "kubedrill.providers.vagrant_node": ("kubedrill.providers.vagrant.node",),
-    "kubedrill.providers.vagrant_spec": ("kubedrill.providers.vagrant.spec", "kubedrill.config.node_settings"),
+    "kubedrill.providers.vagrant_spec": (
+        "kubedrill.providers.vagrant.spec",
+        "kubedrill.config.node_settings",
+    ),
     "kubedrill.providers.vagrant_state": ("kubedrill.providers.vagrant.state",),
     "kubedrill.providers.vbox": ("kubedrill.providers.vagrant.virtualbox",),
     "kubedrill.pruning": ("kubedrill.images.prune",),

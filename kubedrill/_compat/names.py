@@ -1,6 +1,7 @@
 """Names of earlier releases, and what they are called now."""
 
-# For all modules of a package: parameters, fields and methods, from the current name to the old one.
+# For all modules of a package: parameters, fields and methods, from the current name to the old
+# one.
 OLD_MEMBERS = {
     "kubedrill": {
         "can_lower_oom_score": "shields",
@@ -93,7 +94,10 @@ RENAMED: dict[str, dict[str, str]] = {
     "kubedrill.bootstrap.context": {"PATIENCE": "speed.MOST_PATIENCE"},
     "kubedrill.bootstrap.crash_loops": {"seen": "find_crashes"},
     "kubedrill.bootstrap.existing": {"joined": "find_joined"},
-    "kubedrill.bootstrap.first_control_plane": {"why": "prefer_init_error", "Start": "StartingCluster"},
+    "kubedrill.bootstrap.first_control_plane": {
+        "why": "prefer_init_error",
+        "Start": "StartingCluster",
+    },
     "kubedrill.bootstrap.init_phases": {
         "RIGHTS": "SUPER_ADMIN_CONF",
         "LET_GO": "START_CONTROLLERS",
@@ -121,8 +125,15 @@ RENAMED: dict[str, dict[str, str]] = {
     "kubedrill.cluster": {"Lab": "Platform", "need_one_version": "require_no_unfinished_upgrade"},
     "kubedrill.clusters.cluster": {"lab": "local_platform"},
     "kubedrill.clusters.lifecycle": {"whole": "start_and_wait"},
-    "kubedrill.clusters.membership.balancer": {"without": "record_without", "leave": "bypass", "balance": "configure"},
-    "kubedrill.clusters.membership.drain": {"holding": "select_blocked_pods", "budgets": "list_budgets"},
+    "kubedrill.clusters.membership.balancer": {
+        "without": "record_without",
+        "leave": "bypass",
+        "balance": "configure",
+    },
+    "kubedrill.clusters.membership.drain": {
+        "holding": "select_blocked_pods",
+        "budgets": "list_budgets",
+    },
     "kubedrill.clusters.membership.endpoint": {"wait_until_left": "finish_move_back"},
     "kubedrill.clusters.surroundings": {
         "require_usable_engine": "require_usable_docker",
@@ -158,10 +169,15 @@ RENAMED: dict[str, dict[str, str]] = {
     "kubedrill.faults.perform": {"Computers": "ClusterNodes"},
     "kubedrill.first_plane": {"FirstPlane": "FirstControlPlane"},
     "kubedrill.host.clock": {"Reading": "ClockReading"},
-    "kubedrill.host.docker.capabilities": {"engine_missing_capabilities": "missing_docker_capabilities"},
+    "kubedrill.host.docker.capabilities": {
+        "engine_missing_capabilities": "missing_docker_capabilities"
+    },
     "kubedrill.host.docker.docker_check": {"Place": "DockerLocation", "place": "locate"},
     "kubedrill.host.docker.docker_host": {"Computer": "DockerHost"},
-    "kubedrill.host.docker.docker_socket": {"way": "local_socket", "engine_answers": "docker_responds"},
+    "kubedrill.host.docker.docker_socket": {
+        "way": "local_socket",
+        "engine_answers": "docker_responds",
+    },
     "kubedrill.host.docker.dockerd": {
         "ensure_engine": "ensure_docker",
         "stop_engine": "stop_docker",
@@ -204,7 +220,11 @@ RENAMED: dict[str, dict[str, str]] = {
     "kubedrill.node_specs": {"Made": "NodeImages"},
     "kubedrill.operations": {"need_checkpoint": "require_checkpoint"},
     "kubedrill.probes.cpu": {"Cores": "CpuProbe"},
-    "kubedrill.probes.http": {"Answer": "HttpResponse", "Endpoint": "SocketAddress", "Login": "Authenticator"},
+    "kubedrill.probes.http": {
+        "Answer": "HttpResponse",
+        "Endpoint": "SocketAddress",
+        "Login": "Authenticator",
+    },
     "kubedrill.probes.in_pod": {"PodLane": "PodProbe", "placed": "convert_times"},
     "kubedrill.providers.base": {
         "Keeper": "CheckpointStore",
@@ -251,7 +271,10 @@ ALSO_IN: dict[str, tuple[str, ...]] = {
     "kubedrill.bootstrap.node_specs": ("kubedrill._compat.images",),
     "kubedrill.checkup.proof": ("kubedrill.application.requests",),
     "kubedrill.checkup.rules": ("kubedrill._compat.drills", "kubedrill.checkup.placement"),
-    "kubedrill.cli.commands.clusters": ("kubedrill.cli.commands.status", "kubedrill.cli.commands.down"),
+    "kubedrill.cli.commands.clusters": (
+        "kubedrill.cli.commands.status",
+        "kubedrill.cli.commands.down",
+    ),
     "kubedrill.cli.commands.drills": ("kubedrill._compat.scenario_command",),
     "kubedrill.cli.commands.host": ("kubedrill.cli.commands.testing",),
     "kubedrill.cli.commands.inspect": ("kubedrill.cli.commands.course",),
@@ -261,7 +284,10 @@ ALSO_IN: dict[str, tuple[str, ...]] = {
     "kubedrill.clusters.add_ons.applications": ("kubedrill.clusters.health.status",),
     "kubedrill.clusters.cluster": ("kubedrill._compat.clusters",),
     "kubedrill.clusters.container_images.load": ("kubedrill._compat.clusters",),
-    "kubedrill.clusters.membership.balancer": ("kubedrill.providers.record", "kubedrill._compat.clusters"),
+    "kubedrill.clusters.membership.balancer": (
+        "kubedrill.providers.record",
+        "kubedrill._compat.clusters",
+    ),
     "kubedrill.clusters.membership.scaling": ("kubedrill.providers.record",),
     "kubedrill.clusters.upgrades.upgrade": ("kubedrill.clusters.upgrades.upgrade_kubelet",),
     "kubedrill.clusters.upgrades.upgrade_kubelet": ("kubedrill._compat.clusters",),
@@ -274,7 +300,11 @@ ALSO_IN: dict[str, tuple[str, ...]] = {
     "kubedrill.faults.targets": ("kubedrill._compat.drills",),
     "kubedrill.host": ("kubedrill.host.facts",),
     "kubedrill.host.docker.docker_check": ("kubedrill._compat.clusters",),
-    "kubedrill.host.doctor": ("kubedrill.host.finding", "kubedrill.host.capacity", "kubedrill.config.versions"),
+    "kubedrill.host.doctor": (
+        "kubedrill.host.finding",
+        "kubedrill.host.capacity",
+        "kubedrill.config.versions",
+    ),
     "kubedrill.host.facts": ("kubedrill.host.docker.capabilities", "kubedrill.host.kernel"),
     "kubedrill.host.go.go_toolchain": ("kubedrill._compat.clusters",),
     "kubedrill.host.setup": ("kubedrill.host.prerequisites",),

@@ -1,6 +1,7 @@
-"""CoreDNS, kube-proxy and metrics-server under an add-on manager, for a drill or for good: `invoke addons`.
+"""CoreDNS, kube-proxy and metrics-server under an add-on manager, for a drill or for good:
+`invoke addons`.
 
-The manager is a static pod on each control plane, and keeps the add-ons as the manifests on its node describe them. Its
-program is images/components/kubedrill/cmd/addon-manager. Imports `faults`. Its manifests, and its upkeep in a cluster
-that changes, are in `clusters`.
+The manager is a static pod on each control plane, and keeps the add-ons as the manifests on its
+node describe them. Its program is images/components/kubedrill/cmd/addon-manager. Imports `faults`.
+Its manifests, and its upkeep in a cluster that changes, are in `clusters`.
 """

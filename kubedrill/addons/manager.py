@@ -28,18 +28,26 @@ def change(cluster: Cluster, *, managed: bool = True) -> ManageAddOns:
     found = survey(cluster)
     everything = [manifests.as_found(item) for items in found.values() for item in items]
     control_planes = tuple(node.name for node in of_role(cluster.nodes, "control-plane"))
-    return ManageAddOns(control_planes, tuple(render_files(found).items()), to_yaml(everything), managed)
+    return ManageAddOns(
+        control_planes, tuple(render_files(found).items()), to_yaml(everything), managed
+    )
 
 
 def install(cluster: Cluster, say: Say) -> None:
-    """Put CoreDNS, kube-proxy and metrics-server under a manager on all control planes. Another call does no harm."""
+    """Put CoreDNS, kube-proxy and metrics-server under a manager on all control planes.
+
+    Another call does no harm.
+    """
     done = change(cluster)
     with dry_run.preparing():
         bring_image(cluster, say)
     dry_run.stop_before_change()
     for action in _plan(cluster, done).inject:
         perform(cluster, action)
-    say(f"wrote {', '.join(name for name, _ in done.files)} to {manifests.DIRECTORY} on {done.subject}")
+    say(
+        f"wrote {', '.join(name for name, _ in done.files)} to {manifests.DIRECTORY} on "
+        f"{done.subject}"
+    )
     until(
         lambda: ask(cluster, "top", "nodes", check=False),
         lambda result: (result.status == 0, result.output.strip()[-200:]),
@@ -52,14 +60,20 @@ def install(cluster: Cluster, say: Say) -> None:
 
 
 def remove(cluster: Cluster, say: Say) -> None:
-    """Remove the manager and metrics-server. CoreDNS and kube-proxy stay, with the changes that users made in them."""
+    """Remove the manager and metrics-server.
+
+    CoreDNS and kube-proxy stay, with the changes that users made in them.
+    """
     plan = _plan(cluster, change(cluster))
     dry_run.stop_before_change()
     for action in plan.undo:
         mend(cluster, action)
     for check in plan.healed:
         verify(cluster, check)
-    say(f"removed the add-on manager and metrics-server from {cluster.spec.name}; CoreDNS and kube-proxy stay")
+    say(
+        f"removed the add-on manager and metrics-server from {cluster.spec.name}; "
+        "CoreDNS and kube-proxy stay"
+    )
 
 
 def _plan(cluster: Cluster, done: ManageAddOns) -> Plan:

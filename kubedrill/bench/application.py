@@ -1,7 +1,8 @@
 """Measure when an application with a volume answers: users wait for that, not for a Ready cluster.
 
-The application is a Deployment with a claim of the default class, and a Service. Its pod cannot start before its volume
-is mounted. kubectl applies it as soon as the cluster's command returns, and requests go to a node's address.
+The application is a Deployment with a claim of the default class, and a Service. Its pod cannot
+start before its volume is mounted. kubectl applies it as soon as the cluster's command returns, and
+requests go to a node's address.
 """
 
 from __future__ import annotations
@@ -23,7 +24,8 @@ WHAT = "until an application with a volume answers"
 EARLY = "the same with up --apply"
 # Time limits in seconds, not expected durations.
 _ANSWERS = 300
-# While a Service has no endpoints, the kernel refuses only some connections, and leaves the others without any reply.
+# While a Service has no endpoints, the kernel refuses only some connections, and leaves the others
+# without any reply.
 _REQUEST = 0.25
 _ADDRESS = 'jsonpath={.items[0].status.addresses[?(@.type=="InternalIP")].address}'
 
@@ -61,13 +63,18 @@ def start(kubeconfig: Path, *, applied: bool = False) -> None:
 
 
 def _proxy(kubeconfig: Path) -> str:
-    """Return the way to the nodes of a cluster whose Docker daemon is on another host. Empty if there is none.
+    """Return the way to the nodes of a cluster whose Docker daemon is on another host.
 
-    `Credentials` knows it, too, but imports the kubernetes library: half a second of a core while time is measured.
+    Empty if there is none.
+
+    `Credentials` knows it, too, but imports the kubernetes library: half a second of a core while
+    time is measured.
     """
     entries = kubeconfig_yaml.items(kubeconfig_yaml.parse(kubeconfig.read_text()), "clusters")
     clusters = [kubeconfig_yaml.get(entry, "cluster") for entry in entries]
-    found = (kubeconfig_yaml.scalar(kubeconfig_yaml.get(cluster, "proxy-url")) for cluster in clusters)
+    found = (
+        kubeconfig_yaml.scalar(kubeconfig_yaml.get(cluster, "proxy-url")) for cluster in clusters
+    )
     return next(filter(None, found), "")
 
 
@@ -79,7 +86,10 @@ def figures(label: str, ups: Sequence[Reading], starts: Sequence[Reading]) -> li
         ups: times of the commands that created the clusters.
         starts: times from then on until the first answers.
     """
-    totals = [Reading(up.value + began.value, worst([up, began])) for up, began in zip(ups, starts, strict=True)]
+    totals = [
+        Reading(up.value + began.value, worst([up, began]))
+        for up, began in zip(ups, starts, strict=True)
+    ]
     return [
         figure(f"{WHAT}, {label}", "s", totals),
         figure("of it, after the cluster's command", "s", starts),

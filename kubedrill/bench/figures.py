@@ -77,14 +77,20 @@ class Figure:
 
     @property
     def taken(self) -> float | None:
-        """Return the largest share of the cores that the host took during a measurement; None if it is unknown."""
+        """Return the largest share of the cores that the host took during a measurement;
+        None if it is unknown.
+        """
         return max((cores.taken for cores in self.cores if cores), default=None)
 
 
 def figure(what: str, unit: str, readings: Sequence[Reading], goal: str = "") -> Figure:
     """Create a figure from readings."""
     return Figure(
-        what, unit, tuple(reading.value for reading in readings), goal, tuple(reading.cores for reading in readings)
+        what,
+        unit,
+        tuple(reading.value for reading in readings),
+        goal,
+        tuple(reading.cores for reading in readings),
     )
 
 
@@ -112,9 +118,15 @@ def between(before: cpu.CpuTime | None, after: cpu.CpuTime | None) -> Cores | No
 
 
 def worst(several: Sequence[Reading]) -> Cores | None:
-    """Return the highest load of several readings, for a value that is computed from all of them."""
+    """Return the highest load of several readings,
+    for a value that is computed from all of them.
+    """
     known = [reading.cores for reading in several if reading.cores]
-    return Cores(max(cores.busy for cores in known), max(cores.taken for cores in known)) if known else None
+    return (
+        Cores(max(cores.busy for cores in known), max(cores.taken for cores in known))
+        if known
+        else None
+    )
 
 
 def of_cluster(
@@ -125,12 +137,14 @@ def of_cluster(
     goal: str,
     idle: Sequence[Reading] = (),
 ) -> list[Figure]:
-    """Return the figures of a cluster size: time of bring-up, memory, disk, time of removal, and processor at rest.
+    """Return the figures of a cluster size: time of bring-up, memory, disk, time of removal,
+    and processor at rest.
 
     Args:
         label: control planes and workers: '1+2'.
         held: what the nodes used after each bring-up.
-        idle: how much of a core each cluster took at rest, in percent; empty if that was not measured.
+        idle: how much of a core each cluster took at rest, in percent; empty if that was not
+            measured.
     """
     pairs = list(zip(ups, held, strict=True))
     return [

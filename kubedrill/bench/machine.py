@@ -14,7 +14,9 @@ from kubedrill.host import facts
 from kubedrill.system import version
 
 
-def describe(docker: Mapping[str, Any], kubernetes: str, *, proc: Path = facts.PROC) -> dict[str, str]:
+def describe(
+    docker: Mapping[str, Any], kubernetes: str, *, proc: Path = facts.PROC
+) -> dict[str, str]:
     """Return the properties of the machine as text, by name."""
     distribution = facts.distribution()
     return {
@@ -33,7 +35,9 @@ def describe(docker: Mapping[str, Any], kubernetes: str, *, proc: Path = facts.P
 
 
 def processor(cpuinfo: str) -> str:
-    """Return the processor's name from /proc/cpuinfo; the architecture if that names none, as on arm64."""
+    """Return the processor's name from /proc/cpuinfo; the architecture if that names none,
+    as on arm64.
+    """
     found = re.search(r"^model name\s*: (.*)$", cpuinfo, flags=re.MULTILINE)
     return found[1].strip() if found else platform.machine()
 

@@ -9,7 +9,17 @@ import time
 from collections.abc import Callable, Sequence
 
 from kubedrill.bench import application, idle_drill, images
-from kubedrill.bench.figures import Figure, Reading, Used, between, figure, of_cluster, timed, together, worst
+from kubedrill.bench.figures import (
+    Figure,
+    Reading,
+    Used,
+    between,
+    figure,
+    of_cluster,
+    timed,
+    together,
+    worst,
+)
 from kubedrill.bench.user_commands import NAME, Fresh
 from kubedrill.clusters.cluster import Platform
 from kubedrill.clusters.health import usage
@@ -37,11 +47,19 @@ SIZES = {
 }
 # These groups take long, and are measured only if they are named.
 LONG = ("many", "hollow", "idle", images.GROUP)
-USUAL = ("tasks", *(size for size in SIZES if size not in LONG), "scale", "nodes", "restart", "drill")
+USUAL = (
+    "tasks",
+    *(size for size in SIZES if size not in LONG),
+    "scale",
+    "nodes",
+    "restart",
+    "drill",
+)
 GROUPS = (*USUAL, *LONG)
 # Numbers of hollow nodes, in a cluster that also has a control plane and a worker.
 HOLLOW = (100, 1000)
-# Seconds until a new cluster has finished the work that follows its bring-up, and for which it is measured then.
+# Seconds until a new cluster has finished the work that follows its bring-up, and for which it is
+# measured then.
 _SETTLED = 180
 _SAMPLE = 60
 # Number of workers over which the figure 'each further worker' is averaged.
@@ -56,7 +74,10 @@ def groups(only: str) -> tuple[str, ...]:
 
 
 def prepare(platform: Platform, console: Console, wanted: Sequence[str]) -> str:
-    """Build everything that the groups need before the measurements. Return the exact Kubernetes version."""
+    """Build everything that the groups need before the measurements.
+
+    Return the exact Kubernetes version.
+    """
     built = build.ensure(platform.docker, DEFAULT, platform.missing, console.say)
     if "tasks" in wanted and build.compiler_or_none() is not None:
         porcupine.ensure(console.say)
@@ -119,7 +140,10 @@ def _tasks(fresh: Fresh, runs: int) -> list[Figure]:
     return [
         figure("invoke --list", "s", [timed(_list_tasks) for _ in range(runs)], "at most 0.5 s"),
         figure(
-            "build with nothing to do", "s", [timed(lambda: fresh.run("build")) for _ in range(runs)], "at most 5 s"
+            "build with nothing to do",
+            "s",
+            [timed(lambda: fresh.run("build")) for _ in range(runs)],
+            "at most 5 s",
         ),
     ]
 
@@ -174,7 +198,9 @@ def _further_workers(fresh: Fresh, runs: int) -> list[Figure]:
 
 
 def _node_more_and_less(fresh: Fresh, runs: int) -> list[Figure]:
-    """Add a worker and a second control plane, and remove both again: in each run on the same 1+1 cluster."""
+    """Add a worker and a second control plane, and remove both again:
+    in each run on the same 1+1 cluster.
+    """
     plane = "a second control plane, with a load balancer"
     steps = {
         "add a worker": ("add-node",),
@@ -188,7 +214,10 @@ def _node_more_and_less(fresh: Fresh, runs: int) -> list[Figure]:
 
 
 def _off_and_on(fresh: Fresh, runs: int) -> list[Figure]:
-    goals = {"checkpoint of 1+2, with stop and start": "at most 10 s", "restore of 1+2, with start": "at most 10 s"}
+    goals = {
+        "checkpoint of 1+2, with stop and start": "at most 10 s",
+        "restore of 1+2, with start": "at most 10 s",
+    }
     steps = {
         "stop 1+2": ("stop",),
         "start 1+2, all Ready, CoreDNS available": ("start",),
@@ -200,7 +229,9 @@ def _off_and_on(fresh: Fresh, runs: int) -> list[Figure]:
     return [figure(what, "s", readings, goals.get(what, "")) for what, readings in taken.items()]
 
 
-def _in_order(fresh: Fresh, runs: int, steps: dict[str, tuple[str, ...]]) -> dict[str, list[Reading]]:
+def _in_order(
+    fresh: Fresh, runs: int, steps: dict[str, tuple[str, ...]]
+) -> dict[str, list[Reading]]:
     """Run and time several commands in order, and repeat all of them for each run.
 
     The word RUN in a command becomes a name that is different in each run.
@@ -214,7 +245,9 @@ def _in_order(fresh: Fresh, runs: int, steps: dict[str, tuple[str, ...]]) -> dic
 
 
 def _hollow(fresh: Fresh, runs: int) -> list[Figure]:
-    """Measure what hollow nodes cost: the time until all are Ready, and the sizes that grow with their number."""
+    """Measure what hollow nodes cost: the time until all are Ready,
+    and the sizes that grow with their number.
+    """
     figures = []
     for count in HOLLOW:
         label = f"with {count} hollow nodes"

@@ -82,7 +82,9 @@ class Ours:
         self.fresh.up(control_planes, workers, "--source", build.CONDA_FORGE)
 
     def with_application(self, control_planes: int, workers: int) -> None:
-        """Create a cluster with `kubedrill up --apply`, and wait for the application's first answer."""
+        """Create a cluster with `kubedrill up --apply`,
+        and wait for the application's first answer.
+        """
         file = self.kubeconfig.with_name("application.yaml")
         file.write_text(application.manifest())
         self.fresh.up(control_planes, workers, "--source", build.CONDA_FORGE, "--apply", str(file))
@@ -113,23 +115,30 @@ def sizes(only: str) -> dict[str, tuple[int, int]]:
     """
     if only and only not in measure.SIZES:
         raise InvalidSpec(
-            f"peers are not measured with a cluster of size '{only}'{nearest(only, tuple(measure.SIZES))}",
+            "peers are not measured with a cluster of size "
+            f"'{only}'{nearest(only, tuple(measure.SIZES))}",
             evidence=[f"sizes: {', '.join(measure.SIZES)}"],
         )
     return {group: measure.SIZES[group][:2] for group in ([only] if only else USUAL)}
 
 
-def in_turn(ours: Side, peer: Side, group: str, runs: int, console: Console) -> tuple[list[Figure], list[Figure]]:
-    """Create and remove clusters of one size, in turn ours and the peer's, and return the figures of both."""
+def in_turn(
+    ours: Side, peer: Side, group: str, runs: int, console: Console
+) -> tuple[list[Figure], list[Figure]]:
+    """Create and remove clusters of one size, in turn ours and the peer's,
+    and return the figures of both.
+    """
     taken: tuple[list[list[Figure]], list[list[Figure]]] = ([], [])
     for number in range(runs):
         for name, side, into in zip(("kubedrill", "the peer"), (ours, peer), taken, strict=True):
-            # The cluster before this one may have left data to write to the disk (kind's images are gigabytes). Write
-            # them now, so that they do not slow this one.
+            # The cluster before this one may have left data to write to the disk (kind's images are
+            # gigabytes). Write them now, so that they do not slow this one.
             os.sync()
             take = {application.GROUP: _application, images.GROUP: _images}.get(group)
             into.append(take(side) if take else _cluster(side, group))
-            times = ", ".join(f"{figure.what}: {figure.median:.1f} s" for figure in into[-1] if figure.unit == "s")
+            times = ", ".join(
+                f"{figure.what}: {figure.median:.1f} s" for figure in into[-1] if figure.unit == "s"
+            )
             console.say(f"run {number + 1} of {runs}, {name}: {times}")
     mine, theirs = (list(map(together, zip(*side, strict=True))) for side in taken)
     return mine, theirs
@@ -153,7 +162,10 @@ def rows(ours: Sequence[Figure], peer: Sequence[Figure]) -> list[tuple[str, ...]
 
 
 def named(peer: str, figures: Sequence[Figure]) -> list[Figure]:
-    """Return the peer's figures under names of their own, to save them beside ours. Our goals do not apply to them."""
+    """Return the peer's figures under names of their own, to save them beside ours.
+
+    Our goals do not apply to them.
+    """
     return [replace(figure, what=f"{peer}: {figure.what}", goal="") for figure in figures]
 
 
@@ -177,7 +189,8 @@ def _application(side: Side) -> list[Figure]:
     finally:
         side.down()
     total, after = application.figures(f"{control_planes}+{workers}", [up], [started])
-    if not isinstance(side, Ours):  # the peer has no such flag, so its one way is compared with both of ours
+    # The peer has no such flag, so its one way is compared with both of ours.
+    if not isinstance(side, Ours):
         return [total, after, replace(total, what=application.EARLY)]
     try:
         early = timed(lambda: side.with_application(control_planes, workers))

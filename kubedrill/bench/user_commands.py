@@ -1,6 +1,7 @@
 """Run kubedrill as a user does: each command in its own process, with its own kubeconfig.
 
-Users also wait for the start of the interpreter and for its imports. The commands of a peer include their start, too.
+Users also wait for the start of the interpreter and for its imports. The commands of a peer include
+their start, too.
 """
 
 from __future__ import annotations
@@ -39,7 +40,9 @@ class Fresh:
         """Run a task to its end."""
         env = {"KUBECONFIG": str(self.kubeconfig)}
         # In a checkout, `python -m` finds the package in the current directory.
-        done = shell.run(argv(*words), env=env, cwd=paths.repository(), check=False, timeout=_WITHIN)
+        done = shell.run(
+            argv(*words), env=env, cwd=paths.repository(), check=False, timeout=_WITHIN
+        )
         if done.status != 0:
             raise KubedrillError(
                 f"`kubedrill {' '.join(words)}` failed (exit status {done.status})",
@@ -51,7 +54,8 @@ class Fresh:
         """Create the cluster with `kubedrill up`. If that fails, remove what is left.
 
         Raises:
-            KubedrillError: a cluster of that name already exists, and is left as it is; or `up` failed.
+            KubedrillError: a cluster of that name already exists, and is left as it is; or `up`
+                failed.
         """
         require_no_other_cluster(self.platform.provider)
         sizes = ("--control-planes", str(control_planes), "--workers", str(workers))
@@ -80,7 +84,10 @@ class Fresh:
 
     @contextlib.contextmanager
     def cluster(self, control_planes: int, workers: int, *flags: str) -> Iterator[Reading]:
-        """Create the cluster, and yield how long that took. Whatever happens, the cluster is removed at the end."""
+        """Create the cluster, and yield how long that took.
+
+        Whatever happens, the cluster is removed at the end.
+        """
         took = timed(lambda: self.up(control_planes, workers, *flags))
         try:
             yield took
@@ -103,7 +110,9 @@ def alone(platform: Platform, console: Console) -> Iterator[Fresh]:
 
 
 def argv(*words: str) -> list[str]:
-    """Return the command line of a kubedrill task, for the same Python interpreter as this process."""
+    """Return the command line of a kubedrill task,
+    for the same Python interpreter as this process.
+    """
     return [sys.executable, "-m", "kubedrill", *words]
 
 
@@ -114,7 +123,11 @@ def require_no_other_cluster(provider: Provider) -> None:
     """
     if NAME in provider.clusters():
         raise KubedrillError(
-            f"cluster '{NAME}' already exists, but the benchmark needs this name for its own clusters",
+            f"cluster '{NAME}' already exists, "
+            "but the benchmark needs this name for its own clusters",
             evidence=["a killed benchmark left it, or it is yours; nothing was changed"],
-            todo=[f"see: invoke status --name {NAME}", f"if it is not needed: invoke down --name {NAME}"],
+            todo=[
+                f"see: invoke status --name {NAME}",
+                f"if it is not needed: invoke down --name {NAME}",
+            ],
         )

@@ -5,22 +5,31 @@ from __future__ import annotations
 import shlex
 
 from kubedrill.bootstrap import node_specs
-from kubedrill.bootstrap.kubeadm_config import API, IGNORED_CHECKS, NodeFacts, Secrets, init_config, kubelet_config
+from kubedrill.bootstrap.kubeadm_config import (
+    API,
+    IGNORED_CHECKS,
+    NodeFacts,
+    Secrets,
+    init_config,
+    kubelet_config,
+)
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.network import API_PORT, Addresses, flannel_manifest, to_yaml
 from kubedrill.providers.base import File
 
 KUBEADM, FLANNEL = "/root/kubeadm.yaml", "/root/kube-flannel.yaml"
-# The configuration with which `up` would have run kubeadm. Once the cluster works, it is for its other tasks.
+# The configuration with which `up` would have run kubeadm. Once the cluster works, it is for its
+# other tasks.
 USUAL = "/var/lib/kubedrill/kubeadm-init.yaml"
-# The kubelet reads all files *.conf of this directory after config.yaml, which kubeadm writes. It is not below
-# /etc/kubernetes, which guides delete after `kubeadm reset`.
+# The kubelet reads all files *.conf of this directory after config.yaml, which kubeadm writes. It
+# is not below /etc/kubernetes, which guides delete after `kubeadm reset`.
 _SETTINGS = "/etc/kubedrill/kubelet.conf.d"
 _DROP_IN = "/etc/systemd/system/kubelet.service.d/20-settings.conf"
 _WANTS = "/etc/systemd/system/kubelet.service.d/20-conntrack.conf"
-# Without a configuration, kubeadm lets kube-proxy set the host's limit of connections. The kernel refuses that in a
-# container, and kube-proxy exits. This unit starts with the kubelet, waits for kube-proxy's ConfigMap, and fixes it.
+# Without a configuration, kubeadm lets kube-proxy set the host's limit of connections. The kernel
+# refuses that in a container, and kube-proxy exits. This unit starts with the kubelet, waits for
+# kube-proxy's ConfigMap, and fixes it.
 _CONNTRACK = "kubedrill-conntrack"
 _CONNTRACK_UNIT = f"""\
 [Unit]
@@ -44,22 +53,27 @@ for _ in $(seq 150); do
     k delete pods --selector k8s-app=kube-proxy --wait=false
     exit
 done
-"""
+"""  # noqa: E501
 
 # The settings that a cluster made with kubeadm.yaml has.
 _PLAIN = {"name", "controlPlanes", "workers", "kubernetes", "podSubnet", "serviceSubnet"}
 
 
 def require_plain(spec: ClusterSpec) -> None:
-    """Raise if a cluster has settings that `up --bare` cannot give to the learner's kubeadm.yaml."""
+    """Raise if a cluster has settings that `up --bare` cannot give to the
+    learner's kubeadm.yaml.
+    """
     if spec.provider != ClusterSpec().provider:
         raise InvalidSpec(
-            f"--bare does not go with the provider {spec.provider}: only containers can be bare nodes",
+            f"--bare does not go with the provider {spec.provider}: "
+            "only containers can be bare nodes",
             todo=["leave out either --bare or the provider"],
         )
     defaults = ClusterSpec().model_dump(by_alias=True)
     changed_keys = [
-        key for key, value in spec.model_dump(by_alias=True).items() if key not in _PLAIN and value != defaults[key]
+        key
+        for key, value in spec.model_dump(by_alias=True).items()
+        if key not in _PLAIN and value != defaults[key]
     ]
     if changed_keys:
         raise InvalidSpec(
@@ -69,7 +83,12 @@ def require_plain(spec: ClusterSpec) -> None:
 
 
 def list_files(
-    spec: ClusterSpec, addresses: Addresses, machine: NodeFacts, keys: Secrets, flannel_image: str, key: str
+    spec: ClusterSpec,
+    addresses: Addresses,
+    machine: NodeFacts,
+    keys: Secrets,
+    flannel_image: str,
+    key: str,
 ) -> list[File]:
     """Return the files that a node needs so that kubeadm works there without the internet."""
     config = f"--config=/var/lib/kubelet/config.yaml --config-dir={_SETTINGS}"
@@ -98,7 +117,7 @@ etcd:
   local:
     # The nodes have this version of etcd. kubeadm would take another one, and chooses etcd's flags by its version.
     imageTag: {machine.etcd_tag}
-"""
+"""  # noqa: E501
     dns = f"""\
 dns:
   # The nodes have this version of CoreDNS.
@@ -137,10 +156,11 @@ conntrack:
 
 
 def name_images(version: str) -> list[str]:
-    """Return the command that gives the images of a node the names by which kubeadm looks for them by itself.
+    """Return the command that gives the images of a node the names by which kubeadm looks for
+    them by itself.
 
-    The image store may have other versions of etcd and CoreDNS than kubeadm would pull. etcd keeps its name if it has
-    another minor version: it would not know all the flags that kubeadm chooses.
+    The image store may have other versions of etcd and CoreDNS than kubeadm would pull. etcd keeps
+    its name if it has another minor version: it would not know all the flags that kubeadm chooses.
     """
     return [
         "sh",
@@ -158,10 +178,11 @@ done""",
 
 
 def register_packages(version: str) -> list[str]:
-    """Return the command that tells apt which binaries the node has already, as empty packages that are pinned.
+    """Return the command that tells apt which binaries the node has already,
+    as empty packages that are pinned.
 
-    `apt-get install kubeadm` and `apt-mark hold kubeadm` then succeed without a repository. With a repository, they
-    keep the version whose images the node has, unless the user names another one.
+    `apt-get install kubeadm` and `apt-mark hold kubeadm` then succeed without a repository. With a
+    repository, they keep the version whose images the node has, unless the user names another one.
     """
     return ["sh", "-c", f"set -eu\nkubernetes={shlex.quote(version.removeprefix('v'))}{_PACKAGES}"]
 
@@ -179,4 +200,4 @@ for one in kubeadm=$kubernetes kubelet=$kubernetes kubectl=$kubernetes container
     printf 'Package: %s\nPin: version %s\nPin-Priority: 1001\n\n' "$name" "$version"
 done >/etc/apt/preferences.d/kubedrill
 dpkg --force-unsafe-io --install "$work"/*.deb
-"""
+"""  # noqa: E501

@@ -21,7 +21,11 @@ from kubedrill.bootstrap import (
     user_settings,
 )
 from kubedrill.bootstrap.context import KUBEADM, BringUpContext
-from kubedrill.bootstrap.first_control_plane import FirstControlPlane, StartingCluster, prefer_init_error
+from kubedrill.bootstrap.first_control_plane import (
+    FirstControlPlane,
+    StartingCluster,
+    prefer_init_error,
+)
 from kubedrill.bootstrap.host_name import HostName
 from kubedrill.bootstrap.joins import Joins
 from kubedrill.bootstrap.node_specs import BALANCER, NodeImages
@@ -90,13 +94,15 @@ class BringUp:
     """One bring-up of a cluster: creates its nodes, and joins them with kubeadm.
 
     Args:
-        api_host: if this is 127.0.0.1, the API's port is published on this machine. Otherwise it is the address of a
-            node.
-        once_serving: gets the first control plane of a new cluster as soon as its API serves. It runs beside the joins.
+        api_host: if this is 127.0.0.1, the API's port is published on this machine. Otherwise it is
+            the address of a node.
+        once_serving: gets the first control plane of a new cluster as soon as its API serves. It
+            runs beside the joins.
         reset: nodes that exist, and must join again after a `kubeadm reset`.
         suspect: returns a reason, known from elsewhere, why the cluster does not become ready.
         plane_files: each new control plane gets them before kubeadm runs.
-        install_plugin: gets all nodes and a kubeconfig once they have joined, if the spec names a network plugin.
+        install_plugin: gets all nodes and a kubeconfig once they have joined, if the spec names a
+            network plugin.
     """
 
     spec: ClusterSpec
@@ -117,11 +123,22 @@ class BringUp:
     def __post_init__(self) -> None:
         self._secrets = kubeadm_config.new_secrets()
         self._context = BringUpContext(
-            self.spec, self.addresses, self.provider, self.images.machine, self.console, self.existing, self._secrets
+            self.spec,
+            self.addresses,
+            self.provider,
+            self.images.machine,
+            self.console,
+            self.existing,
+            self._secrets,
         )
         self._joins = Joins(self._context)
         self._first_control_plane = FirstControlPlane(
-            self._context, self.images.flannel_image, self.api_host, self.api_port, self.proxy, self.images.parts
+            self._context,
+            self.images.flannel_image,
+            self.api_host,
+            self.api_port,
+            self.proxy,
+            self.images.parts,
         )
         self._boots: list[Future[Node]] = []
 
@@ -129,11 +146,12 @@ class BringUp:
         """Create the nodes that are missing, join them, and wait until the cluster is Ready.
 
         Args:
-            publish: receives admin.conf as soon as the file exists, and returns a kubeconfig that works on this
-                machine.
+            publish: receives admin.conf as soon as the file exists, and returns a kubeconfig that
+                works on this machine.
 
         Raises:
-            StepFailed: a step failed. The error names the node and the command, and has the end of the output.
+            StepFailed: a step failed. The error names the node and the command, and has the end of
+                the output.
         """
         self.console.redact(self._secrets.token, self._secrets.certificate_key)
         self._context.reset = list(self.reset)
@@ -153,7 +171,8 @@ class BringUp:
             # Steps that wait in other threads stop at their next look at this flag.
             self._context.failed.set()
             pool.shutdown(wait=False, cancel_futures=True)
-            # Some nodes may be in the middle of their creation. The next removal of the cluster must find them.
+            # Some nodes may be in the middle of their creation. The next removal of the cluster
+            # must find them.
             wait([boot for boot in self._boots if not boot.done()])
             raise
         pool.shutdown()
@@ -161,32 +180,48 @@ class BringUp:
     def create_bare_nodes(self) -> None:
         """Create all nodes and prepare them for kubeadm, which a learner runs."""
         balancer_keys = [BALANCER] if self.spec.control_planes > 1 else []
-        with self.provider.kept_open(), ThreadPoolExecutor(max_workers=16, thread_name_prefix="up") as pool:
-            for key, boot in self._begin_boots(pool, [*balancer_keys, *self.spec.node_keys()]).items():
+        with (
+            self.provider.kept_open(),
+            ThreadPoolExecutor(max_workers=16, thread_name_prefix="up") as pool,
+        ):
+            for key, boot in self._begin_boots(
+                pool, [*balancer_keys, *self.spec.node_keys()]
+            ).items():
                 node = boot.result()
                 if key != BALANCER:
                     self._prepare_bare_node(node, key)
 
     def start_balancer(self) -> Node:
-        """Create the load balancer alone, or start it if it exists. A cluster needs it for its second control plane."""
+        """Create the load balancer alone, or start it if it exists.
+
+        A cluster needs it for its second control plane.
+        """
         return self._boot_node(BALANCER)
 
     def steps(self) -> list[BringUpStep]:
         """Return the steps in their order. docs/how-it-works.md explains them under these names."""
         return [
             BringUpStep("boot the first control plane", self._boot_first_control_plane),
-            BringUpStep("queue the other nodes", self._queue_other_nodes, after=self._await_booted_nodes),
+            BringUpStep(
+                "queue the other nodes", self._queue_other_nodes, after=self._await_booted_nodes
+            ),
             BringUpStep("kubeadm init", self._begin_init, after=self._await_slow_nodes),
-            BringUpStep("join control planes", self._join_control_planes, after=self._await_join_tokens),
+            BringUpStep(
+                "join control planes", self._join_control_planes, after=self._await_join_tokens
+            ),
             BringUpStep("join workers", self._join_workers, after=self._await_second_etcd_member),
-            BringUpStep("publish the kubeconfig", self._publish_kubeconfig, after=self._await_end_of_init),
+            BringUpStep(
+                "publish the kubeconfig", self._publish_kubeconfig, after=self._await_end_of_init
+            ),
             BringUpStep("install the network plugin", self._install_plugin),
             BringUpStep("install CoreDNS", self._queue_late_dns),
             BringUpStep("check the cluster", self._check_cluster, after=self._await_joins),
         ]
 
     def _boot_first_control_plane(self, state: _State) -> None:
-        """Begin to boot the first control plane, and with it the load balancer, an external etcd, and all VMs."""
+        """Begin to boot the first control plane, and with it the load balancer, an external etcd,
+        and all VMs.
+        """
         keys = [BALANCER, state.first_key] if state.further_keys else [state.first_key]
         if self.spec.kind.virtual:  # a VM boots slowly, and uses no more than one processor
             keys += [*state.further_keys, *state.worker_keys]
@@ -197,31 +232,45 @@ class BringUp:
             boot.result()
 
     def _queue_other_nodes(self, state: _State) -> None:
-        """Let the other nodes boot once the first kubelet runs: from then on, the first control plane mostly waits.
+        """Let the other nodes boot once the first kubelet runs: from then on,
+        the first control plane mostly waits.
 
-        Slow nodes boot before `kubeadm init`, which needs all processors. If further control planes join, workers boot
-        later: they have time.
+        Slow nodes boot before `kubeadm init`, which needs all processors. If further control planes
+        join, workers boot later: they have time.
         """
         are_slow = self._context.has_slow_nodes()
-        keys = state.further_keys if state.further_keys and not are_slow else [*state.further_keys, *state.worker_keys]
-        state.nodes |= self._begin_boots(state.pool, [key for key in keys if key not in state.nodes], state.init_begun)
+        keys = (
+            state.further_keys
+            if state.further_keys and not are_slow
+            else [*state.further_keys, *state.worker_keys]
+        )
+        state.nodes |= self._begin_boots(
+            state.pool, [key for key in keys if key not in state.nodes], state.init_begun
+        )
         if are_slow or self._context.has_joined(state.leader):
             state.init_begun.set()
 
     def _await_slow_nodes(self, state: _State) -> None:
         """If nodes are slow, say so, and wait until all of them have booted."""
         if (slowdown := self._context.slowdown()) > 1:
-            self.console.say(f"nodes are {slowdown:g} times slower than real hardware: timeouts are stretched")
+            self.console.say(
+                f"nodes are {slowdown:g} times slower than real hardware: timeouts are stretched"
+            )
             self._await_booted_nodes(state)
 
     def _begin_init(self, state: _State) -> None:
-        """Begin `kubeadm init`, or prepare an existing cluster for joins. Return once the API serves."""
+        """Begin `kubeadm init`, or prepare an existing cluster for joins.
+
+        Return once the API serves.
+        """
         context, leader = self._context, state.leader
         if self.spec.kind.elsewhere:
             context.base_facts = node_specs.with_facts_of_host(context.base_facts, leader)
         etcd_nodes = {key: state.nodes[key].result() for key in self.spec.etcd_keys()}
         before_joins.start_external_etcd(context, etcd_nodes, leader)
-        state.host_name = state.pool.submit(HostName, context, leader, is_docker_remote=bool(self.proxy))
+        state.host_name = state.pool.submit(
+            HostName, context, leader, is_docker_remote=bool(self.proxy)
+        )
 
         if context.has_joined(leader):
             before_joins.prepare_for_new_nodes(context, self._first_control_plane, leader)
@@ -231,22 +280,31 @@ class BringUp:
         # Such a configuration may refuse the anonymous request with which a join begins.
         needs_login = "authentication-config" in self.spec.extra_args.get("apiserver", {})
         token = self._secrets.token if needs_login else ""
-        state.discovery_file = kubeadm_config.discovery_file(ca, self.addresses.endpoint(self.spec), token)
+        state.discovery_file = kubeadm_config.discovery_file(
+            ca, self.addresses.endpoint(self.spec), token
+        )
 
     def _start_new_cluster(self, state: _State) -> StartingCluster:
-        """Run `kubeadm init` until the API serves, and begin the work in the background that needs only the API."""
+        """Run `kubeadm init` until the API serves,
+        and begin the work in the background that needs only the API.
+        """
         balancer = state.nodes[BALANCER].result() if state.further_keys else None
-        state.new_cluster = cluster = self._first_control_plane.begin(state.leader, state.init_begun, balancer)
+        state.new_cluster = cluster = self._first_control_plane.begin(
+            state.leader, state.init_begun, balancer
+        )
         state.pool.submit(self.once_serving, state.leader)
         if not init_phases.is_dns_delayed(self.spec):
-            state.pool.submit(lambda: state.host_name.result().add_to_new_coredns(cluster.api, cluster.init.done))
+            state.pool.submit(
+                lambda: state.host_name.result().add_to_new_coredns(cluster.api, cluster.init.done)
+            )
         return cluster
 
     def _await_join_tokens(self, state: _State) -> None:
-        """Wait until kubeadm has created what joining nodes need: configuration, tokens and RBAC, then cluster-info.
+        """Wait until kubeadm has created what joining nodes need: configuration, tokens and RBAC,
+        then cluster-info.
 
-        On real hardware this is one second before `kubeadm init` ends. Joining nodes do not need the rest of it, which
-        waits for the controllers and installs add-ons.
+        On real hardware this is one second before `kubeadm init` ends. Joining nodes do not need
+        the rest of it, which waits for the controllers and installs add-ons.
         """
         cluster = state.new_cluster
         if cluster is None:
@@ -256,7 +314,9 @@ class BringUp:
             return
         with prefer_init_error(cluster.init):
             self._context.wait(
-                lambda: cluster.init.done() or cluster.api.has_config_map("kube-public", "cluster-info"),
+                lambda: (
+                    cluster.init.done() or cluster.api.has_config_map("kube-public", "cluster-info")
+                ),
                 lambda is_done: (is_done, "kubeadm has not come so far"),
                 within=KUBEADM,
                 every=0.1,
@@ -265,7 +325,10 @@ class BringUp:
             )
 
     def _join_control_planes(self, state: _State) -> None:
-        """Begin to join the further control planes, each once it has booted. This runs in the background."""
+        """Begin to join the further control planes, each once it has booted.
+
+        This runs in the background.
+        """
         if not state.further_keys:
             return
         boots = {key: state.nodes[key] for key in state.further_keys}
@@ -277,7 +340,11 @@ class BringUp:
         if not state.further_keys or self._context.has_slow_nodes():
             return
         (joins,) = state.control_plane_joins
-        with prefer_init_error(state.new_cluster.init) if state.new_cluster else contextlib.nullcontext():
+        with (
+            prefer_init_error(state.new_cluster.init)
+            if state.new_cluster
+            else contextlib.nullcontext()
+        ):
             self._context.wait(
                 lambda: state.second_member_joined.is_set() or joins.done(),
                 lambda is_done: (is_done, "still joining"),
@@ -289,25 +356,33 @@ class BringUp:
             joins.result()  # if they failed, no worker is needed
 
     def _join_workers(self, state: _State) -> None:
-        """Boot the workers, and begin their joins. Their kubelets start once they can get their certificates."""
+        """Boot the workers, and begin their joins.
+
+        Their kubelets start once they can get their certificates.
+        """
         cluster, api_ready = state.new_cluster, threading.Event()
-        state.nodes |= self._begin_boots(state.pool, [key for key in state.worker_keys if key not in state.nodes])
+        state.nodes |= self._begin_boots(
+            state.pool, [key for key in state.worker_keys if key not in state.nodes]
+        )
         if cluster is None:
             api_ready.set()
         elif state.further_keys or self._context.has_slow_nodes():
-            # With several control planes, the controllers work by now. On slow nodes, joins at the same time would
-            # delay them. A kubelet that joins earlier backs off while it waits for its certificate, and is Ready 10 to
-            # 20 s later.
+            # With several control planes, the controllers work by now. On slow nodes, joins at the
+            # same time would delay them. A kubelet that joins earlier backs off while it waits for
+            # its certificate, and is Ready 10 to 20 s later.
             with prefer_init_error(cluster.init), self._context.step("controllers running"):
                 self._first_control_plane.await_controllers(state.leader, cluster.api)
             api_ready.set()
 
         state.worker_joins = [
-            state.pool.submit(self._joins.join_worker, state.nodes[key], key, state.discovery_file, api_ready)
+            state.pool.submit(
+                self._joins.join_worker, state.nodes[key], key, state.discovery_file, api_ready
+            )
             for key in state.worker_keys
         ]
         if cluster and not api_ready.is_set():
-            # A kubelet that requests its certificate before the API is ready tries again only 2 s later.
+            # A kubelet that requests its certificate before the API is ready tries again only 2 s
+            # later.
             with prefer_init_error(cluster.init):
                 self._first_control_plane.await_ready_api(state.leader, cluster.api)
             api_ready.set()
@@ -317,20 +392,27 @@ class BringUp:
             state.new_cluster.init.result()
 
     def _publish_kubeconfig(self, state: _State) -> None:
-        """Hand admin.conf to the user, and connect with it. In an existing cluster, register deleted nodes again."""
+        """Hand admin.conf to the user, and connect with it.
+
+        In an existing cluster, register deleted nodes again.
+        """
         admin_conf = state.leader.run(["cat", "/etc/kubernetes/admin.conf"], show=False).stdout
         state.kubeconfig = state.publish(admin_conf)
         state.api = Kube(state.kubeconfig, timeout=self._context.limit(5))
         if self.existing:
             nodes = [boot.result() for boot in state.nodes.values()]
             joined_nodes = [node for node in nodes if self._context.has_joined(node)]
-            deleted_nodes.register_again(self.spec, joined_nodes, state.api, self.console, self._context.slowdown())
+            deleted_nodes.register_again(
+                self.spec, joined_nodes, state.api, self.console, self._context.slowdown()
+            )
 
     def _install_plugin(self, state: _State) -> None:
         """Install the user's network plugin once all nodes have joined, and wait for its agents."""
         if self.install_plugin:
             self._await_joins(state)
-            self.install_plugin([state.nodes[key].result() for key in self.spec.node_keys()], state.kubeconfig)
+            self.install_plugin(
+                [state.nodes[key].result() for key in self.spec.node_keys()], state.kubeconfig
+            )
             plugin_readiness.await_agents(self._context, state.api)
 
     def _queue_late_dns(self, state: _State) -> None:
@@ -344,12 +426,18 @@ class BringUp:
         context, leader = self._context, state.leader
         for join in state.worker_joins:
             join.result()
-        # kubeadm cannot repeat the phase: it would try to migrate the Corefile from a version that it does not know.
+        # kubeadm cannot repeat the phase: it would try to migrate the Corefile from a version that
+        # it does not know.
         if context.has_joined(leader) and (has_file(leader, READY) or state.api.coredns()):
             return
         await_ready_workers(context, state.api, state.worker_keys)
-        with context.step("CoreDNS"), ThreadPoolExecutor(max_workers=1, thread_name_prefix="up_dns") as pool:
-            phase = pool.submit(context.run_kubeadm, leader, init_phases.coredns(), "kubeadm-init", "-coredns")
+        with (
+            context.step("CoreDNS"),
+            ThreadPoolExecutor(max_workers=1, thread_name_prefix="up_dns") as pool,
+        ):
+            phase = pool.submit(
+                context.run_kubeadm, leader, init_phases.coredns(), "kubeadm-init", "-coredns"
+            )
             host_name.add_to_new_coredns(state.api, phase.done)
             phase.result()
 
@@ -358,7 +446,9 @@ class BringUp:
             work.result()
 
     def _check_cluster(self, state: _State) -> None:
-        """Wait until all nodes are Ready, let nodes and pods resolve the host's name, and mark the cluster as ready."""
+        """Wait until all nodes are Ready, let nodes and pods resolve the host's name,
+        and mark the cluster as ready.
+        """
         host_name = state.host_name.result()
         nodes = [state.nodes[key].result() for key in self.spec.node_keys()]
         hosts_files = state.pool.submit(host_name.add_to_nodes, nodes)
@@ -369,26 +459,44 @@ class BringUp:
         hosts_files.result()
         host_name.add_to_running_coredns(state.api)
         # Every control plane gets the mark, because any of them may be lost.
-        control_planes = [state.nodes[key].result() for key in (state.first_key, *state.further_keys)]
+        control_planes = [
+            state.nodes[key].result() for key in (state.first_key, *state.further_keys)
+        ]
         losses.mark_cluster({node.name: node for node in control_planes})
 
     def _list_control_planes_joined_first(self) -> list[str]:
-        """Return the keys of all control planes. The first leads the bring-up: one that has joined, if any has."""
+        """Return the keys of all control planes.
+
+        The first leads the bring-up: one that has joined, if any has.
+        """
         keys = [key for key in self.spec.node_keys() if key.startswith("control-plane")]
-        return sorted(keys, key=lambda key: kubeadm_config.node_name(self.spec, key) not in self.existing)
+        return sorted(
+            keys, key=lambda key: kubeadm_config.node_name(self.spec, key) not in self.existing
+        )
 
     def _begin_boots(
         self, pool: ThreadPoolExecutor, keys: Iterable[str], after: threading.Event | None = None
     ) -> dict[str, Future[Node]]:
-        """Boot nodes in the background, once the event `after` is set. Return their futures by key."""
+        """Boot nodes in the background, once the event `after` is set.
+
+        Return their futures by key.
+        """
 
         def boot(key: str) -> Node:
             if after is not None:
                 self._context.wait(
-                    after.is_set, lambda is_set: (is_set, "still waiting"), within=KUBEADM, every=0.05, what="its turn"
+                    after.is_set,
+                    lambda is_set: (is_set, "still waiting"),
+                    within=KUBEADM,
+                    every=0.05,
+                    what="its turn",
                 )
             node = self._boot_node(key)
-            if self.plane_files and node.role == "control-plane" and not self._context.has_joined(node):
+            if (
+                self.plane_files
+                and node.role == "control-plane"
+                and not self._context.has_joined(node)
+            ):
                 node.write(self.plane_files)
             return node
 
@@ -405,9 +513,15 @@ class BringUp:
         return node_boot.create_node(self._context, key, self.images, published_port)
 
     def _prepare_bare_node(self, node: Node, key: str) -> None:
-        """Give a node the files, image names and packages with which a guide's commands work there."""
+        """Give a node the files, image names and packages with which a guide's
+        commands work there.
+        """
         spec, facts = self.spec, self._context.read_node_facts()
-        node.write(bare_nodes.list_files(spec, self.addresses, facts, self._secrets, self.images.flannel_image, key))
+        node.write(
+            bare_nodes.list_files(
+                spec, self.addresses, facts, self._secrets, self.images.flannel_image, key
+            )
+        )
         node.run(bare_nodes.name_images(spec.version()))
         node.run(bare_nodes.register_packages(spec.version()), show=False)
         HostName(self._context, node, is_docker_remote=bool(self.proxy)).add_to_nodes([node])

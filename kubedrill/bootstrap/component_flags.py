@@ -1,4 +1,6 @@
-"""Flags of Kubernetes components in the form of kubeadm's configuration, which allows a flag several times."""
+"""Flags of Kubernetes components in the form of kubeadm's configuration,
+which allows a flag several times.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +19,11 @@ def flags(values: Mapping[str, str | Sequence[str]]) -> list[dict[str, str]]:
     Leading dashes are ignored. If a flag is given both with and without them, the last one counts.
     """
     values_by_name = {name.lstrip("-"): value for name, value in values.items()}
-    return [{"name": name, "value": item} for name, value in values_by_name.items() for item in as_list(value)]
+    return [
+        {"name": name, "value": item}
+        for name, value in values_by_name.items()
+        for item in as_list(value)
+    ]
 
 
 def as_list(value: str | Sequence[str]) -> list[str]:
@@ -25,18 +31,23 @@ def as_list(value: str | Sequence[str]) -> list[str]:
     return [value] if isinstance(value, str) else list(value)
 
 
-def with_arguments(configuration: str, part: str, arguments: Mapping[str, str | Sequence[str]]) -> str:
+def with_arguments(
+    configuration: str, part: str, arguments: Mapping[str, str | Sequence[str]]
+) -> str:
     """Add flags of one component to a ClusterConfiguration.
 
     Args:
-        arguments: {flag without dashes: value or values}. Feature gates are added to the existing ones. Any other flag
-            replaces all existing ones of its name.
+        arguments: {flag without dashes: value or values}. Feature gates are added to the existing
+            ones. Any other flag replaces all existing ones of its name.
     """
     cluster = yaml.safe_load(configuration)
     component = cluster.setdefault(part, None) or {}
     merged_flags: dict[str, str | Sequence[str]] = {}
     for argument in component.get("extraArgs") or []:
-        merged_flags[argument["name"]] = [*merged_flags.get(argument["name"], []), argument["value"]]
+        merged_flags[argument["name"]] = [
+            *merged_flags.get(argument["name"], []),
+            argument["value"],
+        ]
     old_gates = merged_flags.get(_GATES, [])
     merged_flags.update(arguments)
     if old_gates and _GATES in arguments:

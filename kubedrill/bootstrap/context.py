@@ -28,7 +28,8 @@ API = 300
 
 @dataclass
 class BringUpContext:
-    """Settings and secrets of one bring-up, shared by all its steps, with the means to run kubeadm and to wait.
+    """Settings and secrets of one bring-up, shared by all its steps,
+    with the means to run kubeadm and to wait.
 
     Args:
         base_facts: facts about the nodes for kubeadm's configuration, without their slowness.
@@ -54,7 +55,10 @@ class BringUpContext:
         files_on_success: Sequence[File] = (),
         unwritten_logs: list[File] | None = None,
     ) -> None:
-        """Run kubeadm in a node, within the time limit of a bring-up. `kubeadm.run_kubeadm` explains the arguments."""
+        """Run kubeadm in a node, within the time limit of a bring-up.
+
+        `kubeadm.run_kubeadm` explains the arguments.
+        """
         run_kubeadm(
             node,
             argv,
@@ -67,7 +71,9 @@ class BringUpContext:
         )
 
     def read_node_facts(self) -> kubeadm_config.NodeFacts:
-        """Return the facts about the nodes for kubeadm's configuration, with their measured slowness."""
+        """Return the facts about the nodes for kubeadm's configuration,
+        with their measured slowness.
+        """
         return replace(self.base_facts, slow=self.slowdown())
 
     def has_joined(self, node: Node) -> bool:
@@ -85,7 +91,9 @@ class BringUpContext:
         transient: tuple[type[Exception], ...] = (),
         because: Callable[[], KubedrillError | None] = lambda: None,
     ) -> T:
-        """Wait until a check passes. On slow nodes, wait longer and check less often. Stop if another step fails.
+        """Wait until a check passes.
+
+        On slow nodes, wait longer and check less often. Stop if another step fails.
 
         Args:
             within: seconds to wait at most, if nodes are not slow.
@@ -98,7 +106,8 @@ class BringUpContext:
         """
 
         def read_unless_failed() -> T:
-            # The flag is read here, because `check` is not called when `read` raises a transient error.
+            # The flag is read here, because `check` is not called when `read` raises a transient
+            # error.
             if self.failed.is_set():
                 raise KubedrillError("given up, since another step failed")
             return read()

@@ -1,9 +1,10 @@
 """Change the flags that depend on whether a cluster has one control plane or several.
 
-kubeadm gives a joining control plane the flags of the ConfigMap `kubeadm-config`, which date from `kubeadm init`. So
-when a second control plane joins, the ConfigMap and the first control plane need other flags. On slow nodes, a single
-control plane has no leader election: without the change, two controller managers would work at once. And members of
-etcd must agree on heartbeat and election timeout.
+kubeadm gives a joining control plane the flags of the ConfigMap `kubeadm-config`, which date from
+`kubeadm init`. So when a second control plane joins, the ConfigMap and the first control plane need
+other flags. On slow nodes, a single control plane has no leader election: without the change, two
+controller managers would work at once. And members of etcd must agree on heartbeat and election
+timeout.
 """
 
 from __future__ import annotations
@@ -26,25 +27,30 @@ from kubedrill.providers.base import File, Node
 from kubedrill.providers.nodes import until_api_serves
 from kubedrill.system.wait import until
 
-# For each part of a ClusterConfiguration: its component, and the flags that change. The values are those that kubeadm
-# sets if the configuration has none.
-_ELECTION_FLAGS = {f"leader-elect{what}": "" for what in ("-lease-duration", "-renew-deadline", "-retry-period")}
+# For each part of a ClusterConfiguration: its component, and the flags that change. The values are
+# those that kubeadm sets if the configuration has none.
+_ELECTION_FLAGS = {
+    f"leader-elect{what}": "" for what in ("-lease-duration", "-renew-deadline", "-retry-period")
+}
 _FLAGS: Mapping[str, tuple[str, Mapping[str, str]]] = {
     "etcd": ("etcd", {"heartbeat-interval": "", "election-timeout": ""}),
     "controllerManager": ("kube-controller-manager", {"leader-elect": "true", **_ELECTION_FLAGS}),
     "scheduler": ("kube-scheduler", {"leader-elect": "true", **_ELECTION_FLAGS}),
 }
-# Limits in seconds, if nodes are not slow: until static pods run with their new flags, and until the API server has
-# found a restarted etcd.
+# Limits in seconds, if nodes are not slow: until static pods run with their new flags, and until
+# the API server has found a restarted etcd.
 _RUN_SECONDS, _SERVE_SECONDS = 60, 120
 _NEW_ETCD = "/etc/kubernetes/kubedrill-etcd.yaml"
-# Moves back the manifests that a killed run has left outside the kubelet's directory. If the run was killed after it
-# had moved them, only the empty directory is left.
-_RESTORE_MANIFESTS = f"if [ -d {HELD} ] && ! rmdir {HELD} 2>/dev/null; then {init_phases.START_CONTROLLERS[-1]}; fi"
+# Moves back the manifests that a killed run has left outside the kubelet's directory. If the run
+# was killed after it had moved them, only the empty directory is left.
+_RESTORE_MANIFESTS = (
+    f"if [ -d {HELD} ] && ! rmdir {HELD} 2>/dev/null; then {init_phases.START_CONTROLLERS[-1]}; fi"
+)
 
 
 def replace_flags(configuration: str, slow: float, *, is_single: bool) -> str:
-    """Return a ClusterConfiguration with the flags for a single control plane, or with those for several.
+    """Return a ClusterConfiguration with the flags for a single control plane,
+    or with those for several.
 
     Flags whose values differ from kubedrill's are the user's, and stay.
     """
@@ -57,7 +63,9 @@ def replace_flags(configuration: str, slow: float, *, is_single: bool) -> str:
     return to_yaml([cluster])
 
 
-def _replace_defaults(component: dict[str, Any], old: Mapping[str, str], new: Mapping[str, str]) -> None:
+def _replace_defaults(
+    component: dict[str, Any], old: Mapping[str, str], new: Mapping[str, str]
+) -> None:
     """Give a component's extraArgs the new default of each flag that still has its old default."""
     arguments = component.get("extraArgs") or []
     names = set()
@@ -75,24 +83,36 @@ def _replace_defaults(component: dict[str, Any], old: Mapping[str, str], new: Ma
 def with_flags(manifest: str, part: str, configuration: str) -> str:
     """Return the manifest of a static pod with the flags of a ClusterConfiguration.
 
-    Only flags that depend on the number of control planes change. `kubeadm init phase` would write a new manifest:
-    changes by users would be lost, and etcd's `--initial-cluster`, which a member needs as it is.
+    Only flags that depend on the number of control planes change. `kubeadm init phase` would write
+    a new manifest: changes by users would be lost, and etcd's `--initial-cluster`, which a member
+    needs as it is.
     """
     component, defaults = _FLAGS[part]
     arguments = (_find_component(yaml.safe_load(configuration), part) or {}).get("extraArgs") or []
-    wanted_flags = [(argument["name"], argument["value"]) for argument in arguments if argument["name"] in defaults]
-    wanted_flags += [(name, value) for name, value in defaults.items() if value and name not in dict(wanted_flags)]
+    wanted_flags = [
+        (argument["name"], argument["value"])
+        for argument in arguments
+        if argument["name"] in defaults
+    ]
+    wanted_flags += [
+        (name, value)
+        for name, value in defaults.items()
+        if value and name not in dict(wanted_flags)
+    ]
     old_manifest = Manifest(component, manifest)
     if sorted(wanted_flags) == sorted(flag for flag in old_manifest.flags if flag[0] in defaults):
         return manifest
-    return old_manifest.with_flags([f"--{name}={value}" for name, value in wanted_flags], without=defaults).text
+    return old_manifest.with_flags(
+        [f"--{name}={value}" for name, value in wanted_flags], without=defaults
+    ).text
 
 
 def apply(node: Node, configuration: str, slow: float) -> None:
-    """Restart the only control plane's components with the flags of a ClusterConfiguration, and wait until they run.
+    """Restart the only control plane's components with the flags of a ClusterConfiguration,
+    and wait until they run.
 
-    Components that have these flags already are not restarted. Neither are those that are no static pods there, such as
-    an external etcd.
+    Components that have these flags already are not restarted. Neither are those that are no static
+    pods there, such as an external etcd.
 
     Args:
         node: the control plane. No other node may run a controller manager or a scheduler.
@@ -112,7 +132,8 @@ def apply(node: Node, configuration: str, slow: float) -> None:
 def _restart_etcd(node: Node, manifest: str, run_seconds: float, serve_seconds: float) -> None:
     """Restart etcd with another manifest, and wait until the API server has found it.
 
-    The API is unavailable for a minute: the kubelet tries to delete the old mirror pod before it starts the new etcd.
+    The API is unavailable for a minute: the kubelet tries to delete the old mirror pod before it
+    starts the new etcd.
     """
     node.write([File(_NEW_ETCD, manifest, 0o600)])
     node.run(["mv", _NEW_ETCD, f"{MANIFESTS}/etcd.yaml"])  # the kubelet must not read half a file
@@ -121,22 +142,31 @@ def _restart_etcd(node: Node, manifest: str, run_seconds: float, serve_seconds: 
 
 
 def _restart_controllers(node: Node, manifests: Mapping[str, str], within: float) -> None:
-    """Stop the controller manager or the scheduler, and start them with other manifests once their leases are gone.
+    """Stop the controller manager or the scheduler,
+    and start them with other manifests once their leases are gone.
 
-    If a manifest were changed in place, the kubelet would look only 10 to 15 s later whether the old pod has ended
-    (allowPodStart in pkg/kubelet/pod_workers.go). And a controller manager keeps its lease for 15 s after its end.
-    Joining nodes would wait for their certificates meanwhile. The mirror pod disappears when the kubelet is done with
-    the static pod.
+    If a manifest were changed in place, the kubelet would look only 10 to 15 s later whether the
+    old pod has ended (allowPodStart in pkg/kubelet/pod_workers.go). And a controller manager keeps
+    its lease for 15 s after its end. Joining nodes would wait for their certificates meanwhile. The
+    mirror pod disappears when the kubelet is done with the static pod.
     """
-    node.write([File(f"{HELD}/{component}.yaml", text, 0o600) for component, text in manifests.items()])
+    node.write(
+        [File(f"{HELD}/{component}.yaml", text, 0o600) for component, text in manifests.items()]
+    )
     kubectl = ["kubectl", "--namespace", "kube-system"]
     pods = [f"{component}-{node.name}" for component in manifests]
     try:
         node.run(["rm", "-f", *(f"{MANIFESTS}/{component}.yaml" for component in manifests)])
         with contextlib.suppress(TimedOut):  # after a timeout, the restart only takes longer
             until(
-                lambda: node.run([*kubectl, "get", "pods", "--ignore-not-found", "-o", "name", *pods], check=False),
-                lambda result: (result.status == 0 and not result.stdout.strip(), result.output.strip()[-200:]),
+                lambda: node.run(
+                    [*kubectl, "get", "pods", "--ignore-not-found", "-o", "name", *pods],
+                    check=False,
+                ),
+                lambda result: (
+                    result.status == 0 and not result.stdout.strip(),
+                    result.output.strip()[-200:],
+                ),
                 within=within,
                 every=0.3,
                 what=f"the end of {', '.join(pods)}",
@@ -149,9 +179,12 @@ def _restart_controllers(node: Node, manifests: Mapping[str, str], within: float
 
 
 def slowness_of(node: Node) -> float:
-    """Return how many times slower than real hardware a control plane is, by the timeouts in its kubeadm files."""
+    """Return how many times slower than real hardware a control plane is,
+    by the timeouts in its kubeadm files.
+    """
     script = (
-        f"sed -n 's/^  kubernetesAPICall: //p' {kubeadm_config.INIT_CONFIG} {kubeadm_config.JOIN_CONFIG} 2>/dev/null"
+        "sed -n 's/^  kubernetesAPICall: "
+        f"//p' {kubeadm_config.INIT_CONFIG} {kubeadm_config.JOIN_CONFIG} 2>/dev/null"
     )
     timeouts = node.run(["sh", "-c", script], check=False, show=False).stdout.split()
     return slow_nodes.of_timeout(timeouts[0]) if timeouts else 1.0
@@ -181,9 +214,18 @@ def _list_default_flags(slow: float, *, is_single: bool) -> Mapping[str, Mapping
     """Return the flags that kubedrill sets for each part if the user sets none."""
     spec = ClusterSpec().model_copy(update={"control_planes": 1 if is_single else 2})
     machine = kubeadm_config.NodeFacts(cgroup=1, etcd_tag=None, dns_tag=None, slow=slow)
-    text = kubeadm_config.init_config(spec, Addresses(POOL), machine, kubeadm_config.Secrets("", ""))
-    [cluster] = [document for document in yaml.safe_load_all(text) if document["kind"] == "ClusterConfiguration"]
+    text = kubeadm_config.init_config(
+        spec, Addresses(POOL), machine, kubeadm_config.Secrets("", "")
+    )
+    [cluster] = [
+        document
+        for document in yaml.safe_load_all(text)
+        if document["kind"] == "ClusterConfiguration"
+    ]
     return {
-        part: {argument["name"]: argument["value"] for argument in (_find_component(cluster, part) or {})["extraArgs"]}
+        part: {
+            argument["name"]: argument["value"]
+            for argument in (_find_component(cluster, part) or {})["extraArgs"]
+        }
         for part in _FLAGS
     }

@@ -9,14 +9,16 @@ from dataclasses import dataclass
 from kubedrill.errors import KubedrillError
 from kubedrill.providers.base import Node
 
-# A component that ends because another one is missing, such as an API server without etcd, takes 20 s for that. If a
-# component has restarted this often while something is still awaited, the cause is the component itself.
+# A component that ends because another one is missing, such as an API server without etcd, takes 20
+# s for that. If a component has restarted this often while something is still awaited, the cause is
+# the component itself.
 TIMES = 3
 # The same on slow nodes, where a component may give up on another one several times.
 SLOW_TIMES = 15
 _LINES = 60
-# Prints, for the kubelet and for each container of the node's own pods, a line that begins with '#' and has the number
-# of restarts, and then the end of the log. The name of a container's log file is the number of the restart.
+# Prints, for the kubelet and for each container of the node's own pods, a line that begins with '#'
+# and has the number of restarts, and then the end of the log. The name of a container's log file is
+# the number of the restart.
 LOOK = [
     "sh",
     "-c",
@@ -27,15 +29,17 @@ for directory in /var/log/pods/kube-system_*/*; do
     [ -n "$newest" ] || continue
     echo "# ${{directory##*/}} ${{newest%.log}}"
     (cd "$directory" && cat $(ls | grep -E '^[0-9]+[.]log$' | sort -n)) | tail -n {_LINES} | cut -d ' ' -f 4-
-done""",
+done""",  # noqa: E501
 ]
 # Lines that tell why a program ended, as cobra, Go, klog and etcd write them.
 _REASON = re.compile(
-    r'^(Error|error|panic|fatal|flag provided but not defined)\b|^[EF]\d{4} |"level":"(fatal|panic)"|command failed'
+    r"^(Error|error|panic|fatal|flag provided but not defined)\b|^[EF]\d{4} "
+    r'|"level":"(fatal|panic)"|command failed'
 )
 # What a kubelet logs about a static pod whose container it does not even create.
 _OBSTACLE = re.compile(
-    r'hostPath type check failed: [^"]*|(Could not process manifest file|CreateContainerConfigError).*'
+    r"hostPath type check failed: "
+    r'[^"]*|(Could not process manifest file|CreateContainerConfigError).*'
 )
 _STATIC_POD = "(etcd|kube-apiserver|kube-controller-manager|kube-scheduler)"
 _KUBELET_LOG = ["journalctl", "--unit=kubelet", "--output=cat", "--no-pager", "--since=-45s"]
@@ -56,7 +60,10 @@ class Crash:
 
 
 def parse(text: str) -> list[Crash]:
-    """Return the components that have restarted, from the output of LOOK. Those with the most restarts come first."""
+    """Return the components that have restarted, from the output of LOOK.
+
+    Those with the most restarts come first.
+    """
     crashes: list[Crash] = []
     for block in re.split(r"^# ", text, flags=re.MULTILINE)[1:]:
         heading, *lines = block.splitlines()
@@ -74,7 +81,10 @@ def _find_reason(lines: Sequence[str]) -> tuple[str, ...]:
 
 
 def find_crashes(node: Node) -> list[Crash]:
-    """Return the components of a node that have restarted. Those with the most restarts come first."""
+    """Return the components of a node that have restarted.
+
+    Those with the most restarts come first.
+    """
     return parse(node.run(LOOK, check=False, show=False, timeout=30).stdout)
 
 
@@ -104,12 +114,19 @@ def require_no_crash_loop(node: Node, times: int = TIMES) -> None:
         )
     for crash in find_crashes(node)[:1]:
         if crash.times >= times:
-            log_path = "journal.txt" if crash.part == "kubelet" else f"pods/kube-system_{crash.part}-*"
+            log_path = (
+                "journal.txt" if crash.part == "kubelet" else f"pods/kube-system_{crash.part}-*"
+            )
             raise KubedrillError(
-                f"{crash.part} on {node.name} ends again and again: it was started {crash.times + 1} times",
+                f"{crash.part} on {node.name} ends again and again: "
+                f"it was started {crash.times + 1} times",
                 evidence=[f"it said: {line}" for line in crash.words],
                 todo=[
-                    *([_UNSEEN_FILE] if any("no such file" in line for line in crash.words) else []),
+                    *(
+                        [_UNSEEN_FILE]
+                        if any("no such file" in line for line in crash.words)
+                        else []
+                    ),
                     "see extraArgs, featureGates and nodes of the configuration; "
                     f"the logs that are kept have all of it: {node.name}/{log_path}",
                 ],

@@ -42,16 +42,24 @@ def register_again(
     console: Steps,
     slow: float,
 ) -> None:
-    """Register the nodes again whose Node objects were deleted, and give control planes their labels and taints."""
+    """Register the nodes again whose Node objects were deleted,
+    and give control planes their labels and taints.
+    """
     within = speed.limit(_SECONDS, slow)
     node_objects = _await_nodes(api, [], within)
     known_names = {node.name for node in node_objects}
-    unknown_nodes = [node for node in nodes if node.role in KUBERNETES and node.name not in known_names]
-    deleted_nodes = [node for node in unknown_nodes if has_file(node, reset_nodes.KUBELET_KUBECONFIG)]
+    unknown_nodes = [
+        node for node in nodes if node.role in KUBERNETES and node.name not in known_names
+    ]
+    deleted_nodes = [
+        node for node in unknown_nodes if has_file(node, reset_nodes.KUBELET_KUBECONFIG)
+    ]
     # A control plane that registered at its boot lacks what kubeadm gave its first Node object.
     unlabelled_names = {node.name for node in node_objects if not node.control_plane}
     control_planes = [node for node in nodes if node.role == "control-plane"]
-    unmarked_nodes = [node for node in control_planes if node.name in unlabelled_names or node in deleted_nodes]
+    unmarked_nodes = [
+        node for node in control_planes if node.name in unlabelled_names or node in deleted_nodes
+    ]
     if not deleted_nodes and not unmarked_nodes:
         return
     leader = next(node for node in control_planes if has_file(node, "/etc/kubernetes/admin.conf"))

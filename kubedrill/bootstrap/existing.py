@@ -45,17 +45,17 @@ def find_existing(
 ) -> tuple[bool, dict[str, Node]]:
     """Return whether to start from scratch, and the nodes that have joined already, by host name.
 
-    If an interrupted run left nodes that never became a cluster, they are removed. If a cluster has lost nodes, it is
-    prepared for new ones: the disks of the lost nodes are set aside.
-    Nodes that were reset are kept, and are not in the result.
+    If an interrupted run left nodes that never became a cluster, they are removed. If a cluster has
+    lost nodes, it is prepared for new ones: the disks of the lost nodes are set aside. Nodes that
+    were reset are kept, and are not in the result.
 
     Args:
         guard: called with nodes before they are removed with their disks. It raises to keep them.
 
     Raises:
         InvalidSpec: a cluster of that name exists with other settings.
-        KubedrillError: the cluster lost too much to be repaired, or another command must first continue its
-            interrupted task. Nothing was changed.
+        KubedrillError: the cluster lost too much to be repaired, or another command must first
+            continue its interrupted task. Nothing was changed.
     """
     found = examine(provider, spec, guard)
     remove_remains(provider, spec.name, found, console)
@@ -79,7 +79,9 @@ def examine(provider: Provider, spec: ClusterSpec, guard: Guard) -> ExistingNode
     reset = find_reset(nodes, joined_nodes)
     _require_no_other_task(stored, len(joined_nodes))
     _require_same_settings(spec, stored.spec)
-    unjoined_nodes = [node for node in nodes if node.name not in joined_nodes and node.name not in reset]
+    unjoined_nodes = [
+        node for node in nodes if node.name not in joined_nodes and node.name not in reset
+    ]
     reset_nodes.require_no_etcd(spec.name, reset.values())
 
     lacks_first = kubeadm_config.node_name(spec, "control-plane-1") not in joined_nodes
@@ -87,8 +89,8 @@ def examine(provider: Provider, spec: ClusterSpec, guard: Guard) -> ExistingNode
     if was_cluster:
         losses.require_quorum(provider, spec, joined_nodes, reset)
     elif lacks_first or any(node.role in ("control-plane", "etcd") for node in unjoined_nodes):
-        # A control plane that joined halfway may hold half of etcd's votes. While there is nothing to lose, a new start
-        # is safer.
+        # A control plane that joined halfway may hold half of etcd's votes. While there is nothing
+        # to lose, a new start is safer.
         guard(nodes)
         return ExistingNodes(has_remains=True)
 
@@ -153,19 +155,26 @@ def _require_same_settings(spec: ClusterSpec, stored_spec: ClusterSpec) -> None:
         )
 
 
-def _remove_unjoined(spec: ClusterSpec, nodes: Sequence[Node], joined_nodes: Iterable[Node], console: Reporter) -> None:
+def _remove_unjoined(
+    spec: ClusterSpec, nodes: Sequence[Node], joined_nodes: Iterable[Node], console: Reporter
+) -> None:
     """Remove nodes whose join was interrupted, with their members of etcd."""
-    control_planes = [node for node in joined_nodes if node.role == "control-plane" and node.state() == "running"]
+    control_planes = [
+        node for node in joined_nodes if node.role == "control-plane" and node.state() == "running"
+    ]
     for node in nodes:
         console.say(f"{node.name} had not joined yet: creating it again")
         if node.role == "control-plane" and spec.etcd == "stacked" and control_planes:
-            # Remove the member while its node still runs. Without the node, etcd may have no quorum.
+            # Remove the member while its node still runs. Without the node, etcd may have no
+            # quorum.
             forget_member(control_planes[0], node.address)
         node.remove()
 
 
 def _split_off_vanished(nodes: Sequence[Node]) -> tuple[list[Node], list[Node]]:
-    """Split nodes into those that exist, and those that only the provider still knows: somebody else removed the VM."""
+    """Split nodes into those that exist, and those that only the provider still knows:
+    somebody else removed the VM.
+    """
     existing, vanished_nodes = list[Node](), list[Node]()
     for node in nodes:
         try:
@@ -178,18 +187,27 @@ def _split_off_vanished(nodes: Sequence[Node]) -> tuple[list[Node], list[Node]]:
 
 
 def _suggest_commands(requested_spec: ClusterSpec, stored_spec: ClusterSpec) -> list[str]:
-    """Return the commands that turn the existing cluster into the requested one, if there are such commands."""
+    """Return the commands that turn the existing cluster into the requested one,
+    if there are such commands.
+    """
     commands = []
     for key, flag in (("workers", ""), ("control_planes", " --control-plane")):
         if getattr(requested_spec, key) > getattr(stored_spec, key):
-            commands.append(f"for one more, as often as needed: invoke add-node{flag} --name {stored_spec.name}")
+            commands.append(
+                f"for one more, as often as needed: invoke add-node{flag} --name {stored_spec.name}"
+            )
     version = requested_spec.wanted_kubernetes().removeprefix(versions.ABOUT)
     if version[0].isdigit() and versions.number(version) > versions.number(stored_spec.version()):
         next_minor = versions.next_minor(versions.minor_of(stored_spec.version()))
         if versions.number(versions.minor_of(version)) > versions.number(next_minor):
-            commands.append(f"one minor version at a time: invoke upgrade --to {next_minor} --name {stored_spec.name}")
+            commands.append(
+                "one minor version at a time: "
+                f"invoke upgrade --to {next_minor} --name {stored_spec.name}"
+            )
         else:
-            commands.append(f"for the newer version: invoke upgrade --to {version} --name {stored_spec.name}")
+            commands.append(
+                f"for the newer version: invoke upgrade --to {version} --name {stored_spec.name}"
+            )
     return commands
 
 
@@ -198,11 +216,16 @@ def find_joined(nodes: Sequence[Node]) -> dict[str, Node]:
 
     A node whose join was interrupted is not, nor is a node that was reset since.
     """
-    once_joined_nodes = [node for node in nodes if node.role == "load-balancer" or has_file(node, JOINED)]
+    once_joined_nodes = [
+        node for node in nodes if node.role == "load-balancer" or has_file(node, JOINED)
+    ]
     return {node.name: node for node in once_joined_nodes if not reset_nodes.was_reset(node)}
 
 
 def find_reset(nodes: Sequence[Node], joined_names: Collection[str]) -> dict[str, Node]:
-    """Return the nodes that were reset, by host name. Those named in `joined_names` are not asked."""
+    """Return the nodes that were reset, by host name.
+
+    Those named in `joined_names` are not asked.
+    """
     other_nodes = [node for node in nodes if node.name not in joined_names]
     return {node.name: node for node in other_nodes if reset_nodes.was_reset(node)}

@@ -2,8 +2,8 @@
 
 https://kubernetes.io/docs/setup/production-environment/tools/kubeadm/setup-ha-etcd-with-kubeadm/
 
-Each of these nodes keeps the key of etcd's CA, as control planes with a member do. So any node can be lost and
-replaced.
+Each of these nodes keeps the key of etcd's CA, as control planes with a member do. So any node can
+be lost and replaced.
 """
 
 from __future__ import annotations
@@ -72,25 +72,35 @@ class Members:
             node.write([File(JOINED, "")])
 
     def replace(self, key: str, wait: Wait) -> None:
-        """Start a new member on a new node in place of a lost one. All other members must be healthy.
+        """Start a new member on a new node in place of a lost one.
 
-        Another attempt after a failure needs another new node, because the data of a removed member is of no use.
+        All other members must be healthy.
+
+        Another attempt after a failure needs another new node, because the data of a removed member
+        is of no use.
 
         Args:
             key: etcd-1, etcd-2 or etcd-3. Its node is new and has no data.
 
         Raises:
-            KubedrillError: the key of etcd's CA was lost with the old node. Older versions kept it on etcd-1 alone.
+            KubedrillError: the key of etcd's CA was lost with the old node. Older versions kept it
+                on etcd-1 alone.
             TimedOut: the other members have no majority, or the new one does not become healthy.
         """
-        node, other_nodes = self.nodes[key], [other for other_key, other in self.nodes.items() if other_key != key]
+        node, other_nodes = (
+            self.nodes[key],
+            [other for other_key, other in self.nodes.items() if other_key != key],
+        )
         signer = next((other for other in other_nodes if has_file(other, CA_KEY)), None)
         if signer is None:
             raise KubedrillError(
                 f"the key of etcd's CA was on {node.name} alone: a new member gets no certificate",
                 todo=[
                     f"restore a checkpoint: invoke restore NAME --name {self.spec.name}",
-                    f"or remove the cluster, and create it again: invoke down --name {self.spec.name}",
+                    (
+                        "or remove the cluster, and create it again: "
+                        f"invoke down --name {self.spec.name}"
+                    ),
                 ],
             )
         self._write_config(key, replaces=True)
@@ -104,7 +114,10 @@ class Members:
         node.write([File(JOINED, "")])
 
     def _write_config(self, key: str, *, replaces: bool = False) -> None:
-        """Write a node's files for kubeadm and for a kubelet without an API. `replaces`: its member was lost before."""
+        """Write a node's files for kubeadm and for a kubelet without an API.
+
+        `replaces`: its member was lost before.
+        """
         config = member_config(self.spec, key, self.addresses, self.machine, replaces=replaces)
         self.nodes[key].write(
             [
@@ -125,17 +138,21 @@ class Members:
             url = peer(self.addresses, key)
             is_member = f"{ETCDCTL} member list | grep -qF ' {url},'"
             add_member = f"{is_member} || {ETCDCTL} member add {node.name} --peer-urls={url}"
-            # etcd refuses a further member ('unhealthy cluster') until the previous one has been there for some
-            # seconds.
+            # etcd refuses a further member ('unhealthy cluster') until the previous one has been
+            # there for some seconds.
             wait(partial(sponsor.run, ["sh", "-c", add_member], check=False), _has_succeeded)
         _run_phase(node, "etcd", "local")
-        # A member takes part only once it has all earlier data. The next member has to wait for that.
+        # A member takes part only once it has all earlier data. The next member has to wait for
+        # that.
         health = f"{ETCDCTL} endpoint health --cluster --command-timeout=3s"
         read_health = partial((sponsor or node).run, ["sh", "-c", health], check=False, show=False)
         wait(read_health, partial(_are_healthy, member_count))
 
     def give_client_certificate(self, control_plane: Node) -> None:
-        """Copy etcd's CA and a client certificate to the first control plane. Further ones get them from kubeadm."""
+        """Copy etcd's CA and a client certificate to the first control plane.
+
+        Further ones get them from kubeadm.
+        """
         copy_client_certificate(next(iter(self.nodes.values())), control_plane)
 
 
@@ -163,8 +180,11 @@ def _prepare_kubelet(node: Node) -> None:
     """Create the node's own certificates, and start a kubelet that waits for manifests."""
     for certificate in CERTIFICATES:
         _run_phase(node, "certs", certificate)
-    # If the directory is missing when the kubelet starts, the kubelet looks for it again only after 20 s.
-    start = "mkdir -p /etc/kubernetes/manifests && systemctl daemon-reload && systemctl restart kubelet"
+    # If the directory is missing when the kubelet starts, the kubelet looks for it again only after
+    # 20 s.
+    start = (
+        "mkdir -p /etc/kubernetes/manifests && systemctl daemon-reload && systemctl restart kubelet"
+    )
     node.run(["sh", "-c", start], timeout=_PHASE_SECONDS)
 
 
@@ -193,13 +213,24 @@ def member_config(
 ) -> str:
     """Return the configuration file for kubeadm's phases on a node that runs only etcd.
 
-    The first member begins alone, and each further one joins those before it. A replacement joins all others: etcd
-    starts it only if its list of members is that of the cluster at this moment.
+    The first member begins alone, and each further one joins those before it. A replacement joins
+    all others: etcd starts it only if its list of members is that of the cluster at this moment.
     """
-    member_keys = spec.etcd_keys() if replaces else spec.etcd_keys()[: spec.etcd_keys().index(key) + 1]
-    members = [f"{node_name(spec, member_key)}={peer(addresses, member_key)}" for member_key in member_keys]
-    join_flags = {"initial-cluster": ",".join(members), "initial-cluster-state": "existing"} if len(members) > 1 else {}
-    certificate_names = {"serverCertSANs": [addresses.node(key)], "peerCertSANs": [addresses.node(key)]}
+    member_keys = (
+        spec.etcd_keys() if replaces else spec.etcd_keys()[: spec.etcd_keys().index(key) + 1]
+    )
+    members = [
+        f"{node_name(spec, member_key)}={peer(addresses, member_key)}" for member_key in member_keys
+    ]
+    join_flags = (
+        {"initial-cluster": ",".join(members), "initial-cluster-state": "existing"}
+        if len(members) > 1
+        else {}
+    )
+    certificate_names = {
+        "serverCertSANs": [addresses.node(key)],
+        "peerCertSANs": [addresses.node(key)],
+    }
     init = {
         "apiVersion": API,
         "kind": "InitConfiguration",
@@ -231,7 +262,9 @@ def peer(addresses: Addresses, key: str) -> str:
 
 
 def standalone_kubelet(spec: ClusterSpec, machine: NodeFacts) -> str:
-    """Return the configuration of a kubelet without an API server. It runs the manifests in its directory.
+    """Return the configuration of a kubelet without an API server.
+
+    It runs the manifests in its directory.
 
     Nobody connects to this kubelet, so it listens on 127.0.0.1 alone.
     """

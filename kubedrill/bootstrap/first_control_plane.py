@@ -53,23 +53,35 @@ def prefer_init_error(init: Future[None]) -> Iterator[None]:
 
 @contextlib.contextmanager
 def _add_logs_to_timeout(node: Node, *components: str) -> Iterator[None]:
-    """If a wait times out, add to its error which pod logs to read, and the last lines of crashed containers."""
+    """If a wait times out, add to its error which pod logs to read,
+    and the last lines of crashed containers.
+    """
     try:
         yield
     except TimedOut as error:
-        logs = " and ".join(f"{node.name}/pods/kube-system_{component}-*" for component in components)
+        logs = " and ".join(
+            f"{node.name}/pods/kube-system_{component}-*" for component in components
+        )
         last_words: list[str] = []
         with contextlib.suppress(KubedrillError):  # the node may be gone
             for crash in crash_loops.find_crashes(node):
-                last_words += [f"{crash.part}, started again {crash.times} times, said: {line}" for line in crash.words]
+                last_words += [
+                    f"{crash.part}, started again {crash.times} times, said: {line}"
+                    for line in crash.words
+                ]
         raise TimedOut(
-            error.what, evidence=[*error.evidence, *last_words], todo=[f"read why in the logs that are kept: {logs}"]
+            error.what,
+            evidence=[*error.evidence, *last_words],
+            todo=[f"read why in the logs that are kept: {logs}"],
         ) from error
 
 
 @contextlib.contextmanager
 def _write_on_error(node: Node) -> Iterator[list[File]]:
-    """Yield a list of files, and write them to the node if an error occurs. After a success, the caller writes them."""
+    """Yield a list of files, and write them to the node if an error occurs.
+
+    After a success, the caller writes them.
+    """
     files: list[File] = []
     try:
         yield files
@@ -90,7 +102,9 @@ class FirstControlPlane:
     proxy: str = ""
     parts: Parts = ()
 
-    def begin(self, leader: Node, kubelet_started: threading.Event, balancer: Node | None) -> StartingCluster:
+    def begin(
+        self, leader: Node, kubelet_started: threading.Event, balancer: Node | None
+    ) -> StartingCluster:
         """Start `kubeadm init`. Return once the API server answers and flannel is applied.
 
         Args:
@@ -117,13 +131,19 @@ class FirstControlPlane:
             return StartingCluster(init, api, ca)
 
     def await_api(self, leader: Node, path: str, *ignored_checks: str) -> tuple[Kube, str]:
-        """Wait until the API is ready. Return a client with the kubeconfig at `path`, and the cluster's CA."""
+        """Wait until the API is ready.
+
+        Return a client with the kubeconfig at `path`, and the cluster's CA.
+        """
         api, ca = self._connect(leader, path)
         self.await_ready_api(leader, api, *ignored_checks)
         return api, ca
 
     def _connect(self, leader: Node, path: str) -> tuple[Kube, str]:
-        """Wait until kubeadm has written a kubeconfig. Return a client that uses it, and the cluster's CA."""
+        """Wait until kubeadm has written a kubeconfig.
+
+        Return a client that uses it, and the cluster's CA.
+        """
         text = self.context.wait(
             lambda: leader.run(["cat", path], check=False, show=False),
             lambda result: (result.status == 0, f"{path} is not there yet"),
@@ -132,10 +152,14 @@ class FirstControlPlane:
             what=f"kubeadm on {leader.name}",
         ).stdout
         name = self.context.spec.name
-        standalone = kubeconfig.standalone(name, text, f"https://{self.api_host}:{self.api_port}", self.proxy)
+        standalone = kubeconfig.standalone(
+            name, text, f"https://{self.api_host}:{self.api_port}", self.proxy
+        )
         return Kube(standalone, timeout=self.context.limit(5)), kubeconfig.authority(name, text)
 
-    def await_ready_api(self, leader: Node, api: Kube, *ignored_checks: str, every: float = 0.1) -> None:
+    def await_ready_api(
+        self, leader: Node, api: Kube, *ignored_checks: str, every: float = 0.1
+    ) -> None:
         """Wait until the API server reports that it is ready."""
         with _add_logs_to_timeout(leader, "kube-apiserver", "etcd"):
             self._wait_unless_crashing(
@@ -155,9 +179,15 @@ class FirstControlPlane:
         kubelet_started: threading.Event,
         balancer: Node | None,
     ) -> None:
-        """Write kubeadm's configuration, and run all of `kubeadm init`. Set `api_and_ca` once the API responds."""
+        """Write kubeadm's configuration, and run all of `kubeadm init`.
+
+        Set `api_and_ca` once the API responds.
+        """
         config = kubeadm_config.init_config(
-            self.context.spec, self.context.addresses, self.context.read_node_facts(), self.context.secrets
+            self.context.spec,
+            self.context.addresses,
+            self.context.read_node_facts(),
+            self.context.secrets,
         )
         patches = self.context.list_patches(node)
         service_rules = node_specs.closed_services(self.context.spec)
@@ -170,15 +200,21 @@ class FirstControlPlane:
             self._run_phases_at_once(node, api_and_ca, pool, kubelet_started, balancer)
 
     def _run_phases_in_turn(self, node: Node, api_and_ca: Future[tuple[Kube, str]]) -> None:
-        """Run `kubeadm init` on a slow node: first etcd and the API server alone, then all other phases."""
+        """Run `kubeadm init` on a slow node: first etcd and the API server alone,
+        then all other phases.
+        """
         with self.context.step(f"{node.name}: kubeadm init: etcd and API server"):
             self.context.run_kubeadm(node, init_phases.BEGIN, part="-begin")
             api_and_ca.set_result(self.await_api(node, init_phases.SUPER_ADMIN_CONF))
         with self.context.step(f"{node.name}: kubeadm init"):
             has_dns = not init_phases.is_dns_delayed(self.context.spec)
-            phases = init_phases.remaining_phases(dns=has_dns, proxy=self.context.spec.has_kube_proxy)
+            phases = init_phases.remaining_phases(
+                dns=has_dns, proxy=self.context.spec.has_kube_proxy
+            )
             upload_flags = ["--upload-certs"] if self.context.spec.control_planes > 1 else []
-            self.context.run_kubeadm(node, [*phases, *upload_flags], files_on_success=[File(JOINED, "")])
+            self.context.run_kubeadm(
+                node, [*phases, *upload_flags], files_on_success=[File(JOINED, "")]
+            )
 
     def _run_phases_at_once(
         self,
@@ -191,7 +227,9 @@ class FirstControlPlane:
         """Run `kubeadm init` in parts that overlap, each as soon as what it needs is there."""
 
         def run_part(argv: list[str], part: str) -> None:
-            self.context.run_kubeadm(node, argv, name="kubeadm-init", part=part, unwritten_logs=logs)
+            self.context.run_kubeadm(
+                node, argv, name="kubeadm-init", part=part, unwritten_logs=logs
+            )
 
         with self.context.step(f"{node.name}: kubeadm init"), _write_on_error(node) as logs:
             # etcd and the API server start alone.
@@ -224,11 +262,16 @@ class FirstControlPlane:
             self._await_users_scheduler(node)
             if balancer is not None:
                 balancer.run(loadbalancer.check(node.name))
-            last_phases = init_phases.last_phases(has_further_control_planes=has_further_control_planes)
+            last_phases = init_phases.last_phases(
+                has_further_control_planes=has_further_control_planes
+            )
             self.context.run_kubeadm(node, last_phases, files_on_success=[*logs, File(JOINED, "")])
 
     def await_controllers(self, leader: Node, api: Kube) -> None:
-        """Wait until the controller manager works. The sign is the CA that it publishes for pods."""
+        """Wait until the controller manager works.
+
+        The sign is the CA that it publishes for pods.
+        """
         with _add_logs_to_timeout(leader, "kube-controller-manager"):
             self._wait_unless_crashing(
                 leader,
@@ -240,7 +283,10 @@ class FirstControlPlane:
             )
 
     def _await_users_scheduler(self, node: Node) -> None:
-        """Wait until a scheduler with the user's settings runs. kubeadm would wait for four minutes."""
+        """Wait until a scheduler with the user's settings runs.
+
+        kubeadm would wait for four minutes.
+        """
         spec = self.context.spec
         if not (spec.imported.files or "scheduler" in {*spec.extra_args, *spec.extra_volumes}):
             return
@@ -265,18 +311,25 @@ class FirstControlPlane:
     ) -> T:
         """Wait for something that the node's own pods do. Stop if one of them is in a crash loop.
 
-        On slow nodes, a pod may end a few times and still succeed (see init_phases). Crash loops are ignored in an
-        existing cluster, whose pods have ended with each restart of the cluster.
+        On slow nodes, a pod may end a few times and still succeed (see init_phases). Crash loops
+        are ignored in an existing cluster, whose pods have ended with each restart of the cluster.
         """
         is_new_node, read_numbers = not self.context.has_joined(node), itertools.count(1)
-        restart_limit = crash_loops.TIMES if not self.context.has_slow_nodes() else crash_loops.SLOW_TIMES
+        restart_limit = (
+            crash_loops.TIMES if not self.context.has_slow_nodes() else crash_loops.SLOW_TIMES
+        )
 
         def read_unless_crashing() -> T:
-            if is_new_node and next(read_numbers) % max(1, round(_CRASH_CHECK_SECONDS / every)) == 0:
+            if (
+                is_new_node
+                and next(read_numbers) % max(1, round(_CRASH_CHECK_SECONDS / every)) == 0
+            ):
                 crash_loops.require_no_crash_loop(node, restart_limit)
             return read()
 
-        return self.context.wait(read_unless_crashing, check, within=API, every=every, what=what, transient=transient)
+        return self.context.wait(
+            read_unless_crashing, check, within=API, every=every, what=what, transient=transient
+        )
 
     def _await_static_pods(self, node: Node) -> None:
         """Wait until the first static pods run: the API server, and etcd unless it is external."""
@@ -294,9 +347,11 @@ class FirstControlPlane:
             )
 
     def _await_system_namespace(self, node: Node, api: Kube) -> None:
-        """Wait until the API server has created the namespace kube-system, which it does as soon as it serves.
+        """Wait until the API server has created the namespace kube-system,
+        which it does as soon as it serves.
 
-        Meanwhile, create the priority classes of the API server, unless the user has changed what it creates.
+        Meanwhile, create the priority classes of the API server, unless the user has changed what
+        it creates.
         """
         has_usual_roles = init_phases.makes_usual_roles(self.context.spec)
         missing_classes = list(init_phases.PRIORITY_CLASSES) if has_usual_roles else []
@@ -318,19 +373,22 @@ class FirstControlPlane:
             )
 
     def _start_controllers(self, node: Node, api: Kube) -> None:
-        """Start the controllers once their RBAC roles exist and the API server no longer makes them wait."""
+        """Start the controllers once their RBAC roles exist and the API server no longer
+        makes them wait.
+        """
         if init_phases.makes_usual_roles(self.context.spec):
             result = node.run([*init_phases.BOOTSTRAP, "true"], check=False)
             if result.status == 0:
-                # The API server has yet to check its roles. It is done, and healthy, before the controllers' pods have
-                # started.
+                # The API server has yet to check its roles. It is done, and healthy, before the
+                # controllers' pods have started.
                 self.await_ready_api(node, api, client.ROLES, every=0.05)
                 node.run(init_phases.START_CONTROLLERS)
                 return
             if result.status != init_phases.NO_LIST and not self.context.failed.is_set():
                 output = " ".join(result.output.split())
                 self.context.console.say(
-                    f"{node.name}: roles are left to its API server, a second later ({output[-200:]})"
+                    f"{node.name}: roles are left to its API server, "
+                    f"a second later ({output[-200:]})"
                 )
         with _add_logs_to_timeout(node, "kube-apiserver", "etcd"):
             self.context.wait(
@@ -346,18 +404,31 @@ class FirstControlPlane:
     def _apply_flannel(self, leader: Node) -> None:
         """Apply flannel, which need not wait for the end of `kubeadm init`.
 
-        The provisioner of volumes is applied with it: another kubectl after `up` would delay the first application.
+        The provisioner of volumes is applied with it: another kubectl after `up` would delay the
+        first application.
         """
         manifest = network.flannel_manifest(
-            self.context.spec, self.flannel_image, self.context.addresses.endpoint(self.context.spec)
+            self.context.spec,
+            self.flannel_image,
+            self.context.addresses.endpoint(self.context.spec),
         )
         if find(self.parts, VOLUMES):
             manifest += f"---\n{volumes_manifest(*essentials.volumes_images(self.parts))}"
-        # The manifest is our own, so kubectl need not validate it. For that, the API server would have to describe all
-        # resources that it knows: a third of a second of a core, when cores are scarcest.
-        command = ["kubectl", "--kubeconfig", init_phases.SUPER_ADMIN_CONF, "apply", "--validate=false", "-f", "-"]
+        # The manifest is our own, so kubectl need not validate it. For that, the API server would
+        # have to describe all resources that it knows: a third of a second of a core, when cores
+        # are scarcest.
+        command = [
+            "kubectl",
+            "--kubeconfig",
+            init_phases.SUPER_ADMIN_CONF,
+            "apply",
+            "--validate=false",
+            "-f",
+            "-",
+        ]
         with self.context.step("flannel applied"):
             # On slow nodes, etcd may be too busy for some of the objects.
             retry.retry_until_answered(
-                lambda: leader.run(command, stdin=manifest), patience=speed.patience(self.context.slowdown())
+                lambda: leader.run(command, stdin=manifest),
+                patience=speed.patience(self.context.slowdown()),
             )

@@ -1,10 +1,11 @@
 """Restart flannel on nodes where it has given up.
 
-In its last step, flannel tells the API that its node has a pod network. If that single request fails, as it may while
-an API server restarts, flannel neither repeats it nor ends, and the node stays without a network.
+In its last step, flannel tells the API that its node has a pod network. If that single request
+fails, as it may while an API server restarts, flannel neither repeats it nor ends, and the node
+stays without a network.
 
-A pod of flannel may also stay unready on a node that has its network, for example after the node was not Ready for a
-moment: https://github.com/kubernetes/kubernetes/issues/120256
+A pod of flannel may also stay unready on a node that has its network, for example after the node
+was not Ready for a moment: https://github.com/kubernetes/kubernetes/issues/120256
 """
 
 from __future__ import annotations
@@ -23,21 +24,36 @@ _STUCK = 30
 
 @dataclass
 class FlannelRestarts:
-    """Restarts flannel's pod on each node that is Ready, but lacks a working flannel for too long."""
+    """Restarts flannel's pod on each node that is Ready,
+    but lacks a working flannel for too long.
+    """
 
     leader: Node
     patience: float = 1
     _stuck_since: dict[str, float] = field(default_factory=dict)
 
-    def restart_where_stuck(self, nodes: Sequence[NodeSnapshot], pods: Sequence[PodSnapshot] = ()) -> None:
-        """Restart flannel where it is stuck. Called with each new state of the nodes and of flannel's pods."""
+    def restart_where_stuck(
+        self, nodes: Sequence[NodeSnapshot], pods: Sequence[PodSnapshot] = ()
+    ) -> None:
+        """Restart flannel where it is stuck.
+
+        Called with each new state of the nodes and of flannel's pods.
+        """
         now = time.monotonic()
         nodes_with_unready_pod = {pod.node for pod in pods if not pod.ready}
         for node in nodes:
             if not node.ready or (node.routed and node.name not in nodes_with_unready_pod):
                 self._stuck_since.pop(node.name, None)
             elif now - self._stuck_since.setdefault(node.name, now) > _STUCK * self.patience:
-                # The new pod may meet the same busy API server. It gets twice the time, and is then restarted, too.
+                # The new pod may meet the same busy API server. It gets twice the time, and is then
+                # restarted, too.
                 self._stuck_since[node.name] = now + _STUCK * self.patience
-                delete = ["kubectl", "--namespace", FLANNEL_NAMESPACE, "delete", "pod", "--wait=false"]
+                delete = [
+                    "kubectl",
+                    "--namespace",
+                    FLANNEL_NAMESPACE,
+                    "delete",
+                    "pod",
+                    "--wait=false",
+                ]
                 self.leader.run([*delete, f"--field-selector=spec.nodeName={node.name}"])

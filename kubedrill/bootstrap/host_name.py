@@ -1,4 +1,6 @@
-"""The name by which pods and nodes reach the host: an entry in CoreDNS, and one in /etc/hosts of each node."""
+"""The name by which pods and nodes reach the host: an entry in CoreDNS,
+and one in /etc/hosts of each node.
+"""
 
 from __future__ import annotations
 
@@ -14,17 +16,22 @@ from kubedrill.kube.client import ApiUnavailable, Kube
 from kubedrill.providers.base import Node
 
 NAME = "host.kubedrill.internal"
-# If Docker runs in a VM, the nodes' gateway is that VM. Docker Desktop and its peers have this name for the real host.
+# If Docker runs in a VM, the nodes' gateway is that VM. Docker Desktop and its peers have this name
+# for the real host.
 _RESOLVE_DESKTOP_HOST = ["timeout", "2", "getent", "ahostsv4", "host.docker.internal"]
 _CONFIG_MAP = ("kube-system", "coredns")
 # Seconds in which an existing cluster must accept the new Corefile.
 _UPDATE_SECONDS = 60
-# Docker writes /etc/hosts anew at each start of a container, so systemd appends the line at each boot.
+# Docker writes /etc/hosts anew at each start of a container, so systemd appends the line at each
+# boot.
 _AT_BOOT = "/etc/tmpfiles.d/kubedrill-host.conf"
 
 
 def find_address(node: Node, gateway: str, *, is_docker_remote: bool) -> str:
-    """Return the address at which nodes reach the host. A remote Docker runs in a VM or on another host."""
+    """Return the address at which nodes reach the host.
+
+    A remote Docker runs in a VM or on another host.
+    """
     if not is_docker_remote:
         return gateway
     words = node.run(_RESOLVE_DESKTOP_HOST, check=False, show=False).stdout.split()
@@ -37,8 +44,9 @@ def find_address(node: Node, gateway: str, *, is_docker_remote: bool) -> str:
 def with_name(corefile: str, host: str) -> str:
     """Return a Corefile that resolves the host's name to an address. All other text stays as it is.
 
-    The block is separate, because CoreDNS allows the plugin `hosts` only once in each. A Corefile is returned unchanged
-    if it has the name already, or if CoreDNS may not listen on port 53 of all addresses.
+    The block is separate, because CoreDNS allows the plugin `hosts` only once in each. A Corefile
+    is returned unchanged if it has the name already, or if CoreDNS may not listen on port 53 of all
+    addresses.
     """
     has_root_zone = re.search(r"^\s*\.(:53)?\s*\{", corefile, re.MULTILINE)
     if NAME in corefile or not has_root_zone or re.search(r"^\s*bind\s", corefile, re.MULTILINE):
@@ -56,7 +64,8 @@ def add_to_coredns(api: Kube, host: str) -> bool:
     """Add the host's name to CoreDNS's ConfigMap, if there is one. Return whether it was changed.
 
     Raises:
-        ApiUnavailable: the API does not respond, or somebody else has changed the ConfigMap meanwhile.
+        ApiUnavailable: the API does not respond, or somebody else has changed the ConfigMap
+            meanwhile.
     """
     config_map = api.config_map(*_CONFIG_MAP)
     old_corefile = (config_map.get("data") or {}).get("Corefile", "")
@@ -67,14 +76,23 @@ def add_to_coredns(api: Kube, host: str) -> bool:
 
 
 def add_to_node(node: Node, host: str, *, virtual: bool) -> None:
-    """Add the host's name to /etc/hosts of a node, unless it is there. A container gets it again at each boot."""
+    """Add the host's name to /etc/hosts of a node, unless it is there.
+
+    A container gets it again at each boot.
+    """
     line = f"{host} {NAME}"
     at_boot = "" if virtual else f" && printf '%s\\n' 'w+ /etc/hosts - - - - {line}\\n' >{_AT_BOOT}"
-    node.run(["sh", "-c", f"grep -qF {NAME} /etc/hosts || {{ echo '{line}' >>/etc/hosts{at_boot}; }}"], show=False)
+    node.run(
+        ["sh", "-c", f"grep -qF {NAME} /etc/hosts || {{ echo '{line}' >>/etc/hosts{at_boot}; }}"],
+        show=False,
+    )
 
 
 class HostName:
-    """Lets a cluster's nodes and pods resolve the host's name. Nodes that are pods have no way to the host."""
+    """Lets a cluster's nodes and pods resolve the host's name.
+
+    Nodes that are pods have no way to the host.
+    """
 
     def __init__(self, context: BringUpContext, node: Node, *, is_docker_remote: bool) -> None:
         self._context = context
@@ -89,12 +107,16 @@ class HostName:
         )[0]
 
     def add_to_new_coredns(self, api: Kube, has_kubeadm_ended: Callable[[], bool]) -> None:
-        """Add the name as soon as kubeadm has created the Corefile, so that the first pods of CoreDNS start with it."""
+        """Add the name as soon as kubeadm has created the Corefile,
+        so that the first pods of CoreDNS start with it.
+        """
 
         def try_to_add() -> bool:
             is_last_try = has_kubeadm_ended()
             with contextlib.suppress(ApiUnavailable):
-                return not self._address or add_to_coredns(api, self._address_for_pods) or is_last_try
+                return (
+                    not self._address or add_to_coredns(api, self._address_for_pods) or is_last_try
+                )
             return is_last_try
 
         self._context.wait(
@@ -106,15 +128,23 @@ class HostName:
         )
 
     def add_to_nodes(self, nodes: Iterable[Node]) -> None:
-        """Add the name to the nodes that lack it. A cluster works without the name, so a failure is only reported."""
+        """Add the name to the nodes that lack it.
+
+        A cluster works without the name, so a failure is only reported.
+        """
         for node in nodes if self._address else ():
             try:
                 add_to_node(node, self._address, virtual=self._context.spec.kind.virtual)
             except CommandFailed as error:
-                self._context.console.say(f"{node.name}: could not add {NAME} to /etc/hosts: {error.what}")
+                self._context.console.say(
+                    f"{node.name}: could not add {NAME} to /etc/hosts: {error.what}"
+                )
 
     def add_to_running_coredns(self, api: Kube) -> None:
-        """Add the name to a CoreDNS that lacks it. A cluster works without the name, so a failure is only reported."""
+        """Add the name to a CoreDNS that lacks it.
+
+        A cluster works without the name, so a failure is only reported.
+        """
         try:
             is_added = self._context.wait(
                 lambda: bool(self._address) and add_to_coredns(api, self._address_for_pods),
@@ -125,7 +155,11 @@ class HostName:
                 transient=(ApiUnavailable,),
             )
         except TimedOut as error:
-            self._context.console.say(f"could not add {NAME} to CoreDNS: {' '.join(error.evidence)}")
+            self._context.console.say(
+                f"could not add {NAME} to CoreDNS: {' '.join(error.evidence)}"
+            )
             return
         if is_added:
-            self._context.console.say(f"added {NAME} to CoreDNS, which reloads its configuration within two minutes")
+            self._context.console.say(
+                f"added {NAME} to CoreDNS, which reloads its configuration within two minutes"
+            )

@@ -1,7 +1,11 @@
-"""Commands for the phases of `kubeadm join`, split so that a control plane starts etcd before its API server. Pure.
+"""Commands for the phases of `kubeadm join`,
+split so that a control plane starts etcd before its API server.
 
-kubeadm itself starts the API server first, and the member of etcd may have to wait for its turn. Until that member
-serves, the API server retries less and less often, and so does the kubelet, which uses this API server.
+Pure.
+
+kubeadm itself starts the API server first, and the member of etcd may have to wait for its turn.
+Until that member serves, the API server retries less and less often, and so does the kubelet, which
+uses this API server.
 https://kubernetes.io/docs/reference/setup-tools/kubeadm/kubeadm-join/#join-workflow
 """
 
@@ -25,11 +29,12 @@ PHASES = (
 )
 # All phases, for a worker. The phases for control planes do nothing there.
 WHOLE = ["kubeadm", "join", "--config", JOIN_CONFIG]
-# If the first file exists, a worker's kubelet gets its certificate before it starts. If the second one exists, the
-# kubelet waits for RELEASE_KUBELET before it asks for the certificate. The kubelet's unit runs kubedrill-certificate,
-# which reads both.
+# If the first file exists, a worker's kubelet gets its certificate before it starts. If the second
+# one exists, the kubelet waits for RELEASE_KUBELET before it asks for the certificate. The
+# kubelet's unit runs kubedrill-certificate, which reads both.
 CERTIFICATE_FIRST, HELD = "/var/lib/kubedrill/certificate-first", "/var/lib/kubedrill/held"
-# A pipe that is opened for reading and writing does not block. When it is closed, its reader in the node sees the end.
+# A pipe that is opened for reading and writing does not block. When it is closed, its reader in the
+# node sees the end.
 RELEASE_KUBELET = ["sh", "-c", f"exec 3<>/run/kubedrill-turn && rm /run/kubedrill-turn {HELD}"]
 
 
@@ -47,10 +52,13 @@ AT_ONCE = only_phases(
     "check-etcd",
     "kubelet-start",
 )
-# Control planes run this phase one after another, unless etcd knows all of their members before. With external etcd,
-# the phase does nothing.
+# Control planes run this phase one after another, unless etcd knows all of their members before.
+# With external etcd, the phase does nothing.
 ETCD = only_phases("etcd-join")
 # These phases need the API server, which needs its member of etcd.
 AT_LAST = only_phases(
-    "control-plane-prepare/control-plane", "kubelet-wait-bootstrap", "control-plane-join", "wait-control-plane"
+    "control-plane-prepare/control-plane",
+    "kubelet-wait-bootstrap",
+    "control-plane-join",
+    "wait-control-plane",
 )

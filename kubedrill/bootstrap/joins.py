@@ -24,7 +24,9 @@ class Joins:
     def __init__(self, context: BringUpContext) -> None:
         self._context = context
 
-    def join_worker(self, boot: Future[Node], key: str, discovery: str, api_ready: threading.Event) -> None:
+    def join_worker(
+        self, boot: Future[Node], key: str, discovery: str, api_ready: threading.Event
+    ) -> None:
         """Join a worker once it has booted, unless it has joined before.
 
         Args:
@@ -33,8 +35,8 @@ class Joins:
         node = boot.result()
         if self._context.has_joined(node):
             return
-        # A kubelet that gets its certificate first is started once more. On slow nodes this takes more time than it
-        # saves.
+        # A kubelet that gets its certificate first is started once more. On slow nodes this takes
+        # more time than it saves.
         markers = [] if self._context.has_slow_nodes() else [join_phases.CERTIFICATE_FIRST]
         if markers and not api_ready.is_set():
             self._write_join_config(node, key, discovery, *markers, join_phases.HELD)
@@ -44,15 +46,23 @@ class Joins:
             self._run_last_phases(node, join_phases.WHOLE)
 
     def join_control_planes(
-        self, leader: Node, boots: Mapping[str, Future[Node]], discovery: str, second_member_joined: threading.Event
+        self,
+        leader: Node,
+        boots: Mapping[str, Future[Node]],
+        discovery: str,
+        second_member_joined: threading.Event,
     ) -> None:
-        """Join further control planes. Their members of etcd follow one another, and everything else runs at once."""
+        """Join further control planes.
+
+        Their members of etcd follow one another, and everything else runs at once.
+        """
         # The pool of `up` would let many joining workers go first.
         pool = ThreadPoolExecutor(max_workers=4 * len(boots), thread_name_prefix="up_planes")
         work: list[Future[None]] = []
         try:
             preparations = {
-                key: pool.submit(self.prepare_control_plane, boot, key, discovery) for key, boot in boots.items()
+                key: pool.submit(self.prepare_control_plane, boot, key, discovery)
+                for key, boot in boots.items()
             }
             for key, boot in boots.items():
                 node = boot.result()
@@ -81,7 +91,9 @@ class Joins:
         if node.name in self._context.reset:
             # If something of the user's is in the way, such as data of etcd, the node stays.
             with self._context.step(f"{node.name}: kubeadm join: nothing is in the way"):
-                self._context.run_kubeadm(node, join_phases.only_phases("preflight"), part="-preflight")
+                self._context.run_kubeadm(
+                    node, join_phases.only_phases("preflight"), part="-preflight"
+                )
             reset_nodes.mark_unfinished(node)
         with self._context.step(f"{node.name}: kubeadm join: checks, certificates, kubelet"):
             self._context.run_kubeadm(node, join_phases.AT_ONCE, part="-begin")
@@ -95,8 +107,8 @@ class Joins:
     def await_etcd_vote(self, leader: Node, node: Node, join: Future[None]) -> None:
         """Wait until a new member of etcd votes. Only then may the next member join.
 
-        Other nodes need not wait for the rest of this node's join. If etcd logs its successes, the log of the new
-        member is read, which costs less than etcdctl.
+        Other nodes need not wait for the rest of this node's join. If etcd logs its successes, the
+        log of the new member is read, which costs less than etcdctl.
         """
         if self._context.has_joined(node):
             return
@@ -108,7 +120,11 @@ class Joins:
             if join.done():
                 join.result()
                 return True, f"{node.name} has joined"
-            is_voting = etcd.votes(result.stdout) if logs_successes else etcd.started(result.stdout, node.name)
+            is_voting = (
+                etcd.votes(result.stdout)
+                if logs_successes
+                else etcd.started(result.stdout, node.name)
+            )
             return is_voting, f"etcd says: {result.output[-300:] or 'nothing'}"
 
         # kubeadm's own time limit is shorter, and its error has the output.
@@ -126,28 +142,39 @@ class Joins:
             self._run_last_phases(node, join_phases.AT_LAST)
 
     def wake_kubelet(self, node: Node, join: Future[None]) -> None:
-        """Restart the kubelet of a joining control plane once the node's own API server accepts the kubelet's token.
+        """Restart the kubelet of a joining control plane once the node's own API server accepts
+        the kubelet's token.
 
-        Since Kubernetes 1.35, the kubelet bootstraps against that API server, which cannot serve before the node's
-        member of etcd does: 10 s after the kubelet's start. By then the kubelet's retries are up to 7 s apart, and
-        those of its watches more. The API server takes 2 s more to be ready as a whole, but the kubelet need not wait
-        for that.
+        Since Kubernetes 1.35, the kubelet bootstraps against that API server, which cannot serve
+        before the node's member of etcd does: 10 s after the kubelet's start. By then the kubelet's
+        retries are up to 7 s apart, and those of its watches more. The API server takes 2 s more to
+        be ready as a whole, but the kubelet need not wait for that.
         """
         if self._context.has_joined(node):
             return
         url = f"https://{node.address}:{network.API_PORT}/version"
         ping = f"curl --silent --insecure --fail --max-time 5 --output /dev/null {url}"
-        # If the kubelet happened to retry just then, it has its certificate already. It is restarted all the same: its
-        # watch of Services, without which it starts no pod, might retry only 25 s later.
-        use_certificate = f"[ -e {kubeadm_config.KUBELET_CERTIFICATE} ] && config={kubeadm_config.KUBELET_KUBECONFIG}"
+        # If the kubelet happened to retry just then, it has its certificate already. It is
+        # restarted all the same: its watch of Services, without which it starts no pod, might retry
+        # only 25 s later.
+        use_certificate = (
+            f"[ -e {kubeadm_config.KUBELET_CERTIFICATE} ] && "
+            f"config={kubeadm_config.KUBELET_KUBECONFIG}"
+        )
         log_in = "kubectl --kubeconfig $config --request-timeout 30s get --raw /version"
-        script = f"config={kubeadm_config.BOOTSTRAP_KUBECONFIG}; {use_certificate}; {ping} && {log_in}"
+        script = (
+            f"config={kubeadm_config.BOOTSTRAP_KUBECONFIG}; {use_certificate}; {ping} && {log_in}"
+        )
 
-        # A timeout is no error: the restart only saves time, and kubeadm tells whether the node joins.
+        # A timeout is no error: the restart only saves time, and kubeadm tells whether the node
+        # joins.
         with contextlib.suppress(TimedOut):
             self._context.wait(
                 lambda: node.run(["sh", "-c", script], check=False, show=False),
-                lambda result: (join.done() or result.status == 0, result.output[-200:] or "no response"),
+                lambda result: (
+                    join.done() or result.status == 0,
+                    result.output[-200:] or "no response",
+                ),
                 within=API,
                 every=0.2,
                 what=f"the API of {node.name}",
@@ -156,7 +183,9 @@ class Joins:
                 node.run(["systemctl", "restart", "kubelet"])
 
     def _join_with_held_kubelet(self, node: Node, api_ready: threading.Event) -> None:
-        """Run `kubeadm join` at once, and let the kubelet request its certificate only when the API is ready."""
+        """Run `kubeadm join` at once, and let the kubelet request its certificate only when
+        the API is ready.
+        """
         pool = ThreadPoolExecutor(max_workers=1, thread_name_prefix="up_held")
         join = pool.submit(self._run_last_phases, node, join_phases.WHOLE)
         pool.shutdown(wait=False)
@@ -179,10 +208,18 @@ class Joins:
             self._context.run_kubeadm(node, command, files_on_success=[File(JOINED, "")])
 
     def _write_join_config(self, node: Node, key: str, discovery: str, *markers: str) -> None:
-        """Write all files that `kubeadm join` needs into a node. `markers` are paths of empty files."""
+        """Write all files that `kubeadm join` needs into a node.
+
+        `markers` are paths of empty files.
+        """
         context, spec = self._context, self._context.spec
-        config = kubeadm_config.join_config(spec, key, context.addresses, context.read_node_facts(), context.secrets)
-        files = [File(kubeadm_config.JOIN_CONFIG, config, 0o600), File(kubeadm_config.DISCOVERY_FILE, discovery, 0o600)]
+        config = kubeadm_config.join_config(
+            spec, key, context.addresses, context.read_node_facts(), context.secrets
+        )
+        files = [
+            File(kubeadm_config.JOIN_CONFIG, config, 0o600),
+            File(kubeadm_config.DISCOVERY_FILE, discovery, 0o600),
+        ]
         files += [node_specs.closed_services(spec), *(File(marker, "") for marker in markers)]
         if key.startswith("control-plane"):
             files += context.list_patches(node)

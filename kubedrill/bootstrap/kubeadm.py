@@ -26,20 +26,27 @@ def run_kubeadm(
     files_on_success: Sequence[File] = (),
     unwritten_logs: list[File] | None = None,
 ) -> Result:
-    """Run kubeadm in a node, and keep its output, without secrets, in the node's /var/log/kubedrill.
+    """Run kubeadm in a node, and keep its output, without secrets,
+    in the node's /var/log/kubedrill.
 
     Args:
-        name: the log file is NAME + PART + .log. By default, NAME is the first two words of the command.
+        name: the log file is NAME + PART + .log. By default, NAME is the first two words of the
+            command.
         then: further advice for the error.
-        unwritten_logs: if given, a successful run writes no file at all, but adds its log to this list.
+        unwritten_logs: if given, a successful run writes no file at all, but adds its log to this
+            list.
     """
     result = node.run(argv, check=False, timeout=timeout)
     output = console.redacted(result.output)
-    log = File(f"/var/log/kubedrill/{name or '-'.join(argv[:2])}{part}.log", output, is_needed=False)
+    log = File(
+        f"/var/log/kubedrill/{name or '-'.join(argv[:2])}{part}.log", output, is_needed=False
+    )
     if result.status != 0:
         node.write([log])
         todo = [f"all of its output is in {log.path} of the node", *([then] if then else [])]
-        raise CommandFailed(pasteable(node.shell_argv(argv)), result.status, output, node.name, todo=todo)
+        raise CommandFailed(
+            pasteable(node.shell_argv(argv)), result.status, output, node.name, todo=todo
+        )
     if unwritten_logs is None:
         node.write([log, *files_on_success])
     else:
@@ -47,12 +54,14 @@ def run_kubeadm(
     return result
 
 
-def await_no_kubeadm(node: Node, console: Reporter, *, cluster_name: str, within: float, then: str) -> None:
+def await_no_kubeadm(
+    node: Node, console: Reporter, *, cluster_name: str, within: float, then: str
+) -> None:
     """Wait for the end of a kubeadm that an interrupted run left in a node.
 
-    When the process that started a command in a node dies, the command continues until its own time limit. A second
-    kubeadm would change the same files. The first one is not killed here, because halfway it leaves more to repair than
-    at its end.
+    When the process that started a command in a node dies, the command continues until its own time
+    limit. A second kubeadm would change the same files. The first one is not killed here, because
+    halfway it leaves more to repair than at its end.
     """
 
     def list_processes() -> str:
@@ -60,7 +69,10 @@ def await_no_kubeadm(node: Node, console: Reporter, *, cluster_name: str, within
 
     if not (processes := list_processes()):
         return
-    console.say(f"{node.name}: kubeadm still runs there, of a run that was cut off: {processes.splitlines()[0]}")
+    console.say(
+        f"{node.name}: kubeadm still runs there, of a run that was cut off: "
+        f"{processes.splitlines()[0]}"
+    )
     try:
         with console.step(f"{node.name}: its end"):
             until(
@@ -75,7 +87,10 @@ def await_no_kubeadm(node: Node, console: Reporter, *, cluster_name: str, within
             f"a kubeadm that was begun before still runs in {node.name}; nothing was changed",
             evidence=error.evidence,
             todo=[
-                f"wait until it ends, or end it: invoke exec {node.name} 'pkill -x kubeadm' --name {cluster_name}",
+                (
+                    "wait until it ends, or end it: "
+                    f"invoke exec {node.name} 'pkill -x kubeadm' --name {cluster_name}"
+                ),
                 then,
             ],
         ) from error

@@ -1,6 +1,7 @@
 """kubeadm's configuration files, made from the spec.
 
-The API is kubeadm.k8s.io/v1beta4: https://kubernetes.io/docs/reference/config-api/kubeadm-config.v1beta4/
+The API is kubeadm.k8s.io/v1beta4:
+https://kubernetes.io/docs/reference/config-api/kubeadm-config.v1beta4/
 """
 
 from __future__ import annotations
@@ -34,17 +35,21 @@ KUBELET_CERTIFICATE = "/var/lib/kubelet/pki/kubelet-client-current.pem"
 BOOTSTRAP_KUBECONFIG = "/etc/kubernetes/bootstrap-kubelet.conf"
 # The kubelet uses this kubeconfig once it has its certificate.
 KUBELET_KUBECONFIG = "/etc/kubernetes/kubelet.conf"
-# A control plane verifies an external etcd by this CA, and identifies itself there with this certificate and key.
+# A control plane verifies an external etcd by this CA, and identifies itself there with this
+# certificate and key.
 ETCD_CA = "/etc/kubernetes/pki/etcd/ca.crt"
-ETCD_CLIENT = ("/etc/kubernetes/pki/apiserver-etcd-client.crt", "/etc/kubernetes/pki/apiserver-etcd-client.key")
+ETCD_CLIENT = (
+    "/etc/kubernetes/pki/apiserver-etcd-client.crt",
+    "/etc/kubernetes/pki/apiserver-etcd-client.key",
+)
 API = "kubeadm.k8s.io/v1beta4"
 CRI_SOCKET = "unix:///run/containerd/containerd.sock"
-# Long enough for the slowest bring-up, and short enough to be worthless soon (kubeadm's default: 24 h). The certificate
-# key stays useful for longer: the Secret that it decrypts, kubeadm-certs, lives 2 h whatever the token's TTL is
-# (cmd/kubeadm/app/phases/copycerts/copycerts.go).
+# Long enough for the slowest bring-up, and short enough to be worthless soon (kubeadm's default: 24
+# h). The certificate key stays useful for longer: the Secret that it decrypts, kubeadm-certs, lives
+# 2 h whatever the token's TTL is (cmd/kubeadm/app/phases/copycerts/copycerts.go).
 TOKEN_TTL = "1h0m0s"
-# kubeadm checks these properties of a machine. A container has no kernel configuration, swap, cores or memory of its
-# own.
+# kubeadm checks these properties of a machine. A container has no kernel configuration, swap, cores
+# or memory of its own.
 IGNORED_CHECKS = (
     "SystemVerification",
     "Swap",
@@ -52,18 +57,22 @@ IGNORED_CHECKS = (
     "Mem",
     "FileContent--proc-sys-net-bridge-bridge-nf-call-iptables",
 )
-# kubeadm knows CoreDNS's configuration only up to the version of CoreDNS that it would install itself.
+# kubeadm knows CoreDNS's configuration only up to the version of CoreDNS that it would install
+# itself.
 _DNS_CHECKS = ("CoreDNSUnsupportedPlugins", "CoreDNSMigration")
 
-# At its start, the controller manager requests a token for each of its controllers: more than 100 requests. With the
-# default burst of 30 and 20 requests a second, the first controller works after 5.5 s. The rate stays at its default.
+# At its start, the controller manager requests a token for each of its controllers: more than 100
+# requests. With the default burst of 30 and 20 requests a second, the first controller works after
+# 5.5 s. The rate stays at its default.
 _CONTROLLER_MANAGER = {"kube-api-burst": "200"}
-# A candidate that finds the API not ready tries again after 2 to 4.4 s (default: 2 s, jitter 1.2). A single control
-# plane has no competitors, so a long period would only delay its first start. With several control planes the default
-# stays, because drills are there to show how long a failover takes.
+# A candidate that finds the API not ready tries again after 2 to 4.4 s (default: 2 s, jitter 1.2).
+# A single control plane has no competitors, so a long period would only delay its first start. With
+# several control planes the default stays, because drills are there to show how long a failover
+# takes.
 _SINGLE_ELECTION = {"leader-elect-retry-period": "500ms"}
 
-# Kubernetes' default for memory, on nodes that have a size. Others must not evict when the host's memory runs out.
+# Kubernetes' default for memory, on nodes that have a size. Others must not evict when the host's
+# memory runs out.
 _EVICTIONS = {"eviction-hard": "memory.available<100Mi"}
 # kubeadm keeps the pods of CoreDNS apart only by nodes.
 _DNS_OVER_ZONES = {
@@ -73,8 +82,9 @@ _DNS_OVER_ZONES = {
     "labelSelector": {"matchLabels": {"k8s-app": "kube-dns"}},
 }
 
-# Directory of the serving certificates of the controller manager and the scheduler, if the node has them (images/files,
-# kubedrill-serving-certificates). Without them, each component would sign its own at each start.
+# Directory of the serving certificates of the controller manager and the scheduler, if the node has
+# them (images/files, kubedrill-serving-certificates). Without them, each component would sign its
+# own at each start.
 _SERVING = "/etc/kubernetes/serving"
 
 
@@ -94,7 +104,8 @@ class NodeFacts:
         etcd_tag: tag of etcd's image; None for kubeadm's own.
         dns_tag: tag of CoreDNS's image; None for kubeadm's own.
         slow: how many times slower than real hardware the nodes are.
-        can_lower_oom_score: whether processes can be protected from the OOM killer, which takes CAP_SYS_RESOURCE.
+        can_lower_oom_score: whether processes can be protected from the OOM killer, which takes
+            CAP_SYS_RESOURCE.
     """
 
     cgroup: int
@@ -118,7 +129,11 @@ def node_name(spec: ClusterSpec, key: str) -> str:
 
 
 def init_config(
-    spec: ClusterSpec, addresses: Addresses, machine: NodeFacts, keys: Secrets, first: str = "control-plane-1"
+    spec: ClusterSpec,
+    addresses: Addresses,
+    machine: NodeFacts,
+    keys: Secrets,
+    first: str = "control-plane-1",
 ) -> str:
     """Return the configuration file for `kubeadm init`, or for one of its phases.
 
@@ -128,7 +143,9 @@ def init_config(
     init = {
         "apiVersion": API,
         "kind": "InitConfiguration",
-        "bootstrapTokens": [{"token": keys.token, "ttl": TOKEN_TTL, "usages": ["signing", "authentication"]}],
+        "bootstrapTokens": [
+            {"token": keys.token, "ttl": TOKEN_TTL, "usages": ["signing", "authentication"]}
+        ],
         "certificateKey": keys.certificate_key,
         "localAPIEndpoint": {"advertiseAddress": addresses.node(first), "bindPort": API_PORT},
         "nodeRegistration": _node_registration(spec, first, addresses, machine),
@@ -145,8 +162,13 @@ def init_config(
     )
 
 
-def join_config(spec: ClusterSpec, key: str, addresses: Addresses, machine: NodeFacts, keys: Secrets) -> str:
-    """Return the configuration file for `kubeadm join`. It names the discovery file, which pins the cluster's CA."""
+def join_config(
+    spec: ClusterSpec, key: str, addresses: Addresses, machine: NodeFacts, keys: Secrets
+) -> str:
+    """Return the configuration file for `kubeadm join`.
+
+    It names the discovery file, which pins the cluster's CA.
+    """
     join: dict[str, Any] = {
         "apiVersion": API,
         "kind": "JoinConfiguration",
@@ -191,7 +213,8 @@ def discovery_file(ca: str, endpoint: str, token: str = "") -> str:
 
 
 def phase_config(configuration: str, node: str, address: str) -> str:
-    """Return the configuration file for `kubeadm init phase` on a control plane of an existing cluster.
+    """Return the configuration file for `kubeadm init phase` on a control plane of an
+    existing cluster.
 
     Without an InitConfiguration, kubeadm would use the address that has the default route.
     """
@@ -205,12 +228,15 @@ def phase_config(configuration: str, node: str, address: str) -> str:
     return to_yaml([init, yaml.safe_load(configuration)])
 
 
-def upgrade_config(version: str, *, has_own_dns: bool, is_control_plane: bool, has_patches: bool = False) -> str:
+def upgrade_config(
+    version: str, *, has_own_dns: bool, is_control_plane: bool, has_patches: bool = False
+) -> str:
     """Return the configuration file for `kubeadm upgrade plan`, `apply` and `node`.
 
     Args:
-        has_own_dns: whether CoreDNS is not the one that kubeadm would install. Then its phase is skipped: it has
-            nothing to change, and would fail at a version that kubeadm does not know.
+        has_own_dns: whether CoreDNS is not the one that kubeadm would install. Then its phase is
+            skipped: it has nothing to change, and would fail at a version that kubeadm does not
+            know.
         has_patches: whether a worker has patches. Control planes always have some.
     """
     checks = [*IGNORED_CHECKS, *(_DNS_CHECKS if has_own_dns else ())]
@@ -238,23 +264,27 @@ def has_own_dns(configuration: str) -> bool:
 def patches(slow: float = 1.0, *, zones: bool = False) -> Mapping[str, str]:
     """Return kubeadm's patches: {file name: content}.
 
-    CoreDNS's readiness is probed every second instead of every ten, so that the cluster sees at once when CoreDNS is
-    available. Slow nodes get no more probes than they can answer.
+    CoreDNS's readiness is probed every second instead of every ten, so that the cluster sees at
+    once when CoreDNS is available. Slow nodes get no more probes than they can answer.
     """
     container = {"name": "coredns", **slow_nodes.coredns(slow)}
     pod: dict[str, object] = {"containers": [container]}
     if zones:
         pod["topologySpreadConstraints"] = [_DNS_OVER_ZONES]
     coredns = {"spec": {"template": {"spec": pod}}}
-    static = {f"{name}+strategic.yaml": to_yaml([patch]) for name, patch in slow_nodes.patches(slow).items()}
+    static = {
+        f"{name}+strategic.yaml": to_yaml([patch])
+        for name, patch in slow_nodes.patches(slow).items()
+    }
     return {"corednsdeployment+strategic.yaml": to_yaml([coredns]), **static}
 
 
 def patches_of(spec: ClusterSpec, address: str, slow: float) -> Mapping[str, str]:
     """Return kubeadm's patches for the control plane with an IPv4 address.
 
-    With IPv6 alone, the API server must advertise an address that pods reach. kubeadm's own setting would move etcd
-    there, too. etcd and the load balancer stay on IPv4 instead, which no pod notices.
+    With IPv6 alone, the API server must advertise an address that pods reach. kubeadm's own setting
+    would move etcd there, too. etcd and the load balancer stay on IPv4 instead, which no pod
+    notices.
     """
     common = patches(slow, zones=spec.has_several_zones())
     if spec.ip_family != "ipv6":
@@ -284,14 +314,21 @@ def _cluster_config(spec: ClusterSpec, addresses: Addresses, machine: NodeFacts)
         **slow_nodes.grace(machine.slow),
         **_users_flags(spec, "controllerManager"),
     }
-    serving = [{"name": "serving", "hostPath": _SERVING, "mountPath": _SERVING, "pathType": "DirectoryOrCreate"}]
+    serving = [
+        {
+            "name": "serving",
+            "hostPath": _SERVING,
+            "mountPath": _SERVING,
+            "pathType": "DirectoryOrCreate",
+        }
+    ]
     return {
         "apiVersion": API,
         "kind": "ClusterConfiguration",
         "clusterName": spec.name,
         "kubernetesVersion": spec.version(),
-        # kubeadm creates 16 keys on the first control plane. With these keys `kubeadm init` took 7.3 s, and with
-        # RSA-2048, kubeadm's default, 8.6 s.
+        # kubeadm creates 16 keys on the first control plane. With these keys `kubeadm init` took
+        # 7.3 s, and with RSA-2048, kubeadm's default, 8.6 s.
         "encryptionAlgorithm": "ECDSA-P256",
         "controlPlaneEndpoint": f"{addresses.endpoint(spec)}:{API_PORT}",
         "networking": {
@@ -330,17 +367,35 @@ def _list_certificate_names(spec: ClusterSpec, addresses: Addresses) -> list[str
 
 
 def _etcd_config(spec: ClusterSpec, addresses: Addresses, machine: NodeFacts) -> dict[str, Any]:
-    """Return the section `etcd` of the ClusterConfiguration: how to reach an external etcd, or how to run one."""
+    """Return the section `etcd` of the ClusterConfiguration: how to reach an external etcd,
+    or how to run one.
+    """
     if spec.etcd == "external":
         endpoints = [etcd_client(addresses.node(key)) for key in spec.etcd_keys()]
         certificate, key = ETCD_CLIENT
-        return {"external": {"endpoints": endpoints, "caFile": ETCD_CA, "certFile": certificate, "keyFile": key}}
-    etcd_flags = flags({**slow_nodes.etcd(machine.slow, spec.control_planes), **spec.extra_args.get("etcd", {})})
-    return {"local": without_none({"dataDir": "/var/lib/etcd", "imageTag": machine.etcd_tag, "extraArgs": etcd_flags})}
+        return {
+            "external": {
+                "endpoints": endpoints,
+                "caFile": ETCD_CA,
+                "certFile": certificate,
+                "keyFile": key,
+            }
+        }
+    etcd_flags = flags(
+        {**slow_nodes.etcd(machine.slow, spec.control_planes), **spec.extra_args.get("etcd", {})}
+    )
+    return {
+        "local": without_none(
+            {"dataDir": "/var/lib/etcd", "imageTag": machine.etcd_tag, "extraArgs": etcd_flags}
+        )
+    }
 
 
 def _list_users_volumes(spec: ClusterSpec, component: str) -> list[dict[str, Any]]:
-    return [volume.model_dump(by_alias=True, exclude_defaults=True) for volume in spec.extra_volumes.get(component, ())]
+    return [
+        volume.model_dump(by_alias=True, exclude_defaults=True)
+        for volume in spec.extra_volumes.get(component, ())
+    ]
 
 
 def kubelet_config(spec: ClusterSpec, machine: NodeFacts) -> dict[str, Any]:
@@ -351,12 +406,20 @@ def kubelet_config(spec: ClusterSpec, machine: NodeFacts) -> dict[str, Any]:
         "cgroupDriver": "cgroupfs" if machine.cgroup == 1 else "systemd",
         "failCgroupV1": False,
         "failSwapOn": False,
-        # Pods may be unable to reach the node's own nameserver. The node's entrypoint writes this file for them.
+        # Pods may be unable to reach the node's own nameserver. The node's entrypoint writes this
+        # file for them.
         "resolvConf": "/etc/kubedrill/resolv.conf",
         # The disk is the host's, so the node must not clean up when others fill it.
-        "evictionHard": {"imagefs.available": "0%", "nodefs.available": "0%", "nodefs.inodesFree": "0%"},
+        "evictionHard": {
+            "imagefs.available": "0%",
+            "nodefs.available": "0%",
+            "nodefs.inodesFree": "0%",
+        },
         "imageGCHighThresholdPercent": 100,
-        "featureGates": {**slow_nodes.kubelet_gates(machine.slow, spec.version()), **spec.feature_gates},
+        "featureGates": {
+            **slow_nodes.kubelet_gates(machine.slow, spec.version()),
+            **spec.feature_gates,
+        },
         **_choose_oom_score(machine),
         **slow_nodes.kubelet(machine.slow),
         **_read_users_fields(spec, "kubeletConfig"),
@@ -364,16 +427,20 @@ def kubelet_config(spec: ClusterSpec, machine: NodeFacts) -> dict[str, Any]:
 
 
 def _read_users_fields(spec: ClusterSpec, component: str) -> dict[str, Any]:
-    """Return the extra arguments of a component that are fields of its configuration file, not flags."""
+    """Return the extra arguments of a component that are fields of its configuration file,
+    not flags.
+    """
     arguments = spec.extra_args.get(component, {}).items()
-    return {key: yaml.safe_load(value) if isinstance(value, str) else value for key, value in arguments}
+    return {
+        key: yaml.safe_load(value) if isinstance(value, str) else value for key, value in arguments
+    }
 
 
 def _choose_oom_score(machine: NodeFacts) -> dict[str, Any]:
     """Return the OOM score to set if the kernel refuses any that is better than 0.
 
-    Otherwise the kubelet and kube-proxy would lose 0.2 s at each start: they try twice, 100 ms apart
-    (pkg/util/oom/oom_linux.go).
+    Otherwise the kubelet and kube-proxy would lose 0.2 s at each start: they try twice, 100 ms
+    apart (pkg/util/oom/oom_linux.go).
     """
     return {} if machine.can_lower_oom_score else {"oomScoreAdj": 0}
 
@@ -392,20 +459,33 @@ def _kube_proxy_config(spec: ClusterSpec, machine: NodeFacts) -> dict[str, Any]:
     }
 
 
-def _node_registration(spec: ClusterSpec, key: str, addresses: Addresses, machine: NodeFacts) -> dict[str, Any]:
-    """Return kubeadm's `nodeRegistration` for a node: its name, its taints, and the flags of its kubelet."""
+def _node_registration(
+    spec: ClusterSpec, key: str, addresses: Addresses, machine: NodeFacts
+) -> dict[str, Any]:
+    """Return kubeadm's `nodeRegistration` for a node: its name, its taints,
+    and the flags of its kubelet.
+    """
     settings = spec.settings(key)
     slow_node_flags = slow_nodes.kubelet_flags(machine.slow)
-    node_addresses = ",".join(spec.in_families(addresses.node(key), ipv6.address(addresses.node(key))))
+    node_addresses = ",".join(
+        spec.in_families(addresses.node(key), ipv6.address(addresses.node(key)))
+    )
     evictions = _EVICTIONS if settings.memory else {}
-    kubelet_flags = {"node-ip": node_addresses, **evictions, **slow_node_flags, **spec.extra_args.get("kubelet", {})}
+    kubelet_flags = {
+        "node-ip": node_addresses,
+        **evictions,
+        **slow_node_flags,
+        **spec.extra_args.get("kubelet", {}),
+    }
     for flag, threshold in evictions.items():
         # A user's threshold for the disk must not end the one for memory.
         if "memory.available" not in str(kubelet_flags[flag]) and kubelet_flags[flag]:
             kubelet_flags[flag] = ",".join([*as_list(kubelet_flags[flag]), threshold])
     if settings.labels:
         labels = [f"{name}={value}" for name, value in settings.labels.items()]
-        kubelet_flags["node-labels"] = ",".join([*filter(None, as_list(kubelet_flags.get("node-labels", ""))), *labels])
+        kubelet_flags["node-labels"] = ",".join(
+            [*filter(None, as_list(kubelet_flags.get("node-labels", ""))), *labels]
+        )
     registration: dict[str, Any] = {
         "name": node_name(spec, key),
         "criSocket": CRI_SOCKET,
@@ -414,8 +494,8 @@ def _node_registration(spec: ClusterSpec, key: str, addresses: Addresses, machin
         "kubeletExtraArgs": flags(kubelet_flags),
     }
     taints = [_parse_taint(text) for text in list_taints(spec, key)]
-    # Without the key `taints`, kubeadm adds its own taint to a control plane. An empty list means no taint, so that a
-    # cluster without workers can run pods.
+    # Without the key `taints`, kubeadm adds its own taint to a control plane. An empty list means
+    # no taint, so that a cluster without workers can run pods.
     if taints or key.startswith("control-plane"):
         registration["taints"] = taints
     return registration
@@ -423,7 +503,9 @@ def _node_registration(spec: ClusterSpec, key: str, addresses: Addresses, machin
 
 def list_taints(spec: ClusterSpec, key: str) -> list[str]:
     """Return the taints with which a node joins, as `kubectl taint` takes them."""
-    default_taints = [CONTROL_PLANE_TAINT] if key.startswith("control-plane") and spec.workers else []
+    default_taints = (
+        [CONTROL_PLANE_TAINT] if key.startswith("control-plane") and spec.workers else []
+    )
     taints = unique_taints([*default_taints, *spec.settings(key).taints])
     return [text for text in taints if not text.endswith("-")]
 
@@ -435,7 +517,10 @@ def _parse_taint(text: str) -> dict[str, str]:
 
 
 def _users_flags(spec: ClusterSpec, component: str) -> dict[str, Any]:
-    """Return the extra arguments of a component. Its own feature gates come after the cluster's, and so win."""
+    """Return the extra arguments of a component.
+
+    Its own feature gates come after the cluster's, and so win.
+    """
     own_flags = spec.extra_args.get(component, {})
     flags = {**_feature_gates_flag(spec), **own_flags}
     for flag, cluster_gates in _feature_gates_flag(spec).items():
@@ -447,7 +532,11 @@ def _users_flags(spec: ClusterSpec, component: str) -> dict[str, Any]:
 def _feature_gates_flag(spec: ClusterSpec) -> dict[str, str]:
     if not spec.feature_gates:
         return {}
-    return {"feature-gates": ",".join(f"{gate}={str(is_on).lower()}" for gate, is_on in spec.feature_gates.items())}
+    return {
+        "feature-gates": ",".join(
+            f"{gate}={str(is_on).lower()}" for gate, is_on in spec.feature_gates.items()
+        )
+    }
 
 
 def without_none(values: Mapping[str, Any]) -> dict[str, Any]:

@@ -1,4 +1,6 @@
-"""Decide whether a cluster that lost nodes can be repaired from what is left, and clear the way for new nodes."""
+"""Decide whether a cluster that lost nodes can be repaired from what is left,
+and clear the way for new nodes.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +22,9 @@ from kubedrill.terminal.console import Reporter
 _QUORUM = 30
 
 
-def was_cluster(provider: Provider, spec: ClusterSpec, nodes: Sequence[Node], joined: Mapping[str, Node]) -> bool:
+def was_cluster(
+    provider: Provider, spec: ClusterSpec, nodes: Sequence[Node], joined: Mapping[str, Node]
+) -> bool:
     """Return whether there was once a cluster in which users could have stored something.
 
     `up` may remove nodes only if there never was one.
@@ -28,21 +32,31 @@ def was_cluster(provider: Provider, spec: ClusterSpec, nodes: Sequence[Node], jo
     network = provider.network(spec.name)
     if was_ready(list(joined.values())) or (network and WAS_READY in network.metadata):
         return True
-    # Nodes join the first control plane, which `up` creates before all others. So if it is missing, it was lost.
+    # Nodes join the first control plane, which `up` creates before all others. So if it is missing,
+    # it was lost.
     first_name = kubeadm_config.node_name(spec, "control-plane-1")
     has_lost_first = first_name not in {node.name for node in nodes} and any(
         node.role in KUBERNETES for node in joined.values()
     )
-    return has_lost_first or bool(lost_disks(provider, spec.name)) or bool(list_checkpoints(provider, spec.name))
+    return (
+        has_lost_first
+        or bool(lost_disks(provider, spec.name))
+        or bool(list_checkpoints(provider, spec.name))
+    )
 
 
 def was_ready(nodes: Sequence[Node]) -> bool:
-    """Return whether a control plane among these nodes has the mark that its cluster was ready once."""
+    """Return whether a control plane among these nodes has the mark that its cluster
+    was ready once.
+    """
     return any(has_file(node, READY) for node in nodes if node.role == "control-plane")
 
 
 def mark_cluster(joined: Mapping[str, Node]) -> None:
-    """Mark on every control plane that the cluster was ready once. A single marked one might be lost."""
+    """Mark on every control plane that the cluster was ready once.
+
+    A single marked one might be lost.
+    """
     for node in joined.values():
         if node.role == "control-plane" and not has_file(node, READY):
             with contextlib.suppress(NotFound):  # no files can be written to a VM that is off
@@ -50,13 +64,20 @@ def mark_cluster(joined: Mapping[str, Node]) -> None:
 
 
 def lost_disks(provider: Provider, name: str) -> Mapping[str, str]:
-    """Return the disks of lost nodes, by host name. The result is empty if the provider keeps no such disks."""
+    """Return the disks of lost nodes, by host name.
+
+    The result is empty if the provider keeps no such disks.
+    """
     return provider.lost_disks(name) if isinstance(provider, DiskKeeper) else {}
 
 
 def list_checkpoints(provider: Provider, name: str) -> list[str]:
     """Return the names of a cluster's checkpoints, oldest first."""
-    return [checkpoint.name for checkpoint in provider.saved(name)] if isinstance(provider, CheckpointStore) else []
+    return (
+        [checkpoint.name for checkpoint in provider.saved(name)]
+        if isinstance(provider, CheckpointStore)
+        else []
+    )
 
 
 def require_quorum(
@@ -65,12 +86,15 @@ def require_quorum(
     """Raise if a cluster cannot replace the nodes that it lost, and join those that were reset.
 
     Raises:
-        KubedrillError: no majority of etcd's members is left, or no control plane, which has the keys of all CAs.
+        KubedrillError: no majority of etcd's members is left, or no control plane, which has the
+            keys of all CAs.
     """
     control_plane_keys = [key for key in spec.node_keys() if key.startswith("control-plane")]
     member_keys = spec.etcd_keys() or control_plane_keys
     joined_members, missing_members = _split_by_joined(spec, member_keys, joined)
-    joined_control_planes, missing_control_planes = _split_by_joined(spec, control_plane_keys, joined)
+    joined_control_planes, missing_control_planes = _split_by_joined(
+        spec, control_plane_keys, joined
+    )
     if joined_control_planes and len(joined_members) > len(member_keys) // 2:
         return
     # If `add-node` was interrupted, one of them may never have become a member. Only etcd knows.
@@ -88,9 +112,12 @@ def require_quorum(
     if reset_notes and not joined_control_planes:
         reset_notes += _describe_reset(spec)
     has_two_members = len(control_plane_keys) == 2 and member_keys == control_plane_keys
-    has_lost_only_second = has_two_members and missing_members == [kubeadm_config.node_name(spec, member_keys[-1])]
+    has_lost_only_second = has_two_members and missing_members == [
+        kubeadm_config.node_name(spec, member_keys[-1])
+    ]
     remove_second = (
-        f"continue with the remaining control plane: invoke remove-node {member_keys[-1]} --name {spec.name}"
+        "continue with the remaining control plane: "
+        f"invoke remove-node {member_keys[-1]} --name {spec.name}"
     )
     raise KubedrillError(
         f"{spec.name} has lost {', '.join(lost_nodes)}, and {reason}; nothing was changed",
@@ -120,7 +147,10 @@ def require_nothing_lost(provider: Provider, name: str) -> None:
 
 
 def without_network(provider: Provider, name: str) -> NotFound:
-    """Return the error for a cluster whose Docker network is gone. The network held the cluster's spec."""
+    """Return the error for a cluster whose Docker network is gone.
+
+    The network held the cluster's spec.
+    """
     return NotFound(
         f"the network of {name} is gone, so it cannot be started again; nothing was changed",
         evidence=list_remains(provider, name),
@@ -135,7 +165,10 @@ def without_network(provider: Provider, name: str) -> NotFound:
 def list_remains(provider: Provider, name: str) -> list[str]:
     """List what is left of a cluster, one line each: nodes, and disks of lost nodes."""
     nodes = [f"{node.name}: {_read_state(node)}" for node in provider.nodes(name)]
-    disks = [f"{node} is gone; its disk is left: {disk}" for node, disk in lost_disks(provider, name).items()]
+    disks = [
+        f"{node} is gone; its disk is left: {disk}"
+        for node, disk in lost_disks(provider, name).items()
+    ]
     hint = ["etcd's data is in the directory lib/etcd of a control plane's disk"] if disks else []
     return [*nodes, *disks, *hint]
 
@@ -144,14 +177,18 @@ def keep_disks(provider: Provider, name: str, console: Reporter) -> None:
     """Set the disks of lost nodes aside, before new nodes get the names of the lost ones."""
     if isinstance(provider, DiskKeeper):
         for node in provider.lost_disks(name):
-            console.say(f"{node} was lost; its disk is kept until `invoke down`: {provider.set_aside(name, node)}")
+            console.say(
+                f"{node} was lost; its disk is kept until `invoke down`: "
+                f"{provider.set_aside(name, node)}"
+            )
 
 
 def forget_node(leader: Node, name: str) -> None:
     """Delete the Node object of a lost node and its system pods, if the node was registered.
 
-    A new node of the same name would inherit these pods. They would count as ready before they run, and the controller
-    of DaemonSets does not count again for a new node that has its pod already. Users' pods are left to Kubernetes.
+    A new node of the same name would inherit these pods. They would count as ready before they run,
+    and the controller of DaemonSets does not count again for a new node that has its pod already.
+    Users' pods are left to Kubernetes.
     """
     if not leader.run(["kubectl", "delete", "node", name, "--ignore-not-found"], timeout=60).stdout:
         return
@@ -164,7 +201,14 @@ def delete_pods(
     namespaces: Sequence[str] = ("kube-system", FLANNEL_NAMESPACE),
 ) -> None:
     """Delete the pods of a node in some namespaces, without waiting for its kubelet."""
-    delete = ["kubectl", "delete", "pods", f"--field-selector=spec.nodeName={name}", "--force", "--wait=false"]
+    delete = [
+        "kubectl",
+        "delete",
+        "pods",
+        f"--field-selector=spec.nodeName={name}",
+        "--force",
+        "--wait=false",
+    ]
     for namespace in namespaces:
         leader.run([*delete, "--ignore-not-found", "--namespace", namespace], timeout=60)
 
@@ -177,7 +221,10 @@ def _suggest_restore(provider: Provider, name: str) -> list[str]:
 
 
 def _have_quorum(members: Sequence[Node]) -> bool:
-    """Return whether these members of etcd are a majority. Stopped ones are started, because only etcd knows."""
+    """Return whether these members of etcd are a majority.
+
+    Stopped ones are started, because only etcd knows.
+    """
     for node in members:
         if (state := node.state()) != "running":
             dry_run.stop_before_change(f"start {node.name}, and go on if etcd has its quorum then")
@@ -196,10 +243,14 @@ def _have_quorum(members: Sequence[Node]) -> bool:
     return True
 
 
-def _split_by_joined(spec: ClusterSpec, keys: Sequence[str], joined: Mapping[str, Node]) -> tuple[list[str], list[str]]:
+def _split_by_joined(
+    spec: ClusterSpec, keys: Sequence[str], joined: Mapping[str, Node]
+) -> tuple[list[str], list[str]]:
     """Return the names of the nodes with these keys: those that have joined, and the others."""
     names = [kubeadm_config.node_name(spec, key) for key in keys]
-    return [name for name in names if name in joined], [name for name in names if name not in joined]
+    return [name for name in names if name in joined], [
+        name for name in names if name not in joined
+    ]
 
 
 def _read_state(node: Node) -> str:

@@ -13,7 +13,9 @@ from kubedrill.providers.base import Node
 _BOOT = 60
 
 
-def create_node(context: BringUpContext, key: str, images: NodeImages, published_port: int | None) -> Node:
+def create_node(
+    context: BringUpContext, key: str, images: NodeImages, published_port: int | None
+) -> Node:
     """Create a node with the settings of its service, and with its own kubelet if it has one."""
     spec, addresses = context.spec, context.addresses
     with context.step(f"{kubeadm_config.node_name(spec, key)}: started"):
@@ -21,12 +23,17 @@ def create_node(context: BringUpContext, key: str, images: NodeImages, published
         node = context.provider.create_node(spec.name, node_spec)
         if key == BALANCER:
             node.write([node_specs.haproxy(spec, addresses)])
-            # The boot may have started HAProxy already, with the distribution's file, which opens no port.
+            # The boot may have started HAProxy already, with the distribution's file, which opens
+            # no port.
             _await_service(context, node, ["systemctl", "restart", "haproxy"])
         elif proxy_settings := node_specs.containerd_proxy(spec, addresses, images.proxy):
             node.write([proxy_settings])
             # systemd may have read its units and started containerd before the file existed.
-            _await_service(context, node, ["sh", "-c", "systemctl daemon-reload && systemctl restart containerd"])
+            _await_service(
+                context,
+                node,
+                ["sh", "-c", "systemctl daemon-reload && systemctl restart containerd"],
+            )
         else:
             _await_service(context, node, ["systemctl", "start", "containerd"])
 
@@ -50,9 +57,12 @@ def start_node(context: BringUpContext, node: Node) -> Node:
 
 
 def _await_service(context: BringUpContext, node: Node, command: list[str]) -> None:
-    """Repeat the command that starts a node's service until it succeeds. It fails as long as systemd does not listen.
+    """Repeat the command that starts a node's service until it succeeds.
 
-    `systemctl start` waits for the start that the boot has already begun. Polling would cost a process for each look.
+    It fails as long as systemd does not listen.
+
+    `systemctl start` waits for the start that the boot has already begun. Polling would cost a
+    process for each look.
     """
     if not context.spec.has_flannel and node.role != "load-balancer":
         command = ["sh", "-c", f"{node_specs.NO_CNI} && {shlex.join(command)}"]

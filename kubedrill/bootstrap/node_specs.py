@@ -29,7 +29,8 @@ from kubedrill.terminal.console import Reporter
 BALANCER = "load-balancer"
 PROXY_PATH = "/etc/systemd/system/containerd.service.d/proxy.conf"
 SERVICES_PATH = "/etc/systemd/system/kubelet.service.d/10-services.conf"
-# Keeps a node from writing the CNI configuration of kubedrill's flannel. It would replace that of a user's flannel.
+# Keeps a node from writing the CNI configuration of kubedrill's flannel. It would replace that of a
+# user's flannel.
 NO_CNI = "systemctl --quiet disable --now kubedrill-cni.path kubedrill-cni-first.path"
 _CHAINS = ("OUTPUT", "FORWARD")
 # Number of the capability CAP_SYS_RESOURCE.
@@ -61,11 +62,17 @@ def role_of(key: str) -> Role:
 
 
 def node_spec(
-    spec: ClusterSpec, key: str, addresses: network.Addresses, images: NodeImages, api_port: int | None
+    spec: ClusterSpec,
+    key: str,
+    addresses: network.Addresses,
+    images: NodeImages,
+    api_port: int | None,
 ) -> NodeSpec:
     """Return the description of one node, from which a provider creates it."""
     settings = spec.settings(key)
-    publish: dict[tuple[int, str], int] = {(port.node_port, port.protocol): port.host_port for port in settings.ports}
+    publish: dict[tuple[int, str], int] = {
+        (port.node_port, port.protocol): port.host_port for port in settings.ports
+    }
     memory, cpus = spec.vm.size(key) if spec.kind.virtual else (0, 0)
     api_node = BALANCER if spec.control_planes > 1 else "control-plane-1"
     if key == api_node and api_port is not None:
@@ -107,28 +114,38 @@ def containerd_proxy(
         docker: the proxy of Docker, which counts if this process's environment names none.
 
     Returns:
-        The file. None if there is no proxy, or if nodes cannot reach it: it listens on a loopback address, or nodes are
-        pods in another cluster, whose network is not this host's.
+        The file. None if there is no proxy, or if nodes cannot reach it: it listens on a loopback
+        address, or nodes are pods in another cluster, whose network is not this host's.
     """
-    settings = proxy.variables((str(addresses.subnet), *spec.pod_subnets(), *spec.service_subnets()), docker)
+    settings = proxy.variables(
+        (str(addresses.subnet), *spec.pod_subnets(), *spec.service_subnets()), docker
+    )
     if not settings or proxy.is_local(docker) or spec.kind.elsewhere:
         return None
     # systemd reads quoted strings as JSON writes them, and expands %.
-    lines = [f"Environment={json.dumps(f'{name}={value}')}\n".replace("%", "%%") for name, value in settings.items()]
+    lines = [
+        f"Environment={json.dumps(f'{name}={value}')}\n".replace("%", "%%")
+        for name, value in settings.items()
+    ]
     # The URL of a proxy may contain a password.
     return File(PROXY_PATH, f"[Service]\n{''.join(lines)}", 0o600)
 
 
 def closed_services(spec: ClusterSpec) -> File:
-    """Return a systemd drop-in for the kubelet that makes the node refuse requests to unknown Service addresses.
+    """Return a systemd drop-in for the kubelet that makes the node refuse requests to unknown
+    Service addresses.
 
-    Until kube-proxy knows a Service, its address belongs to the network around the nodes, where a proxy or another
-    machine may answer. The API server would keep such a connection, and never reach metrics-server or a webhook.
+    Until kube-proxy knows a Service, its address belongs to the network around the nodes, where a
+    proxy or another machine may answer. The API server would keep such a connection, and never
+    reach metrics-server or a webhook.
     """
     # Packets that kube-proxy has sent on have another address here. IPVS takes them from lo.
     families = zip(spec.in_families("iptables", "ip6tables"), spec.service_subnets(), strict=True)
     script = "; ".join(
-        " || ".join(f"{command} -w {action} {chain} -d {subnet} ! -o lo -j REJECT" for action in ("-C", "-I"))
+        " || ".join(
+            f"{command} -w {action} {chain} -d {subnet} ! -o lo -j REJECT"
+            for action in ("-C", "-I")
+        )
         for command, subnet in families
         for chain in _CHAINS
     )
@@ -136,10 +153,15 @@ def closed_services(spec: ClusterSpec) -> File:
 
 
 def require_ipv6(node: Node) -> None:
-    """Raise if a new node lacks what pods and Services need for IPv6. kube-proxy would not report that."""
+    """Raise if a new node lacks what pods and Services need for IPv6.
+
+    kube-proxy would not report that.
+    """
     scripts_by_problem = {
         "it got no IPv6 address": f"ip -6 address show | grep -F {ipv6.address(node.address)}",
-        "the kernel lacks NAT for IPv6": "unshare --net ip6tables -w -t nat -A POSTROUTING -j MASQUERADE",
+        "the kernel lacks NAT for IPv6": (
+            "unshare --net ip6tables -w -t nat -A POSTROUTING -j MASQUERADE"
+        ),
     }
     for problem, script in scripts_by_problem.items():
         if (result := node.run(["sh", "-c", script], check=False, show=False)).status != 0:
@@ -150,8 +172,11 @@ def require_ipv6(node: Node) -> None:
             )
 
 
-def of_containers(built: Built, missing: Collection[str], host: DockerHost | None = None) -> NodeImages:
-    """Return the images for nodes that are containers: the node image, and the image store as a volume.
+def of_containers(
+    built: Built, missing: Collection[str], host: DockerHost | None = None
+) -> NodeImages:
+    """Return the images for nodes that are containers: the node image,
+    and the image store as a volume.
 
     Args:
         missing: capabilities that Docker lacks, without the prefix CAP_.
@@ -165,7 +190,10 @@ def of_containers(built: Built, missing: Collection[str], host: DockerHost | Non
         stores={store.kubernetes: store.volume},
         flannel_image=store.flannel_image,
         machine=kubeadm_config.NodeFacts(
-            host.cgroup_version(), store.etcd_tag, store.dns_tag, can_lower_oom_score=can_lower_oom_score
+            host.cgroup_version(),
+            store.etcd_tag,
+            store.dns_tag,
+            can_lower_oom_score=can_lower_oom_score,
         ),
         nameservers=tuple(host.nameservers()),
         source=built.source,
@@ -174,7 +202,8 @@ def of_containers(built: Built, missing: Collection[str], host: DockerHost | Non
 
 
 def with_store(images: NodeImages, stores: Mapping[str, str], version: str) -> NodeImages:
-    """Return the images with the image store of this Kubernetes version, if existing nodes have one.
+    """Return the images with the image store of this Kubernetes version,
+    if existing nodes have one.
 
     Args:
         stores: those of existing nodes. After an upgrade, none of them has the cluster's version.
@@ -183,7 +212,10 @@ def with_store(images: NodeImages, stores: Mapping[str, str], version: str) -> N
 
 
 def of_vms(docker: Docker, built: Built, console: Reporter, driver: str = "auto") -> NodeImages:
-    """Return the images for nodes that are VMs: the Vagrant box, and the image store as a disk. Build missing ones."""
+    """Return the images for nodes that are VMs: the Vagrant box, and the image store as a disk.
+
+    Build missing ones.
+    """
     from kubedrill.images.nodes import store_disk, vagrant_box
 
     is_virtualbox = driver == "virtualbox"
@@ -211,7 +243,8 @@ def of_pods(built: Built, image: str) -> NodeImages:
     """Return the images for nodes that are pods: one image, which contains the store.
 
     Args:
-        image: the name by which the host cluster pulls it; '' for the one that `invoke build --pod-image` gives it.
+        image: the name by which the host cluster pulls it; '' for the one that `invoke build
+            --pod-image` gives it.
     """
     if not image:
         from kubedrill.images.nodes import pod_image
@@ -222,8 +255,13 @@ def of_pods(built: Built, image: str) -> NodeImages:
 
 
 def with_facts_of_host(machine: kubeadm_config.NodeFacts, node: Node) -> kubeadm_config.NodeFacts:
-    """Return facts about nodes that are pods, with what depends on their host: cgroups and Linux capabilities."""
-    script = "stat --file-system --format=%T /sys/fs/cgroup; awk '/^CapBnd/ { print $2 }' /proc/self/status"
+    """Return facts about nodes that are pods, with what depends on their host:
+    cgroups and Linux capabilities.
+    """
+    script = (
+        "stat --file-system --format=%T /sys/fs/cgroup; "
+        "awk '/^CapBnd/ { print $2 }' /proc/self/status"
+    )
     cgroup_type, capability_mask = node.run(["sh", "-c", script], show=False).stdout.split()
     return replace(
         machine,

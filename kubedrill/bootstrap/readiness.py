@@ -20,7 +20,8 @@ from kubedrill.system.wait import CheckResult
 
 # A limit in seconds, not an expectation: five times what a slow machine with two cores took.
 _READY = 300
-# Seconds after the last join in which only the last components to appear are checked. They usually take 3 s.
+# Seconds after the last join in which only the last components to appear are checked. They usually
+# take 3 s.
 _SOON = 60
 
 
@@ -38,22 +39,34 @@ def await_ready_workers(context: BringUpContext, api: Kube, keys: Sequence[str])
 
 
 def await_ready_cluster(
-    context: BringUpContext, api: Kube, leader: Node, find_known_cause: Callable[[], KubedrillError | None]
+    context: BringUpContext,
+    api: Kube,
+    leader: Node,
+    find_known_cause: Callable[[], KubedrillError | None],
 ) -> None:
-    """Wait until all nodes and system pods are ready. Meanwhile, restart flannel where it is stuck."""
+    """Wait until all nodes and system pods are ready.
+
+    Meanwhile, restart flannel where it is stuck.
+    """
     spec = context.spec
     nodes = [node_name(spec, key) for key in spec.node_keys()]
     has_flannel = spec.has_flannel
-    check_nodes, check_all = checks.nodes_able(nodes), checks.cluster_ready(nodes, flannel=has_flannel)
+    check_nodes, check_all = (
+        checks.nodes_able(nodes),
+        checks.cluster_ready(nodes, flannel=has_flannel),
+    )
     namespaces = ("kube-system", FLANNEL_NAMESPACE)
-    missing_pods = MissingPods(api, spec.name, nodes, namespaces, starting=0 if context.existing else _READY)
+    missing_pods = MissingPods(
+        api, spec.name, nodes, namespaces, starting=0 if context.existing else _READY
+    )
     flannel = FlannelRestarts(leader, speed.patience(context.slowdown()))
     quick_checks_end = time.monotonic() + (context.limit(_SOON) if has_flannel else 0)
 
     def check_cluster() -> CheckResult:
-        # At first, check only what comes last: CoreDNS, whose pods wait for flannel, and nodes, which wait for
-        # flannel's lease. Each check is a single request. A check of the whole cluster takes three more, while no core
-        # is idle. If the cluster is not ready soon, something else may be missing, which only that check finds.
+        # At first, check only what comes last: CoreDNS, whose pods wait for flannel, and nodes,
+        # which wait for flannel's lease. Each check is a single request. A check of the whole
+        # cluster takes three more, while no core is idle. If the cluster is not ready soon,
+        # something else may be missing, which only that check finds.
         if time.monotonic() < quick_checks_end:
             is_ready, reason = checks.available(api.coredns(), "CoreDNS", 1)
             if is_ready:
@@ -66,7 +79,9 @@ def await_ready_cluster(
             flannel.restart_where_stuck(cluster.nodes, api.pods(FLANNEL_NAMESPACE))
         return is_ready, reason
 
-    explain_plugin = (lambda: None) if has_flannel else plugin_readiness.explain_failure(context, api)
+    explain_plugin = (
+        (lambda: None) if has_flannel else plugin_readiness.explain_failure(context, api)
+    )
     with context.step(checks.goal(flannel=has_flannel)):
         context.wait(
             check_cluster,

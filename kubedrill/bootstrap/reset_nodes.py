@@ -62,7 +62,12 @@ def report_not_ready(leader: Node, name: str) -> None:
     get = ["kubectl", "get", "node", name, "--ignore-not-found", "--output=name"]
     if not leader.run(get, show=False, timeout=_SECONDS).stdout:
         return
-    condition = {"type": "Ready", "status": "Unknown", "reason": "Reset", "message": "kubeadm reset"}
+    condition = {
+        "type": "Ready",
+        "status": "Unknown",
+        "reason": "Reset",
+        "message": "kubeadm reset",
+    }
     patch = json.dumps({"status": {"conditions": [condition]}})
     command = ["kubectl", "patch", "node", name, "--subresource=status", "--patch", patch]
     leader.run(command, timeout=_SECONDS)

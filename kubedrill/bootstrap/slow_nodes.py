@@ -1,7 +1,7 @@
 """Settings of Kubernetes for nodes that are slower than real hardware. Pure.
 
-The usual time limits would end components that only need more time. `slow` tells how many times slower nodes are. If it
-is 1, the defaults stay, except for readiness probes.
+The usual time limits would end components that only need more time. `slow` tells how many times
+slower nodes are. If it is 1, the defaults stay, except for readiness probes.
 """
 
 from __future__ import annotations
@@ -12,7 +12,8 @@ from typing import Any
 from kubedrill.config import versions
 from kubedrill.providers import speed
 
-# Seconds without a heartbeat after which the controller manager marks a node NotReady (the default of its
+# Seconds without a heartbeat after which the controller manager marks a node NotReady (the default
+# of its
 # --node-monitor-grace-period).
 NODE_GRACE = 50
 # kubeadm's default for `kubernetesAPICall`, in seconds.
@@ -20,7 +21,9 @@ _API_CALL = 60
 
 
 def kubeadm_timeouts(slow: float) -> dict[str, str]:
-    """Return kubeadm's `timeouts` (v1beta4): its defaults times the factor, but at most 25 minutes."""
+    """Return kubeadm's `timeouts` (v1beta4): its defaults times the factor,
+    but at most 25 minutes.
+    """
     defaults = {
         "controlPlaneComponentHealthCheck": 240,
         "kubeletHealthCheck": 240,
@@ -34,30 +37,40 @@ def kubeadm_timeouts(slow: float) -> dict[str, str]:
 
 
 def of_timeout(api_call: str) -> float:
-    """Return the factor that led to kubeadm's timeout `kubernetesAPICall`, such as '1020s'. 25 means 25 or more."""
+    """Return the factor that led to kubeadm's timeout `kubernetesAPICall`,
+    such as '1020s'. 25 means 25 or more.
+    """
     return round(float(api_call.removesuffix("s")) / _API_CALL, 1)
 
 
 def etcd(slow: float, members: int) -> dict[str, str]:
     """Return etcd's flags.
 
-    A single member keeps its election timeout: it has no peers, and would only wait for itself at each start.
+    A single member keeps its election timeout: it has no peers, and would only wait for itself at
+    each start.
     """
     if slow == 1:
         return {}
-    # etcd warns of everything that takes longer than 100 ms, twice. On slow nodes that is everything: 2,600 lines in
-    # ten minutes. The flags for a longer limit have other names in etcd 3.5 than in 3.6.
+    # etcd warns of everything that takes longer than 100 ms, twice. On slow nodes that is
+    # everything: 2,600 lines in ten minutes. The flags for a longer limit have other names in etcd
+    # 3.5 than in 3.6.
     quiet_flags = {"log-level": "error"}
     if members == 1:
         return quiet_flags
     heartbeat = min(1000, round(100 * slow))
-    return {**quiet_flags, "heartbeat-interval": str(heartbeat), "election-timeout": str(10 * heartbeat)}
+    return {
+        **quiet_flags,
+        "heartbeat-interval": str(heartbeat),
+        "election-timeout": str(10 * heartbeat),
+    }
 
 
 def apiserver(slow: float) -> dict[str, str]:
-    """Return the API server's flags: more time for etcd to answer health checks, and no API priority and fairness.
+    """Return the API server's flags: more time for etcd to answer health checks,
+    and no API priority and fairness.
 
-    For priority and fairness, the API server would create and watch thirty objects before it is ready.
+    For priority and fairness, the API server would create and watch thirty objects before it is
+    ready.
     """
     if slow == 1:
         return {}
@@ -72,8 +85,9 @@ def apiserver(slow: float) -> dict[str, str]:
 def elections(slow: float, control_planes: int) -> dict[str, str]:
     """Return the leader election flags of the controller manager and the scheduler.
 
-    A single control plane has no competitors, so it needs no election. With one, a lease that is not renewed in time
-    would end the process, and the next process would have to wait until the lease expires.
+    A single control plane has no competitors, so it needs no election. With one, a lease that is
+    not renewed in time would end the process, and the next process would have to wait until the
+    lease expires.
     """
     if slow == 1:
         return {}
@@ -88,8 +102,12 @@ def elections(slow: float, control_planes: int) -> dict[str, str]:
 
 
 def grace(slow: float) -> dict[str, str]:
-    """Return the controller manager's flag for nodes with late heartbeats: 50 s times the factor, but at most 180 s."""
-    return {} if slow == 1 else {"node-monitor-grace-period": f"{min(180, round(NODE_GRACE * slow))}s"}
+    """Return the controller manager's flag for nodes with late heartbeats: 50 s times the factor,
+    but at most 180 s.
+    """
+    return (
+        {} if slow == 1 else {"node-monitor-grace-period": f"{min(180, round(NODE_GRACE * slow))}s"}
+    )
 
 
 def kubelet(slow: float) -> dict[str, Any]:
@@ -101,18 +119,22 @@ def kubelet(slow: float) -> dict[str, Any]:
         return {}
     return {
         "runtimeRequestTimeout": "15m0s",
-        # Nothing is evicted here, so nobody needs the disk usage of each container every ten seconds.
+        # Nothing is evicted here, so nobody needs the disk usage of each container every ten
+        # seconds.
         "localStorageCapacityIsolation": False,
         "nodeStatusUpdateFrequency": "30s",
         "volumeStatsAggPeriod": "10m0s",
-        # The controller manager ends if the API is not ready within 10 s, which happens several times. When the API is
-        # ready at last, the controller manager should not have to wait long for its next start.
+        # The controller manager ends if the API is not ready within 10 s, which happens several
+        # times. When the API is ready at last, the controller manager should not have to wait long
+        # for its next start.
         "crashLoopBackOff": {"maxContainerRestartPeriod": "20s"},
     }
 
 
 def kubelet_gates(slow: float, kubernetes: str) -> dict[str, bool]:
-    """Return the feature gates without which a kubelet refuses the fields of `kubelet`. Kubernetes 1.35 needs none.
+    """Return the feature gates without which a kubelet refuses the fields of `kubelet`.
+
+    Kubernetes 1.35 needs none.
 
     https://kubernetes.io/docs/reference/command-line-tools-reference/feature-gates/
     """
@@ -128,10 +150,11 @@ def kubelet_flags(slow: float) -> dict[str, str]:
 def patches(slow: float) -> dict[str, dict[str, Any]]:
     """Return kubeadm's patches of static pods: {target: patch}.
 
-    kubeadm lets the kubelet ask three components each second whether they are ready. No traffic depends on the answer,
-    and the questions take a sixth of the processor time of an idle cluster. A start is seen at once all the same, since
-    the kubelet also asks whenever a container starts. On slow nodes the patches also keep the kubelet from killing
-    components that only need more time.
+    kubeadm lets the kubelet ask three components each second whether they are ready. No traffic
+    depends on the answer, and the questions take a sixth of the processor time of an idle cluster.
+    A start is seen at once all the same, since the kubelet also asks whenever a container starts.
+    On slow nodes the patches also keep the kubelet from killing components that only need more
+    time.
     """
     if slow == 1:
         rare_probe = {"readinessProbe": {"periodSeconds": 10}}
@@ -140,16 +163,28 @@ def patches(slow: float) -> dict[str, dict[str, Any]]:
             for name in ("kube-apiserver", "kube-scheduler", "etcd")
         }
     probe = {"timeoutSeconds": 60, "periodSeconds": 30, "failureThreshold": 60}
-    probes = {"livenessProbe": probe, "startupProbe": {"timeoutSeconds": 60, "failureThreshold": 360}}
+    probes = {
+        "livenessProbe": probe,
+        "startupProbe": {"timeoutSeconds": 60, "failureThreshold": 360},
+    }
     names = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "etcd")
     readiness = {"readinessProbe": {"timeoutSeconds": 60, "periodSeconds": 15}}
     pod_patches: dict[str, dict[str, Any]] = {}
     for name in names:
-        # Go collects garbage a third as often, and uses more memory instead, because the processor is the bottleneck.
-        # Except for the API server, components run Go code on one thread, so that no idle thread looks for work.
-        settings = {"GOGC": "300"} if name == "kube-apiserver" else {"GOGC": "300", "GOMAXPROCS": "1"}
+        # Go collects garbage a third as often, and uses more memory instead, because the processor
+        # is the bottleneck.
+        # Except for the API server, components run Go code on one thread, so that no idle thread
+        # looks for work.
+        settings = (
+            {"GOGC": "300"} if name == "kube-apiserver" else {"GOGC": "300", "GOMAXPROCS": "1"}
+        )
         env = [{"name": key, "value": value} for key, value in settings.items()]
-        container = {"name": name, "env": env, **probes, **(readiness if name == "kube-apiserver" else {})}
+        container = {
+            "name": name,
+            "env": env,
+            **probes,
+            **(readiness if name == "kube-apiserver" else {}),
+        }
         pod_patches[name] = {"spec": {"containers": [container]}}
     return pod_patches
 
@@ -163,7 +198,10 @@ def apply(slow: float) -> list[str]:
 
 
 def coredns(slow: float) -> dict[str, Any]:
-    """Return CoreDNS's probes. Unless nodes are slow, readiness is probed every second, which costs nothing there."""
+    """Return CoreDNS's probes.
+
+    Unless nodes are slow, readiness is probed every second, which costs nothing there.
+    """
     if slow == 1:
         return {"readinessProbe": {"periodSeconds": 1}}
     patient_probe = {"timeoutSeconds": 60, "periodSeconds": 30, "failureThreshold": 60}

@@ -27,7 +27,9 @@ def has_any(spec: ClusterSpec) -> bool:
 
 
 def list_files(spec: ClusterSpec, existing: Mapping[str, Node]) -> list[File]:
-    """Return the user's files for new control planes. Those of an existing one win: it may have rotated keys.
+    """Return the user's files for new control planes.
+
+    Those of an existing one win: it may have rotated keys.
 
     Raises:
         KubedrillError: neither the configuration nor a control plane has their content.
@@ -36,7 +38,8 @@ def list_files(spec: ClusterSpec, existing: Mapping[str, Node]) -> list[File]:
     control_planes = [node for node in existing.values() if node.role == "control-plane"]
     if control_planes and spec.imported.files:
         current_files = text_files.read(
-            control_planes[0], *(path for path in spec.imported.files if not path.startswith("/var/log/"))
+            control_planes[0],
+            *(path for path in spec.imported.files if not path.startswith("/var/log/")),
         )
         contents = dict.fromkeys(spec.imported.files, "") | {
             path: current_files[path].decode() for path in current_files
@@ -50,17 +53,24 @@ def list_files(spec: ClusterSpec, existing: Mapping[str, Node]) -> list[File]:
 
 
 def add_lines(stored_spec: ClusterSpec, requested_spec: ClusterSpec) -> ClusterSpec:
-    """Return the stored spec with the line numbers of the user's file, which errors name, but which are not stored."""
+    """Return the stored spec with the line numbers of the user's file, which errors name,
+    but which are not stored.
+    """
     imported = stored_spec.imported.model_copy(update={"lines": requested_spec.imported.lines})
     return stored_spec.model_copy(update={"imported": imported}) if imported.lines else stored_spec
 
 
 def validate(context: BringUpContext, node: Node) -> None:
     """Let kubeadm check the user's fields, which `kubeadm init` would drop with a warning."""
-    if not (context.spec.imported.is_kubeadms or {"kubeletConfig", "kubeProxy"} & context.spec.extra_args.keys()):
+    if not (
+        context.spec.imported.is_kubeadms
+        or {"kubeletConfig", "kubeProxy"} & context.spec.extra_args.keys()
+    ):
         return
     result = node.run(
-        ["kubeadm", "config", "validate", "--config", INIT_CONFIG], check=False, timeout=context.limit(60)
+        ["kubeadm", "config", "validate", "--config", INIT_CONFIG],
+        check=False,
+        timeout=context.limit(60),
     )
     output = context.console.redacted(result.output)
     problems = []
@@ -78,7 +88,10 @@ def validate(context: BringUpContext, node: Node) -> None:
 
 
 def await_kubelets(context: BringUpContext, api: Kube, leader: Node) -> None:
-    """Wait until `kubectl logs` works on each node. Approve the kubelets' requests for serving certificates."""
+    """Wait until `kubectl logs` works on each node.
+
+    Approve the kubelets' requests for serving certificates.
+    """
     if not has_any(context.spec):
         return
     nodes = [node_name(context.spec, key) for key in context.spec.node_keys()]
@@ -88,7 +101,8 @@ def await_kubelets(context: BringUpContext, api: Kube, leader: Node) -> None:
         if requests := _list_pending(api, nodes):
             leader.run(["kubectl", "certificate", "approve", *requests], check=False)
             context.console.say(
-                f"approving the serving certificates that kubelets have requested: {' '.join(requests)}"
+                "approving the serving certificates that kubelets have requested: "
+                f"{' '.join(requests)}"
             )
         while unreached_nodes and api.kubelet_health(unreached_nodes[0]):
             del unreached_nodes[0]
@@ -97,10 +111,18 @@ def await_kubelets(context: BringUpContext, api: Kube, leader: Node) -> None:
     try:
         what = "`kubectl logs` on each node"
         context.wait(
-            reach_kubelets, _are_all_reached, within=_KUBELETS, every=0.5, what=what, transient=(ApiUnavailable,)
+            reach_kubelets,
+            _are_all_reached,
+            within=_KUBELETS,
+            every=0.5,
+            what=what,
+            transient=(ApiUnavailable,),
         )
     except TimedOut as error:
-        hint = "kubelet-certificate-authority needs serverTLSBootstrap: true; also see the kubelets' authentication"
+        hint = (
+            "kubelet-certificate-authority needs serverTLSBootstrap: true; "
+            "also see the kubelets' authentication"
+        )
         raise TimedOut(error.what, evidence=error.evidence, todo=[hint]) from error
 
 
@@ -109,7 +131,13 @@ def _are_all_reached(unreached: list[str]) -> tuple[bool, str]:
 
 
 def _list_pending(api: Kube, nodes: list[str]) -> list[str]:
-    """Return the names of the open requests for serving certificates that the cluster's own kubelets have made."""
+    """Return the names of the open requests for serving certificates that the cluster's own
+    kubelets have made.
+    """
     users = {f"system:node:{node}" for node in nodes}
     requests = api.items(_REQUESTS, fieldSelector=_SERVING)
-    return [item["metadata"]["name"] for item in requests if item["spec"]["username"] in users and not item["status"]]
+    return [
+        item["metadata"]["name"]
+        for item in requests
+        if item["spec"]["username"] in users and not item["status"]
+    ]

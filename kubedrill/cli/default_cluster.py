@@ -26,7 +26,9 @@ def choose(rule: DefaultCluster) -> str | None:
 
 
 def existing() -> list[str]:
-    """Return the names of all clusters; none if Docker does not respond, which the command itself then reports."""
+    """Return the names of all clusters; none if Docker does not respond,
+    which the command itself then reports.
+    """
     from kubedrill.clusters import cluster
     from kubedrill.errors import KubedrillError
     from kubedrill.terminal.console import Console

@@ -78,7 +78,9 @@ class SeriesSummary(Summary):
         variant = self._turns[done]
         title = f", {self._series.key}={variant.name}" if self._series.key else ""
         left = several(math.ceil(self._estimate_minutes(item.drill)), "minute")
-        self._console.line(printable(f"run {done + 1} of {len(self._turns)}{title}; about {left} left"))
+        self._console.line(
+            printable(f"run {done + 1} of {len(self._turns)}{title}; about {left} left")
+        )
 
     def _estimate_minutes(self, drill: Scenario) -> float:
         done = [attempt.seconds / 60 for attempt in self._attempts]

@@ -1,6 +1,7 @@
 """Pytest plugin that prints a summary of drills instead of pytest's own report.
 
-The process that runs the drills of a command registers it. Users who call pytest directly get pytest's report.
+The process that runs the drills of a command registers it. Users who call pytest directly get
+pytest's report.
 """
 
 from __future__ import annotations
@@ -25,7 +26,8 @@ from kubedrill.scenario.pytest_plugin import DrillInconclusive, DrillItem
 from kubedrill.system import dry_run, live_line
 from kubedrill.terminal.console import Console
 
-# Characters of a reason in the summary. The full reason is printed above the summary, and is in the report.
+# Characters of a reason in the summary. The full reason is printed above the summary, and is in the
+# report.
 _LONGEST = 120
 
 
@@ -33,7 +35,8 @@ class Summary:
     """Plugin that records how each drill ends, and prints the summary at the end of the session.
 
     Args:
-        reply: gets the outcome of each drill. When a drill begins, it gets the outcome that holds if no other follows.
+        reply: gets the outcome of each drill. When a drill begins, it gets the outcome that holds
+            if no other follows.
     """
 
     def __init__(self, console: Console, reply: Callable[[object], None] = lambda _: None) -> None:
@@ -43,7 +46,10 @@ class Summary:
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_sessionstart(self, session: pytest.Session) -> None:
-        """Silence pytest's reporter. The reporter stays, since other plugins and the exit status depend on it."""
+        """Silence pytest's reporter.
+
+        The reporter stays, since other plugins and the exit status depend on it.
+        """
         session.config.get_terminal_writer().write = _nothing  # type: ignore[method-assign]
 
     def pytest_collection_finish(self, session: pytest.Session) -> None:
@@ -81,13 +87,21 @@ class Summary:
         """Do nothing. A series of runs saves its result here."""
 
     def pytest_exception_interact(
-        self, node: pytest.Item | pytest.Collector, call: pytest.CallInfo[Any], report: pytest.CollectReport
+        self,
+        node: pytest.Item | pytest.Collector,
+        call: pytest.CallInfo[Any],
+        report: pytest.CollectReport,
     ) -> None:
         """Print why a file of drills cannot be imported."""
         if isinstance(node, pytest.Collector) and call.excinfo is not None:
             error = call.excinfo.value
             self._console.line(
-                "\n".join([f"{node.path} cannot be imported", *traced(error.__cause__ or error, node.path)])
+                "\n".join(
+                    [
+                        f"{node.path} cannot be imported",
+                        *traced(error.__cause__ or error, node.path),
+                    ]
+                )
             )
 
     def pytest_internalerror(self, excrepr: object) -> None:
@@ -96,19 +110,28 @@ class Summary:
 
     @pytest.hookimpl(wrapper=True, tryfirst=True)
     def pytest_sessionfinish(self, session: pytest.Session) -> Generator[None, object, object]:
-        """Print the summary last: after clusters are removed, and also if their removal is interrupted."""
+        """Print the summary last: after clusters are removed,
+        and also if their removal is interrupted.
+        """
         try:
             return (yield)
         finally:
-            for item in getattr(session, "items", []):  # a signal may have come during a drill's clean-up
-                if isinstance(item, DrillItem) and item.ended and not self._outcomes[item.nodeid].report:
+            # A signal may have come during a drill's clean-up.
+            for item in getattr(session, "items", []):
+                if (
+                    isinstance(item, DrillItem)
+                    and item.ended
+                    and not self._outcomes[item.nodeid].report
+                ):
                     self._note(item.nodeid, _read_run(item, *item.ended))
             if not dry_run.is_on():
                 self._show(list(self._outcomes.values()))
 
     def _show(self, lines: Sequence[DrillOutcome]) -> None:
         """Print the summary, unless the only drill has just printed its verdict."""
-        if not lines or (len(lines) == 1 and (lines[0].report or lines[0].verdict == outcomes.INCONCLUSIVE)):
+        if not lines or (
+            len(lines) == 1 and (lines[0].report or lines[0].verdict == outcomes.INCONCLUSIVE)
+        ):
             return
         for text in ("", *summary(lines)):
             self._console.line(text)
@@ -130,16 +153,22 @@ def register(config: pytest.Config, plugin: Summary) -> None:
 
 
 def summary(lines: Sequence[DrillOutcome]) -> list[str]:
-    """Return the lines of the summary: one for each drill, then the number of drills with each verdict."""
+    """Return the lines of the summary: one for each drill,
+    then the number of drills with each verdict.
+    """
     drills, verdicts = (
-        max(map(len, words)) for words in zip(*((line.drill, line.verdict) for line in lines), strict=True)
+        max(map(len, words))
+        for words in zip(*((line.drill, line.verdict) for line in lines), strict=True)
     )
     text = []
     for line in lines:
         took = "" if line.seconds is None else f"{line.seconds:.0f} s"
         why = textwrap.shorten(line.reason, _LONGEST, placeholder=" ...")
         where = f"report: {line.report}" if line.report else ""
-        words = f"{line.drill:{drills}}  {line.verdict:{verdicts}}  {took:>6}  {'; '.join(filter(None, (why, where)))}"
+        words = (
+            f"{line.drill:{drills}}  {line.verdict:{verdicts}}  {took:>6}  "
+            f"{'; '.join(filter(None, (why, where)))}"
+        )
         text += [words.rstrip(), *(f"    {note}" for note in line.notes)]
     counts = Counter(line.verdict for line in lines)
     told = ", ".join(f"{count} {verdict}" for verdict, count in counts.items())
@@ -152,7 +181,9 @@ def _describe(item: pytest.Item, verdict: str, reason: str = "") -> DrillOutcome
     return DrillOutcome(item.name, verdict, reason=reason)
 
 
-def _read_outcome(item: pytest.Item, error: BaseException | None, report: pytest.TestReport) -> DrillOutcome:
+def _read_outcome(
+    item: pytest.Item, error: BaseException | None, report: pytest.TestReport
+) -> DrillOutcome:
     """Return how an item has ended."""
     if isinstance(item, DrillItem) and item.plan:
         return replace(_describe(item, outcomes.PLANNED, item.plan.change), notes=item.plan.details)
@@ -182,14 +213,19 @@ def _read_run(item: DrillItem, run: Run, directory: Path) -> DrillOutcome:
 
 
 def _first(error: BaseException) -> str:
-    """Return the first line of an error, after the exception's type if the error is not one of kubedrill's."""
+    """Return the first line of an error, after the exception's type if the error is not one
+    of kubedrill's.
+    """
     lines = str(error).splitlines()
     kind = "" if isinstance(error, KubedrillError | DrillInconclusive) else type(error).__name__
     return ": ".join(filter(None, (kind, lines[0] if lines else "")))
 
 
 def _error(item: pytest.Item, error: BaseException, report: pytest.TestReport) -> str:
-    """Return the full text of an error. For a crash in a drill, that is the traceback from the drill's file on."""
+    """Return the full text of an error.
+
+    For a crash in a drill, that is the traceback from the drill's file on.
+    """
     if isinstance(item, DrillItem) and not isinstance(error, KubedrillError | DrillInconclusive):
         return "\n".join(traced(error, item.path))
     return report.longreprtext

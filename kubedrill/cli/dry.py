@@ -12,7 +12,9 @@ from kubedrill.system import dry_run
 from kubedrill.terminal.program_name import CLUSTER_VARIABLE, DEFAULT_CLUSTER
 
 
-def run(command: Callable[[], object], declaration: Declaration, flags: Mapping[str, Any]) -> object:
+def run(
+    command: Callable[[], object], declaration: Declaration, flags: Mapping[str, Any]
+) -> object:
     """Run a command until it calls `dry_run.stop_before_change`, and print what it would change."""
     declared_change = describe_change(declaration.effect, flags)
     if not declared_change:

@@ -1,4 +1,7 @@
-"""Run a command: errors become messages and exit statuses. Imports nothing slow, not even Invoke."""
+"""Run a command: errors become messages and exit statuses.
+
+Imports nothing slow, not even Invoke.
+"""
 
 from __future__ import annotations
 
@@ -13,8 +16,8 @@ from kubedrill.system import endings, live_line
 
 # The exit status for errors of commands whose status 1 is a result, as that of grep and diff is.
 ERROR = 2
-# A command creates mostly modules, which are never garbage. Looking for garbage every 700 objects took a twelfth of the
-# time that a command's imports take.
+# A command creates mostly modules, which are never garbage. Looking for garbage every 700 objects
+# took a twelfth of the time that a command's imports take.
 gc.set_threshold(20_000)
 # At the end of the process there is no garbage either. Looking for it would take 0.05 to 0.15 s.
 atexit.register(gc.freeze)
@@ -23,14 +26,15 @@ atexit.register(gc.freeze)
 def friendly(body: Callable[..., int | None], failed: int = 1) -> Callable[..., None]:
     """Make a command print errors for people, and exit with a status.
 
-    The status is 0 (done), 1 (failed), 130 (interrupted by Ctrl-C), 143 (ended by SIGTERM), 129 (the terminal was
-    closed) or 141 (nobody reads the output), or the one that the command returns. An interrupted command cleans up
-    before it exits.
+    The status is 0 (done), 1 (failed), 130 (interrupted by Ctrl-C), 143 (ended by SIGTERM), 129
+    (the terminal was closed) or 141 (nobody reads the output), or the one that the command returns.
+    An interrupted command cleans up before it exits.
     """
 
     @functools.wraps(body)
     def wrapped(*args: Any, **kwargs: Any) -> None:
-        # Invoke forbids bytecode files. Without them, each run in a checkout would compile its modules again.
+        # Invoke forbids bytecode files. Without them, each run in a checkout would compile its
+        # modules again.
         sys.dont_write_bytecode = bool(sys.flags.dont_write_bytecode)
         from kubedrill.errors import KubedrillError
         from kubedrill.terminal.console import fail

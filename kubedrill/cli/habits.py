@@ -44,7 +44,15 @@ _SAME = {
     "scenario --list": ("scenario list",),
 }
 _INSTEAD = {
-    "down": ("delete cluster", "delete clusters", "cluster delete", "delete", "destroy", "rm", "remove"),
+    "down": (
+        "delete cluster",
+        "delete clusters",
+        "cluster delete",
+        "delete",
+        "destroy",
+        "rm",
+        "remove",
+    ),
     "up --help": ("create",),
     "start": ("cluster start",),
     "stop": ("cluster stop", "halt"),
@@ -57,7 +65,8 @@ _INSTEAD = {
     "--print-completion-script": ("completion",),
 }
 _BEGIN_LAB = "to begin a lab, which undoes the open one: invoke course --break"
-# Words that learners type for the flags of `course`, each with the advice. No lab or lesson has such a name.
+# Words that learners type for the flags of `course`, each with the advice. No lab or lesson has
+# such a name.
 COURSE_WORDS = {
     **dict.fromkeys(("start", "begin", "break", "next"), _BEGIN_LAB),
     **dict.fromkeys(("list", "ls", "lab", "labs"), "to see all labs: invoke course --list"),
@@ -98,10 +107,19 @@ def translated(words: Sequence[str], parses: Callable[[list[str]], bool] = bool)
     """
     if len(words) > 2 and words[0] == "load" and words[1] in ("docker-image", "image-archive"):
         return ["load", *words[2:]]
-    if words[:1] == ["ssh"] and all(word.startswith("-") for word in words[1:2]) and not {"-n", "--node"} & {*words}:
+    if (
+        words[:1] == ["ssh"]
+        and all(word.startswith("-") for word in words[1:2])
+        and not {"-n", "--node"} & {*words}
+    ):
         return ["shell", "control-plane-1", *words[1:]]
-    if words[0:1] == ["create"] and (image := re.search(r"--image[ =]kindest/node:v(\d+\.\d+)", " ".join(words))):
-        raise refusal("kubedrill builds its own node images", f"instead of --image, write: --kubernetes {image[1]}")
+    if words[0:1] == ["create"] and (
+        image := re.search(r"--image[ =]kindest/node:v(\d+\.\d+)", " ".join(words))
+    ):
+        raise refusal(
+            "kubedrill builds its own node images",
+            f"instead of --image, write: --kubernetes {image[1]}",
+        )
     if words[:1] == ["lab"] and words[1:2] != ["list"]:
         rest = list(words[1:])
         return translated(["course", *rest] if rest else ["labs"], parses)
@@ -121,7 +139,9 @@ def translated(words: Sequence[str], parses: Callable[[list[str]], bool] = bool)
             if first in theirs:
                 raise refusal(f"there is no command '{first}'", _instead(ours, rest, parses))
     if len(words) > 1 and words[0] == "course" and words[1] in COURSE_WORDS:
-        raise refusal(f"course takes a flag for '{words[1]}'", *advice_for_course(words[1], words[2:]))
+        raise refusal(
+            f"course takes a flag for '{words[1]}'", *advice_for_course(words[1], words[2:])
+        )
     return list(words)
 
 
@@ -138,13 +158,22 @@ def advice_for_course(word: str, rest: Sequence[str]) -> list[str]:
         others = others[1:]
     if word == "exam" and {"check", "--check"} & {*others}:
         others = [other for other in others if other not in ("check", "--check")]
-        return [f"to hand in the exam: {shlex.join(['invoke', 'course', '--exam', '--check', *others])}"]
+        return [
+            f"to hand in the exam: {shlex.join(['invoke', 'course', '--exam', '--check', *others])}"
+        ]
     return [f"{COURSE_WORDS[word]} {shlex.join(others)}".strip()]
 
 
 def _instead(command: str, rest: Sequence[str], parses: Callable[[list[str]], bool]) -> str:
-    """Return the advice to run a command of ours. If the other words do not clearly fit it, point to its help."""
-    words = [_FLAGS.get(part, part) for word in rest for part in (word.split("=", 1) if word[:1] == "-" else [word])]
+    """Return the advice to run a command of ours.
+
+    If the other words do not clearly fit it, point to its help.
+    """
+    words = [
+        _FLAGS.get(part, part)
+        for word in rest
+        for part in (word.split("=", 1) if word[:1] == "-" else [word])
+    ]
     if command.endswith("--help"):
         return f"for a cluster, see: {program()} {command}"
     if command == "--print-completion-script":
@@ -163,7 +192,10 @@ def _instead(command: str, rest: Sequence[str], parses: Callable[[list[str]], bo
 
 
 def unknown_command(word: str, commands: Collection[str], after: str = "") -> ParseError:
-    """Return the error for a word that is no command. `after` is the command before it, which took no such word."""
+    """Return the error for a word that is no command.
+
+    `after` is the command before it, which took no such word.
+    """
     close = difflib.get_close_matches(word, commands, n=1, cutoff=0.6)
     meant = [f"did you mean: invoke {guess}" for guess in close]
     if after == "down" and word and not is_mistyped(word, commands):
@@ -171,16 +203,22 @@ def unknown_command(word: str, commands: Collection[str], after: str = "") -> Pa
     if after in ("checkup", "rehearse") and word and Path(word).exists():
         meant = [f"for files: invoke {after} --filename {shlex.quote(word)}"]
     if after:
-        return refusal(f"{after} does not expect '{word}'", *meant, f"see its arguments: invoke {after} --help")
+        return refusal(
+            f"{after} does not expect '{word}'", *meant, f"see its arguments: invoke {after} --help"
+        )
     if word == "kubectl":
         meant = ["run kubectl itself, or in a node: invoke exec control-plane-1 kubectl get nodes"]
     return refusal(f"there is no command '{word}'", *meant, f"see all commands: {program()} help")
 
 
 def is_mistyped(word: str, commands: Collection[str]) -> bool:
-    """Return whether a word is so near a command that it is probably not meant as the name of a cluster."""
+    """Return whether a word is so near a command that it is probably not meant as the
+    name of a cluster.
+    """
     return any(command != word and sorted(command) == sorted(word) for command in commands) or bool(
-        len(word) > 5 and word.isalpha() and difflib.get_close_matches(word, commands, n=1, cutoff=0.9)
+        len(word) > 5
+        and word.isalpha()
+        and difflib.get_close_matches(word, commands, n=1, cutoff=0.9)
     )
 
 
@@ -202,7 +240,11 @@ def require_node_not_cluster(command: str, word: str, flag: str) -> None:
 def unknown_flag(flag: str, command: str, flags: Collection[str]) -> ParseError:
     """Return the error for a flag that a command lacks, with the nearest one that it has."""
     long = [flag for flag in flags if flag.startswith("--")]
-    close = [_FLAGS[flag]] if _FLAGS.get(flag) in long else difflib.get_close_matches(flag, long, n=1, cutoff=0.7)
+    close = (
+        [_FLAGS[flag]]
+        if _FLAGS.get(flag) in long
+        else difflib.get_close_matches(flag, long, n=1, cutoff=0.7)
+    )
     meant = [f"did you mean: {guess}" for guess in close]
     if flag == "--nodes" and close == ["--workers"]:
         meant = ["count them by role: --control-planes 1 --workers 2"]
@@ -214,4 +256,6 @@ def unknown_flag(flag: str, command: str, flags: Collection[str]) -> ParseError:
         return refusal("--dry-run takes no value", "write it alone: --dry-run")
     if close == ["--json"] and flag in _FLAGS:
         return refusal(f"{command} prints only text and JSON", "did you mean: --json")
-    return refusal(f"{command} has no flag {flag}", *meant, f"see its flags: invoke {command} --help")
+    return refusal(
+        f"{command} has no flag {flag}", *meant, f"see its flags: invoke {command} --help"
+    )

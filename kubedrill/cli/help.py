@@ -58,7 +58,14 @@ def summary(task: Task[Any]) -> str:
 
 def example(task: Task[Any]) -> str:
     """Return the first example of a command, without its comment."""
-    return (task.__doc__ or "").partition("Examples:")[2].strip().partition("\n")[0].partition("  #")[0].strip()
+    return (
+        (task.__doc__ or "")
+        .partition("Examples:")[2]
+        .strip()
+        .partition("\n")[0]
+        .partition("  #")[0]
+        .strip()
+    )
 
 
 def usage(name: str, task: CommandTask, arguments: Sequence[Argument]) -> str:
@@ -165,4 +172,6 @@ def _row(left: str, text: str, column: int, width: int) -> list[str]:
 
 
 def _wrapped(text: str, width: int) -> list[str]:
-    return textwrap.wrap(hinted(" ".join(text.split())), width, break_on_hyphens=False, break_long_words=False)
+    return textwrap.wrap(
+        hinted(" ".join(text.split())), width, break_on_hyphens=False, break_long_words=False
+    )

@@ -1,4 +1,7 @@
-"""Fit Invoke to kubedrill's commands: words without a flag, help, and mistakes. Imports nothing slow."""
+"""Fit Invoke to kubedrill's commands: words without a flag, help, and mistakes.
+
+Imports nothing slow.
+"""
 
 from __future__ import annotations
 
@@ -23,12 +26,20 @@ from kubedrill.cli import help as help_texts
 from kubedrill.cli.exit_status import ERROR
 from kubedrill.cli.exit_status import friendly as friendly
 from kubedrill.cli.invoke_flags import refusal
-from kubedrill.cli.task import CommandTask, DrillNames, Gating, MayName, MayNameCluster, TakesCommand
+from kubedrill.cli.task import (
+    CommandTask,
+    DrillNames,
+    Gating,
+    MayName,
+    MayNameCluster,
+    TakesCommand,
+)
 from kubedrill.system import endings
 
 
 def flagged(typed: Sequence[str], tasks: Collection, core: ParserContext) -> list[str]:
-    """Return a command line with each word behind its flag: `shell worker-1` gives `shell --node worker-1`.
+    """Return a command line with each word behind its flag:
+    `shell worker-1` gives `shell --node worker-1`.
 
     If the line asks for the help of a task, only that request is returned.
 
@@ -50,21 +61,28 @@ def flagged(typed: Sequence[str], tasks: Collection, core: ParserContext) -> lis
             # invoke would take `--help` for a missing word.
             return [
                 name,
-                *(part for argument in own.positional_args for part in (to_flag(str(argument.name)), "")),
+                *(
+                    part
+                    for argument in own.positional_args
+                    for part in (to_flag(str(argument.name)), "")
+                ),
                 "--help",
             ]
         if _is_ours(tasks[name]) and tasks[name].optional and not own.positional_args:
             # After `test --host`, invoke would take `--dry` for the optional value.
             done += [name, *of_invoke, *words]
             continue
-        # Invoke's own flags come last: while a word is missing, invoke would take even `--dry` for that word.
+        # Invoke's own flags come last: while a word is missing, invoke would take even `--dry` for
+        # that word.
         done += [name, *words, *of_invoke]
     return done
 
 
 def _all_ours(tasks: Collection) -> bool:
     """Return false for the tasks of a user who has imported kubedrill's among them."""
-    return not tasks.collections and all(isinstance(task, CommandTask) for task in tasks.tasks.values())
+    return not tasks.collections and all(
+        isinstance(task, CommandTask) for task in tasks.tasks.values()
+    )
 
 
 def _is_ours(task: Task[Any]) -> TypeGuard[CommandTask]:
@@ -82,9 +100,15 @@ def _context(task: Task[Any]) -> ParserContext:
 def _flagged(
     task: Task[Any], own: ParserContext, left: deque[str], tasks: Collection, core: ParserContext
 ) -> tuple[list[str], list[str]]:
-    """Take one task's part off the line. Return its words and flags, and the flags of Invoke among them."""
+    """Take one task's part off the line.
+
+    Return its words and flags, and the flags of Invoke among them.
+    """
     flags = {
-        flag: context.flags[flag] for context in (core, own) for flag in context.flag_names() if flag in context.flags
+        flag: context.flags[flag]
+        for context in (core, own)
+        for flag in context.flag_names()
+        if flag in context.flags
     }
     missing: list[Any] = own.missing_positional_args
     if isinstance(task, MayName) and task.word:
@@ -98,7 +122,10 @@ def _flagged(
         command = isinstance(task, TakesCommand) and missing[:1] == own.positional_args[-1:]
         if left[0] == "--" and not command:
             if isinstance(task, CommandTask) and len(left) > 1 and "--help" not in of_invoke:
-                raise ParseError(f"kubedrill: nothing may follow '--' here, but '{left[1]}' does; nothing was changed")
+                raise ParseError(
+                    f"kubedrill: nothing may follow '--' here, but '{left[1]}' does; "
+                    "nothing was changed"
+                )
             done += left
             left.clear()
         elif left[0].startswith("-") and left[0] not in ("-", "--"):
@@ -106,17 +133,27 @@ def _flagged(
             if flags.get(flag) is core.flags["--help"]:
                 words = ["--help"]
             (of_invoke if flag in core.flags and flag not in own.flags else done).extend(words)
-            if isinstance(task, MayNameCluster) and flags.get(flag) is own.args["name"] and to_flag("name") in taken:
+            if (
+                isinstance(task, MayNameCluster)
+                and flags.get(flag) is own.args["name"]
+                and to_flag("name") in taken
+            ):
                 raise refusal(f"{task.typed_name} was given two clusters", "name one of them")
             _require_once(task, flags[flag] if flag in own.flags else None, given)
             given.append(flags.get(flag))
             if flag in own.flags and flags[flag].name == "node":
                 node = _read_value(flag, words)
                 node_flag = flag
-            missing = [argument for argument in missing if argument.kind is list or argument not in given]
+            missing = [
+                argument for argument in missing if argument.kind is list or argument not in given
+            ]
         elif (
             not missing
-            or (missing[0].kind is list and left[0] in tasks.task_names and _has_chosen(task, given, taken))
+            or (
+                missing[0].kind is list
+                and left[0] in tasks.task_names
+                and _has_chosen(task, given, taken)
+            )
             or (isinstance(task, MayNameCluster) and _is_no_name(left[0], tasks))
         ):
             break
@@ -130,7 +167,9 @@ def _flagged(
     if node and _is_ours(task) and "--help" not in of_invoke:
         habits.require_node_not_cluster(task.typed_name, node, node_flag)
     if "--help" not in of_invoke and (
-        lacking := [argument for argument in missing if argument.positional and argument.kind is not list]
+        lacking := [
+            argument for argument in missing if argument.positional and argument.kind is not list
+        ]
     ):
         if not isinstance(task, CommandTask):
             return done, []  # invoke reports the missing word
@@ -141,7 +180,10 @@ def _flagged(
 
 
 def _has_chosen(task: Task[Any], given: Sequence[Argument | None], taken: Sequence[str]) -> bool:
-    """Return whether a command's name may end a list of words. `scenario --fresh upgrade` names a drill."""
+    """Return whether a command's name may end a list of words.
+
+    `scenario --fresh upgrade` names a drill.
+    """
     if isinstance(task, DrillNames) and not taken:
         return any(flag and flag.name in ("drill", "all", "list") for flag in given)
     return bool(given)
@@ -180,7 +222,11 @@ def _known_flag(
         # The value of --arguments is for the user's runbook, which may have a dry run of its own.
         if _is_ours(task) and words[1:] == ["--dry-run"] and flag != "--arguments":
             raise refusal(f"{flag} needs a value before --dry-run")
-        if words == [flag] or given in own.flags or (flags[flag].kind is int and not given.isdecimal()):
+        if (
+            words == [flag]
+            or given in own.flags
+            or (flags[flag].kind is int and not given.isdecimal())
+        ):
             shown = f"{to_flag(flags[flag].names[0])} {help_texts.value(task, flags[flag])}"
             raise refusal(f"{flag} needs a value: {shown}", f"see: invoke {name} --help")
     return flag, words
@@ -208,7 +254,9 @@ def _read_value(flag: str, words: Sequence[str]) -> str:
 
 
 def _flag(left: deque[str], flags: Mapping[str, Argument]) -> tuple[str, list[str]]:
-    """Take a flag and its value off the line; of a group such as -kn, the first flag. Return its name and its words.
+    """Take a flag and its value off the line; of a group such as -kn, the first flag.
+
+    Return its name and its words.
 
     Raises:
         ParseError: `--dry` stands where the flag's value is missing.
@@ -227,7 +275,10 @@ def _flag(left: deque[str], flags: Mapping[str, Argument]) -> tuple[str, list[st
 
 
 def _command(left: deque[str]) -> str:
-    """Take a command off the line. A single word is a line for bash, and several words reach the program unchanged."""
+    """Take a command off the line.
+
+    A single word is a line for bash, and several words reach the program unchanged.
+    """
     after = list(left)[1:]
     if left[0] == "--":
         left.popleft()
@@ -266,10 +317,17 @@ def _parse_tasks(self: Program) -> None:
             from kubedrill.cli.drill_runs import document
 
             document.print_refusal(typed, str(error))
-        if typed and typed[0] in self.collection.task_names and isinstance(self.collection[typed[0]], Gating):
+        if (
+            typed
+            and typed[0] in self.collection.task_names
+            and isinstance(self.collection[typed[0]], Gating)
+        ):
             raise Exit(str(error), code=ERROR) from None
         raise
-    if any(isinstance(self.collection[task.name], CommandTask) for task in self.tasks) and not self.args.help.value:
+    if (
+        any(isinstance(self.collection[task.name], CommandTask) for task in self.tasks)
+        and not self.args.help.value
+    ):
         invoke_flags.check(self)
 
 
@@ -294,7 +352,10 @@ def _without_question(self: Program, typed: list[str]) -> list[str]:
 
 
 def _parse_cleanup(self: Program) -> None:
-    """Print kubedrill's help instead of Invoke's. End without a traceback if nobody reads a list to its end."""
+    """Print kubedrill's help instead of Invoke's.
+
+    End without a traceback if nobody reads a list to its end.
+    """
     if self.args.complete.value:
         _complete(self)
     topic = self.args.help.value
@@ -302,7 +363,11 @@ def _parse_cleanup(self: Program) -> None:
     if (topic is True or nothing) and _all_ours(self.collection):
         _print(help_texts.overview(self.collection.tasks))
         raise Exit
-    if isinstance(topic, str) and topic in self.collection and isinstance(found := self.collection[topic], CommandTask):
+    if (
+        isinstance(topic, str)
+        and topic in self.collection
+        and isinstance(found := self.collection[topic], CommandTask)
+    ):
         _print(help_texts.of_command(topic, found, found.get_arguments()))
         raise Exit
     try:
@@ -346,8 +411,9 @@ def _print(text: str) -> None:
     raw(text)
 
 
-# invoke's parser knows a fixed number of words for each task, and takes every flag for its own. The program `invoke`
-# loads these tasks between reading the command line and parsing it, and has no other place to change that.
+# invoke's parser knows a fixed number of words for each task, and takes every flag for its own. The
+# program `invoke` loads these tasks between reading the command line and parsing it, and has no
+# other place to change that.
 _parse, _cleanup = Program.parse_tasks, Program.parse_cleanup
 Program.parse_tasks = _parse_tasks  # type: ignore[method-assign]
 Program.parse_cleanup = _parse_cleanup  # type: ignore[method-assign]

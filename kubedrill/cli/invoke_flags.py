@@ -1,4 +1,6 @@
-"""Invoke's own flags: each one does what its help says, is refused, or is reported as having no effect."""
+"""Invoke's own flags: each one does what its help says, is refused,
+or is reported as having no effect.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +18,8 @@ from kubedrill.cli import default_cluster
 from kubedrill.cli.declaration import DefaultCluster
 from kubedrill.cli.task import CommandTask, MayNameCluster
 
-# These flags only change how Invoke itself runs shell commands, and kubedrill runs none through Invoke.
+# These flags only change how Invoke itself runs shell commands, and kubedrill runs none through
+# Invoke.
 _NO_EFFECT = {
     "command-timeout": "; to limit the time, put `timeout SECONDS` in front",
     "hide": "",
@@ -24,12 +27,14 @@ _NO_EFFECT = {
     "pty": "",
     "warn-only": "; to ignore a failure, append `|| true`",
 }
-# After a command, these flags would swallow a word that was meant for it: `down -c shop` would remove another cluster.
+# After a command, these flags would swallow a word that was meant for it: `down -c shop` would
+# remove another cluster.
 _SWALLOWING = ("collection", "search-root", "list-format", "hide", "print-completion-script")
 
 
 def check(program: Program) -> None:
-    """Act on Invoke's flags on a parsed line that has a command of kubedrill's, wherever they stand.
+    """Act on Invoke's flags on a parsed line that has a command of kubedrill's,
+    wherever they stand.
 
     Raises:
         Exit: the line asks for the version, which is printed.
@@ -41,8 +46,13 @@ def check(program: Program) -> None:
         raise Exit
     for name in _SWALLOWING:
         if name in late and late[name].got_value and not program.args["list"].value:
-            flags = ", ".join(f"{'-' if len(item) == 1 else '--'}{item}" for item in late[name].names)
-            raise refusal(f"{flags} is a flag of Invoke, and belongs before the command", "name a cluster: --name NAME")
+            flags = ", ".join(
+                f"{'-' if len(item) == 1 else '--'}{item}" for item in late[name].names
+            )
+            raise refusal(
+                f"{flags} is a flag of Invoke, and belongs before the command",
+                "name a cluster: --name NAME",
+            )
     if (file := program.args["config"].value) and not _configures_invoke(Path(file)):
         raise refusal(
             f"-f and --config name a file with Invoke's own settings here, and {file} is none",
@@ -65,7 +75,9 @@ def refusal(what: str, *todo: str) -> ParseError:
     from kubedrill.errors import InvalidSpec
     from kubedrill.terminal.program_name import hinted
 
-    return ParseError(hinted(f"kubedrill: {InvalidSpec(f'{what}; nothing was changed', todo=todo)}"))
+    return ParseError(
+        hinted(f"kubedrill: {InvalidSpec(f'{what}; nothing was changed', todo=todo)}")
+    )
 
 
 def _configures_invoke(file: Path) -> bool:
@@ -81,7 +93,9 @@ def _configures_invoke(file: Path) -> bool:
 
 
 def _require_no_cluster_as_command(program: Program) -> None:
-    """Raise for `down test` if a cluster is named test: the line would remove the cluster lab, and run the tests."""
+    """Raise for `down test` if a cluster is named test: the line would remove the cluster lab,
+    and run the tests.
+    """
     for first, second in itertools.pairwise(program.tasks):
         named = any(first.args[flag].got_value for flag in ("name", "all") if flag in first.args)
         ambiguous = _may_be_followed_by_cluster(program.collection[first.name])
@@ -104,7 +118,10 @@ def _may_be_followed_by_cluster(task: Task[Any]) -> bool:
     """Return whether users may mean the word after a command as the name of its cluster."""
     if not isinstance(task, CommandTask) or task.declaration.command_may_follow:
         return False
-    return isinstance(task, MayNameCluster) or task.declaration.cluster.otherwise is DefaultCluster.NAMED
+    return (
+        isinstance(task, MayNameCluster)
+        or task.declaration.cluster.otherwise is DefaultCluster.NAMED
+    )
 
 
 def _needs_cluster(task: Task[Any]) -> bool:

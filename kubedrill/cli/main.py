@@ -41,7 +41,13 @@ def program() -> Program:
             return "Commands"
 
     collection = Collection.from_module(tasks())
-    return Kubedrill(name=NAME, binary=NAME, binary_names=[NAME], version=kubedrill.__version__, namespace=collection)
+    return Kubedrill(
+        name=NAME,
+        binary=NAME,
+        binary_names=[NAME],
+        version=kubedrill.__version__,
+        namespace=collection,
+    )
 
 
 def _print_completion_script(shell: str) -> None:

@@ -12,7 +12,13 @@ from invoke.parser.argument import Argument
 from invoke.tasks import Task
 
 from kubedrill.cli import default_cluster, dry, short_flags
-from kubedrill.cli.declaration import ByFlag, Declaration, DefaultCluster, HelpGroup, InvalidDeclaration
+from kubedrill.cli.declaration import (
+    ByFlag,
+    Declaration,
+    DefaultCluster,
+    HelpGroup,
+    InvalidDeclaration,
+)
 from kubedrill.cli.exit_status import ERROR, friendly
 from kubedrill.terminal import command_line, program_name
 
@@ -111,7 +117,10 @@ class CommandTask(Task):  # type: ignore[type-arg]
 
 
 def _select_given(call: inspect.BoundArguments) -> dict[str, object]:
-    """Return the flags of a call that differ from their defaults. The first argument is Invoke's."""
+    """Return the flags of a call that differ from their defaults.
+
+    The first argument is Invoke's.
+    """
     given = {}
     for name, value in list(call.arguments.items())[1:]:
         if value and value != call.signature.parameters[name].default:
@@ -258,14 +267,20 @@ def _find_problems(command: CommandTask) -> Iterator[str]:
         yield "needs a docstring with 'Examples:'"
 
 
-def _find_problems_of_cluster(cluster: ByFlag[DefaultCluster], name: inspect.Parameter | None) -> Iterator[str]:
+def _find_problems_of_cluster(
+    cluster: ByFlag[DefaultCluster], name: inspect.Parameter | None
+) -> Iterator[str]:
     if name is None:
         if set(cluster.choices()) != {DefaultCluster.NONE}:
             yield "works on a cluster, but has no parameter 'name'"
         return
     if cluster.otherwise is DefaultCluster.NONE:
         yield "has the parameter 'name', but declares DefaultCluster.NONE"
-    always_chosen = set(cluster.choices()) <= {DefaultCluster.NAMED, DefaultCluster.OPTIONAL, DefaultCluster.ONLY_ONE}
+    always_chosen = set(cluster.choices()) <= {
+        DefaultCluster.NAMED,
+        DefaultCluster.OPTIONAL,
+        DefaultCluster.ONLY_ONE,
+    }
     if name.default == UNNAMED and not always_chosen:
         yield "may get no cluster, so the default of 'name' must not be UNNAMED"
 

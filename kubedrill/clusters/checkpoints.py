@@ -21,11 +21,17 @@ _NAME = re.compile(r"[a-z0-9]([a-z0-9-]*[a-z0-9])?")
 
 
 def valid_name(name: str) -> str:
-    """Return a checkpoint's name if it is valid. The name becomes part of the names of volumes and images."""
+    """Return a checkpoint's name if it is valid.
+
+    The name becomes part of the names of volumes and images.
+    """
     if not _NAME.fullmatch(name) or len(name) > MAX_NAME:
         raise InvalidSpec(
             f"{name!r} is not a valid name for a checkpoint",
-            todo=[f"use up to {MAX_NAME} lower-case letters, digits and '-', with a letter or digit at both ends"],
+            todo=[
+                f"use up to {MAX_NAME} lower-case letters, digits and '-', "
+                "with a letter or digit at both ends"
+            ],
         )
     return name
 
@@ -38,15 +44,18 @@ def create(provider: Provider, cluster: Cluster, name: str, console: Reporter) -
 
     Raises:
         InvalidSpec: the name is not valid, or another checkpoint has it.
-        KubedrillError: the nodes are pods, or the cluster is not healthy, or could not be saved. If it was
-            running, it is running again.
+        KubedrillError: the nodes are pods, or the cluster is not healthy, or could not be saved. If
+            it was running, it is running again.
     """
     _require_checkpoints(cluster)
     keeper, whose = keeper_of(provider), cluster.spec.name
     if valid_name(name) in [checkpoint.name for checkpoint in keeper.saved(whose)]:
         raise InvalidSpec(
             f"{whose} already has a checkpoint '{name}'; nothing was changed",
-            todo=["use another name", f"or remove the old one first: invoke checkpoint --remove {name} --name {whose}"],
+            todo=[
+                "use another name",
+                f"or remove the old one first: invoke checkpoint --remove {name} --name {whose}",
+            ],
         )
     found = set(lifecycle.states(cluster).values())
     require_no_unfinished_restore(whose, cluster.restoring)
@@ -56,7 +65,8 @@ def create(provider: Provider, cluster: Cluster, name: str, console: Reporter) -
         seen = status.cluster_status(cluster)
         if not seen.healthy:
             raise KubedrillError(
-                f"{whose} is not healthy, so its checkpoint would not be healthy either: {seen.summary}",
+                f"{whose} is not healthy, so its checkpoint would not be healthy either: "
+                f"{seen.summary}",
                 evidence=[f"{node.name}: {node.kubernetes}" for node in seen.nodes],
                 todo=[
                     f"see: invoke status --name {whose}",
@@ -79,19 +89,21 @@ def create(provider: Provider, cluster: Cluster, name: str, console: Reporter) -
     return saved
 
 
-def restore(provider: Provider, whose: str, name: str, console: Reporter, *, forget: bool = True) -> Cluster:
+def restore(
+    provider: Provider, whose: str, name: str, console: Reporter, *, forget: bool = True
+) -> Cluster:
     """Restore a cluster to a checkpoint, whatever the cluster's state, and start it.
 
     Everything that happened after the checkpoint is lost.
 
     Args:
-        forget: whether to remove the fault journal. Callers that restore in order to undo a fault set False, and update
-            the journal themselves.
+        forget: whether to remove the fault journal. Callers that restore in order to undo a fault
+            set False, and update the journal themselves.
 
     Raises:
         NotFound: no such cluster or checkpoint exists. Nothing was changed.
-        KubedrillError: the nodes are pods, or the restore failed, or the cluster did not start. Another call
-            begins the restore again.
+        KubedrillError: the nodes are pods, or the restore failed, or the cluster did not start.
+            Another call begins the restore again.
     """
     before = need(provider, whose, name)
     keeper = keeper_of(provider)
@@ -99,7 +111,10 @@ def restore(provider: Provider, whose: str, name: str, console: Reporter, *, for
     later = [node.name for node in before.nodes if node.name not in saved.nodes]
     dry_run.stop_before_change(details=[f"it would remove {node} with its disk" for node in later])
     if later:
-        console.say(f"removing nodes that were added after the checkpoint, with their disks: {', '.join(later)}")
+        console.say(
+            "removing nodes that were added after the checkpoint, with their disks: "
+            f"{', '.join(later)}"
+        )
     with console.step(f"{whose} restored to checkpoint {name}"):
         keeper.put_back(whose, name)
     # Faults that were injected after the checkpoint do not exist in the restored cluster.
@@ -111,7 +126,8 @@ def restore(provider: Provider, whose: str, name: str, console: Reporter, *, for
     problem: KubedrillError | None = None
     try:
         publishing.republish(restored)
-    except KubedrillError as error:  # no reason to leave the cluster stopped, or to call a drill's fault not undone
+    except KubedrillError as error:
+        # No reason to leave the cluster stopped, or to call a drill's fault not undone.
         problem = publishing.not_updated(whose, error)
     _start(restored, console)
     if problem is not None:
@@ -159,7 +175,11 @@ def restore_network(provider: Provider, whose: str, name: str) -> None:
     Args:
         name: the checkpoint's name. If no such checkpoint exists, nothing happens.
     """
-    if isinstance(provider, CheckpointStore) and whose in provider.clusters() and provider.network(whose) is None:
+    if (
+        isinstance(provider, CheckpointStore)
+        and whose in provider.clusters()
+        and provider.network(whose) is None
+    ):
         for saved in provider.saved(whose):
             if saved.name == name and saved.network is not None:
                 dry_run.stop_before_change(details=["first it would create its network again"])
@@ -171,7 +191,8 @@ def need(provider: Provider, whose: str, name: str) -> Cluster:
     valid_name(name)
     if not whose:
         raise InvalidSpec(
-            f"checkpoint '{name}' needs the name of its cluster", todo=["add the name of the cluster: --name lab"]
+            f"checkpoint '{name}' needs the name of its cluster",
+            todo=["add the name of the cluster: --name lab"],
         )
     found = clusters.attach(provider, whose)
     _require_checkpoints(found)
@@ -188,7 +209,10 @@ def need(provider: Provider, whose: str, name: str) -> Cluster:
 def _require_checkpoints(cluster: Cluster) -> None:
     """Raise if the nodes can have no checkpoints, before anything is stopped."""
     if not cluster.spec.kind.checkpoints:
-        what = f"the nodes of {cluster.spec.name} are {cluster.spec.kind.plural}, which have no checkpoints"
+        what = (
+            f"the nodes of {cluster.spec.name} are {cluster.spec.kind.plural}, "
+            "which have no checkpoints"
+        )
         raise KubedrillError(what, todo=[OF_CONTAINERS])
 
 

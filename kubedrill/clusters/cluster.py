@@ -31,7 +31,9 @@ from kubedrill.terminal.program_name import CLUSTER_VARIABLE
 
 @dataclass(frozen=True)
 class Platform:
-    """Where this machine runs clusters: Docker, the providers, and Docker's missing Linux capabilities."""
+    """Where this machine runs clusters: Docker, the providers,
+    and Docker's missing Linux capabilities.
+    """
 
     docker: Docker
     provider: Provider
@@ -45,13 +47,17 @@ class Cluster:
     Args:
         api_host: 127.0.0.1, or the address of the API endpoint if nodes are not containers.
         slow: how many times slower than real hardware the nodes are.
-        upgrading: the Kubernetes minor version that an unfinished upgrade goes to; '' if there is none.
+        upgrading: the Kubernetes minor version that an unfinished upgrade goes to; '' if there is
+            none.
         restoring: the checkpoint of an unfinished restore; '' if there is none.
-        source: 'modules' or 'packages', from which the first nodes were built; '' if that was not recorded.
+        source: 'modules' or 'packages', from which the first nodes were built; '' if that was not
+            recorded.
         proxy: URL of the HTTP proxy through which this machine reaches the nodes; '' for none.
         adding: the node whose addition was interrupted, such as worker-3; '' for none.
-        removing: the control plane whose removal was interrupted, and with it that of the load balancer; '' for none.
-        installing: 'by hand' until a learner has installed Kubernetes on the nodes of `up --bare`; '' otherwise.
+        removing: the control plane whose removal was interrupted, and with it that of the load
+            balancer; '' for none.
+        installing: 'by hand' until a learner has installed Kubernetes on the nodes of `up --bare`;
+            '' otherwise.
         parts: what the nodes are made of. Empty if an older release made the cluster.
     """
 
@@ -71,16 +77,29 @@ class Cluster:
 
     @property
     def pulls(self) -> bool:
-        """Whether Kubernetes is the official one, so that nodes can be expected to reach upstream's registries."""
-        return origin(self.parts, KUBERNETES) == OFFICIAL if self.parts else self.source == "packages"
+        """Whether Kubernetes is the official one,
+        so that nodes can be expected to reach upstream's registries.
+        """
+        return (
+            origin(self.parts, KUBERNETES) == OFFICIAL if self.parts else self.source == "packages"
+        )
 
     @property
     def made(self) -> tuple[str, ...]:
-        """Properties that influence measurements but are not in the spec: emulated VMs, and the parts of nodes."""
+        """Properties that influence measurements but are not in the spec: emulated VMs,
+        and the parts of nodes.
+        """
         from kubedrill.results import history
 
-        has = {history.EMULATED: self.slow > 1 or bool(speed.clock_slowdown()), history.PACKAGES: self.pulls}
-        return tuple(word for word, true in (*has.items(), (f"parts={fingerprint(self.parts)}", self.parts)) if true)
+        has = {
+            history.EMULATED: self.slow > 1 or bool(speed.clock_slowdown()),
+            history.PACKAGES: self.pulls,
+        }
+        return tuple(
+            word
+            for word, true in (*has.items(), (f"parts={fingerprint(self.parts)}", self.parts))
+            if true
+        )
 
     @property
     def server(self) -> str:
@@ -106,15 +125,22 @@ class Cluster:
 
     @property
     def interrupted(self) -> str:
-        """Interrupted tasks in words, with the commands that continue them; '' if there are none."""
-        return " and an ".join(describe(self.spec.name, task, what) for task, what in self.unfinished.items())
+        """Interrupted tasks in words, with the commands that continue them;
+        '' if there are none.
+        """
+        return " and an ".join(
+            describe(self.spec.name, task, what) for task, what in self.unfinished.items()
+        )
 
     def limit(self, seconds: float) -> float:
         """Return a time limit for these nodes, given that for real hardware."""
         return speed.limit(seconds, self.slow)
 
     def require_finished(self, *but: Task, ignore: Collection[Task] = ()) -> None:
-        """Raise if a command was interrupted, other than those in `ignore`. Older programs name them in `but`."""
+        """Raise if a command was interrupted, other than those in `ignore`.
+
+        Older programs name them in `but`.
+        """
         require_finished(self.spec.name, self.unfinished, (*but, *ignore))
 
     def node(self, name: str) -> Node:
@@ -140,8 +166,14 @@ class Cluster:
                     text = logs.text_of(node.read_tree("/etc/kubernetes/admin.conf"))
                     return kubeconfig.standalone(self.spec.name, text, self.server, self.proxy)
         # `up` does not touch nodes on which a learner installs Kubernetes.
-        way = resume_command(self.spec.name, "install", "") if self.installing else f"invoke up --name {self.spec.name}"
-        raise NotFound(f"no control plane of {self.spec.name} has a kubeconfig", todo=[f"run: {way}"])
+        way = (
+            resume_command(self.spec.name, "install", "")
+            if self.installing
+            else f"invoke up --name {self.spec.name}"
+        )
+        raise NotFound(
+            f"no control plane of {self.spec.name} has a kubeconfig", todo=[f"run: {way}"]
+        )
 
 
 def local_platform(console: Reporter) -> Platform:
@@ -190,14 +222,29 @@ def attach(provider: Provider, name: str) -> Cluster:
 
 
 def no_such_cluster(name: str, others: Sequence[str], *, create: bool = True) -> NotFound:
-    """Return the error for a name that no cluster has. With `create`, it offers to create the cluster."""
+    """Return the error for a name that no cluster has.
+
+    With `create`, it offers to create the cluster.
+    """
     bare = name.removeprefix(kubeconfig.PREFIX)  # as kubectl names its context
-    todo = [f"did you mean: --name {guess}" for guess in difflib.get_close_matches(bare, others, n=1)]
+    todo = [
+        f"did you mean: --name {guess}" for guess in difflib.get_close_matches(bare, others, n=1)
+    ]
     if others and not todo:
-        todo.append(f"name one of them with --name, or for all commands: export {CLUSTER_VARIABLE}=NAME")
+        todo.append(
+            f"name one of them with --name, or for all commands: export {CLUSTER_VARIABLE}=NAME"
+        )
     with contextlib.suppress(ValueError):
-        todo += [f"{'or ' if todo else ''}create it: invoke up --name {valid_name(name)}"] if create else []
-    return NotFound(f"there is no cluster '{name}'", evidence=[f"clusters: {', '.join(others) or 'none'}"], todo=todo)
+        todo += (
+            [f"{'or ' if todo else ''}create it: invoke up --name {valid_name(name)}"]
+            if create
+            else []
+        )
+    return NotFound(
+        f"there is no cluster '{name}'",
+        evidence=[f"clusters: {', '.join(others) or 'none'}"],
+        todo=todo,
+    )
 
 
 def require_no_unfinished_upgrade(cluster: Cluster) -> None:
@@ -209,7 +256,10 @@ def addresses(provider: Provider, name: str) -> network.Addresses:
     """Return the addresses in a cluster's network."""
     found = provider.network(name)
     if found is None:
-        raise KubedrillError(f"the network of {name} is missing", todo=[f"remove the rest: invoke down --name {name}"])
+        raise KubedrillError(
+            f"the network of {name} is missing",
+            todo=[f"remove the rest: invoke down --name {name}"],
+        )
     return network.Addresses(IPv4Network(found.subnet))
 
 

@@ -13,7 +13,9 @@ from kubedrill.terminal.console import Reporter
 
 
 def down(provider: Provider, name: str, console: Reporter, *, quiet: bool = False) -> bool:
-    """Remove a cluster with its checkpoints, kubeconfig entry and fault journal. If `quiet`, list none of its parts.
+    """Remove a cluster with its checkpoints, kubeconfig entry and fault journal.
+
+    If `quiet`, list none of its parts.
 
     Returns:
         Whether the provider or the user's kubeconfig had any part of the cluster.
@@ -22,14 +24,19 @@ def down(provider: Provider, name: str, console: Reporter, *, quiet: bool = Fals
         InvalidSpec: no cluster can have that name.
         DisksInUse: all is removed but the volumes that containers of the user mount.
         Busy: another process is changing the cluster.
-        KubedrillError: the cluster is removed, but its kubeconfig entry could not be. Another call removes the entry.
+        KubedrillError: the cluster is removed, but its kubeconfig entry could not be. Another call
+            removes the entry.
     """
     try:
         valid_name(name)
     except ValueError as error:
         raise InvalidSpec(str(error)) from None
     with only_one(name):
-        kept = [checkpoint.name for checkpoint in provider.saved(name)] if isinstance(provider, CheckpointStore) else []
+        kept = (
+            [checkpoint.name for checkpoint in provider.saved(name)]
+            if isinstance(provider, CheckpointStore)
+            else []
+        )
         if dry_run.is_on():
             _stop_if_found(provider, name, kept)
             return False
@@ -68,7 +75,8 @@ def _stop_if_found(provider: Provider, name: str, checkpoints: list[str]) -> Non
 
 
 def everything(provider: Provider) -> list[str]:
-    """Return the names of all clusters that have a node, network, disk, kubeconfig entry or fault journal.
+    """Return the names of all clusters that have a node, network, disk,
+    kubeconfig entry or fault journal.
 
     Remove them in this order: some may host others.
 

@@ -47,7 +47,9 @@ def edit_manifest(manifest: Manifest, edits: Sequence[Edit]) -> str:
 
 
 def as_patches(edits: Sequence[Edit]) -> dict[str, str]:
-    """Return the patches by which kubeadm keeps the edits that survive an upgrade, by their paths."""
+    """Return the patches by which kubeadm keeps the edits that survive an upgrade,
+    by their paths.
+    """
     patches: dict[str, Any] = {}
     for component in {edit.component for edit in edits}:
         kept = [edit for edit in edits if edit.component == component and edit.survives]
@@ -82,7 +84,9 @@ def _edit_volume(pod_spec: dict[str, Any], container: dict[str, Any], edit: Edit
     mounts = container.get("volumeMounts") or []
     container["volumeMounts"] = [mount for mount in mounts if mount["mountPath"] != edit.name]
     used = {mount["name"] for mount in container["volumeMounts"]}
-    pod_spec["volumes"] = [volume for volume in pod_spec.get("volumes") or () if volume["name"] in used]
+    pod_spec["volumes"] = [
+        volume for volume in pod_spec.get("volumes") or () if volume["name"] in used
+    ]
     if edit.value is not None:
         volume, mount = _as_volume_and_mount(edit)
         pod_spec["volumes"].append(volume)

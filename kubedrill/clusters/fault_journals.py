@@ -42,7 +42,9 @@ def journal_folder(cluster: str) -> Path:
 
 
 def lab_file(cluster: str) -> Path:
-    """Return the file that says which lab a learner repairs in a cluster. It is missing if there is none.
+    """Return the file that says which lab a learner repairs in a cluster.
+
+    It is missing if there is none.
 
     The journal's own files end with .json.
     """
@@ -55,9 +57,13 @@ def has_lab(cluster: str) -> bool:
 
 
 def require_no_lab(cluster: str) -> None:
-    """Raise if a learner repairs this cluster: whoever else changes it would give the cause away."""
+    """Raise if a learner repairs this cluster:
+    whoever else changes it would give the cause away.
+    """
     if has_lab(cluster):
-        raise KubedrillError(f"a lab is open in {cluster}", todo=[f"end it: invoke course --undo --name {cluster}"])
+        raise KubedrillError(
+            f"a lab is open in {cluster}", todo=[f"end it: invoke course --undo --name {cluster}"]
+        )
 
 
 def list_entry_files(directory: Path) -> list[Path]:
@@ -111,8 +117,14 @@ def suspect(left: Hopeless | None, after: float) -> Callable[[], Hopeless | None
 
 
 def clusters() -> list[str]:
-    """Return the names of this user's clusters that have a fault journal, including removed clusters."""
-    return sorted(directory.name for directory in (paths.state() / "journal").glob("*") if _may_have_files(directory))
+    """Return the names of this user's clusters that have a fault journal,
+    including removed clusters.
+    """
+    return sorted(
+        directory.name
+        for directory in (paths.state() / "journal").glob("*")
+        if _may_have_files(directory)
+    )
 
 
 def _may_have_files(directory: Path) -> bool:

@@ -57,7 +57,9 @@ def apply(cluster: Cluster, console: Reporter) -> None:
             list(pool.map(lambda node: _edit_node(node, edits.get(node, ()), stopped), restarted))
         _await_edits(cluster, edits)
     # The controllers may have lost their leases while etcd or the API server restarted.
-    lifecycle.wait_until_whole(cluster, console, [], began_at, resumed=[node.name for node in restarted])
+    lifecycle.wait_until_whole(
+        cluster, console, [], began_at, resumed=[node.name for node in restarted]
+    )
     for node in edits:
         node.write([File(_EDITED, "")])
 

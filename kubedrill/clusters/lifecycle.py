@@ -1,11 +1,13 @@
 """Stop, start, pause and resume a cluster, and wait until it is healthy.
 
-Nodes keep their disks and addresses, so a cluster is the same after a restart. Nodes stop in this order: workers,
-control planes, nodes of an external etcd, load balancer. They start in the opposite order.
+Nodes keep their disks and addresses, so a cluster is the same after a restart. Nodes stop in this
+order: workers, control planes, nodes of an external etcd, load balancer. They start in the opposite
+order.
 
-Members of etcd start one after another. kubeadm makes each member compare its data with the other members' before it
-serves (etcd's feature InitialCorruptCheck). A peer that is just starting does not answer, and each such peer costs 7 s:
-14 s if three members start at once. A peer that is off refuses the connection at once, and a peer that serves answers.
+Members of etcd start one after another. kubeadm makes each member compare its data with the other
+members' before it serves (etcd's feature InitialCorruptCheck). A peer that is just starting does
+not answer, and each such peer costs 7 s: 14 s if three members start at once. A peer that is off
+refuses the connection at once, and a peer that serves answers.
 """
 
 from __future__ import annotations
@@ -39,15 +41,16 @@ if TYPE_CHECKING:
 
 DOWNWARDS: tuple[Role, ...] = ("worker", "control-plane", "etcd", "load-balancer")
 UPWARDS: tuple[Role, ...] = DOWNWARDS[::-1]
-# Seconds. A limit, not an expectation: ten times what a slow machine with two cores took for six nodes.
+# Seconds. A limit, not an expectation: ten times what a slow machine with two cores took for six
+# nodes.
 _WHOLE = 300
-# Seconds to wait for a member of etcd; it took 3 s when measured. If it takes longer, the start goes on, and later
-# checks find the cause.
+# Seconds to wait for a member of etcd; it took 3 s when measured. If it takes longer, the start
+# goes on, and later checks find the cause.
 _ETCD = 15
 _SYSTEM = ("kube-system", FLANNEL_NAMESPACE)
-# kubeadm's Corefile keeps CoreDNS serving for 5 s after it is told to end (`lameduck 5s`), for clients that do not know
-# yet. When all clients stop too, nobody needs that, so CoreDNS is killed. The kubelet would start CoreDNS again, so the
-# kubelet stops first.
+# kubeadm's Corefile keeps CoreDNS serving for 5 s after it is told to end (`lameduck 5s`), for
+# clients that do not know yet. When all clients stop too, nobody needs that, so CoreDNS is killed.
+# The kubelet would start CoreDNS again, so the kubelet stops first.
 _DNS_OFF = ["sh", "-c", "systemctl stop kubelet; pkill -KILL -x coredns"]
 _KUBELET_ON = ["systemctl", "start", "kubelet"]
 _DNS_OFF_SECONDS = 10
@@ -69,7 +72,9 @@ def states(cluster: Cluster) -> dict[str, State]:
 
 
 def stop(cluster: Cluster, console: Steps) -> bool:
-    """Shut all nodes down in order. Paused nodes resume first, because a frozen node cannot shut down.
+    """Shut all nodes down in order.
+
+    Paused nodes resume first, because a frozen node cannot shut down.
 
     Returns:
         Whether any node had to be stopped.
@@ -79,14 +84,20 @@ def stop(cluster: Cluster, console: Steps) -> bool:
         if node.state() == "paused":
             node.resume()
         if node.role in KUBERNETES:
-            with contextlib.suppress(KubedrillError):  # a node that does not answer is stopped all the same
+            # A node that does not answer is stopped all the same.
+            with contextlib.suppress(KubedrillError):
                 node.run(_DNS_OFF, check=False, show=False, timeout=cluster.limit(_DNS_OFF_SECONDS))
         try:
             node.stop()
         except KubedrillError:
             if node.role in KUBERNETES:  # the node is still running, and needs its kubelet
                 with contextlib.suppress(KubedrillError):
-                    node.run(_KUBELET_ON, check=False, show=False, timeout=cluster.limit(_DNS_OFF_SECONDS))
+                    node.run(
+                        _KUBELET_ON,
+                        check=False,
+                        show=False,
+                        timeout=cluster.limit(_DNS_OFF_SECONDS),
+                    )
             raise
 
     return _tier_by_tier(cluster, DOWNWARDS, ("running", "paused"), down, "stopped", console)
@@ -95,8 +106,8 @@ def stop(cluster: Cluster, console: Steps) -> bool:
 def start(cluster: Cluster, console: Steps) -> bool:
     """Start all stopped nodes, and resume all paused nodes.
 
-    This function does not wait until the cluster is healthy. It only gives each member of etcd some time to serve
-    before the next member starts.
+    This function does not wait until the cluster is healthy. It only gives each member of etcd some
+    time to serve before the next member starts.
 
     Returns:
         Whether any node had to be started or resumed.
@@ -126,19 +137,25 @@ def start(cluster: Cluster, console: Steps) -> bool:
 
     def apart(nodes: Sequence[Node]) -> list[Sequence[Node]]:
         rest = [node for node in nodes if node.name not in members]
-        return [group for group in (*([node] for node in nodes if node.name in members), rest) if group]
+        return [
+            group for group in (*([node] for node in nodes if node.name in members), rest) if group
+        ]
 
     return _tier_by_tier(cluster, UPWARDS, ("stopped", "paused"), up, "started", console, apart)
 
 
 def pause(cluster: Cluster, console: Steps) -> bool:
     """Freeze every process of all running nodes. The processes keep their memory and use no CPU."""
-    return _tier_by_tier(cluster, DOWNWARDS, ("running",), lambda node: node.pause(), "paused", console)
+    return _tier_by_tier(
+        cluster, DOWNWARDS, ("running",), lambda node: node.pause(), "paused", console
+    )
 
 
 def resume(cluster: Cluster, console: Steps) -> bool:
     """Resume all paused nodes."""
-    return _tier_by_tier(cluster, UPWARDS, ("paused",), lambda node: node.resume(), "resumed", console)
+    return _tier_by_tier(
+        cluster, UPWARDS, ("paused",), lambda node: node.resume(), "resumed", console
+    )
 
 
 def start_and_wait(
@@ -178,7 +195,9 @@ def start_and_wait(
         did = True
         # The nodes may have started with this host, a moment ago.
         if late := [node for node in planes if not outage.is_starting(node, cluster.slow)]:
-            with console.step("the API does not respond: restarted the kubelets of its control planes"):
+            with console.step(
+                "the API does not respond: restarted the kubelets of its control planes"
+            ):
                 _all_at_once(late, _restart_kubelet)
 
     def register(api: Kube) -> None:
@@ -199,12 +218,17 @@ def start_and_wait(
 
 
 def _restart_kubelet(node: Node) -> None:
-    """Let a kubelet start its static pods now. After several failures it would wait up to five minutes each time."""
+    """Let a kubelet start its static pods now.
+
+    After several failures it would wait up to five minutes each time.
+    """
     node.run(["systemctl", "restart", "kubelet"], timeout=120)
 
 
 def whole_after_pause(cluster: Cluster, console: Steps, *, within: float = _WHOLE) -> bool:
-    """Resume all paused nodes, and wait until the cluster is healthy, unless a learner still installs Kubernetes."""
+    """Resume all paused nodes, and wait until the cluster is healthy,
+    unless a learner still installs Kubernetes.
+    """
     before, began = states(cluster), time.time()
     did = resume(cluster, console)
     require_running(cluster)
@@ -229,16 +253,17 @@ def wait_until_whole(
 ) -> None:
     """Wait until the API answers, all nodes are Ready, and flannel and CoreDNS work.
 
-    If the network plugin is the user's, its pods count instead of flannel's. Before there is a plugin, nodes only
-    have to be registered.
+    If the network plugin is the user's, its pods count instead of flannel's. Before there is a
+    plugin, nodes only have to be registered.
 
-    Right after a start or a resume, the API still reports the state from before: every node is Ready and every pod is
-    running. So a node that was off or paused counts only after a new heartbeat from its kubelet. The pods of a node
-    that was off count only after they have started again.
+    Right after a start or a resume, the API still reports the state from before: every node is
+    Ready and every pod is running. So a node that was off or paused counts only after a new
+    heartbeat from its kubelet. The pods of a node that was off count only after they have started
+    again.
 
-    A controller manager or scheduler may end after a pause that is longer than its limit for renewing its lease (10 s).
-    Another one takes over when the lease expires. So after a resume, each of the two must have a leader that has
-    renewed its lease since.
+    A controller manager or scheduler may end after a pause that is longer than its limit for
+    renewing its lease (10 s). Another one takes over when the lease expires. So after a resume,
+    each of the two must have a leader that has renewed its lease since.
 
     Args:
         since: time of the start or resume by this host's clock, in seconds since 1970.
@@ -251,9 +276,15 @@ def wait_until_whole(
     api = Kube(cluster.admin_conf(), timeout=cluster.limit(2))
     wanted = names(of_role(cluster.nodes, *KUBERNETES))
     flannel = cluster.spec.has_flannel
-    starting = any(outage.is_starting(node, cluster.slow) for node in of_role(cluster.nodes, "control-plane"))
+    starting = any(
+        outage.is_starting(node, cluster.slow) for node in of_role(cluster.nodes, "control-plane")
+    )
     missing = MissingPods(
-        api, cluster.spec.name, wanted, _SYSTEM, starting=cluster.limit(outage.STARTING) if starting else 0
+        api,
+        cluster.spec.name,
+        wanted,
+        _SYSTEM,
+        starting=cluster.limit(outage.STARTING) if starting else 0,
     )
     began = time.monotonic()
     with console.step(f"the API of {cluster.spec.name} responds"):
@@ -290,18 +321,22 @@ def is_whole(
     *,
     flannel: bool = True,
 ) -> CheckResult:
-    """Check whether a cluster is healthy now, and the API does not just report the state from before a restart.
+    """Check whether a cluster is healthy now,
+    and the API does not just report the state from before a restart.
 
     Args:
         booted: names of the nodes that were off. They need a new heartbeat, and newly started pods.
         since: time of the start or resume, in seconds since 1970.
-        resumed: names of the nodes that were paused. They need a new heartbeat, and leaders with renewed leases.
+        resumed: names of the nodes that were paused. They need a new heartbeat, and leaders with
+            renewed leases.
         flannel: False if the user installs the network plugin.
     """
     fresh = [name for name in booted if name in wanted]
     on_them = [pod for pod in seen.pods if pod.node in fresh]
     verdicts = [
-        checks.heard_since(seen.heartbeats, [name for name in wanted if name in (*booted, *resumed)], since),
+        checks.heard_since(
+            seen.heartbeats, [name for name in wanted if name in (*booted, *resumed)], since
+        ),
         checks.cluster_ready(wanted, flannel=flannel)(seen.cluster),
         checks.started_since(on_them, since) if fresh else (True, "no node was off"),
         checks.led_since(seen.leaders, since) if resumed else (True, "no node was paused"),
@@ -319,7 +354,11 @@ def require_running(cluster: Cluster, nodes: Sequence[Node] | None = None) -> No
         all_alike = set(states(cluster).values()) == away
         silent = None if all_alike else outage.without_majority(cluster)
         raise KubedrillError(
-            f"the cluster {name} is {how}" if all_alike else silent.what if silent else f"nodes of {name} are {how}",
+            f"the cluster {name} is {how}"
+            if all_alike
+            else silent.what
+            if silent
+            else f"nodes of {name} are {how}",
             evidence=[f"{node}: {state}" for node, state in found.items()],
             todo=[f"run: invoke {'resume' if away == {'paused'} else 'start'} --name {name}"],
         )
@@ -346,7 +385,8 @@ def _tier_by_tier(
     console: Steps,
     groups: Callable[[Sequence[Node]], Sequence[Sequence[Node]]] = lambda nodes: [nodes],
 ) -> bool:
-    """Call `do` for all nodes in certain states: role after role, and within a role group after group.
+    """Call `do` for all nodes in certain states: role after role,
+    and within a role group after group.
 
     Return whether there was any such node.
     """
@@ -366,7 +406,9 @@ def _tier_by_tier(
 
 
 def _etcd_serves(node: Node, within: float) -> None:
-    """Wait until a node's member of etcd serves its peers. If it does not in time, return all the same.
+    """Wait until a node's member of etcd serves its peers.
+
+    If it does not in time, return all the same.
 
     The metrics port tells: kubeadm's etcd opens it last.
     """
@@ -383,7 +425,10 @@ def _etcd_serves(node: Node, within: float) -> None:
 
 
 def _all_at_once(nodes: Sequence[Node], do: Callable[[Node], None]) -> None:
-    """Call `do` for several nodes at the same time. If it fails for one node, the others still finish."""
+    """Call `do` for several nodes at the same time.
+
+    If it fails for one node, the others still finish.
+    """
 
     def attempt(node: Node) -> KubedrillError | None:
         try:
@@ -393,11 +438,19 @@ def _all_at_once(nodes: Sequence[Node], do: Callable[[Node], None]) -> None:
         return None
 
     with ThreadPoolExecutor(max_workers=16) as pool:
-        failed = {node.name: error for node, error in zip(nodes, pool.map(attempt, nodes), strict=True) if error}
+        failed = {
+            node.name: error
+            for node, error in zip(nodes, pool.map(attempt, nodes), strict=True)
+            if error
+        }
     if failed:
         raise KubedrillError(
             "the command failed on some nodes",
-            evidence=[line for name, error in failed.items() for line in (f"{name}: {error.what}", *error.evidence)],
+            evidence=[
+                line
+                for name, error in failed.items()
+                for line in (f"{name}: {error.what}", *error.evidence)
+            ],
             todo=[
                 *dict.fromkeys(hint for error in failed.values() for hint in error.todo),
                 "see their state: invoke status",

@@ -1,7 +1,7 @@
 """Add clusters to the user's kubeconfig, and remove them from it.
 
-$KUBECONFIG may list several files. As with kubectl, an entry is changed in the file that has it. A new entry and the
-current context go to the default file.
+$KUBECONFIG may list several files. As with kubectl, an entry is changed in the file that has it. A
+new entry and the current context go to the default file.
 """
 
 from __future__ import annotations
@@ -17,11 +17,13 @@ if TYPE_CHECKING:
     from kubedrill.clusters.cluster import Cluster
 
 
-def publisher(cluster: Cluster, merge: bool, unwritten: list[KubedrillError]) -> Callable[[str], str]:
+def publisher(
+    cluster: Cluster, merge: bool, unwritten: list[KubedrillError]
+) -> Callable[[str], str]:
     """Return a function that turns admin.conf into a kubeconfig for this machine.
 
-    If `merge` is set, that function also adds the cluster to the user's kubeconfig. If the file cannot be changed, it
-    adds the error to `unwritten` instead of raising.
+    If `merge` is set, that function also adds the cluster to the user's kubeconfig. If the file
+    cannot be changed, it adds the error to `unwritten` instead of raising.
     """
 
     def publish(admin: str) -> str:
@@ -36,7 +38,10 @@ def publisher(cluster: Cluster, merge: bool, unwritten: list[KubedrillError]) ->
 
 
 def not_updated(name: str, error: KubedrillError) -> KubedrillError:
-    """Return the error that says how to update the user's kubeconfig later. The cluster itself has no fault."""
+    """Return the error that says how to update the user's kubeconfig later.
+
+    The cluster itself has no fault.
+    """
     return KubedrillError(
         f"{name} is up, but your kubeconfig could not be updated: {error.what}",
         evidence=error.evidence,
@@ -45,13 +50,18 @@ def not_updated(name: str, error: KubedrillError) -> KubedrillError:
 
 
 def require_writable(name: str) -> None:
-    """Raise if a cluster could not be added to the user's kubeconfig. Called before work that would be in vain."""
+    """Raise if a cluster could not be added to the user's kubeconfig.
+
+    Called before work that would be in vain.
+    """
     for path in dict.fromkeys([_holder(name) or kubeconfig.path(), kubeconfig.path()]):
         kubeconfig.require_writable(path)
 
 
 def add(name: str, admin: str, server: str, proxy: str = "") -> Path:
-    """Add a cluster to the user's kubeconfig, or update its entry, and make its context the current one."""
+    """Add a cluster to the user's kubeconfig, or update its entry,
+    and make its context the current one.
+    """
     default = kubeconfig.path()
     path = _holder(name) or default
     if path == default:
@@ -64,23 +74,30 @@ def add(name: str, admin: str, server: str, proxy: str = "") -> Path:
 
 
 def republish(cluster: Cluster, *, renewed: bool = False) -> None:
-    """Update the API's address in the user's kubeconfig, if it has this cluster. The current context stays.
+    """Update the API's address in the user's kubeconfig, if it has this cluster.
 
-    The address changes when a load balancer is added or removed. The old address is read from the file, because a
-    process that continues an interrupted task no longer knows it.
+    The current context stays.
+
+    The address changes when a load balancer is added or removed. The old address is read from the
+    file, because a process that continues an interrupted task no longer knows it.
 
     Args:
-        renewed: whether the file needs the administrator's new certificate, even if the address is the same.
+        renewed: whether the file needs the administrator's new certificate, even if the address is
+            the same.
     """
     name = cluster.spec.name
     path = _holder(name)
     if path is not None and (renewed or kubeconfig.server(path, name) not in ("", cluster.server)):
         current = kubeconfig.current_context(kubeconfig_files.listed())
-        kubeconfig.merge_into(path, name, cluster.admin_conf(), cluster.server, current, cluster.proxy)
+        kubeconfig.merge_into(
+            path, name, cluster.admin_conf(), cluster.server, current, cluster.proxy
+        )
 
 
 def remove(name: str) -> bool:
-    """Remove a cluster from the user's kubeconfig. The context that was current before the cluster's becomes current.
+    """Remove a cluster from the user's kubeconfig.
+
+    The context that was current before the cluster's becomes current.
 
     Returns:
         Whether the kubeconfig had the cluster.
@@ -93,9 +110,15 @@ def remove(name: str) -> bool:
 
 def published() -> list[str]:
     """Return the names of the clusters that the user's kubeconfig has."""
-    return list(dict.fromkeys(name for path in kubeconfig_files.listed() for name in kubeconfig.entries(path)))
+    return list(
+        dict.fromkeys(
+            name for path in kubeconfig_files.listed() for name in kubeconfig.entries(path)
+        )
+    )
 
 
 def _holder(name: str) -> Path | None:
     """Return the first of the user's kubeconfigs that has an entry of a cluster."""
-    return next((path for path in kubeconfig_files.listed() if name in kubeconfig.entries(path)), None)
+    return next(
+        (path for path in kubeconfig_files.listed() if name in kubeconfig.entries(path)), None
+    )

@@ -1,4 +1,7 @@
-"""What a new cluster finds on this host: Docker's settings, routes and name servers. For `up` and `doctor`."""
+"""What a new cluster finds on this host: Docker's settings, routes and name servers.
+
+For `up` and `doctor`.
+"""
 
 from __future__ import annotations
 
@@ -35,34 +38,60 @@ def require_usable_docker(docker: Docker, spec: ClusterSpec) -> None:
 
 
 def require_willing_docker(docker: Docker, missing: frozenset[str]) -> None:
-    """Raise if Docker refuses to start containers with the rights of a node. This takes a second."""
+    """Raise if Docker refuses to start containers with the rights of a node.
+
+    This takes a second.
+    """
     if why := trial.refusal(docker, missing):
-        raise MissingPrerequisite("Docker refuses privileged containers", evidence=[why], todo=[_ALLOW])
+        raise MissingPrerequisite(
+            "Docker refuses privileged containers", evidence=[why], todo=[_ALLOW]
+        )
 
 
 def require_image(docker: Docker, spec: ClusterSpec, console: Reporter) -> None:
-    """Make an image from which to look at Docker's host, if that is another one and there is none yet."""
-    if spec.kind.shares_kernel and daemon_host.is_away(docker) and not daemon_host.has_image(docker):
-        console.say(f"{daemon_host.locate(docker).why}: nodes are reached through a proxy in their network")
+    """Make an image from which to look at Docker's host,
+    if that is another one and there is none yet.
+    """
+    if (
+        spec.kind.shares_kernel
+        and daemon_host.is_away(docker)
+        and not daemon_host.has_image(docker)
+    ):
+        console.say(
+            f"{daemon_host.locate(docker).why}: nodes are reached through a proxy in their network"
+        )
         # The build needs the same image next.
         build.ensure_base(docker, console.say)
 
 
 def require_proxy(docker: Docker, spec: ClusterSpec, listed: parts.Parts) -> None:
     """Raise if this machine reaches nodes only through a proxy, and the node image lacks it."""
-    if listed and not parts.find(listed, parts.PROXY) and spec.kind.shares_kernel and daemon_host.is_away(docker):
+    if (
+        listed
+        and not parts.find(listed, parts.PROXY)
+        and spec.kind.shares_kernel
+        and daemon_host.is_away(docker)
+    ):
         raise MissingPrerequisite(
-            "nodes are only reachable through a proxy here, and it could not be compiled; nothing was created",
+            "nodes are only reachable through a proxy here, and it could not be compiled; "
+            "nothing was created",
             evidence=[daemon_host.locate(docker).why],
             todo=[
-                "let this machine reach Go's module proxy, and install Go or let it reach conda-forge",
+                (
+                    "let this machine reach Go's module proxy, "
+                    "and install Go or let it reach conda-forge"
+                ),
                 "or take the build of another machine: invoke build --load FILE",
             ],
         )
 
 
-def tell_open_ports(provider: Provider, docker: Docker, spec: ClusterSpec, console: Reporter) -> None:
-    """Say at which addresses an existing cluster's ports are published, and who else reaches them."""
+def tell_open_ports(
+    provider: Provider, docker: Docker, spec: ClusterSpec, console: Reporter
+) -> None:
+    """Say at which addresses an existing cluster's ports are published,
+    and who else reaches them.
+    """
     metadata = record.stored(provider, spec.name)
     if spec.kind.shares_kernel:
         for line in ports.told(daemon_host.locate(docker), metadata, spec):
@@ -89,12 +118,19 @@ def tell_vm_driver(spec: ClusterSpec, console: Reporter) -> None:
 
 
 def read_docker_host(docker: Docker, spec: ClusterSpec) -> DockerHost:
-    """Return the host on which the nodes of a cluster run, or this one for nodes that are no containers."""
+    """Return the host on which the nodes of a cluster run,
+    or this one for nodes that are no containers.
+    """
     return daemon_host.of(docker) if spec.kind.shares_kernel else DockerHost()
 
 
-def require_room(docker: Docker, spec: ClusterSpec, *, built: bool, beside: ClusterSpec | None = None) -> None:
-    """Raise if the host of the nodes has no room for a cluster. Arguments as for capacity.preflight."""
+def require_room(
+    docker: Docker, spec: ClusterSpec, *, built: bool, beside: ClusterSpec | None = None
+) -> None:
+    """Raise if the host of the nodes has no room for a cluster.
+
+    Arguments as for capacity.preflight.
+    """
     host = read_docker_host(docker, spec)
     capacity.preflight(
         spec,
@@ -108,7 +144,10 @@ def require_room(docker: Docker, spec: ClusterSpec, *, built: bool, beside: Clus
 
 
 def require_limits(docker: Docker, spec: ClusterSpec, console: Reporter) -> None:
-    """Raise if Docker cannot enforce the sizes of nodes. Say which of them are larger than its host."""
+    """Raise if Docker cannot enforce the sizes of nodes.
+
+    Say which of them are larger than its host.
+    """
     for key, settings in spec.nodes.items():
         if not spec.kind.shares_kernel or not (settings.memory or settings.cpus):
             continue
@@ -116,18 +155,28 @@ def require_limits(docker: Docker, spec: ClusterSpec, console: Reporter) -> None
         if ignored := wanted.unenforced(info):
             raise MissingPrerequisite(
                 f"Docker cannot limit {' and '.join(ignored)} on its host; nothing was created",
-                evidence=["the kernel lacks that cgroup controller: see the warnings of `docker info`"],
+                evidence=[
+                    "the kernel lacks that cgroup controller: see the warnings of `docker info`"
+                ],
                 todo=[f"leave it out for {key}", "or boot the host with cgroup_enable=memory"],
             )
         given = wanted.on(info)
         if given.cpus < wanted.cpus:
-            console.say(f"{key} gets {given.cpus:g} cpus instead of {wanted.cpus:g}: the host has no more")
+            console.say(
+                f"{key} gets {given.cpus:g} cpus instead of {wanted.cpus:g}: the host has no more"
+            )
         if given.memory < wanted.memory:
-            console.say(f"{key} gets {given.memory}Mi of memory instead of {wanted.memory}Mi: the host has no more")
+            console.say(
+                f"{key} gets {given.memory}Mi of memory instead of {wanted.memory}Mi: "
+                "the host has no more"
+            )
 
 
-def with_free_subnets(spec: ClusterSpec, console: Reporter, host: DockerHost | None = None) -> ClusterSpec:
-    """Return the spec of a new cluster, with other subnets for pods and Services if its host uses the usual ones.
+def with_free_subnets(
+    spec: ClusterSpec, console: Reporter, host: DockerHost | None = None
+) -> ClusterSpec:
+    """Return the spec of a new cluster, with other subnets for pods and Services if its host uses
+    the usual ones.
 
     Args:
         host: the machine on which the nodes will run. None: this one.
@@ -159,27 +208,38 @@ def node_subnet(provider: Provider, docker: Docker, spec: ClusterSpec) -> IPv4Ne
 
 def _virtualbox_subnet(taken: Sequence[IPv4Network], routes: Sequence[IPv4Network]) -> IPv4Network:
     allowed, networks = virtualbox.allowed_ranges(), virtualbox.VBox().host_only_networks()
-    # A removed cluster leaves its network with a route, and Vagrant uses that network again. Else 8 clusters in a row
-    # would use up the default range.
+    # A removed cluster leaves its network with a route, and Vagrant uses that network again. Else 8
+    # clusters in a row would use up the default range.
     used = [*taken, *(subnet for subnet, attached in networks.items() if attached)]
-    if found := subnets.free_subnet_within(allowed, used, [route for route in routes if route not in networks]):
+    if found := subnets.free_subnet_within(
+        allowed, used, [route for route in routes if route not in networks]
+    ):
         return found
     raise KubedrillError(
         "no private /24 is free for the nodes in the ranges that VirtualBox allows",
         evidence=[f"allowed: {', '.join(map(str, allowed)) or 'none'}"],
-        todo=[f"allow more with this line in {virtualbox.RANGES}: * {' '.join(map(str, [*allowed, subnets.POOL]))}"],
+        todo=[
+            f"allow more with this line in {virtualbox.RANGES}: "
+            f"* {' '.join(map(str, [*allowed, subnets.POOL]))}"
+        ],
     )
 
 
-def findings(provider: Provider, docker: Docker, spec: ClusterSpec, missing: frozenset[str]) -> list[DoctorFinding]:
-    """Return the rows of `invoke doctor` on what Docker does for a cluster, and on the cluster's addresses."""
+def findings(
+    provider: Provider, docker: Docker, spec: ClusterSpec, missing: frozenset[str]
+) -> list[DoctorFinding]:
+    """Return the rows of `invoke doctor` on what Docker does for a cluster,
+    and on the cluster's addresses.
+    """
     try:
         place = daemon_host.locate(docker)
         refused = trial.refusal(docker, missing)
     except DaemonUnavailable:
         return []  # another row says so
     rows = [
-        DoctorFinding("containers", f"Docker refuses privileged containers: {refused}", "fail", _ALLOW)
+        DoctorFinding(
+            "containers", f"Docker refuses privileged containers: {refused}", "fail", _ALLOW
+        )
         if refused
         else DoctorFinding("containers", "Docker starts them with the privileges of a node", "ok"),
         _api_row(place),
@@ -194,7 +254,10 @@ def _api_row(place: docker_check.DockerLocation) -> DoctorFinding:
         return DoctorFinding("API", place.why, "fail", "; ".join(docker_check.HERE))
     if place.why:
         return DoctorFinding(
-            "API", f"{place.why}, and publishes ports at {place.host}", "ok", "nodes are reached by a proxy"
+            "API",
+            f"{place.why}, and publishes ports at {place.host}",
+            "ok",
+            "nodes are reached by a proxy",
         )
     return DoctorFinding("API", "can be reached on 127.0.0.1", "ok")
 
@@ -205,7 +268,9 @@ def _addresses_row(provider: Provider, docker: Docker, spec: ClusterSpec) -> Doc
         settled = subnets.settled(spec, changes)
         nodes = node_subnet(provider, docker, settled)
     except KubedrillError as error:
-        return DoctorFinding("addresses", "; ".join([error.what, *error.evidence]), "fail", "; ".join(error.todo))
+        return DoctorFinding(
+            "addresses", "; ".join([error.what, *error.evidence]), "fail", "; ".join(error.todo)
+        )
     found = f"nodes {nodes}, pods {settled.pod_subnet}, Services {settled.service_subnet}"
     return DoctorFinding("addresses", found, "ok", "; ".join(map(str, changes)))
 

@@ -77,5 +77,11 @@ def _noted(built: build.Built, asked: ClusterSpec, keep: bool) -> tuple[str, ...
     if keep:
         command = f"invoke down --name {asked.name} && {command}"
     if own:
-        return (f"if your settings are not the cause, take the next source, with your other flags: {command}",)
-    return (f"no cluster has come up from this build of {built.source}; take the next source: {command}",)
+        return (
+            "if your settings are not the cause, take the next source, "
+            f"with your other flags: {command}",
+        )
+    return (
+        f"no cluster has come up from this build of {built.source}; "
+        f"take the next source: {command}",
+    )

@@ -60,7 +60,8 @@ def up(
     once_serving: Callable[[Node], None] | None = None,
     plane_files: Callable[[ClusterSpec], Sequence[File]] | None = None,
 ) -> Cluster:
-    """Create or repair a cluster, and wait until all nodes are Ready and the pod network and CoreDNS work.
+    """Create or repair a cluster, and wait until all nodes are Ready and the pod network
+    and CoreDNS work.
 
     Args:
         source: what nodes are built from: 'auto', 'modules' or 'packages' (see images/build.py).
@@ -69,8 +70,10 @@ def up(
         keep: keep the nodes of a new cluster after a failure.
         delete_data: replace nodes whose join is unfinished, even if volumes are on their disks.
         manifests: the user's, to apply as soon as the API serves.
-        once_serving: called then instead, with the control plane, if the cluster is new and has only one.
-        plane_files: returns files that each control plane gets before kubeadm runs, such as patches.
+        once_serving: called then instead, with the control plane, if the cluster is new and has
+            only one.
+        plane_files: returns files that each control plane gets before kubeadm runs, such as
+            patches.
 
     Raises:
         DataInTheWay: users have data on such a node, and nothing was deleted.
@@ -107,7 +110,9 @@ def up(
 
 
 def _require_new(provider: Provider, spec: ClusterSpec) -> None:
-    """Raise if `up --bare` cannot create a cluster: it exists, or has settings that kubeadm would not get."""
+    """Raise if `up --bare` cannot create a cluster: it exists,
+    or has settings that kubeadm would not get.
+    """
     bare_nodes.require_plain(spec)
     if spec.name in provider.clusters():
         attach(provider, spec.name).require_finished()
@@ -132,10 +137,13 @@ def up_while_locked(
     plane_files: Callable[[ClusterSpec], Sequence[File]] | None = None,
     leftover_error: Hopeless | None = None,
 ) -> Cluster:
-    """Create or repair a cluster as `up` does. The caller must hold the cluster's lock (`only_one`).
+    """Create or repair a cluster as `up` does.
+
+    The caller must hold the cluster's lock (`only_one`).
 
     Args:
-        leftover_error: the error for faults that a drill has left, in case the cluster does not become ready.
+        leftover_error: the error for faults that a drill has left, in case the cluster does not
+            become ready.
     """
     provider = platform.provider
     if merge:
@@ -151,7 +159,9 @@ def up_while_locked(
     with dry_run.preparing(lambda: plan(version=wanted_version)):
         installer = _prepare_plugin(platform, spec, console, existing)
         if installer and is_new:
-            spec = spec.model_copy(update={"imported": spec.imported.with_files({}, installer.changes)})
+            spec = spec.model_copy(
+                update={"imported": spec.imported.with_files({}, installer.changes)}
+            )
         remove_remains(provider, spec.name, found, console)
         requested_spec = spec = spec if existing else _fit_to_host(platform, spec, console)
         images = _prepare_images(platform, spec, console, source, {**existing, **reset})
@@ -171,14 +181,23 @@ def up_while_locked(
             _create_network(platform, spec, images, {"install": "by hand"} if bare else {})
         cluster = attach(provider, spec.name)
         restore_volumes = (
-            _start_existing(platform, cluster, existing, reset, console, leftover_error) if existing else None
+            _start_existing(platform, cluster, existing, reset, console, leftover_error)
+            if existing
+            else None
         )
 
         steps = bring_up(
-            platform, replace(cluster, spec=user_settings.add_lines(cluster.spec, spec)), images, console, existing
+            platform,
+            replace(cluster, spec=user_settings.add_lines(cluster.spec, spec)),
+            images,
+            console,
+            existing,
         )
         steps.reset = reset
-        steps.plane_files = [*user_settings.list_files(spec, existing), *(plane_files(spec) if plane_files else ())]
+        steps.plane_files = [
+            *user_settings.list_files(spec, existing),
+            *(plane_files(spec) if plane_files else ()),
+        ]
         steps.suspect = fault_journals.suspect(leftover_error, cluster.limit(_SUSPECT_AFTER))
         if installer:
             steps.install_plugin = functools.partial(installer.install, spec)
@@ -211,7 +230,9 @@ def up_while_locked(
     _install_add_ons(platform, spec, cluster, existing, console)
 
     if cluster.upgrading:
-        console.say(f"{spec.name} has an {record.describe(spec.name, 'upgrade', cluster.upgrading)}")
+        console.say(
+            f"{spec.name} has an {record.describe(spec.name, 'upgrade', cluster.upgrading)}"
+        )
     surroundings.tell_open_ports(provider, platform.docker, spec, console)
     if kubeconfig_errors:
         raise publishing.not_updated(spec.name, kubeconfig_errors[0])
@@ -222,12 +243,17 @@ def up_while_locked(
 def _prepare_plugin(
     platform: Platform, spec: ClusterSpec, console: Reporter, existing: Mapping[str, Node]
 ) -> PluginInstaller | None:
-    """Return the installer of the user's network plugin, if the spec names one. Raise if it cannot be used."""
+    """Return the installer of the user's network plugin, if the spec names one.
+
+    Raise if it cannot be used.
+    """
     if not isinstance(spec.network, NetworkPlugin):
         return None
     from kubedrill.clusters.network_plugin import install
 
-    return install.prepare(platform, spec, console, existing, is_installed=losses.was_ready(list(existing.values())))
+    return install.prepare(
+        platform, spec, console, existing, is_installed=losses.was_ready(list(existing.values()))
+    )
 
 
 def _with_stored_version(platform: Platform, spec: ClusterSpec) -> ClusterSpec:
@@ -244,13 +270,21 @@ def _fit_to_host(platform: Platform, spec: ClusterSpec, console: Reporter) -> Cl
     if not is_built:
         system_errors.require_writable(paths.cache())
         surroundings.require_willing_docker(platform.docker, platform.missing)
-        console.say("nodes must be built first. If you have a saved build, press Ctrl-C: invoke build --load FILE")
+        console.say(
+            "nodes must be built first. If you have a saved build, press Ctrl-C: "
+            "invoke build --load FILE"
+        )
     surroundings.require_room(platform.docker, spec, built=is_built)
-    return surroundings.with_free_subnets(spec, console, surroundings.read_docker_host(platform.docker, spec))
+    return surroundings.with_free_subnets(
+        spec, console, surroundings.read_docker_host(platform.docker, spec)
+    )
 
 
 def _choose_version_for_workers(spec: ClusterSpec) -> ClusterSpec:
-    """If the spec leaves the version open, choose one that suits workers with their own. Raise if none does."""
+    """If the spec leaves the version open, choose one that suits workers with their own.
+
+    Raise if none does.
+    """
     requested_version = spec.wanted_kubernetes()
     if requested_version not in versions.FIXED:
         require_supported_skew(spec, requested_version)
@@ -266,7 +300,9 @@ def _choose_version_for_workers(spec: ClusterSpec) -> ClusterSpec:
 
 
 def require_supported_skew(spec: ClusterSpec, kubernetes: str) -> None:
-    """Raise if the kubelet of a worker is newer than this Kubernetes version, or older than upstream allows."""
+    """Raise if the kubelet of a worker is newer than this Kubernetes version,
+    or older than upstream allows.
+    """
     if problems := skew_problems(spec.nodes, kubernetes):
         raise InvalidSpec(
             "a worker's version does not suit the control plane; nothing was created",
@@ -275,24 +311,40 @@ def require_supported_skew(spec: ClusterSpec, kubernetes: str) -> None:
         )
 
 
-def own_kubelet(platform: Platform, key: str, kubernetes: str, console: Reporter, *, prefer: str) -> Bundle:
-    """Return the binaries for a worker that has its own version. Build or fetch them if they are missing."""
-    bundle = build.binaries(platform.docker, kubernetes, platform.missing, console.say, prefer=prefer)
+def own_kubelet(
+    platform: Platform, key: str, kubernetes: str, console: Reporter, *, prefer: str
+) -> Bundle:
+    """Return the binaries for a worker that has its own version.
+
+    Build or fetch them if they are missing.
+    """
+    bundle = build.binaries(
+        platform.docker, kubernetes, platform.missing, console.say, prefer=prefer
+    )
     console.say(f"{key} gets the kubelet {bundle.version}")
     return bundle
 
 
 def _prepare_images(
-    platform: Platform, spec: ClusterSpec, console: Reporter, source: str, existing: Mapping[str, Node]
+    platform: Platform,
+    spec: ClusterSpec,
+    console: Reporter,
+    source: str,
+    existing: Mapping[str, Node],
 ) -> NodeImages:
-    """Return the images for new nodes. Those of an existing cluster get the image store of its other nodes."""
+    """Return the images for new nodes.
+
+    Those of an existing cluster get the image store of its other nodes.
+    """
     images = ensure_node_images(platform, spec, console, source=source)
     version = next(iter(images.stores))
     kubelets = {}
     for key, settings in spec.nodes.items():
         if settings.kubernetes and f"{spec.name}-{key}" not in existing:
             kubelet_version = versions.of_worker(settings.kubernetes, version)
-            kubelets[key] = own_kubelet(platform, key, kubelet_version, console, prefer=images.source)
+            kubelets[key] = own_kubelet(
+                platform, key, kubelet_version, console, prefer=images.source
+            )
     images = replace(images, kubelets=kubelets)
     if existing and isinstance(platform.provider, ProviderHooks):
         return node_specs.with_store(images, platform.provider.stores(spec.name), spec.version())
@@ -307,16 +359,21 @@ def _start_existing(
     console: Reporter,
     leftover_error: Hopeless | None,
 ) -> Callable[[Cluster], None]:
-    """Get the API of an existing cluster to respond. Return a function that restores the volumes of replaced nodes."""
+    """Get the API of an existing cluster to respond.
+
+    Return a function that restores the volumes of replaced nodes.
+    """
     from kubedrill.clusters import lifecycle
     from kubedrill.clusters.data import lost_volumes
     from kubedrill.clusters.health import outage
 
     kept_nodes = {**existing, **reset}
     are_all_running = len(cluster.running()) == len(kept_nodes)
-    if len(existing) == cluster.spec.count_nodes() and not (are_all_running and outage.answers(cluster)):
-        # The cluster was stopped, or needs repair. At first its API still reports the nodes as they were before, so
-        # wait for new reports.
+    if len(existing) == cluster.spec.count_nodes() and not (
+        are_all_running and outage.answers(cluster)
+    ):
+        # The cluster was stopped, or needs repair. At first its API still reports the nodes as they
+        # were before, so wait for new reports.
         lifecycle.start_and_wait(cluster, console, left=leftover_error)
     elif leftover_error and not outage.has_api_manifest(cluster) and not outage.answers(cluster):
         raise leftover_error
@@ -329,7 +386,9 @@ def _start_existing(
     )
 
 
-def _record_bring_up(platform: Platform, spec: ClusterSpec, cluster: Cluster, time_taken: cpu.Taken) -> None:
+def _record_bring_up(
+    platform: Platform, spec: ClusterSpec, cluster: Cluster, time_taken: cpu.Taken
+) -> None:
     """Add the bring-up of a new cluster to the history, and note that the cluster was ready."""
     from kubedrill.results import history
 
@@ -341,13 +400,22 @@ def _record_bring_up(platform: Platform, spec: ClusterSpec, cluster: Cluster, ti
 
 
 def _install_add_ons(
-    platform: Platform, spec: ClusterSpec, cluster: Cluster, existing: Mapping[str, Node], console: Reporter
+    platform: Platform,
+    spec: ClusterSpec,
+    cluster: Cluster,
+    existing: Mapping[str, Node],
+    console: Reporter,
 ) -> None:
-    """Install volumes and network policies, and if the spec asks for them, MetalLB and hollow nodes."""
+    """Install volumes and network policies, and if the spec asks for them,
+    MetalLB and hollow nodes.
+    """
     from kubedrill.clusters.add_ons import applications
 
     applications.provide(
-        cluster, platform.docker, [node for node in cluster.nodes if node.name not in existing], console
+        cluster,
+        platform.docker,
+        [node for node in cluster.nodes if node.name not in existing],
+        console,
     )
     # On an older cluster with flags, the user may have removed these pods.
     if spec.imported.is_kubeadms or (user_settings.has_any(spec) and not existing):
@@ -364,19 +432,30 @@ def _install_add_ons(
         )
         if not existing:
             machine = surroundings.read_docker_host(platform.docker, spec).words()
-            history.append(history.of_bring_up(spec, time_taken, machine, made=cluster.made, name=history.HOLLOW))
+            history.append(
+                history.of_bring_up(
+                    spec, time_taken, machine, made=cluster.made, name=history.HOLLOW
+                )
+            )
 
 
 def _require_no_data(
-    provider: Provider, spec: ClusterSpec, console: Reporter, may_delete: bool, nodes: Sequence[Node]
+    provider: Provider,
+    spec: ClusterSpec,
+    console: Reporter,
+    may_delete: bool,
+    nodes: Sequence[Node],
 ) -> None:
-    """Raise if users have data on these nodes, which `up` would delete because their join is unfinished."""
+    """Raise if users have data on these nodes,
+    which `up` would delete because their join is unfinished.
+    """
     if not nodes:
         return
     from kubedrill.clusters.data import node_data
 
     survey = None
-    with contextlib.suppress(node_data.NoSurvey, NotFound):  # there may never have been an API, and a VM may be gone
+    # There may never have been an API, and a VM may be gone.
+    with contextlib.suppress(node_data.NoSurvey, NotFound):
         survey = node_data.Survey.of(provider.nodes(spec.name))
     for node in nodes:
         node_data.require_allowed(
@@ -390,20 +469,32 @@ def _require_no_data(
 
 
 def _equip_new_nodes(cluster: Cluster, existing: dict[str, Node], console: Reporter) -> None:
-    """Give the new nodes of an existing cluster the registries, images and add-ons of the others."""
+    """Give the new nodes of an existing cluster the registries,
+    images and add-ons of the others.
+    """
     from kubedrill.clusters.add_ons import addon_manager
     from kubedrill.clusters.container_images import loaded_images, registry
 
-    model = next(node for node in cluster.nodes if node.name in existing and node.role == "control-plane")
+    model = next(
+        node for node in cluster.nodes if node.name in existing and node.role == "control-plane"
+    )
     # An interrupted `add-node` may have left a node that joined, and lacks these settings.
-    new_nodes = [node for node in cluster.nodes if node.name not in existing or (cluster.adding and node != model)]
+    new_nodes = [
+        node
+        for node in cluster.nodes
+        if node.name not in existing or (cluster.adding and node != model)
+    ]
     registry.point_like(model, new_nodes)
     loaded_images.spread(cluster.spec.name, cluster.nodes, new_nodes, console)
     addon_manager.spread(cluster, console.say)
 
 
-def _end_add_node(provider: Provider, cluster: Cluster, kubeconfig_errors: list[KubedrillError]) -> Cluster:
-    """If a node was being added, update the user's kubeconfig, and record that `add-node` has finished."""
+def _end_add_node(
+    provider: Provider, cluster: Cluster, kubeconfig_errors: list[KubedrillError]
+) -> Cluster:
+    """If a node was being added, update the user's kubeconfig,
+    and record that `add-node` has finished.
+    """
     if not cluster.adding:
         return cluster
     try:
@@ -415,14 +506,22 @@ def _end_add_node(provider: Provider, cluster: Cluster, kubeconfig_errors: list[
     return replace(cluster, adding="")
 
 
-def ensure_node_images(platform: Platform, spec: ClusterSpec, console: Reporter, *, source: str = "auto") -> NodeImages:
+def ensure_node_images(
+    platform: Platform, spec: ClusterSpec, console: Reporter, *, source: str = "auto"
+) -> NodeImages:
     """Return what the nodes of a cluster are made of. Build the parts that are missing."""
     existing_network = platform.provider.network(spec.name)
     stored_source = existing_network.metadata.get(record.SOURCE, "") if existing_network else ""
     version = versions.exact(spec.kubernetes) if existing_network else spec.wanted_kubernetes()
     settings = unproven_builds.settings(spec)
     node_build = build.ensure(
-        platform.docker, version, platform.missing, console.say, source=source, prefer=stored_source, settings=settings
+        platform.docker,
+        version,
+        platform.missing,
+        console.say,
+        source=source,
+        prefer=stored_source,
+        settings=settings,
     )
     surroundings.require_proxy(platform.docker, spec, node_build.store.parts)
     image_makers: Mapping[str, Callable[[], NodeImages]] = {
@@ -433,14 +532,20 @@ def ensure_node_images(platform: Platform, spec: ClusterSpec, console: Reporter,
             proxy=proxy.of_docker(platform.docker.info()),
             built=node_build,
         ),
-        VMS: lambda: node_specs.of_vms(platform.docker, node_build, console, driver_of(spec, existing_network)),
+        VMS: lambda: node_specs.of_vms(
+            platform.docker, node_build, console, driver_of(spec, existing_network)
+        ),
         PODS: lambda: node_specs.of_pods(node_build, spec.host_cluster.image),
     }
     return image_makers[spec.provider]()
 
 
 def bring_up(
-    platform: Platform, cluster: Cluster, images: NodeImages, console: Reporter, existing: dict[str, Node]
+    platform: Platform,
+    cluster: Cluster,
+    images: NodeImages,
+    console: Reporter,
+    existing: dict[str, Node],
 ) -> BringUp:
     """Prepare the steps that make a cluster match its spec. The caller runs them."""
     return BringUp(
@@ -464,8 +569,13 @@ def _read_provider_settings(
     return provider.settings(spec, images.image) if isinstance(provider, ProviderHooks) else {}
 
 
-def _create_network(platform: Platform, spec: ClusterSpec, images: NodeImages, unfinished: Mapping[Task, str]) -> None:
-    """Create the nodes' network on a free subnet. Its metadata hold the cluster's record, with the API's address."""
+def _create_network(
+    platform: Platform, spec: ClusterSpec, images: NodeImages, unfinished: Mapping[Task, str]
+) -> None:
+    """Create the nodes' network on a free subnet.
+
+    Its metadata hold the cluster's record, with the API's address.
+    """
     provider = platform.provider
     provider_settings = _read_provider_settings(provider, spec, images)
     # Hold the lock until the network exists: two processes at once would choose the same subnet.
@@ -476,11 +586,17 @@ def _create_network(platform: Platform, spec: ClusterSpec, images: NodeImages, u
             if spec.kind.publishes_ports and record.PROXY not in provider_settings
             else Endpoint(network.API_PORT, network.Addresses(subnet).endpoint(spec))
         )
-        metadata = record.ClusterRecord(spec, api, images.source, unfinished=unfinished, parts=images.parts).strings()
-        provider.create_network(spec.name, NetworkSpec(str(subnet), {**metadata, **provider_settings}))
+        metadata = record.ClusterRecord(
+            spec, api, images.source, unfinished=unfinished, parts=images.parts
+        ).strings()
+        provider.create_network(
+            spec.name, NetworkSpec(str(subnet), {**metadata, **provider_settings})
+        )
 
 
-def _clean_up(provider: Provider, name: str, console: Reporter, error: BaseException, *, keep: bool) -> None:
+def _clean_up(
+    provider: Provider, name: str, console: Reporter, error: BaseException, *, keep: bool
+) -> None:
     """Keep the logs after a failure, and remove the nodes.
 
     Problems on the way are printed, not raised, so that the user sees the error that led here.

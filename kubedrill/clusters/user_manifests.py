@@ -21,26 +21,38 @@ from kubedrill.terminal.console import Reporter, several
 # Removed after each use, since manifests may hold Secrets.
 _DIRECTORY = "/var/lib/kubedrill/apply"
 _ADMIN_CONF = "/etc/kubernetes/admin.conf"
-# Refusals that end once other objects exist: a namespace, a service account, a CRD, the pods of a webhook.
-_TOO_EARLY = re.compile(r"not found|no matches for kind|could not find the requested resource|no PriorityClass|webhook")
+# Refusals that end once other objects exist: a namespace, a service account, a CRD, the pods of a
+# webhook.
+_TOO_EARLY = re.compile(
+    r"not found|no matches for kind|could not find the requested resource|no PriorityClass|webhook"
+)
 _WEBHOOK = "failed calling webhook"
 # kubectl keeps a copy of each object in an annotation, for which large CRDs are too large.
 _TOO_LARGE = "metadata.annotations: Too long"
-# Seconds of attempts while nodes join; once the cluster is up; and then, for a webhook or a CRD of theirs.
+# Seconds of attempts while nodes join; once the cluster is up; and then, for a webhook or a CRD of
+# theirs.
 _EARLY, _LATE, _STARTING = 10, 10, 180
 
 
 class UserManifests:
-    """The manifests of one `up`. Their order does not matter: kubectl runs again while an object lacks another."""
+    """The manifests of one `up`.
+
+    Their order does not matter: kubectl runs again while an object lacks another.
+    """
 
     def __init__(self, manifests: Sequence[ManifestFile], console: Reporter) -> None:
         self._console, self._done, self._said = console, not manifests, ""
-        self._files = {f"{_DIRECTORY}/{number:04d}.yaml": manifest for number, manifest in enumerate(manifests)}
+        self._files = {
+            f"{_DIRECTORY}/{number:04d}.yaml": manifest for number, manifest in enumerate(manifests)
+        }
         self._flags: list[str] = []
         self._applied = ""
 
     def apply_early(self, first: Node) -> None:
-        """Apply the manifests while nodes still join. `finish` repeats what fails, and reports it."""
+        """Apply the manifests while nodes still join.
+
+        `finish` repeats what fails, and reports it.
+        """
         with contextlib.suppress(KubedrillError):
             if not self._done:  # a control plane takes any pod until it is marked
                 first.run(init_phases.mark(), timeout=300)
@@ -66,15 +78,22 @@ class UserManifests:
             )
 
     def _awaited(self) -> str:
-        """Name what the manifests have brought, but the API cannot use yet; '' if there is nothing."""
+        """Name what the manifests have brought, but the API cannot use yet;
+        '' if there is nothing.
+        """
         if _WEBHOOK in self._said:
             return "a webhook of the manifests"
         for item in objects(list(self._files.values())):
-            is_applied = f"customresourcedefinition.apiextensions.k8s.io/{item.name} " in self._applied
+            is_applied = (
+                f"customresourcedefinition.apiextensions.k8s.io/{item.name} " in self._applied
+            )
             if item["kind"] == "CustomResourceDefinition" and is_applied:
                 spec = item["spec"]
                 for version in spec["versions"]:
-                    missing = f'kind "{spec["names"]["kind"]}" in version "{spec["group"]}/{version["name"]}"'
+                    missing = (
+                        f'kind "{spec["names"]["kind"]}" in version '
+                        f'"{spec["group"]}/{version["name"]}"'
+                    )
                     if version.get("served") and missing in self._said:
                         return f"the CustomResourceDefinition {item.name}"
         return ""
@@ -96,7 +115,15 @@ class UserManifests:
 
     def _attempt(self, node: Node, kubeconfig: str) -> CheckResult:
         """Run kubectl once. Return true if it has worked, or if another attempt would not."""
-        command = ["kubectl", "--kubeconfig", kubeconfig, "apply", *self._flags, "--filename", _DIRECTORY]
+        command = [
+            "kubectl",
+            "--kubeconfig",
+            kubeconfig,
+            "apply",
+            *self._flags,
+            "--filename",
+            _DIRECTORY,
+        ]
         result = node.run(command, check=False, timeout=300)
         self._done, self._said = result.status == 0, result.stderr
         self._applied = result.stdout
@@ -105,4 +132,6 @@ class UserManifests:
         if _TOO_LARGE in self._said and not self._flags:
             self._flags = ["--server-side"]
             return self._attempt(node, kubeconfig)
-        return self._done or not (_TOO_EARLY.search(self._said) or client.unanswered(self._said)), self._said
+        return self._done or not (
+            _TOO_EARLY.search(self._said) or client.unanswered(self._said)
+        ), self._said

@@ -17,7 +17,9 @@ def list_figures(run: Run) -> dict[Quantity, Measurement]:
     """Return the figures of the table that the drill itself prints."""
     found = {}
     for reading in run.readings:
-        found[Quantity(f"{reading.fault}: {reading.name}", reading.unit)] = Measurement.exact(reading.value)
+        found[Quantity(f"{reading.fault}: {reading.name}", reading.unit)] = Measurement.exact(
+            reading.value
+        )
     title = ""
     for failover in run.failovers:
         title = f"{title}, undone" if failover.is_return else failover.title
@@ -40,7 +42,9 @@ def _measure_probe(figures: ProbeFigures) -> Iterator[tuple[str, Measurement]]:
     faults = [recovery for recovery in figures.recoveries if recovery.after == "fault"]
     if not faults:
         yield "longest outage", _measure_outage(figures, None, 0)
-    for recovery, end in zip(faults, [*(later.start for later in faults[1:]), math.inf], strict=False):
+    for recovery, end in zip(
+        faults, [*(later.start for later in faults[1:]), math.inf], strict=False
+    ):
         if recovery.samples:
             outage = _measure_outage(figures, (recovery.start, end), recovery.fault)
             yield f"recovery from fault {recovery.fault}", recoveries.as_measurement(recovery)

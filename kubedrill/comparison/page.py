@@ -29,10 +29,25 @@ def write(drill: str, series: RunSeries, ranking: Ranking, directory: Path) -> N
         largest = max([1, *(figure.value for figure in figures if math.isfinite(figure.value))])
         return round(min(_ZERO + (_LARGEST - _ZERO) * value / largest, _NEVER), 1)
 
-    values = {"drill": drill, "series": series, "ranking": ranking, "wording": wording, "place": place, "json": JSON}
-    html = template("comparison.html").render(values, style=Markup(asset("style.css")), policy=policy([]))
+    values = {
+        "drill": drill,
+        "series": series,
+        "ranking": ranking,
+        "wording": wording,
+        "place": place,
+        "json": JSON,
+    }
+    html = template("comparison.html").render(
+        values, style=Markup(asset("style.css")), policy=policy([])
+    )
     paths.write_whole(directory / PAGE, html.encode("ascii", "xmlcharrefreplace").decode())
-    content = {"schema": SCHEMA, "drill": drill, "key": series.key, "repeat": series.repeat, **_as_data(ranking)}
+    content = {
+        "schema": SCHEMA,
+        "drill": drill,
+        "key": series.key,
+        "repeat": series.repeat,
+        **_as_data(ranking),
+    }
     paths.write_whole(directory / JSON, json.dumps(content, indent=1, allow_nan=False) + "\n")
 
 
@@ -40,7 +55,10 @@ def _as_data(ranking: Ranking) -> dict[str, Any]:
     runs, figures, winners = [], [], []
     for attempt in ranking.attempts:
         values = {name: _round(figure.value) for (name, _), figure in attempt.figures.items()}
-        bounds = {name: _select(figure, "at_least", "at_most") for (name, _), figure in attempt.figures.items()}
+        bounds = {
+            name: _select(figure, "at_least", "at_most")
+            for (name, _), figure in attempt.figures.items()
+        }
         runs.append({**vars(attempt), "figures": values, "bounds": bounds})
     for quantity, row in ranking.figures.items():
         for variant, spread in row.items():

@@ -24,7 +24,10 @@ class Variant:
 
 @dataclass(frozen=True)
 class RunSeries:
-    """All runs of one command: `repeat` of each variant. They differ in `key`, which is '' for `--repeat` alone."""
+    """All runs of one command: `repeat` of each variant.
+
+    They differ in `key`, which is '' for `--repeat` alone.
+    """
 
     key: str
     variants: tuple[Variant, ...]
@@ -43,7 +46,11 @@ class RunSeries:
         """
         turns: list[Variant] = []
         for number in range(self.repeat):
-            turns += reversed(self.variants) if number % 2 and not self.changes_clusters else self.variants
+            turns += (
+                reversed(self.variants)
+                if number % 2 and not self.changes_clusters
+                else self.variants
+            )
         return turns
 
     def widen(self, drill: Scenario) -> Scenario:
@@ -54,7 +61,9 @@ class RunSeries:
         return drill
 
 
-def plan(repeat: str | None, compare: str | None, settings: Sequence[str], endpoint: str) -> RunSeries:
+def plan(
+    repeat: str | None, compare: str | None, settings: Sequence[str], endpoint: str
+) -> RunSeries:
     """Return the series of these flags, or raise InvalidSpec."""
     runs = str(DEFAULT_RUNS) if repeat is None else repeat
     if runs not in map(str, range(1, MOST_RUNS + 1)):
@@ -65,7 +74,10 @@ def plan(repeat: str | None, compare: str | None, settings: Sequence[str], endpo
     values = [value.strip() for value in listed.split(",")]
     if not all(values) or not 2 <= len(values) <= MOST_VARIANTS:
         example = "for example: --compare endpoint=kubeadm,keepalived"
-        raise InvalidSpec(f"--compare takes a key and 2 to {MOST_VARIANTS} values, not '{compare}'", todo=[example])
+        raise InvalidSpec(
+            f"--compare takes a key and 2 to {MOST_VARIANTS} values, not '{compare}'",
+            todo=[example],
+        )
     fixed = [cluster_settings.path_of(pair) for pair in settings]
     if (key == ENDPOINT and endpoint) or cluster_settings.path_of(key) in fixed:
         raise InvalidSpec(f"{key} is both set and compared", todo=["name it only in --compare"])

@@ -12,14 +12,19 @@ from kubedrill.judge.words import readings
 from kubedrill.report.formatting import count
 
 _LEGEND = (
-    "median (range); never: requests failed until the fault was undone; figures that were 0 in every run are left out"
+    "median (range); never: requests failed until the fault was undone; "
+    "figures that were 0 in every run are left out"
 )
 
 
 def list_shown(ranking: Ranking) -> list[Quantity]:
     """Return the quantities that were not 0 in every run, or may have been far more."""
     rows = ranking.figures.items()
-    return [quantity for quantity, row in rows if any(item.high or item.at_most > UNSEEN for item in row.values())]
+    return [
+        quantity
+        for quantity, row in rows
+        if any(item.high or item.at_most > UNSEEN for item in row.values())
+    ]
 
 
 def explain_table(ranking: Ranking) -> str:

@@ -24,7 +24,10 @@ _EMPTY = {"apiVersion": "apiserver.config.k8s.io/v1beta1", "kind": "Authenticati
 
 def allow(spec: ClusterSpec) -> ClusterSpec:
     """Return a configuration whose health checks work, or raise InvalidSpec if there is none."""
-    flags, volumes = dict(spec.extra_args.get("apiserver", {})), spec.extra_volumes.get("apiserver", ())
+    flags, volumes = (
+        dict(spec.extra_args.get("apiserver", {})),
+        spec.extra_volumes.get("apiserver", ()),
+    )
     is_off = str(flags.get(_OFF)).lower() in ("false", "f", "0")
     path = find_on_node(volumes, str(flags.get(_CONFIG, _PATH)))
     config = _parse(spec.imported.contents.get(path, ""))
@@ -37,17 +40,31 @@ def allow(spec: ClusterSpec) -> ClusterSpec:
         return spec
     if (_CONFIG in flags and not config) or any(flag.startswith("oidc-") for flag in flags):
         raise InvalidSpec(
-            f"with {_OFF}: false, the kubelet would kill the API server, whose probes have no login",
-            todo=[f"in place of that flag, allow {', '.join(_HEALTH)} under `anonymous` in your {_CONFIG}"],
+            f"with {_OFF}: false, the kubelet would kill the API server, "
+            "whose probes have no login",
+            todo=[
+                f"in place of that flag, allow {', '.join(_HEALTH)} under `anonymous` in "
+                f"your {_CONFIG}"
+            ],
         )
     if _CONFIG not in flags:
         flags[_CONFIG], config = _PATH, dict(_EMPTY)
-        volume = {"name": "kubedrill-authentication", "hostPath": _PATH, "mountPath": _PATH, "pathType": "File"}
+        volume = {
+            "name": "kubedrill-authentication",
+            "hostPath": _PATH,
+            "mountPath": _PATH,
+            "pathType": "File",
+        }
         volumes = (*volumes, ExtraVolume.model_validate(volume))
     flags.pop(_OFF, None)
-    text = yaml.safe_dump({**config, "anonymous": {"enabled": True, "conditions": allowed + missing}})
+    text = yaml.safe_dump(
+        {**config, "anonymous": {"enabled": True, "conditions": allowed + missing}}
+    )
     paths = ", ".join(condition["path"] for condition in missing)
-    change = f"anonymous requests may read {paths}: the kubelet and the load balancer check health that way"
+    change = (
+        f"anonymous requests may read {paths}: "
+        "the kubelet and the load balancer check health that way"
+    )
     update = {
         "extra_args": {**spec.extra_args, "apiserver": flags},
         "extra_volumes": {**spec.extra_volumes, "apiserver": volumes},

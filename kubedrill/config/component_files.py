@@ -1,4 +1,6 @@
-"""Bring along the files that components need, without anything that reaches the user's real cluster."""
+"""Bring along the files that components need,
+without anything that reaches the user's real cluster.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +13,15 @@ from typing import TYPE_CHECKING, Any
 
 import yaml
 
-from kubedrill.config import encryption_keys, file_kinds, node_paths, patches, production, twin_directory, twin_edits
+from kubedrill.config import (
+    encryption_keys,
+    file_kinds,
+    node_paths,
+    patches,
+    production,
+    twin_directory,
+    twin_edits,
+)
 from kubedrill.config.component_settings import ExtraVolume, find_on_node
 from kubedrill.config.config_file import ConfigFile, decoded
 from kubedrill.config.node_paths import PATCHES
@@ -23,7 +33,7 @@ if TYPE_CHECKING:
 _MOST_BYTES, _MOST_PATCHES = 2**20, 100
 # Flags whose value is a file that the component reads.
 _READS_FILE = re.compile(r"(.*-)?(file|config)")
-_TARGETS = "etcd|kube-apiserver|kube-controller-manager|kube-scheduler|kubeletconfiguration|corednsdeployment"
+_TARGETS = "etcd|kube-apiserver|kube-controller-manager|kube-scheduler|kubeletconfiguration|corednsdeployment"  # noqa: E501
 _PATCH = re.compile(rf"({_TARGETS})([^.+]*)(\+(?:strategic|merge|json))?(\.(?:yaml|json))")
 
 
@@ -38,15 +48,21 @@ def bring_along(spec: ClusterSpec, file: ConfigFile, directory: Path) -> Cluster
         for name in list(flags):
             collector.check_flag(component, name)
     imported = twin_edits.check(spec, collector)
-    volumes = {component: tuple(collector.adapt_volumes(component)) for component in spec.extra_volumes}
+    volumes = {
+        component: tuple(collector.adapt_volumes(component)) for component in spec.extra_volumes
+    }
     if collector.problems:
         raise InvalidSpec(
             f"files that {file.name} needs cannot be used",
             evidence=list(dict.fromkeys(collector.problems)),
-            todo=[f"nothing was created; put them beside the configuration, in {directory.absolute()}"],
+            todo=[
+                f"nothing was created; put them beside the configuration, in {directory.absolute()}"
+            ],
         )
     imported = imported.with_files(collector.contents, list(dict.fromkeys(collector.changes)))
-    return spec.model_copy(update={"extra_args": collector.flags, "extra_volumes": volumes, "imported": imported})
+    return spec.model_copy(
+        update={"extra_args": collector.flags, "extra_volumes": volumes, "imported": imported}
+    )
 
 
 def _with_lines(spec: ClusterSpec, file: ConfigFile) -> ClusterSpec:
@@ -59,7 +75,10 @@ def _with_lines(spec: ClusterSpec, file: ConfigFile) -> ClusterSpec:
 
 
 class FileCollector:
-    """The files, flags and changes of one configuration. `contents` are by their paths in a node."""
+    """The files, flags and changes of one configuration.
+
+    `contents` are by their paths in a node.
+    """
 
     def __init__(self, spec: ClusterSpec, file: ConfigFile, directory: Path) -> None:
         self._spec, self._file, self._directory = spec, file, directory
@@ -85,8 +104,12 @@ class FileCollector:
         names = sorted(path.name for path in found.iterdir()) if found and found.is_dir() else []
         matches = list(filter(None, map(_PATCH.fullmatch, names)))
         if found and not 0 < len(matches) <= _MOST_PATCHES:
-            needs = f"needs 1 to {_MOST_PATCHES} patches with names such as kube-apiserver+merge.yaml"
-            self.tell(f"{found} {needs}, and has: {', '.join(names[:5]) or 'nothing'}", self.problems)
+            needs = (
+                f"needs 1 to {_MOST_PATCHES} patches with names such as kube-apiserver+merge.yaml"
+            )
+            self.tell(
+                f"{found} {needs}, and has: {', '.join(names[:5]) or 'nothing'}", self.problems
+            )
         for name in [name for name in names if not _PATCH.fullmatch(name)][:_MOST_PATCHES]:
             self.tell(f"left out {name}: kubeadm takes no patch of that name")
         for patch in matches[:_MOST_PATCHES] if found else ():
@@ -132,7 +155,9 @@ class FileCollector:
         self._origin, value = ("extraArgs", component, name), self.flags[component][name]
         texts = [value] if isinstance(value, str) else list(value)
         is_production = self._spec.imported.is_kubeadms
-        reasons = [production.why_left_out(component, name, text) for text in texts if is_production]
+        reasons = [
+            production.why_left_out(component, name, text) for text in texts if is_production
+        ]
         reason = next(filter(None, reasons), "")
         if is_production and not reason and any(map(file_kinds.has_placeholder, texts)):
             raise file_kinds.refuse_template(self._file.name, self._file.line(self._origin) or 1)
@@ -144,14 +169,23 @@ class FileCollector:
             self.flags[component][name] = ",".join(kept)
 
     def drop_unwanted_items(self, component: str, name: str, texts: Sequence[str]) -> list[str]:
-        """Return the values of a flag without the items of their lists that lead out of the cluster."""
+        """Return the values of a flag without the items of their lists that lead out
+        of the cluster.
+        """
         unwanted = production.UNWANTED_ITEMS.get(name, {}) if component == "apiserver" else {}
         for item in sorted(unwanted.keys() & ",".join(texts).split(",")):
             self.tell(f"left out {item} of {name}: {unwanted[item]}")
-        return [",".join(item for item in text.split(",") if item not in unwanted) for text in texts]
+        return [
+            ",".join(item for item in text.split(",") if item not in unwanted) for text in texts
+        ]
 
-    def copy_file_of(self, component: str, name: str, texts: Sequence[str], volumes: Sequence[ExtraVolume]) -> str:
-        """Copy the file that a flag names, if it names one. Return why the flag must be left out; '' if it stays."""
+    def copy_file_of(
+        self, component: str, name: str, texts: Sequence[str], volumes: Sequence[ExtraVolume]
+    ) -> str:
+        """Copy the file that a flag names, if it names one.
+
+        Return why the flag must be left out; '' if it stays.
+        """
         path = ",".join(texts)
         if not (path.startswith("/") and _READS_FILE.fullmatch(name)):
             return ""
@@ -160,9 +194,16 @@ class FileCollector:
         return self._copy(path, volumes)
 
     def _copy(self, path: str, volumes: Sequence[ExtraVolume]) -> str:
-        """Copy a file that a component reads at a path, and those that it names. Return why it is not usable."""
+        """Copy a file that a component reads at a path, and those that it names.
+
+        Return why it is not usable.
+        """
         on_node = find_on_node(volumes, path)
-        if production.is_created_by_kubeadm(on_node) or self._is_mounted(on_node) or on_node in self.contents:
+        if (
+            production.is_created_by_kubeadm(on_node)
+            or self._is_mounted(on_node)
+            or on_node in self.contents
+        ):
             return ""
         found = self._find(on_node)
         if not found and self._file.is_twins:
@@ -200,7 +241,9 @@ class FileCollector:
                 self.tell(f"left out the volume {volume.name}: no flag of {component} reads it")
 
     def adapt_volume(self, volume: ExtraVolume, flags: Mapping[str, Any]) -> ExtraVolume | None:
-        """Return a volume as a new node can mount it; None if it needs a file that the node lacks."""
+        """Return a volume as a new node can mount it;
+        None if it needs a file that the node lacks.
+        """
         path = node_paths.normal(volume.host_path)
         if flags.get("audit-log-path") == volume.mount_path and not self._is_mounted(path):
             self._reserve(path)
@@ -211,7 +254,10 @@ class FileCollector:
         if is_file or self._is_mounted(path) or node_paths.is_file_of_node(path):
             return volume
         if volume.path_type == "Directory":
-            self.tell(f"changed the type of the volume {volume.name} to DirectoryOrCreate: nodes may lack {path}")
+            self.tell(
+                f"changed the type of the volume {volume.name} to DirectoryOrCreate: "
+                f"nodes may lack {path}"
+            )
             return volume.model_copy(update={"path_type": "DirectoryOrCreate"})
         # Without a type, containerd mounts whatever the node has at the path, or a new directory.
         return volume if volume.path_type in ("", "DirectoryOrCreate") else None
@@ -219,7 +265,10 @@ class FileCollector:
     def _reserve(self, path: str) -> None:
         is_kernels = any(node_paths.is_within(path, directory) for directory in ("/sys", "/dev"))
         if is_kernels or node_paths.clash(path):
-            self.tell(f"{path} belongs to the node itself; choose a path in /etc/kubernetes", self.problems)
+            self.tell(
+                f"{path} belongs to the node itself; choose a path in /etc/kubernetes",
+                self.problems,
+            )
         self.contents[path] = ""
 
     def _is_mounted(self, path: str) -> bool:
@@ -227,14 +276,20 @@ class FileCollector:
         return any(node_paths.is_within(path, mount.node_path) for mount in mounts)
 
     def _find(self, path: str) -> Path | None:
-        """Look beside the configuration for /a/b/c as a/b/c, b/c and c. The host's own /a/b/c is never read."""
+        """Look beside the configuration for /a/b/c as a/b/c, b/c and c.
+
+        The host's own /a/b/c is never read.
+        """
         parts = PurePosixPath(node_paths.normal(path)).parts[1:]
         for first in range(len(parts)):
             found = self._directory.joinpath(*parts[first:])
             if found.exists() and not self._is_configuration(found):
                 other = self._uses.setdefault(found, path)
                 if other != path:
-                    self.tell(f"{found} fits both {other} and {path}; give each its directory", self.problems)
+                    self.tell(
+                        f"{found} fits both {other} and {path}; give each its directory",
+                        self.problems,
+                    )
                 return found
         return None
 
@@ -256,5 +311,8 @@ class FileCollector:
     def _prune(self, name: str, text: str, is_unwanted: production.IsUnwanted) -> str | None:
         pruned, removed = production.prune(text, is_unwanted)
         for place in removed:
-            self.tell(f"left out {place} of {name}: it names a server, an image or a secret of another cluster")
+            self.tell(
+                f"left out {place} of {name}: "
+                "it names a server, an image or a secret of another cluster"
+            )
         return pruned

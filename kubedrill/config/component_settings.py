@@ -20,7 +20,9 @@ _Path = Annotated[str, Field(pattern=r"^/[^\x00\n]*$")]
 
 
 class ExtraVolume(Frozen):
-    """A path of a control-plane node that a component's pod mounts, as in kubeadm's configuration."""
+    """A path of a control-plane node that a component's pod mounts,
+    as in kubeadm's configuration.
+    """
 
     name: str
     host_path: _Path = Field(alias="hostPath")
@@ -40,7 +42,8 @@ class Imported(Frozen):
         files: the digest of each copied file, by its path on control planes.
         changes: what was left out or changed.
         like: the context of the cluster of which this one is a twin.
-        kubernetes: the version in the file, unless the user chose another. The cluster may have a substitute.
+        kubernetes: the version in the file, unless the user chose another. The cluster may have a
+            substitute.
         edits: a twin's hand edits, by the key of their node.
         untried: in words, the hand edits that the twin lacks.
         unread: in words, the parts of the other cluster that could not be read.
@@ -82,7 +85,9 @@ class Imported(Frozen):
         """Return the same with further files and changes."""
         contents = {**self.contents, **contents}
         files = {path: _digest(contents[path]) for path in contents}
-        return self.model_copy(update={"files": files, "contents": contents, "changes": (*self.changes, *changes)})
+        return self.model_copy(
+            update={"files": files, "contents": contents, "changes": (*self.changes, *changes)}
+        )
 
 
 def _digest(text: str) -> str:
@@ -90,7 +95,10 @@ def _digest(text: str) -> str:
 
 
 def find_on_node(volumes: Sequence[ExtraVolume], path: str) -> str:
-    """Return where the node has a path of a component's container. kubeadm's own volumes keep theirs."""
+    """Return where the node has a path of a component's container.
+
+    kubeadm's own volumes keep theirs.
+    """
     inside = PurePosixPath(node_paths.normal(path))
     for volume in sorted(volumes, key=lambda volume: -len(volume.mount_path)):
         if node_paths.is_within(path, volume.mount_path):

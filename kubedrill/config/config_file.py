@@ -1,4 +1,6 @@
-"""Read a configuration file: YAML in any Unicode encoding, whose values stay text as the user wrote them."""
+"""Read a configuration file: YAML in any Unicode encoding,
+whose values stay text as the user wrote them.
+"""
 
 from __future__ import annotations
 
@@ -16,18 +18,20 @@ from kubedrill.errors import InvalidSpec
 
 # Spaces that word processors, web pages and Chinese keyboards insert. YAML takes them for letters.
 _ODD = "\u00a0\u2000-\u200a\u202f\u205f\u3000"
-# Quoted text, which is kept; else such spaces where YAML wants real ones: before a key, after ':', and at the end of a
-# line. PyYAML refuses tabs at the last two places, though YAML allows them.
+# Quoted text, which is kept; else such spaces where YAML wants real ones: before a key, after ':',
+# and at the end of a line. PyYAML refuses tabs at the last two places, though YAML allows them.
 _SPACING = re.compile(
     rf"""("(?:\\.|[^"\\\n])*"|'[^'\n]*')"""
-    rf"""|^[ {_ODD}]*[{_ODD}][ {_ODD}]*|(?<=[-:,{{\[])[ \t{_ODD}]+|(?<![ \t{_ODD}])[ \t{_ODD}]+(?=[#\r]|$)""",
+    rf"""|^[ {_ODD}]*[{_ODD}][ {_ODD}]*|(?<=[-:,{{\[])[ \t{_ODD}]+|(?<![ \t{_ODD}])[ \t{_ODD}]+(?=[#\r]|$)""",  # noqa: E501
     re.MULTILINE,
 )
 _NO_SPACE = re.compile(r"\s*([A-Za-z][\w-]*)(?::|\s*：\s*)([^\s/].*)")
 # The lines that enclose a block of code in Markdown, which people copy along.
 _FENCES = re.compile(r"\A```\w*|^```\s*\Z", re.MULTILINE)
 # A document of kubeadm, also inside a ConfigMap. Files of kind hold such documents, too.
-_KUBEADM = re.compile(r"""apiVersion["']?\s*:\s*["']?(kubeadm|kubelet\.config|kubeproxy\.config)\.k8s\.io/""")
+_KUBEADM = re.compile(
+    r"""apiVersion["']?\s*:\s*["']?(kubeadm|kubelet\.config|kubeproxy\.config)\.k8s\.io/"""
+)
 _KIND = re.compile(r"kind\.(x-k8s|sigs\.k8s)\.io|kubeadmConfigPatches")
 # The keys of a ConfigMap in which kubeadm keeps its documents.
 _IN_CONFIG_MAPS = ("ClusterConfiguration", "kubelet", "config.conf")
@@ -37,8 +41,9 @@ _TAGS = ("tag:yaml.org,2002:null", "tag:yaml.org,2002:merge")
 class _Loader(yaml.SafeLoader):
     """YAML loader that returns scalars as text, and rejects a mapping with the same key twice.
 
-    YAML takes 1.40 for the number 1.4, and `on` for true. The configuration knows the type of each key, so it converts
-    the text itself. PyYAML would silently use one of two values with the same key, which the specification forbids.
+    YAML takes 1.40 for the number 1.4, and `on` for true. The configuration knows the type of each
+    key, so it converts the text itself. PyYAML would silently use one of two values with the same
+    key, which the specification forbids.
     """
 
     def construct_mapping(self, node: yaml.MappingNode, deep: bool = False) -> dict[Any, Any]:
@@ -68,16 +73,26 @@ class _TypedLoader(_Loader):
 
 
 _TypedLoader.yaml_implicit_resolvers = {
-    first: [(tag, pattern) for tag, pattern in resolvers if not tag.endswith(("timestamp", "value"))]
+    first: [
+        (tag, pattern) for tag, pattern in resolvers if not tag.endswith(("timestamp", "value"))
+    ]
     for first, resolvers in yaml.SafeLoader.yaml_implicit_resolvers.items()
 }
 
 
 class ConfigFile:
-    """Keys and values of a configuration file, and their lines. kubeadm's documents are under their kinds."""
+    """Keys and values of a configuration file, and their lines.
+
+    kubeadm's documents are under their kinds.
+    """
 
     def __init__(
-        self, name: str, content: dict[str, Any], root: yaml.Node | None, *, is_kubeadms: bool = False
+        self,
+        name: str,
+        content: dict[str, Any],
+        root: yaml.Node | None,
+        *,
+        is_kubeadms: bool = False,
     ) -> None:
         self.name, self.content, self._root, self.is_kubeadms = name, content, root, is_kubeadms
         self._origins: Mapping[tuple[object, ...], tuple[object, ...]] = {}
@@ -87,7 +102,10 @@ class ConfigFile:
     def translated(
         self, content: dict[str, Any], origins: Mapping[tuple[object, ...], tuple[object, ...]]
     ) -> ConfigFile:
-        """Return other content with the lines of this file. `origins` has the path of a new key in this file."""
+        """Return other content with the lines of this file.
+
+        `origins` has the path of a new key in this file.
+        """
         other = ConfigFile(self.name, content, self._root, is_kubeadms=self.is_kubeadms)
         other._origins = origins
         other.is_twins = self.is_twins
@@ -102,7 +120,9 @@ class ConfigFile:
         return text if self.is_twins else f"{self.locate(path)}: {text}"
 
     def line(self, path: Sequence[object]) -> int | None:
-        """Return the line of a key, or of the closest key above it; None if the file has not even the first one."""
+        """Return the line of a key, or of the closest key above it;
+        None if the file has not even the first one.
+        """
         for length in range(len(path), 0, -1):
             if (origin := self._origins.get(tuple(path[:length]))) is not None:
                 path = (*origin, *path[length:])
@@ -136,7 +156,8 @@ def read(config: Path, prepared: Callable[[str], str] = str) -> ConfigFile:
         second = "a second configuration begins here; write it to a file of its own"
         root = _join_by_kind(spaced) if is_kubeadms else only_document(loader, second)
         content = None if root is None else loader.construct_document(root)
-    except (yaml.YAMLError, ValueError, RecursionError) as error:  # the last two: `!!int x`, and thousands of brackets
+    except (yaml.YAMLError, ValueError, RecursionError) as error:
+        # The last two: `!!int x`, and thousands of brackets.
         file_kinds.require_no_template(name, text)
         if not is_kubeadms:
             file_kinds.require_no_manifests(name, text)
@@ -147,7 +168,8 @@ def read(config: Path, prepared: Callable[[str], str] = str) -> ConfigFile:
     if not isinstance(content, dict) or not all(isinstance(key, str) for key in content):
         raise InvalidSpec(
             f"{name} does not contain keys and values",
-            evidence=[*_without_space(text.splitlines())] or [f"its content is a YAML {type(content).__name__}"],
+            evidence=[*_without_space(text.splitlines())]
+            or [f"its content is a YAML {type(content).__name__}"],
             todo=["write lines such as 'workers: 3'; docs/configuration.md lists the keys"],
         )
     return ConfigFile(name, content, root, is_kubeadms=is_kubeadms)
@@ -159,7 +181,9 @@ def _join_by_kind(text: str) -> yaml.MappingNode:
     for document in _unpack(yaml.compose_all(text, _TypedLoader)):
         kinds = [value for key, _, value in _children(document) if key == "kind"]
         if not kinds:
-            raise yaml.composer.ComposerError(None, None, "this document has no kind", document.start_mark)
+            raise yaml.composer.ComposerError(
+                None, None, "this document has no kind", document.start_mark
+            )
         pairs.append((kinds[0], document))
     return yaml.MappingNode("tag:yaml.org,2002:map", pairs)
 
@@ -174,7 +198,9 @@ def _unpack(documents: Iterable[yaml.Node]) -> Iterator[yaml.Node]:
         elif kind == "ConfigMap":
             for key, line, value in _children(fields.get("data")):
                 if key in _IN_CONFIG_MAPS:  # the empty lines give each field its line in the file
-                    yield from _unpack(yaml.compose_all("\n" * line + str(value.value), _TypedLoader))
+                    yield from _unpack(
+                        yaml.compose_all("\n" * line + str(value.value), _TypedLoader)
+                    )
         elif document.tag != _TAGS[0]:
             yield document
 
@@ -183,7 +209,8 @@ def only_document(loader: yaml.SafeLoader, problem: str) -> yaml.Node | None:
     """Return the only document of a file. Others may be empty, as after a last line '---'.
 
     Raises:
-        yaml.YAMLError: the text is not YAML, or has two documents; then `problem` says what the second one is.
+        yaml.YAMLError: the text is not YAML, or has two documents; then `problem` says what the
+            second one is.
     """
     found = []
     while loader.check_node():
@@ -197,7 +224,8 @@ def only_document(loader: yaml.SafeLoader, problem: str) -> yaml.Node | None:
 
 def decoded(data: bytes, name: str) -> str:
     """Return the text of a YAML or JSON file. Raise InvalidSpec if it is in no Unicode encoding."""
-    # The first bytes tell which Unicode encoding it is, in YAML (section 5.2 of its specification) as in JSON.
+    # The first bytes tell which Unicode encoding it is, in YAML (section 5.2 of its specification)
+    # as in JSON.
     encoding = json.detect_encoding(data)
     try:
         return data.decode(encoding)
@@ -211,7 +239,10 @@ def decoded(data: bytes, name: str) -> str:
 
 
 def _explained(error: Exception, text: str, *, is_secret: bool = False) -> list[str]:
-    """Return where and why a text is no YAML. No line of a secret one is quoted: it may hold a token."""
+    """Return where and why a text is no YAML.
+
+    No line of a secret one is quoted: it may hold a token.
+    """
     if isinstance(error, yaml.reader.ReaderError):
         line = text.count("\n", 0, error.position) + 1
         return [f"line {line}: the character U+{error.character:04X} is not allowed"]
@@ -222,8 +253,15 @@ def _explained(error: Exception, text: str, *, is_secret: bool = False) -> list[
     if not is_secret and (hints := [*_without_space(lines[: mark.line + 1], first)]):
         return hints
     written = lines[mark.line] if mark.line < len(lines) else ""
-    problem = "indent with spaces, not with a tab" if written.strip(" ").startswith("\t") else error.problem
-    return [f"line {mark.line + 1}: {problem}" + (f": {written.strip()}" if written.strip() and not is_secret else "")]
+    problem = (
+        "indent with spaces, not with a tab"
+        if written.strip(" ").startswith("\t")
+        else error.problem
+    )
+    return [
+        f"line {mark.line + 1}: {problem}"
+        + (f": {written.strip()}" if written.strip() and not is_secret else "")
+    ]
 
 
 def _without_space(lines: Sequence[str], first: int = 0) -> Iterator[str]:
@@ -241,9 +279,13 @@ def _children(node: yaml.Node | None) -> Iterator[tuple[object, int, yaml.Node]]
         for number, value in enumerate(node.value):
             yield number, value.start_mark.line + 1, value
             # kubeadm's flags are a list, in which each has a name.
-            yield from ((name.value, line, value) for key, line, name in _children(value) if key == "name")
+            yield from (
+                (name.value, line, value) for key, line, name in _children(value) if key == "name"
+            )
 
 
 def _plain(key: object) -> str:
-    """Return a key without what differs between spellings of a setting: control_planes, controlPlanes."""
+    """Return a key without what differs between spellings of a setting: control_planes,
+    controlPlanes.
+    """
     return re.sub(r"[-_\s]", "", str(key)).lower()

@@ -50,7 +50,9 @@ def clean(text: str) -> tuple[str, list[str]]:
     for plugin in ("health", "ready"):
         if not any(other.words[0] == plugin for other in kept):
             kept.append(_Directive([plugin]))
-            changes.append(f"added {plugin} to the Corefile: the probes of kubeadm's CoreDNS need it")
+            changes.append(
+                f"added {plugin} to the Corefile: the probes of kubeadm's CoreDNS need it"
+            )
     return _write(_Directive([".:53"], kept)), list(dict.fromkeys(changes))
 
 
@@ -61,7 +63,9 @@ def _clean_plugin(plugin: _Directive, changes: list[str]) -> _Directive | None:
             changes.append("CoreDNS forwards to the resolver of its node, and not to your servers")
         return _Directive(_UPSTREAM, _clean_options(plugin, changes))
     if name not in _HARMLESS or name == "forward":
-        changes.append(f"left out {name} of the Corefile: it is none of the plugins known to be harmless")
+        changes.append(
+            f"left out {name} of the Corefile: it is none of the plugins known to be harmless"
+        )
         return None
     if _names_host(plugin):
         changes.append(f"left out the address after {name} in the Corefile")
@@ -98,7 +102,9 @@ def _parse(text: str) -> list[_Directive]:
                 blocks.pop()
                 directive = None
             elif word in ("{", "}"):
-                raise InvalidSpec(f"the Corefile has a brace too many in line {number}", todo=[_CORRECT])
+                raise InvalidSpec(
+                    f"the Corefile has a brace too many in line {number}", todo=[_CORRECT]
+                )
             elif directive:
                 directive.words.append(word)
             else:

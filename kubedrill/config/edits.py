@@ -54,7 +54,9 @@ class Edit(Frozen):
         is_default: the node has the default, although the ConfigMaps have another value.
     """
 
-    component: Literal["kube-apiserver", "kube-controller-manager", "kube-scheduler", "etcd", "kubelet"]
+    component: Literal[
+        "kube-apiserver", "kube-controller-manager", "kube-scheduler", "etcd", "kubelet"
+    ]
     type: Literal["flag", "volume", "resource", "field"]
     name: str
     value: Any = None
@@ -101,7 +103,9 @@ class Edit(Frozen):
     def why_left_out(self) -> str:
         """Return why no twin can have this edit; '' if it can."""
         if self.type in ("volume", "resource"):
-            return "only volumes with a hostPath are read" if self.value == production.WITHHELD else ""
+            return (
+                "only volumes with a hostPath are read" if self.value == production.WITHHELD else ""
+            )
         component = ARGUMENT_KEYS[self.component]
         name = self.name.partition(".")[0] if self.type == "field" else self.name
         for text in self.list_texts() or [""]:

@@ -10,7 +10,9 @@ USE_LIKE = "or read the settings from the running cluster: --like CONTEXT"
 # Jinja, Go and Helm; envsubst and Terraform; ERB.
 _PLACEHOLDER = re.compile(r"\{\{.*?\}\}|\{%|\$\{\w[^}]*\}|%\{ ?(if|for)\b|<%")
 _COMMENT = re.compile(r"(^|\s)#.*")
-_CLUSTER_API = re.compile(r"""^[\s"'{-]*apiVersion["']?\s*:\s*["']?[\w.]*cluster\.x-k8s\.io/""", re.M)
+_CLUSTER_API = re.compile(
+    r"""^[\s"'{-]*apiVersion["']?\s*:\s*["']?[\w.]*cluster\.x-k8s\.io/""", re.M
+)
 _KIND = re.compile(r"^kind:\s*(\w+)", re.MULTILINE)
 _OF_KUBERNETES = re.compile(r"^metadata:", re.MULTILINE)
 

@@ -1,4 +1,7 @@
-"""IPv6 addresses of a cluster. Those of nodes follow from their IPv4 addresses, so that nothing more is stored."""
+"""IPv6 addresses of a cluster.
+
+Those of nodes follow from their IPv4 addresses, so that nothing more is stored.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +24,9 @@ def address(ipv4: str) -> str:
 
     Docker gives other containers the first addresses of the subnet.
     """
-    return str(IPv6Address(int(subnet(ipv4).network_address) | 1 << 16 | int(ipv4.rpartition(".")[2], 16)))
+    return str(
+        IPv6Address(int(subnet(ipv4).network_address) | 1 << 16 | int(ipv4.rpartition(".")[2], 16))
+    )
 
 
 def valid_subnet(text: str, shortest: int, longest: int, example: str) -> str:

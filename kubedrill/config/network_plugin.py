@@ -47,7 +47,9 @@ def _valid_name(text: str) -> str:
 
 def _without_login(text: str) -> str:
     if re.search(r"://([^/]*@|.*\?)", text):
-        raise ValueError("write no login and no query: `helm repo add` or `helm registry login` keeps it")
+        raise ValueError(
+            "write no login and no query: `helm repo add` or `helm registry login` keeps it"
+        )
     return text
 
 
@@ -91,7 +93,9 @@ class NetworkPlugin(Frozen):
         return self.chart.startswith("/")
 
     def without_places(self) -> NetworkPlugin:
-        """Return what a report may tell: the names of the chart and the files, but not where they are."""
+        """Return what a report may tell: the names of the chart and the files,
+        but not where they are.
+        """
         names = {
             "chart": Path(self.chart).name,
             "repository": "",
@@ -107,7 +111,8 @@ def _choose_form(given: object) -> str:
 
 # `none` leaves the pod network, and network policies, to a plugin that the user installs by hand.
 Network = Annotated[
-    Annotated[Literal["flannel", "none"], Word, Tag(TAGS[0])] | Annotated[NetworkPlugin, Tag(TAGS[1])],
+    Annotated[Literal["flannel", "none"], Word, Tag(TAGS[0])]
+    | Annotated[NetworkPlugin, Tag(TAGS[1])],
     Discriminator(_choose_form),
 ]
 
@@ -125,7 +130,9 @@ def anchor_paths(given: object, directory: Path) -> object:
     anchored = dict(given)
     for key in anchored.keys() & {"values", "manifests"}:
         paths = given[key]
-        anchored[key] = list(map(anchor, paths)) if isinstance(paths, list | tuple) else anchor(paths)
+        anchored[key] = (
+            list(map(anchor, paths)) if isinstance(paths, list | tuple) else anchor(paths)
+        )
     chart = given.get("chart")
     if isinstance(chart, str) and chart and not given.get("repository"):
         is_path = chart.startswith((".", "~")) or chart.endswith(".tgz") or "/" not in chart
@@ -135,7 +142,8 @@ def anchor_paths(given: object, directory: Path) -> object:
 
 
 def with_digest(plugin: NetworkPlugin) -> NetworkPlugin:
-    """Return a plugin with the digest of its files, by which a cluster shows that they have changed.
+    """Return a plugin with the digest of its files,
+    by which a cluster shows that they have changed.
 
     Raises:
         InvalidSpec: a file is missing, or all together are too large.
@@ -160,7 +168,8 @@ def _list_files(plugin: NetworkPlugin) -> Iterator[Path]:
         path = Path(name)
         if "://" in name:
             raise InvalidSpec(
-                f"network: {redaction.shorten_url(name)} is a URL", todo=["download it, and name the file"]
+                f"network: {redaction.shorten_url(name)} is a URL",
+                todo=["download it, and name the file"],
             )
         if path.is_file():
             yield path

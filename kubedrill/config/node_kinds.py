@@ -1,4 +1,7 @@
-"""What the nodes of each provider are, and in what they differ. No other module compares names of providers."""
+"""What the nodes of each provider are, and in what they differ.
+
+No other module compares names of providers.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +18,8 @@ class NodeKind:
 
     Args:
         plural: what these nodes are.
-        publishes_ports: on 127.0.0.1 of this host, which reaches other nodes at their own addresses.
+        publishes_ports: on 127.0.0.1 of this host, which reaches other nodes at their own
+            addresses.
         shares_kernel: with this host, and so its clock, processor counters and inotify limits.
         virtual: has memory, a disk and processors of its own, and boots slowly.
         elsewhere: on other hosts, which may take a node away with its disk.

@@ -14,11 +14,15 @@ LOADED_IMAGES = "/opt/kubedrill/loaded"
 PATCHES = "/etc/kubernetes/patches"
 
 _SYSTEM = "the node's operating system"
-# A mount at one of these paths, or above it, hides what the node needs. The node would also write its own files into
-# the user's directory, and remove files there.
+# A mount at one of these paths, or above it, hides what the node needs. The node would also write
+# its own files into the user's directory, and remove files there.
 _NEEDED = {
-    **dict.fromkeys(("/usr/bin", "/usr/sbin", "/usr/lib/systemd", "/usr/local/bin", "/usr/local/sbin"), _SYSTEM),
-    **dict.fromkeys(("/bin", "/sbin", "/lib", "/lib64", "/sys/fs/cgroup", "/etc/systemd/system"), _SYSTEM),
+    **dict.fromkeys(
+        ("/usr/bin", "/usr/sbin", "/usr/lib/systemd", "/usr/local/bin", "/usr/local/sbin"), _SYSTEM
+    ),
+    **dict.fromkeys(
+        ("/bin", "/sbin", "/lib", "/lib64", "/sys/fs/cgroup", "/etc/systemd/system"), _SYSTEM
+    ),
     "/etc/machine-id": "the node's own ID",
     "/run/systemd": "the sockets of the node's services",
     "/run/containerd": "containerd's sockets",
@@ -43,16 +47,46 @@ _CLOSED = {
 _OF_FLANNEL = dict.fromkeys(("/opt/cni/bin", "/etc/cni/net.d", "/run/flannel"), "flannel's files")
 # Paths that may be mounted over, but only by the same kind of thing.
 _DIRECTORIES = {
-    *("/boot", "/dev", "/home", "/media", "/mnt", "/root", "/srv", "/tmp", "/usr/share", "/usr/src", "/etc/ssl"),
-    *("/etc/ssl/certs", "/etc/containerd/certs.d", "/lib/modules", "/var/cache", "/var/log", "/var/tmp", VOLUMES),
+    *(
+        "/boot",
+        "/dev",
+        "/home",
+        "/media",
+        "/mnt",
+        "/root",
+        "/srv",
+        "/tmp",
+        "/usr/share",
+        "/usr/src",
+        "/etc/ssl",
+    ),
+    *(
+        "/etc/ssl/certs",
+        "/etc/containerd/certs.d",
+        "/lib/modules",
+        "/var/cache",
+        "/var/log",
+        "/var/tmp",
+        VOLUMES,
+    ),
 }
-_FILES = {"/etc/hosts", "/etc/hostname", "/etc/resolv.conf", "/etc/localtime", "/var/lib/kubelet/config.json"}
+_FILES = {
+    "/etc/hosts",
+    "/etc/hostname",
+    "/etc/resolv.conf",
+    "/etc/localtime",
+    "/var/lib/kubelet/config.json",
+}
 
 
 def normal(path: str) -> str:
-    """Return the one spelling of a path in a node: without '..', repeated slashes, and the link /var/run."""
+    """Return the one spelling of a path in a node: without '..', repeated slashes,
+    and the link /var/run.
+    """
     plain = PurePosixPath(posixpath.normpath(f"/{path.lstrip('/')}"))
-    return str("/run" / plain.relative_to("/var/run") if plain.is_relative_to("/var/run") else plain)
+    return str(
+        "/run" / plain.relative_to("/var/run") if plain.is_relative_to("/var/run") else plain
+    )
 
 
 def is_within(path: str, directory: str) -> bool:
@@ -74,7 +108,9 @@ def clash(path: str, *, flannel: bool = True) -> str:
 
 
 def mismatch(path: str, *, directory: bool) -> str:
-    """Return what a path is in every node, 'directory' or 'file', if the mount is the other kind; '' otherwise."""
+    """Return what a path is in every node, 'directory' or 'file', if the mount is the other kind;
+    '' otherwise.
+    """
     if directory:
         return "file" if normal(path) in _FILES else ""
     return "directory" if normal(path) in _DIRECTORIES or path.endswith("/") else ""

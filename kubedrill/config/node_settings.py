@@ -24,12 +24,19 @@ from kubedrill.config.node_kinds import PODS as PODS
 from kubedrill.config.node_kinds import VMS as VMS
 from kubedrill.config.value_types import Cores, Mebibytes, Number, OneOrMore, Text, Truth, Word
 
-# Default memory (MiB) and virtual processors of VMs. kubeadm wants 2 GB and 2 processors for a control plane.
-SIZES: Mapping[str, tuple[int, int]] = {"control-plane": (3072, 2), "worker": (1536, 1), "load-balancer": (512, 1)}
-# The least memory (MiB) and cores of a container: what its own pods use and request, and a little for others.
+# Default memory (MiB) and virtual processors of VMs. kubeadm wants 2 GB and 2 processors for a
+# control plane.
+SIZES: Mapping[str, tuple[int, int]] = {
+    "control-plane": (3072, 2),
+    "worker": (1536, 1),
+    "load-balancer": (512, 1),
+}
+# The least memory (MiB) and cores of a container: what its own pods use and request, and a little
+# for others.
 SMALLEST: Mapping[str, tuple[int, float]] = {"control-plane": (1024, 1), "worker": (384, 0.5)}
 ZONE, REGION = "topology.kubernetes.io/zone", "topology.kubernetes.io/region"
-# Upstream allows a kubelet to be this many minor versions older than the API server, and never newer.
+# Upstream allows a kubelet to be this many minor versions older than the API server, and never
+# newer.
 SKEW = 3
 TAINT_EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")
 # The taint that control planes have if there are workers.
@@ -46,7 +53,9 @@ def _taint(text: str) -> str:
 
 
 def unique_taints(taints: Iterable[str]) -> tuple[str, ...]:
-    """Return one taint for each key and effect, the last given one. Kubernetes refuses nodes with two.
+    """Return one taint for each key and effect, the last given one.
+
+    Kubernetes refuses nodes with two.
 
     Args:
         taints: KEY=VALUE:EFFECT, or with a minus sign at the end if earlier ones do not apply.
@@ -58,7 +67,8 @@ def unique_taints(taints: Iterable[str]) -> tuple[str, ...]:
     return tuple(found.values())
 
 
-# A kubelet may set only some of the labels in Kubernetes' own domains on its node. With any other, it exits at once.
+# A kubelet may set only some of the labels in Kubernetes' own domains on its node. With any other,
+# it exits at once.
 # Source: k8s.io/kubelet/pkg/apis/well_known_labels.go, cmd/kubelet/app/options/options.go
 _KUBERNETES = re.compile(r"(.*\.)?(kubernetes|k8s)\.io")
 _OF_KUBELETS = re.compile(r"(.*\.)?(kubelet|node)\.kubernetes\.io")
@@ -82,14 +92,20 @@ _PREFIX = re.compile(r"[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?")
 def _empty_values(labels: object) -> object:
     """Return labels with '' for a label that has nothing after its colon."""
     return (
-        {key: "" if value is None else value for key, value in labels.items()} if isinstance(labels, dict) else labels
+        {key: "" if value is None else value for key, value in labels.items()}
+        if isinstance(labels, dict)
+        else labels
     )
 
 
 def may_set(label: str) -> bool:
     """Return whether a kubelet may set this label on its node."""
     prefix = label.rpartition("/")[0]
-    return not _KUBERNETES.fullmatch(prefix) or bool(_OF_KUBELETS.fullmatch(prefix)) or label in _WELL_KNOWN
+    return (
+        not _KUBERNETES.fullmatch(prefix)
+        or bool(_OF_KUBELETS.fullmatch(prefix))
+        or label in _WELL_KNOWN
+    )
 
 
 def _labels(labels: dict[str, str]) -> dict[str, str]:
@@ -97,13 +113,17 @@ def _labels(labels: dict[str, str]) -> dict[str, str]:
         prefix, slash, name = key.rpartition("/")
         if not _LABEL.fullmatch(name) or (slash and not _PREFIX.fullmatch(prefix)):
             raise ValueError(
-                f"{key!r} is not a label: write name or example.org/name, of letters, digits, '-', '_' and '.'"
+                f"{key!r} is not a label: write name or example.org/name, of letters, digits, "
+                "'-', '_' and '.'"
             )
         if value and not _LABEL.fullmatch(value):
-            raise ValueError(f"{value!r} is not a label's value: use up to 63 letters, digits, '-', '_' and '.'")
+            raise ValueError(
+                f"{value!r} is not a label's value: use up to 63 letters, digits, '-', '_' and '.'"
+            )
         if not may_set(key):
             raise ValueError(
-                f"{key!r}: a kubelet may not set this label; set it on the running node: kubectl label node"
+                f"{key!r}: a kubelet may not set this label; set it on the running node: "
+                "kubectl label node"
             )
     return labels
 
@@ -123,7 +143,12 @@ class Frozen(BaseModel):
     """Immutable part of a configuration that rejects unknown keys."""
 
     model_config = ConfigDict(
-        frozen=True, extra="forbid", populate_by_name=True, strict=True, validate_default=True, defer_build=True
+        frozen=True,
+        extra="forbid",
+        populate_by_name=True,
+        strict=True,
+        validate_default=True,
+        defer_build=True,
     )
 
     @model_validator(mode="before")
@@ -139,14 +164,17 @@ class PortMapping(Frozen):
     """Port of a node that is published on Docker's host.
 
     Args:
-        listen_address: 127.0.0.1 keeps the port there, even if this machine then cannot reach it. The provider stores
-            this, because released versions refuse a cluster whose spec has an unknown key.
+        listen_address: 127.0.0.1 keeps the port there, even if this machine then cannot reach it.
+            The provider stores this, because released versions refuse a cluster whose spec has an
+            unknown key.
     """
 
     node_port: Annotated[Number, AfterValidator(_host_port)] = Field(alias="nodePort")
     host_port: Annotated[Number, AfterValidator(_host_port)] = Field(alias="hostPort")
     protocol: Annotated[Literal["tcp", "udp"], Word] = "tcp"
-    listen_address: Literal["", "127.0.0.1"] = Field(default="", alias="listenAddress", exclude=True)
+    listen_address: Literal["", "127.0.0.1"] = Field(
+        default="", alias="listenAddress", exclude=True
+    )
 
 
 class Mount(Frozen):
@@ -175,12 +203,12 @@ class NodeSettings(Frozen):
         kubernetes: the version of a worker's kubelet; '' for that of the cluster.
     """
 
-    labels: Annotated[dict[str, Text], BeforeValidator(_empty_values), AfterValidator(_labels)] = Field(
-        default_factory=dict
+    labels: Annotated[dict[str, Text], BeforeValidator(_empty_values), AfterValidator(_labels)] = (
+        Field(default_factory=dict)
     )
-    taints: Annotated[tuple[Annotated[str, AfterValidator(_taint)], ...], OneOrMore, AfterValidator(unique_taints)] = (
-        Field(default=(), strict=False)
-    )
+    taints: Annotated[
+        tuple[Annotated[str, AfterValidator(_taint)], ...], OneOrMore, AfterValidator(unique_taints)
+    ] = Field(default=(), strict=False)
     ports: Annotated[tuple[PortMapping, ...], OneOrMore] = Field(default=(), strict=False)
     mounts: Annotated[tuple[Mount, ...], OneOrMore] = Field(default=(), strict=False)
     cpus: Cores = 0
@@ -189,13 +217,21 @@ class NodeSettings(Frozen):
 
     @model_serializer(mode="wrap")
     def _without_unused_keys(self, write: SerializerFunctionWrapHandler) -> dict[str, Any]:
-        """Leave out newer keys that are not used. Earlier releases refuse them, and trends hash all keys."""
+        """Leave out newer keys that are not used.
+
+        Earlier releases refuse them, and trends hash all keys.
+        """
         return {key: value for key, value in write(self).items() if value or key in _ALWAYS_WRITTEN}
 
     def over(self, base: NodeSettings) -> NodeSettings:
-        """Return these settings merged with those of the role: lists are joined, and other values override."""
+        """Return these settings merged with those of the role: lists are joined,
+        and other values override.
+        """
         return NodeSettings(
-            **{name: _merged(getattr(base, name), getattr(self, name)) for name in NodeSettings.model_fields}
+            **{
+                name: _merged(getattr(base, name), getattr(self, name))
+                for name in NodeSettings.model_fields
+            }
         )
 
 
@@ -212,7 +248,8 @@ class HostSettings(Frozen):
     """Cluster that runs a lab's nodes as pods.
 
     Args:
-        image: the image of nodes, as the cluster pulls it; '' for the name that `invoke build --pod-image` gives it.
+        image: the image of nodes, as the cluster pulls it; '' for the name that `invoke build
+            --pod-image` gives it.
     """
 
     context: Text = ""
@@ -245,7 +282,9 @@ def settings_of(nodes: Mapping[str, NodeSettings], key: str) -> NodeSettings:
     return nodes[key].over(of_role) if key in nodes else of_role
 
 
-def port_problems(nodes: Mapping[str, NodeSettings], keys: tuple[str, ...]) -> list[tuple[str, str]]:
+def port_problems(
+    nodes: Mapping[str, NodeSettings], keys: tuple[str, ...]
+) -> list[tuple[str, str]]:
     """Return an error for each port of this machine that is published twice."""
     problems = []
     published: dict[tuple[int, str], str] = {}
@@ -253,14 +292,22 @@ def port_problems(nodes: Mapping[str, NodeSettings], keys: tuple[str, ...]) -> l
         for port in settings_of(nodes, key).ports:
             taken = (port.host_port, port.protocol)
             if taken in published:
-                who = "twice by " + key if published[taken] == key else f"by {published[taken]} and by {key}"
+                who = (
+                    "twice by " + key
+                    if published[taken] == key
+                    else f"by {published[taken]} and by {key}"
+                )
                 problems.append((key, f"host port {port.host_port} is published {who}"))
             published.setdefault(taken, key)
     return problems
 
 
-def mount_problems(nodes: Mapping[str, NodeSettings], keys: tuple[str, ...], *, flannel: bool) -> list[tuple[str, str]]:
-    """Return an error for each mount that hides what a node needs, or has the same nodePath as another one."""
+def mount_problems(
+    nodes: Mapping[str, NodeSettings], keys: tuple[str, ...], *, flannel: bool
+) -> list[tuple[str, str]]:
+    """Return an error for each mount that hides what a node needs,
+    or has the same nodePath as another one.
+    """
     problems = [
         (key, f"{key}: mounts: {why}; choose another nodePath, such as /mnt/data")
         for key, settings in nodes.items()
@@ -273,7 +320,12 @@ def mount_problems(nodes: Mapping[str, NodeSettings], keys: tuple[str, ...], *, 
         for mount in settings_of(nodes, key).mounts:
             path = node_paths.normal(mount.node_path)
             if path in taken:
-                problems.append((where, f"{where}: mounts: {taken[path]} and {mount.host_path} are both at {path}"))
+                problems.append(
+                    (
+                        where,
+                        f"{where}: mounts: {taken[path]} and {mount.host_path} are both at {path}",
+                    )
+                )
             taken.setdefault(path, mount.host_path)
     return list(dict.fromkeys(problems))
 
@@ -285,15 +337,29 @@ def size_problems(nodes: Mapping[str, NodeSettings], provider: str) -> list[tupl
         role = next((role for role in SMALLEST if key.startswith(role)), "worker")
         memory, cpus = SMALLEST[role]
         if kind and not kind.sizes and (settings.cpus or settings.memory):
-            problems.append((key, f"{key}: {kind.plural} take no cpus and memory; their host cluster decides"))
+            problems.append(
+                (key, f"{key}: {kind.plural} take no cpus and memory; their host cluster decides")
+            )
         if 0 < settings.memory < memory:
             problems.append(
-                (key, f"{key}: memory: {settings.memory}Mi is too little for a {role}; use {memory}Mi or more")
+                (
+                    key,
+                    f"{key}: memory: {settings.memory}Mi is too little for a {role}; "
+                    f"use {memory}Mi or more",
+                )
             )
         if 0 < settings.cpus < cpus:
-            problems.append((key, f"{key}: cpus: {settings.cpus:g} is too little for a {role}; use {cpus:g} or more"))
+            problems.append(
+                (
+                    key,
+                    f"{key}: cpus: {settings.cpus:g} is too little for a {role}; "
+                    f"use {cpus:g} or more",
+                )
+            )
         elif kind and kind.virtual and settings.cpus % 1:
-            problems.append((key, f"{key}: cpus: {kind.plural} have whole cores, not {settings.cpus:g}"))
+            problems.append(
+                (key, f"{key}: cpus: {kind.plural} have whole cores, not {settings.cpus:g}")
+            )
     return problems
 
 
@@ -306,9 +372,11 @@ def skew_problems(nodes: Mapping[str, NodeSettings], cluster: str) -> list[str]:
     newest = minor(cluster)
     oldest = max(newest - SKEW, minor(versions.OLDEST_MINOR))
     return [
-        f"{key}: kubernetes: {settings.kubernetes}; Kubernetes 1.{newest} takes kubelets from 1.{oldest} to 1.{newest}"
+        f"{key}: kubernetes: {settings.kubernetes}; "
+        f"Kubernetes 1.{newest} takes kubelets from 1.{oldest} to 1.{newest}"
         for key, settings in nodes.items()
-        if settings.kubernetes and not oldest <= minor(versions.of_worker(settings.kubernetes, cluster)) <= newest
+        if settings.kubernetes
+        and not oldest <= minor(versions.of_worker(settings.kubernetes, cluster)) <= newest
     ]
 
 
@@ -320,7 +388,15 @@ def unsupported(nodes: Mapping[str, NodeSettings], provider: str) -> list[tuple[
     problems = []
     for key, settings in nodes.items():
         if settings.ports:
-            problems.append((key, f"{key}: ports: {kind} publish none, because this machine reaches all their ports"))
+            problems.append(
+                (
+                    key,
+                    f"{key}: ports: {kind} publish none, "
+                    "because this machine reaches all their ports",
+                )
+            )
         if settings.mounts:
-            problems.append((key, f"{key}: mounts: {kind} cannot mount directories of this machine"))
+            problems.append(
+                (key, f"{key}: mounts: {kind} cannot mount directories of this machine")
+            )
     return problems

@@ -8,9 +8,15 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from typing import Any
 
-# Origins of a part: upstream's own release, a package of conda-forge or of Debian, compiled from Go modules, or
-# installed from the archive of the nodes' distribution.
-OFFICIAL, CONDA_FORGE, DEBIAN, COMPILED, DISTRIBUTION = "official", "conda-forge", "debian", "compiled", "distribution"
+# Origins of a part: upstream's own release, a package of conda-forge or of Debian, compiled from Go
+# modules, or installed from the archive of the nodes' distribution.
+OFFICIAL, CONDA_FORGE, DEBIAN, COMPILED, DISTRIBUTION = (
+    "official",
+    "conda-forge",
+    "debian",
+    "compiled",
+    "distribution",
+)
 
 # Names of parts. Except for BASE and KUBERNETES, each is a directory in images/components.
 BASE, RUNC, KUBERNETES = "base", "runc", "kubernetes"
@@ -25,10 +31,12 @@ class NodePart:
     """One part of a node.
 
     Args:
-        version: upstream's version without 'v'. Empty for kubedrill's own code, and if it is not known.
-        digest: 'sha256:...' of a pinned package, or the content address of the part's inputs. Empty if the version
-            alone names the part.
-        changed: Go modules of which kubedrill leaves out or replaces files when it compiles the part.
+        version: upstream's version without 'v'. Empty for kubedrill's own code, and if it is not
+            known.
+        digest: 'sha256:...' of a pinned package, or the content address of the part's inputs. Empty
+            if the version alone names the part.
+        changed: Go modules of which kubedrill leaves out or replaces files when it compiles the
+            part.
     """
 
     name: str
@@ -61,7 +69,8 @@ def origin(parts: Iterable[NodePart], name: str) -> str:
 
 
 def fingerprint(parts: Iterable[NodePart]) -> str:
-    """Return eight hexadecimal digits that tell lists apart by versions and origins; '' for an empty list.
+    """Return eight hexadecimal digits that tell lists apart by versions and origins;
+    '' for an empty list.
 
     Digests do not count, so that an edit of kubedrill's own Go code does not start a new trend.
     """
@@ -83,7 +92,11 @@ def from_plain(listed: Sequence[Mapping[str, Any]]) -> Parts:
     """Return the parts in parsed JSON. Keys that a later release may add are ignored."""
     return tuple(
         NodePart(
-            entry["name"], entry["version"], entry["origin"], entry.get("digest", ""), tuple(entry.get("changed", ()))
+            entry["name"],
+            entry["version"],
+            entry["origin"],
+            entry.get("digest", ""),
+            tuple(entry.get("changed", ())),
         )
         for entry in listed
     )

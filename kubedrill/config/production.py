@@ -28,12 +28,12 @@ _REASONS = {
     ".*address|.*addresses|.*addresstypes|nodeip|(secure|insecure|healthz)?port|.*urls": ADDRESSES,
     "etcdservers.*|initialcluster.*|discovery.*|name|master|.*hostname.*": ADDRESSES,
     "clusterdns|.*cidr.*|serviceclusteriprange|resolvconf|clientconnection": ADDRESSES,
-    ".*(cert|key|ca|crl)file|certdir|tlssni.*|kubeletclient.*|.*authority|.*kubeconfig": CERTIFICATES,
+    ".*(cert|key|ca|crl)file|certdir|tlssni.*|kubeletclient.*|.*authority|.*kubeconfig": CERTIFICATES,  # noqa: E501
     "containerruntime.*|imageserviceendpoint|podinfra.*|networkplugin": "nodes run containerd",
     "(data|wal|root|podlogs)dir|staticpodpath|podmanifestpath": USUAL_PATHS,
     "tokenauthfile": SECRET,
-    ".*cgroup.*|.*reserved.*|enforcenodeallocatable|eviction(hard|soft|minimum).*|imagegc.*": _OF_THE_HOST,
-    ".*swap.*|protectkernel.*|(cpu|memory|topology)managerpolicy.*|oomscoreadj|conntrack": _OF_THE_HOST,
+    ".*cgroup.*|.*reserved.*|enforcenodeallocatable|eviction(hard|soft|minimum).*|imagegc.*": _OF_THE_HOST,  # noqa: E501
+    ".*swap.*|protectkernel.*|(cpu|memory|topology)managerpolicy.*|oomscoreadj|conntrack": _OF_THE_HOST,  # noqa: E501
 }
 # The files that kubeadm creates in each cluster. Those of another cluster are never copied.
 _OF_KUBEADM = re.compile(
@@ -52,7 +52,12 @@ _LISTENING = re.compile(r"(metrics|healthz)?bindaddress|listenmetricsurls")
 # The issuer of tokens looks like a URL, but every cluster has this name for its own API.
 _OWN_ISSUER = re.compile(r"https://kubernetes\.default\b[\w.-]*")
 # In these flags, a word with a dot is the name of a host.
-_LISTS_OF_NAMES = ("serviceaccountissuer", "apiaudiences", "corsallowedorigins", "requestheaderallowednames")
+_LISTS_OF_NAMES = (
+    "serviceaccountissuer",
+    "apiaudiences",
+    "corsallowedorigins",
+    "requestheaderallowednames",
+)
 # Why an item is taken out of a list in the API server's flags.
 UNWANTED_ITEMS = {
     "authorization-mode": {"Webhook": SERVERS},
@@ -73,7 +78,9 @@ def is_created_by_kubeadm(path: str) -> bool:
 def why_left_out(component: str, name: str, value: str) -> str:
     """Return why a component does not get a flag or a field; '' if it does."""
     plain, value = name.replace("-", "").lower(), value.strip('"')
-    is_local = component != "apiserver" and _LISTENING.fullmatch(plain) and _ONLY_LOCAL.fullmatch(value)
+    is_local = (
+        component != "apiserver" and _LISTENING.fullmatch(plain) and _ONLY_LOCAL.fullmatch(value)
+    )
     if is_local or is_created_by_kubeadm(value):
         return ""
     for pattern, reason in _REASONS.items():
@@ -83,7 +90,9 @@ def why_left_out(component: str, name: str, value: str) -> str:
         return _PRIVATE
     if redaction.holds_secret(name, value):
         return SECRET
-    if plain == "authentication" and not all(map(is_created_by_kubeadm, re.findall(r'"(/[^"]*)"', value))):
+    if plain == "authentication" and not all(
+        map(is_created_by_kubeadm, re.findall(r'"(/[^"]*)"', value))
+    ):
         return CERTIFICATES
     foreign = _OWN_ISSUER.sub("", value)
     has_host_name = plain in _LISTS_OF_NAMES and "." in foreign
@@ -134,7 +143,9 @@ def _prune(value: Any, path: tuple[str, ...], is_unwanted: IsUnwanted, removed: 
     if not isinstance(value, dict | list):
         return _GONE if isinstance(value, str) and is_unwanted(key, value) else value
     kept = {}
-    children: Iterable[tuple[Any, Any]] = value.items() if isinstance(value, dict) else enumerate(value)
+    children: Iterable[tuple[Any, Any]] = (
+        value.items() if isinstance(value, dict) else enumerate(value)
+    )
     for name, item in children:
         place = (*path, str(name))
         item = _GONE if name == "image" else _prune(item, place, is_unwanted, removed)

@@ -64,7 +64,9 @@ class Twin(Frozen):
     endpoint: Literal["", "load-balancer", "kube-vip", "control-plane"] = ""
     unread: _Texts = ()
     changes: _Texts = ()
-    control_planes: _Nodes = Field(alias="controlPlanes", min_length=1, max_length=MOST_CONTROL_PLANES)
+    control_planes: _Nodes = Field(
+        alias="controlPlanes", min_length=1, max_length=MOST_CONTROL_PLANES
+    )
     workers: _Nodes = Field(default=(), max_length=4 * MOST_WORKER_KINDS)
 
 
@@ -86,7 +88,9 @@ def read(directory: Path) -> Twin:
         return Twin.model_validate(yaml.safe_load(text))
     except (yaml.YAMLError, RecursionError) as error:
         evidence = [line.strip() for line in str(error).splitlines()]
-        raise InvalidSpec(f"{directory / TWIN} is not YAML", evidence=evidence, todo=[_CORRECT]) from error
+        raise InvalidSpec(
+            f"{directory / TWIN} is not YAML", evidence=evidence, todo=[_CORRECT]
+        ) from error
     except ValidationError as error:
         # pydantic also calls a list too short if it has refused the items.
         problems = [problem for problem in error.errors() if problem["type"] != "too_short"]
@@ -103,13 +107,17 @@ def read_corefile(directory: Path) -> str:
 
 
 def read_addresses(directory: Path) -> dict[str, str]:
-    """Return the placeholder for each address of a cluster that was just read; none for a saved twin."""
+    """Return the placeholder for each address of a cluster that was just read;
+    none for a saved twin.
+    """
     if not (directory / ADDRESSES).is_file():
         return {}
     try:
         return dict(json.loads(_read_text(directory / ADDRESSES)))
     except (ValueError, TypeError) as error:
-        raise InvalidSpec(f"{directory / ADDRESSES} does not belong into a twin", todo=["remove it"]) from error
+        raise InvalidSpec(
+            f"{directory / ADDRESSES} does not belong into a twin", todo=["remove it"]
+        ) from error
 
 
 def require_unused(directory: Path) -> None:
@@ -134,7 +142,9 @@ def write(directory: Path, texts: Mapping[str, str]) -> None:
                 file.write(texts[name])
     except OSError as error:
         todo = ["give --save a directory that you may write to"]
-        raise KubedrillError(f"cannot save the twin in {directory}", evidence=[str(error)], todo=todo) from error
+        raise KubedrillError(
+            f"cannot save the twin in {directory}", evidence=[str(error)], todo=todo
+        ) from error
 
 
 def _read_text(file: Path) -> str:

@@ -98,7 +98,9 @@ def _list_fragile(of_node: Sequence[Edit]) -> list[Edit]:
     return [edit for edit in of_node if not edit.survives]
 
 
-def _adapt(edit: Edit, of_node: Sequence[Edit], spec: ClusterSpec, collector: FileCollector) -> tuple[Edit, str]:
+def _adapt(
+    edit: Edit, of_node: Sequence[Edit], spec: ClusterSpec, collector: FileCollector
+) -> tuple[Edit, str]:
     """Return an edit as the twin gets it, and why it is left out instead; '' if it is not."""
     reason = edit.why_left_out()
     if reason or edit.value is None or edit.type in ("resource", "field"):

@@ -21,7 +21,8 @@ def read(directory: Path, flags: Mapping[str, Any]) -> config_file.ConfigFile:
     """Return a saved twin as a file with the keys of kubedrill.
 
     Args:
-        flags: the user's settings that override the twin's. Here, the numbers of nodes and the network matter.
+        flags: the user's settings that override the twin's. Here, the numbers of nodes and the
+            network matter.
     """
     twin = twin_directory.read(directory)
     file = config_file.read(directory / twin_directory.KUBEADM)
@@ -42,7 +43,9 @@ def count_nodes(twin: Twin) -> dict[str, int]:
     return {"controlPlanes": odd_count, "workers": len(twin.workers)}
 
 
-def _combine(of_config_maps: Mapping[str, Any], twin: Twin, dns: str, flags: Mapping[str, Any]) -> dict[str, Any]:
+def _combine(
+    of_config_maps: Mapping[str, Any], twin: Twin, dns: str, flags: Mapping[str, Any]
+) -> dict[str, Any]:
     """Return the settings that the ConfigMaps gave, with the twin's nodes, edits and Corefile."""
     counts = count_nodes(twin)
     for key in counts.keys() & flags.keys():
@@ -57,7 +60,9 @@ def _combine(of_config_maps: Mapping[str, Any], twin: Twin, dns: str, flags: Map
     network = _choose_network(twin, flags)
     has_flannel = {**network, **flags}.get("network", "flannel") == "flannel"
     changes = [
-        *_describe_network(twin, has_flannel=has_flannel, proxy_mode={**network, **flags}.get("proxyMode")),
+        *_describe_network(
+            twin, has_flannel=has_flannel, proxy_mode={**network, **flags}.get("proxyMode")
+        ),
         *_describe_endpoint(twin, counts["controlPlanes"]),
         *_describe_counts(twin, counts),
         *(f"not read: {part}" for part in twin.unread),
@@ -112,7 +117,10 @@ def _place(key: str, node: TwinNode) -> dict[str, Any]:
 
 
 def _choose_network(twin: Twin, flags: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the twin's settings `network` and `proxyMode`. Only a plugin of the user's can replace kube-proxy."""
+    """Return the twin's settings `network` and `proxyMode`.
+
+    Only a plugin of the user's can replace kube-proxy.
+    """
     settings: dict[str, Any] = {"network": twin.network} if twin.network else {}
     has_own_plugin = {**settings, **flags}.get("network", "flannel") != "flannel"
     if has_own_plugin and not twin.has_kube_proxy:
@@ -125,7 +133,10 @@ def _describe_network(twin: Twin, *, has_flannel: bool, proxy_mode: str | None) 
     if has_flannel and not twin.plugin:
         lines.append("network plugin: the twin has flannel, and yours is not known")
     elif has_flannel and twin.plugin != "flannel":
-        lines.append(f"network plugin: the twin has flannel instead of {twin.plugin}; {_advise_on(twin.plugin)}")
+        lines.append(
+            f"network plugin: the twin has flannel instead of {twin.plugin}; "
+            f"{_advise_on(twin.plugin)}"
+        )
     if not twin.has_kube_proxy and proxy_mode != "none":
         lines.append("the twin has kube-proxy, but your cluster has none")
     return lines
@@ -133,17 +144,25 @@ def _describe_network(twin: Twin, *, has_flannel: bool, proxy_mode: str | None) 
 
 def _advise_on(plugin: str) -> str:
     """Say how a twin gets the plugin of its source."""
-    keys = {"manifests": "calico.yaml"} if plugin == "Calico" else {"chart": "CHART", "values": "values.yaml"}
+    keys = (
+        {"manifests": "calico.yaml"}
+        if plugin == "Calico"
+        else {"chart": "CHART", "values": "values.yaml"}
+    )
     flags = " ".join(f"--setting network.{key}={value}" for key, value in keys.items())
     in_file = ", ".join(f"{key}: {value}" for key, value in keys.items())
-    return f"to test yours, give a drill {flags}, or add to a saved twin.yaml: network: {{{in_file}}}"
+    return (
+        f"to test yours, give a drill {flags}, or add to a saved twin.yaml: network: {{{in_file}}}"
+    )
 
 
 def _describe_endpoint(twin: Twin, control_planes: int) -> list[str]:
     if control_planes == 1:
         return ["load balancer: the twin has no kube-vip"] if twin.endpoint == "kube-vip" else []
     if twin.endpoint == "control-plane":
-        return ["load balancer: the twin has one, but your nodes reach the API at one control plane"]
+        return [
+            "load balancer: the twin has one, but your nodes reach the API at one control plane"
+        ]
     if twin.endpoint == "kube-vip":
         return ["load balancer: the twin has kubedrill's own instead of kube-vip"]
     return [f"load balancer: the twin has kubedrill's own; {_TEST_YOUR_OWN}"]

@@ -18,10 +18,13 @@ _TRUTHS = {"true": True, "yes": True, "on": True, "false": False, "no": False, "
 
 
 def valid_name(name: str) -> str:
-    """Return the name of a cluster if it is a DNS label (RFC 1123) and short enough to name nodes after it."""
+    """Return the name of a cluster if it is a DNS label (RFC 1123) and short enough to name
+    nodes after it.
+    """
     if not _DNS_LABEL.fullmatch(name) or len(name) > MAX_NAME:
         raise ValueError(
-            f"{name!r} is not a valid cluster name: use up to {MAX_NAME} lower-case letters, digits and '-', "
+            f"{name!r} is not a valid cluster name: "
+            f"use up to {MAX_NAME} lower-case letters, digits and '-', "
             "with a letter or digit at both ends (a DNS label)"
         )
     return name
@@ -45,18 +48,29 @@ def nearest(word: str, known: tuple[str, ...] | list[str]) -> str:
 
 
 def _typed(text: str) -> str:
-    """Return the text without spaces around it, and with letters and digits of Chinese keyboards made plain."""
+    """Return the text without spaces around it,
+    and with letters and digits of Chinese keyboards made plain.
+    """
     return unicodedata.normalize("NFKC", text).strip()
 
 
 def as_number(value: object) -> object:
     """Return the number that a text such as '2' means; anything else unchanged."""
-    return int(_typed(value)) if isinstance(value, str) and re.fullmatch(r"[-+]?[0-9]{1,9}", _typed(value)) else value
+    return (
+        int(_typed(value))
+        if isinstance(value, str) and re.fullmatch(r"[-+]?[0-9]{1,9}", _typed(value))
+        else value
+    )
 
 
 def as_mebibytes(value: object) -> int:
-    """Return the MiB that '2Gi', '2g', '512MB' or '2048' means. All units are powers of 1024, as in Docker."""
-    found = re.fullmatch(r"([0-9]{1,6}(?:\.[0-9]{1,6})?) ?(?:([mg])i?b?)?", _typed(str(value)).lower())
+    """Return the MiB that '2Gi', '2g', '512MB' or '2048' means.
+
+    All units are powers of 1024, as in Docker.
+    """
+    found = re.fullmatch(
+        r"([0-9]{1,6}(?:\.[0-9]{1,6})?) ?(?:([mg])i?b?)?", _typed(str(value)).lower()
+    )
     if not found:
         raise ValueError(f"{value!r} is not a size: write 2Gi or 1536Mi")
     return round(float(found[1]) * (1024 if found[2] == "g" else 1))
@@ -79,7 +93,9 @@ def _word(value: object) -> object:
 
 
 def as_text(value: object) -> object:
-    """Return a number or a truth value as Kubernetes writes it in a flag or label; anything else unchanged."""
+    """Return a number or a truth value as Kubernetes writes it in a flag or label;
+    anything else unchanged.
+    """
     if isinstance(value, bool):
         return str(value).lower()
     return str(value) if isinstance(value, int | float) else value
@@ -90,7 +106,10 @@ def _one_or_more(value: object) -> object:
 
 
 def _argument(value: object) -> object:
-    """Raise one error for an invalid argument. pydantic would raise one for each of the two types."""
+    """Raise one error for an invalid argument.
+
+    pydantic would raise one for each of the two types.
+    """
     texts = [as_text(item) for item in (value if isinstance(value, list) else [value])]
     if texts and all(isinstance(text, str) for text in texts):
         return texts if isinstance(value, list) else texts[0]
@@ -98,7 +117,10 @@ def _argument(value: object) -> object:
 
 
 def as_arguments(given: object) -> object:
-    """Return flags by name, without dashes. Accept lists, too: of '--v=4', or of kubeadm's {name: v, value: "4"}."""
+    """Return flags by name, without dashes.
+
+    Accept lists, too: of '--v=4', or of kubeadm's {name: v, value: "4"}.
+    """
     if isinstance(given, Mapping):
         return {str(name).lstrip("-"): value for name, value in given.items()}
     if not isinstance(given, list):
@@ -117,7 +139,10 @@ def as_arguments(given: object) -> object:
 
 
 def _gates(given: object) -> object:
-    """Return feature gates by name. Accept the text of the flag --feature-gates, too: 'A=true,B=false'."""
+    """Return feature gates by name.
+
+    Accept the text of the flag --feature-gates, too: 'A=true,B=false'.
+    """
     if not isinstance(given, str):
         return given
     pairs = [text.partition("=") for text in given.split(",") if text.strip()]

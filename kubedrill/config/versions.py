@@ -2,8 +2,8 @@
 
 A Kubernetes version is written in one of these forms:
 
-- '1.37': a minor version. A user who asks for it gets any patch version. As the version of a cluster or a build,
-  it stands for the patch version in the go.mod of images/components.
+- '1.37': a minor version. A user who asks for it gets any patch version. As the version of a
+  cluster or a build, it stands for the patch version in the go.mod of images/components.
 - '1.34.3': an exact version.
 - '~1.34.3': the same, or another patch version of 1.34 if no source has it.
 - DEFAULT and PREVIOUS: the user named no version, or wants one to upgrade from.
@@ -18,16 +18,16 @@ from pathlib import Path
 from kubedrill.errors import KubedrillError
 from kubedrill.system.paths import repository
 
-# Hosts of the official programs and images: Kubernetes first, then containerd, cri-tools, the CNI plugins and etcd, and
-# flannel's image.
+# Hosts of the official programs and images: Kubernetes first, then containerd, cri-tools, the CNI
+# plugins and etcd, and flannel's image.
 OFFICIAL = ("dl.k8s.io", "registry.k8s.io", "github.com", "ghcr.io")
 # Prefix of directories in images/components with a Kubernetes version.
 PREFIX = "kubernetes-"
 # The oldest Kubernetes version that kubedrill can run.
 OLDEST_MINOR = "1.32"
 DEFAULT, PREVIOUS = "default", "previous"
-# The versions whose packages images/pinned.toml has. They stand for DEFAULT and PREVIOUS only if a source has
-# none that suits among the minor versions in images/components.
+# The versions whose packages images/pinned.toml has. They stand for DEFAULT and PREVIOUS only if a
+# source has none that suits among the minor versions in images/components.
 FIXED = {DEFAULT: "1.34.3", PREVIOUS: "1.33.4"}
 # The last day on which each minor version gets patches: https://kubernetes.io/releases/
 END_OF_SUPPORT = {
@@ -75,12 +75,16 @@ def kubernetes_version(version: str) -> str:
     if is_exact(version):
         return f"v{version}"
     if version not in kubernetes_minors():
-        raise KubedrillError(f"Kubernetes {version} is not an exact version", todo=["see: invoke build --list"])
+        raise KubedrillError(
+            f"Kubernetes {version} is not an exact version", todo=["see: invoke build --list"]
+        )
     return required_version(components_dir() / f"{PREFIX}{version}" / "go.mod", "k8s.io/kubernetes")
 
 
 def parse(written: str, *, oldest: str = "") -> str:
-    """Return a version in the form that clusters and builds have. Arguments and errors as for `parse_wanted`.
+    """Return a version in the form that clusters and builds have.
+
+    Arguments and errors as for `parse_wanted`.
 
     A minor version replaces its usual patch version: 'v1.37.2' gives '1.37'.
     """
@@ -92,7 +96,8 @@ def parse(written: str, *, oldest: str = "") -> str:
 
 
 def parse_wanted(written: str, *, oldest: str = "") -> str:
-    """Return the Kubernetes version that a user asks for: 'v1.34.3' gives '1.34.3', 'latest' the newest minor version.
+    """Return the Kubernetes version that a user asks for: 'v1.34.3' gives '1.34.3',
+    'latest' the newest minor version.
 
     Args:
         oldest: minor version that is not too old; OLDEST_MINOR by default.
@@ -104,20 +109,28 @@ def parse_wanted(written: str, *, oldest: str = "") -> str:
         return word
     found = _WRITTEN.fullmatch(word)
     if not found:
-        raise ValueError(f"{written!r} is not a Kubernetes version; write it like 1.34, 1.34.3 or latest")
+        raise ValueError(
+            f"{written!r} is not a Kubernetes version; write it like 1.34, 1.34.3 or latest"
+        )
     about, minor, patch = found[1], found[2], found[3] or ""
     if number(minor) < number(oldest or OLDEST_MINOR):
-        raise ValueError(f"Kubernetes {minor}{patch} is too old: kubedrill runs {OLDEST_MINOR} and newer")
+        raise ValueError(
+            f"Kubernetes {minor}{patch} is too old: kubedrill runs {OLDEST_MINOR} and newer"
+        )
     return f"{about}{minor}{patch}" if patch else minor
 
 
 def exact(version: str) -> str:
-    """Return the version of a cluster or a build in the form that asks for no other: '1.37' gives '1.37.2'."""
+    """Return the version of a cluster or a build in the form that asks for no other:
+    '1.37' gives '1.37.2'.
+    """
     return kubernetes_version(version).removeprefix("v")
 
 
 def fits(wanted: str, version: str) -> bool:
-    """Return whether a build of an exact version, such as '1.34.3', serves a user who wants this one."""
+    """Return whether a build of an exact version, such as '1.34.3',
+    serves a user who wants this one.
+    """
     if wanted == DEFAULT and minor_of(version) in kubernetes_minors():
         return True
     if wanted == PREVIOUS and minor_of(version) in previous_minors():
@@ -137,7 +150,9 @@ def is_exact(version: str) -> bool:
 
 
 def in_components(wanted: str) -> str | None:
-    """Return the version that images/components has for a wanted one. An exact version is returned as it is.
+    """Return the version that images/components has for a wanted one.
+
+    An exact version is returned as it is.
 
     Returns:
         None for a minor version that images/components lacks.
@@ -161,17 +176,22 @@ def warn_if_untested(version: str) -> list[str]:
     if not is_untested(version):
         return []
     tested = f"{OLDEST_MINOR} to {newest_minor()}"
-    return [f"warning: kubedrill is tested with Kubernetes {tested}, and not with {minor_of(version)}"]
+    return [
+        f"warning: kubedrill is tested with Kubernetes {tested}, and not with {minor_of(version)}"
+    ]
 
 
 def etcd_serves(etcd: str, kubernetes: str) -> bool:
-    """Return whether an etcd, such as '3.5.30' or '3.6.5-0', starts with the flags of a version of kubeadm.
+    """Return whether an etcd, such as '3.5.30' or '3.6.5-0',
+    starts with the flags of a version of kubeadm.
 
-    From 1.36 on, kubeadm always sets flags that etcd got with 3.6 (kubernetes/kubernetes pull 135701). Before 1.34 it
-    sets experimental flags that etcd 3.7 has dropped.
+    From 1.36 on, kubeadm always sets flags that etcd got with 3.6 (kubernetes/kubernetes pull
+    135701). Before 1.34 it sets experimental flags that etcd 3.7 has dropped.
     """
     of_etcd, of_kubeadm = number(minor_of(etcd)), number(minor_of(kubernetes))
-    return not (of_etcd < (3, 6) and of_kubeadm >= (1, 36)) and not (of_etcd >= (3, 7) and of_kubeadm < (1, 34))
+    return not (of_etcd < (3, 6) and of_kubeadm >= (1, 36)) and not (
+        of_etcd >= (3, 7) and of_kubeadm < (1, 34)
+    )
 
 
 def number(version: str) -> tuple[int, ...]:
@@ -187,7 +207,10 @@ def covers(wanted: str, version: str) -> bool:
 
 
 def of_worker(wanted: str, cluster: str) -> str:
-    """Return the version of a worker's kubelet. PREVIOUS is the minor version before the cluster's."""
+    """Return the version of a worker's kubelet.
+
+    PREVIOUS is the minor version before the cluster's.
+    """
     return minor_before(FIXED.get(cluster, cluster)) if wanted == PREVIOUS else wanted
 
 
@@ -213,7 +236,9 @@ def required_version(go_mod: Path, module: str) -> str:
     pattern = rf"^(?:require)?\s*{re.escape(module)} (v\S+)"
     found = re.search(pattern, go_mod.read_text(), flags=re.MULTILINE)
     if not found:
-        raise KubedrillError(f"{go_mod} does not require {module}", todo=["restore the file: git checkout images"])
+        raise KubedrillError(
+            f"{go_mod} does not require {module}", todo=["restore the file: git checkout images"]
+        )
     return found.group(1)
 
 

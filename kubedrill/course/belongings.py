@@ -1,4 +1,7 @@
-"""What belongs to a lab outside the namespace shop. A lab does not begin if the user has something of the same name."""
+"""What belongs to a lab outside the namespace shop.
+
+A lab does not begin if the user has something of the same name.
+"""
 
 from __future__ import annotations
 
@@ -32,18 +35,38 @@ class Reserved(Described):
         """Return the fault for whole objects. The journal gets only their names."""
         named = [
             {key: item[key] for key in ("apiVersion", "kind")}
-            | {"metadata": {key: item["metadata"][key] for key in ("name", "namespace") if key in item["metadata"]}}
+            | {
+                "metadata": {
+                    key: item["metadata"][key]
+                    for key in ("name", "namespace")
+                    if key in item["metadata"]
+                }
+            }
             for item in objects
         ]
         return cls(("--filename=-",), to_yaml(named), manifest)
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         names = f"--ignore-not-found {shlex.join(self.names)}"
-        found = f'found=$(kubectl --request-timeout=10s get --output name {names}) && echo $found && [ -z "$found" ]'
+        found = (
+            f"found=$(kubectl --request-timeout=10s get --output name {names}) && echo $found && [ "
+            '-z "$found" ]'
+        )
         gone = Command.shell(ANY_CONTROL_PLANE, found, stdin=self.listed)
-        create = Command.shell(ANY_CONTROL_PLANE, "kubectl create --filename=-", stdin=self.manifest, timeout=120)
-        delete = Command.shell(ANY_CONTROL_PLANE, f"kubectl delete --wait=false {names}", stdin=self.listed)
-        return (Plan(before=(gone,), inject=(create,) if self.manifest else (), undo=(delete,), healed=(gone,)),)
+        create = Command.shell(
+            ANY_CONTROL_PLANE, "kubectl create --filename=-", stdin=self.manifest, timeout=120
+        )
+        delete = Command.shell(
+            ANY_CONTROL_PLANE, f"kubectl delete --wait=false {names}", stdin=self.listed
+        )
+        return (
+            Plan(
+                before=(gone,),
+                inject=(create,) if self.manifest else (),
+                undo=(delete,),
+                healed=(gone,),
+            ),
+        )
 
 
 @dataclass(frozen=True)
@@ -63,7 +86,10 @@ class Directory(OnNode):
         top = f"/root/{self.directory}"
         gone = Command(node, ("test", "!", "-e", top))
         write = 'mkdir -p "$(dirname "$1")" && cat >"$1"'
-        files = [Command(node, ("sh", "-c", write, "sh", f"{top}/{path}"), text) for path, text in self.files]
+        files = [
+            Command(node, ("sh", "-c", write, "sh", f"{top}/{path}"), text)
+            for path, text in self.files
+        ]
         return Plan(
             before=(gone,),
             inject=(Command(node, ("mkdir", top)), *files),

@@ -34,7 +34,10 @@ _CURL = "curl --silent --show-error --fail-early --fail --max-time 3 --output /d
 
 
 def check(cluster: Cluster, tell: Callable[[Question, CheckResult], None]) -> bool:
-    """Return whether the cluster works, from its API to its pods. The first answer that is not good ends the check."""
+    """Return whether the cluster works, from its API to its pods.
+
+    The first answer that is not good ends the check.
+    """
     with contextlib.closing(_questions(cluster)) as questions:
         for question, within in questions:
             found = ask(cluster, cluster.spec.name, question, within=within)
@@ -45,10 +48,20 @@ def check(cluster: Cluster, tell: Callable[[Question, CheckResult], None]) -> bo
 
 
 def _questions(cluster: Cluster) -> Generator[tuple[Question, float], None, None]:
-    """Yield questions with the seconds to wait for a good answer. Each one relies on those before it."""
+    """Yield questions with the seconds to wait for a good answer.
+
+    Each one relies on those before it.
+    """
     keys = cluster.spec.node_keys()
     planes = [key for key in keys if key.startswith("control-plane")]
-    yield _question("the API responds on a control plane", "控制平面上的 API 有响应", "kubectl get --raw /readyz"), 5
+    yield (
+        _question(
+            "the API responds on a control plane",
+            "控制平面上的 API 有响应",
+            "kubectl get --raw /readyz",
+        ),
+        5,
+    )
     for key in keys:
         node = f"{{{key}}}"
         yield _question(f"{node} has joined", f"{node} 已经加入", f"kubectl get node {node}"), 1
@@ -56,15 +69,30 @@ def _questions(cluster: Cluster) -> Generator[tuple[Question, float], None, None
         node = f"{{{key}}}"
         ready = f"kubectl wait --for=condition=Ready --timeout=5s node/{node}"
         yield _question(f"{node} is Ready", f"{node} 处于 Ready 状态", ready), _STARTS
-    versions = "kubectl get nodes --output 'jsonpath={range .items[*]}{.status.nodeInfo.kubeletVersion}{\"\\n\"}{end}'"
+    versions = (
+        "kubectl get nodes --output 'jsonpath={range "
+        '.items[*]}{.status.nodeInfo.kubeletVersion}{"\\n"}{end}\''
+    )
     same = f"! {versions} | grep -vxF {cluster.spec.version()}"
-    yield _question(f"all nodes have {cluster.spec.version()}", f"所有节点都是 {cluster.spec.version()}", same), 1
+    yield (
+        _question(
+            f"all nodes have {cluster.spec.version()}",
+            f"所有节点都是 {cluster.spec.version()}",
+            same,
+        ),
+        1,
+    )
     with inject(shop.application(), cluster, Journal.of(cluster.spec.name)):
-        rollout = f"kubectl --namespace {shop.NAMESPACE} rollout status deployment/{shop.WEB} --timeout=10s"
+        rollout = (
+            f"kubectl --namespace {shop.NAMESPACE} rollout status deployment/{shop.WEB} "
+            "--timeout=10s"
+        )
         yield _question("a Deployment gets its pods", "Deployment 能得到它的 Pod", rollout), _STARTS
         pods = _addresses(cluster)
         for key in planes:
-            asked = _question(f"{{{key}}} reaches the pods", f"{{{key}}} 能访问这些 Pod", f"{_CURL} {pods}")
+            asked = _question(
+                f"{{{key}}} reaches the pods", f"{{{key}}} 能访问这些 Pod", f"{_CURL} {pods}"
+            )
             yield asked.model_copy(update={"at": key}), 5
         service = f"http://{shop.WEB}.{shop.NAMESPACE}"
         reach = _question(
@@ -76,7 +104,10 @@ def _questions(cluster: Cluster) -> Generator[tuple[Question, float], None, None
         yield reach.model_copy(update={"pods": workers or planes}), _STARTS
     if len(planes) > 1:
         members = f"{etcd.LIST} | grep -c ', started, ' | grep -qx {len(planes)}"
-        yield _question(f"etcd has {len(planes)} members", f"etcd 有 {len(planes)} 个成员", members), 5
+        yield (
+            _question(f"etcd has {len(planes)} members", f"etcd 有 {len(planes)} 个成员", members),
+            5,
+        )
         servers = _question(
             f"the load balancer knows {len(planes)} API servers that are ready",
             f"负载均衡器后面有 {len(planes)} 个就绪的 API server",
@@ -97,21 +128,29 @@ def _addresses(cluster: Cluster) -> str:
 
 
 def take_in(platform: Platform, cluster: Cluster, console: Reporter) -> Cluster:
-    """Give a cluster that works what `up` gives to others, and allow all tasks. Return its new handle."""
+    """Give a cluster that works what `up` gives to others, and allow all tasks.
+
+    Return its new handle.
+    """
     spec = cluster.spec
     planes = of_role(cluster.nodes, "control-plane")
-    patches = [File(f"{PATCHES}/{name}", text) for name, text in kubeadm_patches(cluster.slow).items()]
+    patches = [
+        File(f"{PATCHES}/{name}", text) for name, text in kubeadm_patches(cluster.slow).items()
+    ]
     for node in planes:
         node.run(["cp", "--preserve", bare_nodes.USUAL, INIT_CONFIG])
         node.write(patches)  # `kubeadm upgrade` reads them
-    # Nodes that join later read the kubelet's settings from the cluster. Those of the first nodes are in files.
+    # Nodes that join later read the kubelet's settings from the cluster. Those of the first nodes
+    # are in files.
     upload = ("kubeadm", "init", "phase", "upload-config", "kubelet", "--config", INIT_CONFIG)
     on_a_control_plane(cluster, Command(ANY_CONTROL_PLANE, upload))
     for node in of_role(cluster.nodes, *KUBERNETES):
         node.write([File(JOINED, "")])
     losses.mark_cluster({node.name: node for node in planes})
     host = host_name.find_address(
-        planes[0], addresses(platform.provider, spec.name).gateway, is_docker_remote=bool(cluster.proxy)
+        planes[0],
+        addresses(platform.provider, spec.name).gateway,
+        is_docker_remote=bool(cluster.proxy),
     )
     host_name.add_to_coredns(Kube(cluster.admin_conf(), timeout=cluster.limit(5)), host)
     known = record.load(platform.provider, spec.name)

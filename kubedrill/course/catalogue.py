@@ -58,13 +58,15 @@ class Question(_Strict):
 
     Args:
         says: what a user wants, in words that do not tell the cause.
-        run: a script that succeeds if all is well, and else says in its last line what it saw. It runs on a control
-            plane, or on the node `at`, with the functions of prelude.sh.
-        pods: the command runs in a new pod on each of these nodes instead. Without a command, the pods must start.
+        run: a script that succeeds if all is well, and else says in its last line what it saw. It
+            runs on a control plane, or on the node `at`, with the functions of prelude.sh.
+        pods: the command runs in a new pod on each of these nodes instead. Without a command, the
+            pods must start.
         namespace: of the new pods.
         labels: of the new pods.
         stays: seconds for which the command must go on succeeding.
-        part: in an exam, this check earns a part of the task's points. It must fail while the lab is untouched.
+        part: in an exam, this check earns a part of the task's points. It must fail while the lab
+            is untouched.
     """
 
     says: Spoken
@@ -98,7 +100,9 @@ class Repair(_Strict):
     minutes: int
     needs: Mapping[str, Any] = {"controlPlanes": 1, "workers": 2}
     title: Spoken | None = None
-    covers: Sequence[Annotated[str, AfterValidator(_known)]] = Field(default=("components",), min_length=1)
+    covers: Sequence[Annotated[str, AfterValidator(_known)]] = Field(
+        default=("components",), min_length=1
+    )
     docs: tuple[Annotated[str, AfterValidator(_allowed)], ...] = ()
     task: bool = False
     exam: Sequence[Literal["web", "dns", "worker-2"]] | None = None
@@ -152,12 +156,15 @@ def find(name: str) -> Repair:
     if name not in names:
         near = difflib.get_close_matches(name, names, n=1)
         guess = f"; did you mean '{near[0]}'?" if near else ""
-        raise InvalidSpec(f"there is no lab '{name}'{guess}", todo=["see all labs: invoke course --list"])
+        raise InvalidSpec(
+            f"there is no lab '{name}'{guess}", todo=["see all labs: invoke course --list"]
+        )
     return read(name, (FOLDER / f"{name}.toml").read_text("utf-8"))
 
 
 def on_cluster(text: str, cluster: str) -> str:
-    """Replace each node in braces by its full name: {worker-1} is lab-worker-1 in the cluster `lab`.
+    """Replace each node in braces by its full name:
+    {worker-1} is lab-worker-1 in the cluster `lab`.
 
     Args:
         cluster: '' for the short names.

@@ -46,7 +46,7 @@ _LEAVE_SPARE = """until kubectl get node {worker-2} --output jsonpath='{.spec.ta
 do sleep 0.5; done
 delete="kubectl delete pods --field-selector spec.nodeName={worker-2} --force --grace-period=0"
 $delete --namespace kube-system --selector k8s-app=kube-dns
-$delete --namespace local-path-storage"""
+$delete --namespace local-path-storage"""  # noqa: E501
 Answers = Sequence[tuple[Question, CheckResult]]
 
 
@@ -103,7 +103,11 @@ def choose(seed: str, form: str = AT_ONCE) -> list[Repair]:
         full = len(chosen) + round(TASKS * domain.weight / 100)
         for repair in pool:
             taken = {thing for other in chosen for thing in other.exam or ()}
-            if repair.domain.name == domain.name and len(chosen) < full and not taken & {*(repair.exam or ())}:
+            if (
+                repair.domain.name == domain.name
+                and len(chosen) < full
+                and not taken & {*(repair.exam or ())}
+            ):
                 chosen.append(repair)
     return chosen
 
@@ -142,7 +146,10 @@ def begin(
 
 
 def prepare_next(cluster: Cluster, exam: Exam, console: Reporter) -> None:
-    """Break a healthy cluster for the next task of the form `repairs`. Its time runs from then on."""
+    """Break a healthy cluster for the next task of the form `repairs`.
+
+    Its time runs from then on.
+    """
     number = len(exam.done) + 1
     lab = catalogue.find(exam.labs[number - 1])
     with practice.preparing(cluster, NAME, [lab], console, stays_open=bool(exam.done)) as setting:
@@ -150,7 +157,10 @@ def prepare_next(cluster: Cluster, exam: Exam, console: Reporter) -> None:
 
 
 def current(cluster: str) -> Exam | None:
-    """Return the exam that is open in a cluster, or None. Between two tasks, its lab has no `since`."""
+    """Return the exam that is open in a cluster, or None.
+
+    Between two tasks, its lab has no `since`.
+    """
     now, file = practice.current(cluster), practice.exam_file(cluster)
     if now is None or now.lab != NAME or not file.exists():
         return None
@@ -173,7 +183,8 @@ def hand_in(cluster: Cluster, exam: Exam, now: Practice) -> Exam:
     if exam.result:
         paths.write_whole(saved_in(exam), json.dumps(exam.result, indent=1) + "\n")
     else:
-        practice.note(name, Practice(NAME, 0.0))  # first, or a crash would grade the next task unseen
+        # First, or a crash would grade the next task unseen.
+        practice.note(name, Practice(NAME, 0.0))
     _note(name, exam)
     return exam
 
@@ -200,12 +211,16 @@ def graded(
     """Return an exam with the grades of its open tasks, and with its result if no task is left."""
     points, done = exam.points(), list(exam.done)
     for number, answers in zip(exam.open_numbers, found, strict=True):
-        done.append(_grade(cluster, catalogue.find(exam.labs[number - 1]), points[number - 1], answers))
+        done.append(
+            _grade(cluster, catalogue.find(exam.labs[number - 1]), points[number - 1], answers)
+        )
     downtime = None
     if gaps is not None and exam.downtime is not None:
         downtime = exam.downtime + sum(gap.measured for gap in gaps)
     seconds = exam.seconds + ended.solved - ended.since
-    exam = replace(exam, done=done, began=exam.began or ended.since, seconds=seconds, downtime=downtime)
+    exam = replace(
+        exam, done=done, began=exam.began or ended.since, seconds=seconds, downtime=downtime
+    )
     return exam if exam.open_numbers else replace(exam, result=_result(exam))
 
 

@@ -13,8 +13,13 @@ from kubedrill.course.pages import duration
 _WORDS = {
     "en": {
         "tasks": "Exam with the seed {}: {} tasks, in any order. You pass with {} of 100 points.",
-        "repairs": "Exam with the seed {}: {} repairs, one after another. You pass with {} of 100 points.",
-        "where": "Objects are in the namespace shop. All tools are on control-plane-1; from there, `ssh NODE` works.",
+        "repairs": (
+            "Exam with the seed {}: {} repairs, one after another. You pass with {} of 100 points."
+        ),
+        "where": (
+            "Objects are in the namespace shop. All tools are on control-plane-1; "
+            "from there, `ssh NODE` works."
+        ),
         "task": "{}. {}, {:g} points",
         "left": "{} left.",
         "over": "The time has been up for {}.",
@@ -23,7 +28,9 @@ _WORDS = {
         "again": "show this task again",
         "hand in": "hand in, once, at the end",
         "go on": "hand in, and get the next task",
-        "handing in": "Task {} is handed in, and the clock is stopped. Your fix has up to {} to show.",
+        "handing in": (
+            "Task {} is handed in, and the clock is stopped. Your fix has up to {} to show."
+        ),
         "domain": "{} of {} tasks solved",
         "points": "{:g} of {:g} points",
         "score": "{}: {:g} of 100 points (needed: {}), in {} (allowed: {})",
@@ -38,7 +45,7 @@ _WORDS = {
     "zh": {
         "tasks": "考试（种子 {}）：共 {} 题，顺序不限。满分 100，{} 分及格。",
         "repairs": "考试（种子 {}）：共 {} 道修复题，逐题进行。满分 100，{} 分及格。",
-        "where": "各对象都在命名空间 shop 里。所有工具都在 control-plane-1 上；在那里可以用 `ssh 节点`。",
+        "where": "各对象都在命名空间 shop 里。所有工具都在 control-plane-1 上；在那里可以用 `ssh 节点`。",  # noqa: E501
         "task": "{}. {}，{:g} 分",
         "left": "还剩 {}。",
         "over": "已经超时 {}。",
@@ -100,7 +107,9 @@ def clock(given: Exam, elapsed: float, language: str) -> str:
 def handing_in(given: Exam, language: str) -> str:
     """Return what is said before the open task of the form `repairs` is checked."""
     lab = catalogue.find(given.labs[len(given.done)])
-    return _WORDS[language]["handing in"].format(len(given.done) + 1, duration(practice.patience(lab)))
+    return _WORDS[language]["handing in"].format(
+        len(given.done) + 1, duration(practice.patience(lab))
+    )
 
 
 def verdicts(result: Mapping[str, Any], cluster: str, language: str) -> Iterator[str]:
@@ -122,7 +131,10 @@ def verdicts(result: Mapping[str, Any], cluster: str, language: str) -> Iterator
 
 
 def _score(result: Mapping[str, Any], graded: Mapping[str, Any]) -> tuple[float, float]:
-    """Return what a task has earned, and what it is worth. Older results have only the points of domains."""
+    """Return what a task has earned, and what it is worth.
+
+    Older results have only the points of domains.
+    """
     if "points" in graded:
         return graded["score"], graded["points"]
     domain = next(domain for domain in result["domains"] if domain["name"] == graded["domain"])
@@ -131,7 +143,10 @@ def _score(result: Mapping[str, Any], graded: Mapping[str, Any]) -> tuple[float,
 
 
 def _translations(lab: str, cluster: str, language: str) -> dict[str, str]:
-    """Return the texts of a lab's checks by their English ones. An older result may have other checks."""
+    """Return the texts of a lab's checks by their English ones.
+
+    An older result may have other checks.
+    """
     return {
         on_cluster(question.says["en"], cluster): on_cluster(question.says[language], cluster)
         for question in (*catalogue.find(lab).ask, practice.UNNOTICED)
@@ -154,7 +169,9 @@ def end(given: Exam, language: str) -> Iterator[str]:
     words, result = _WORDS[language], given.result
     verdict, limit = "PASSED" if result["passed"] else "FAILED", result["limit_seconds"]
     took = duration(result["seconds"])
-    yield words["score"].format(verdict, result["score"], result["pass_mark"], took, duration(limit))
+    yield words["score"].format(
+        verdict, result["score"], result["pass_mark"], took, duration(limit)
+    )
     if result["seconds"] > limit:
         yield words["late"].format(duration(result["seconds"] - limit))
     down = result["downtime_seconds"]

@@ -15,8 +15,12 @@ _UPCOMING = 3
 _WORDS = {
     "en": {
         "head": "Practice for the CKA: {} labs, each on a real cluster. You have solved {}.",
-        "open": "The lab {0} is still set up in your cluster. To read its task again: invoke course {0}",
-        "unfinished": "The last --break, --exam or --undo has not finished. If it broke off, repeat it.",
+        "open": (
+            "The lab {0} is still set up in your cluster. To read its task again: invoke course {0}"
+        ),
+        "unfinished": (
+            "The last --break, --exam or --undo has not finished. If it broke off, repeat it."
+        ),
         "begin": "Begin with these:",
         "continue": "Continue with these:",
         "progress": "{:>2} of {:>2} solved, {} % of the exam",
@@ -96,7 +100,7 @@ def _progress(labs: Sequence[Repair], solved: Mapping[str, float], language: str
         filled = _BAR * done // len(own) or min(done, 1)
         bar = ("#" * filled).ljust(_BAR, ".")
         title = pages.padded(domain.title[language], width)
-        yield f"{title}  [{bar}] {_WORDS[language]['progress'].format(done, len(own), domain.weight)}"
+        yield f"{title}  [{bar}] {_WORDS[language]['progress'].format(done, len(own), domain.weight)}"  # noqa: E501
 
 
 def labs_page(

@@ -22,7 +22,10 @@ _WORDS = {
         "needs": "The lab needs a cluster with {} and {}{}. If you have none, --break creates it.",
         "previous": ", on the previous version of Kubernetes",
         "where": "The lab's objects are in the namespace shop.",
-        "saved": "Undoing this lab restores a checkpoint, so all your other changes to the cluster are lost, too.",
+        "saved": (
+            "Undoing this lab restores a checkpoint, "
+            "so all your other changes to the cluster are lost, too."
+        ),
         "begin": "begin this lab",
         "shell": "open a shell in a node",
         "check": "check your work",
@@ -36,7 +39,9 @@ _WORDS = {
         "peeked": "Done in {}, with the solution. The lab counts as solved once you do it without.",
         "unsolved": "Not solved yet: {} of {} checks failed.",
         "unsolved one": "Not solved yet.",
-        "settles": "A correct fix can take up to {} to show. To wait for it: invoke course --check --wait",
+        "settles": (
+            "A correct fix can take up to {} to show. To wait for it: invoke course --check --wait"
+        ),
         "again": "Downtime cannot be taken back. To try again: invoke course --break {}",
         "felt": "The shop was down for {:.1f} s while you worked.",
         "spared": "The shop's customers noticed nothing.",
@@ -49,7 +54,8 @@ _WORDS = {
         "solution": "The solution:",
         "teaches": "Why: {}",
         "docs": "In the documentation:",
-        "installed": "you have installed {0}. kubedrill has added volumes and network policies, as `up` does, and "
+        "installed": "you have installed {0}. kubedrill has added volumes and network policies, "
+        "as `up` does, and "
         "every command works with it now: invoke scenario hello --name {0}",
         "unfinished": "Fix this next. To see all steps: invoke course by-hand",
     },
@@ -59,7 +65,7 @@ _WORDS = {
         "solved": "已解决，用时 {}",
         "report": "同事反映：{}",
         "task": "你的任务：{}",
-        "needs": "这个实验需要一个有 {} 个控制平面节点和 {} 个工作节点的集群{}。如果集群不存在，--break 会创建它。",
+        "needs": "这个实验需要一个有 {} 个控制平面节点和 {} 个工作节点的集群{}。如果集群不存在，--break 会创建它。",  # noqa: E501
         "previous": "，并且运行 Kubernetes 的上一个版本",
         "where": "实验的各个对象都在命名空间 shop 里。",
         "saved": "还原这个实验时会恢复检查点，你在集群里做的其他修改也会一并消失。",
@@ -112,7 +118,9 @@ def title(repair: Repair, language: str) -> str:
     return re.split(r"(?<=[.。])", repair.report[language], maxsplit=1)[0]
 
 
-def contents(repairs: Sequence[Repair], solved: Mapping[str, float], language: str) -> Iterator[str]:
+def contents(
+    repairs: Sequence[Repair], solved: Mapping[str, float], language: str
+) -> Iterator[str]:
     """Yield a line for each lab, with its title, level and minutes."""
     words = _WORDS[language]
     width = max(len(lab.name) for lab in repairs)
@@ -174,7 +182,9 @@ def answers(
         yield "PASS" if good else "FAIL", on_cluster(question.says[language], cluster), seen
 
 
-def checks(found: Sequence[tuple[Question, CheckResult]], cluster: str, language: str) -> Iterator[str]:
+def checks(
+    found: Sequence[tuple[Question, CheckResult]], cluster: str, language: str
+) -> Iterator[str]:
     """Yield one line for each check that passed, and two for each that failed."""
     for verdict, says, seen in answers(found, cluster, language):
         if verdict == "PASS":
@@ -192,7 +202,13 @@ def failure(says: str, seen: str, language: str) -> tuple[str, str]:
 
 
 def end(
-    repair: Repair, seconds: float, hints: int, gaps: Sequence[Gap] | None, language: str, *, peeked: bool = False
+    repair: Repair,
+    seconds: float,
+    hints: int,
+    gaps: Sequence[Gap] | None,
+    language: str,
+    *,
+    peeked: bool = False,
 ) -> Iterator[str]:
     """Yield what is said about a solved lab.
 
@@ -220,7 +236,9 @@ def end(
 def unsolved(language: str, found: Sequence[tuple[Question, CheckResult]] = ()) -> str:
     """Return the verdict on a lab that is not solved."""
     failed = sum(not good for _, (good, _) in found)
-    return _WORDS[language]["unsolved" if len(found) > 1 else "unsolved one"].format(failed, len(found))
+    return _WORDS[language]["unsolved" if len(found) > 1 else "unsolved one"].format(
+        failed, len(found)
+    )
 
 
 def advice(
@@ -250,7 +268,9 @@ def unfinished(language: str) -> str:
 
 
 def solution(repair: Repair, cluster: str, language: str) -> Iterator[str]:
-    """Yield the commands that find the cause and those that fix it, the reason, and what to read."""
+    """Yield the commands that find the cause and those that fix it, the reason,
+    and what to read.
+    """
     words = _WORDS[language]
     if repair.find:
         yield words["find"]
@@ -259,7 +279,8 @@ def solution(repair: Repair, cluster: str, language: str) -> Iterator[str]:
         yield f"    #   ... {on_cluster(shows, cluster)}"
     yield words["solution"]
     for command in repair.solution:
-        indent = "" if "<<" in command else "    "  # a shell would not find the end of an indented here-document
+        # A shell would not find the end of an indented here-document.
+        indent = "" if "<<" in command else "    "
         yield from (f"{indent}{line}" for line in on_cluster(command, cluster).strip().splitlines())
     yield words["teaches"].format(repair.teaches[language])
     if repair.docs:

@@ -1,4 +1,6 @@
-"""Break a cluster for a lab, check what the learner repaired, and count what it cost the shop's customers."""
+"""Break a cluster for a lab, check what the learner repaired,
+and count what it cost the shop's customers.
+"""
 
 from __future__ import annotations
 
@@ -48,12 +50,17 @@ _SETTLES = 20
 _COMPILED = ("metrics-server", "metallb")
 # Events of earlier labs would mislead, and those of the pods of checks would tell the cause.
 _FORGET = "timeout 2 kubectl delete --raw /api/v1/namespaces/{}/events"
-UNNOTICED = Question(says={"en": "the customers of the shop noticed nothing", "zh": "商店的顾客没有任何察觉"})
+UNNOTICED = Question(
+    says={"en": "the customers of the shop noticed nothing", "zh": "商店的顾客没有任何察觉"}
+)
 
 
 @dataclass(frozen=True)
 class Unnamed:
-    """A fault that stays when the block ends. The journal and all messages know it by its lab's name only."""
+    """A fault that stays when the block ends.
+
+    The journal and all messages know it by its lab's name only.
+    """
 
     fault: Fault
     lab: str
@@ -69,7 +76,10 @@ class Unnamed:
         """
         plans = []
         for plan in self.fault.plans(cluster, mark):
-            undo = [replace(step, merges=False) if isinstance(step, KeepEdits) else step for step in plan.undo]
+            undo = [
+                replace(step, merges=False) if isinstance(step, KeepEdits) else step
+                for step in plan.undo
+            ]
             plans.append(replace(plan, undo=tuple(undo), left_out=True, means=""))
         return tuple(plans)
 
@@ -80,7 +90,8 @@ class Practice:
 
     Args:
         lab: its name.
-        since: when the cluster was broken, in seconds since 1970; 0 while that is being done or undone.
+        since: when the cluster was broken, in seconds since 1970; 0 while that is being done or
+            undone.
         hints: how many the learner has asked for.
         solved: when the first check found everything well, in seconds since 1970; 0 until then.
         peeked: whether the learner read the solution before that.
@@ -125,11 +136,18 @@ def misfits(repair: Repair, cluster: Cluster) -> list[str]:
 
 
 def in_use(cluster: Cluster, *, after_lab: bool = False) -> list[str]:
-    """Return where a cluster has pods of the user. Right after a lab, single pods are the learner's tries."""
+    """Return where a cluster has pods of the user.
+
+    Right after a lab, single pods are the learner's tries.
+    """
     found = Kube(cluster.admin_conf(), timeout=cluster.limit(5)).items("/api/v1/pods")
     pods = [pod for pod in found if not after_lab or pod["metadata"].get("ownerReferences")]
     # Learners leave pods of the course's own image behind.
-    own = [pod for pod in pods if any(container["image"] != HELLO for container in pod["spec"]["containers"])]
+    own = [
+        pod
+        for pod in pods
+        if any(container["image"] != HELLO for container in pod["spec"]["containers"])
+    ]
     if others := sorted({pod["metadata"]["namespace"] for pod in own} - set(EXPECTED_IN_LABS)):
         return [f"it has pods in {', '.join(others)}, and a lab breaks them, too"]
     return []
@@ -215,7 +233,9 @@ def preparing(
     *,
     stays_open: bool = False,
 ) -> Iterator[LabSetup]:
-    """Open the shop, and yield what breaks the cluster. The lab begins when the block ends; an error undoes it.
+    """Open the shop, and yield what breaks the cluster.
+
+    The lab begins when the block ends; an error undoes it.
 
     Args:
         lab: the name of the only one of the `labs`, or that of an exam.
@@ -231,7 +251,9 @@ def preparing(
             _save(cluster, lab, console)
         with console.step("started the web shop whose downtime the lab measures"):
             # These are undone after the shop, whose claims keep volumes alive.
-            setting.inject(*(Reserved(tuple(lab.creates)) for lab in labs if lab.creates), shop.application())
+            setting.inject(
+                *(Reserved(tuple(lab.creates)) for lab in labs if lab.creates), shop.application()
+            )
             setting.run(_FORGET.format("kube-system"), check=False)
             setting.inject(shop.customer(customer, shop.open_for_business(cluster)))
             shop.await_customer(cluster, customer)
@@ -244,7 +266,10 @@ def preparing(
                 close(name)
         if isinstance(error, FaultRefused):
             todo = ["use a cluster of its own: add --name repair"]
-            what = f"{name} has something that {lab} would replace, and delete afterwards; nothing was changed"
+            what = (
+                f"{name} has something that {lab} would replace, and delete afterwards; "
+                "nothing was changed"
+            )
             raise KubedrillError(what, evidence=error.evidence, todo=todo) from error
         raise
     setting.practice = Practice(lab, time.time())
@@ -274,11 +299,14 @@ def _await_symptom(cluster: Cluster, repair: Repair) -> None:
     def well() -> bool:
         quick_first = sorted(repair.ask, key=lambda question: bool(question.pods))
         return all(
-            ask(cluster, cluster.spec.name, check, within=_SOON if check.pods else 0)[0] for check in quick_first
+            ask(cluster, cluster.spec.name, check, within=_SOON if check.pods else 0)[0]
+            for check in quick_first
         )
 
     try:
-        until(well, lambda yes: (not yes, "nothing is wrong yet"), within=_SHOWS, what="the symptom")
+        until(
+            well, lambda yes: (not yes, "nothing is wrong yet"), within=_SHOWS, what="the symptom"
+        )
     except TimedOut as error:
         raise KubedrillError(
             f"the lab {repair.name} does not show in {cluster.spec.name}; it was undone",
@@ -291,10 +319,13 @@ def check(
 ) -> Sequence[tuple[Question, CheckResult]]:
     """Ask the cluster everything that the lab wants, all at once."""
     with ThreadPoolExecutor(max_workers=len(repair.ask)) as pool:
-        answers = pool.map(lambda question: ask(cluster, cluster.spec.name, question, within=within), repair.ask)
+        answers = pool.map(
+            lambda question: ask(cluster, cluster.spec.name, question, within=within), repair.ask
+        )
         # The time that a good answer took would read like a measurement.
         found = [
-            (question, (good, "" if good else seen)) for question, (good, seen) in zip(repair.ask, answers, strict=True)
+            (question, (good, "" if good else seen))
+            for question, (good, seen) in zip(repair.ask, answers, strict=True)
         ]
     if repair.unnoticed and (now := current(cluster.spec.name)):
         gaps = outages(cluster, repair, now)
@@ -311,7 +342,10 @@ def patience(repair: Repair) -> int:
 
 
 def check_patiently(cluster: Cluster, repair: Repair) -> Sequence[tuple[Question, CheckResult]]:
-    """Repeat the checks until they pass, or until a right fix would have shown. Return the last answers."""
+    """Repeat the checks until they pass, or until a right fix would have shown.
+
+    Return the last answers.
+    """
     found: list[tuple[Question, CheckResult]] = []
 
     def failed() -> list[Question]:
@@ -327,7 +361,10 @@ def check_patiently(cluster: Cluster, repair: Repair) -> Sequence[tuple[Question
 
 
 def outages(cluster: Cluster, repair: Repair, practice: Practice) -> tuple[Gap, ...] | None:
-    """Return when the shop was down from the fault to the repair. None if its customer cannot be asked."""
+    """Return when the shop was down from the fault to the repair.
+
+    None if its customer cannot be asked.
+    """
     try:
         return shop.missed(cluster, repair.customer, practice.since, practice.solved or time.time())
     except KubedrillError:
@@ -335,7 +372,9 @@ def outages(cluster: Cluster, repair: Repair, practice: Practice) -> tuple[Gap, 
 
 
 def undo(cluster: Cluster, tell: Callable[[str], None], console: Reporter | None = None) -> None:
-    """Undo everything that the lab changed, whether it was repaired or not. A checkpoint outdates the cluster's handle.
+    """Undo everything that the lab changed, whether it was repaired or not.
+
+    A checkpoint outdates the cluster's handle.
 
     Raises:
         HealFailed: the cluster cannot be repaired.
@@ -344,13 +383,17 @@ def undo(cluster: Cluster, tell: Callable[[str], None], console: Reporter | None
     close(cluster.spec.name)
 
 
-def remove_faults(cluster: Cluster, tell: Callable[[str], None], console: Reporter | None = None) -> None:
+def remove_faults(
+    cluster: Cluster, tell: Callable[[str], None], console: Reporter | None = None
+) -> None:
     """Do what `undo` does, but leave the lab or the exam open."""
     name = cluster.spec.name
     if now := current(name):  # a lab that is half undone must not pass
         note(name, replace(now, since=0.0))
     console = console or Console()
-    heal(cluster, Journal.of(name), tell, whole_cluster.cluster_undo(name, console), note=console.say)
+    heal(
+        cluster, Journal.of(name), tell, whole_cluster.cluster_undo(name, console), note=console.say
+    )
 
 
 def exam_file(cluster: str) -> Path:

@@ -28,7 +28,8 @@ from kubedrill.terminal import terminal_text
 
 # Seconds in which a healthy cluster responds, and in which a kubelet accepts a new pod.
 WITHIN = 4.0
-# Seconds for one command, and for the start of a pod that a kubelet works on: a busy host is slow, but not broken.
+# Seconds for one command, and for the start of a pod that a kubelet works on: a busy host is slow,
+# but not broken.
 _BUSY = 30.0
 LABEL = "asked-by"
 _CREATING, _NO_SANDBOX = "ContainerCreating", "FailedCreatePodSandBox"
@@ -46,7 +47,9 @@ _NO_RESPONSE = re.compile(
 _REASON = re.compile(r"^Error from server \(\w+\): ")
 
 
-def ask(cluster: ClusterNodes, name: str, question: Question, *, within: float = WITHIN) -> CheckResult:
+def ask(
+    cluster: ClusterNodes, name: str, question: Question, *, within: float = WITHIN
+) -> CheckResult:
     """Return whether a user's wish is fulfilled, and what was seen.
 
     Args:
@@ -58,7 +61,9 @@ def ask(cluster: ClusterNodes, name: str, question: Question, *, within: float =
 
     def run() -> Result:
         if question.at:
-            return cluster.node(question.at).run(script, stdin=steps.prelude(), check=False, show=False, timeout=_BUSY)
+            return cluster.node(question.at).run(
+                script, stdin=steps.prelude(), check=False, show=False, timeout=_BUSY
+            )
         command = Command(ANY_CONTROL_PLANE, script, steps.prelude(), timeout=_BUSY)
         return perform.on_a_control_plane(cluster, command, check=False)
 
@@ -85,7 +90,11 @@ def _attempt(run: Callable[[], Result]) -> str:
 def describe_failure(result: Result) -> str:
     """Return what a failed check saw: that the API is not available, else its last line."""
     # kubectl exec adds a line of its own.
-    errors = [line for line in result.stderr.splitlines() if not line.startswith("command terminated with")]
+    errors = [
+        line
+        for line in result.stderr.splitlines()
+        if not line.startswith("command terminated with")
+    ]
     for line in reversed(errors):
         if _NO_RESPONSE.match(line):
             return _describe_api_failure(line)
@@ -93,7 +102,11 @@ def describe_failure(result: Result) -> str:
     if not lines:
         return f"the check ended with exit status {result.status}"
     last = _REASON.sub("", terminal_text.printable(lines[-1]))
-    return last if len(last) <= _LONGEST_LINE else f"{last[: _LONGEST_LINE // 2]} ... {last[-_LONGEST_LINE // 2 :]}"
+    return (
+        last
+        if len(last) <= _LONGEST_LINE
+        else f"{last[: _LONGEST_LINE // 2]} ... {last[-_LONGEST_LINE // 2 :]}"
+    )
 
 
 def _describe_api_failure(line: str) -> str:
@@ -118,7 +131,9 @@ def _failure(run: Callable[[], Result], within: float) -> str:
 
 
 def _relapse(run: Callable[[], Result], seconds: float) -> str:
-    """Return '' if a command goes on succeeding for so long, else when it failed and what it said."""
+    """Return '' if a command goes on succeeding for so long,
+    else when it failed and what it said.
+    """
     began = time.monotonic()
     said = until(
         lambda: _attempt(run),
@@ -140,7 +155,9 @@ class _NewPods:
         self._mine = ("pods", "--selector", f"{LABEL}={self._mark}")
 
     def failure(self, script: tuple[str, ...], within: float) -> str:
-        """Return '' if all pods start and the script succeeds in each, else what was seen on which node."""
+        """Return '' if all pods start and the script succeeds in each,
+        else what was seen on which node.
+        """
         began = time.monotonic()
         pods = to_yaml([self._pod(pod, within) for pod in self._nodes])
         try:
@@ -151,12 +168,18 @@ class _NewPods:
 
                 def one(pod: str) -> str:
                     inside = ("-i", pod, "--", *script)
-                    return _failure(lambda: self._kubectl("exec", *inside, stdin=steps.prelude()), within / 2)
+                    return _failure(
+                        lambda: self._kubectl("exec", *inside, stdin=steps.prelude()), within / 2
+                    )
 
                 with ThreadPoolExecutor(max_workers=len(self._nodes)) as pool:
                     wrong = dict(zip(self._nodes, pool.map(one, self._nodes), strict=True))
         finally:
-            _attempt(lambda: self._kubectl("delete", *self._mine, "--wait=false", "--grace-period=0", "--force"))
+            _attempt(
+                lambda: self._kubectl(
+                    "delete", *self._mine, "--wait=false", "--grace-period=0", "--force"
+                )
+            )
         failed = [pod for pod, said in wrong.items() if said]
         if not failed:
             return ""
@@ -167,41 +190,64 @@ class _NewPods:
         return f"in a new pod on {nodes}: {said}"
 
     def _not_running(self, due: float) -> Mapping[str, str]:
-        """Wait until the pods run, or until one is overdue and no kubelet works on it. Return the states of such."""
+        """Wait until the pods run, or until one is overdue and no kubelet works on it.
+
+        Return the states of such.
+        """
         waiting = dict.fromkeys(self._nodes, "Pending")
 
         def read() -> Mapping[str, str]:
             """Return the pods that are stuck."""
             late = time.monotonic() >= due
-            for pod, *states in map(str.split, self._read("get", *self._mine, "--output", _STATES).splitlines()):
+            for pod, *states in map(
+                str.split, self._read("get", *self._mine, "--output", _STATES).splitlines()
+            ):
                 waiting[pod] = states[-1]
                 if states == ["Running"]:
                     del waiting[pod]
             for pod in [pod for pod, state in waiting.items() if late and state == _CREATING]:
-                if self._read("get", "events", f"--field-selector=reason={_NO_SANDBOX},involvedObject.name={pod}"):
+                if self._read(
+                    "get",
+                    "events",
+                    f"--field-selector=reason={_NO_SANDBOX},involvedObject.name={pod}",
+                ):
                     waiting[pod] = _NO_SANDBOX
             return {pod: state for pod, state in waiting.items() if late and state != _CREATING}
 
         limit = max(due - time.monotonic(), 0) + speed.limit(_BUSY, self._cluster.slow)
         with contextlib.suppress(TimedOut):
-            return until(read, lambda stuck: (bool(stuck) or not waiting, "starting"), within=limit, what="new pods")
+            return until(
+                read,
+                lambda stuck: (bool(stuck) or not waiting, "starting"),
+                within=limit,
+                what="new pods",
+            )
         return waiting
 
     def _read(self, *arguments: str) -> str:
-        """Return what kubectl prints; '' without an API, so that pods keep the state that was seen last."""
+        """Return what kubectl prints; '' without an API,
+        so that pods keep the state that was seen last.
+        """
         try:
             return self._kubectl(*arguments).stdout.strip()
         except KubedrillError:
             return ""
 
     def _kubectl(self, verb: str, *arguments: str, stdin: str = "") -> Result:
-        limit = () if verb == "exec" else (f"--request-timeout={speed.limit(3, self._cluster.slow):g}s",)
+        limit = (
+            ()
+            if verb == "exec"
+            else (f"--request-timeout={speed.limit(3, self._cluster.slow):g}s",)
+        )
         argv = ("kubectl", verb, "--namespace", self._question.namespace, *limit, *arguments)
         command = Command(ANY_CONTROL_PLANE, argv, stdin, timeout=_BUSY)
         return perform.on_a_control_plane(self._cluster, command, check=False)
 
     def _pod(self, pod: str, within: float) -> dict[str, Any]:
-        """Return a pod that the scheduler must bring to its node. It ends by itself if this process is killed."""
+        """Return a pod that the scheduler must bring to its node.
+
+        It ends by itself if this process is killed.
+        """
         sleep = ["sleep", f"{2 * within + 4 * speed.limit(_BUSY, self._cluster.slow):.0f}"]
         return {
             "apiVersion": "v1",
@@ -211,6 +257,8 @@ class _NewPods:
                 "nodeSelector": {"kubernetes.io/hostname": self._nodes[pod]},
                 "restartPolicy": "Never",
                 "terminationGracePeriodSeconds": 0,
-                "containers": [{"name": "ask", "image": HELLO, "imagePullPolicy": "Never", "command": sleep}],
+                "containers": [
+                    {"name": "ask", "image": HELLO, "imagePullPolicy": "Never", "command": sleep}
+                ],
             },
         }

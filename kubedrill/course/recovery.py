@@ -20,7 +20,7 @@ from kubedrill.terminal.console import Reporter, Waiting
 _RECOVERS = 180
 # The controller manager creates this ConfigMap again at once. No pod runs in that namespace.
 _RECREATES = """kubectl --namespace kube-node-lease delete configmap kube-root-ca.crt --ignore-not-found
-command kubectl --namespace kube-node-lease wait --for=create configmap/kube-root-ca.crt --timeout=3s"""
+command kubectl --namespace kube-node-lease wait --for=create configmap/kube-root-ca.crt --timeout=3s"""  # noqa: E501
 
 
 def await_health(cluster: Cluster, console: Reporter) -> Cluster:
@@ -30,7 +30,8 @@ def await_health(cluster: Cluster, console: Reporter) -> Cluster:
         TimedOut: the cluster stays unhealthy.
     """
     name = cluster.spec.name
-    there = clusters.attach(clusters.local_platform(console).provider, name)  # a restore replaces the nodes
+    # A restore replaces the nodes.
+    there = clusters.attach(clusters.local_platform(console).provider, name)
     until(
         lambda: practice.unhealthy(there),
         lambda wrong: (not wrong, "; ".join(wrong)),

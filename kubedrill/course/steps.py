@@ -20,7 +20,8 @@ _PLACE = re.compile(r"((?:control-plane|worker)-\d+) # ")
 _CHANGES = re.compile(r"(?:\n# (?:[-+ ] .*|\.\.\.))+$")
 # Stands in for a person's editor. $CHANGES has old and new texts in turn.
 _EDIT = (
-    r'open F, "+<", $ARGV[0] or die "$!\n"; local $/; $_ = <F>; @all = split /\x1f/, $ENV{CHANGES}, -1; '
+    r'open F, "+<", $ARGV[0] or die "$!\n'
+    r'"; local $/; $_ = <F>; @all = split /\x1f/, $ENV{CHANGES}, -1; '
     r'while (($old, $new) = splice @all, 0, 2) { s/\Q$old\E/$new/g or die "not found: $old\n" } '
     "seek F, 0, 0; print F; truncate F, tell F"
 )
@@ -34,7 +35,9 @@ def prelude() -> str:
 
 
 def changes(step: str) -> list[tuple[str, str]]:
-    """Return the old and the new text of each change that a step shows below its editor's command."""
+    """Return the old and the new text of each change that a step shows below its
+    editor's command.
+    """
     found = _CHANGES.search(step)
     hunks = [hunk.split("\n")[1:] for hunk in found[0].split("\n# ...")] if found else []
 
@@ -45,7 +48,13 @@ def changes(step: str) -> list[tuple[str, str]]:
 
 
 def run(
-    cluster: ClusterNodes, name: str, step: str, *, first: str = "", check: bool = True, limit: float = _LONGEST
+    cluster: ClusterNodes,
+    name: str,
+    step: str,
+    *,
+    first: str = "",
+    check: bool = True,
+    limit: float = _LONGEST,
 ) -> Result:
     """Run a step on the node that it names, else on a control plane.
 
@@ -58,7 +67,16 @@ def run(
     script = (READ_FIRST if first else "") + step[place.end() if place else 0 :]
     argv: tuple[str, ...] = ("sh", "-c", script)
     if texts := [text for pair in changes(step) for text in pair]:
-        argv = ("env", f"EDIT={_EDIT}", "CHANGES=" + "\x1f".join(texts), "sh", "-c", _EDITOR + script)
+        argv = (
+            "env",
+            f"EDIT={_EDIT}",
+            "CHANGES=" + "\x1f".join(texts),
+            "sh",
+            "-c",
+            _EDITOR + script,
+        )
     if place:
         return cluster.node(place[1]).run(argv, stdin=first or None, timeout=limit, check=check)
-    return on_a_control_plane(cluster, Command(ANY_CONTROL_PLANE, argv, first, timeout=limit), check=check)
+    return on_a_control_plane(
+        cluster, Command(ANY_CONTROL_PLANE, argv, first, timeout=limit), check=check
+    )

@@ -1,4 +1,6 @@
-"""The lessons of the course, in English and Chinese: what to run, what to look at, and what that explains."""
+"""The lessons of the course, in English and Chinese: what to run, what to look at,
+and what that explains.
+"""
 
 from __future__ import annotations
 
@@ -49,7 +51,8 @@ class LessonCommand:
 
     Args:
         run: the command line, as typed in the root directory of this repository.
-        expect: a regular expression that the output contains; the course's test checks this in a real run.
+        expect: a regular expression that the output contains; the course's test checks this in a
+            real run.
         ends: whether the command ends by itself. If not, Ctrl-C ends it.
     """
 
@@ -85,7 +88,9 @@ def lessons(text: str | None = None) -> tuple[Lesson, ...]:
     """Return all lessons in order."""
     data = tomllib.loads(LESSONS.read_text("utf-8") if text is None else text)
     return tuple(
-        _lesson(lesson, _spoken(part, "title", part["name"])) for part in data["part"] for lesson in part["lesson"]
+        _lesson(lesson, _spoken(part, "title", part["name"]))
+        for part in data["part"]
+        for lesson in part["lesson"]
     )
 
 
@@ -102,19 +107,29 @@ def lesson(name: str) -> Lesson:
 
 
 def language(asked: str, environment: Mapping[str, str] = os.environ) -> str:
-    """Return the language to use: `asked`, else the environment's (LC_ALL, LC_MESSAGES, LANG), else English."""
+    """Return the language to use: `asked`, else the environment's (LC_ALL, LC_MESSAGES, LANG),
+    else English.
+    """
     if asked:
         if asked not in LANGUAGES:
-            raise InvalidSpec(f"the course is not in '{asked}'", evidence=[f"languages: {', '.join(LANGUAGES)}"])
+            raise InvalidSpec(
+                f"the course is not in '{asked}'", evidence=[f"languages: {', '.join(LANGUAGES)}"]
+            )
         return asked
-    there = next((environment[name] for name in ("LC_ALL", "LC_MESSAGES", "LANG") if environment.get(name)), "")
-    return next((language for language in LANGUAGES if re.match(rf"{language}(_|\.|$)", there)), "en")
+    there = next(
+        (environment[name] for name in ("LC_ALL", "LC_MESSAGES", "LANG") if environment.get(name)),
+        "",
+    )
+    return next(
+        (language for language in LANGUAGES if re.match(rf"{language}(_|\.|$)", there)), "en"
+    )
 
 
 def on_cluster(command: str, name: str) -> str:
     """Add --name to a lesson's command, so that it runs on another cluster than `lab`.
 
-    Drills choose or create their own cluster, and some tasks need none. Their commands stay as they are.
+    Drills choose or create their own cluster, and some tasks need none. Their commands stay as they
+    are.
     """
     named = "up|add-node|remove-node|status|exec|shell|logs|load|down|pause|resume"
     match = re.match(rf"invoke ({named}|components|dashboard|addons|kubeconfig|heal)\b", command)
@@ -128,7 +143,10 @@ def for_cluster(lesson: Lesson, name: str) -> Lesson:
     if name == DEFAULT_CLUSTER:
         return lesson
     return replace(
-        lesson, commands=tuple(replace(command, run=on_cluster(command.run, name)) for command in lesson.commands)
+        lesson,
+        commands=tuple(
+            replace(command, run=on_cluster(command.run, name)) for command in lesson.commands
+        ),
     )
 
 
@@ -179,7 +197,10 @@ def contents(lessons: Sequence[Lesson], language: str) -> Iterator[str]:
 def lesson_page(lesson: Lesson, language: str) -> Iterator[str]:
     """Yield the lines of one lesson."""
     words = _WORDS[language]
-    yield f"{lesson.part[language]}: {lesson.title[language]} ({words['minutes'].format(f'{lesson.minutes:g}')})"
+    yield (
+        f"{lesson.part[language]}: "
+        f"{lesson.title[language]} ({words['minutes'].format(f'{lesson.minutes:g}')})"
+    )
     yield f"{words['question']}: {lesson.question[language]}"
     if lesson.labs:
         yield ""

@@ -1,4 +1,7 @@
-"""Give a cluster what a lab needs, at first use. Binaries and images stay; what runs goes with the lab."""
+"""Give a cluster what a lab needs, at first use.
+
+Binaries and images stay; what runs goes with the lab.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +36,7 @@ FIRST = "control-plane-1"
 # For nodes that an older kubedrill created.
 _AS_NEW_NODES = f"""for one in {IN_IMAGES}/etcdctl {IN_IMAGES}/etcdutl /usr/bin/vim.tiny; do
     name=$(basename "$one" .tiny); command -v "$name" || [ ! -e "$one" ] || ln -s "$one" "/usr/bin/$name"
-done"""
+done"""  # noqa: E501
 # Makes a repository for apt of the binaries in /srv/packages. $1 is their version.
 _PACKAGES = """set -e
 cd /srv/packages
@@ -50,11 +53,13 @@ done >Packages
 rm -f /etc/apt/preferences.d/kubedrill
 list=/etc/apt/sources.list.d/kubernetes.list
 echo 'deb [trusted=yes] file:/srv/packages ./' >$list
-apt-get update -qq -o Dir::Etc::sourcelist=$list -o Dir::Etc::sourceparts=- -o APT::Get::List-Cleanup=0"""
+apt-get update -qq -o Dir::Etc::sourcelist=$list -o Dir::Etc::sourceparts=- -o APT::Get::List-Cleanup=0"""  # noqa: E501
 
 
 def provide(cluster: Cluster, tools: Iterable[str], console: Reporter) -> list[Fault]:
-    """Fetch or build tools, and copy them to nodes. Return the faults that install those which run in the cluster.
+    """Fetch or build tools, and copy them to nodes.
+
+    Return the faults that install those which run in the cluster.
 
     Each lab gets ssh between the nodes, and nano.
     """
@@ -69,7 +74,10 @@ def provide(cluster: Cluster, tools: Iterable[str], console: Reporter) -> list[F
 
 
 def send(tool: str, path: str, nodes: Sequence[Node], console: Reporter) -> None:
-    """Copy a tool of conda-forge to the nodes that lack it. Raise BuildFailed if it is not available."""
+    """Copy a tool of conda-forge to the nodes that lack it.
+
+    Raise BuildFailed if it is not available.
+    """
     for node in nodes:
         if node.run(["test", "-e", path], check=False, show=False).status:
             version = pinned.of(conda_forge.CHANNEL)[tool].version
@@ -83,7 +91,14 @@ def _binary(tool: str, cluster: Cluster, console: Reporter) -> Sequence[Fault]:
 
 
 def _metrics_server(cluster: Cluster, console: Reporter) -> Sequence[Fault]:
-    look = ["kubectl", "get", "apiservice", metrics_server.API_SERVICE, "--ignore-not-found", "--output=name"]
+    look = [
+        "kubectl",
+        "get",
+        "apiservice",
+        metrics_server.API_SERVICE,
+        "--ignore-not-found",
+        "--output=name",
+    ]
     if cluster.node(FIRST).run(look).stdout.strip():
         return ()
     spare_images.bring(cluster, spare_images.METRICS_SERVER, console.say)
@@ -95,7 +110,10 @@ def _traefik(cluster: Cluster, console: Reporter) -> Sequence[Fault]:
     send("traefik", traefik.BINARY, [cluster.node(FIRST)], console)
     kinds, objects = traefik.gateway_kinds(console.say), traefik.objects(cluster.node(FIRST).name)
     return (
-        Reserved(tuple(f"customresourcedefinition/{name}" for name in kinds), manifest="---\n".join(kinds.values())),
+        Reserved(
+            tuple(f"customresourcedefinition/{name}" for name in kinds),
+            manifest="---\n".join(kinds.values()),
+        ),
         Script(FIRST, traefik.GATEWAY_CLASS, "true"),  # it goes with its CRD
         Reserved.of(objects, to_yaml(objects)),
     )
@@ -108,9 +126,17 @@ def _metallb(cluster: Cluster, console: Reporter) -> Sequence[Fault]:
 
 
 def _packages(cluster: Cluster, console: Reporter) -> Sequence[Fault]:
-    """Offer the next Kubernetes version to apt, and load its images. Only the lab's checkpoint takes them away."""
-    platform, wanted = clusters.local_platform(console), versions.next_minor(versions.minor_of(cluster.spec.version()))
-    _, bundle = build.upgrade_bundle(platform.docker, wanted, platform.missing, console.say, prefer=cluster.source)
+    """Offer the next Kubernetes version to apt, and load its images.
+
+    Only the lab's checkpoint takes them away.
+    """
+    platform, wanted = (
+        clusters.local_platform(console),
+        versions.next_minor(versions.minor_of(cluster.spec.version())),
+    )
+    _, bundle = build.upgrade_bundle(
+        platform.docker, wanted, platform.missing, console.say, prefer=cluster.source
+    )
     with cache.workplace(paths.cache()) as directory:
         for node in of_role(cluster.nodes, *KUBERNETES):
             upgrade.carry_images(node, bundle, directory)

@@ -15,7 +15,9 @@ from kubedrill.providers.base import Provider
 from kubedrill.system import dry_run, paths
 
 
-def show(provider: Provider, name: str, port: int, tell: Callable[[str], None], *, browser: bool) -> None:
+def show(
+    provider: Provider, name: str, port: int, tell: Callable[[str], None], *, browser: bool
+) -> None:
     """Serve the page of a cluster until Ctrl-C.
 
     Args:
@@ -31,7 +33,9 @@ def show(provider: Provider, name: str, port: int, tell: Callable[[str], None], 
         tell(f"the dashboard of {name} is at {server.url} (Ctrl-C stops it)")
         try:
             # Without a screen, a text browser might open and take over the terminal.
-            if browser and (sys.platform == "darwin" or {"DISPLAY", "WAYLAND_DISPLAY"} & set(os.environ)):
+            if browser and (
+                sys.platform == "darwin" or {"DISPLAY", "WAYLAND_DISPLAY"} & set(os.environ)
+            ):
                 webbrowser.open(server.url)
             server.serve_forever(0.1)
         except KeyboardInterrupt:

@@ -24,7 +24,8 @@ def ask(nodes: Sequence[Node]) -> tuple[tuple[Member, ...], str]:
         (the members in the order of their nodes, the reason if no node could be asked).
     """
     holders = etcd.etcd_nodes(nodes)
-    # The addresses are listed instead of using --cluster, because etcd does not name its members without a majority.
+    # The addresses are listed instead of using --cluster, because etcd does not name its members
+    # without a majority.
     endpoints = ",".join(etcd_client(node.address) for node in holders)
     limits = "--dial-timeout=1s --command-timeout=2s"
     why = "no node with etcd is running"
@@ -35,7 +36,8 @@ def ask(nodes: Sequence[Node]) -> tuple[tuple[Member, ...], str]:
                 off.add(node.name)
                 continue
             line = f"{ETCDCTL} endpoint status --endpoints {endpoints} {limits} -w json"
-            # etcdctl exits with 1 as soon as one member does not answer, but still prints the answers of the others.
+            # etcdctl exits with 1 as soon as one member does not answer, but still prints the
+            # answers of the others.
             result = node.run(["sh", "-c", line], check=False, timeout=_LIMIT, show=False)
         except KubedrillError as error:
             why = f"{node.name}: {error.what}"
@@ -46,11 +48,14 @@ def ask(nodes: Sequence[Node]) -> tuple[tuple[Member, ...], str]:
         # The output of etcdctl is a log in JSON, which is of no use on the page.
         why = "no status from any member"
     # If no node could be asked, the state of members on running nodes is not known.
-    return tuple(Member(node.name, "no response" if node.name in off else UNKNOWN) for node in holders), why
+    return tuple(
+        Member(node.name, "no response" if node.name in off else UNKNOWN) for node in holders
+    ), why
 
 
 def members(status: str, names: dict[str, str]) -> tuple[Member, ...]:
-    """Parse the output of `etcdctl endpoint status -w json` into members; none if it holds no answer.
+    """Parse the output of `etcdctl endpoint status -w json` into members;
+    none if it holds no answer.
 
     Args:
         names: {address: node name} of all members, including those that did not answer.
@@ -77,4 +82,6 @@ def _member(name: str, status: Any) -> Member:
     else:
         role = "leads" if leader == status["header"]["member_id"] else "follows"
     problems = "; ".join(status.get("errors") or [])
-    return Member(name, role, int(status.get("raftTerm", 0)), int(status.get("dbSize", 0)), problems)
+    return Member(
+        name, role, int(status.get("raftTerm", 0)), int(status.get("dbSize", 0)), problems
+    )

@@ -1,4 +1,6 @@
-"""Collect changes from the API, the nodes, the API servers, etcd and the running drill, and pass them to the hub."""
+"""Collect changes from the API, the nodes, the API servers, etcd and the running drill,
+and pass them to the hub.
+"""
 
 from __future__ import annotations
 
@@ -24,16 +26,19 @@ from kubedrill.probes.http import Unanswered, ask_once
 from kubedrill.providers.base import Node, Provider
 from kubedrill.system import connection_errors
 
-# Seconds between two polls of nodes, API servers and the drill, and between two polls of etcd. No provider can watch
-# nodes, /readyz or the roles of etcd's members. A poll costs under 2 % of a core; that of etcd runs a command in a
-# node.
+# Seconds between two polls of nodes, API servers and the drill, and between two polls of etcd. No
+# provider can watch nodes, /readyz or the roles of etcd's members. A poll costs under 2 % of a
+# core; that of etcd runs a command in a node.
 LOOK = 1.0
 ETCD = 4.0
 _ANSWER = 2.0
 
 
 class Feed:
-    """Background threads that pass the state of a cluster to a hub until stopped. They only read."""
+    """Background threads that pass the state of a cluster to a hub until stopped.
+
+    They only read.
+    """
 
     def __init__(self, provider: Provider, name: str, runs: Path, hub: Hub) -> None:
         self._provider, self._name, self._hub = provider, name, hub
@@ -48,7 +53,9 @@ class Feed:
         self._seen: object = None
         self._asking = ThreadPoolExecutor(6, thread_name_prefix="dashboard-ask")
         self._threads = [
-            threading.Thread(target=self._ticking, args=(every, look), name=f"dashboard-{name}", daemon=True)
+            threading.Thread(
+                target=self._ticking, args=(every, look), name=f"dashboard-{name}", daemon=True
+            )
             for name, every, look in (
                 ("cluster", LOOK, self._look),
                 ("etcd", ETCD, self._look_at_etcd),
@@ -70,8 +77,8 @@ class Feed:
             self._watches.stop()
         for thread in self._threads:
             thread.join(_ANSWER + 1)
-        # A thread may hang because Docker does not answer, and still need the pool later. It is a daemon thread, so
-        # it ends with this process.
+        # A thread may hang because Docker does not answer, and still need the pool later. It is a
+        # daemon thread, so it ends with this process.
         if not self._threads[0].is_alive():
             self._asking.shutdown()
 
@@ -92,8 +99,8 @@ class Feed:
     # --- polling
 
     def _ticking(self, every: float, look: Callable[[], None]) -> None:
-        # This is a clock that runs until the end, like a sampler's. wait.until does not fit, because no condition is
-        # awaited.
+        # This is a clock that runs until the end, like a sampler's. wait.until does not fit,
+        # because no condition is awaited.
         while not self._stop.is_set():
             look()
             self._stop.wait(every)
@@ -103,7 +110,9 @@ class Feed:
         try:
             found = cluster.attach(self._provider, self._name)
             nodes = tuple(
-                NodeState(node.name, node.role, node.address, _state(node), found.spec.zone_of(node.name))
+                NodeState(
+                    node.name, node.role, node.address, _state(node), found.spec.zone_of(node.name)
+                )
                 for node in found.nodes
             )
         except NotFound:
@@ -133,7 +142,9 @@ class Feed:
         self._watches.start()
 
     def _gone(self) -> None:
-        """Forget everything about a removed cluster, so that a new one of the same name starts with a clean page."""
+        """Forget everything about a removed cluster,
+        so that a new one of the same name starts with a clean page.
+        """
         self._removed = self._removed or time.time()
         self._disconnect()
         self._cluster = None
@@ -157,8 +168,8 @@ class Feed:
         said = list(self._asking.map(lambda url: _ready(way, url), urls))
         servers = {node.name: answer for node, answer in zip(planes, said[1:], strict=True)}
         self._next(lambda state: state.asked(said[0], servers, time.time()), "nodes")
-        # A connection to a dead node stays silent, and looks like one without changes. So the watches reconnect
-        # whenever the state of a node or API server has changed.
+        # A connection to a dead node stays silent, and looks like one without changes. So the
+        # watches reconnect whenever the state of a node or API server has changed.
         seen = (nodes, [answers for answers, _ in said])
         if self._seen not in (None, seen) and self._watches is not None:
             self._watches.reconnect()

@@ -36,7 +36,11 @@ class Follower:
         if self._live is None or self._directory is None:
             return {"run": None, "broken": broken, "left": left}
         status, reason = ("running", "") if going_on else _ending(self._directory)
-        return {"run": self._shown(self._live, self._directory, status, reason, now), "broken": broken, "left": left}
+        return {
+            "run": self._shown(self._live, self._directory, status, reason, now),
+            "broken": broken,
+            "left": left,
+        }
 
     def _going_on(self) -> tuple[Path, Live] | None:
         found = []
@@ -47,7 +51,9 @@ class Follower:
         return max(found, key=lambda item: item[1].started, default=None)
 
     def _broken(self) -> tuple[list[dict[str, Any]], list[str]]:
-        """Return the active faults: those that a running process will undo, and those whose process has ended."""
+        """Return the active faults: those that a running process will undo,
+        and those whose process has ended.
+        """
         entries, _ = self._journal.read()
         alive = [
             {"fault": entry.fault, "since": entry.at, "nodes": _switched_off(entry)}
@@ -56,18 +62,26 @@ class Follower:
         ]
         return alive, [entry.fault for entry in entries if not entry.owner.is_alive()]
 
-    def _shown(self, told: Live, directory: Path, status: str, reason: str, now: float) -> dict[str, Any]:
+    def _shown(
+        self, told: Live, directory: Path, status: str, reason: str, now: float
+    ) -> dict[str, Any]:
         for probe in told.lanes:
             tail, at = self._tails.get(probe.name, (ProbeTail(), 0))
-            with contextlib.suppress(OSError), (directory / "samples" / f"{probe.name}.jsonl").open("rb") as file:
+            with (
+                contextlib.suppress(OSError),
+                (directory / "samples" / f"{probe.name}.jsonl").open("rb") as file,
+            ):
                 file.seek(at)
                 data = file.read()
                 tail.take(data)
                 at += len(data)
             self._tails[probe.name] = (tail, at)
         newest = max((tail.newest for tail, _ in self._tails.values()), default=0.0)
-        # Samples are written once a second. The strip ends at the newest one, so that it has no empty end.
-        edge = newest if status != "running" or now - told.started - newest < 3 else now - told.started
+        # Samples are written once a second. The strip ends at the newest one, so that it has no
+        # empty end.
+        edge = (
+            newest if status != "running" or now - told.started - newest < 3 else now - told.started
+        )
         probes = []
         for probe in told.lanes:
             tail, _ = self._tails[probe.name]

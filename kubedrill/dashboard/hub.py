@@ -7,7 +7,9 @@ import threading
 
 
 class Hub:
-    """The current sections of the page, with a version, so that each browser gets only what has changed."""
+    """The current sections of the page, with a version,
+    so that each browser gets only what has changed.
+    """
 
     def __init__(self) -> None:
         self._changed = threading.Condition()
@@ -29,12 +31,13 @@ class Hub:
         """Wait for changes since a version.
 
         Args:
-            version: the version that the last call returned; 0 in the first call, to get all sections.
+            version: the version that the last call returned; 0 in the first call, to get all
+                sections.
             timeout: seconds to wait at most.
 
         Returns:
-            (version, {name: JSON} of the changed sections). Without a change in time, there are no sections. None if
-            the hub is closed.
+            (version, {name: JSON} of the changed sections). Without a change in time, there are no
+            sections. None if the hub is closed.
         """
         with self._changed:
             self._changed.wait_for(lambda: self._version > version or self._closed, timeout)

@@ -1,4 +1,6 @@
-"""Serve the page on 127.0.0.1, and push changes to browsers as server-sent events. Only GET is allowed.
+"""Serve the page on 127.0.0.1, and push changes to browsers as server-sent events.
+
+Only GET is allowed.
 
 https://html.spec.whatwg.org/multipage/server-sent-events.html
 """
@@ -18,8 +20,8 @@ from kubedrill.errors import KubedrillError
 from kubedrill.terminal.program_name import hinted
 
 ADDRESS = "127.0.0.1"
-# Seconds after which something is written to a silent page. The write detects browsers that are gone, such as one on a
-# suspended laptop.
+# Seconds after which something is written to a silent page. The write detects browsers that are
+# gone, such as one on a suspended laptop.
 _HEARTBEAT = 10.0
 _TIMEOUT = 30
 _FILES = {
@@ -29,10 +31,11 @@ _FILES = {
     "/draw.js": ("draw.js", "text/javascript; charset=utf-8"),
 }
 _HEADERS = {
-    # The page inserts all text as text. If that ever failed, this policy would still keep a script in a pod's name from
-    # running.
+    # The page inserts all text as text. If that ever failed, this policy would still keep a script
+    # in a pod's name from running.
     "Content-Security-Policy": (
-        "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:; "
+        "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; "
+        "img-src data:; "
         "base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
     ),
     "X-Content-Type-Options": "nosniff",
@@ -73,7 +76,9 @@ class Server(ThreadingHTTPServer):
 
     def start(self) -> None:
         """Serve in a background thread."""
-        threading.Thread(target=self.serve_forever, args=(0.1,), name="dashboard-server", daemon=True).start()
+        threading.Thread(
+            target=self.serve_forever, args=(0.1,), name="dashboard-server", daemon=True
+        ).start()
 
     def handle_error(self, request: Any, client_address: Any) -> None:
         """Print an error, unless the browser has only closed its connection."""
@@ -95,10 +100,16 @@ class _Handler(BaseHTTPRequestHandler):
 
     def do_GET(self) -> None:
         if not self._host_is_ours():
-            self._answer(HTTPStatus.FORBIDDEN, b"this page is only available at 127.0.0.1 and localhost\n")
+            self._answer(
+                HTTPStatus.FORBIDDEN, b"this page is only available at 127.0.0.1 and localhost\n"
+            )
         elif self.path in _FILES:
             name, kind = _FILES[self.path]
-            content = resources.files("kubedrill.dashboard").joinpath("assets", name).read_text(encoding="utf-8")
+            content = (
+                resources.files("kubedrill.dashboard")
+                .joinpath("assets", name)
+                .read_text(encoding="utf-8")
+            )
             self._answer(HTTPStatus.OK, hinted(content).encode(), kind)
         elif self.path == "/changes":
             self._stream()
@@ -109,7 +120,10 @@ class _Handler(BaseHTTPRequestHandler):
         """Log no requests, to keep the terminal free for messages that matter."""
 
     def _host_is_ours(self) -> bool:
-        """Return whether the request names this server. Other names that resolve to 127.0.0.1 are DNS rebinding."""
+        """Return whether the request names this server.
+
+        Other names that resolve to 127.0.0.1 are DNS rebinding.
+        """
         port = self.server.server_port
         return self.headers.get("Host", "").lower() in (f"{ADDRESS}:{port}", f"localhost:{port}")
 
@@ -117,7 +131,11 @@ class _Handler(BaseHTTPRequestHandler):
         self._answer(HTTPStatus.METHOD_NOT_ALLOWED, b"this page is read-only\n", allow="GET")
 
     def _answer(
-        self, status: HTTPStatus, body: bytes, kind: str = "text/plain; charset=utf-8", allow: str = ""
+        self,
+        status: HTTPStatus,
+        body: bytes,
+        kind: str = "text/plain; charset=utf-8",
+        allow: str = "",
     ) -> None:
         more = {"Allow": allow} if allow else {}
         self._head(status, {"Content-Type": kind, "Content-Length": str(len(body)), **more})
@@ -131,7 +149,9 @@ class _Handler(BaseHTTPRequestHandler):
         self.end_headers()
 
     def _stream(self) -> None:
-        """Send all sections, then each section that changes, until the browser or the hub closes."""
+        """Send all sections, then each section that changes,
+        until the browser or the hub closes.
+        """
         self._head(HTTPStatus.OK, {"Content-Type": "text/event-stream"})
         # The browser reconnects after 1000 ms, for example when the dashboard was restarted.
         self.wfile.write(b"retry: 1000\n\n")
@@ -142,6 +162,9 @@ class _Handler(BaseHTTPRequestHandler):
 
 
 def framed(sections: dict[str, str]) -> bytes:
-    """Return sections as server-sent events. Without sections, return a comment that keeps the connection alive."""
+    """Return sections as server-sent events.
+
+    Without sections, return a comment that keeps the connection alive.
+    """
     events = "".join(f"event: {name}\ndata: {hinted(text)}\n\n" for name, text in sections.items())
     return (events or ": nothing new\n\n").encode()

@@ -37,7 +37,9 @@ class NodeState:
 
 @dataclass(frozen=True)
 class Answering:
-    """Whether a server answers, since when this has been so (seconds since 1970), and if not, why."""
+    """Whether a server answers, since when this has been so (seconds since 1970), and if not,
+    why.
+    """
 
     answers: bool
     since: float
@@ -50,7 +52,10 @@ class Answering:
 
 @dataclass(frozen=True)
 class Member:
-    """An etcd member. `role` is leads, follows, learner, no leader, no response or unknown; `size` is in bytes."""
+    """An etcd member.
+
+    `role` is leads, follows, learner, no leader, no response or unknown; `size` is in bytes.
+    """
 
     node: str
     role: str
@@ -106,7 +111,10 @@ class State:
         return replace(self, lost={**self.lost, kind: why})
 
     def with_machines(self, machines: tuple[NodeState, ...], read: float = math.inf) -> State:
-        """Replace the nodes that the provider sees. No API server responds on a node that is off."""
+        """Replace the nodes that the provider sees.
+
+        No API server responds on a node that is off.
+        """
         servers = dict(self.servers)
         for node in machines:
             server = servers.get(node.name)
@@ -122,8 +130,12 @@ class State:
         """Replace the nodes that active faults kill, stop or pause."""
         return replace(self, struck=struck)
 
-    def asked(self, api: tuple[bool, str], servers: Mapping[str, tuple[bool, str]], at: float) -> State:
-        """Apply a poll of the API endpoint and of each API server: (whether it answers, why not)."""
+    def asked(
+        self, api: tuple[bool, str], servers: Mapping[str, tuple[bool, str]], at: float
+    ) -> State:
+        """Apply a poll of the API endpoint and of each API server: (whether it answers,
+        why not).
+        """
 
         def then(before: Answering | None, seen: tuple[bool, str]) -> Answering:
             return (before or Answering(seen[0], at)).then(seen[0], at, seen[1])
@@ -136,8 +148,12 @@ class State:
 
 
 def nodes(state: State) -> list[dict[str, Any]]:
-    """Return the nodes as rows: first the provider's, each with its Node object, then those that only the API knows."""
-    known: dict[str, NodeView] = {node.name: node for node in state.objects.get("nodes", {}).values()}
+    """Return the nodes as rows: first the provider's, each with its Node object,
+    then those that only the API knows.
+    """
+    known: dict[str, NodeView] = {
+        node.name: node for node in state.objects.get("nodes", {}).values()
+    }
     rows = []
     for machine in state.machines:
         node = known.pop(machine.name, None)
@@ -147,7 +163,9 @@ def nodes(state: State) -> list[dict[str, Any]]:
             row["state"] = UNKNOWN
         rows.append(row)
     for node in sorted(known.values(), key=lambda node: node.name):
-        rows.append({"name": node.name, "role": "", "address": "", "state": "gone", "node": asdict(node)})
+        rows.append(
+            {"name": node.name, "role": "", "address": "", "state": "gone", "node": asdict(node)}
+        )
     return rows
 
 
@@ -188,8 +206,12 @@ def pods(state: State) -> list[dict[str, Any]]:
 
 
 def leases(state: State) -> dict[str, list[dict[str, Any]]]:
-    """Return the leases of the leading controller manager and scheduler, and those of the nodes' kubelets."""
-    found: list[LeaseView] = sorted(state.objects.get("leases", {}).values(), key=lambda lease: lease.name)
+    """Return the leases of the leading controller manager and scheduler,
+    and those of the nodes' kubelets.
+    """
+    found: list[LeaseView] = sorted(
+        state.objects.get("leases", {}).values(), key=lambda lease: lease.name
+    )
     return {
         # The holder's name in client-go's leader election is NODE_uuid.
         "leaders": [

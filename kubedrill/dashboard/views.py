@@ -26,7 +26,11 @@ class NodeView:
 
 @dataclass(frozen=True)
 class PodView:
-    """A Pod. `status` is worded as in kubectl, `ready` is like '1/2', `well` tells whether the pod is healthy."""
+    """A Pod.
+
+    `status` is worded as in kubectl, `ready` is like '1/2', `well` tells whether the pod is
+    healthy.
+    """
 
     namespace: str
     name: str
@@ -142,8 +146,14 @@ def _word(item: Object) -> tuple[str, str]:
         if state.get("reason") not in (None, "PodInitializing"):
             return state["reason"], state.get("message", "")
     if phase == "Pending":
-        unmet = [condition for condition in status.get("conditions") or [] if condition["status"] == "False"]
-        scheduled = next((condition for condition in unmet if condition["type"] == "PodScheduled"), None)
+        unmet = [
+            condition
+            for condition in status.get("conditions") or []
+            if condition["status"] == "False"
+        ]
+        scheduled = next(
+            (condition for condition in unmet if condition["type"] == "PodScheduled"), None
+        )
         return ("Pending", scheduled.get("message", "")) if scheduled else ("Starting", "")
     if phase == "Running" and ended:
         return ended[0].get("reason") or "Error", ended[0].get("message", "")

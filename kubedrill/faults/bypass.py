@@ -38,14 +38,19 @@ def list_devices(cluster: ClusterNodes) -> set[str]:
 
 
 def find_reason(fault: Fault, devices: Collection[str]) -> str:
-    """Return why a fault would miss the packets of pods, given the nodes' devices; '' if it hits them."""
+    """Return why a fault would miss the packets of pods, given the nodes' devices;
+    '' if it hits them.
+    """
     plugin = name_ebpf_plugin(devices)
     if plugin and isinstance(fault, _OF_PODS):
         return f"{plugin} forwards the packets of pods with eBPF, past the rules of this fault"
     if plugin and isinstance(fault, _BETWEEN_NODES) and _TUNNELS.isdisjoint(devices):
         return f"{plugin} routes pods with eBPF and without a tunnel, past the rules of this fault"
     if isinstance(fault, SlowService) and fault.pods and _BRIDGE not in devices:
-        return f"the network plugin has no bridge {_BRIDGE}, at which this fault delays a headless Service"
+        return (
+            f"the network plugin has no bridge {_BRIDGE}, "
+            "at which this fault delays a headless Service"
+        )
     return ""
 
 

@@ -37,7 +37,8 @@ class ChangeFile(OnNode):
     Args:
         path: absolute path.
         sed: expression of `sed -E` that changes the file. If it changes nothing, the fault fails.
-        text: the whole new content, instead of `sed`. Then the file may be missing, and the undo removes it.
+        text: the whole new content, instead of `sed`. Then the file may be missing, and the undo
+            removes it.
         gone: the file is removed instead.
         restart: what reads the file, and is restarted: a systemd unit, or a static pod's container.
     """
@@ -64,7 +65,10 @@ class ChangeFile(OnNode):
         # Hidden, so that the kubelet does not take the new file for another manifest.
         directory, _, file = self.path.rpartition("/")
         new = f"{directory}/.{file}.{mark}"
-        save = f"if test -e {self.path}; then cp -p {self.path} {saved}.new && mv {saved}.new {saved}; "
+        save = (
+            f"if test -e {self.path}; then cp -p {self.path} {saved}.new && mv "
+            f"{saved}.new {saved}; "
+        )
         save += f"else touch {missing}; fi"
         written = "" if self.gone else f"{saved}.written"
         put = f"cp -p {new} {written}; mv {new} {self.path}"
@@ -79,24 +83,33 @@ class ChangeFile(OnNode):
         undo = (
             f"if test -e {saved} && ! {{ {self._repaired(cluster.node(node), saved)}; }}; "
             f"then cp -p {saved} {new} && mv {new} {self.path} && {self._restarted()}; fi; "
-            f"if test -e {missing}; then rm -f {self.path} && {self._restarted()}; fi; rm -f {saved}* {new}"
+            f"if test -e {missing}; then rm -f {self.path} && {self._restarted()}; fi; "
+            f"rm -f {saved}* {new}"
         )
         return (
             Plan(
-                before=(StateIs(node, "running"), *([] if self.text else [Command(node, ("test", "-e", self.path))])),
+                before=(
+                    StateIs(node, "running"),
+                    *([] if self.text else [Command(node, ("test", "-e", self.path))]),
+                ),
                 inject=(
                     Command.shell(node, f"set -e; mkdir -p {_COPIES}; {save}"),
                     Command.shell(node, f"set -e; {write}; {self._restarted()}", stdin=self.text),
                 ),
-                undo=(KeepEdits(node, self.path, saved, written, mark), Command.shell(node, f"set -e; {undo}")),
+                undo=(
+                    KeepEdits(node, self.path, saved, written, mark),
+                    Command.shell(node, f"set -e; {undo}"),
+                ),
                 healed=(Command.shell(node, f"test ! -e {saved} && test ! -e {missing}"),),
             ),
         )
 
     def _repaired(self, node: NodeHandle, saved: str) -> str:
-        """Return the command that succeeds if a static pod runs as before: each restart delays the next one.
+        """Return the command that succeeds if a static pod runs as before:
+        each restart delays the next one.
 
-        The kubelet may have missed that its manifest was repaired, so the process must have all of its flags.
+        The kubelet may have missed that its manifest was repaired, so the process must have all of
+        its flags.
         """
         if self.path != static_manifest.path_of(self.restart):
             return "false"
@@ -114,9 +127,11 @@ class ChangeFile(OnNode):
         """Return the command that restarts what reads the file."""
         if self.restart not in STATIC_PODS:
             return f"systemctl restart {self.restart}"
-        # The kubelet gives an API server half a minute to end. If it was restarted while the API was away, it does not
-        # replace a static pod before the API answers, and so never the API server's: another restart ends that wait.
-        # An API server without etcd answers nothing for a minute, and the kubelet waits for it before it starts etcd.
+        # The kubelet gives an API server half a minute to end. If it was restarted while the API
+        # was away, it does not replace a static pod before the API answers, and so never the API
+        # server's: another restart ends that wait.
+        # An API server without etcd answers nothing for a minute, and the kubelet waits for it
+        # before it starts etcd.
         which = "(etcd|kube-apiserver)" if self.restart == "etcd" else self.restart
         ends = f'for i in $(crictl ps --quiet --name "^{which}\\$"); do {stop("$i")}; done'
         return f"{{ {ends}; systemctl restart kubelet; }}"
@@ -124,7 +139,9 @@ class ChangeFile(OnNode):
 
 @dataclass(frozen=True)
 class ChangeObject(OnNode):
-    """An object of the cluster with other fields. The undo takes that change back, and keeps later edits.
+    """An object of the cluster with other fields.
+
+    The undo takes that change back, and keeps later edits.
 
     If the object is missing by then, the undo creates it again.
 
@@ -136,7 +153,9 @@ class ChangeObject(OnNode):
     """
 
     name = "change an object"
-    sentence = Text("change {self.resource} in {self.namespace}, and keep the old one on {self.node}")
+    sentence = Text(
+        "change {self.resource} in {self.namespace}, and keep the old one on {self.node}"
+    )
     namespace: str
     resource: str
     sed: str
@@ -155,18 +174,31 @@ class ChangeObject(OnNode):
         # The API gives these anew.
         server = "sed -E '/^  (resourceVersion|uid|creationTimestamp):/d'"
         again = f"; {kubectl} rollout restart {self.restart}" if self.restart else ""
-        again += f"; kubectl --namespace {self.namespace} rollout status {self.restart} --timeout=50s" if again else ""
+        again += (
+            f"; kubectl --namespace {self.namespace} rollout status {self.restart} --timeout=50s"
+            if again
+            else ""
+        )
         change = f"{server} {saved} | sed -E {shlex.quote(self.sed)} | {kubectl} replace -f -"
-        written, read = f"{saved}.written", f"{kubectl} get --ignore-not-found {self.resource} -o yaml"
+        written, read = (
+            f"{saved}.written",
+            f"{kubectl} get --ignore-not-found {self.resource} -o yaml",
+        )
         change += f"; {read} >{written}.new; mv {written}.new {written}"
-        back = f"{server} {saved} | {kubectl} replace -f - || {server} {saved} | {kubectl} create -f -"
+        back = (
+            f"{server} {saved} | {kubectl} replace -f - || {server} {saved} | {kubectl} create -f -"
+        )
         return (
             Plan(
-                before=(StateIs(node, "running"), Command.shell(node, f"{kubectl} get {self.resource}")),
+                before=(
+                    StateIs(node, "running"),
+                    Command.shell(node, f"{kubectl} get {self.resource}"),
+                ),
                 inject=(
                     Command.shell(
                         node,
-                        f"set -e; mkdir -p {_COPIES}; {kubectl} get {self.resource} -o yaml >{saved}.new; "
+                        f"set -e; mkdir -p {_COPIES}; "
+                        f"{kubectl} get {self.resource} -o yaml >{saved}.new; "
                         f"mv {saved}.new {saved}; {change}{again}",
                         timeout=90,
                     ),
@@ -175,7 +207,8 @@ class ChangeObject(OnNode):
                     KeepEdits(node, self.resource, saved, written, mark, read),
                     Command.shell(
                         node,
-                        f"set -e; if test -e {saved}; then {{ {back}; }}{again}; fi; rm -f {saved}*",
+                        f"set -e; if test -e {saved}; then {{ {back}; }}{again}; fi; "
+                        f"rm -f {saved}*",
                         timeout=90,
                     ),
                 ),
@@ -204,7 +237,10 @@ class Script(OnNode):
 
     def plan(self, node: str) -> Plan:
         return Plan(
-            before=(StateIs(node, "running"), *(Command(node, ("test", "!", "-e", path)) for path in self.creates)),
+            before=(
+                StateIs(node, "running"),
+                *(Command(node, ("test", "!", "-e", path)) for path in self.creates),
+            ),
             inject=(Command.shell(node, f"set -e\n{self.run}", timeout=120),),
             undo=(Command.shell(node, f"set -e\n{self.undo}", timeout=120),),
             healed=(Command.shell(node, self.healed),),
@@ -213,7 +249,9 @@ class Script(OnNode):
 
 @dataclass(frozen=True)
 class Objects(Described):
-    """Objects in the cluster, which are applied. The undo deletes them, and with a namespace all that is in it.
+    """Objects in the cluster, which are applied.
+
+    The undo deletes them, and with a namespace all that is in it.
 
     Args:
         manifest: YAML. If one of its objects exists already, the fault is refused.
@@ -231,7 +269,11 @@ class Objects(Described):
         return (
             Plan(
                 before=(gone,),
-                inject=(Command(ANY_CONTROL_PLANE, ("kubectl", "apply", "-f", "-"), stdin=self.manifest),),
+                inject=(
+                    Command(
+                        ANY_CONTROL_PLANE, ("kubectl", "apply", "-f", "-"), stdin=self.manifest
+                    ),
+                ),
                 undo=(Command(ANY_CONTROL_PLANE, delete, stdin=self.manifest),),
                 healed=(gone,),
             ),

@@ -16,7 +16,7 @@ class FaultRefused(KubedrillError):
 
 
 class Unsupported(FaultRefused):
-    """The nodes, or the kernel that they would get, lack what a fault needs; nothing was changed."""
+    """The nodes, or their future kernel, lack what a fault needs; nothing was changed."""
 
     def __init__(self, what: str, lacks: Sequence[Lack], *, todo: Sequence[str]) -> None:
         reasons = dict.fromkeys(lack.reason for lack in lacks)
@@ -46,9 +46,18 @@ class HealFailed(KubedrillError):
     """
 
     def __init__(
-        self, what: str, *, evidence: Sequence[str], during: BaseException | None = None, late: bool = False
+        self,
+        what: str,
+        *,
+        evidence: Sequence[str],
+        during: BaseException | None = None,
+        late: bool = False,
     ) -> None:
-        also = [] if during is None else [f"before the undo, the drill ended with {type(during).__name__}: {during}"]
+        also = (
+            []
+            if during is None
+            else [f"before the undo, the drill ended with {type(during).__name__}: {during}"]
+        )
         todo = ["run: invoke heal", DROP, "or remove the cluster: invoke down"]
         super().__init__(what, evidence=[*evidence, *also], todo=todo)
         self.during, self.late = during, late

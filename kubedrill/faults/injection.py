@@ -2,14 +2,14 @@
 
 What happens when:
 - An error, Ctrl-C, or an injection that fails half-way: the undo runs, then the error continues.
-- SIGTERM, a closed terminal, output that nobody reads any more, or the death of the command that started the drill: the
-  same as Ctrl-C (see system/endings.py).
-- Ctrl-C while a command of the injection runs in a node: the signal waits until the command has ended, or the command
-  would go on beside its undo.
-- Ctrl-C while the undo runs: the signal waits until the undo is complete. So pressing Ctrl-C twice leaves nothing half
-  done. The undo always ends, because each of its steps has a time limit.
-- kill -9, a power cut, or a signal between the end of the block and the first line of the undo: the undo is on disk,
-  and `invoke heal` runs it.
+- SIGTERM, a closed terminal, output that nobody reads any more, or the death of the command that
+  started the drill: the same as Ctrl-C (see system/endings.py).
+- Ctrl-C while a command of the injection runs in a node: the signal waits until the command has
+  ended, or the command would go on beside its undo.
+- Ctrl-C while the undo runs: the signal waits until the undo is complete. So pressing Ctrl-C twice
+  leaves nothing half done. The undo always ends, because each of its steps has a time limit.
+- kill -9, a power cut, or a signal between the end of the block and the first line of the undo: the
+  undo is on disk, and `invoke heal` runs it.
 """
 
 from __future__ import annotations
@@ -28,7 +28,15 @@ from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.faults import needs
 from kubedrill.faults.entering import must_be_entered
 from kubedrill.faults.errors import BrokenJournal, FaultRefused, HealFailed, Unsupported
-from kubedrill.faults.model import ANY_CONTROL_PLANE, Action, Check, ClusterUndo, Fault, Plan, list_plans
+from kubedrill.faults.model import (
+    ANY_CONTROL_PLANE,
+    Action,
+    Check,
+    ClusterUndo,
+    Fault,
+    Plan,
+    list_plans,
+)
 from kubedrill.faults.perform import await_before, holds, mend, perform, verify
 from kubedrill.faults.undo import older_entries
 from kubedrill.kube import client
@@ -45,12 +53,18 @@ _Step = TypeVar("_Step")
 
 @must_be_entered
 def inject(
-    fault: Fault, cluster: ClusterNodes, journal: Journal, tell: Tell = lambda _: None, *, note: Tell | None = None
+    fault: Fault,
+    cluster: ClusterNodes,
+    journal: Journal,
+    tell: Tell = lambda _: None,
+    *,
+    note: Tell | None = None,
 ) -> Iterator[Entry]:
     """Inject a fault for as long as the block runs, then undo it.
 
     Args:
-        note: gets what the user must know of the undo, such as where a file was kept. By default, `tell` gets it.
+        note: gets what the user must know of the undo, such as where a file was kept. By default,
+            `tell` gets it.
 
     Yields:
         The journal entry: the fault in words, and how it is done.
@@ -58,8 +72,9 @@ def inject(
     Raises:
         FaultRefused: the fault cannot be injected here and now; nothing was changed.
         Busy: another running process is breaking this cluster.
-        HealFailed: the undo failed, or a check after it did not hold. The fault is still in the journal. If the block
-            ended with an error, that error is `during`, the cause, and a part of the evidence.
+        HealFailed: the undo failed, or a check after it did not hold. The fault is still in the
+            journal. If the block ended with an error, that error is `during`, the cause, and a part
+            of the evidence.
         KubedrillError: the injection failed, and was undone.
     """
     _require_no_leftovers(journal)
@@ -88,7 +103,9 @@ def inject(
             if skips_undo:
                 tell(f"left as it is: {entry.fault}")
             else:
-                _undo_or_raise(entry, cluster, journal, tell, note or tell, block_error, at_once=plan.at_once)
+                _undo_or_raise(
+                    entry, cluster, journal, tell, note or tell, block_error, at_once=plan.at_once
+                )
 
 
 @contextlib.contextmanager
@@ -105,8 +122,8 @@ def going_back(whole: ClusterUndo, journal: Journal, back: Callable[[], None]) -
     Raises:
         FaultRefused: a killed run left something in the journal; nothing was written.
         Busy: another running process is breaking this cluster.
-        HealFailed: the undo failed, and is still in the journal. If the block ended with an error, that error is
-            `during`.
+        HealFailed: the undo failed, and is still in the journal. If the block ended with an error,
+            that error is `during`.
     """
     endings.raise_if_requested()
     _require_no_leftovers(journal)
@@ -137,10 +154,13 @@ def heal(
     *,
     note: Tell | None = None,
 ) -> list[str]:
-    """Undo everything in the journal, the last fault first. If one undo fails, the others still run.
+    """Undo everything in the journal, the last fault first.
+
+    If one undo fails, the others still run.
 
     Args:
-        whole: runs undos of the whole cluster (see kubedrill.faults.undo.whole_cluster); without it they fail.
+        whole: runs undos of the whole cluster (see kubedrill.faults.undo.whole_cluster); without it
+            they fail.
         note: gets where a file was kept. By default, that is among the returned sentences.
 
     Returns:
@@ -148,7 +168,8 @@ def heal(
 
     Raises:
         Busy: a fault belongs to another running process; nothing was undone.
-        HealFailed: at least one undo failed. The others ran all the same; the evidence has the result of each.
+        HealFailed: at least one undo failed. The others ran all the same; the evidence has the
+            result of each.
         BrokenJournal: a file of the journal cannot be read. All other faults were undone.
     """
     entries, unreadable_files = journal.claim()
@@ -163,7 +184,9 @@ def heal(
             else:
                 reports.append(f"healed: {entry.fault}")
     if failures:
-        raise HealFailed("some faults could not be healed", evidence=[*failures, *unreadable_files, *reports])
+        raise HealFailed(
+            "some faults could not be healed", evidence=[*failures, *unreadable_files, *reports]
+        )
     if unreadable_files:
         raise BrokenJournal(
             "some files of the journal cannot be read, so their faults cannot be undone",
@@ -185,7 +208,9 @@ def _require_no_leftovers(journal: Journal) -> None:
 
 
 def require_no_clash(cluster: ClusterNodes, *faults: Fault) -> None:
-    """Raise FaultRefused if a setting of the user's is in the way of one of these faults. Nothing is changed.
+    """Raise FaultRefused if a setting of the user's is in the way of one of these faults.
+
+    Nothing is changed.
 
     A drill with several faults calls this first, so that it does not stop half-way.
     """
@@ -217,7 +242,9 @@ def _require_healable(fault: Fault, cluster: ClusterNodes, plan: Plan, *, is_nes
                 todo=["see what is broken: invoke status", f"or {FRESH}"],
             )
 
-    _run_steps(require, [check for check in plan.healed if check not in plan.before], at_once=plan.at_once)
+    _run_steps(
+        require, [check for check in plan.healed if check not in plan.before], at_once=plan.at_once
+    )
 
 
 def _lacks_api(check: Check, reason: str) -> bool:
@@ -274,9 +301,13 @@ def _undo_or_raise(
     *,
     at_once: bool,
 ) -> None:
-    """Undo a fault at the end of its block, without interruption by signals. Raise HealFailed if that fails."""
+    """Undo a fault at the end of its block, without interruption by signals.
+
+    Raise HealFailed if that fails.
+    """
     with _hold_signals():
-        if not journal.has(entry):  # nothing was written, so nothing was injected; or `down` removed the cluster
+        # Nothing was written, so nothing was injected; or `down` removed the cluster.
+        if not journal.has(entry):
             return
         error_of_undo = _try_undo(entry, cluster, journal, note, at_once=at_once)
         if error_of_undo:
@@ -284,9 +315,16 @@ def _undo_or_raise(
         tell(f"healed: {entry.fault}")
 
 
-def _build_heal_error(entry: Entry, error_of_undo: Exception, block_error: BaseException | None) -> HealFailed:
+def _build_heal_error(
+    entry: Entry, error_of_undo: Exception, block_error: BaseException | None
+) -> HealFailed:
     is_late = isinstance(error_of_undo, TimedOut)
-    return HealFailed(f"could not heal: {entry.fault}", evidence=[str(error_of_undo)], during=block_error, late=is_late)
+    return HealFailed(
+        f"could not heal: {entry.fault}",
+        evidence=[str(error_of_undo)],
+        during=block_error,
+        late=is_late,
+    )
 
 
 def _try_undo(
@@ -298,7 +336,10 @@ def _try_undo(
     *,
     at_once: bool = False,
 ) -> Exception | None:
-    """Run an undo, check the result, and only then remove the entry. Return the error if one of these steps fails."""
+    """Run an undo, check the result, and only then remove the entry.
+
+    Return the error if one of these steps fails.
+    """
 
     def undo(action: Action) -> None:
         if sentence := mend(cluster, action):
@@ -310,7 +351,9 @@ def _try_undo(
                 raise KubedrillError("only `invoke heal` can undo a change of the whole cluster")
             whole(entry.whole)
         _run_steps(undo, older_entries.renew_undo(cluster, entry.undo, entry.mark), at_once=at_once)
-        _run_steps(partial(verify, cluster), map(older_entries.renew_check, entry.healed), at_once=at_once)
+        _run_steps(
+            partial(verify, cluster), map(older_entries.renew_check, entry.healed), at_once=at_once
+        )
         journal.remove(entry)
     except (KubedrillError, OSError) as error:
         return error
@@ -330,11 +373,13 @@ def _run_steps(run_step: Callable[[_Step], None], steps: Iterable[_Step], *, at_
 
 @contextlib.contextmanager
 def _hold_signals(*, always: bool = False) -> Iterator[None]:
-    """Delay the signals that end this program until the end of the block. Only the main thread receives signals.
+    """Delay the signals that end this program until the end of the block.
+
+    Only the main thread receives signals.
 
     Args:
-        always: deliver a delayed signal even if the block failed. It may have failed because of Ctrl-C, which a
-            terminal also sends to the programs that the block started.
+        always: deliver a delayed signal even if the block failed. It may have failed because of
+            Ctrl-C, which a terminal also sends to the programs that the block started.
     """
     if threading.current_thread() is not threading.main_thread():
         yield

@@ -15,8 +15,8 @@ from kubedrill.providers.base import State
 from kubedrill.providers.text_files import Runs
 
 PowerChange = Literal["kill", "stop", "start", "pause", "resume"]
-# Runs a command on the first running control plane on which the command works. Node names are DNS labels, so no node
-# has this name.
+# Runs a command on the first running control plane on which the command works. Node names are DNS
+# labels, so no node has this name.
 ANY_CONTROL_PLANE = "@control-plane"
 # The same for nodes with a member of etcd: those of an external etcd, or else the control planes.
 ANY_MEMBER = "@etcd"
@@ -84,7 +84,13 @@ class Command:
 
     @classmethod
     def shell(
-        cls, node: str, script: str, *, stdin: str = "", timeout: float = 60, until_boot: bool = False
+        cls,
+        node: str,
+        script: str,
+        *,
+        stdin: str = "",
+        timeout: float = 60,
+        until_boot: bool = False,
     ) -> Command:
         """Return the command that runs a script in the shell of a node."""
         return cls(node, ("sh", "-c", script), stdin, timeout, until_boot)
@@ -137,19 +143,25 @@ ClusterUndo = PutBack | ShrinkBack
 
 @dataclass(frozen=True)
 class Plan:
-    """Steps of a fault: what breaks the cluster, what undoes it, and what must hold before and afterwards.
+    """Steps of a fault: what breaks the cluster, what undoes it,
+    and what must hold before and afterwards.
 
     Args:
-        undo: the actions that repair, in order. Each must be safe to run twice, and after only a part of `inject`.
-        healed: checks that must hold after the undo. A command holds if its exit status is 0. If one does not hold
-            before the injection, the fault is refused, because its undo could never end.
-        before: checks that must hold before the injection. If the target is broken already, the fault is refused,
-            because its undo would repair damage that the fault did not cause.
+        undo: the actions that repair, in order. Each must be safe to run twice, and after only a
+            part of `inject`.
+        healed: checks that must hold after the undo. A command holds if its exit status is 0. If
+            one does not hold before the injection, the fault is refused, because its undo could
+            never end.
+        before: checks that must hold before the injection. If the target is broken already, the
+            fault is refused, because its undo would repair damage that the fault did not cause.
         needs: pairs of a node and a key of needs.TRIALS: what must be possible on that node.
         means: how the fault is done, if there are several ways.
-        left_out: the undo does not run at the end of the block, but stays in the journal: for a negative control.
-        interruptible: Ctrl-C need not wait for a command of `inject`, because nothing of it runs on beside the undo.
-        evicts: the node whose pods are all evicted. The fault is refused if users would lose data by that.
+        left_out: the undo does not run at the end of the block, but stays in the journal: for a
+            negative control.
+        interruptible: Ctrl-C need not wait for a command of `inject`, because nothing of it runs on
+            beside the undo.
+        evicts: the node whose pods are all evicted. The fault is refused if users would lose data
+            by that.
         at_once: the steps of `undo` and of `healed` are each on another node, and need no order.
     """
 
@@ -237,7 +249,8 @@ class Described:
 class OnNode(Described):
     """Base of faults that affect one node.
 
-    A fault needs a `name`, and `plan`. If it has several plans, or needs to know other nodes, it has `plans` instead.
+    A fault needs a `name`, and `plan`. If it has several plans, or needs to know other nodes, it
+    has `plans` instead.
     """
 
     sentence = Text("{self.name} on {self.node}")
@@ -299,7 +312,10 @@ class Fault(Protocol):
 
 
 def list_plans(fault: Fault, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
-    """Return the plans of a fault. Users' faults may define or override them under the released name `ways`."""
+    """Return the plans of a fault.
+
+    Users' faults may define or override them under the released name `ways`.
+    """
     plans: tuple[Plan, ...] = (getattr(fault, "ways", None) or fault.plans)(cluster, mark)
     return plans
 
@@ -349,7 +365,9 @@ def _parse(data: Any, *kinds: type[Any]) -> Any:
     for kind in kinds:
         if isinstance(data, Mapping) and data.get("kind") == kind.__name__:
             if unknown_fields := data.keys() - {"kind", *(field.name for field in fields(kind))}:
-                raise ValueError(f"{kind.__name__} with unknown fields: {', '.join(sorted(unknown_fields))}")
+                raise ValueError(
+                    f"{kind.__name__} with unknown fields: {', '.join(sorted(unknown_fields))}"
+                )
             # As text, because pydantic's strict mode accepts a list for a tuple only in JSON.
             text = json.dumps({key: data[key] for key in data if key != "kind"})
             return TypeAdapter(kind).validate_json(text, strict=True)
@@ -366,8 +384,8 @@ def _require_list(data: Any) -> list[Any]:
 class NotUndone:
     """A fault that is not undone at the end of its block, for a negative control.
 
-    The fault stays in the journal until `invoke heal`. If the injection fails half-way, the undo runs at once, as for
-    any other fault.
+    The fault stays in the journal until `invoke heal`. If the injection fails half-way, the undo
+    runs at once, as for any other fault.
     """
 
     fault: Fault

@@ -29,15 +29,22 @@ TRIALS = {
     "{ echo an older kubedrill created this node: use a new cluster; exit 1; }; "
     "iptables -w -t security -A OUTPUT -m conntrack --ctdir ORIGINAL -j NFQUEUE --queue-bypass",
     # Without CONFIG_INET_DIAG_DESTROY, ss leaves the socket open, and does not fail.
-    "close_sockets": "ip link set lo up; timeout 20 socat TCP-LISTEN:9 - </dev/null >/dev/null 2>&1 & "
-    'while kill -0 $! && [ -z "$(ss -Hlt)" ]; do sleep 0.01; done; ss -Klt >/dev/null; left=$(ss -Hlt); kill $!; '
-    '[ -z "$left" ] || { echo the kernel cannot close sockets: it lacks CONFIG_INET_DIAG_DESTROY; false; }',
-    # Only a node with a size has this flag (bootstrap/kubeadm_config.py), and only a limit protects the host.
+    "close_sockets": "ip link set lo up; timeout 20 socat TCP-LISTEN:9 - </dev/null "
+    ">/dev/null 2>&1 & "
+    'while kill -0 $! && [ -z "$(ss -Hlt)" ]; do sleep 0.01; done; ss -Klt >/dev/null; '
+    "left=$(ss -Hlt); kill $!; "
+    '[ -z "$left" ] || { echo the kernel cannot close sockets: '
+    "it lacks CONFIG_INET_DIAG_DESTROY; false; }",
+    # Only a node with a size has this flag (bootstrap/kubeadm_config.py), and only a limit protects
+    # the host.
     "memory_size": "grep -q memory.available /var/lib/kubelet/kubeadm-flags.env && "
     "{ [ -e /run/kubedrill-meminfo ] || ! systemd-detect-virt --quiet --container; } || "
     "{ echo the node has no size: set its memory in the configuration; false; }",
     # A container shares clock, disk and kernel with this host, and a fault must not break those.
-    OWN_MACHINE: "! systemd-detect-virt --container || { echo is a container, and this fault needs a VM; false; }",
+    OWN_MACHINE: (
+        "! systemd-detect-virt --container || { echo is a container, "
+        "and this fault needs a VM; false; }"
+    ),
 }
 # The needs that depend on the kernel, each with its features in host/kernel.py. The other needs
 # follow from the settings of a cluster.

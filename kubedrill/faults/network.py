@@ -1,7 +1,8 @@
 """Faults of the network: partition, packet loss, a FORWARD chain that drops packets.
 
-A 'drop' in any table of nftables is final, whatever the rules of kube-proxy and flannel accept. Neither of them changes
-rules that are not its own. The rules vanish with the node's network, so a node that is off needs no undo.
+A 'drop' in any table of nftables is final, whatever the rules of kube-proxy and flannel accept.
+Neither of them changes rules that are not its own. The rules vanish with the node's network, so a
+node that is off needs no undo.
 """
 
 from __future__ import annotations
@@ -11,7 +12,17 @@ from dataclasses import dataclass
 from typing import Literal
 
 from kubedrill.config import ipv6
-from kubedrill.faults.model import ClusterView, Command, NodeRef, OnNode, OnNodes, Plan, StateIs, Text, node_name
+from kubedrill.faults.model import (
+    ClusterView,
+    Command,
+    NodeRef,
+    OnNode,
+    OnNodes,
+    Plan,
+    StateIs,
+    Text,
+    node_name,
+)
 from kubedrill.kube.network import API_PORT
 
 Direction = Literal["both", "in", "out"]
@@ -23,12 +34,14 @@ _CARDS = '"e*"'
 
 @dataclass(frozen=True)
 class Partition(OnNode):
-    """A node that is cut off from others: no packets pass between them, not even those of existing connections.
+    """A node that is cut off from others: no packets pass between them,
+    not even those of existing connections.
 
-    The node drops packets from the addresses of the others, and packets whose next hop is one of the others. With
-    flannel's vxlan backend, this includes all traffic between their pods, because it travels in packets of the nodes.
-    With host-gw, packets from pods of the others still reach the pods of this node, but the answers do not leave. So
-    with host-gw, `both` cuts every connection, but not every packet.
+    The node drops packets from the addresses of the others, and packets whose next hop is one of
+    the others. With flannel's vxlan backend, this includes all traffic between their pods, because
+    it travels in packets of the nodes. With host-gw, packets from pods of the others still reach
+    the pods of this node, but the answers do not leave. So with host-gw, `both` cuts every
+    connection, but not every packet.
 
     The path from this host to the node (the published API) is not cut.
 
@@ -46,7 +59,9 @@ class Partition(OnNode):
             raise ValueError("a partition needs at least one other node")
 
     def __str__(self) -> str:
-        way = {"both": "", "in": " (incoming packets only)", "out": " (outgoing packets only)"}[self.direction]
+        way = {"both": "", "in": " (incoming packets only)", "out": " (outgoing packets only)"}[
+            self.direction
+        ]
         return f"cut {self.node} off from {', '.join(map(str, self.others))}{way}"
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
@@ -62,18 +77,24 @@ class Partition(OnNode):
             rules = [f"{ip} saddr {{ {among} }} drop" for ip, among in sets]
             chains.append(_chain("arriving", "prerouting priority raw", *rules))
         if self.direction != "in":
-            rules = [f"{to} {{ {among} }} drop" for ip, among in sets for to in (f"{ip} daddr", f"rt {ip} nexthop")]
+            rules = [
+                f"{to} {{ {among} }} drop"
+                for ip, among in sets
+                for to in (f"{ip} daddr", f"rt {ip} nexthop")
+            ]
             chains.append(_chain("leaving", "postrouting priority raw", *rules))
-        return (_table(node, mark, chains, needs=["nftables" if self.direction == "in" else "nft_rt"]),)
+        return (
+            _table(node, mark, chains, needs=["nftables" if self.direction == "in" else "nft_rt"]),
+        )
 
 
 @dataclass(frozen=True)
 class PacketLoss(OnNode):
     """A node that loses a share of its packets at random.
 
-    If the kernel has netem, packets that the node sends are lost. Otherwise an nftables rule drops packets that the
-    node receives. The rule is not for sent packets, because a sender is told when a rule drops its packet on the way
-    out.
+    If the kernel has netem, packets that the node sends are lost. Otherwise an nftables rule drops
+    packets that the node receives. The rule is not for sent packets, because a sender is told when
+    a rule drops its packet on the way out.
 
     Args:
         percent: more than 0, at most 100, in steps of 0.01.
@@ -85,23 +106,33 @@ class PacketLoss(OnNode):
 
     def __post_init__(self) -> None:
         if not 0 < self.percent <= 100:
-            raise ValueError(f"packet loss must be more than 0 % and at most 100 %, not {self.percent}")
+            raise ValueError(
+                f"packet loss must be more than 0 % and at most 100 %, not {self.percent}"
+            )
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
-        """Return two plans: netem, or an nftables rule that draws a random number for each packet."""
+        """Return two plans: netem, or an nftables rule that draws a random number
+        for each packet.
+        """
         node = node_name(cluster, self.node)
         rule = f"iifname {_CARDS} numgen random mod 10000 < {round(self.percent * 100)} drop"
-        if self.percent == 100:  # nft refuses to compare the draw with 10000, which is always greater
+        # nft refuses to compare the draw with 10000, which is always greater.
+        if self.percent == 100:
             rule = f"iifname {_CARDS} drop"
         # Before routing, so that packets for pods and node ports are lost, too.
         chain = _chain("arriving", "prerouting priority raw", rule)
         return (
             self._netem(node, cluster.node(node).address),
-            _table(node, mark, [chain], needs=["nft_numgen"], means="nftables, on incoming packets"),
+            _table(
+                node, mark, [chain], needs=["nft_numgen"], means="nftables, on incoming packets"
+            ),
         )
 
     def _netem(self, node: str, address: str) -> Plan:
-        device = f"dev=$(ip -o -4 addr show | awk '$4 ~ /^{address.replace('.', '[.]')}[/]/ {{ print $2 }}')"
+        device = (
+            f"dev=$(ip -o -4 addr show | awk '$4 ~ /^{address.replace('.', '[.]')}[/]/ "
+            f"{{ print $2 }}')"
+        )
         mine = f'tc qdisc show dev "$dev" | grep -q "qdisc netem {_HANDLE}"'
         add = f'tc qdisc add dev "$dev" root handle {_HANDLE} netem loss {self.percent:g}%'
         delete = f'if {mine}; then tc qdisc del dev "$dev" root; fi'
@@ -119,17 +150,19 @@ class PacketLoss(OnNode):
 class DropForward(OnNodes):
     """Nodes that do not forward packets: their pods lose contact, but the nodes stay Ready.
 
-    The nodes stay Ready because their own traffic is not forwarded. Every course on Kubernetes by hand has this trap:
-    Docker on the same host sets the policy of FORWARD to DROP, and no earlier rule accepts the packets of pods.
+    The nodes stay Ready because their own traffic is not forwarded. Every course on Kubernetes by
+    hand has this trap: Docker on the same host sets the policy of FORWARD to DROP, and no earlier
+    rule accepts the packets of pods.
 
-    With today's flannel, the policy alone (iptables -P FORWARD DROP) has no effect: flannel's chain FLANNEL-FWD accepts
-    packets of the pod network, and flannel writes a deleted rule again within a second (seen with 0.28). So the fault
-    adds a drop as the first rule of FORWARD, before the rules of kube-proxy and flannel, which look after their own
-    rules only. The rule has a comment and a counter, so `iptables -L FORWARD -n -v` shows what drops the packets.
+    With today's flannel, the policy alone (iptables -P FORWARD DROP) has no effect: flannel's chain
+    FLANNEL-FWD accepts packets of the pod network, and flannel writes a deleted rule again within a
+    second (seen with 0.28). So the fault adds a drop as the first rule of FORWARD, before the rules
+    of kube-proxy and flannel, which look after their own rules only. The rule has a comment and a
+    counter, so `iptables -L FORWARD -n -v` shows what drops the packets.
 
-    The node drops everything that it would forward: packets between pods of different nodes, between pods of one node
-    (if br_netfilter shows bridged packets to the firewall), and from pods to the outside world, to the API and to other
-    Services.
+    The node drops everything that it would forward: packets between pods of different nodes,
+    between pods of one node (if br_netfilter shows bridged packets to the firewall), and from pods
+    to the outside world, to the API and to other Services.
 
     Args:
         comment: begins the rule's comment.
@@ -151,13 +184,15 @@ class DropForward(OnNodes):
         nodes = [node_name(cluster, node) for node in self.nodes]
         rule = f"FORWARD -m comment --comment {self.comment}-{mark} -j DROP"
         gone = f'rules=$(iptables -w -S FORWARD) && ! echo "$rules" | grep -q -- -{mark}'
-        # Deletes every copy of the rule, because the undo may run twice, and also after an injection that worked but
-        # did not seem to end.
+        # Deletes every copy of the rule, because the undo may run twice, and also after an
+        # injection that worked but did not seem to end.
         delete = f"while iptables -w -C {rule} 2>/dev/null; do iptables -w -D {rule}; done"
         return (
             Plan(
                 before=tuple(StateIs(node, "running") for node in nodes),
-                inject=tuple(Command(node, ("iptables", "-w", "-I", *rule.split())) for node in nodes),
+                inject=tuple(
+                    Command(node, ("iptables", "-w", "-I", *rule.split())) for node in nodes
+                ),
                 undo=tuple(Command.shell(node, delete, until_boot=True) for node in nodes),
                 healed=tuple(Command.shell(node, gone, until_boot=True) for node in nodes),
                 needs=tuple((node, "iptables") for node in nodes),
@@ -167,25 +202,40 @@ class DropForward(OnNodes):
 
 @dataclass(frozen=True)
 class SilenceConnections(OnNodes):
-    """Control planes whose open connections to the API lose all packets, while new connections work.
+    """Control planes whose open connections to the API lose all packets,
+    while new connections work.
 
-    Neither side gets a reset, as when a load balancer or a firewall forgets its connections. The API server's
-    connections to itself are spared.
+    Neither side gets a reset, as when a load balancer or a firewall forgets its connections. The
+    API server's connections to itself are spared.
     """
 
     name = "silence connections"
     sentence = Text("silence the open connections to the API on {self.subject}")
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
-        # A connection that begins under these rules gets a mark, which is another for each injection.
+        # A connection that begins under these rules gets a mark, which is another for each
+        # injection.
         new = f"0x{mark}"
         spared = ("ip saddr 127.0.0.1 accept", "ip6 saddr ::1 accept")
         begins = f"tcp dport {API_PORT} tcp flags & (syn | ack) == syn ct mark set {new}"
         chains = [
-            _chain("arriving", "input priority filter", *spared, begins, f"tcp dport {API_PORT} ct mark != {new} drop"),
-            _chain("leaving", "output priority filter", *spared, f"tcp sport {API_PORT} ct mark != {new} drop"),
+            _chain(
+                "arriving",
+                "input priority filter",
+                *spared,
+                begins,
+                f"tcp dport {API_PORT} ct mark != {new} drop",
+            ),
+            _chain(
+                "leaving",
+                "output priority filter",
+                *spared,
+                f"tcp sport {API_PORT} ct mark != {new} drop",
+            ),
         ]
-        plans = [_table(node_name(cluster, node), mark, chains, needs=["nft_ct"]) for node in self.nodes]
+        plans = [
+            _table(node_name(cluster, node), mark, chains, needs=["nft_ct"]) for node in self.nodes
+        ]
         return (join_plans(plans),)
 
 
@@ -218,8 +268,13 @@ def _chain(name: str, hook: str, *rules: str) -> str:
     return f"  chain {name} {{\n" + "".join(f"    {line}\n" for line in lines) + "  }\n"
 
 
-def _table(node: str, mark: str, chains: Sequence[str], *, needs: Sequence[str], means: str = "") -> Plan:
-    """Return a plan that adds an nftables table in one transaction. The undo works whether the table exists or not."""
+def _table(
+    node: str, mark: str, chains: Sequence[str], *, needs: Sequence[str], means: str = ""
+) -> Plan:
+    """Return a plan that adds an nftables table in one transaction.
+
+    The undo works whether the table exists or not.
+    """
     table = f"inet kubedrill_{mark}"
     rules = f"table {table} {{\n{''.join(chains)}}}\n"
     gone = f'tables=$(nft list tables) && ! echo "$tables" | grep -qx "table {table}"'

@@ -31,16 +31,22 @@ from kubedrill.providers.control_planes import running_control_planes as running
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import CheckResult, until
 
-# Seconds. Before commands work again, a node that was off must boot, and a control plane that was cut off must find its
-# quorum. This is a limit, not an expectation: when a host had 30 % of the cores, an API server needed more than two
-# minutes.
+# Seconds. Before commands work again, a node that was off must boot, and a control plane that was
+# cut off must find its quorum. This is a limit, not an expectation: when a host had 30 % of the
+# cores, an API server needed more than two minutes.
 _WITHIN = 240
-# Seconds between two tries of an undo, or between two checks of its result. Each check takes CPU time from the
-# components that must recover.
+# Seconds between two tries of an undo, or between two checks of its result. Each check takes CPU
+# time from the components that must recover.
 _AGAIN = 1.0
 # Seconds within which the checks of an undo must hold before their fault.
 _BEFORE = 30
-_DONE = {"kill": "stopped", "stop": "stopped", "start": "running", "pause": "paused", "resume": "running"}
+_DONE = {
+    "kill": "stopped",
+    "stop": "stopped",
+    "start": "running",
+    "pause": "paused",
+    "resume": "running",
+}
 
 
 def perform(cluster: ClusterNodes, action: Action | Together | Evictions) -> str:
@@ -86,17 +92,25 @@ def _switch(cluster: ClusterNodes, action: Power) -> None:
     state = node.state()
     if state == _DONE[action.do]:
         return
-    if action.do == "resume" and state == "stopped":  # by `invoke stop`, or when this host was switched off
+    # By `invoke stop`, or when this host was switched off.
+    if action.do == "resume" and state == "stopped":
         node.start()
         return
-    do = {"kill": node.kill, "stop": node.stop, "start": node.start, "pause": node.pause, "resume": node.resume}
+    do = {
+        "kill": node.kill,
+        "stop": node.stop,
+        "start": node.start,
+        "pause": node.pause,
+        "resume": node.resume,
+    }
     do[action.do]()
 
 
 def mend(cluster: ClusterNodes, action: Action) -> str:
     """Run an action of an undo, repeat it until it works, and return what `perform` returns.
 
-    Nothing happens if the node is missing, or if the node is stopped and the damage ended with that.
+    Nothing happens if the node is missing, or if the node is stopped and the damage ended with
+    that.
     """
     if _needless(cluster, action):
         return ""
@@ -113,14 +127,18 @@ def mend(cluster: ClusterNodes, action: Action) -> str:
 def verify(cluster: ClusterNodes, check: Check) -> None:
     """Wait until a check holds.
 
-    Nothing is checked if the node is missing, or if the node is stopped and the damage ended with that.
+    Nothing is checked if the node is missing, or if the node is stopped and the damage ended with
+    that.
     """
     if not _needless(cluster, check):
         _await_check(cluster, check, _WITHIN, f"after the undo ({check})")
 
 
 def await_before(cluster: ClusterNodes, check: Check) -> CheckResult:
-    """Return whether a check holds before a fault. A component may just be starting, so it gets some seconds."""
+    """Return whether a check holds before a fault.
+
+    A component may just be starting, so it gets some seconds.
+    """
     try:
         return _await_check(cluster, check, _BEFORE, str(check))
     except TimedOut as error:
@@ -150,7 +168,10 @@ def holds(cluster: ClusterNodes, check: Check) -> CheckResult:
             return False, f"{check.component} on {check.node}: {error.what}"
         return True, "ok"
     result = _run(cluster, check, check=False)
-    return result.status == 0, f"{check}: exit status {result.status} {' '.join(result.output.split())[-200:]}".strip()
+    return (
+        result.status == 0,
+        f"{check}: exit status {result.status} {' '.join(result.output.split())[-200:]}".strip(),
+    )
 
 
 def running_members(cluster: ClusterNodes) -> list[Node]:
@@ -166,17 +187,22 @@ def running_members(cluster: ClusterNodes) -> list[Node]:
 
 
 def on_a_control_plane(cluster: ClusterNodes, command: Command, *, check: bool = True) -> Result:
-    """Run a command on the first control plane on which it works. If there is none, the result is the last one's.
+    """Run a command on the first control plane on which it works.
+
+    If there is none, the result is the last one's.
 
     Raises:
-        CommandFailed: with `check`, the command failed on every running control plane. Without it, it did not end.
+        CommandFailed: with `check`, the command failed on every running control plane. Without it,
+            it did not end.
         NoControlPlane: no control plane is running.
     """
     return _on_any(running_control_planes(cluster), command, check)
 
 
 def _on_any(nodes: Sequence[Node], command: Command, check: bool) -> Result:
-    return run_on_any(nodes, command.argv, stdin=command.stdin, timeout=command.timeout, check=check)
+    return run_on_any(
+        nodes, command.argv, stdin=command.stdin, timeout=command.timeout, check=check
+    )
 
 
 def _run(cluster: ClusterNodes, command: Command, check: bool = True) -> Result:
@@ -190,11 +216,15 @@ def _run(cluster: ClusterNodes, command: Command, check: bool = True) -> Result:
 
 
 def _on(node: Node, command: Command, check: bool) -> Result:
-    return node.run(list(command.argv), stdin=command.stdin or None, check=check, timeout=command.timeout)
+    return node.run(
+        list(command.argv), stdin=command.stdin or None, check=check, timeout=command.timeout
+    )
 
 
 def _needless(cluster: ClusterNodes, action: Action | Check) -> bool:
-    """Return whether a node needs no undo: it is missing, or it is stopped and the damage ended with that."""
+    """Return whether a node needs no undo: it is missing,
+    or it is stopped and the damage ended with that.
+    """
     if action.node in (ANY_CONTROL_PLANE, ANY_MEMBER, CONTROL_PLANES):
         return False
     try:

@@ -4,19 +4,30 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from kubedrill.faults.model import ANY_CONTROL_PLANE, ClusterView, Command, OnNode, Plan, StateIs, Text
+from kubedrill.faults.model import (
+    ANY_CONTROL_PLANE,
+    ClusterView,
+    Command,
+    OnNode,
+    Plan,
+    StateIs,
+    Text,
+)
 from kubedrill.faults.undo.steps import KeepEdits
 from kubedrill.kube.components import static_manifest
 from kubedrill.kube.components.static_manifest import MANIFESTS as MANIFESTS
 
 REMOVED = "/etc/kubernetes/kubedrill-removed"
-# kubeadm creates the directory of manifests only on control planes. This file marks a directory that a fault created.
+# kubeadm creates the directory of manifests only on control planes. This file marks a directory
+# that a fault created.
 _MADE = f"{REMOVED}/made-manifests"
 
 
 @dataclass(frozen=True)
 class RemoveStaticPod(OnNode):
-    """A static pod whose manifest is missing: the kubelet shuts the pod down. The undo restores the manifest.
+    """A static pod whose manifest is missing: the kubelet shuts the pod down.
+
+    The undo restores the manifest.
 
     If somebody has written the manifest again meanwhile, that one stays.
 
@@ -32,7 +43,8 @@ class RemoveStaticPod(OnNode):
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         (plan,) = super().plans(cluster, mark)
         node = cluster.node(self.subject)
-        static_manifest.find(node, self.component)  # with a copy beside the manifest, the pod would go on
+        # With a copy beside the manifest, the pod would go on.
+        static_manifest.find(node, self.component)
         away, here = f"{REMOVED}/{self.component}.yaml", static_manifest.path_of(self.component)
         return (replace(plan, undo=(KeepEdits(node.name, here, away, "", mark), *plan.undo)),)
 
@@ -52,8 +64,8 @@ class RemoveStaticPod(OnNode):
 class StaticPod(OnNode):
     """An additional static pod: the kubelet starts it from a file, without asking the API server.
 
-    The undo removes the file, and also the directory of manifests if the fault created it. The undo is complete when no
-    container of the pod runs, and the mirror pod is gone from the API.
+    The undo removes the file, and also the directory of manifests if the fault created it. The undo
+    is complete when no container of the pod runs, and the mirror pod is gone from the API.
 
     Args:
         pod: name of the pod and of its file. The API server knows the pod as NAME-NODE.
@@ -74,26 +86,33 @@ class StaticPod(OnNode):
             f"rmdir {REMOVED} 2>/dev/null || true"
         )
         mirror = (
-            f"kubectl --request-timeout=10s get pod --namespace {self.namespace} {mirrored} --ignore-not-found -o name"
+            f"kubectl --request-timeout=10s get pod --namespace {self.namespace} {mirrored} "
+            "--ignore-not-found -o name"
         )
         label = f"io.kubernetes.pod.name={mirrored}"
         return Plan(
             before=(StateIs(node, "running"), Command(node, ("test", "!", "-e", file))),
             inject=(
-                Command.shell(node, f"test -d {MANIFESTS} || {{ mkdir -p {REMOVED} {MANIFESTS} && touch {_MADE}; }}"),
+                Command.shell(
+                    node,
+                    f"test -d {MANIFESTS} || {{ mkdir -p {REMOVED} {MANIFESTS} && touch {_MADE}; }}",  # noqa: E501
+                ),
                 write_manifest(node, self.pod, self.manifest),
             ),
             undo=(Command.shell(node, undo),),
             healed=(
                 Command(node, ("test", "!", "-e", file)),
-                Command.shell(node, f'left=$(crictl ps --quiet --label {label}) && test -z "$left"'),
+                Command.shell(
+                    node, f'left=$(crictl ps --quiet --label {label}) && test -z "$left"'
+                ),
                 Command.shell(ANY_CONTROL_PLANE, f'left=$({mirror}) && test -z "$left"'),
             ),
         )
 
 
 def write_manifest(node: str, name: str, manifest: str) -> Command:
-    """Return the command that writes a manifest in one step, so that the kubelet never reads half of it.
+    """Return the command that writes a manifest in one step,
+    so that the kubelet never reads half of it.
 
     Args:
         name: name of the file, without .yaml.
@@ -105,9 +124,12 @@ def write_manifest(node: str, name: str, manifest: str) -> Command:
 
 @dataclass(frozen=True)
 class KillPod(OnNode):
-    """A container whose first process is killed (SIGKILL). The pod stays, and the kubelet starts the container again.
+    """A container whose first process is killed (SIGKILL).
 
-    There is nothing to undo. The fault is over when the container runs again, or when the pod is gone.
+    The pod stays, and the kubelet starts the container again.
+
+    There is nothing to undo. The fault is over when the container runs again, or when the pod is
+    gone.
     """
 
     name = Text("kill {self.container}")
@@ -119,7 +141,8 @@ class KillPod(OnNode):
 
     def plan(self, node: str) -> Plan:
         labels = (
-            f"--label io.kubernetes.pod.name={self.pod} --label io.kubernetes.pod.namespace={self.namespace} "
+            f"--label io.kubernetes.pod.name={self.pod} --label "
+            f"io.kubernetes.pod.namespace={self.namespace} "
             f"--label io.kubernetes.container.name={self.container}"
         )
         found = f'id=$(crictl ps --quiet {labels}) && test -n "$id"'
@@ -154,12 +177,19 @@ class FreezePod(OnNode):
     pod: str
 
     def plan(self, node: str) -> Plan:
-        labels = f"--label io.kubernetes.pod.name={self.pod} --label io.kubernetes.pod.namespace={self.namespace}"
+        labels = (
+            f"--label io.kubernetes.pod.name={self.pod} --label "
+            f"io.kubernetes.pod.namespace={self.namespace}"
+        )
         found = f"ids=$(crictl ps --quiet {labels})"
         signal = "for id in $ids; do ctr --namespace k8s.io tasks kill --all --signal {} $id; done"
         return Plan(
             before=(StateIs(node, "running"), Command.shell(node, f'{found} && test -n "$ids"')),
             inject=(Command.shell(node, f"set -e; {found}; {signal.format('SIGSTOP')}"),),
-            undo=(Command.shell(node, f"set -e; {found}; {signal.format('SIGCONT')}", until_boot=True),),
+            undo=(
+                Command.shell(
+                    node, f"set -e; {found}; {signal.format('SIGCONT')}", until_boot=True
+                ),
+            ),
             healed=(Command.shell(node, f"{found}; {_NONE_IS_STOPPED}"),),
         )

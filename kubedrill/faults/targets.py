@@ -1,4 +1,6 @@
-"""Find the node that has a role right now: the etcd leader, the holder of a lease, the nodes of a zone."""
+"""Find the node that has a role right now: the etcd leader, the holder of a lease,
+the nodes of a zone.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +26,9 @@ class NoTarget(KubedrillError):
 
 
 def etcd_leader(cluster: ClusterNodes) -> Target:
-    """Return the node whose member of etcd is the leader. Any member that answers may name the leader.
+    """Return the node whose member of etcd is the leader.
+
+    Any member that answers may name the leader.
 
     Raises:
         NoTarget: etcd has no leader, or no running member answers.
@@ -36,7 +40,8 @@ def etcd_leader(cluster: ClusterNodes) -> Target:
         limit = "--dial-timeout=1s --command-timeout=2s"
         command = ["sh", "-c", f"{ETCDCTL} endpoint status --cluster {limit} -w json"]
         try:
-            # The exit status is 1 if any member does not answer. etcdctl prints the answers of the others all the same.
+            # The exit status is 1 if any member does not answer. etcdctl prints the answers of the
+            # others all the same.
             result = node.run(command, check=False, timeout=30, show=False)
         except (CommandFailed, NotFound) as error:
             said.append(f"{node.name}: {error.what}")
@@ -55,7 +60,10 @@ def leader_address(status: str) -> str:
         members: list[Any] = json.loads(status or "[]") or []
     except ValueError:
         return ""
-    addresses = {member["Status"]["header"]["member_id"]: urlsplit(member["Endpoint"]).hostname for member in members}
+    addresses = {
+        member["Status"]["header"]["member_id"]: urlsplit(member["Endpoint"]).hostname
+        for member in members
+    }
     # A member that lost contact may name an old leader. The answer with the newest term is right.
     newest = max(members, key=lambda member: int(member["Status"].get("raftTerm", 0)), default=None)
     return (addresses.get(newest["Status"].get("leader")) or "") if newest else ""
@@ -68,9 +76,13 @@ def lease_holder(cluster: ClusterNodes, lease: str) -> Target:
         NoTarget: no node of the cluster holds the lease, or the API does not answer.
     """
     path = "jsonpath={.spec.holderIdentity}"
-    holder = _kubectl(cluster, "get", "lease", "--namespace", "kube-system", lease, "-o", path).strip()
+    holder = _kubectl(
+        cluster, "get", "lease", "--namespace", "kube-system", lease, "-o", path
+    ).strip()
     node = holder.rpartition("_")[0]  # NODE_uuid (client-go's leader election)
-    return _known(cluster, node, f"holder of the lease {lease}", f"the lease says {holder or 'nothing'}")
+    return _known(
+        cluster, node, f"holder of the lease {lease}", f"the lease says {holder or 'nothing'}"
+    )
 
 
 def labelled(cluster: ClusterNodes, selector: str) -> tuple[Target, ...]:
@@ -79,10 +91,20 @@ def labelled(cluster: ClusterNodes, selector: str) -> tuple[Target, ...]:
     Raises:
         NoTarget: no node has them, or the API does not answer.
     """
-    found = _kubectl(cluster, "get", "nodes", f"--selector={selector}", "-o", "jsonpath={.items[*].metadata.name}")
+    found = _kubectl(
+        cluster,
+        "get",
+        "nodes",
+        f"--selector={selector}",
+        "-o",
+        "jsonpath={.items[*].metadata.name}",
+    )
     nodes = [node.name for node in cluster.nodes if node.name in found.split()]
     if not nodes:
-        raise NoTarget(f"no node has the label {selector}", todo=["see the labels: kubectl get nodes --show-labels"])
+        raise NoTarget(
+            f"no node has the label {selector}",
+            todo=["see the labels: kubectl get nodes --show-labels"],
+        )
     return tuple(Target(node, f"has the label {selector}") for node in nodes)
 
 
@@ -114,21 +136,30 @@ def service(cluster: ClusterNodes, name: str) -> ServiceAddresses:
     """
     namespace, _, short = name.rpartition("/")
     get = ("get", f"--namespace={namespace or 'default'}", "--output=json")
-    found = json.loads(_kubectl(cluster, *get, f"--field-selector=metadata.name={short}", "services"))["items"]
+    found = json.loads(
+        _kubectl(cluster, *get, f"--field-selector=metadata.name={short}", "services")
+    )["items"]
     if not found:
         raise NoTarget(
-            f"there is no Service {name}", todo=["see which there are: kubectl get services --all-namespaces"]
+            f"there is no Service {name}",
+            todo=["see which there are: kubectl get services --all-namespaces"],
         )
     spec, given = found[0]["spec"], found[0]["status"].get("loadBalancer", {}).get("ingress", ())
     addresses = [address for address in spec.get("clusterIPs", ()) if address != "None"] + [
         address["ip"] for address in given if "ip" in address
     ]
-    slices = _kubectl(cluster, *get, f"--selector=kubernetes.io/service-name={short}", "endpointslices")
+    slices = _kubectl(
+        cluster, *get, f"--selector=kubernetes.io/service-name={short}", "endpointslices"
+    )
     endpoints = list(_endpoints(json.loads(slices)["items"]))
     pods = [] if addresses else list(dict.fromkeys(address for address, _ in endpoints))
     if not addresses and not pods:
         raise NoTarget(f"the Service {name} has neither an address nor pods")
-    ports = [(port["nodePort"], port["protocol"].lower()) for port in spec.get("ports", ()) if "nodePort" in port]
+    ports = [
+        (port["nodePort"], port["protocol"].lower())
+        for port in spec.get("ports", ())
+        if "nodePort" in port
+    ]
     listeners = [(address, port) for address, listening in endpoints for port in listening]
     return ServiceAddresses(tuple(addresses), tuple(ports), tuple(pods), tuple(listeners))
 
@@ -136,50 +167,72 @@ def service(cluster: ClusterNodes, name: str) -> ServiceAddresses:
 def _endpoints(slices: Sequence[Mapping[str, Any]]) -> Iterator[tuple[str, list[int]]]:
     """Yield the address of each endpoint of EndpointSlices, with its TCP ports."""
     for found in slices:
-        ports = [port["port"] for port in found.get("ports") or () if port["protocol"] == "TCP" and "port" in port]
+        ports = [
+            port["port"]
+            for port in found.get("ports") or ()
+            if port["protocol"] == "TCP" and "port" in port
+        ]
         if found["addressType"] != "FQDN":
             for endpoint in found.get("endpoints") or ():
                 yield endpoint["addresses"][0], ports
 
 
 def behind_balancer(cluster: ClusterNodes) -> tuple[Target, ...]:
-    """Return the control planes to which the load balancer sends connections, in the order of its configuration.
+    """Return the control planes to which the load balancer sends connections,
+    in the order of its configuration.
 
     Raises:
-        NoTarget: the load balancer is missing or not running, or sends connections to no control plane.
+        NoTarget: the load balancer is missing or not running, or sends connections to no control
+            plane.
     """
     balancer = next((node for node in cluster.nodes if node.role == "load-balancer"), None)
     if balancer is None:
         raise NoTarget("this cluster has no load balancer: it has one control plane")
     try:
-        csv = balancer.run(["curl", "--silent", "--max-time", "5", _CSV], timeout=10, show=False).stdout
+        csv = balancer.run(
+            ["curl", "--silent", "--max-time", "5", _CSV], timeout=10, show=False
+        ).stdout
     except (CommandFailed, NotFound) as error:
-        raise NoTarget("the load balancer does not report its servers", evidence=[str(error)]) from error
+        raise NoTarget(
+            "the load balancer does not report its servers", evidence=[str(error)]
+        ) from error
     found = backends(csv)
-    # If all control planes that are up have the weight 0, the load balancer sends connections to all of them.
+    # If all control planes that are up have the weight 0, the load balancer sends connections to
+    # all of them.
     up = [name for name, status in found.items() if status == "UP"] or [
         name for name, status in found.items() if status == "SPARED"
     ]
     if not up:
         raise NoTarget("the load balancer has no healthy control plane", evidence=[str(found)])
-    return tuple(_known(cluster, name, "behind the load balancer", "HAProxy says UP") for name in up)
+    return tuple(
+        _known(cluster, name, "behind the load balancer", "HAProxy says UP") for name in up
+    )
 
 
 def backends(csv: str) -> dict[str, str]:
-    """Return the status of each control plane in HAProxy's statistics: {name: first word of the status}.
+    """Return the status of each control plane in HAProxy's statistics: {name:
+    first word of the status}.
 
-    The status is SPARED if a control plane is up, but gets no new connections because its weight is 0. In the CSV,
-    column 18 is the status and column 19 the weight: https://docs.haproxy.org/2.6/management.html#9.1
+    The status is SPARED if a control plane is up, but gets no new connections because its weight is
+    0. In the CSV, column 18 is the status and column 19 the weight:
+    https://docs.haproxy.org/2.6/management.html#9.1
     """
     rows = [line.split(",") for line in csv.splitlines()]
-    servers = [row for row in rows if len(row) > 18 and row[0] == "control-planes" and row[1] != "BACKEND"]
+    servers = [
+        row for row in rows if len(row) > 18 and row[0] == "control-planes" and row[1] != "BACKEND"
+    ]
     first = [row for row in servers if not row[1].endswith(loadbalancer.ANYWAY)]
     words = {row[1]: ((row[17].split() or [""])[0], row[18]) for row in first}
-    return {name: "SPARED" if (word, weight) == ("UP", "0") else word for name, (word, weight) in words.items()}
+    return {
+        name: "SPARED" if (word, weight) == ("UP", "0") else word
+        for name, (word, weight) in words.items()
+    }
 
 
 def _kubectl(cluster: ClusterNodes, *arguments: str) -> str:
-    command = Command(ANY_CONTROL_PLANE, ("kubectl", "--request-timeout=10s", *arguments), timeout=30)
+    command = Command(
+        ANY_CONTROL_PLANE, ("kubectl", "--request-timeout=10s", *arguments), timeout=30
+    )
     try:
         return on_a_control_plane(cluster, command).stdout
     except KubedrillError as error:
@@ -190,4 +243,6 @@ def _known(cluster: ClusterNodes, node: str, role: str, why: str) -> Target:
     try:
         return Target(cluster.node(node).name, role, why)
     except NotFound as error:
-        raise NoTarget(f"{role}: not a node of this cluster", evidence=[why, *error.evidence]) from error
+        raise NoTarget(
+            f"{role}: not a node of this cluster", evidence=[why, *error.evidence]
+        ) from error

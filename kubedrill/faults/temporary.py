@@ -21,13 +21,16 @@ from kubedrill.faults.model import (
 )
 
 _DIRECTORY = re.compile(r"/etc/kubernetes/kubedrill-[a-z]+")
-# The part of the grammar of image names that drills need: https://pkg.go.dev/github.com/distribution/reference
+# The part of the grammar of image names that drills need:
+# https://pkg.go.dev/github.com/distribution/reference
 _IMAGE = re.compile(r"[a-z0-9][a-z0-9.-]*(/[a-z0-9][a-z0-9._-]*)+:[A-Za-z0-9_][A-Za-z0-9._-]*")
 
 
 @dataclass(frozen=True)
 class PutFolder(OnNode):
-    """A new directory with files. The undo removes the directory, with everything that was added to it.
+    """A new directory with files.
+
+    The undo removes the directory, with everything that was added to it.
 
     Args:
         folder: /etc/kubernetes/kubedrill- and a word. The undo can remove no other directory.
@@ -65,10 +68,12 @@ class PutFolder(OnNode):
 
 @dataclass(frozen=True)
 class VisitingImage(OnNodes):
-    """An image that nodes lack, and may get while the fault lasts. The undo removes the image from all of them.
+    """An image that nodes lack, and may get while the fault lasts.
 
-    Nothing is injected, because the drill begins without the image. If a node has the image already, the fault is
-    refused, because the undo would remove it.
+    The undo removes the image from all of them.
+
+    Nothing is injected, because the drill begins without the image. If a node has the image
+    already, the fault is refused, because the undo would remove it.
 
     Args:
         nodes: all nodes that may get the image.
@@ -99,20 +104,24 @@ class VisitingImage(OnNodes):
 
 
 def listed(image: str) -> str:
-    """Return the command that prints the name of an image if the node has it, and fails if the node cannot tell.
+    """Return the command that prints the name of an image if the node has it,
+    and fails if the node cannot tell.
 
-    The command asks containerd itself, because `crictl images NAME` lists all images (seen with 2.4; CRI allows
-    containerd to ignore the filter).
+    The command asks containerd itself, because `crictl images NAME` lists all images (seen with
+    2.4; CRI allows containerd to ignore the filter).
     """
     return f"ctr --namespace k8s.io images list --quiet name=={image}"
 
 
 @dataclass(frozen=True)
 class VisitingRegistry(OnNode):
-    """Registries on a node, and nodes that use them, while the fault lasts. The undo removes all of it.
+    """Registries on a node, and nodes that use them, while the fault lasts.
 
-    Nothing is injected: the drill itself starts the registries (kubedrill.clusters.container_images.registry). If a
-    part of them exists already, the fault is refused, because the undo would remove that part.
+    The undo removes all of it.
+
+    Nothing is injected: the drill itself starts the registries
+    (kubedrill.clusters.container_images.registry). If a part of them exists already, the fault is
+    refused, because the undo would remove that part.
 
     Args:
         asking: all nodes that may get images from these registries.
@@ -142,10 +151,12 @@ class VisitingRegistry(OnNode):
         )
         # All registries share a program and a unit file, which are removed with the last registry.
         last = (
-            f"ls {registries.FOLDER}/*.yml >/dev/null 2>&1 || rm -rf {registries.UNIT} {services.PROGRAMS}/registry-*"
+            f"ls {registries.FOLDER}/*.yml >/dev/null 2>&1 || rm -rf {registries.UNIT} "
+            f"{services.PROGRAMS}/registry-*"
         )
         remove = (
-            f"systemctl disable --now {units} 2>/dev/null; rm -rf {files} && {{ {last}; }} && systemctl daemon-reload"
+            f"systemctl disable --now {units} 2>/dev/null; "
+            f"rm -rf {files} && {{ {last}; }} && systemctl daemon-reload"
         )
         directory = f"{registries.CERTS}/{self.source}"
         gone = (
@@ -154,9 +165,15 @@ class VisitingRegistry(OnNode):
         )
         return (
             Plan(
-                before=(*(StateIs(each, "running") for each in dict.fromkeys((node, *nodes))), *gone),
+                before=(
+                    *(StateIs(each, "running") for each in dict.fromkeys((node, *nodes))),
+                    *gone,
+                ),
                 inject=(),
-                undo=(*(Command(each, ("rm", "-rf", directory)) for each in nodes), Command.shell(node, remove)),
+                undo=(
+                    *(Command(each, ("rm", "-rf", directory)) for each in nodes),
+                    Command.shell(node, remove),
+                ),
                 healed=gone,
             ),
         )

@@ -55,7 +55,8 @@ def applying(policy: DataPolicy) -> Iterator[None]:
 
 
 def evicted(cluster: ClusterNodes, node: str, pods: Collection[str] | None = None) -> list[str]:
-    """Return what users lose if all pods of a node are evicted: files in emptyDir volumes, pods without a controller.
+    """Return what users lose if all pods of a node are evicted: files in emptyDir volumes,
+    pods without a controller.
 
     Args:
         pods: NAMESPACE/NAME of each pod that is evicted, if not all are.
@@ -102,7 +103,10 @@ def _find_losses(
 
 
 def stored(cluster: Cluster) -> list[str]:
-    """Return the data of users that a restored checkpoint would roll back. Without the API, disks are searched."""
+    """Return the data of users that a restored checkpoint would roll back.
+
+    Without the API, disks are searched.
+    """
     try:
         survey = Survey.of(cluster.nodes, cluster.slow)
     except NoSurvey:

@@ -1,4 +1,6 @@
-"""Make each build once, however many processes need it, and leave no unfinished one under its name."""
+"""Make each build once, however many processes need it,
+and leave no unfinished one under its name.
+"""
 
 from __future__ import annotations
 
@@ -14,13 +16,17 @@ from pathlib import Path
 from kubedrill.system import dry_run
 from kubedrill.system.locks import file_lock
 
-# Prefix of a locked working directory. `invoke prune` looks for leftovers among names that begin with a dot.
+# Prefix of a locked working directory. `invoke prune` looks for leftovers among names that begin
+# with a dot.
 _LOCKED = ".work"
 
 
 @contextlib.contextmanager
 def workplace(parent: Path) -> Iterator[Path]:
-    """Create a temporary directory. It is locked, so that `is_abandoned` knows at once if this process is killed."""
+    """Create a temporary directory.
+
+    It is locked, so that `is_abandoned` knows at once if this process is killed.
+    """
     place = Path(tempfile.mkdtemp(dir=parent, prefix=".new-"))
     opened = os.open(place, os.O_RDONLY)
     try:
@@ -49,12 +55,15 @@ def is_abandoned(place: Path) -> bool:
 
 
 def ensure(
-    target: Path, make: Callable[[Path], object], report: contextlib.AbstractContextManager[None] | None = None
+    target: Path,
+    make: Callable[[Path], object],
+    report: contextlib.AbstractContextManager[None] | None = None,
 ) -> Path:
     """Return a file or directory of the cache. Make it if it is missing.
 
     Args:
-        make: creates the file or directory at the given path. Whatever else it writes beside that path is removed.
+        make: creates the file or directory at the given path. Whatever else it writes beside that
+            path is removed.
         report: surrounds the work, such as `timed`.
     """
     if target.exists():

@@ -13,28 +13,32 @@ from kubedrill.errors import MissingPrerequisite
 from kubedrill.host import facts
 from kubedrill.system import paths
 
-# Measured: three control planes with stacked etcd use 0.4 to 0.65 GiB each, and a worker without pods of a user 78 MiB.
+# Measured: three control planes with stacked etcd use 0.4 to 0.65 GiB each, and a worker without
+# pods of a user 78 MiB.
 # The other values are allowances that nobody has measured yet.
 CONTROL_PLANE_MIB = 700
 WORKER_MIB = 100
 BALANCER_MIB = 64
 ETCD_MIB = 250
 HOST_MIB = 300
-# With 2000 hollow nodes and as many pods, kube-apiserver uses 861 MiB, some 600 MiB more than without them. kwok, etcd
-# and the controller manager grow too.
+# With 2000 hollow nodes and as many pods, kube-apiserver uses 861 MiB, some 600 MiB more than
+# without them. kwok, etcd and the controller manager grow too.
 HOLLOW_MIB = 0.5
-# An emulator needs this memory besides that of its VM, most of it for translated code. The disk of a VM grows to
-# VM_DISK_MIB.
+# An emulator needs this memory besides that of its VM, most of it for translated code. The disk of
+# a VM grows to VM_DISK_MIB.
 VM_MIB = 300
 VM_DISK_MIB = 1000
-# A node's own volume is small, because its images are links into the shared store. A first build fills Go's caches.
+# A node's own volume is small, because its images are links into the shared store. A first build
+# fills Go's caches.
 NODE_DISK_MIB = 300
 BUILD_DISK_MIB = 6000
-# Allowance for each node: systemd, kubelet, containerd and the pods hold 23 instances (links to inotify in
-# /proc/*/fd). To the kernel all nodes belong to root, so they share one limit, by default 128 instances.
+# Allowance for each node: systemd, kubelet, containerd and the pods hold 23 instances (links to
+# inotify in /proc/*/fd). To the kernel all nodes belong to root, so they share one limit, by
+# default 128 instances.
 INOTIFY_PER_NODE = facts.Inotify(32, 8192)
-# What `invoke setup` sets at least. A drill may add nodes, so these are twice the 512 instances, and exactly the 524288
-# watches, of the usual advice for many nodes on one host (https://kind.sigs.k8s.io/docs/user/known-issues).
+# What `invoke setup` sets at least. A drill may add nodes, so these are twice the 512 instances,
+# and exactly the 524288 watches, of the usual advice for many nodes on one host
+# (https://kind.sigs.k8s.io/docs/user/known-issues).
 INOTIFY = facts.Inotify(1024, 524288)
 DOCKER_ROOT = Path("/var/lib/docker")
 
@@ -52,8 +56,15 @@ def needs(spec: ClusterSpec, *, built: bool = False) -> tuple[int, int]:
             for key in spec.node_keys()
         ]
         asked += [SIZES["load-balancer"][0]] * balancers
-        return sum(each + VM_MIB for each in asked) + HOST_MIB, len(asked) * VM_DISK_MIB + build_disk
-    memory = spec.control_planes * CONTROL_PLANE_MIB + spec.workers * WORKER_MIB + balancers * BALANCER_MIB + HOST_MIB
+        return sum(each + VM_MIB for each in asked) + HOST_MIB, len(
+            asked
+        ) * VM_DISK_MIB + build_disk
+    memory = (
+        spec.control_planes * CONTROL_PLANE_MIB
+        + spec.workers * WORKER_MIB
+        + balancers * BALANCER_MIB
+        + HOST_MIB
+    )
     memory += len(spec.etcd_keys()) * ETCD_MIB + math.ceil(spec.hollow * HOLLOW_MIB)
     return memory, spec.count_nodes() * NODE_DISK_MIB + build_disk
 
@@ -79,12 +90,16 @@ def preflight(
     proc: Path = facts.PROC,
     root: bool | None = None,
 ) -> None:
-    """Raise if this host has no room for a new cluster. As root, also raise inotify limits that are too low.
+    """Raise if this host has no room for a new cluster.
 
-    For other users, the first process of each node raises them (images/files/usr/local/sbin/kubedrill-entrypoint).
+    As root, also raise inotify limits that are too low.
+
+    For other users, the first process of each node raises them
+    (images/files/usr/local/sbin/kubedrill-entrypoint).
 
     Args:
-        beside: the cluster as it is running now, if nodes are to be added. Only the difference must fit.
+        beside: the cluster as it is running now, if nodes are to be added. Only the difference must
+            fit.
     """
     if spec.kind.elsewhere:  # the host cluster's scheduler decides
         return
@@ -121,10 +136,13 @@ def docker_root(info: Mapping[str, Any] | None) -> Path:
     return Path((info or {}).get("DockerRootDir") or DOCKER_ROOT)
 
 
-def free_for_cluster(docker_root: Path = DOCKER_ROOT, free_disk: Callable[[Path], int] = facts.free_disk) -> int:
+def free_for_cluster(
+    docker_root: Path = DOCKER_ROOT, free_disk: Callable[[Path], int] = facts.free_disk
+) -> int:
     """Return the free MiB for nodes and builds.
 
-    Nodes are in Docker's directory, builds in the cache. If these are on two disks, the fuller disk counts.
+    Nodes are in Docker's directory, builds in the cache. If these are on two disks, the fuller disk
+    counts.
     """
     return min(free_disk(docker_root), free_disk(paths.cache()))
 

@@ -10,9 +10,11 @@ from dataclasses import dataclass, replace
 from statistics import median
 from typing import NamedTuple
 
-# macOS lacks this clock of Linux. Its CLOCK_MONOTONIC counts the time asleep, too, which time.monotonic() leaves out.
+# macOS lacks this clock of Linux. Its CLOCK_MONOTONIC counts the time asleep, too, which
+# time.monotonic() leaves out.
 _SINCE_BOOT = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
-# Seconds. Clocks that differ by less were read by a busy host. A shorter sleep or step changes no verdict.
+# Seconds. Clocks that differ by less were read by a busy host. A shorter sleep or step changes no
+# verdict.
 _JUMP = 0.25
 _TRIES = 5
 # A process on a busy host writes a line this many seconds late, at most.
@@ -87,7 +89,9 @@ class RunClock:
         return self._stretches[-1].zero
 
     def now(self) -> float:
-        """Return the seconds since the start of the run, and notice sleeps and steps since the last call."""
+        """Return the seconds since the start of the run,
+        and notice sleeps and steps since the last call.
+        """
         with self._lock:
             known = self._stretches[-1]
             for _ in range(_TRIES):
@@ -98,15 +102,21 @@ class RunClock:
                 if abs(asleep - known.asleep) < _JUMP and abs(zero - known.zero) < _JUMP:
                     self._stretches[-1] = replace(known, until=max(since, known.until))
                     return since
-                # The process may have waited for a core between two clocks. Then the next reading is as usual.
+                # The process may have waited for a core between two clocks. Then the next reading
+                # is as usual.
             self._stretches.append(Stretch(since, since, asleep, zero))
             return since
 
     def jumps(self) -> list[Jump]:
         """Return all sleeps and steps of the wall clock so far."""
         pairs = zip(self._stretches, self._stretches[1:], strict=False)
-        found = [Jump(new.since, new.asleep - old.asleep, new.zero - old.zero) for old, new in pairs]
-        return [Jump(at, *(seconds if abs(seconds) >= _JUMP else 0.0 for seconds in jump)) for at, *jump in found]
+        found = [
+            Jump(new.since, new.asleep - old.asleep, new.zero - old.zero) for old, new in pairs
+        ]
+        return [
+            Jump(at, *(seconds if abs(seconds) >= _JUMP else 0.0 for seconds in jump))
+            for at, *jump in found
+        ]
 
     def of_wall(self, wall: float) -> float:
         """Return the second of the run at which the wall clock showed a time.
@@ -115,17 +125,22 @@ class RunClock:
         """
 
         def outside(stretch: Stretch) -> float:
-            return max(stretch.since - (wall - stretch.zero), wall - stretch.zero - stretch.until, 0.0)
+            return max(
+                stretch.since - (wall - stretch.zero), wall - stretch.zero - stretch.until, 0.0
+            )
 
         return wall - min(reversed(self._stretches), key=outside).zero
 
     def of_process(self, lines: Sequence[tuple[float, float]]) -> Callable[[float], float]:
-        """Return a function that turns times of another process on this host into seconds of the run.
+        """Return a function that turns times of another process on this host into
+        seconds of the run.
 
-        Such a process reads the wall clock once, when it begins, and counts the seconds awake from there.
+        Such a process reads the wall clock once, when it begins, and counts the seconds awake from
+        there.
 
         Args:
-            lines: (what the wall clock showed when a line was written, what the process took for the time).
+            lines: (what the wall clock showed when a line was written, what the process took for
+                the time).
         """
         began = self._stretches[0]
         if len(self._stretches) > 1 and lines:
@@ -140,21 +155,28 @@ class RunClock:
     def of_neighbour(self, lines: Sequence[tuple[float, float]]) -> Callable[[float], float] | None:
         """Return `of_process` for a process that may run elsewhere.
 
-        Return None if this host's clocks have not jumped, or if those of the process did not jump with them.
+        Return None if this host's clocks have not jumped, or if those of the process did not jump
+        with them.
         """
         if len(self._stretches) == 1 or not lines:
             return None
         place = self.of_process(lines)
-        here = all(abs(self._wall(place(told)) - shown) < _LATE for shown, told in (lines[0], lines[-1]))
+        here = all(
+            abs(self._wall(place(told)) - shown) < _LATE for shown, told in (lines[0], lines[-1])
+        )
         return place if here else None
 
     def _since(self, told: float, began: Stretch) -> float:
         """Return the second of the run for a time of a process that began in a stretch."""
         awake = told - began.zero - began.asleep
-        slept = [stretch.asleep for stretch in self._stretches if stretch.since - stretch.asleep <= awake]
+        slept = [
+            stretch.asleep for stretch in self._stretches if stretch.since - stretch.asleep <= awake
+        ]
         return awake + (slept[-1] if slept else 0.0)
 
     def _wall(self, since: float) -> float:
-        """Return what the wall clock showed at a second of the run; infinite before the run, when no process began."""
+        """Return what the wall clock showed at a second of the run; infinite before the run,
+        when no process began.
+        """
         zeros = [stretch.zero for stretch in self._stretches if stretch.since <= since]
         return since + zeros[-1] if zeros else math.inf

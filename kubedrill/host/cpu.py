@@ -1,4 +1,6 @@
-"""Measure how busy the cores are, and which share of them the hypervisor takes if this host is a VM."""
+"""Measure how busy the cores are, and which share of them the hypervisor takes if
+this host is a VM.
+"""
 
 from __future__ import annotations
 
@@ -11,17 +13,19 @@ from statistics import fmean
 
 from kubedrill.host import facts
 
-# If the cores were busy for a larger share of a run, a late result proves nothing: the cores may be the cause.
+# If the cores were busy for a larger share of a run, a late result proves nothing: the cores may be
+# the cause.
 SATURATED = 0.85
-# If the host or other programs took a larger share of the cores at one moment, a late result at that moment proves
-# nothing. Unlike busy cores, hardly any drill can cause this.
+# If the host or other programs took a larger share of the cores at one moment, a late result at
+# that moment proves nothing. Unlike busy cores, hardly any drill can cause this.
 TAKEN = 0.25
-# If the host took a larger share during a whole measurement, the measured times say little about the program.
+# If the host took a larger share during a whole measurement, the measured times say little about
+# the program.
 DISTURBED = 0.05
 # Cores that were busy for at most this share of the last second have room for more work.
 CALM = 0.5
-# Busier cores are still getting calmer if the last _STRETCH seconds were less busy than the _STRETCH seconds before, by
-# at least the share _CALMER.
+# Busier cores are still getting calmer if the last _STRETCH seconds were less busy than the
+# _STRETCH seconds before, by at least the share _CALMER.
 _STRETCH = 5
 _CALMER = 0.05
 # Seconds that are added before and after a moment, because CpuLog has one entry a second.
@@ -35,9 +39,11 @@ class CpuTime:
     """CPU time of all cores since the boot, in hundredths of a second (/proc/stat, proc(5)).
 
     Args:
-        idle: time without work, waiting for a disk, or running niced processes, which give way to all others.
+        idle: time without work, waiting for a disk, or running niced processes, which give way to
+            all others.
         stolen: time that the host of this VM gave to others.
-        others: time that other programs of this host took away from the lab (others.py); 0 if unknown.
+        others: time that other programs of this host took away from the lab (others.py); 0 if
+            unknown.
     """
 
     total: int
@@ -58,11 +64,16 @@ def parse(text: str) -> CpuTime:
     """Return the CPU time in the text of /proc/stat."""
     words = text.splitlines()[0].split()[1:9]
     user, nice, system, idle, wait, irq, softirq, stolen = map(int, words)
-    return CpuTime(user + nice + system + idle + wait + irq + softirq + stolen, idle + wait + nice, stolen)
+    return CpuTime(
+        user + nice + system + idle + wait + irq + softirq + stolen, idle + wait + nice, stolen
+    )
 
 
 def shares(before: CpuTime | None, after: CpuTime | None) -> tuple[float, float] | None:
-    """Return the busy and the stolen share (0 to 1) of the CPU time between two readings. None if they are unknown."""
+    """Return the busy and the stolen share (0 to 1) of the CPU time between two readings.
+
+    None if they are unknown.
+    """
     if before is None or after is None or after.total <= before.total:
         return None
     total = after.total - before.total
@@ -76,12 +87,14 @@ def between(before: CpuTime | None, after: CpuTime | None) -> str:
 
 
 def saturated(before: CpuTime | None, after: CpuTime | None) -> str:
-    """Return why busy cores may explain a late result between two readings. Empty if the cores had room for more.
+    """Return why busy cores may explain a late result between two readings.
 
-    A mean of 85% over a minute or more means that all cores were busy most of the time. Results that are in time count
-    nevertheless. Late results do not, because everything waited for a core: the same drills on the same host once
-    took two to four times their usual CPU time while its host served others, and missed limits that they otherwise
-    keep.
+    Empty if the cores had room for more.
+
+    A mean of 85% over a minute or more means that all cores were busy most of the time. Results
+    that are in time count nevertheless. Late results do not, because everything waited for a core:
+    the same drills on the same host once took two to four times their usual CPU time while its host
+    served others, and missed limits that they otherwise keep.
     """
     known = shares(before, after)
     if known is None or known[0] < SATURATED:
@@ -128,7 +141,9 @@ class Taken:
 class Stopwatch:
     """Stopwatch that also measures how busy the cores are. It starts when it is created."""
 
-    def __init__(self, clock: Callable[[], float] = time.monotonic, read: Callable[[], CpuTime | None] = read) -> None:
+    def __init__(
+        self, clock: Callable[[], float] = time.monotonic, read: Callable[[], CpuTime | None] = read
+    ) -> None:
         self._clock, self._read = clock, read
         self._began, self._cores = clock(), read()
 
@@ -147,7 +162,10 @@ class CpuLog:
     """
 
     def __init__(
-        self, now: Callable[[], float], read: Callable[[], CpuTime | None] = read, cores: int | None = None
+        self,
+        now: Callable[[], float],
+        read: Callable[[], CpuTime | None] = read,
+        cores: int | None = None,
     ) -> None:
         self._now, self._read = now, read
         self.cores = cores or facts.cores()
@@ -195,20 +213,26 @@ class CpuLog:
         return saturated(first, self._read()) or self.taken(moments)
 
     def taken(self, moments: Sequence[tuple[float, float]]) -> str:
-        """Return why this host's hypervisor or other programs may have caused a late or missing result.
+        """Return why this host's hypervisor or other programs may have caused a late or
+        missing result.
 
         Returns:
-            The reason. Empty if they left the lab enough of the cores in at least one of the moments.
+            The reason. Empty if they left the lab enough of the cores in at least one of the
+            moments.
         """
         self.note()
         shares = [self._share(start - _AROUND, end + _AROUND) for start, end in moments]
         if not shares or min(shares) < TAKEN:
             return ""
         by = "the hypervisor or other processes" if self._notes[-1][1].others else "the hypervisor"
-        return f"just then {min(shares):.0%} or more of the host's CPU was taken by {by}: {TOO_BUSY}"
+        return (
+            f"just then {min(shares):.0%} or more of the host's CPU was taken by {by}: {TOO_BUSY}"
+        )
 
     def _share(self, start: float, end: float) -> float:
-        """Return the share of the cores that others took in a period that covers at least start to end."""
+        """Return the share of the cores that others took in a period that covers at
+        least start to end.
+        """
         if not self._notes:
             return 0.0
         earlier = [seen for at, seen in self._notes if at <= start] or [self._notes[0][1]]

@@ -1,6 +1,7 @@
 """Judge whether this host can run a cluster: `invoke doctor`.
 
-A finding fails only if `invoke up` cannot work. A finding that only prevents drills or builds is a warning.
+A finding fails only if `invoke up` cannot work. A finding that only prevents drills or builds is a
+warning.
 """
 
 from __future__ import annotations
@@ -16,7 +17,15 @@ from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import CommandFailed, DaemonUnavailable
 from kubedrill.host import apparmor, prerequisites
 from kubedrill.host import facts as host
-from kubedrill.host.capacity import describe, docker_root, free_for_cluster, inotify_for_cluster, limits, lower, needs
+from kubedrill.host.capacity import (
+    describe,
+    docker_root,
+    free_for_cluster,
+    inotify_for_cluster,
+    limits,
+    lower,
+    needs,
+)
 from kubedrill.host.docker import base_images, docker_check, docker_socket
 from kubedrill.host.docker.capabilities import missing_docker_capabilities
 from kubedrill.host.docker.docker_host import DockerHost
@@ -27,7 +36,9 @@ from kubedrill.host.vms import setup_vms, vm_drivers
 from kubedrill.system import shell, system_errors
 
 # systemd in a node mounts file systems, configures the network and creates devices.
-NODE_CAPABILITIES = frozenset({"SYS_ADMIN", "NET_ADMIN", "NET_RAW", "MKNOD", "SETUID", "SETGID", "SYS_CHROOT"})
+NODE_CAPABILITIES = frozenset(
+    {"SYS_ADMIN", "NET_ADMIN", "NET_RAW", "MKNOD", "SETUID", "SETGID", "SYS_CHROOT"}
+)
 TINY_MODULE = "golang.org/x/text"
 NEED_LINUX = "VMs need a machine that runs Linux"
 
@@ -42,11 +53,12 @@ class Facts:
     Args:
         docker: the answer of `docker info`. None if Docker does not answer.
         missing_capabilities: capabilities that Docker lacks. None if unknown.
-        no_vms: why this host can have no nodes in VMs. Empty if everything that they need is installed or can be
-            installed.
+        no_vms: why this host can have no nodes in VMs. Empty if everything that they need is
+            installed or can be installed.
         go_proxy: why Go modules cannot be fetched. Empty if they can. None if that was not tried.
         apt: whether apt's archive offers systemd. None if that was not tried.
-        base_image: the image that nodes can be made from. Empty if none is usable. None if that was not tried.
+        base_image: the image that nodes can be made from. Empty if none is usable. None if that was
+            not tried.
         official: sites of official packages that do not answer. None if that was not tried.
         confined: AppArmor profiles of servers that this host enforces. Empty if Docker runs
             on another host.
@@ -94,10 +106,11 @@ def examine(
 
     Args:
         nodes: the host on which nodes will run. None: this one, as far as it runs Linux.
-        engine_info: returns the answer of `docker info`. If Docker does not answer, returns None or raises
-            DaemonUnavailable.
+        engine_info: returns the answer of `docker info`. If Docker does not answer, returns None or
+            raises DaemonUnavailable.
         network: whether to check that the sources of builds answer.
-        unreachable: returns the sites of official packages that do not answer. None: do not check them.
+        unreachable: returns the sites of official packages that do not answer. None: do not check
+            them.
     """
     if nodes is None and (docker_socket.remote_host() or not host.is_linux()):
         found = ": ".join(["no Docker daemon responds", *docker_socket.failure()])
@@ -126,7 +139,9 @@ def look(
         docker=info,
         kernel=platform.release(),
         cgroup=nodes.cgroup_version(),
-        missing_capabilities=missing_docker_capabilities() if nodes.is_this_one else tuple(nodes.lacking()),
+        missing_capabilities=missing_docker_capabilities()
+        if nodes.is_this_one
+        else tuple(nodes.lacking()),
         inotify=host.inotify_limits(proc=nodes.proc),
         memory=nodes.memory(),
         disk=free_for_cluster(docker_root(info), nodes.free_disk()),
@@ -137,8 +152,11 @@ def look(
         go_required=required,
         mmdebstrap=bool(shutil.which("mmdebstrap")),
         go_proxy=_go_proxy(go) if network else None,
-        # apt names an installed package as its own candidate. Only a line with a URL stands for an archive.
-        apt="://" in prerequisites.policy(["systemd"]) if network and not base and shutil.which("apt-cache") else None,
+        # apt names an installed package as its own candidate. Only a line with a URL stands for an
+        # archive.
+        apt="://" in prerequisites.policy(["systemd"])
+        if network and not base and shutil.which("apt-cache")
+        else None,
         official=unreachable() if network and unreachable else None,
         root=host.is_root(),
         unwritable=system_errors.unwritable(),
@@ -171,37 +189,59 @@ def _docker_rows(facts: Facts) -> list[DoctorFinding]:
     if missing is None:
         return [*rows, DoctorFinding("capabilities", "Docker's capabilities cannot be read", "ok")]
     if not missing:
-        return [*rows, DoctorFinding("capabilities", "Docker has all, and can run privileged containers", "ok")]
+        return [
+            *rows,
+            DoctorFinding(
+                "capabilities", "Docker has all, and can run privileged containers", "ok"
+            ),
+        ]
     found = f"Docker lacks {', '.join(missing)}"
     if needed := sorted(NODE_CAPABILITIES & set(missing)):
         follows = f"systemd in a node needs {', '.join(needed)}: run Docker with them"
         return [*rows, DoctorFinding("capabilities", found, "fail", follows)]
-    return [*rows, DoctorFinding("capabilities", found, "ok", "nodes are unprivileged containers without these")]
+    return [
+        *rows,
+        DoctorFinding(
+            "capabilities", found, "ok", "nodes are unprivileged containers without these"
+        ),
+    ]
 
 
 def _docker_row(info: Mapping[str, Any] | None) -> DoctorFinding:
     if info is None:
         silent = ": ".join(["Docker does not respond", *docker_socket.failure()])
         return DoctorFinding("engine", silent, "fail", "; ".join(docker_check.remedies()))
-    found = f"Docker {info.get('ServerVersion', '?')} on {info.get('OperatingSystem', '?')}, {info.get('Driver', '?')}"
+    found = (
+        f"Docker {info.get('ServerVersion', '?')} on {info.get('OperatingSystem', '?')}, "
+        f"{info.get('Driver', '?')}"
+    )
     if "BuildahVersion" in info:
-        follows = "no cluster has run on Podman; to use Docker: unset DOCKER_HOST, then invoke setup"
+        follows = (
+            "no cluster has run on Podman; to use Docker: unset DOCKER_HOST, then invoke setup"
+        )
         return DoctorFinding("engine", f"Podman {info.get('ServerVersion', '?')}", "warn", follows)
     if info.get("Driver") == "vfs":
         return DoctorFinding(
-            "engine", found, "warn", "vfs copies each image into each node: this is slow and uses much disk"
+            "engine",
+            found,
+            "warn",
+            "vfs copies each image into each node: this is slow and uses much disk",
         )
     if why := docker_check.unsuitable(info):
         return DoctorFinding("engine", f"{found}: {why}", "fail", "; ".join(docker_check.SETTINGS))
     if any("rootless" in str(option) for option in info.get("SecurityOptions") or ()):
-        return DoctorFinding("engine", found + ", rootless", "fail", "nodes need a Docker daemon that runs as root")
+        return DoctorFinding(
+            "engine", found + ", rootless", "fail", "nodes need a Docker daemon that runs as root"
+        )
     return DoctorFinding("engine", f"{found}, {info.get('Architecture', '?')}", "ok")
 
 
 def _inotify_row(spec: ClusterSpec, facts: Facts) -> DoctorFinding:
     need = inotify_for_cluster(spec)
     found = f"{limits(facts.inotify)}; {describe(spec)} needs {limits(need)}"
-    return DoctorFinding("inotify", found, "ok", "nodes raise these limits" if lower(facts.inotify, need) else "")
+    return DoctorFinding(
+        "inotify", found, "ok", "nodes raise these limits" if lower(facts.inotify, need) else ""
+    )
 
 
 def _room_rows(spec: ClusterSpec, facts: Facts, built: bool) -> list[DoctorFinding]:
@@ -214,7 +254,9 @@ def _room_rows(spec: ClusterSpec, facts: Facts, built: bool) -> list[DoctorFindi
     return [
         DoctorFinding(name, f"{found}; {describe(spec)} needs {need}", "ok")
         if there >= need
-        else DoctorFinding(name, f"{found}; {describe(spec)} needs {need}", "fail", "use fewer nodes, or make room")
+        else DoctorFinding(
+            name, f"{found}; {describe(spec)} needs {need}", "fail", "use fewer nodes, or make room"
+        )
         for name, need, there, found in rows
     ]
 
@@ -222,7 +264,12 @@ def _room_rows(spec: ClusterSpec, facts: Facts, built: bool) -> list[DoctorFindi
 def _directories_row(unwritable: Sequence[str]) -> DoctorFinding:
     if not unwritable:
         return DoctorFinding("folders", "builds, runs and locks can be written", "ok")
-    return DoctorFinding("folders", f"cannot be written: {'; '.join(unwritable)}", "fail", system_errors.OTHER_FOLDERS)
+    return DoctorFinding(
+        "folders",
+        f"cannot be written: {'; '.join(unwritable)}",
+        "fail",
+        system_errors.OTHER_FOLDERS,
+    )
 
 
 def _kernel_rows(spec: ClusterSpec, features: Sequence[Feature]) -> list[DoctorFinding]:
@@ -235,7 +282,10 @@ def _kernel_rows(spec: ClusterSpec, features: Sequence[Feature]) -> list[DoctorF
     found = "; ".join(f"{state}: {', '.join(names)}" for state, names in by_state.items() if names)
     lacking = sorted(needed & set(by_state["absent"]))
     if lacking:
-        follows = f"this cluster needs {', '.join(lacking)}: use flannelBackend host-gw and proxyMode iptables instead"
+        follows = (
+            f"this cluster needs {', '.join(lacking)}: "
+            "use flannelBackend host-gw and proxyMode iptables instead"
+        )
         return [DoctorFinding("kernel", found, "fail", follows)]
     if by_state["absent"]:
         follows = "faults that need an absent feature are refused"
@@ -260,7 +310,9 @@ def _kvm_row(facts: Facts) -> DoctorFinding:
 def _vms_row(facts: Facts) -> DoctorFinding:
     no_vms = facts.no_vms
     if not no_vms:
-        return DoctorFinding("VMs", "possible; to install what VMs need: invoke setup --provider vagrant", "ok")
+        return DoctorFinding(
+            "VMs", "possible; to install what VMs need: invoke setup --provider vagrant", "ok"
+        )
     if no_vms == NEED_LINUX:
         return DoctorFinding("VMs", no_vms, "warn", "nodes are containers")
     follows = f"nodes are containers; for VMs {setup_vms.OF_ITS_MAKER[0]}"
@@ -275,13 +327,29 @@ def _build_rows(facts: Facts) -> list[DoctorFinding]:
         more = "" if facts.go.kind == "enough" else f"it fetches {name} as a module when it builds"
         go = DoctorFinding("Go", f"{go_toolchain.name(found.version)} at {found.path}", "ok", more)
     else:
-        go = DoctorFinding("Go", f"{name} is needed, and missing", "ok", "the first build fetches it into the cache")
+        go = DoctorFinding(
+            "Go",
+            f"{name} is needed, and missing",
+            "ok",
+            "the first build fetches it into the cache",
+        )
     if facts.mmdebstrap:
         return [go, DoctorFinding("mmdebstrap", "installed", "ok")]
     if facts.base_image == "":
-        follows = "a build needs ubuntu:24.04 or debian:bookworm with its archive; else install mmdebstrap and uidmap"
-        return [go, DoctorFinding("mmdebstrap", "missing, and no base image is usable", "warn", follows)]
-    return [go, DoctorFinding("mmdebstrap", "missing", "ok", f"not needed with {facts.base_image or 'a base image'}")]
+        follows = (
+            "a build needs ubuntu:24.04 or debian:bookworm with its archive; "
+            "else install mmdebstrap and uidmap"
+        )
+        return [
+            go,
+            DoctorFinding("mmdebstrap", "missing, and no base image is usable", "warn", follows),
+        ]
+    return [
+        go,
+        DoctorFinding(
+            "mmdebstrap", "missing", "ok", f"not needed with {facts.base_image or 'a base image'}"
+        ),
+    ]
 
 
 def _source_rows(facts: Facts) -> list[DoctorFinding]:
@@ -289,15 +357,24 @@ def _source_rows(facts: Facts) -> list[DoctorFinding]:
     if facts.go_proxy is not None:
         follows = "only modules in Go's cache can be built; see: go env GOPROXY"
         unreachable = DoctorFinding("Go modules", facts.go_proxy, "warn", follows)
-        rows.append(unreachable if facts.go_proxy else DoctorFinding("Go modules", "can be fetched", "ok"))
+        rows.append(
+            unreachable if facts.go_proxy else DoctorFinding("Go modules", "can be fetched", "ok")
+        )
     if facts.apt is not None:
         no = DoctorFinding(
-            "apt", "the archive offers no systemd", "warn", "run: apt-get update; a node's files come from it"
+            "apt",
+            "the archive offers no systemd",
+            "warn",
+            "run: apt-get update; a node's files come from it",
         )
         rows.append(DoctorFinding("apt", "the archive offers systemd", "ok") if facts.apt else no)
     if facts.official:
         found = f"cannot be reached: {', '.join(facts.official)}"
-        rows.append(DoctorFinding("Kubernetes sites", found, "warn", "nodes are made of prebuilt or compiled binaries"))
+        rows.append(
+            DoctorFinding(
+                "Kubernetes sites", found, "warn", "nodes are made of prebuilt or compiled binaries"
+            )
+        )
     elif facts.official is not None:
         rows.append(DoctorFinding("Kubernetes sites", "can be reached", "ok"))
     return rows
@@ -310,7 +387,12 @@ def _go_proxy(go: go_toolchain.Choice) -> str:
     try:
         # Keep the go command at its own release: this check must not fetch a whole toolchain.
         env = {"GOTOOLCHAIN": "local", "GOWORK": "off", "GOFLAGS": ""}
-        shell.run([go.found.path, "list", "-m", f"{TINY_MODULE}@latest"], env=env, cwd=Path("/"), timeout=10)
+        shell.run(
+            [go.found.path, "list", "-m", f"{TINY_MODULE}@latest"],
+            env=env,
+            cwd=Path("/"),
+            timeout=10,
+        )
     except CommandFailed as error:
         lines = error.output.strip().splitlines()
         return lines[-1] if lines else "no response within 10 s"

@@ -28,7 +28,9 @@ _KVM_PROBE_SECONDS = 10
 
 @dataclass(frozen=True)
 class Memory:
-    """Memory of this host in MiB: the total, and what is usable without swapping (MemAvailable, proc(5))."""
+    """Memory of this host in MiB: the total, and what is usable without swapping (MemAvailable,
+    proc(5)).
+    """
 
     total: int
     available: int
@@ -36,7 +38,10 @@ class Memory:
 
 @dataclass(frozen=True)
 class Distribution:
-    """Linux distribution as os-release(5) names it. A field is empty if os-release does not have it."""
+    """Linux distribution as os-release(5) names it.
+
+    A field is empty if os-release does not have it.
+    """
 
     id: str = ""
     id_like: tuple[str, ...] = ()
@@ -49,7 +54,9 @@ class Distribution:
 
 
 class Inotify(NamedTuple):
-    """Inotify limits of one user: the number of instances, and of watches in all instances together (inotify(7))."""
+    """Inotify limits of one user: the number of instances,
+    and of watches in all instances together (inotify(7)).
+    """
 
     instances: int
     watches: int
@@ -86,8 +93,13 @@ def memory(*, proc: Path = PROC) -> Memory:
 
 
 def free_disk(path: Path) -> int:
-    """Return the MiB that this user can still write at a path. If the path is missing, its nearest parent counts."""
-    there = next(directory for directory in (path, *path.absolute().parents) if _reachable(directory))
+    """Return the MiB that this user can still write at a path.
+
+    If the path is missing, its nearest parent counts.
+    """
+    there = next(
+        directory for directory in (path, *path.absolute().parents) if _reachable(directory)
+    )
     status = os.statvfs(there)
     return status.f_bavail * status.f_frsize // MIB
 
@@ -103,15 +115,23 @@ def is_linux() -> bool:
 
 
 def machine() -> str:
-    """Describe this host in one line: cores, memory, kernel, cgroup version, Python and today's date."""
+    """Describe this host in one line: cores, memory, kernel, cgroup version,
+    Python and today's date.
+    """
     system = f"{platform.system()} {platform.release()}"
     if is_linux():
         system = f"{memory().total} MiB, {system}, cgroup v{cgroup_version()}"
-    return f"{cores()} cores, {system}, Python {platform.python_version()}, {time.strftime('%Y-%m-%d')}"
+    return (
+        f"{cores()} cores, {system}, Python {platform.python_version()}, "
+        f"{time.strftime('%Y-%m-%d')}"
+    )
 
 
 def cgroup_version(*, cgroup: Path = Path("/sys/fs/cgroup")) -> int:
-    """Return 2 if the unified hierarchy is mounted, else 1. Only its root has cgroup.controllers (cgroups(7))."""
+    """Return 2 if the unified hierarchy is mounted, else 1.
+
+    Only its root has cgroup.controllers (cgroups(7)).
+    """
     return 2 if (cgroup / "cgroup.controllers").exists() else 1
 
 
@@ -134,7 +154,9 @@ def is_root() -> bool:
 
 
 def as_root(command: str, *, root: bool) -> str:
-    """Return a command as the user must type it to run it as root: with `sudo` if the user is not root."""
+    """Return a command as the user must type it to run it as root:
+    with `sudo` if the user is not root.
+    """
     return command if root else f"sudo {command}"
 
 
@@ -152,7 +174,9 @@ def raise_inotify_limits(wanted: Inotify, *, proc: Path = PROC) -> bool:
     """
     now = inotify_limits(proc=proc)
     names = ("max_user_instances", "max_user_watches")
-    low = [(name, goal) for name, goal, value in zip(names, wanted, now, strict=True) if value < goal]
+    low = [
+        (name, goal) for name, goal, value in zip(names, wanted, now, strict=True) if value < goal
+    ]
     try:
         for name, goal in low:
             (proc / _INOTIFY / name).write_text(f"{goal}\n")
@@ -166,14 +190,26 @@ def raise_inotify_limits(wanted: Inotify, *, proc: Path = PROC) -> bool:
 
 
 def sysctl_command(wanted: Inotify) -> str:
-    """Return the command that sets the inotify limits, now and at each boot. Only root can run it."""
-    limits = f"fs.inotify.max_user_instances={wanted.instances} fs.inotify.max_user_watches={wanted.watches}"
+    """Return the command that sets the inotify limits, now and at each boot.
+
+    Only root can run it.
+    """
+    limits = (
+        f"fs.inotify.max_user_instances={wanted.instances} "
+        f"fs.inotify.max_user_watches={wanted.watches}"
+    )
     return f"sh -c 'sysctl -w {limits} >{_AT_BOOT}'"
 
 
 def keep_inotify_limits(wanted: Inotify, file: Path | None = None) -> None:
-    """Let each boot of this host set the inotify limits. Docker starts nodes before anybody runs `invoke setup`."""
-    lines = f"fs.inotify.max_user_instances = {wanted.instances}\nfs.inotify.max_user_watches = {wanted.watches}\n"
+    """Let each boot of this host set the inotify limits.
+
+    Docker starts nodes before anybody runs `invoke setup`.
+    """
+    lines = (
+        f"fs.inotify.max_user_instances = {wanted.instances}\n"
+        f"fs.inotify.max_user_watches = {wanted.watches}\n"
+    )
     target = file or _AT_BOOT
     target.parent.mkdir(exist_ok=True)
     target.write_text(lines)
@@ -199,9 +235,10 @@ def upstream_nameservers(
     Pods reach only IPv4 addresses that are neither loopback nor link-local.
 
     Args:
-        resolv_conf: the file that programs on this host use. It may name only a resolver on loopback: Docker's
-            127.0.0.11 or systemd-resolved's 127.0.0.53.
-        resolved: the file in which systemd-resolved lists the real nameservers (systemd-resolved.service(8)).
+        resolv_conf: the file that programs on this host use. It may name only a resolver on
+            loopback: Docker's 127.0.0.11 or systemd-resolved's 127.0.0.53.
+        resolved: the file in which systemd-resolved lists the real nameservers
+            (systemd-resolved.service(8)).
     """
     for file in (resolv_conf, resolved):
         words = re.findall(r"^\s*nameserver\s+(\S+)", _read(file) or "", flags=re.MULTILINE)
@@ -213,25 +250,33 @@ def upstream_nameservers(
 def host_networks(*, proc: Path = PROC) -> tuple[ipaddress.IPv4Network, ...]:
     """Return the IPv4 networks to which this host has routes, without default routes."""
     main = [route.network for route in _routes(proc)]
-    return tuple(dict.fromkeys(network for network in [*main, *_of_policies(proc)] if network.prefixlen > 0))
+    return tuple(
+        dict.fromkeys(network for network in [*main, *_of_policies(proc)] if network.prefixlen > 0)
+    )
 
 
 def default_route(*, proc: Path = PROC) -> DefaultRoute | None:
-    """Return the default route with the lowest metric, which is the one in use. None if there is no default route."""
+    """Return the default route with the lowest metric, which is the one in use.
+
+    None if there is no default route.
+    """
     routes = [route for route in _routes(proc) if route.network.prefixlen == 0]
     best = min(routes, key=lambda route: route.metric, default=None)
     return None if best is None else DefaultRoute(best.interface, best.gateway)
 
 
 def mtu(*, proc: Path = PROC, interfaces: Path = Path("/sys/class/net")) -> int:
-    """Return the largest packet, in bytes, that the interface of the default route sends. 0 if that is unknown."""
+    """Return the largest packet, in bytes, that the interface of the default route sends. 0 if
+    that is unknown.
+    """
     route = default_route(proc=proc)
     text = _read(interfaces / route.interface / "mtu") if route else None
     return int(text or 0)
 
 
 def kvm(*, device: Path = Path("/dev/kvm"), run: Callable[..., shell.Result] = shell.run) -> Kvm:
-    """Check whether KVM works for this user: a child process runs a tiny VM (host/vms/kvm_probe.py).
+    """Check whether KVM works for this user:
+    a child process runs a tiny VM (host/vms/kvm_probe.py).
 
     The check takes a few tens of milliseconds, and at most 10 s.
     """
@@ -259,14 +304,21 @@ def _routes(proc: Path) -> list[_Route]:
     rows = [line.split() for line in lines]
     # Columns: Iface Destination Gateway Flags RefCnt Use Metric Mask
     return [
-        _Route(row[0], ipaddress.IPv4Network((_address(row[1]), str(_address(row[7])))), _address(row[2]), int(row[6]))
+        _Route(
+            row[0],
+            ipaddress.IPv4Network((_address(row[1]), str(_address(row[7])))),
+            _address(row[2]),
+            int(row[6]),
+        )
         for row in rows
         if len(row) > 7 and int(row[3], 16) & (_ROUTE_UP | _ROUTE_REJECT) == _ROUTE_UP
     ]
 
 
 def _of_policies(proc: Path) -> list[ipaddress.IPv4Network]:
-    """Return the networks in routing tables of their own, which VPNs such as WireGuard and Tailscale create."""
+    """Return the networks in routing tables of their own,
+    which VPNs such as WireGuard and Tailscale create.
+    """
     tables = re.split(r"^(\S.*):\n", _read(proc / "net/fib_trie") or "", flags=re.MULTILINE)[1:]
     route = re.compile(r"\|-- (\S+)\n((?: +/\d+ \S+ \S+.*\n)+)")
     found = []

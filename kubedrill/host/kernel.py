@@ -35,8 +35,8 @@ class _Recipe:
         option: the option in the kernel's configuration, without CONFIG_.
         module: '' if the option cannot be a module.
         trace: a path below /proc/sys that exists while the feature is active.
-        trials: commands that need the feature. The first one whose program is installed runs in a temporary network
-            namespace.
+        trials: commands that need the feature. The first one whose program is installed runs in a
+            temporary network namespace.
     """
 
     option: str
@@ -46,9 +46,13 @@ class _Recipe:
 
 
 _RECIPES = {
-    "netem": _Recipe("NET_SCH_NETEM", "sch_netem", trials=("tc qdisc add dev lo root netem delay 1ms",)),
+    "netem": _Recipe(
+        "NET_SCH_NETEM", "sch_netem", trials=("tc qdisc add dev lo root netem delay 1ms",)
+    ),
     "tbf": _Recipe(
-        "NET_SCH_TBF", "sch_tbf", trials=("tc qdisc add dev lo root tbf rate 1mbit burst 32kbit latency 400ms",)
+        "NET_SCH_TBF",
+        "sch_tbf",
+        trials=("tc qdisc add dev lo root tbf rate 1mbit burst 32kbit latency 400ms",),
     ),
     "xt_statistic": _Recipe(
         "NETFILTER_XT_MATCH_STATISTIC",
@@ -56,13 +60,19 @@ _RECIPES = {
         trials=("iptables -w -A INPUT -m statistic --mode random --probability 0.5 -j ACCEPT",),
     ),
     "vxlan": _Recipe("VXLAN", "vxlan", trials=("ip link add kd0 type vxlan id 1 dstport 4789",)),
-    "br_netfilter": _Recipe("BRIDGE_NETFILTER", "br_netfilter", trace="net/bridge/bridge-nf-call-iptables"),
-    "nftables": _Recipe("NF_TABLES", "nf_tables", trials=("nft add table inet kd", "iptables-nft -w -N kd")),
+    "br_netfilter": _Recipe(
+        "BRIDGE_NETFILTER", "br_netfilter", trace="net/bridge/bridge-nf-call-iptables"
+    ),
+    "nftables": _Recipe(
+        "NF_TABLES", "nf_tables", trials=("nft add table inet kd", "iptables-nft -w -N kd")
+    ),
     "nft_ct": _Recipe("NFT_CT", "nft_ct"),
     "nft_numgen": _Recipe("NFT_NUMGEN", "nft_numgen"),
     "inet_diag_destroy": _Recipe("INET_DIAG_DESTROY", ""),
     "nfqueue": _Recipe(
-        "NETFILTER_XT_TARGET_NFQUEUE", "xt_NFQUEUE", trials=("iptables -w -A INPUT -j NFQUEUE --queue-num 100",)
+        "NETFILTER_XT_TARGET_NFQUEUE",
+        "xt_NFQUEUE",
+        trials=("iptables -w -A INPUT -j NFQUEUE --queue-num 100",),
     ),
     "ip_set": _Recipe("IP_SET", "ip_set", trials=("ipset create kd hash:ip",)),
     "dummy": _Recipe("DUMMY", "dummy", trials=("ip link add kd0 type dummy",)),
@@ -71,9 +81,11 @@ _RECIPES = {
 }
 FEATURES = tuple(_RECIPES)
 
-# Errors with which iproute2, iptables and older kernels say that the kernel lacks a feature. Any other error may have
-# another cause, so the feature stays unknown.
-_UNKNOWN_TO_KERNEL = re.compile(r"Unknown device type|kind is unknown|missing kernel module|Operation not supported")
+# Errors with which iproute2, iptables and older kernels say that the kernel lacks a feature. Any
+# other error may have another cause, so the feature stays unknown.
+_UNKNOWN_TO_KERNEL = re.compile(
+    r"Unknown device type|kind is unknown|missing kernel module|Operation not supported"
+)
 
 
 def kernel_features(
@@ -87,14 +99,16 @@ def kernel_features(
     """Look for every feature in FEATURES, and return what was found in that order.
 
     Args:
-        try_out: runs a command in a temporary network namespace, if no file tells whether the feature is available.
-            None: run such commands only as root.
+        try_out: runs a command in a temporary network namespace, if no file tells whether the
+            feature is available. None: run such commands only as root.
     """
     release = release or os.uname().release
     config = _config(proc / "config.gz", boot / f"config-{release}")
     files = _Modules.read(proc, modules / release)
     trial = try_out or (_in_namespace if os.geteuid() == 0 and shutil.which("unshare") else None)
-    return tuple(_find(name, recipe, proc, config, files, trial) for name, recipe in _RECIPES.items())
+    return tuple(
+        _find(name, recipe, proc, config, files, trial) for name, recipe in _RECIPES.items()
+    )
 
 
 def features_in_copy(proc: Path) -> tuple[Feature, ...]:
@@ -106,7 +120,9 @@ def features_in_copy(proc: Path) -> tuple[Feature, ...]:
     if config is not None:
         config = ("/proc/config.gz of Docker's host", config[1])
     files = _Modules(_Modules.read(proc, proc).loaded, None, None)
-    return tuple(_find(name, recipe, proc, config, files, None) for name, recipe in _RECIPES.items())
+    return tuple(
+        _find(name, recipe, proc, config, files, None) for name, recipe in _RECIPES.items()
+    )
 
 
 @dataclass(frozen=True)
@@ -124,12 +140,19 @@ class _Modules:
         return cls(
             frozenset(line.split()[0] for line in loaded if line.strip()),
             None if builtin is None else frozenset(map(_module, builtin)),
-            None if on_disk is None else frozenset(_module(line.partition(":")[0]) for line in on_disk),
+            None
+            if on_disk is None
+            else frozenset(_module(line.partition(":")[0]) for line in on_disk),
         )
 
 
 def _find(
-    name: str, recipe: _Recipe, proc: Path, config: tuple[str, str] | None, files: _Modules, trial: Run | None
+    name: str,
+    recipe: _Recipe,
+    proc: Path,
+    config: tuple[str, str] | None,
+    files: _Modules,
+    trial: Run | None,
 ) -> Feature:
     if recipe.module in files.loaded:
         return Feature(name, "present", "its module is loaded (/proc/modules)")
@@ -151,7 +174,9 @@ def _find(
         if recipe.module in files.on_disk:
             return Feature(name, "present", "a module that can be loaded (modules.dep)")
         if config is not None or files.builtin is not None:  # else it may be built in
-            return Feature(name, "absent", f"there is no module {recipe.module} for this kernel (modules.dep)")
+            return Feature(
+                name, "absent", f"there is no module {recipe.module} for this kernel (modules.dep)"
+            )
     return _by_trial(name, recipe, trial)
 
 
@@ -180,7 +205,11 @@ def _in_namespace(argv: Sequence[str]) -> shell.Result:
 def _config(*candidates: Path) -> tuple[str, str] | None:
     for path in candidates:
         try:
-            text = gzip.decompress(path.read_bytes()).decode() if path.suffix == ".gz" else path.read_text()
+            text = (
+                gzip.decompress(path.read_bytes()).decode()
+                if path.suffix == ".gz"
+                else path.read_text()
+            )
         except (OSError, EOFError):
             continue
         return str(path), text

@@ -25,11 +25,17 @@ _ELF_MACHINES = {b"\x3e\0": "amd64", b"\xb7\0": "arm64"}
 
 
 def program() -> str:
-    """Return the path of this host's kubectl, or of the newest that kubedrill has built or fetched."""
+    """Return the path of this host's kubectl,
+    or of the newest that kubedrill has built or fetched.
+    """
     if found := shutil.which("kubectl"):
         return found
     # Nodes may have another processor or system than this host.
-    built = [found for pattern in _BUILT for found in paths.cache().glob(pattern)] if processor.is_the_same() else []
+    built = (
+        [found for pattern in _BUILT for found in paths.cache().glob(pattern)]
+        if processor.is_the_same()
+        else []
+    )
     # The cache may also hold a build for the nodes of another Docker host.
     built = [path for path in built if _architecture(path) in (None, facts.architecture())]
     if not built:
@@ -41,14 +47,19 @@ def program() -> str:
 
 
 def _architecture(binary: Path) -> str | None:
-    """Return the architecture in a binary's ELF header. None if it is not one that nodes can have."""
+    """Return the architecture in a binary's ELF header.
+
+    None if it is not one that nodes can have.
+    """
     with contextlib.suppress(OSError), binary.open("rb") as opened:
         return _ELF_MACHINES.get(opened.read(20)[18:])
     return None
 
 
 def offer(prefix: Path = Path(sys.prefix)) -> None:
-    """Link the kubectl that came with the nodes into this virtual environment, if the host has none."""
+    """Link the kubectl that came with the nodes into this virtual environment,
+    if the host has none.
+    """
     if sys.prefix == sys.base_prefix or shutil.which("kubectl"):
         return
     link = prefix / "bin" / "kubectl"
@@ -63,7 +74,8 @@ def environment(files: Sequence[Path]) -> dict[str, str]:
 
 
 def has_constraints(kubectl: Callable[..., Result]) -> bool:
-    """Return whether a cluster has OpenShift's SecurityContextConstraints, which decide as whom pods may run.
+    """Return whether a cluster has OpenShift's SecurityContextConstraints,
+    which decide as whom pods may run.
 
     Args:
         kubectl: runs kubectl with the user's login. Every user may ask which APIs exist.

@@ -12,8 +12,9 @@ from pathlib import Path
 from kubedrill.host import cpu
 from kubedrill.host.cpu import CpuTime
 
-# Files with the CPU time of containers: {pattern: (which word, how many of its units are a hundredth of a second)}. The
-# cgroups of Docker are in a directory of its own, or are managed by systemd.
+# Files with the CPU time of containers: {pattern: (which word, how many of its units are a
+# hundredth of a second)}. The cgroups of Docker are in a directory of its own, or are managed by
+# systemd.
 _V1, _V2 = (0, 1e7), (1, 1e4)
 _FILES = {
     "cpuacct/docker/cpuacct.usage": _V1,
@@ -29,10 +30,11 @@ def reader(
     cgroups: Path = Path("/sys/fs/cgroup"),
     own: Callable[[], float] = lambda: sum(os.times()[:4]),
 ) -> Callable[[], CpuTime | None]:
-    """Return a function that reads the CPU time of all cores, with the part that other programs have used since.
+    """Return a function that reads the CPU time of all cores,
+    with the part that other programs have used since.
 
-    Other programs are those outside of containers, except this process and the children that it has waited for. If the
-    cgroups of Docker cannot be read, that part stays 0.
+    Other programs are those outside of containers, except this process and the children that it has
+    waited for. If the cgroups of Docker cannot be read, that part stays 0.
 
     Args:
         own: returns the seconds that this process and its children have used.
@@ -50,7 +52,10 @@ def reader(
             used, outside = _containers(cgroups), time.total - time.idle - time.stolen - 100 * own()
             if used and last:
                 # The counter of a container begins anew when the container does.
-                inside = sum(now - last.get(key, 0) if now >= last.get(key, 0) else now for key, now in used.items())
+                inside = sum(
+                    now - last.get(key, 0) if now >= last.get(key, 0) else now
+                    for key, now in used.items()
+                )
                 others += max(0.0, outside - rest - inside)
             last, rest = used, outside
             return replace(time, others=int(others))

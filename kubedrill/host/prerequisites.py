@@ -44,7 +44,8 @@ class Prerequisite:
 
     Args:
         programs: the package counts as installed only if all these programs are on PATH.
-        files: the package counts as installed only if one of these files exists. '*' matches anything.
+        files: the package counts as installed only if one of these files exists. '*' matches
+            anything.
     """
 
     package: str
@@ -53,7 +54,9 @@ class Prerequisite:
     files: tuple[str, ...] = ()
 
     def installed(
-        self, which: Callable[[str], object] = program_path, exists: Callable[[str], bool] = path_exists
+        self,
+        which: Callable[[str], object] = program_path,
+        exists: Callable[[str], bool] = path_exists,
     ) -> bool:
         """Return whether this host has the package, or its programs and files from elsewhere."""
         return all(map(which, self.programs)) and (not self.files or any(map(exists, self.files)))
@@ -65,9 +68,15 @@ FOR_CONTAINERS = (
     Prerequisite(DOCKER, "runs the nodes, which are containers", programs=("dockerd",)),
     # In Debian 13, Docker's client is not in the package of its daemon.
     Prerequisite(CLIENT, "the commands shown to learners use it", programs=("docker",)),
-    Prerequisite("mmdebstrap", "creates the files of a node if no base image works", programs=("mmdebstrap",)),
-    Prerequisite("uidmap", "lets mmdebstrap work for a user who is not root", programs=("newuidmap",)),
-    Prerequisite("iptables", "Docker publishes ports with it; faults use it", programs=("iptables",)),
+    Prerequisite(
+        "mmdebstrap", "creates the files of a node if no base image works", programs=("mmdebstrap",)
+    ),
+    Prerequisite(
+        "uidmap", "lets mmdebstrap work for a user who is not root", programs=("newuidmap",)
+    ),
+    Prerequisite(
+        "iptables", "Docker publishes ports with it; faults use it", programs=("iptables",)
+    ),
     Prerequisite("curl", "the commands shown to learners use it", programs=("curl",)),
     Prerequisite("iproute2", "kernel features are tried out with ip and tc", programs=("ip", "tc")),
     Prerequisite(
@@ -76,7 +85,9 @@ FOR_CONTAINERS = (
         files=("/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"),
     ),
 )
-VAGRANT_HOME = Path(os.environ.get("VAGRANT_HOME") or (paths.known_home() or Path("/nonexistent")) / ".vagrant.d")
+VAGRANT_HOME = Path(
+    os.environ.get("VAGRANT_HOME") or (paths.known_home() or Path("/nonexistent")) / ".vagrant.d"
+)
 VAGRANT = Prerequisite("vagrant", "creates and removes VMs", programs=("vagrant",))
 LIBVIRT_PLUGIN = Prerequisite(
     "vagrant-libvirt",
@@ -92,7 +103,9 @@ FOR_LIBVIRT = (
     Prerequisite("libvirt-daemon-system", "runs the VMs", programs=("libvirtd",)),
     Prerequisite("libvirt-clients", "manages running VMs", programs=("virsh",)),
     Prerequisite("dnsmasq-base", "gives each VM its address", programs=("dnsmasq",)),
-    Prerequisite("qemu-system-x86", "emulates the hardware of VMs", programs=("qemu-system-x86_64",)),
+    Prerequisite(
+        "qemu-system-x86", "emulates the hardware of VMs", programs=("qemu-system-x86_64",)
+    ),
 )
 _FOR_EVERY_DRIVER = (
     Prerequisite("qemu-utils", "converts the disks of VMs", programs=("qemu-img",)),
@@ -117,7 +130,9 @@ def policy(packages: Sequence[str], run: Callable[..., shell.Result] = shell.run
 
 
 def candidates(policy: str) -> dict[str, str]:
-    """Return the versions that apt can install, by package, from the output of `apt-cache policy`."""
+    """Return the versions that apt can install, by package,
+    from the output of `apt-cache policy`.
+    """
     pairs = re.findall(r"^(\S+):\n(?:  .*\n)*?  Candidate: (\S+)", policy, flags=re.MULTILINE)
     return {package: version for package, version in pairs if version != "(none)"}
 

@@ -28,5 +28,7 @@ def is_the_same() -> bool:
 
 
 def mark() -> tuple[str, ...]:
-    """Return what distinguishes the names of builds by architecture: nothing for 'amd64', once the only one."""
+    """Return what distinguishes the names of builds by architecture: nothing for 'amd64',
+    once the only one.
+    """
     return () if of_nodes() == "amd64" else (of_nodes(),)

@@ -1,4 +1,6 @@
-"""Find the HTTP proxy that this host uses: HTTP_PROXY, HTTPS_PROXY and NO_PROXY, in upper or lower case."""
+"""Find the HTTP proxy that this host uses: HTTP_PROXY, HTTPS_PROXY and NO_PROXY,
+in upper or lower case.
+"""
 
 from __future__ import annotations
 
@@ -17,19 +19,30 @@ def of_docker(info: Mapping[str, Any]) -> dict[str, str]:
     """Return the proxy through which Docker pulls images, in the form of `getproxies`.
 
     Args:
-        info: what Docker says of itself. It hides the password of a proxy, which is then of no use. The proxy of
-            Docker Desktop's VM serves Docker alone.
+        info: what Docker says of itself. It hides the password of a proxy, which is then of no use.
+            The proxy of Docker Desktop's VM serves Docker alone.
     """
-    told = {"http": info.get("HttpProxy"), "https": info.get("HttpsProxy"), "no": info.get("NoProxy")}
-    return {key: str(value) for key, value in told.items() if value and not _USELESS.search(str(value))}
+    told = {
+        "http": info.get("HttpProxy"),
+        "https": info.get("HttpsProxy"),
+        "no": info.get("NoProxy"),
+    }
+    return {
+        key: str(value) for key, value in told.items() if value and not _USELESS.search(str(value))
+    }
 
 
-def variables(direct: Sequence[str] = (), docker: Mapping[str, str] | None = None) -> dict[str, str]:
-    """Return the environment variables that make other programs use the proxy. Empty if this host uses none.
+def variables(
+    direct: Sequence[str] = (), docker: Mapping[str, str] | None = None
+) -> dict[str, str]:
+    """Return the environment variables that make other programs use the proxy.
+
+    Empty if this host uses none.
 
     Args:
         direct: subnets that are reached without the proxy, in addition to those in NO_PROXY.
-        docker: the result of `of_docker`, which counts if this process's environment names no proxy.
+        docker: the result of `of_docker`, which counts if this process's environment names no
+            proxy.
     """
     return as_variables(_found(docker), direct)
 
@@ -46,7 +59,9 @@ def as_variables(found: Mapping[str, str], direct: Sequence[str] = ()) -> dict[s
 
 
 def of_url(url: str) -> str:
-    """Return the proxy that the environment names for a URL; '' for none, and always for this host itself."""
+    """Return the proxy that the environment names for a URL; '' for none,
+    and always for this host itself.
+    """
     from requests.utils import get_environ_proxies, select_proxy
 
     host = urlsplit(url).hostname or ""
@@ -66,12 +81,16 @@ def login(url: str) -> dict[str, str]:
 
 
 def is_local(docker: Mapping[str, str] | None = None) -> bool:
-    """Return whether the proxy listens on a loopback address, which containers and VMs cannot reach."""
+    """Return whether the proxy listens on a loopback address,
+    which containers and VMs cannot reach.
+    """
     return is_loopback(_found(docker))
 
 
 def is_loopback(found: Mapping[str, str]) -> bool:
-    """Return whether a proxy that is given in the form of `getproxies` listens on a loopback address."""
+    """Return whether a proxy that is given in the form of `getproxies` listens on a
+    loopback address.
+    """
     hosts = [_host(found[scheme]) for scheme in _SCHEMES if scheme in found]
     return any(host in ("localhost", "::1") or host.startswith("127.") for host in hosts)
 

@@ -20,7 +20,15 @@ from kubedrill.host.docker.docker_check import CONTEXT, ELSEWHERE, START
 from kubedrill.host.docker.docker_socket import docker_responds
 from kubedrill.host.docker.dockerd import ensure_docker
 from kubedrill.host.go import go_toolchain
-from kubedrill.host.prerequisites import APT, CLIENT, DOCKER, INSTALL, apt, path_exists, program_path
+from kubedrill.host.prerequisites import (
+    APT,
+    CLIENT,
+    DOCKER,
+    INSTALL,
+    apt,
+    path_exists,
+    program_path,
+)
 from kubedrill.host.prerequisites import FOR_CONTAINERS as PREREQUISITES
 from kubedrill.system import dry_run, shell
 
@@ -32,8 +40,8 @@ class Machine:
     """Facts about this host from which `plan` decides.
 
     Args:
-        docker: whether Docker daemon answers, is forbidden to this user, is silent, is remote and silent, or is
-            silent while the docker command uses another one.
+        docker: whether Docker daemon answers, is forbidden to this user, is silent, is remote and
+            silent, or is silent while the docker command uses another one.
         load_bridge_filter: whether br_netfilter is available but not loaded.
         in_group: whether this user is in the group that may use Docker daemon.
     """
@@ -52,7 +60,9 @@ class Machine:
 
 @dataclass(frozen=True)
 class SetupStep:
-    """One step of the setup: its kind, the reason, and the command that a person would type as root."""
+    """One step of the setup: its kind, the reason,
+    and the command that a person would type as root.
+    """
 
     kind: Literal["update", "install", "inotify", "bridge", "engine", "group"]
     why: str
@@ -79,7 +89,9 @@ def lacking(
     offers = offers or _offers
     needed = {DOCKER: docker == "silent", "uidmap": unprivileged}
     missing = [
-        item.package for item in PREREQUISITES if needed.get(item.package, True) and not item.installed(which, exists)
+        item.package
+        for item in PREREQUISITES
+        if needed.get(item.package, True) and not item.installed(which, exists)
     ]
     return tuple(package for package in missing if package != CLIENT or offers(package))
 
@@ -106,7 +118,9 @@ def look(answers: Callable[[], bool] = docker_responds) -> Machine:
 
 
 def plan(machine: Machine, required: go_toolchain.Version | None = None) -> tuple[SetupStep, ...]:
-    """Return the steps that install and start what this host lacks, in their order. Empty if it lacks nothing.
+    """Return the steps that install and start what this host lacks, in their order.
+
+    Empty if it lacks nothing.
 
     Args:
         required: makes no difference any more: the first build fetches Go. Older programs name it.
@@ -114,24 +128,40 @@ def plan(machine: Machine, required: go_toolchain.Version | None = None) -> tupl
     steps = []
     if machine.packages:
         if not machine.lists_fresh:
-            steps.append(SetupStep("update", "apt needs the archive's current package lists", (*APT, "update")))
+            steps.append(
+                SetupStep(
+                    "update", "apt needs the archive's current package lists", (*APT, "update")
+                )
+            )
         reasons = {item.package: item.why for item in PREREQUISITES}
         why = "; ".join(f"{package}: {reasons[package]}" for package in machine.packages)
         steps.append(SetupStep("install", why, (*INSTALL, *machine.packages)))
     # Nodes raise these limits, too, but Docker may start other containers first.
     if machine.root and lower(machine.inotify, INOTIFY):
         wanted = facts.Inotify(*map(max, machine.inotify, INOTIFY))
-        steps.append(SetupStep("inotify", "all nodes share these limits", (facts.sysctl_command(wanted),)))
+        steps.append(
+            SetupStep("inotify", "all nodes share these limits", (facts.sysctl_command(wanted),))
+        )
     if machine.load_bridge_filter:
         steps.append(
-            SetupStep("bridge", "kube-proxy must see packets that cross a bridge", ("modprobe", "br_netfilter"))
+            SetupStep(
+                "bridge",
+                "kube-proxy must see packets that cross a bridge",
+                ("modprobe", "br_netfilter"),
+            )
         )
     if machine.docker == "silent":
         start = tuple(dockerd.start_command(machine.systemd).split())
         steps.append(SetupStep("engine", "nodes are containers of this Docker daemon", start))
-    # A user whose Docker daemon is silent is told everything at once, and not asked again when Docker runs.
-    if machine.docker == "forbidden" or (machine.docker == "silent" and not machine.root and not machine.in_group):
-        why = "this user may not use Docker; its group is as powerful as root (log in again afterwards)"
+    # A user whose Docker daemon is silent is told everything at once, and not asked again when
+    # Docker runs.
+    if machine.docker == "forbidden" or (
+        machine.docker == "silent" and not machine.root and not machine.in_group
+    ):
+        why = (
+            "this user may not use Docker; "
+            "its group is as powerful as root (log in again afterwards)"
+        )
         steps.append(SetupStep("group", why, ("usermod", "-aG", "docker", "$USER")))
     return tuple(steps)
 
@@ -143,11 +173,13 @@ def setup(
     run: Callable[..., shell.Result] = shell.run,
     start_engine: Callable[[Callable[[], bool]], str] = ensure_docker,
 ) -> list[str]:
-    """Install and start what this host lacks. Return a line for each thing that was done or was right already.
+    """Install and start what this host lacks.
+
+    Return a line for each thing that was done or was right already.
 
     Raises:
-        MissingPrerequisite: this process may not install what is missing (it is not root, or there is no apt), or the
-            Docker daemon of another host does not answer.
+        MissingPrerequisite: this process may not install what is missing (it is not root, or there
+            is no apt), or the Docker daemon of another host does not answer.
         DaemonUnavailable: Docker does not start.
         CommandFailed: apt failed.
     """
@@ -170,7 +202,11 @@ def setup(
 
 def _refuse(machine: Machine, steps: Sequence[SetupStep]) -> None:
     """Raise if this process may not do the steps."""
-    foreign = [step for step in steps if step.kind in ("update", "install")] if not machine.distribution.has_apt else []
+    foreign = (
+        [step for step in steps if step.kind in ("update", "install")]
+        if not machine.distribution.has_apt
+        else []
+    )
     if machine.docker == "remote":
         raise MissingPrerequisite(
             "the Docker daemon that DOCKER_HOST names does not respond",
@@ -195,8 +231,14 @@ def _refuse(machine: Machine, steps: Sequence[SetupStep]) -> None:
     if foreign:
         names = ", ".join(machine.packages)
         lines = [line for line in lines if line]
-        lines.insert(0, f"install with this distribution's package manager (Debian's names): {names}")
-    reason = f"'{machine.distribution.id or 'unknown'}' has no apt" if foreign else "this user is not root"
+        lines.insert(
+            0, f"install with this distribution's package manager (Debian's names): {names}"
+        )
+    reason = (
+        f"'{machine.distribution.id or 'unknown'}' has no apt"
+        if foreign
+        else "this user is not root"
+    )
     raise MissingPrerequisite(
         "`invoke setup` may not add what is missing on this machine",
         evidence=[reason, *(f"{step.kind}: {step.why}" for step in steps)],
@@ -215,10 +257,17 @@ def _perform(
     if step.kind == "inotify":
         facts.raise_inotify_limits(INOTIFY)
         facts.keep_inotify_limits(facts.inotify_limits())
-        return f"raised the inotify limits to at least {INOTIFY.instances} and {INOTIFY.watches}, for later boots too"
+        return (
+            f"raised the inotify limits to at least {INOTIFY.instances} and {INOTIFY.watches}, "
+            "for later boots too"
+        )
     if step.kind == "bridge":
         loaded = run(list(step.argv), check=False, timeout=30).status == 0
-        return "loaded br_netfilter" if loaded else "br_netfilter could not be loaded: see invoke doctor"
+        return (
+            "loaded br_netfilter"
+            if loaded
+            else "br_netfilter could not be loaded: see invoke doctor"
+        )
     apt(step.argv, run)
     return f"installed {', '.join(step.argv[len(INSTALL) :])}"
 
@@ -230,12 +279,18 @@ def _right_already(machine: Machine, steps: Sequence[SetupStep]) -> list[str]:
     if "install" not in kinds:
         lines.append("packages: nothing is missing")
     if found and machine.go.kind in ("enough", "fetches"):
-        more = "" if machine.go.kind == "enough" else ", which fetches the release that is needed when it builds"
+        more = (
+            ""
+            if machine.go.kind == "enough"
+            else ", which fetches the release that is needed when it builds"
+        )
         lines.append(f"Go: {go_toolchain.name(found.version)} at {found.path}{more}")
     else:
         lines.append("Go: the first build fetches it into the cache")
     if machine.root and "inotify" not in kinds:
-        lines.append(f"inotify: {machine.inotify.instances} instances, {machine.inotify.watches} watches")
+        lines.append(
+            f"inotify: {machine.inotify.instances} instances, {machine.inotify.watches} watches"
+        )
     if "engine" not in kinds:
         lines.append("Docker: responds")
     return lines
@@ -263,7 +318,8 @@ def _bridge_filter_waits() -> bool:
     active = (facts.PROC / "sys/net/bridge/bridge-nf-call-iptables").exists()
     if active or not program_path("modprobe"):
         return False
-    if capabilities.missing_docker_capabilities() == ():  # privileged nodes load the module themselves
+    # Privileged nodes load the module themselves.
+    if capabilities.missing_docker_capabilities() == ():
         return False
     found = next(feature for feature in kernel.kernel_features() if feature.name == "br_netfilter")
     return found.state == "present"

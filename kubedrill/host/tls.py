@@ -1,7 +1,9 @@
-"""Make TLS clients that accept the certificates which docker and kubectl accept, with any version of Python.
+"""Make TLS clients that accept the certificates which docker and kubectl accept,
+with any version of Python.
 
-Since 3.13, Python and urllib3 refuse a CA without the extension keyUsage, and certificates without key identifiers.
-Docker's own manual makes such a CA, and so do many companies and older installers of Kubernetes.
+Since 3.13, Python and urllib3 refuse a CA without the extension keyUsage, and certificates without
+key identifiers. Docker's own manual makes such a CA, and so do many companies and older installers
+of Kubernetes.
 """
 
 from __future__ import annotations
@@ -17,7 +19,8 @@ def client(authority: str | None = None, *, verify: bool = True) -> ssl.SSLConte
     """Return the TLS settings of a client.
 
     Args:
-        authority: a file with the only certificates to trust. None: those of the system, or of SSL_CERT_FILE.
+        authority: a file with the only certificates to trust. None: those of the system, or of
+            SSL_CERT_FILE.
     """
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     tls.minimum_version = ssl.TLSVersion.TLSv1_2
@@ -33,7 +36,10 @@ def client(authority: str | None = None, *, verify: bool = True) -> ssl.SSLConte
 
 
 def session() -> requests.Session:
-    """Return a session of requests for one thread. It trusts the system's certificates besides those of requests."""
+    """Return a session of requests for one thread.
+
+    It trusts the system's certificates besides those of requests.
+    """
     import requests.adapters
 
     class Adapter(requests.adapters.HTTPAdapter):

@@ -52,7 +52,10 @@ class ImageSource(Protocol):
         ...
 
     def names(self) -> Sequence[str]:
-        """Return the names of everything that this source makes or would make. Each name contains a content address."""
+        """Return the names of everything that this source makes or would make.
+
+        Each name contains a content address.
+        """
         ...
 
 
@@ -78,10 +81,12 @@ def ensure(
 
     Args:
         kubernetes: the version: '1.37', '1.34.3', DEFAULT or PREVIOUS.
-        source: 'packages' (official binaries and images), 'conda-forge' (prebuilt binaries), 'modules' (compiled from
-            Go modules), or 'auto'. 'auto' takes what is built already, else the first of these that has the version.
-            If a source fails, 'auto' takes the next one. If a base fails, every source takes the next one.
-        reachable: returns whether the official sites answer. Called only if the choice depends on it.
+        source: 'packages' (official binaries and images), 'conda-forge' (prebuilt binaries),
+            'modules' (compiled from Go modules), or 'auto'. 'auto' takes what is built already,
+            else the first of these that has the version. If a source fails, 'auto' takes the next
+            one. If a base fails, every source takes the next one.
+        reachable: returns whether the official sites answer. Called only if the choice depends on
+            it.
         prefer: the source that 'auto' tries before all others: that of an existing cluster.
         settings: as for `first_clusters.suspects`.
     """
@@ -93,10 +98,16 @@ def ensure(
     here = AvailableSources(docker, missing, say, reachable, suspects)
     built = loaded.find(docker, kubernetes, source)
     if built and (prefer in ("", built.source) or not here.built(kubernetes, prefer)):
-        say(f"the nodes' software comes from a loaded build: Kubernetes {built.store.kubernetes}, from {built.source}")
+        say(
+            "the nodes' software comes from a loaded build: "
+            f"Kubernetes {built.store.kubernetes}, from {built.source}"
+        )
     else:
         if loaded.is_outdated(kubernetes):
-            say("the loaded build is not used: images/ has changed since. Load a new one, or remove it: invoke prune")
+            say(
+                "the loaded build is not used: images/ has changed since. "
+                "Load a new one, or remove it: invoke prune"
+            )
         built = Attempts(here).make(kubernetes, source, prefer, _built)
     version = built.store.kubernetes.removeprefix("v")
     if not prefer and (end := versions.support_ended(version)):
@@ -167,9 +178,17 @@ def upgrade_bundle(
 
 
 def binaries(
-    docker: Docker, kubernetes: str, missing: frozenset[str], say: Callable[[str], None], *, prefer: str = ""
+    docker: Docker,
+    kubernetes: str,
+    missing: frozenset[str],
+    say: Callable[[str], None],
+    *,
+    prefer: str = "",
 ) -> Bundle:
-    """Build or fetch the binaries of a Kubernetes version, without filling an image store. Errors as for `ensure`."""
+    """Build or fetch the binaries of a Kubernetes version, without filling an image store.
+
+    Errors as for `ensure`.
+    """
     attempts = Attempts(AvailableSources(docker, missing, say), goal="get the binaries")
     return attempts.make(kubernetes, AUTO, prefer, lambda _, made: _bundle(made))
 
@@ -189,7 +208,8 @@ def wanted(docker: Docker, compiler: str | None) -> list[str]:
     Each name contains a content address.
 
     Raises:
-        MissingPrerequisite: nodes cannot be made here, because no distribution is available for them.
+        MissingPrerequisite: nodes cannot be made here, because no distribution is available for
+            them.
     """
     found, suites = AvailableSources(docker), bases.at_hand()
     names = [workshop.name(), *go_release.names()]
@@ -200,13 +220,19 @@ def wanted(docker: Docker, compiler: str | None) -> list[str]:
     if compiler is not None:
         from kubedrill.images.nodes import vagrant_box
 
-        names += [components.key(components.load(each.name), compiler) for each in versions.components_dir().iterdir()]
+        names += [
+            components.key(components.load(each.name), compiler)
+            for each in versions.components_dir().iterdir()
+        ]
         names += vagrant_box.names(rootfs.choose(), compiler)
     return names
 
 
 def compiler_or_none() -> str | None:
-    """Return the result of components.go_version. None if no Go toolchain is at hand: nothing is fetched."""
+    """Return the result of components.go_version.
+
+    None if no Go toolchain is at hand: nothing is fetched.
+    """
     try:
         return components.go_version() if go_toolchain.is_at_hand() else None
     except failures.FAILURES:

@@ -34,7 +34,8 @@ class Builder:
     Args:
         kubernetes: '1.37' or '1.34.3'.
         missing: Linux capabilities that Docker lacks.
-        compiler: the result of components.go_version. None: Go is found or fetched when a part must be compiled.
+        compiler: the result of components.go_version. None: Go is found or fetched when a part must
+            be compiled.
     """
 
     def __init__(
@@ -69,7 +70,9 @@ class Builder:
         return store.is_finished(self.docker, self.store_name, self.node_name)
 
     def names(self) -> Sequence[str]:
-        """Return the names of the node image and the store, and the content addresses of their parts."""
+        """Return the names of the node image and the store,
+        and the content addresses of their parts.
+        """
         return [self.node_name, self.store_name, *filter(None, map(_cached_as, self.parts))]
 
     def node_image(self) -> str:
@@ -84,24 +87,41 @@ class Builder:
         return store.find_or_fill(self.docker, self.store_name, self.node_image, self._fill)
 
     def upgrade_bundle(self) -> Bundle:
-        """Return the binaries and images for running nodes. Nodes pull the official images themselves."""
+        """Return the binaries and images for running nodes.
+
+        Nodes pull the official images themselves.
+        """
         made, images, binaries = self.contents()
         own = {image.name: image for image in images}
         pulled = tuple(name for name in made.images if name not in own)
-        return Bundle(made.kubernetes, {name: binaries[name] for name in store.NODE_BINARIES}, own, pulled)
+        return Bundle(
+            made.kubernetes, {name: binaries[name] for name in store.NODE_BINARIES}, own, pulled
+        )
 
     def contents(self) -> tuple[store.Store, list[oci.Image], dict[str, Path]]:
         """Return the store's record, the images that are made here, and the binaries of nodes."""
         base, directories = self._gather()
         version = versions.kubernetes_version(self.kubernetes)
         bases = self._base_layers or store.collect_bases(self.docker, base)
-        kubernetes, etcd = parts.origin(self.parts, parts.KUBERNETES), parts.find(self.parts, parts.ETCD)
+        kubernetes, etcd = (
+            parts.origin(self.parts, parts.KUBERNETES),
+            parts.find(self.parts, parts.ETCD),
+        )
         if kubernetes == OFFICIAL:
             return self._official_contents(version, directories, bases)
         assert etcd is not None
-        order = (parts.KUBERNETES, parts.ETCD, parts.COREDNS, parts.FLANNEL, parts.OWN, *essentials.PARTS)
+        order = (
+            parts.KUBERNETES,
+            parts.ETCD,
+            parts.COREDNS,
+            parts.FLANNEL,
+            parts.OWN,
+            *essentials.PARTS,
+        )
         static = kubernetes == etcd.origin == COMPILED
-        programs = store.Programs(etcd.version, *(directories[name] for name in order), is_static=static)
+        programs = store.Programs(
+            etcd.version, *(directories[name] for name in order), is_static=static
+        )
         made, images = store.plan(self.store_name, version, programs, bases)
         return replace(made, parts=self.parts), images, programs.of_nodes()
 
@@ -120,7 +140,8 @@ class Builder:
             images.append(essentials.of_policies(directories[parts.POLICIES], bases["firewall"]))
         tags = dict(image.rpartition("/")[2].split(":") for image in of_kubeadm)
         listed = tuple(
-            replace(part, version=part.version or tags.get(part.name, "").lstrip("v")) for part in self.parts
+            replace(part, version=part.version or tags.get(part.name, "").lstrip("v"))
+            for part in self.parts
         )
         sandbox = store.sandbox_among(of_kubeadm)
         names = (*of_kubeadm, flannel, *self._official_volumes(), *(image.name for image in images))
@@ -137,12 +158,27 @@ class Builder:
         needed = set(pulled) - set(self._official_volumes())
         pull = official_downloads.pull_lines(pulled)
         compiled = parts.origin(self.parts, parts.KUBERNETES) == COMPILED
-        objects = bootstrap_objects.print_objects(self._directories[parts.KUBERNETES]) if compiled else ""
+        objects = (
+            bootstrap_objects.print_objects(self._directories[parts.KUBERNETES]) if compiled else ""
+        )
         try:
-            return store.fill(self.docker, made, images, binaries, node_image, self.missing, self.say, pull, objects)
+            return store.fill(
+                self.docker,
+                made,
+                images,
+                binaries,
+                node_image,
+                self.missing,
+                self.say,
+                pull,
+                objects,
+            )
         except BuildFailed as error:
-            # Only these images come from Docker Hub, which limits pulls, and which a mirror may lack.
-            if any(f"could not pull {image}" in error.evidence for image in self._official_volumes()):
+            # Only these images come from Docker Hub, which limits pulls, and which a mirror may
+            # lack.
+            if any(
+                f"could not pull {image}" in error.evidence for image in self._official_volumes()
+            ):
                 self._blame(parts.VOLUMES, error)
             if any(f"could not pull {image}" in error.evidence for image in needed):
                 self._blame(parts.KUBERNETES, error)
@@ -152,7 +188,11 @@ class Builder:
         self.failed |= {part: error for part in self.parts if part.name == name}
 
     def _official_volumes(self) -> tuple[str, ...]:
-        return essentials.volumes_images(self.parts) if parts.origin(self.parts, parts.VOLUMES) == OFFICIAL else ()
+        return (
+            essentials.volumes_images(self.parts)
+            if parts.origin(self.parts, parts.VOLUMES) == OFFICIAL
+            else ()
+        )
 
     def _gather(self, *, assemble: bool = False) -> tuple[str, Mapping[str, Path]]:
         """Return the base image, and a directory with the binaries of each part that has any.
@@ -195,7 +235,9 @@ class Builder:
         for fetch in fetches:
             fetch.result()
         if base.result() and not self.failed:
-            programs = [self._directories[name] for name in node.BINARIES if name in self._directories]
+            programs = [
+                self._directories[name] for name in node.BINARIES if name in self._directories
+            ]
             plugins = self._directories[parts.CNI]
             node.assemble(self.docker, self.node_name, base.result(), programs, plugins, self.say)
 
@@ -214,7 +256,9 @@ class Builder:
         is_official = part.origin == OFFICIAL and part.name in official_downloads.BINARIES
         try:
             if part.origin == parts.CONDA_FORGE:
-                self._directories[part.name] = conda_forge.binaries(part.name, part.version, self.say)
+                self._directories[part.name] = conda_forge.binaries(
+                    part.name, part.version, self.say
+                )
             elif part.origin == DEBIAN:
                 self._directories[part.name] = debian_programs.binaries(part.name, self.say)
             elif is_official and base.result():

@@ -19,12 +19,15 @@ def content_address(*parts: str | bytes) -> str:
 
 
 def of_tree(folder: Path, *, without: Sequence[str] = ()) -> str:
-    """Return the content address of a directory: the names, executable bits and contents of all its files.
+    """Return the content address of a directory: the names,
+    executable bits and contents of all its files.
 
     Args:
         without: patterns of file names that do not count.
     """
-    files = (path for path in folder.rglob("*") if path.is_file() and not any(map(path.match, without)))
+    files = (
+        path for path in folder.rglob("*") if path.is_file() and not any(map(path.match, without))
+    )
     return content_address(*_described(sorted(files), folder))
 
 

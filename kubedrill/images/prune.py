@@ -1,8 +1,8 @@
 """Remove builds that nobody uses: `invoke prune`.
 
-The name of every build contains its content address. An address is wanted if this checkout would make that build now,
-and in use if a container, a checkpoint or a VM refers to it. All other builds can go. A checkout that needs one builds
-it again.
+The name of every build contains its content address. An address is wanted if this checkout would
+make that build now, and in use if a container, a checkpoint or a VM refers to it. All other builds
+can go. A checkout that needs one builds it again.
 """
 
 from __future__ import annotations
@@ -31,7 +31,8 @@ _OWN = tuple(f"kubedrill/{name}" for name in ("rootfs", "node", "kind-node", "ki
 _IMAGES = (*_OWN, pod_image.IMAGE, workshop.IMAGE, "kubedrill/ansible")
 # Directories of the cache. Each entry in them is a complete file or directory.
 _DIRECTORIES = ("rootfs", "components", "packages", "boxes", "stores", "go", "loaded")
-# Earlier releases did not lock their working directories. No build takes a day, so a killed one left what is older.
+# Earlier releases did not lock their working directories. No build takes a day, so a killed one
+# left what is older.
 _DAY = 24 * 3600
 
 
@@ -125,7 +126,10 @@ class Stores:
         return [Build("image store", name, sizes[name]) for name in names]
 
     def _measure(self, names: Sequence[str]) -> Mapping[str, int]:
-        """Return the MiB of volumes. Docker measures slowly, but only root may enter its directory."""
+        """Return the MiB of volumes.
+
+        Docker measures slowly, but only root may enter its directory.
+        """
         directories = {name: self.docker.volume_folder(name) for name in names}
         are_visible = all(os.access(directory, os.R_OK) for directory in directories.values())
         if daemon_host.is_away(self.docker) or not are_visible:
@@ -148,7 +152,11 @@ class Files:
 
     def builds(self) -> Sequence[Build]:
         """Return the finished builds. The name of an unfinished one starts with a dot."""
-        found = [path for path in self.folder.glob(self.pattern) if path.suffix != ".lock" and path.name[0] != "."]
+        found = [
+            path
+            for path in self.folder.glob(self.pattern)
+            if path.suffix != ".lock" and path.name[0] != "."
+        ]
         return [Build(self.kind, path.name, facts.mebibytes(path)) for path in found]
 
     def remove(self, build: Build) -> None:
@@ -166,11 +174,15 @@ class Unfinished(Files):
     """Working directories that killed builds left in one directory."""
 
     def builds(self) -> Sequence[Build]:
-        """Return the working directories whose process has ended, or that nobody has written to for a day."""
+        """Return the working directories whose process has ended,
+        or that nobody has written to for a day.
+        """
         before = time.time() - _DAY
         places = [path for path in self.folder.glob(".*") if path.is_dir()]
         found = [path for path in places if cache.is_abandoned(path) or _written(path) < before]
-        return [Build(self.kind, path.name, facts.mebibytes(path), finished=False) for path in found]
+        return [
+            Build(self.kind, path.name, facts.mebibytes(path), finished=False) for path in found
+        ]
 
 
 def _written(directory: Path) -> float:
@@ -181,7 +193,9 @@ def _written(directory: Path) -> float:
         return time.time()
 
 
-def shelves(docker: Docker, *, vagrant: Path, disks: Path, refresh: Callable[[], None]) -> list[Shelf]:
+def shelves(
+    docker: Docker, *, vagrant: Path, disks: Path, refresh: Callable[[], None]
+) -> list[Shelf]:
     """Return all places on this host where builds are stored.
 
     Args:
@@ -190,18 +204,26 @@ def shelves(docker: Docker, *, vagrant: Path, disks: Path, refresh: Callable[[],
         refresh: lets libvirt see changes in that directory.
     """
     found: list[Shelf] = [Images(docker), Stores(docker)]
-    found += [Files(paths.cache() / directory, f"{directory} in the cache") for directory in _DIRECTORIES]
-    found += [Unfinished(paths.cache() / directory, "left by a killed build") for directory in (*_DIRECTORIES, ".")]
+    found += [
+        Files(paths.cache() / directory, f"{directory} in the cache") for directory in _DIRECTORIES
+    ]
+    found += [
+        Unfinished(paths.cache() / directory, "left by a killed build")
+        for directory in (*_DIRECTORIES, ".")
+    ]
     if disks.is_dir():
         found.append(Files(disks, "disk of VMs", "kubedrill-*", lambda _build: refresh()))
     return [*found, Files(vagrant / "boxes", "Vagrant's copy of a box", "kubedrill-*")]
 
 
-def prune(shelves: Iterable[Shelf], kept: Collection[str], *, dry: bool) -> tuple[list[Build], list[str]]:
+def prune(
+    shelves: Iterable[Shelf], kept: Collection[str], *, dry: bool
+) -> tuple[list[Build], list[str]]:
     """Remove the builds that nobody uses.
 
     Returns:
-        The builds that were or would be removed, and one line for each build that could not be removed.
+        The builds that were or would be removed, and one line for each build that could not be
+        removed.
     """
     gone, refused = [], []
     for shelf in shelves:

@@ -1,4 +1,6 @@
-"""Run Debian's own tools and the nodes' programs: on this host, or in a container if it cannot run them."""
+"""Run Debian's own tools and the nodes' programs: on this host,
+or in a container if it cannot run them.
+"""
 
 from __future__ import annotations
 
@@ -19,14 +21,17 @@ from kubedrill.system import shell
 # Earlier releases made an image of this name, which `invoke prune` removes.
 IMAGE = "kubedrill/workshop"
 BASE = base_images.DEBIAN.image
-# Downloads the first file that `apt-get update` would. Behind a firewall that drops packets, that would take minutes.
+# Downloads the first file that `apt-get update` would. Behind a firewall that drops packets, that
+# would take minutes.
 _ASK_ARCHIVE = """set -e
 url=$(apt-get update --print-uris | head -n 1 | cut -d "'" -f 2)
 timeout 10 /usr/lib/apt/apt-helper download-file "$url" /tmp/release"""
 
 
 def has(*programs: str) -> bool:
-    """Return whether this host has Debian's tools, and packages of its architecture suit the nodes."""
+    """Return whether this host has Debian's tools,
+    and packages of its architecture suit the nodes.
+    """
     return processor.is_the_same() and all(map(shutil.which, programs))
 
 
@@ -36,12 +41,17 @@ def has_mmdebstrap() -> bool:
 
 
 def name() -> str:
-    """Return a name below IMAGE. No image gets it any more; programs for earlier releases call this."""
+    """Return a name below IMAGE.
+
+    No image gets it any more; programs for earlier releases call this.
+    """
     return f"{IMAGE}:{digest.content_address(BASE, *processor.mark())}"
 
 
 def image(docker: Docker, say: Callable[[str], None], wanted: str = BASE) -> str:
-    """Return the name under which Docker has a distribution's image for its processor. Pull the image if it is missing.
+    """Return the name under which Docker has a distribution's image for its processor.
+
+    Pull the image if it is missing.
 
     The pull goes by digest, so that no tag of the user moves.
     """
@@ -50,7 +60,10 @@ def image(docker: Docker, say: Callable[[str], None], wanted: str = BASE) -> str
         return wanted
     published = base_images.published(wanted)
     if own and not published:
-        raise _missing(wanted, [f"Docker has it only for {own.get('Architecture')}, and its registry offers no other"])
+        raise _missing(
+            wanted,
+            [f"Docker has it only for {own.get('Architecture')}, and its registry offers no other"],
+        )
     # A registry that needs a login tells no digest. The tag is free then.
     reference = f"{wanted.rpartition(':')[0]}@{published}" if published else wanted
     if base_images.fits(base_images.inspect(reference)):
@@ -63,19 +76,26 @@ def image(docker: Docker, say: Callable[[str], None], wanted: str = BASE) -> str
     except KubedrillError as error:
         raise _missing(wanted, error.evidence or [error.what]) from error
     if not base_images.fits(pulled := base_images.inspect(reference)):
-        raise _missing(wanted, [f"Docker has it only for {pulled.get('Architecture', 'another processor')}"])
+        raise _missing(
+            wanted, [f"Docker has it only for {pulled.get('Architecture', 'another processor')}"]
+        )
     return reference
 
 
 def _missing(wanted: str, evidence: Sequence[str]) -> BuildFailed:
     instead = (
-        ["or install mmdebstrap and uidmap, which need no image"] if has("apt-get") and not has_mmdebstrap() else []
+        ["or install mmdebstrap and uidmap, which need no image"]
+        if has("apt-get") and not has_mmdebstrap()
+        else []
     )
     return BuildFailed(
         f"the image {wanted} is not available for {processor.of_nodes()}",
         evidence=evidence,
         todo=[
-            f"pull it, or load it from a file: docker pull --platform linux/{processor.of_nodes()} {wanted}",
+            (
+                "pull it, or load it from a file: "
+                f"docker pull --platform linux/{processor.of_nodes()} {wanted}"
+            ),
             *instead,
         ],
     )
@@ -126,9 +146,18 @@ def run(
 
 @functools.cache  # the choice of a base must not change in the middle of a build
 def reaches_archive(wanted: str) -> bool:
-    """Return whether apt in a distribution's image reaches its archive. Pull the image if it is missing."""
+    """Return whether apt in a distribution's image reaches its archive.
+
+    Pull the image if it is missing.
+    """
     try:
-        run(["sh", "-c", _ASK_ARCHIVE], {}, print, fetch="/tmp/release", base=image(Docker(), lambda _: None, wanted))
+        run(
+            ["sh", "-c", _ASK_ARCHIVE],
+            {},
+            print,
+            fetch="/tmp/release",
+            base=image(Docker(), lambda _: None, wanted),
+        )
     except (BuildFailed, CommandFailed):
         return False
     return True
@@ -141,12 +170,15 @@ def output(program: Path, *arguments: str) -> str:
     docker = Docker()
     tags = [tag for image in docker.images() for tag in image.get("RepoTags") or ()]
     result, _ = docker.run_once(
-        next((tag for tag in tags if tag.startswith("kubedrill/rootfs:")), "") or image(docker, lambda _: None),
+        next((tag for tag in tags if tag.startswith("kubedrill/rootfs:")), "")
+        or image(docker, lambda _: None),
         [f"/{program.name}", *arguments],
         host={},
         labels={BUILDER: "workshop"},
         archives=[("/", tar_of({program.name: (program.read_bytes(), 0o755)}))],
     )
     if result.status != 0:
-        raise CommandFailed(shell.pasteable([program.name, *arguments]), result.status, result.output, "a container")
+        raise CommandFailed(
+            shell.pasteable([program.name, *arguments]), result.status, result.output, "a container"
+        )
     return result.stdout

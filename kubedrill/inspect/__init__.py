@@ -30,11 +30,12 @@ __all__ = [
 def components_of(cluster: Cluster, node: str | None = None) -> tuple[Component, ...]:
     """Return the components of a cluster as they are now, in the order of nodes.
 
-    The cluster may be in any state. If a node or the API does not answer, the components say so; nothing is raised.
+    The cluster may be in any state. If a node or the API does not answer, the components say so;
+    nothing is raised.
 
     Args:
-        node: the name of the only node to look at; None for all nodes. With a name, the result includes components that
-            need not run on the node (state 'absent').
+        node: the name of the only node to look at; None for all nodes. With a name, the result
+            includes components that need not run on the node (state 'absent').
 
     Raises:
         NotFound: the cluster has no such node or no nodes at all, or the node is the load balancer.
@@ -43,12 +44,17 @@ def components_of(cluster: Cluster, node: str | None = None) -> tuple[Component,
     looked_at = [node for node in nodes if node.role != "load-balancer"]
     if not looked_at:
         if not nodes:
-            raise NotFound("the cluster has no nodes", todo=[f"create them: invoke up --name {cluster.spec.name}"])
+            raise NotFound(
+                "the cluster has no nodes",
+                todo=[f"create them: invoke up --name {cluster.spec.name}"],
+            )
         raise NotFound(
             f"no component of Kubernetes runs on {nodes[0].name}",
             todo=[f"see the other nodes: invoke components --name {cluster.spec.name}"],
         )
-    facts, api = gather.gather(looked_at, [node for node in cluster.nodes if node.role == "control-plane"])
+    facts, api = gather.gather(
+        looked_at, [node for node in cluster.nodes if node.role == "control-plane"]
+    )
     looked_for = kinds(external=any(node.role == "etcd" for node in cluster.nodes))
     found = [
         describe.component(each, node_facts, api)

@@ -11,7 +11,12 @@ from kubedrill.inspect.find import Found
 from kubedrill.inspect.model import Check, Component, Flag, Gate, Source
 from kubedrill.system import redaction
 
-_WRAPPED = ("kubeletconfig", "kubeproxy.config.k8s.io", "kubecontrollermanager.config.k8s.io", "componentconfig")
+_WRAPPED = (
+    "kubeletconfig",
+    "kubeproxy.config.k8s.io",
+    "kubecontrollermanager.config.k8s.io",
+    "componentconfig",
+)
 _BY_FLAG = "flags only, without the configuration file; configz has the values in effect"
 _CERTIFICATE = " with the client certificate of admin.conf"
 
@@ -71,7 +76,9 @@ class _Parts:
         """Return the sources of the component's effective configuration."""
         if self._found.state == "absent":
             return ()
-        return tuple([self._page(name) for name in self._found.kind.pages if self._pid] + self._own())
+        return tuple(
+            [self._page(name) for name in self._found.kind.pages if self._pid] + self._own()
+        )
 
     def checks(self) -> tuple[Check, ...]:
         """Return the results of the component's own health checks."""
@@ -87,7 +94,12 @@ class _Parts:
         if self._found.kind.name == "containerd":
             served = "Server:" in self._text("version")
             found.append(
-                Check("ctr version", "ctr version", served, "the server responds" if served else "no response")
+                Check(
+                    "ctr version",
+                    "ctr version",
+                    served,
+                    "the server responds" if served else "no response",
+                )
             )
         if self._found.kind.name == "flannel":
             lease = "FLANNEL_SUBNET=" in self._node.sections.get("text /run/flannel/subnet.env", "")
@@ -95,17 +107,25 @@ class _Parts:
             found.append(Check("subnet.env", "/run/flannel/subnet.env", lease, words))
         return tuple(found)
 
-    def gates(self, flags: tuple[Flag, ...], sources: tuple[Source, ...]) -> tuple[tuple[Gate, ...], str]:
+    def gates(
+        self, flags: tuple[Flag, ...], sources: tuple[Source, ...]
+    ) -> tuple[tuple[Gate, ...], str]:
         """Return the component's feature gates, and where they were read."""
         if not self._pid or self._found.kind.name in ("containerd", "flannel", "coredns"):
             return (), ""
         metrics = parse.answer(self._section("metrics"))
         if metrics is None or not metrics.ok:
-            return (), f"metrics: {metrics.short if metrics else self._api.silent or 'were not read'}"
+            return (
+                (),
+                f"metrics: {metrics.short if metrics else self._api.silent or 'were not read'}",
+            )
         config = next((source.content for source in sources if source.name == "configz"), None)
-        # If the component emulates another version, that version's defaults apply, and --help does not show them.
+        # If the component emulates another version, that version's defaults apply, and --help does
+        # not show them.
         other = {flag.name for flag in flags} & {"emulated-version", "min-compatibility-version"}
-        defaults = {} if other else parse.gate_defaults(self._node.sections.get(f"{self._pid} help", ""))
+        defaults = (
+            {} if other else parse.gate_defaults(self._node.sections.get(f"{self._pid} help", ""))
+        )
         named = parse.gates_set(flags, config)
         return parse.gates(metrics.body, defaults, named), _place(metrics.url)
 
@@ -121,12 +141,17 @@ class _Parts:
                 value = parse.label(metrics.body, metric, label)
                 if value:
                     return f"v{value.removeprefix('v')}", f"metric {metric}"
-        status = next((source.content for source in sources if source.name == "statusz" and source.answered), None)
+        status = next(
+            (source.content for source in sources if source.name == "statusz" and source.answered),
+            None,
+        )
         if isinstance(status, dict) and status.get("binaryVersion"):
             return f"v{status['binaryVersion']}", "statusz"
         lines = self._text("version").splitlines()
         if self._found.kind.name == "containerd" and "Server:" in lines:
-            told = [line.split()[-1] for line in lines[lines.index("Server:") :] if "Version:" in line]
+            told = [
+                line.split()[-1] for line in lines[lines.index("Server:") :] if "Version:" in line
+            ]
             return (told[0], "ctr version") if told else ("", "")
         if self._found.kind.name in ("flannel", "kubelet") and lines:
             return lines[0].split()[-1], f"{self._found.kind.program} --version"
@@ -157,16 +182,24 @@ class _Parts:
                 lease = self._node.sections.get("text /run/flannel/subnet.env", "")
                 note = "" if lease else "is missing"
                 return [
-                    self._config_map("net-conf.json", "kube-flannel", "kube-flannel-cfg", "net-conf.json"),
-                    Source("subnet.env", "/run/flannel/subnet.env", bool(lease), note, lease or None),
+                    self._config_map(
+                        "net-conf.json", "kube-flannel", "kube-flannel-cfg", "net-conf.json"
+                    ),
+                    Source(
+                        "subnet.env", "/run/flannel/subnet.env", bool(lease), note, lease or None
+                    ),
                 ]
             case "etcd" if self._pid:
                 status = redaction.tree(parse.as_json(self._text("etcdctl")))
                 note = "" if status else "no response from etcdctl"
-                return [Source("endpoint status", "etcdctl endpoint status", bool(status), note, status)]
+                return [
+                    Source("endpoint status", "etcdctl endpoint status", bool(status), note, status)
+                ]
             case "containerd" if self._pid:
                 try:
-                    dump: dict[str, Any] | None = redaction.tree(tomllib.loads(self._text("dump"))) or None
+                    dump: dict[str, Any] | None = (
+                        redaction.tree(tomllib.loads(self._text("dump"))) or None
+                    )
                 except tomllib.TOMLDecodeError:
                     dump = None
                 note = "" if dump else "no response from containerd"
@@ -181,13 +214,21 @@ class _Parts:
             return Source(name, place, True, "", redaction.scrub(content[key].strip("\n")))
         mounted = self._text("corefile") if name == "Corefile" else ""
         if mounted:
-            return Source(name, f"/proc/{self._pid}/root/etc/coredns/Corefile", True, "", redaction.scrub(mounted))
+            return Source(
+                name,
+                f"/proc/{self._pid}/root/etc/coredns/Corefile",
+                True,
+                "",
+                redaction.scrub(mounted),
+            )
         answer = parse.answer(section)
-        return Source(name, place, False, answer.short if answer else self._api.silent or "was not read")
+        return Source(
+            name, place, False, answer.short if answer else self._api.silent or "was not read"
+        )
 
     def _section(self, name: str) -> str | None:
-        # Only clients that may read nodes/proxy can read the kubelet's pages. No worker has such a client, so api.sh
-        # reads the pages from a control plane.
+        # Only clients that may read nodes/proxy can read the kubelet's pages. No worker has such a
+        # client, so api.sh reads the pages from a control plane.
         if self._kubelet:
             return self._api.sections.get(f"kubelet {self._node.name} {name}")
         return self._node.sections.get(f"{self._pid} {name}")

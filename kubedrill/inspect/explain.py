@@ -17,13 +17,17 @@ def _texts() -> dict[str, dict[str, dict[str, str]]]:
 
 
 def flag(component: str, name: str) -> str:
-    """Return what a flag of a component does and why it matters; '' if there is no text about the flag."""
+    """Return what a flag of a component does and why it matters;
+    '' if there is no text about the flag.
+    """
     own = _texts().get(component, {}).get("flags", {})
     return own.get(name) or _texts()["common"]["flags"].get(name, "")
 
 
 def fields(component: str) -> dict[str, str]:
-    """Return {field: what the field decides} for a component's configuration, with a dot between levels."""
+    """Return {field: what the field decides} for a component's configuration,
+    with a dot between levels.
+    """
     return _texts().get(component, {}).get("fields", {})
 
 
@@ -31,7 +35,8 @@ def value(content: Any, field: str) -> str | None:
     """Return the value of a configuration field as text; None if the field is missing.
 
     Args:
-        field: the name, with a dot between levels. The name of a level may contain dots, as containerd's plugins do.
+        field: the name, with a dot between levels. The name of a level may contain dots, as
+            containerd's plugins do.
     """
     if not isinstance(content, dict):
         return None
@@ -39,6 +44,9 @@ def value(content: Any, field: str) -> str | None:
         found = parse.field(content, field)
         return found if isinstance(found, str) else json.dumps(found)
     for key, inner in content.items():
-        if field.lower().startswith(f"{key}.".lower()) and (found := value(inner, field[len(key) + 1 :])) is not None:
+        if (
+            field.lower().startswith(f"{key}.".lower())
+            and (found := value(inner, field[len(key) + 1 :])) is not None
+        ):
             return found
     return None

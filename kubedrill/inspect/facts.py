@@ -16,7 +16,8 @@ class Pod:
     """A pod, as the container runtime or the API lists it.
 
     Args:
-        uid: the UID in the names of the pod's cgroup and logs. The mirror of a static pod has another one.
+        uid: the UID in the names of the pod's cgroup and logs. The mirror of a static pod has
+            another one.
         owner: KIND/NAME; empty if the pod has no owner or the owner is unknown.
         told_by: the source of `static` and `owner`.
         ending: whether the pod is being deleted. It is listed until its containers have ended.
@@ -115,7 +116,9 @@ class ApiFacts:
                 each["mirror"],
                 owner,
                 tuple(each["containers"]),
-                "annotation kubernetes.io/config.mirror of the pod" if each["mirror"] else "ownerReferences of the pod",
+                "annotation kubernetes.io/config.mirror of the pod"
+                if each["mirror"]
+                else "ownerReferences of the pod",
                 bool(each.get("ending")),
             )
         return found
@@ -125,7 +128,9 @@ class ApiFacts:
         return next((each for each in self._listed(kind) if each["name"] == name), None)
 
     def with_container(self, container: str) -> tuple[str, dict[str, Any]] | None:
-        """Return the kind and the facts of the DaemonSet or Deployment whose pods have a container of that name."""
+        """Return the kind and the facts of the DaemonSet or Deployment whose pods have a
+        container of that name.
+        """
         for kind in ("DaemonSet", "Deployment"):
             for each in self._listed(kind):
                 if container in each["containers"]:

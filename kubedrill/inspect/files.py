@@ -47,16 +47,29 @@ _CONFIG_MAPS = {
 
 
 def files_of(
-    found: Found, node: InspectedNode, api: ApiFacts, flags: tuple[Flag, ...], sources: tuple[Source, ...]
+    found: Found,
+    node: InspectedNode,
+    api: ApiFacts,
+    flags: tuple[Flag, ...],
+    sources: tuple[Source, ...],
 ) -> tuple[ComponentFile, ...]:
     """Return the files of a component, each once, and whether they exist."""
     if node.silent or found.state == "absent":
         return ()
     pid = found.process.pid if found.process else 0
-    inside = parse.paths(node.sections.get(f"{pid} inside", ""), f"/proc/{pid}/root") if found.pod else {}
+    inside = (
+        parse.paths(node.sections.get(f"{pid} inside", ""), f"/proc/{pid}/root")
+        if found.pod
+        else {}
+    )
     named: dict[str, str] = {}
     fixed = _FIXED.get(found.kind.name, ())
-    for path, purpose in [*_of_start(found, node), *_of_flags(flags), *_of_config(found, sources), *fixed]:
+    for path, purpose in [
+        *_of_start(found, node),
+        *_of_flags(flags),
+        *_of_config(found, sources),
+        *fixed,
+    ]:
         named.setdefault(path, purpose)
     result = [_file(path, purpose, node.files, inside) for path, purpose in named.items()]
     if found.kind.name in _CONFIG_MAPS:
@@ -67,7 +80,9 @@ def files_of(
     return (*result, *_logs(found, node))
 
 
-def _file(path: str, purpose: str, on_node: dict[str, str], inside: dict[str, str]) -> ComponentFile:
+def _file(
+    path: str, purpose: str, on_node: dict[str, str], inside: dict[str, str]
+) -> ComponentFile:
     if path in inside and inside[path] != on_node.get(path):
         return ComponentFile(path, purpose, "container", True)
     return ComponentFile(path, purpose, "node", path in on_node)
@@ -76,7 +91,9 @@ def _file(path: str, purpose: str, on_node: dict[str, str], inside: dict[str, st
 def _of_start(found: Found, node: InspectedNode) -> Iterator[tuple[str, str]]:
     if found.started.path:
         yield found.started.path, "unit" if found.kind.unit else "manifest"
-    properties = parse.unit(node.sections.get(f"unit {found.kind.unit}", "")) if found.kind.unit else {}
+    properties = (
+        parse.unit(node.sections.get(f"unit {found.kind.unit}", "")) if found.kind.unit else {}
+    )
     for path in properties.get("DropInPaths", "").split():
         yield path, "drop-in"
     for path in parse.environment_files(properties):
@@ -118,7 +135,12 @@ def _of_config(found: Found, sources: tuple[Source, ...]) -> Iterator[tuple[str,
 
 def _logs(found: Found, node: InspectedNode) -> Iterator[ComponentFile]:
     if found.kind.unit:
-        yield ComponentFile(f"journalctl -u {found.kind.unit}", "log", "node", bool(node.files.get("/var/log/journal")))
+        yield ComponentFile(
+            f"journalctl -u {found.kind.unit}",
+            "log",
+            "node",
+            bool(node.files.get("/var/log/journal")),
+        )
     elif found.pod:
-        directory = f"/var/log/pods/{found.pod.namespace}_{found.pod.name}_{found.pod.uid}/{found.kind.container}"
+        directory = f"/var/log/pods/{found.pod.namespace}_{found.pod.name}_{found.pod.uid}/{found.kind.container}"  # noqa: E501
         yield ComponentFile(directory, "log", "node", directory in node.files)

@@ -12,13 +12,17 @@ from kubedrill.inspect import parse
 from kubedrill.inspect.facts import ApiFacts, InspectedNode
 from kubedrill.providers.base import Node
 
-# Seconds for a whole script. Each request in it has its own limit of a few seconds, and an overloaded node may need
-# several of these in turn.
+# Seconds for a whole script. Each request in it has its own limit of a few seconds, and an
+# overloaded node may need several of these in turn.
 _LIMIT = 120
 
 
-def gather(nodes: Sequence[Node], control_planes: Sequence[Node]) -> tuple[list[InspectedNode], ApiFacts]:
-    """Return the facts from nodes and the API. If one does not answer, its facts say why; nothing is raised.
+def gather(
+    nodes: Sequence[Node], control_planes: Sequence[Node]
+) -> tuple[list[InspectedNode], ApiFacts]:
+    """Return the facts from nodes and the API.
+
+    If one does not answer, its facts say why; nothing is raised.
 
     Args:
         control_planes: nodes from which the API may be asked. The first one that answers is used.
@@ -60,12 +64,18 @@ def _run(node: Node, script: str, *arguments: str) -> dict[str, str]:
     # Each part begins with a random word, which no output contains by chance.
     mark = f"part-{secrets.token_hex(8)}"
     directory = resources.files(__package__)
-    text = "\n".join([f"mark={mark}", (directory / "lib.sh").read_text(), (directory / script).read_text()])
-    result = node.run(["bash", "-c", text, "anatomy", *arguments], check=False, timeout=_LIMIT, show=False)
+    text = "\n".join(
+        [f"mark={mark}", (directory / "lib.sh").read_text(), (directory / script).read_text()]
+    )
+    result = node.run(
+        ["bash", "-c", text, "anatomy", *arguments], check=False, timeout=_LIMIT, show=False
+    )
     sections = parse.sections(result.stdout, mark)
     if "end" not in sections:
         # With half of an answer, running components would seem to be down.
-        raise KubedrillError(f"the response of {node.name} is incomplete", evidence=[result.stderr[-200:]])
+        raise KubedrillError(
+            f"the response of {node.name} is incomplete", evidence=[result.stderr[-200:]]
+        )
     return sections
 
 

@@ -14,8 +14,8 @@ class ComponentKind:
     """A kind of component, and how to recognize it.
 
     Args:
-        place: the nodes that must run the component: every node, control planes, nodes for etcd alone, or any node that
-            the scheduler chooses.
+        place: the nodes that must run the component: every node, control planes, nodes for etcd
+            alone, or any node that the scheduler chooses.
         health: pages that answer 200 if the component is healthy.
         pages: pages that show the effective configuration.
     """
@@ -32,21 +32,32 @@ class ComponentKind:
         """Return whether a node of that role must run the component."""
         if role == "etcd":  # not a Kubernetes node: only systemd units and etcd run there
             return self.place == "etcd nodes" or (self.place == "every node" and bool(self.unit))
-        return self.place == "every node" or (self.place == "control planes" and role == "control-plane")
+        return self.place == "every node" or (
+            self.place == "control planes" and role == "control-plane"
+        )
 
 
-def _pod(name: str, place: Placement, health: tuple[str, ...], pages: tuple[str, ...] = ()) -> ComponentKind:
+def _pod(
+    name: str, place: Placement, health: tuple[str, ...], pages: tuple[str, ...] = ()
+) -> ComponentKind:
     """Return a component that runs in a pod, with its own name for program and container."""
     return ComponentKind(name, name, place, name, health=health, pages=pages)
 
 
 KINDS = (
     ComponentKind(
-        "kubelet", "kubelet", "every node", unit="kubelet", health=("healthz",), pages=("configz", "flagz", "statusz")
+        "kubelet",
+        "kubelet",
+        "every node",
+        unit="kubelet",
+        health=("healthz",),
+        pages=("configz", "flagz", "statusz"),
     ),
     ComponentKind("containerd", "containerd", "every node", unit="containerd"),
     _pod("kube-apiserver", "control planes", ("livez", "readyz"), ("flagz", "statusz")),
-    _pod("kube-controller-manager", "control planes", ("healthz",), ("flagz", "configz", "statusz")),
+    _pod(
+        "kube-controller-manager", "control planes", ("healthz",), ("flagz", "configz", "statusz")
+    ),
     _pod("kube-scheduler", "control planes", ("livez", "readyz"), ("flagz", "configz", "statusz")),
     _pod("etcd", "control planes", ("health", "readyz")),
     _pod("kube-proxy", "every node", ("healthz",), ("configz", "flagz", "statusz")),
@@ -57,7 +68,10 @@ KINDS = (
 
 def kinds(*, external: bool) -> tuple[ComponentKind, ...]:
     """Return the components of a cluster. An external etcd runs on nodes of its own."""
-    return tuple(replace(kind, place="etcd nodes") if external and kind.name == "etcd" else kind for kind in KINDS)
+    return tuple(
+        replace(kind, place="etcd nodes") if external and kind.name == "etcd" else kind
+        for kind in KINDS
+    )
 
 
 NAMES = tuple(kind.name for kind in KINDS)

@@ -28,7 +28,10 @@ class Start:
 
 @dataclass(frozen=True)
 class Flag:
-    """A flag from the component's command line. The name has no dashes, and secret values are replaced."""
+    """A flag from the component's command line.
+
+    The name has no dashes, and secret values are replaced.
+    """
 
     name: str
     value: str
@@ -39,10 +42,10 @@ class ComponentFile:
     """A file or directory that the component uses.
 
     Args:
-        purpose: unit, drop-in, environment, manifest, configuration, kubeconfig, certificate, private key, data, log,
-            or the flag that names the file.
-        place: node; container, if the file is mounted there and the node has another or none at that path; or API (a
-            ConfigMap).
+        purpose: unit, drop-in, environment, manifest, configuration, kubeconfig, certificate,
+            private key, data, log, or the flag that names the file.
+        place: node; container, if the file is mounted there and the node has another or none at
+            that path; or API (a ConfigMap).
         exists: None if unknown.
     """
 
@@ -77,7 +80,10 @@ class Gate:
 
 @dataclass(frozen=True)
 class Check:
-    """A health check. `source` is the URL, command or file that was read, and `answer` a short form of the result."""
+    """A health check.
+
+    `source` is the URL, command or file that was read, and `answer` a short form of the result.
+    """
 
     name: str
     source: str
@@ -107,8 +113,8 @@ class Component:
     """A component on one node. If several of its pods run there, each is a Component of its own.
 
     Args:
-        state: running; down (the component should run); absent (the node need not have it); unknown (the node does not
-            answer).
+        state: running; down (the component should run); absent (the node need not have it); unknown
+            (the node does not answer).
         healthy: None if the component is absent.
         why: what is wrong, or why the component is absent.
         pod: namespace/name; empty if the component does not run in a pod.

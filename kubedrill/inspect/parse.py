@@ -17,7 +17,10 @@ from kubedrill.system import redaction
 _POD = re.compile(r"pod([0-9a-f]{8}[-_][0-9a-f_-]{27}|[0-9a-f]{32})")
 _CONTAINER = re.compile(r"[0-9a-f]{64}")
 _UNIT = re.compile(r"/([^/]+)\.service")
-_GATE = re.compile(r'^(?:kubernetes|etcd_server)_feature_enabled\{name="(\w+)",stage="(\w*)"\} ([01])', re.MULTILINE)
+_GATE = re.compile(
+    r'^(?:kubernetes|etcd_server)_feature_enabled\{name="(\w+)",stage="(\w*)"\} ([01])',
+    re.MULTILINE,
+)
 _DEFAULT = re.compile(r"(?:^|[\s:])(\w+)=true\|false \(\w+ - default=(true|false)\)")
 _STATUS = re.compile(r"^(\d{3}) (https?://\S*) ?(.*)$")
 
@@ -56,7 +59,9 @@ class UrlResponse:
         lines = [line.strip() for line in self.body.splitlines() if line.strip()]
         body = as_json(self.body)
         if isinstance(body, dict):
-            known = [f"{key}: {json.dumps(body[key])}" for key in ("healthy", "health") if key in body]
+            known = [
+                f"{key}: {json.dumps(body[key])}" for key in ("healthy", "health") if key in body
+            ]
             lines = [str(body["message"])] if "message" in body else known or lines
         # livez and readyz print a line for each of their checks; failed ones begin with [-].
         lines = [line for line in lines if line.startswith("[-]")] or lines
@@ -78,14 +83,18 @@ def sections(text: str, mark: str) -> dict[str, str]:
 
 
 def answer(section: str | None) -> UrlResponse | None:
-    """Parse the output of curl, whose last line holds the status; None if the section is missing."""
+    """Parse the output of curl, whose last line holds the status;
+    None if the section is missing.
+    """
     if section is None:
         return None
     body, _, last = section.strip("\n").rpartition("\n")
     found = _STATUS.match(last)
     if not found:
         return UrlResponse(0, "", "", "no response")
-    return UrlResponse(int(found.group(1)), found.group(2), body.strip("\n"), found.group(3).strip())
+    return UrlResponse(
+        int(found.group(1)), found.group(2), body.strip("\n"), found.group(3).strip()
+    )
 
 
 def data(section: str | None) -> Any:
@@ -128,7 +137,9 @@ def processes(section: str) -> tuple[Process, ...]:
 
 
 def flags(words: Sequence[str]) -> tuple[Flag, ...]:
-    """Parse the arguments of a program into flags: --name=value, --name value, -name value, --name."""
+    """Parse the arguments of a program into flags: --name=value, --name value, -name value,
+    --name.
+    """
     found: list[Flag] = []
     rest = list(words)
     while rest:
@@ -143,7 +154,10 @@ def flags(words: Sequence[str]) -> tuple[Flag, ...]:
 
 
 def unit(section: str) -> dict[str, str]:
-    """Parse the output of `systemctl show`. If a property occurs twice, its value has a line for each."""
+    """Parse the output of `systemctl show`.
+
+    If a property occurs twice, its value has a line for each.
+    """
     found: dict[str, str] = {}
     for line in section.splitlines():
         name, equals, value = line.partition("=")
@@ -187,7 +201,8 @@ def gate_defaults(section: str) -> dict[str, bool]:
     """Return {gate: default} from the output of a program's --help."""
     found: dict[str, bool] = {}
     for name, default in _DEFAULT.findall(section):
-        # A line may also give the default under another --min-compatibility-version. The first default applies.
+        # A line may also give the default under another --min-compatibility-version. The first
+        # default applies.
         found.setdefault(name, default == "true")
     return found
 
@@ -197,17 +212,25 @@ def field(content: Mapping[str, Any], name: str) -> Any:
 
     Until 1.34, kube-proxy writes its fields as Go names them: FeatureGates instead of featureGates.
     """
-    return content.get(name, next((value for key, value in content.items() if key.lower() == name.lower()), None))
+    return content.get(
+        name, next((value for key, value in content.items() if key.lower() == name.lower()), None)
+    )
 
 
 def gates_set(found: Iterable[Flag], config: Any) -> dict[str, str]:
-    """Return {gate: what sets the gate}: the flag --feature-gates, or featureGates of the configuration."""
+    """Return {gate: what sets the gate}: the flag --feature-gates,
+    or featureGates of the configuration.
+    """
     named: dict[str, str] = {}
     if isinstance(config, dict):
-        named |= dict.fromkeys(field(config, "featureGates") or {}, "featureGates of its configuration")
+        named |= dict.fromkeys(
+            field(config, "featureGates") or {}, "featureGates of its configuration"
+        )
     for flag in found:
         if flag.name == "feature-gates":
-            words = [pair.partition("=")[0].rpartition(":")[2].strip() for pair in flag.value.split(",")]
+            words = [
+                pair.partition("=")[0].rpartition(":")[2].strip() for pair in flag.value.split(",")
+            ]
             named |= dict.fromkeys(filter(None, words), "--feature-gates")
     return named
 

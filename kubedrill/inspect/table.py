@@ -40,7 +40,9 @@ def blocks(components: Sequence[Component], *, detailed: bool, explained: bool) 
 
 
 def as_data(one: Component, *, explained: bool) -> dict[str, Any]:
-    """Return a component as data for JSON: the fields of the dataclass, and explanations of flags if wanted."""
+    """Return a component as data for JSON: the fields of the dataclass,
+    and explanations of flags if wanted.
+    """
     found = asdict(one)
     for flag in found["flags"] if explained else ():
         flag["explanation"] = explain.flag(one.name, flag["name"])
@@ -56,15 +58,24 @@ def overview(components: Sequence[Component]) -> Iterator[Block]:
             yield Block(node, lines=(f"{each[0].why}; state unknown: {names}",))
         else:
             # Reasons are too long for a column, so they are printed below the table.
-            reasons = tuple(f"  {component.name}: {component.why}" for component in each if component.healthy is False)
+            reasons = tuple(
+                f"  {component.name}: {component.why}"
+                for component in each
+                if component.healthy is False
+            )
             yield Block(node, COLUMNS, tuple(_line(component) for component in each), reasons)
 
 
 def details(one: Component, *, explained: bool) -> Iterator[Block]:
-    """Yield blocks with everything about a component, and explanations of flags and fields if wanted."""
+    """Yield blocks with everything about a component,
+    and explanations of flags and fields if wanted.
+    """
     where = f"{one.name} on {one.node}: {_state(one)}"
     facts = [
-        ("started by", f"{one.started}{f' ({one.started.told_by})' if one.started.told_by else ''}"),
+        (
+            "started by",
+            f"{one.started}{f' ({one.started.told_by})' if one.started.told_by else ''}",
+        ),
         ("version", f"{one.version} ({one.version_from})" if one.version else ""),
         ("PID", f"{one.pid}" if one.pid else ""),
         ("pod", one.pod),
@@ -73,16 +84,25 @@ def details(one: Component, *, explained: bool) -> Iterator[Block]:
     ]
     yield Block(where, ("", ""), tuple((f"  {name}", text) for name, text in facts if text))
     if one.checks:
-        checks = tuple((f"  {c.name}", c.source, f"{'' if c.ok else 'FAILS: '}{c.answer}") for c in one.checks)
+        checks = tuple(
+            (f"  {c.name}", c.source, f"{'' if c.ok else 'FAILS: '}{c.answer}") for c in one.checks
+        )
         yield Block("", ("  health", "read from", "answer"), checks)
     if one.files:
-        files = tuple((f"  {file.purpose}", file.path, _there(file.exists, file.place)) for file in one.files)
+        files = tuple(
+            (f"  {file.purpose}", file.path, _there(file.exists, file.place)) for file in one.files
+        )
         yield Block("", ("  file", "path", "exists"), files)
-    flags = [(f"--{flag.name}", flag.value, explain.flag(one.name, flag.name)) for flag in one.flags]
+    flags = [
+        (f"--{flag.name}", flag.value, explain.flag(one.name, flag.name)) for flag in one.flags
+    ]
     yield from _values_of("flag", one.flags_from, flags, explained=explained)
     shown = [gate for gate in one.gates if gate.differs or gate.set_by]
     if shown:
-        gates = tuple((f"  {g.name}", g.stage or "GA", *_is_and_default(g), g.set_by or "unknown") for g in shown)
+        gates = tuple(
+            (f"  {g.name}", g.stage or "GA", *_is_and_default(g), g.set_by or "unknown")
+            for g in shown
+        )
         yield Block("", ("  gate", "stage", "is", "default", "set by"), gates)
     yield from _sources(one, explained=explained)
 
@@ -98,7 +118,11 @@ def _line(component: Component) -> tuple[str, ...]:
         gates = f"{on}/{len(component.gates) - on}"
     elif component.gates_from:
         gates = "unknown"
-    state = "UNHEALTHY" if component.state == "running" and not component.healthy else _WORDS[component.state]
+    state = (
+        "UNHEALTHY"
+        if component.state == "running" and not component.healthy
+        else _WORDS[component.state]
+    )
     return name, _started(component), state, component.version or "-", gates, _set(component)
 
 
@@ -116,7 +140,11 @@ def _state(component: Component) -> str:
 
 
 def _set(component: Component) -> str:
-    named = [f"{'+' if gate.on else '-'}{gate.name}" for gate in component.gates if gate.set_by or gate.differs]
+    named = [
+        f"{'+' if gate.on else '-'}{gate.name}"
+        for gate in component.gates
+        if gate.set_by or gate.differs
+    ]
     if len(named) > _SHOWN:
         return f"{', '.join(named[:_SHOWN])} and {len(named) - _SHOWN} more"
     return ", ".join(named)
@@ -130,7 +158,9 @@ def _gates(component: Component) -> str:
     named = sum(bool(gate.set_by) for gate in component.gates)
     told = sum(gate.default is not None for gate in component.gates)
     default = f", {differing} of {told} known defaults changed" if told else ""
-    return f"{on} on, {len(component.gates) - on} off; {named} set{default} ({component.gates_from})"
+    return (
+        f"{on} on, {len(component.gates) - on} off; {named} set{default} ({component.gates_from})"
+    )
 
 
 def _is_and_default(gate: Gate) -> tuple[str, str]:
@@ -142,15 +172,25 @@ def _there(exists: bool | None, place: str) -> str:
         return f"unknown: no response from the {place}"
     if not exists:
         return "no"
-    return {"node": "yes", "container": "yes, mounted into its container", "API": "yes, in the API"}[place]
+    return {
+        "node": "yes",
+        "container": "yes, mounted into its container",
+        "API": "yes, in the API",
+    }[place]
 
 
-def _values_of(what: str, place: str, values: Sequence[tuple[str, str, str]], *, explained: bool) -> Iterator[Block]:
+def _values_of(
+    what: str, place: str, values: Sequence[tuple[str, str, str]], *, explained: bool
+) -> Iterator[Block]:
     """Yield names and values: as a table, or as lines with an explanation below each."""
     if not values:
         return
     if not explained:
-        yield Block("", (f"  {what}", f"value ({place})"), tuple((f"  {name}", value) for name, value, _ in values))
+        yield Block(
+            "",
+            (f"  {what}", f"value ({place})"),
+            tuple((f"  {name}", value) for name, value, _ in values),
+        )
         return
     lines = [f"\n  {what}s ({place})"]
     for name, value, text in values:
@@ -173,15 +213,21 @@ def _sources(component: Component, *, explained: bool) -> Iterator[Block]:
         yield Block("", ("  in effect", "read from", "content", "note"), told)
     for source in component.sources:
         if isinstance(source.content, str):
-            yield Block(f"  {source.name}", lines=tuple(f"    {line}" for line in source.content.splitlines()))
+            yield Block(
+                f"  {source.name}",
+                lines=tuple(f"    {line}" for line in source.content.splitlines()),
+            )
             continue
         if source.name not in ("configz", "config dump"):
             continue
         values = [
-            (name, explain.value(source.content, name), text) for name, text in explain.fields(component.name).items()
+            (name, explain.value(source.content, name), text)
+            for name, text in explain.fields(component.name).items()
         ]
         known = [(name, value, text) for name, value, text in values if value is not None]
-        yield from _values_of("field", f"{source.name}; all fields: --json", known, explained=explained)
+        yield from _values_of(
+            "field", f"{source.name}; all fields: --json", known, explained=explained
+        )
 
 
 def _amount(content: object) -> str:

@@ -48,7 +48,10 @@ _REASONS = {
 
 @dataclass(frozen=True)
 class DeafPod:
-    """A pod or kubelet that no longer watches some kinds. `is_stale` if a restore took back its revision."""
+    """A pod or kubelet that no longer watches some kinds.
+
+    `is_stale` if a restore took back its revision.
+    """
 
     name: str
     kinds: tuple[str, ...]
@@ -91,12 +94,19 @@ class ControllerRow:
             did = "listed" if self.polls else "watched"
             text = f"{self.name} {did} again after {self.after:.0f} s {_describe_limit(self)}"
             agent = self.slow_agent
-            fix = "shorten its pauses between tries" if agent is None else find_remedy(Symptom.SILENT, agent)
+            fix = (
+                "shorten its pauses between tries"
+                if agent is None
+                else find_remedy(Symptom.SILENT, agent)
+            )
             return text if self.is_ok else f"{text}; fix: {fix}"
         first = self.deaf[0]
         others = f", like {len(self.deaf) - 1} more of {self.name}" if self.deaf[1:] else ""
         if first.is_stale:
-            return f"{first.name} kept its cache of {_list(first.kinds)} from before the restore{others}; fix: {RELIST}"
+            return (
+                f"{first.name} kept its cache of {_list(first.kinds)} from before the "
+                f"restore{others}; fix: {RELIST}"
+            )
         does = "lists" if first.symptom is Symptom.NO_POLL else "watches"
         kinds = " with ".join(filter(None, [_list(first.kinds), first.selectors]))
         what = f"no longer {does} {kinds}{others} (waited: {max(self.limit, self.known):g} s)"
@@ -106,7 +116,9 @@ class ControllerRow:
         """Return the row of the table."""
         deaf = [kind for pod in self.deaf for kind in pod.kinds]
         first, *more = dict.fromkeys([*deaf, *self.kinds])
-        kinds = (f"{first} and {len(more)} more" if more else first) + (" (polls)" if self.polls else "")
+        kinds = (f"{first} and {len(more)} more" if more else first) + (
+            " (polls)" if self.polls else ""
+        )
         return self.name, kinds, _describe_time(self.after), str(self.restarts or "")
 
 
@@ -130,7 +142,11 @@ class Unmeasured:
         if self.reason is NoEvidence.LOST:
             advice = "restart it, and test it with `invoke rehearse --event api-outage`"
             return f"{text} of the API server, and may still be deaf; {advice}"
-        return f"{text}; to measure it, add --service, or `reactions` in rehearse.yaml" if self.is_doubt else text
+        return (
+            f"{text}; to measure it, add --service, or `reactions` in rehearse.yaml"
+            if self.is_doubt
+            else text
+        )
 
     def list_cells(self) -> tuple[str, ...]:
         """Return the row of the table."""
@@ -165,7 +181,8 @@ class ReactionTime:
 
     Args:
         before: on the healthy cluster; None if that cannot be tried.
-        after: once the fault has struck; None if the effect did not come, for the reason in `problem`.
+        after: once the fault has struck; None if the effect did not come, for the reason in
+            `problem`.
     """
 
     KIND: ClassVar = "reaction"
@@ -210,17 +227,30 @@ _WANTED = {
 
 def as_requirement(observation: Observation) -> Requirement:
     """Return an observation as a report stores it."""
-    rule = {"kind": observation.KIND, **TypeAdapter(type(observation)).dump_python(observation, mode="json")}
-    requirement = Requirement(_WANTED[observation.KIND].format(**rule), observation.describe(), observation.is_ok, rule)
+    rule = {
+        "kind": observation.KIND,
+        **TypeAdapter(type(observation)).dump_python(observation, mode="json"),
+    }
+    requirement = Requirement(
+        _WANTED[observation.KIND].format(**rule), observation.describe(), observation.is_ok, rule
+    )
     if isinstance(observation, Unmeasured) and observation.is_ok:
         return replace(requirement, text=f"{requirement.text}, or another workload is")
     lacks_evidence = isinstance(observation, Unmeasured) or not rule.get("is_measured", True)
-    return replace(requirement, undecided="other") if lacks_evidence and not requirement.ok else requirement
+    return (
+        replace(requirement, undecided="other")
+        if lacks_evidence and not requirement.ok
+        else requirement
+    )
 
 
 def read(requirements: Iterable[Requirement]) -> list[Observation]:
     """Return the observations among the requirements of a run."""
-    return [TypeAdapter(_TYPES[item.kind]).validate_python(item.rule) for item in requirements if item.kind in _TYPES]
+    return [
+        TypeAdapter(_TYPES[item.kind]).validate_python(item.rule)
+        for item in requirements
+        if item.kind in _TYPES
+    ]
 
 
 def list_verdicts(requirements: Iterable[Requirement]) -> list[tuple[Observation, CellState]]:
@@ -246,7 +276,9 @@ def group_by_drill(run: Run) -> dict[str, tuple[Requirement, ...]]:
 
 
 def list_tables(run: Run) -> list[tuple[Sequence[str], list[Sequence[str]]]]:
-    """Return the columns and rows of each drill's table of controllers, and of that of reactions."""
+    """Return the columns and rows of each drill's table of controllers,
+    and of that of reactions.
+    """
     tables: dict[Sequence[str], list[Sequence[str]]] = {}
     for drill, requirements in group_by_drill(run).items():
         verdicts = list_verdicts(requirements)
@@ -254,7 +286,9 @@ def list_tables(run: Run) -> list[tuple[Sequence[str], list[Sequence[str]]]]:
         for item, state in verdicts:
             if isinstance(item, RestartCount):
                 continue
-            first, *others = REACTION_COLUMNS if isinstance(item, ReactionTime) else CONTROLLER_COLUMNS
+            first, *others = (
+                REACTION_COLUMNS if isinstance(item, ReactionTime) else CONTROLLER_COLUMNS
+            )
             cells = list(item.list_cells())
             cells[2] += _MARKS.get(state, "")
             if isinstance(item, ControllerRow):
@@ -295,7 +329,10 @@ def describe_unproven(rows: Sequence[ControllerRow], reactions: Sequence[Reactio
         return ""
     if not reactions:
         untested = f"no reaction of {_list([row.name for row in rows])} was tested"
-        return f"{untested}, and a controller can watch and still hang; add one to `reactions` in rehearse.yaml"
+        return (
+            f"{untested}, and a controller can watch and still hang; "
+            "add one to `reactions` in rehearse.yaml"
+        )
     return MAY_HANG if any(reaction.after is None for reaction in reactions) else ""
 
 

@@ -34,7 +34,9 @@ def measure_return(probe: ProbeInfo, samples: Sequence[Sample], window: Window) 
     """Return the longest recovery in the time after an undo. Each counts from a failed request."""
     start, end = window
     skipped = outages.list_skipped(samples, window, probe.interval, end)
-    return recoveries.measure_longest(probe, samples, recoveries.Period(start, end, start, "failure"), skipped)
+    return recoveries.measure_longest(
+        probe, samples, recoveries.Period(start, end, start, "failure"), skipped
+    )
 
 
 def with_recoveries(failover: Failover, figures: Sequence[Measurement]) -> Failover:
@@ -71,7 +73,9 @@ def list_conflicts(holders: Sequence[Holder], excused: Sequence[Window]) -> list
     conflicts = []
     for first, second in combinations(holders, 2):
         start, end = max(first.start, second.start), min(first.end, second.end)
-        seconds = end - start - sum(outages.together([(start, end)], [window]) for window in excused)
+        seconds = (
+            end - start - sum(outages.together([(start, end)], [window]) for window in excused)
+        )
         if seconds > _HANDOVER:
             conflicts.append(f"{first.node} and {second.node} both held it for {seconds:.0f} s")
     return conflicts

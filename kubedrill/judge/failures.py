@@ -41,7 +41,10 @@ _FAILURES = {
 
 
 def kind_of(sample: Sample) -> str:
-    """Return how a request failed. Only the probe in a pod says so itself, and only on newer nodes."""
+    """Return how a request failed.
+
+    Only the probe in a pod says so itself, and only on newer nodes.
+    """
     if sample.failure:
         return sample.failure
     if status := re.fullmatch(r"returned (\d+)", stored_words.current(sample.detail)):

@@ -175,7 +175,11 @@ def judge_limit(limit: RequestLimit, samples: Sequence[Sample], sampling: Sampli
             windows = [(sample.start, sample.end) for sample in late or observed.sent]
             return excuse_result(result, at_least, sampling.load.blame(windows))
         result = replace(result, figure=replace(result.figure, at_least=at_least))
-    return replace(result, explanation=_explain(observed.sent, sampling)) if result.state == "not met" else result
+    return (
+        replace(result, explanation=_explain(observed.sent, sampling))
+        if result.state == "not met"
+        else result
+    )
 
 
 def excuse_result(result: LimitResult, at_least: float, excuse: Excuse) -> LimitResult:
@@ -214,7 +218,9 @@ def is_excused(sample: Sample, sampling: Sampling) -> bool:
 
 
 def _may_route_late(time: float, sampling: Sampling) -> bool:
-    """Return whether kube-proxy had no core while a pod lingered, or may still lag after a stall of the API."""
+    """Return whether kube-proxy had no core while a pod lingered,
+    or may still lag after a stall of the API.
+    """
     if sampling.load.explains((time - sampling.linger, time)):
         return True
     for start, end in sampling.api_stalls:
@@ -227,7 +233,9 @@ def _may_route_late(time: float, sampling: Sampling) -> bool:
 def list_api_stalls(samples: Mapping[str, Sequence[Sample]], load: HostLoad) -> list[Window]:
     """Return `Sampling.api_stalls` from the samples of a run, by probe."""
     sampling, reads = Sampling(_API_READS, math.inf, load=load), samples.get(_API_READS.name, ())
-    by_load = [read if is_excused(read, sampling) else replace(read, outcome="ok") for read in reads]
+    by_load = [
+        read if is_excused(read, sampling) else replace(read, outcome="ok") for read in reads
+    ]
     return list(outages.downtime(by_load, max((read.end for read in reads), default=0)))
 
 
@@ -260,7 +268,11 @@ def _list_reasons(sample: Sample, sampling: Sampling) -> list[str]:
 
 def _explain(sent: Sequence[Sample], sampling: Sampling) -> str:
     """Return the state of the cluster that made the most requests fail; '' if none did."""
-    reasons = [reason for sample in outages.select_failed(sent) for reason in _list_reasons(sample, sampling)[:1]]
+    reasons = [
+        reason
+        for sample in outages.select_failed(sent)
+        for reason in _list_reasons(sample, sampling)[:1]
+    ]
     return max(dict.fromkeys(reasons), key=reasons.count, default="")
 
 
@@ -270,7 +282,11 @@ def _observe(limit: RequestLimit, samples: Sequence[Sample], sampling: Sampling)
     due = min([sampling.first_fault, *(sample.start for sample in ordered[:1])])
     window = (max(start, due), min(end, sampling.until))
     of_outages = sampling if limit.at_most else replace(sampling, others=())
-    gaps = outages.in_part(find_gaps(ordered, of_outages), limit.window) if limit.kind == DOWNTIME else ()
+    gaps = (
+        outages.in_part(find_gaps(ordered, of_outages), limit.window)
+        if limit.kind == DOWNTIME
+        else ()
+    )
     if sampling.is_slow:
         return Observed(window, ordered, len(ordered), gaps, (), (), has_died=False)
     sent, interval = outages.select(ordered, (start, end)), sampling.probe.interval
@@ -283,7 +299,9 @@ def _observe(limit: RequestLimit, samples: Sequence[Sample], sampling: Sampling)
     return Observed(window, sent, len(ordered), gaps, skipped, pauses, has_died)
 
 
-def _conclude(limit: RequestLimit, sent: Sequence[Sample], figure: Measurement, doubt: Doubt) -> LimitResult:
+def _conclude(
+    limit: RequestLimit, sent: Sequence[Sample], figure: Measurement, doubt: Doubt
+) -> LimitResult:
     """With too few requests, nothing bounds a figure."""
     figure = Measurement(figure.value, 0, math.inf) if doubt is Doubt.FEW else figure
     return LimitResult(limit, figure, len(sent), count_failed(sent), doubt)
@@ -300,8 +318,13 @@ def _measure_outage(limit: RequestLimit, observed: Observed, sampling: Sampling)
         # An outage that began before the window is no failure of it, as long as it ends soon.
         unseen = max((gap.longest - gap.silent for gap in gaps), default=0.0)
         doubt = Doubt.EARLIER if unseen > sampling.unseen and not failed else Doubt.LATE
-        figure = Measurement(figure.value, failed, math.inf if observed.pauses or doubt is Doubt.EARLIER else failed)
-    if observed.in_all < (1 if sampling.patience else FEWEST) or observed.window[0] >= sampling.until:
+        figure = Measurement(
+            figure.value, failed, math.inf if observed.pauses or doubt is Doubt.EARLIER else failed
+        )
+    if (
+        observed.in_all < (1 if sampling.patience else FEWEST)
+        or observed.window[0] >= sampling.until
+    ):
         figure, doubt = replace(figure, at_most=math.inf), Doubt.FEW
     return LimitResult(limit, figure, len(observed.sent), failed, doubt, unseen)
 
@@ -312,18 +335,24 @@ def _may_be_chance(gap: Gap, sampling: Sampling) -> bool:
 
 
 def _doubt_outage(limit: float, gaps: Sequence[Gap]) -> tuple[Doubt, float]:
-    """Return why an outage would be undecided, and the delay if punctual requests had decided it."""
+    """Return why an outage would be undecided,
+    and the delay if punctual requests had decided it.
+    """
     if any(gap.shortest > limit for gap in gaps):
         return Doubt.CHANCE, 0
     too_long = [gap for gap in gaps if gap.longest > limit]
-    is_close = any(gap.longest - gap.silent > limit >= gap.shortest + gap.silent for gap in too_long)
+    is_close = any(
+        gap.longest - gap.silent > limit >= gap.shortest + gap.silent for gap in too_long
+    )
     return Doubt.CLOSE, 0 if is_close else max((gap.silent for gap in too_long), default=0)
 
 
 def _measure_share(limit: RequestLimit, observed: Observed, sampling: Sampling) -> LimitResult:
     sent, failed, skipped = observed.sent, count_failed(observed.sent), len(observed.skipped)
     due = max(len(sent) + skipped, 1)
-    figure = Measurement(100 * failed / max(len(sent), 1), 100 * failed / due, 100 * (failed + skipped) / due)
+    figure = Measurement(
+        100 * failed / max(len(sent), 1), 100 * failed / due, 100 * (failed + skipped) / due
+    )
     return _conclude(limit, sent, figure, _doubt_share(sent, sampling))
 
 
@@ -331,9 +360,15 @@ def _measure_latency(limit: RequestLimit, observed: Observed, sampling: Sampling
     """A failed request is beyond any limit. Otherwise an outage would look fast."""
     sent = observed.sent
     if limit.ignores_refusals:
-        sent = [item for item in sent if item.outcome != "failed" or failures.kind_of(item) == failures.TIMEOUT]
+        sent = [
+            item
+            for item in sent
+            if item.outcome != "failed" or failures.kind_of(item) == failures.TIMEOUT
+        ]
     seen = outages.list_latencies(sent) + count_failed(sent) * [math.inf] or [0.0]
-    best, worst = (outages.percentile(seen + len(observed.skipped) * [took], 99) for took in (0.0, math.inf))
+    best, worst = (
+        outages.percentile(seen + len(observed.skipped) * [took], 99) for took in (0.0, math.inf)
+    )
     figure = Measurement(outages.percentile(seen, 99), best, worst)
     return _conclude(limit, sent, figure, _doubt_share(sent, sampling))
 
@@ -353,7 +388,9 @@ def _measure_recovery(limit: RequestLimit, observed: Observed, sampling: Samplin
     longest = recoveries.find_longest(recoveries.list_recoveries(sampling.probe, sent, period))
     if longest and longest.after == "failure":  # the other episodes are no part of this figure
         sent = outages.select(sent, (longest.start, longest.start + longest.lasted))
-    return _conclude(limit, sent, figure, Doubt.UNFINISHED if figure.at_most == math.inf else Doubt.CLOSE)
+    return _conclude(
+        limit, sent, figure, Doubt.UNFINISHED if figure.at_most == math.inf else Doubt.CLOSE
+    )
 
 
 def _measure_series(limit: RequestLimit, observed: Observed, sampling: Sampling) -> LimitResult:
@@ -362,16 +399,28 @@ def _measure_series(limit: RequestLimit, observed: Observed, sampling: Sampling)
     deadline = min(start + limit.at_most * sampling.load.log.slowdown, end - _LAST)
     # Requests over kept connections alone are often too few for a series.
     both = outages.in_order([*sent, *sampling.others]) if sampling.is_secondary else sent
-    has_series = bool(sent) and (_has_good_series(sent, deadline) or _has_good_series(both, deadline))
-    fails_on = not has_series and any(sample.start >= deadline for sample in outages.select_failed(sent))
-    is_shown = has_series or any(sample.outcome == "ok" and sample.end >= deadline for sample in sent)
-    figure = Measurement(int(fails_on), int(fails_on), int(fails_on or not is_shown) + len(observed.pauses))
+    has_series = bool(sent) and (
+        _has_good_series(sent, deadline) or _has_good_series(both, deadline)
+    )
+    fails_on = not has_series and any(
+        sample.start >= deadline for sample in outages.select_failed(sent)
+    )
+    is_shown = has_series or any(
+        sample.outcome == "ok" and sample.end >= deadline for sample in sent
+    )
+    figure = Measurement(
+        int(fails_on), int(fails_on), int(fails_on or not is_shown) + len(observed.pauses)
+    )
     return LimitResult(limit, figure, len(sent), count_failed(sent), Doubt.FEW)
 
 
 def _has_good_series(requests: Sequence[Sample], deadline: float) -> bool:
     """Return whether enough requests in a row succeeded, from a moment up to the deadline on."""
-    series = [list(group) for is_good, group in groupby(requests, lambda sample: sample.outcome == "ok") if is_good]
+    series = [
+        list(group)
+        for is_good, group in groupby(requests, lambda sample: sample.outcome == "ok")
+        if is_good
+    ]
     return any(group[0].start <= deadline and len(group) >= CALM for group in series)
 
 

@@ -91,7 +91,9 @@ class HostLoad:
         return end > start and self.measure_wait(window) >= _EXPLAINS * (end - start)
 
     def excuse(self, window: Window, late_by: float | None = None) -> Excuse | None:
-        """Return why the host may have made a state come `late_by` some seconds, or never; else None."""
+        """Return why the host may have made a state come `late_by` some seconds, or never;
+        else None.
+        """
         if excuse := self.excuse_slow_nodes():
             return excuse
         is_short = late_by is not None and self.measure_wait(window) >= late_by > 0

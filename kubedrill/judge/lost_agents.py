@@ -11,7 +11,9 @@ AGENTS = "agents"
 CAUSE = "without the API, agents learn of no change to Services, and cannot connect new pods"
 
 
-def require_none(plugin: str, node: str, lost: Sequence[str], watched: int, setting: str) -> Requirement:
+def require_none(
+    plugin: str, node: str, lost: Sequence[str], watched: int, setting: str
+) -> Requirement:
     """Return the requirement that each agent has heard from an API server since a node died.
 
     Args:
@@ -25,13 +27,21 @@ def require_none(plugin: str, node: str, lost: Sequence[str], watched: int, sett
         measured,
         ok=not lost,
         rule={"kind": AGENTS},
-        found={"plugin": plugin, "node": node, "lost": list(lost), "watched": watched, "setting": setting},
+        found={
+            "plugin": plugin,
+            "node": node,
+            "lost": list(lost),
+            "watched": watched,
+            "setting": setting,
+        },
     )
 
 
 def find_missed(run: Run) -> Requirement | None:
     """Return the requirement if agents have lost the API in a run."""
-    return next((item for item in run.requirements if item.kind == AGENTS and item.state == "not met"), None)
+    return next(
+        (item for item in run.requirements if item.kind == AGENTS and item.state == "not met"), None
+    )
 
 
 def describe(found: Mapping[str, Any]) -> str:
@@ -47,4 +57,6 @@ def advise(found: Mapping[str, Any]) -> str:
     """Return the cure; '' if no setting is known to be the cause."""
     if not found["setting"]:
         return ""
-    return f"set {found['setting']} to the API's load balancer; in a drill, that is ${{API_ENDPOINT}}"
+    return (
+        f"set {found['setting']} to the API's load balancer; in a drill, that is ${{API_ENDPOINT}}"
+    )

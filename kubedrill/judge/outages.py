@@ -73,9 +73,17 @@ def percentile(values: Sequence[float], percent: float) -> float:
 
 
 def figures(
-    probe_info: ProbeInfo, samples: Iterable[Sample], faults: Sequence[Window], run_end: float, *, overhead: float = 0.0
+    probe_info: ProbeInfo,
+    samples: Iterable[Sample],
+    faults: Sequence[Window],
+    run_end: float,
+    *,
+    overhead: float = 0.0,
 ) -> ProbeFigures:
-    """Compute the figures of a probe. Sampling ended at `run_end`, unless the probe has its own end."""
+    """Compute the figures of a probe.
+
+    Sampling ended at `run_end`, unless the probe has its own end.
+    """
     run_end = run_end if probe_info.ended is None else probe_info.ended
     ordered = in_order(samples)
     windows, failed = downtime(ordered, run_end), select_failed(ordered)
@@ -96,7 +104,9 @@ def figures(
         gaps=gaps(ordered, probe_info.interval, run_end, first_fault),
         until=run_end,
         interval=probe_info.interval,
-        first_bad=f"{failed[0].start:.1f} s: {failed[0].detail}"[:_TOLD].rstrip(": ") if failed else "",
+        first_bad=f"{failed[0].start:.1f} s: {failed[0].detail}"[:_TOLD].rstrip(": ")
+        if failed
+        else "",
     )
 
 
@@ -110,7 +120,11 @@ def _measure_latency(
         otherwise = "before" if sample.end < first_fault else "after"
         phases["during" if is_during else otherwise] += list_latencies([sample])
     ranks = {"p50": 50, "p95": 95, "p99": 99, "max": 100}
-    return {phase: {key: percentile(took, ranks[key]) for key in ranks} for phase, took in phases.items() if took}
+    return {
+        phase: {key: percentile(took, ranks[key]) for key in ranks}
+        for phase, took in phases.items()
+        if took
+    }
 
 
 def refused(samples: Iterable[Sample]) -> tuple[Window, ...]:
@@ -124,13 +138,19 @@ def refused(samples: Iterable[Sample]) -> tuple[Window, ...]:
             moments.append((sample.end, False))
         elif sample.detail.endswith((REFUSED, _NO_ADDRESS)):
             moments.append((sample.start, True))
-    series = [list(group) for is_refused, group in groupby(sorted(moments), lambda moment: moment[1]) if is_refused]
+    series = [
+        list(group)
+        for is_refused, group in groupby(sorted(moments), lambda moment: moment[1])
+        if is_refused
+    ]
     return tuple((group[0][0], group[-1][0]) for group in series)
 
 
 def together(one: Sequence[Window], other: Sequence[Window]) -> float:
     """Return the longest overlap of a window of one probe with one of the other; 0 without any."""
-    overlaps = (min(first[1], second[1]) - max(first[0], second[0]) for first in one for second in other)
+    overlaps = (
+        min(first[1], second[1]) - max(first[0], second[0]) for first in one for second in other
+    )
     return max([0.0, *overlaps])
 
 
@@ -149,7 +169,9 @@ def downtime(samples: Iterable[Sample], run_end: float) -> tuple[Window, ...]:
 
 
 def _index_responses(ordered: Sequence[Sample]) -> Callable[[float], float]:
-    """Return a function of a moment: when the first good response to a later request came, if ever."""
+    """Return a function of a moment: when the first good response to a later request came,
+    if ever.
+    """
     good = [sample for sample in ordered if sample.outcome == "ok"]
     starts = [sample.start for sample in good]
     # Element n is the first response to the n-th of these requests or a later one.
@@ -157,8 +179,13 @@ def _index_responses(ordered: Sequence[Sample]) -> Callable[[float], float]:
     return lambda moment: first[bisect_right(starts, moment)]
 
 
-def gaps(samples: Iterable[Sample], interval: float, run_end: float, began: float = math.inf) -> tuple[Gap, ...]:
-    """Return all gaps of a probe, in order. Requests were due from `began` on, or from the first."""
+def gaps(
+    samples: Iterable[Sample], interval: float, run_end: float, began: float = math.inf
+) -> tuple[Gap, ...]:
+    """Return all gaps of a probe, in order.
+
+    Requests were due from `began` on, or from the first.
+    """
     ordered = in_order(samples)
     if not ordered:
         return ()
@@ -178,14 +205,20 @@ def gaps(samples: Iterable[Sample], interval: float, run_end: float, began: floa
     found = []
     for start, end in downtime(ordered, run_end):
         lost = [sample for sample in failed if start <= sample.start <= end]
-        # The request that got the first response, or a later one, did not wait for the outage's end.
+        # The request that got the first response, or a later one, did not wait for the outage's
+        # end.
         last = bisect_left(sent, end) - (1 if find_response(lost[-1].start) == math.inf else 2)
         first, last = bisect_left(sent, start), max(last, bisect_left(sent, lost[-1].start))
         cuts = [first, *(number for number in after_skip if first < number <= last), last + 1]
         shortest = max(watched[after - 1] - watched[number] for number, after in pairwise(cuts))
         since = sent[first - 1] if first else began
-        found.append(Gap(since, start, lost[0].end, end, shortest, measure_silence(since, end), len(lost)))
-    before_skip = {began if sent[0] - began > interval else -math.inf, *(sent[number - 1] for number in after_skip)}
+        found.append(
+            Gap(since, start, lost[0].end, end, shortest, measure_silence(since, end), len(lost))
+        )
+    before_skip = {
+        began if sent[0] - began > interval else -math.inf,
+        *(sent[number - 1] for number in after_skip),
+    }
     good = [sample.start for sample in ordered if sample.outcome == "ok"]
     unseen = []
     for since in [began, *good] if began < sent[0] else good:
@@ -222,7 +255,9 @@ def in_part(found: Sequence[Gap], between: Window | None) -> tuple[Gap, ...]:
 
 def measure_longest(found: Iterable[Gap], fault: int = 0) -> Measurement:
     """Return the longest outage among some gaps, with its bounds."""
-    return find_largest((Measurement(gap.measured, gap.shortest, gap.longest) for gap in found), fault)
+    return find_largest(
+        (Measurement(gap.measured, gap.shortest, gap.longest) for gap in found), fault
+    )
 
 
 def list_pauses(samples: Iterable[Sample], window: Window, longer: float) -> list[Window]:
@@ -231,8 +266,13 @@ def list_pauses(samples: Iterable[Sample], window: Window, longer: float) -> lis
     return [(earlier, later) for earlier, later in pairwise(moments) if later - earlier > longer]
 
 
-def list_skipped(samples: Iterable[Sample], window: Window, interval: float, until: float) -> list[float]:
-    """Return when a request was due, and none was sent. The last before `until` may have been open."""
+def list_skipped(
+    samples: Iterable[Sample], window: Window, interval: float, until: float
+) -> list[float]:
+    """Return when a request was due, and none was sent.
+
+    The last before `until` may have been open.
+    """
     skipped: list[float] = []
     for earlier, later in list_pauses(samples, window, _SKIPPED * interval):
         if later < math.inf and (later < until or later - earlier > UNSEEN):

@@ -76,7 +76,9 @@ def _may_be_lost_unseen(history: ClusterHistory) -> bool:
     return False
 
 
-def explain_api_outages(stops: Sequence[MemberStop], members: int, outages: Sequence[Window]) -> list[Explanation]:
+def explain_api_outages(
+    stops: Sequence[MemberStop], members: int, outages: Sequence[Window]
+) -> list[Explanation]:
     """Return the times in which etcd lacked its quorum.
 
     If a drill stops members together, it intends the outage, and only the time until the undo is
@@ -90,7 +92,9 @@ def explain_api_outages(stops: Sequence[MemberStop], members: int, outages: Sequ
         hit = [outage for outage in outages if outage[0] <= end and start <= outage[1]]
         if 2 * len(stopped) >= members:
             reason = f"etcd had no quorum while {_name(stopped)} down"
-            explanations.append(Explanation(start, min(other.down[1] for other in together), reason))
+            explanations.append(
+                Explanation(start, min(other.down[1] for other in together), reason)
+            )
         elif 2 * len({*stopped, *stop.not_back}) < members:
             continue
         elif not hit:
@@ -101,7 +105,9 @@ def explain_api_outages(stops: Sequence[MemberStop], members: int, outages: Sequ
             # etcd is back a little sooner than the API servers, which are all that probes see.
             lasted = f"for up to {hit[-1][1] - max(start, hit[0][0]):.0f} s"
             haste = f"{stop.member} was shut down before {_name(stop.not_back)} back"
-            explanations.append(Explanation(start, hit[-1][1], f"etcd had no quorum {lasted}: {haste}"))
+            explanations.append(
+                Explanation(start, hit[-1][1], f"etcd had no quorum {lasted}: {haste}")
+            )
     return explanations
 
 

@@ -34,7 +34,10 @@ class Quantity(NamedTuple):
 
 @dataclass(frozen=True)
 class Attempt:
-    """A run of a variant. `report` names its directory, if any, and `seconds` include creating a cluster."""
+    """A run of a variant.
+
+    `report` names its directory, if any, and `seconds` include creating a cluster.
+    """
 
     variant: str
     verdict: str

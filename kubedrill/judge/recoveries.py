@@ -25,7 +25,17 @@ from typing import Literal
 
 from kubedrill.judge import failures, outages
 from kubedrill.judge.measurement import Measurement, find_largest, from_stored, to_stored
-from kubedrill.results.run import FaultSpan, Phase, ProbeFigures, ProbeInfo, Recovery, Run, Sample, Step, Window
+from kubedrill.results.run import (
+    FaultSpan,
+    Phase,
+    ProbeFigures,
+    ProbeInfo,
+    Recovery,
+    Run,
+    Sample,
+    Step,
+    Window,
+)
 
 # Good requests in a row that show a recovery. If a third still failed, this would be 1 in 3000.
 CALM = 20
@@ -39,7 +49,8 @@ class Period:
 
     Args:
         in_place: by then, the fault had certainly begun.
-        is_settled: whether everything was seen to work at its end, so that one good request is enough.
+        is_settled: whether everything was seen to work at its end, so that one good request is
+            enough.
     """
 
     start: float
@@ -50,7 +61,9 @@ class Period:
     is_settled: bool = False
 
 
-def list_periods(spans: Sequence[FaultSpan], steps: Sequence[Step], phases: Sequence[Phase]) -> list[Period]:
+def list_periods(
+    spans: Sequence[FaultSpan], steps: Sequence[Step], phases: Sequence[Phase]
+) -> list[Period]:
     """Return the periods of a run in order. Faults that are undone together have one period."""
     blocks: dict[float | None, list[tuple[int, FaultSpan]]] = {}
     for number, span in enumerate(sorted(spans, key=lambda span: span.injected), 1):
@@ -73,7 +86,9 @@ def list_periods(spans: Sequence[FaultSpan], steps: Sequence[Step], phases: Sequ
 
 def list_sampled(periods: Sequence[Period], until: float) -> list[Period]:
     """Return the periods that began before sampling ended, cut off at that moment."""
-    return [replace(period, end=min(period.end, until)) for period in periods if period.start < until]
+    return [
+        replace(period, end=min(period.end, until)) for period in periods if period.start < until
+    ]
 
 
 def _list_episodes(samples: Sequence[Sample], window: Window) -> list[Period]:
@@ -88,31 +103,54 @@ def _list_episodes(samples: Sequence[Sample], window: Window) -> list[Period]:
     return [Period(start, end, start, "failure") for start, end in pairwise([*starts, window[1]])]
 
 
-def _list_histories(samples: Sequence[Sample], skipped: Sequence[float]) -> Iterator[Sequence[Sample]]:
-    """Yield the requests. If some were skipped, also yield them with those as good, and as failed."""
+def _list_histories(
+    samples: Sequence[Sample], skipped: Sequence[float]
+) -> Iterator[Sequence[Sample]]:
+    """Yield the requests.
+
+    If some were skipped, also yield them with those as good, and as failed.
+    """
     yield samples
     if skipped:
         yield [*samples, *(Sample(moment, moment, "ok") for moment in skipped)]
-        yield [*samples, *(Sample(moment, moment, "failed", failure=failures.REFUSED) for moment in skipped)]
+        yield [
+            *samples,
+            *(Sample(moment, moment, "failed", failure=failures.REFUSED) for moment in skipped),
+        ]
 
 
-def measure(probe: ProbeInfo, samples: Sequence[Sample], period: Period, skipped: Sequence[float] = ()) -> Recovery:
-    """Return the recovery of a probe in a finite period, given the moments of its skipped requests."""
-    seen, *bounds = (_measure_history(probe, history, period) for history in _list_histories(samples, skipped))
+def measure(
+    probe: ProbeInfo, samples: Sequence[Sample], period: Period, skipped: Sequence[float] = ()
+) -> Recovery:
+    """Return the recovery of a probe in a finite period,
+    given the moments of its skipped requests.
+    """
+    seen, *bounds = (
+        _measure_history(probe, history, period) for history in _list_histories(samples, skipped)
+    )
     return replace(seen, at_least=bounds[0].at_least, at_most=bounds[1].at_most) if bounds else seen
 
 
 def list_recoveries(probe: ProbeInfo, samples: Sequence[Sample], period: Period) -> list[Recovery]:
     """Return the recovery from a period's fault; if it has none, that of each episode in it."""
-    parts = _list_episodes(samples, (period.start, period.end)) if period.after == "failure" else [period]
-    return [_measure_history(probe, samples, replace(part, is_settled=period.is_settled)) for part in parts]
+    parts = (
+        _list_episodes(samples, (period.start, period.end))
+        if period.after == "failure"
+        else [period]
+    )
+    return [
+        _measure_history(probe, samples, replace(part, is_settled=period.is_settled))
+        for part in parts
+    ]
 
 
 def measure_longest(
     probe: ProbeInfo, samples: Sequence[Sample], period: Period, skipped: Sequence[float]
 ) -> Measurement:
     """Return the longest of `list_recoveries`. Skipped requests may hide or join episodes."""
-    histories = [list_recoveries(probe, history, period) for history in _list_histories(samples, skipped)]
+    histories = [
+        list_recoveries(probe, history, period) for history in _list_histories(samples, skipped)
+    ]
     seen, *bounds = (find_largest(map(as_measurement, found), period.fault) for found in histories)
     return replace(seen, at_least=bounds[0].at_least, at_most=bounds[1].at_most) if bounds else seen
 
@@ -125,7 +163,12 @@ def ends_clearly(samples: Sequence[Sample]) -> bool:
 
 def as_measurement(recovery: Recovery) -> Measurement:
     """Return a stored recovery as a figure with bounds."""
-    return Measurement(from_stored(recovery.seconds), recovery.at_least, from_stored(recovery.at_most), recovery.fault)
+    return Measurement(
+        from_stored(recovery.seconds),
+        recovery.at_least,
+        from_stored(recovery.at_most),
+        recovery.fault,
+    )
 
 
 def find_longest(recoveries: Iterable[Recovery]) -> Recovery | None:
@@ -143,7 +186,9 @@ def add_to_figures(
     due = min(min(sample.start for sample in samples), *(period.start for period in periods), until)
     skipped = outages.list_skipped(samples, (due, until), probe.interval, until)
     periods = list_sampled(periods, until) or _list_episodes(samples, (0, until))
-    return replace(figures, recoveries=tuple(measure(probe, samples, period, skipped) for period in periods))
+    return replace(
+        figures, recoveries=tuple(measure(probe, samples, period, skipped) for period in periods)
+    )
 
 
 def add_to_run(run: Run, samples: Mapping[str, Sequence[Sample]]) -> Run:
@@ -152,7 +197,9 @@ def add_to_run(run: Run, samples: Mapping[str, Sequence[Sample]]) -> Run:
     figures = {item.lane: item for item in run.figures}
     for probe in run.lanes:
         if probe.name in figures:
-            figures[probe.name] = add_to_figures(figures[probe.name], probe, samples.get(probe.name, ()), periods)
+            figures[probe.name] = add_to_figures(
+                figures[probe.name], probe, samples.get(probe.name, ()), periods
+            )
     return replace(run, figures=tuple(figures.values()))
 
 
@@ -162,13 +209,19 @@ def _measure_history(probe: ProbeInfo, samples: Sequence[Sample], period: Period
     failed = [index for index, sample in enumerate(sent) if sample.outcome != "ok"]
     counted = failed[:-1] if _ends_with_lone_timeout(probe, sent, failed, period) else failed
     counts = (len(sent), len(failed), len(failed) - len(counted))
-    recovery = Recovery(period.after, period.fault, period.start, period.end, *counts, 0.0, 0.0, 0.0, None)
-    recovery = replace(recovery, at_most=0.0 if sent else None, good_in_a_row=_count_good_in_a_row(sent))
+    recovery = Recovery(
+        period.after, period.fault, period.start, period.end, *counts, 0.0, 0.0, 0.0, None
+    )
+    recovery = replace(
+        recovery, at_most=0.0 if sent else None, good_in_a_row=_count_good_in_a_row(sent)
+    )
     if not counted:
         return recovery
     first, last = sent[counted[0]], sent[counted[-1]]
     last_unharmed = sent[counted[0] - 1].start if counted[0] else period.start
-    earliest, began, latest = (min(period.in_place, time) for time in (last_unharmed, first.start, first.end))
+    earliest, began, latest = (
+        min(period.in_place, time) for time in (last_unharmed, first.start, first.end)
+    )
     later = sent[counted[-1] + 1 :]
     response = min((sample.end for sample in later if sample.outcome == "ok"), default=math.inf)
     needed = 1 if period.is_settled else CALM
@@ -186,7 +239,9 @@ def _measure_history(probe: ProbeInfo, samples: Sequence[Sample], period: Period
     )
 
 
-def _ends_with_lone_timeout(probe: ProbeInfo, sent: Sequence[Sample], failed: Sequence[int], period: Period) -> bool:
+def _ends_with_lone_timeout(
+    probe: ProbeInfo, sent: Sequence[Sample], failed: Sequence[int], period: Period
+) -> bool:
     if not failed or failed[-1] == len(sent) - 1:
         return False
     last, previous = failed[-1], failed[-2] if failed[1:] else -1

@@ -21,8 +21,9 @@ def list_recovery_limits(
 ) -> list[tuple[RequestLimit, str]]:
     """Return a limit for each fault in `between`, with the words for its part of the run.
 
-    If a Service has also failed outside the faults, and no period is named, a last limit covers each
-    episode of failures in the whole run. A runbook's drain, for example, is no fault that we see.
+    If a Service has also failed outside the faults, and no period is named, a last limit covers
+    each episode of failures in the whole run. A runbook's drain, for example, is no fault that we
+    see.
 
     Args:
         until: when sampling ended.

@@ -1,4 +1,6 @@
-"""Make the requirements of a run from its samples, for a running drill and for a saved one alike."""
+"""Make the requirements of a run from its samples,
+for a running drill and for a saved one alike.
+"""
 
 from __future__ import annotations
 
@@ -24,16 +26,26 @@ from kubedrill.judge.measurement import Measurement, from_stored
 from kubedrill.judge.words import limit_words
 from kubedrill.judge.writes import WritesCheck
 from kubedrill.results.linearizability import Judgement
-from kubedrill.results.run import Cause, ProbeFigures, ProbeInfo, Requirement, Restored, Sample, Window
+from kubedrill.results.run import (
+    Cause,
+    ProbeFigures,
+    ProbeInfo,
+    Requirement,
+    Restored,
+    Sample,
+    Window,
+)
 from kubedrill.terminal.console import several
 
 # Kinds of requirements on the requests of one probe.
 ON_REQUESTS = ("gap", "no-failure", FAILURES, LATENCY, RECOVERY_TIME)
-# Kinds of requirements about the run itself. If one is undecided, the verdict begins with it, and the run cannot pass.
+# Kinds of requirements about the run itself. If one is undecided, the verdict begins with it, and
+# the run cannot pass.
 AWAKE, ANSWERED = "awake", "answered"
 # The kind of the requirement that a runbook leaves its cluster whole.
 WHOLE = "whole"
-# Seconds between two requests of a probe. The interval is longer only if the host cannot bear as many requests.
+# Seconds between two requests of a probe. The interval is longer only if the host cannot bear as
+# many requests.
 USUAL = 0.1
 # Why a limit that was kept is undecided.
 NOT_HIT = "the drill hit none of its pods"
@@ -42,23 +54,37 @@ NOT_HIT = "the drill hit none of its pods"
 def describe_sampling(probe: ProbeInfo, figures: ProbeFigures, **conditions: Any) -> Sampling:
     """Return the conditions of a drill's probe. `conditions` are further fields of `Sampling`."""
     until, conditions = from_stored(figures.until), {"in_a_row": 0, **conditions}
-    return Sampling(probe, until, by_chance=[(-math.inf, math.inf)], is_seldom=figures.interval > USUAL, **conditions)
+    return Sampling(
+        probe,
+        until,
+        by_chance=[(-math.inf, math.inf)],
+        is_seldom=figures.interval > USUAL,
+        **conditions,
+    )
 
 
 def of_requests(
-    limit: RequestLimit, figures: ProbeFigures, samples: Sequence[Sample], sampling: Sampling, when: str = ""
+    limit: RequestLimit,
+    figures: ProbeFigures,
+    samples: Sequence[Sample],
+    sampling: Sampling,
+    when: str = "",
 ) -> Requirement:
     """Return the requirement that the requests of a probe kept a limit. `when` names its window."""
     return of_result(limits.judge_limit(limit, samples, sampling), figures, sampling, when)
 
 
-def of_result(result: LimitResult, figures: ProbeFigures, sampling: Sampling, when: str) -> Requirement:
+def of_result(
+    result: LimitResult, figures: ProbeFigures, sampling: Sampling, when: str
+) -> Requirement:
     """Return the result of a limit as a requirement, with all that `read_limit` needs."""
     limit = result.limit
     more: dict[str, Any] = {"unseen": sampling.unseen}
     more |= {key: value for key in ("in_a_row", "linger") if (value := getattr(sampling, key))}
     if sampling.explained:
-        more["explained"] = [[item.start, min(item.end, sampling.until), item.reason] for item in sampling.explained]
+        more["explained"] = [
+            [item.start, min(item.end, sampling.until), item.reason] for item in sampling.explained
+        ]
     if limit.kind == LATENCY:
         more["ignores_refusals"] = limit.ignores_refusals
     if limit.kind == RECOVERY_TIME:
@@ -71,20 +97,28 @@ def of_result(result: LimitResult, figures: ProbeFigures, sampling: Sampling, wh
 
 def read_limit(requirement: Requirement) -> RequestLimit:
     """Return the limit of a saved requirement on requests."""
-    rule, kind = requirement.rule, DOWNTIME if requirement.kind in ("gap", "no-failure") else requirement.kind
+    rule, kind = (
+        requirement.rule,
+        DOWNTIME if requirement.kind in ("gap", "no-failure") else requirement.kind,
+    )
     window = tuple(rule["between"]) if rule.get("between") else None
     limit = RequestLimit(kind, rule.get("at_most", 0), window, rule.get("fault_in_place"))
     return replace(limit, ignores_refusals=rule.get("ignores_refusals", True))
 
 
 def _describe_failures(figures: ProbeFigures, between: Window | None) -> str:
-    """Return what the length of a gap does not tell: failed requests, and a longer gap in another part of the run."""
+    """Return what the length of a gap does not tell: failed requests,
+    and a longer gap in another part of the run.
+    """
     failed, gaps = figures.bad, outages.counted(figures, between)
     # Reports of older versions do not say in which gap a request failed.
     then = sum(gap.bad for gap in gaps) if figures.gaps else failed
     text = f"; {failed} of {figures.samples} requests failed" if failed else ""
     if then != failed:
-        text = f"; {several(then, 'request')} failed then, {failed} of {figures.samples} in the whole run"
+        text = (
+            f"; {several(then, 'request')} failed then, "
+            f"{failed} of {figures.samples} in the whole run"
+        )
     if between and figures.longest > outages.measure_longest(gaps).value + 0.005:
         text += f"; another part of the run has an outage of {figures.longest:.2f} s"
     return text
@@ -94,7 +128,11 @@ def as_no_failure(requirement: Requirement, title: str, figures: ProbeFigures) -
     """Return the requirement that a probe was never down, worded as a number of failed requests."""
     measured = f"{figures.bad} of {figures.samples} ({figures.bad / max(figures.samples, 1):.2%})"
     measured += f", the first at {figures.first_bad}" if figures.first_bad else ""
-    kept = {key: value for key, value in requirement.rule.items() if key in ("lane", "unseen", "explained", "linger")}
+    kept = {
+        key: value
+        for key, value in requirement.rule.items()
+        if key in ("lane", "unseen", "explained", "linger")
+    }
     rule = {"kind": "no-failure", **kept}
     return replace(requirement, text=f"{title}: no failed request", measured=measured, rule=rule)
 
@@ -105,26 +143,41 @@ def excused(one: Requirement, excuse: str, cause: Cause = "other") -> Requiremen
 
 
 def with_excuse(requirement: Requirement, excuse: Excuse | None) -> Requirement:
-    """Return a missed requirement as undecided if the host has an excuse. A proven one stays missed."""
+    """Return a missed requirement as undecided if the host has an excuse.
+
+    A proven one stays missed.
+    """
     if excuse is None or requirement.ok or requirement.proven:
         return requirement
-    found = {**requirement.found, "overload": excuse.overload} if excuse.overload else requirement.found
+    found = (
+        {**requirement.found, "overload": excuse.overload} if excuse.overload else requirement.found
+    )
     return excused(replace(requirement, found=found), excuse.reason, excuse.cause)
 
 
 def within(text: str, took: float, at_most: float, every: float = 0.0) -> Requirement:
-    """Return the requirement that something took no longer than a limit. It was read `every` so many seconds."""
+    """Return the requirement that something took no longer than a limit.
+
+    It was read `every` so many seconds.
+    """
     found = {"what": text, "measured": took, "limit": at_most}
     state = Measurement(took, took - every, took).judge(at_most)
     wanted = f"{text} within {at_most:g} s"
-    requirement = Requirement(wanted, f"{took:.1f} s", state == "met", {"kind": "within"}, found=found)
+    requirement = Requirement(
+        wanted, f"{took:.1f} s", state == "met", {"kind": "within"}, found=found
+    )
     if state != "undecided":
         return requirement
-    return excused(replace(requirement, measured=f"{took:.2f} s"), f"the state was read only every {every:g} s")
+    return excused(
+        replace(requirement, measured=f"{took:.2f} s"), f"the state was read only every {every:g} s"
+    )
 
 
 def never_together(what: str, probes: Sequence[ProbeFigures]) -> Requirement:
-    """Return the requirement that no two probes were refused a connection at once. `what` names their targets."""
+    """Return the requirement that no two probes were refused a connection at once.
+
+    `what` names their targets.
+    """
     length, pair = 0.0, ("", "")
     for probe, other in combinations(probes, 2):
         if overlap := outages.together(probe.refused, other.refused):
@@ -134,23 +187,38 @@ def never_together(what: str, probes: Sequence[ProbeFigures]) -> Requirement:
     measured += f"; no requests on {', '.join(silent)}" if silent else ""
     rule = {"kind": "together", "what": what, "lanes": [probe.lane for probe in probes]}
     ok, found = not length and not silent, {"lanes": list(pair), "measured": length}
-    requirement = Requirement(f"{what}: never two down at a time", measured, ok, rule, proven=length > 0, found=found)
-    return requirement if probes[1:] else excused(replace(requirement, measured=f"only {len(probes)} to compare"), "")
+    requirement = Requirement(
+        f"{what}: never two down at a time", measured, ok, rule, proven=length > 0, found=found
+    )
+    return (
+        requirement
+        if probes[1:]
+        else excused(replace(requirement, measured=f"only {len(probes)} to compare"), "")
+    )
 
 
 def writes(check: WritesCheck, restored: Restored | None = None) -> Requirement:
-    """Return the requirement that every acknowledged write is stored, in order, unless a restore took it back."""
+    """Return the requirement that every acknowledged write is stored, in order,
+    unless a restore took it back.
+    """
     measured = (
-        f"{check.acknowledged} acknowledged, {len(check.lost)} lost, {len(check.reordered)} out of order, "
+        f"{check.acknowledged} acknowledged, {len(check.lost)} lost, "
+        f"{len(check.reordered)} out of order, "
         f"{check.unknown} of unknown outcome ({check.unknown_found} of them found)"
         + (f", {len(check.undead)} unexpected in the store" if check.undead else "")
-        + (f", {len(check.rolled_back)} lost because they are newer than the snapshot" if restored else "")
+        + (
+            f", {len(check.rolled_back)} lost because they are newer than the snapshot"
+            if restored
+            else ""
+        )
     )
     ok = check.intact and check.acknowledged > 0
     which = " up to the snapshot, and since the restore," if restored else ""
     text = f"every acknowledged write{which} is stored, in order"
     found = {"acknowledged": check.acknowledged, "lost": len(check.lost)}
-    return Requirement(text, measured, ok, _rule("writes", restored), proven=not check.intact, found=found)
+    return Requirement(
+        text, measured, ok, _rule("writes", restored), proven=not check.intact, found=found
+    )
 
 
 def linearizable(judged: Judgement, restored: Restored | None = None) -> Requirement:
@@ -168,28 +236,43 @@ def _rule(kind: str, restored: Restored | None) -> dict[str, Any]:
 
 
 def awake(sleeps: Sequence[tuple[float, float]]) -> Requirement | None:
-    """Return an undecided requirement if this host slept, which ends leases. Each sleep is (end, seconds)."""
+    """Return an undecided requirement if this host slept, which ends leases.
+
+    Each sleep is (end, seconds).
+    """
     if not sleeps:
         return None
     each = [f"slept for {slept:.1f} s, until {end:.0f} s after the start" for end, slept in sleeps]
     told = "; ".join(f"it {sleep}" for sleep in each)
-    return Requirement("the host stays awake", told, False, {"kind": AWAKE}, "other", found={"sleeps": each})
+    return Requirement(
+        "the host stays awake", told, False, {"kind": AWAKE}, "other", found={"sleeps": each}
+    )
 
 
 def answered(probes: Mapping[str, ProbeFigures]) -> Requirement | None:
-    """Return an undecided requirement if a probe never got a good response. The keys are titles of probes."""
+    """Return an undecided requirement if a probe never got a good response.
+
+    The keys are titles of probes.
+    """
     dead = [title for title, probe in probes.items() if FEWEST <= probe.samples == probe.bad]
     told, rule = f"never, from beginning to end: {', '.join(dead)}", {"kind": ANSWERED}
-    requirement = Requirement("every probe gets a response", told, False, rule, "other", found={"titles": dead})
+    requirement = Requirement(
+        "every probe gets a response", told, False, rule, "other", found={"titles": dead}
+    )
     return requirement if dead else None
 
 
 def undecided(requirements: Iterable[Requirement]) -> list[str]:
     """Describe the undecided requirements. They are the reason why a run has no verdict."""
     items = [requirement for requirement in requirements if requirement.state == "undecided"]
-    return [f"{item.text}: {item.measured}{f' ({item.excuse})' if item.excuse else ''}" for item in items]
+    return [
+        f"{item.text}: {item.measured}{f' ({item.excuse})' if item.excuse else ''}"
+        for item in items
+    ]
 
 
 def proven(one: Requirement) -> bool:
-    """Return whether a requirement is certainly not met: neither a busy host nor late samples can explain it."""
+    """Return whether a requirement is certainly not met:
+    neither a busy host nor late samples can explain it.
+    """
     return not one.ok and one.proven

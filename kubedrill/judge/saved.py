@@ -16,8 +16,11 @@ from kubedrill.judge.writes import WritesCheck
 from kubedrill.results.linearizability import Judgement
 from kubedrill.results.run import OWN, ProbeFigures, ProbeInfo, Requirement, Restored, Run, Sample
 
-# Versions up to 0.1 gave this reason for probes with few or late samples. Now such samples widen the bounds of gaps.
-_LATE = re.compile(r"([\w-]+: )?(\d+ samples, \d+ are needed|a question was \S+ s late, at most \S+ s is allowed)")
+# Versions up to 0.1 gave this reason for probes with few or late samples. Now such samples widen
+# the bounds of gaps.
+_LATE = re.compile(
+    r"([\w-]+: )?(\d+ samples, \d+ are needed|a question was \S+ s late, at most \S+ s is allowed)"
+)
 
 
 @dataclass(frozen=True)
@@ -33,7 +36,10 @@ class SavedEvidence:
     check_order: Callable[[Restored | None], Judgement]
 
     def judge_again(self, old: Requirement) -> Requirement:
-        """Judge a saved requirement again. Return it unchanged if it does not follow from samples."""
+        """Judge a saved requirement again.
+
+        Return it unchanged if it does not follow from samples.
+        """
         name = old.rule.get("lane", "")
         if old.kind not in rules.ON_REQUESTS or name not in self.figures:
             return judge_history_again(old, self.figures, self.check_writes, self.check_order)
@@ -49,7 +55,9 @@ class SavedEvidence:
             explained=[Explanation(*stored) for stored in old.rule.get("explained", ())],
             api_stalls=limits.list_api_stalls(self.samples, self.load),
         )
-        new = rules.of_requests(rules.read_limit(old), figures, self.samples[name], sampling, old.rule.get("when", ""))
+        new = rules.of_requests(
+            rules.read_limit(old), figures, self.samples[name], sampling, old.rule.get("when", "")
+        )
         if old.kind == "no-failure":
             new = rules.as_no_failure(new, probe.title, figures)
         return keep_excuse(old, new, figures)
@@ -61,23 +69,37 @@ def judge_history_again(
     check_writes: Callable[[Restored | None], WritesCheck],
     check_order: Callable[[Restored | None], Judgement],
 ) -> Requirement:
-    """Judge a saved requirement on writes or on the order of events again. Return any other as it is."""
+    """Judge a saved requirement on writes or on the order of events again.
+
+    Return any other as it is.
+    """
     restored = Restored(**old.rule["restored"]) if "restored" in old.rule else None
     if old.kind == "together" and figures.keys() >= {*old.rule["lanes"]}:
         return rules.never_together(old.rule["what"], [figures[name] for name in old.rule["lanes"]])
     if old.kind == "writes":
         return rules.writes(check_writes(restored), restored)
-    return rules.linearizable(check_order(restored), restored) if old.kind == "linearizable" else old
+    return (
+        rules.linearizable(check_order(restored), restored) if old.kind == "linearizable" else old
+    )
 
 
 def keep_excuse(old: Requirement, new: Requirement, figures: ProbeFigures) -> Requirement:
-    """Return a new requirement with the old one's excuse, if that does not follow from the samples."""
+    """Return a new requirement with the old one's excuse,
+    if that does not follow from the samples.
+    """
     doubt = old.found.get("doubt", "")
     # Older versions let busy cores excuse a Service that refused connections.
-    if not doubt and old.undecided == "busy" and new.state == "not met" and figures.lane.startswith(OWN):
+    if (
+        not doubt
+        and old.undecided == "busy"
+        and new.state == "not met"
+        and figures.lane.startswith(OWN)
+    ):
         limit = rules.read_limit(old)
         for gap in outages.counted(figures, limit.window):
-            is_refused = any(gap.start <= last and first <= gap.end for first, last in figures.refused)
+            is_refused = any(
+                gap.start <= last and first <= gap.end for first, last in figures.refused
+            )
             if is_refused and gap.bad and gap.measured > limit.at_most:
                 return new
     is_of_samples = doubt not in ("", Doubt.BUSY, Doubt.SLOW_NODES) and new.state != "undecided"
@@ -90,8 +112,9 @@ def keep_excuse(old: Requirement, new: Requirement, figures: ProbeFigures) -> Re
 def restore_excuses(saved: Run) -> tuple[Sequence[Requirement], bool]:
     """Return the requirements with their excuses, and whether the verdict is final.
 
-    New figures cannot repair a run that broke off, or one whose probes did, so its verdict is final. Older versions
-    gave no verdict if samples were late, and kept the excuses of requirements only in the reason.
+    New figures cannot repair a run that broke off, or one whose probes did, so its verdict is
+    final. Older versions gave no verdict if samples were late, and kept the excuses of requirements
+    only in the reason.
     """
     if saved.verdict != "inconclusive":
         return saved.requirements, False
@@ -103,5 +126,7 @@ def restore_excuses(saved: Run) -> tuple[Sequence[Requirement], bool]:
         for part in [part for part in others if part.startswith(opening)]:
             others.remove(part)
             excuse = part.removeprefix(opening).removesuffix(")")
-            requirements[number] = rules.excused(requirement, excuse, "busy" if excuse.endswith(TOO_BUSY) else "other")
+            requirements[number] = rules.excused(
+                requirement, excuse, "busy" if excuse.endswith(TOO_BUSY) else "other"
+            )
     return requirements, not all(map(_LATE.fullmatch, others))

@@ -17,7 +17,9 @@ class Unmet(Exception):
 
 
 class Inconclusive(Exception):
-    """The run says nothing about the cluster: a precondition, the set-up, a probe or an undo failed."""
+    """The run says nothing about the cluster: a precondition, the set-up,
+    a probe or an undo failed.
+    """
 
     def __init__(self, reason: str, excuse: Excuse | None = None) -> None:
         super().__init__(f"{reason} ({excuse})" if excuse else reason)
@@ -37,7 +39,8 @@ class Ending:
         untrustworthy: whether `error` says nothing about the cluster. `cause` is then as in `Run`.
         late: whether `error` is an undo that only exceeded its time limit.
         spoils: which missed requirements rest on an untrustworthy `error`. A precondition that does
-            not hold spoils all. An accident spoils only the samples, and none once sampling has ended.
+            not hold spoils all. An accident spoils only the samples, and none once sampling has
+            ended.
     """
 
     error: str = ""
@@ -51,7 +54,9 @@ class Ending:
     @classmethod
     def of(cls, error: Inconclusive, *, late: bool = False) -> Ending:
         """Return the ending of a function that stopped with this error."""
-        return cls(str(error), untrustworthy=True, late=late, cause=error.cause, overload=error.overload)
+        return cls(
+            str(error), untrustworthy=True, late=late, cause=error.cause, overload=error.overload
+        )
 
     def voids(self, requirement: Requirement) -> bool:
         """Return whether a requirement rests on what went wrong. A proven loss rests on nothing."""
@@ -72,7 +77,10 @@ class RunDoubt:
     probes: frozenset[str] | None = None
 
     def voids(self, requirement: Requirement) -> bool:
-        """Return whether a requirement rests on what is in doubt. A proven loss rests on nothing."""
+        """Return whether a requirement rests on what is in doubt.
+
+        A proven loss rests on nothing.
+        """
         if proven(requirement):
             return False
         if self.probes is None:
@@ -101,18 +109,22 @@ def judge(
 ) -> Judged:
     """Return the verdict of a run.
 
-    A proven loss fails the run whatever else is unknown. Any other missed requirement does so unless
-    it rests on something in doubt. A doubt that is only a text concerns everything.
+    A proven loss fails the run whatever else is unknown. Any other missed requirement does so
+    unless it rests on something in doubt. A doubt that is only a text concerns everything.
     """
     # What the run itself lacks comes first in each reason, but for that of a proven loss.
-    lacks = undecided([requirement for requirement in requirements if requirement.kind in (AWAKE, ANSWERED)])
+    lacks = undecided(
+        [requirement for requirement in requirements if requirement.kind in (AWAKE, ANSWERED)]
+    )
     all_doubts = _list_doubts(doubts)
 
     def join(*reasons: str) -> str:
         return "; ".join([*lacks, *reasons])
 
     def fail(missed: Sequence[Requirement]) -> Judged:
-        misses = "not met: " + "; ".join(f"{requirement.text}: {requirement.measured}" for requirement in missed)
+        misses = "not met: " + "; ".join(
+            f"{requirement.text}: {requirement.measured}" for requirement in missed
+        )
         reason = "; ".join([misses, *lacks]) if proven(missed[0]) else join(misses)
         return Judged("failed", reason, probes=_list_probes(missed), by_requirements=True)
 
@@ -124,7 +136,12 @@ def judge(
     if (all_doubts or ending.untrustworthy) and missed and not has_slept:
         return fail(missed)
     if ending.untrustworthy:
-        return Judged("inconclusive", join(ending.error), "other" if lacks else ending.cause, overload=ending.overload)
+        return Judged(
+            "inconclusive",
+            join(ending.error),
+            "other" if lacks else ending.cause,
+            overload=ending.overload,
+        )
     if all_doubts:
         return Judged("inconclusive", join(*(doubt.reason for doubt in all_doubts)), "other")
     if has_slept:
@@ -134,9 +151,13 @@ def judge(
     if missed:
         return fail(missed)
     if in_doubt:
-        cause: Cause = "busy" if all(requirement.undecided == "busy" for requirement in in_doubt) else "other"
+        cause: Cause = (
+            "busy" if all(requirement.undecided == "busy" for requirement in in_doubt) else "other"
+        )
         reason = join(*(text for text in undecided(in_doubt) if text not in lacks))
-        return Judged("inconclusive", reason, cause, _list_probes(in_doubt), True, find_overload(in_doubt))
+        return Judged(
+            "inconclusive", reason, cause, _list_probes(in_doubt), True, find_overload(in_doubt)
+        )
     if not requirements:
         return Judged("inconclusive", "the drill has no requirements, so it cannot pass", "other")
     return Judged("passed", f"{several(len(requirements), 'requirement')} met")
@@ -165,7 +186,9 @@ def _list_doubts(doubts: Sequence[RunDoubt | str]) -> list[RunDoubt]:
 
 def find_overload(requirements: Sequence[Requirement]) -> Overload:
     """Return who took the cores, as the first undecided requirement that knows it says."""
-    return next(filter(None, (item.found.get("overload") for item in requirements if item.undecided)), "")
+    return next(
+        filter(None, (item.found.get("overload") for item in requirements if item.undecided)), ""
+    )
 
 
 def _list_probes(requirements: Sequence[Requirement]) -> tuple[str, ...]:

@@ -10,7 +10,9 @@ from kubedrill.results.run import Outcome, Restored
 
 @dataclass(frozen=True)
 class Write:
-    """A compare-and-set write that appends its unique number to one object. 'failed' is certainly not done."""
+    """A compare-and-set write that appends its unique number to one object. 'failed' is
+    certainly not done.
+    """
 
     number: int
     start: float
@@ -24,11 +26,14 @@ class WritesCheck:
     """The writes of a run against the content of the store. The tuples hold their numbers.
 
     Args:
-        reordered: (earlier, later): pairs that the store holds, or acknowledged, in the opposite order.
-        unknown_found: how many writes of unknown outcome are in the store. They may be there or not.
+        reordered: (earlier, later): pairs that the store holds, or acknowledged, in the opposite
+            order.
+        unknown_found: how many writes of unknown outcome are in the store. They may be there or
+            not.
         undead: in the store, although they failed, or are newer than the restored snapshot.
         unrecorded: in the store, but not in the ledger: the record of the run was cut off.
-        rolled_back: acknowledged, but missing because the store was restored from an older snapshot.
+        rolled_back: acknowledged, but missing because the store was restored from an older
+            snapshot.
     """
 
     acknowledged: int
@@ -42,7 +47,9 @@ class WritesCheck:
 
     @property
     def intact(self) -> bool:
-        """Whether no acknowledged write is lost or out of order, and the store has no write that cannot be there."""
+        """Whether no acknowledged write is lost or out of order,
+        and the store has no write that cannot be there.
+        """
         return not (self.lost or self.reordered or self.undead)
 
 
@@ -55,7 +62,11 @@ def lost_writes(
     by_outcome: dict[Outcome, set[int]] = {"ok": set(), "failed": set(), "unknown": set()}
     for write in ledger.values():
         by_outcome[write.outcome].add(write.number)
-    revisions = {write: write.revision for write in ledger.values() if write.outcome == "ok" and write.revision}
+    revisions = {
+        write: write.revision
+        for write in ledger.values()
+        if write.outcome == "ok" and write.revision
+    }
     undone = set()
     for write, revision in revisions.items():
         if restored and revision > restored.revision and write.end <= restored.at:
@@ -76,9 +87,12 @@ def lost_writes(
 def _list_swapped(numbers: Sequence[int], ledger: Mapping[int, Write]) -> Iterator[tuple[int, int]]:
     """Yield the numbers that an object holds twice, or behind a write that began after their end.
 
-    That goes for unknown outcomes, too: after a later write, an earlier one cannot meet its condition.
+    That goes for unknown outcomes, too: after a later write, an earlier one cannot meet its
+    condition.
     """
-    yield from ((number, number) for position, number in enumerate(numbers) if number in numbers[:position])
+    yield from (
+        (number, number) for position, number in enumerate(numbers) if number in numbers[:position]
+    )
     latest: Write | None = None
     for write in filter(None, map(ledger.get, numbers)):
         if latest and write is not latest and write.end <= latest.start:
@@ -88,7 +102,9 @@ def _list_swapped(numbers: Sequence[int], ledger: Mapping[int, Write]) -> Iterat
 
 
 def _list_stale_revisions(revisions: Mapping[Write, int]) -> Iterator[tuple[int, int]]:
-    """Yield pairs of writes whose second began after the first one's end, and got no later revision."""
+    """Yield pairs of writes whose second began after the first one's end,
+    and got no later revision.
+    """
     unfinished = sorted(revisions, key=lambda write: -write.end)
     newest: Write | None = None
     for write in sorted(revisions, key=lambda write: write.start):

@@ -12,8 +12,8 @@ from kubedrill.terminal.console import several
 
 _CONTROL_PLANE = "node-role.kubernetes.io/control-plane:NoSchedule"
 _NOT_READY = "node.kubernetes.io/not-ready:NoExecute"
-# Taints that the controller manager removes by itself once the node is healthy. All others, such as `unschedulable` of
-# a cordoned node, stay until somebody removes them.
+# Taints that the controller manager removes by itself once the node is healthy. All others, such as
+# `unschedulable` of a cordoned node, stay until somebody removes them.
 # https://kubernetes.io/docs/reference/labels-annotations-taints/#node-kubernetes-io-not-ready
 _PASSING = (
     "node.kubernetes.io/not-ready",
@@ -21,19 +21,23 @@ _PASSING = (
     "node.kubernetes.io/network-unavailable",
     "node.cilium.io/agent-not-ready",  # Cilium's operator removes this one
 )
-# What the kubelet says of a node that lacks a network plugin. If more is missing, the message is a list in brackets. A
-# kubelet that has just started misses its CSINode, too, and takes that back only 10 s later.
+# What the kubelet says of a node that lacks a network plugin. If more is missing, the message is a
+# list in brackets. A kubelet that has just started misses its CSINode, too, and takes that back
+# only 10 s later.
 _NO_PLUGIN = re.compile(
-    r"container runtime network not ready|\[container runtime network not ready.*, CSINode is not yet initialized\]$"
+    r"container runtime network not ready|\[container runtime network not ready.*, "
+    r"CSINode is not yet initialized\]$"
 )
 
 
 def nodes_ready(nodes: Sequence[NodeSnapshot], wanted: Collection[str]) -> CheckResult:
-    """Check that all wanted nodes are registered, Ready, and free of the taints of nodes that are not ready.
+    """Check that all wanted nodes are registered, Ready,
+    and free of the taints of nodes that are not ready.
 
-    The controller manager removes these taints up to 5 s after the node is Ready (its --node-monitor-period). If a
-    control plane has its usual NoSchedule taint, its not-ready taint is ignored, because pods stay away in any case.
-    Other taints, such as that of a cordoned node, are ignored too: they stay as long as an administrator wants them.
+    The controller manager removes these taints up to 5 s after the node is Ready (its
+    --node-monitor-period). If a control plane has its usual NoSchedule taint, its not-ready taint
+    is ignored, because pods stay away in any case. Other taints, such as that of a cordoned node,
+    are ignored too: they stay as long as an administrator wants them.
     """
     known = {node.name: node for node in nodes}
     missing = sorted(set(wanted) - set(known))
@@ -51,14 +55,20 @@ def nodes_ready(nodes: Sequence[NodeSnapshot], wanted: Collection[str]) -> Check
 def nodes_routed(nodes: Sequence[NodeSnapshot], wanted: Collection[str]) -> CheckResult:
     """Check that flannel has set up the pod network of all wanted nodes.
 
-    A node is Ready as soon as flannel's pod has reached it, but other pods on the node wait until flannel has a lease.
+    A node is Ready as soon as flannel's pod has reached it, but other pods on the node wait until
+    flannel has a lease.
     """
     without = sorted(node.name for node in nodes if node.name in wanted and not node.routed)
-    return not without, f"no pod network yet: {', '.join(without)}" if without else "pods reach each other"
+    return (
+        not without,
+        f"no pod network yet: {', '.join(without)}" if without else "pods reach each other",
+    )
 
 
 def without_plugin(nodes: Collection[NodeSnapshot], wanted: Collection[str]) -> bool:
-    """Return whether all wanted nodes are registered, and none is Ready for lack of a network plugin alone."""
+    """Return whether all wanted nodes are registered,
+    and none is Ready for lack of a network plugin alone.
+    """
     waiting = {node.name for node in nodes if not node.ready and _NO_PLUGIN.match(node.why)}
     return waiting >= set(wanted)
 
@@ -88,7 +98,12 @@ def workloads_ready(workloads: Sequence[PluginWorkload]) -> CheckResult:
     for workload in workloads:
         # A new DaemonSet desires no pod until its controller has looked at it.
         desired = max(workload.desired, 1) if workload.is_agent else workload.desired
-        results.append((workload.ready >= desired, f"{workload.name}: {workload.ready} of {desired} pods ready"))
+        results.append(
+            (
+                workload.ready >= desired,
+                f"{workload.name}: {workload.ready} of {desired} pods ready",
+            )
+        )
     return combine(results)
 
 
@@ -113,27 +128,38 @@ def goal(*, flannel: bool) -> str:
     return "all nodes joined; with a network plugin, all Ready and CoreDNS available"
 
 
-def cluster_ready(wanted: Collection[str], *, flannel: bool = True) -> Callable[[ClusterSnapshot], CheckResult]:
-    """Return a check that all wanted nodes are Ready and run flannel and kube-proxy, and that CoreDNS is available.
+def cluster_ready(
+    wanted: Collection[str], *, flannel: bool = True
+) -> Callable[[ClusterSnapshot], CheckResult]:
+    """Return a check that all wanted nodes are Ready and run flannel and kube-proxy,
+    and that CoreDNS is available.
 
-    CoreDNS is ignored if every node is cordoned, because its evicted pods cannot be scheduled anywhere.
+    CoreDNS is ignored if every node is cordoned, because its evicted pods cannot be scheduled
+    anywhere.
 
     Args:
-        flannel: False if the network plugin is the user's, whose pods must be ready then. Until the user has installed
-            it, no node is Ready, and CoreDNS cannot run.
+        flannel: False if the network plugin is the user's, whose pods must be ready then. Until the
+            user has installed it, no node is Ready, and CoreDNS cannot run.
     """
 
     def check(cluster: ClusterSnapshot) -> CheckResult:
         nowhere = bool(cluster.nodes) and all(node.unschedulable for node in cluster.nodes)
         waiting = not flannel and cluster.plugin is None and without_plugin(cluster.nodes, wanted)
-        network = [available(cluster.flannel, "flannel", len(wanted)), nodes_routed(cluster.nodes, wanted)]
+        network = [
+            available(cluster.flannel, "flannel", len(wanted)),
+            nodes_routed(cluster.nodes, wanted),
+        ]
         return combine(
             [
                 *([] if flannel else [plugin_ready(cluster.plugin)]),
                 (True, "no network plugin yet") if waiting else nodes_ready(cluster.nodes, wanted),
                 *(network if flannel else []),
                 # A cluster may run without kube-proxy.
-                *([available(cluster.kube_proxy, "kube-proxy", len(wanted))] if cluster.kube_proxy else []),
+                *(
+                    [available(cluster.kube_proxy, "kube-proxy", len(wanted))]
+                    if cluster.kube_proxy
+                    else []
+                ),
                 *([] if nowhere or waiting else [available(cluster.coredns, "CoreDNS", 1)]),
             ]
         )
@@ -148,18 +174,26 @@ def combine(verdicts: Sequence[CheckResult]) -> CheckResult:
 
 
 def pods_running(pods: Sequence[PodSnapshot], count: int) -> CheckResult:
-    """Check that exactly `count` pods exist, and that all of them are ready and none is being deleted."""
+    """Check that exactly `count` pods exist,
+    and that all of them are ready and none is being deleted.
+    """
     ready = [pod for pod in pods if pod.ready and not pod.deleting]
     if len(ready) == count == len(pods):
         return True, f"{count} pods ready"
     states = ", ".join(
-        f"{pod.name} {'ending' if pod.deleting else pod.why or pod.phase}" for pod in pods if pod not in ready
+        f"{pod.name} {'ending' if pod.deleting else pod.why or pod.phase}"
+        for pod in pods
+        if pod not in ready
     )
     return False, f"{len(ready)} of {count} pods ready ({states or 'no other'})"
 
 
-def heard_since(heartbeats: Mapping[str, float], wanted: Collection[str], since: float) -> CheckResult:
-    """Check that the kubelet of each wanted node has sent a heartbeat since a moment. Older ones may be out of date.
+def heard_since(
+    heartbeats: Mapping[str, float], wanted: Collection[str], since: float
+) -> CheckResult:
+    """Check that the kubelet of each wanted node has sent a heartbeat since a moment.
+
+    Older ones may be out of date.
 
     Args:
         heartbeats: {node name: last heartbeat, in seconds since 1970}.
@@ -172,26 +206,36 @@ def heard_since(heartbeats: Mapping[str, float], wanted: Collection[str], since:
 
 
 def led_since(leaders: Mapping[str, float], since: float) -> CheckResult:
-    """Check that the leader of each component with leader election has renewed its lease since a moment.
+    """Check that the leader of each component with leader election has renewed its lease
+    since a moment.
 
     Args:
         leaders: {component: last renewal, in seconds since 1970}; 0 if nobody leads.
         since: the moment, in seconds since 1970.
     """
     without = sorted(name for name, renewed in leaders.items() if renewed < since)
-    return not without, f"no new leader: {', '.join(without)}" if without else f"{len(leaders)} leaders"
+    return (
+        not without,
+        f"no new leader: {', '.join(without)}" if without else f"{len(leaders)} leaders",
+    )
 
 
 def started_since(pods: Sequence[PodSnapshot], since: float) -> CheckResult:
     """Check that every pod is ready and that its containers were started since a moment.
 
-    Readiness that the API still remembers from older containers does not count. Static pods need not be ready, because
-    their probes begin after 10 s; the API shows whether they serve.
+    Readiness that the API still remembers from older containers does not count. Static pods need
+    not be ready, because their probes begin after 10 s; the API shows whether they serve.
 
     Args:
         pods: the pods to check. Those that have ended or are being deleted are ignored.
         since: the moment, in seconds since 1970. Kubernetes rounds its times down to seconds.
     """
     alive = [pod for pod in pods if pod.phase not in ("Succeeded", "Failed") and not pod.deleting]
-    waited = [pod.name for pod in alive if pod.started < int(since) or not (pod.ready or pod.owner.startswith("Node/"))]
-    return bool(alive) and not waited, f"not restarted yet: {', '.join(waited)}" if waited else f"{len(alive)} pods"
+    waited = [
+        pod.name
+        for pod in alive
+        if pod.started < int(since) or not (pod.ready or pod.owner.startswith("Node/"))
+    ]
+    return bool(
+        alive
+    ) and not waited, f"not restarted yet: {', '.join(waited)}" if waited else f"{len(alive)} pods"

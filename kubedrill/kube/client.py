@@ -18,13 +18,17 @@ from kubedrill.kube.snapshots import PodSnapshot as PodSnapshot
 from kubedrill.kube.snapshots import WorkloadSnapshot as WorkloadSnapshot
 from kubedrill.system import connection_errors
 
-# Checks of /readyz for the hooks that create the API server's built-in roles and priority classes. Both first call
-# their own server a second after its start (pkg/registry/rbac and scheduling); the roles take another half a second.
-ROLES, PRIORITIES = "poststarthook/rbac/bootstrap-roles", "poststarthook/scheduling/bootstrap-system-priority-classes"
+# Checks of /readyz for the hooks that create the API server's built-in roles and priority classes.
+# Both first call their own server a second after its start (pkg/registry/rbac and scheduling); the
+# roles take another half a second.
+ROLES, PRIORITIES = (
+    "poststarthook/rbac/bootstrap-roles",
+    "poststarthook/scheduling/bootstrap-system-priority-classes",
+)
 # The label of hollow nodes, which have no machine.
 HOLLOW = "kubedrill.io/hollow"
-# Messages of kubectl and the API server that mean "no answer": the connection failed or broke, or etcd has no leader or
-# is too busy.
+# Messages of kubectl and the API server that mean "no answer": the connection failed or broke, or
+# etcd has no leader or is too busy.
 _NO_ANSWER = (
     "Unable to connect to the server",
     "connection refused",
@@ -37,7 +41,8 @@ _NO_ANSWER = (
     "context deadline exceeded",
     "unable to return a response in the time allotted",
     "Timeout: request did not complete",
-    # kubeadm's administrator may do everything, but an API server that is starting has not yet read the binding for it.
+    # kubeadm's administrator may do everything, but an API server that is starting has not yet read
+    # the binding for it.
     'User "kubernetes-admin" cannot ',
 )
 _DAEMON_SETS, _DEPLOYMENTS = "/apis/apps/v1/daemonsets", "/apis/apps/v1/deployments"
@@ -63,7 +68,10 @@ class Kube:
     """
 
     def __init__(self, kubeconfig: str, *, timeout: float = 5) -> None:
-        self._login, self._timeout = CertificateLogin.of(kubeconfig) or Credentials(kubeconfig), timeout
+        self._login, self._timeout = (
+            CertificateLogin.of(kubeconfig) or Credentials(kubeconfig),
+            timeout,
+        )
         self._pools = self._login.pools()
 
     def cluster(self) -> ClusterSnapshot:
@@ -77,17 +85,23 @@ class Kube:
             if (namespace, name) == ("kube-system", "kube-proxy"):
                 kube_proxy = snapshots.daemon_set(item)
         has_only_our_flannel = flannel is not None and not any(map(plugins.is_agent, daemon_sets))
-        plugin = None if has_only_our_flannel else plugins.find(daemon_sets, self.items(_DEPLOYMENTS))
+        plugin = (
+            None if has_only_our_flannel else plugins.find(daemon_sets, self.items(_DEPLOYMENTS))
+        )
         return ClusterSnapshot(self.nodes(), self.coredns(), flannel, kube_proxy, plugin)
 
     def plugin(self) -> plugins.Plugin | None:
-        """Return the user's network plugin; None if the cluster has none, or kubedrill's flannel."""
+        """Return the user's network plugin; None if the cluster has none,
+        or kubedrill's flannel.
+        """
         return plugins.find(self.items(_DAEMON_SETS), self.items(_DEPLOYMENTS))
 
     def log(self, namespace: str, pod: str, container: str, lines: int) -> str:
         """Return the last lines of a container's newest log."""
         query = {"container": container, "tailLines": str(lines)}
-        return self._get(f"/api/v1/namespaces/{namespace}/pods/{pod}/log", query=query).decode(errors="replace")
+        return self._get(f"/api/v1/namespaces/{namespace}/pods/{pod}/log", query=query).decode(
+            errors="replace"
+        )
 
     def coredns(self) -> WorkloadSnapshot | None:
         """Return CoreDNS, or None if the cluster has none."""
@@ -98,8 +112,8 @@ class Kube:
         """Return the answer of a ready API server: 'ok'.
 
         Args:
-            without: checks that the API server leaves out. Clients in system:masters do not need ROLES, and only pods
-                need PRIORITIES.
+            without: checks that the API server leaves out. Clients in system:masters do not need
+                ROLES, and only pods need PRIORITIES.
 
         Raises:
             ApiUnavailable: the API server does not answer, or is not ready.
@@ -124,9 +138,10 @@ class Kube:
         """Write a changed copy of what `config_map` returned.
 
         Raises:
-            ApiUnavailable: the API does not respond, or refuses because the ConfigMap has changed since it was read.
+            ApiUnavailable: the API does not respond, or refuses because the ConfigMap has changed
+                since it was read.
         """
-        path = f"/api/v1/namespaces/{changed['metadata']['namespace']}/configmaps/{changed['metadata']['name']}"
+        path = f"/api/v1/namespaces/{changed['metadata']['namespace']}/configmaps/{changed['metadata']['name']}"  # noqa: E501
         body = json.dumps({"apiVersion": "v1", "kind": "ConfigMap", **changed})
         answer = self._request("PUT", path, body=body, headers=_WRITE_HEADERS)
         if answer.status != 200:
@@ -168,7 +183,9 @@ class Kube:
         return tuple(sorted((snapshots.node(item) for item in items), key=lambda node: node.name))
 
     def hollow(self) -> Mapping[str, bool]:
-        """Return the names of the hollow nodes (clusters/add_ons/hollow_nodes.py), and whether each is Ready."""
+        """Return the names of the hollow nodes (clusters/add_ons/hollow_nodes.py),
+        and whether each is Ready.
+        """
         # Listing thousands of nodes takes longer than the usual timeout.
         items = self.items("/api/v1/nodes", patience=10, labelSelector=HOLLOW)
         return {item["metadata"]["name"]: snapshots.node(item).ready for item in items}
@@ -180,20 +197,28 @@ class Kube:
         return {name: objects.moment(when) for name, when in renewed.items() if when}
 
     def leaders(self) -> Mapping[str, float]:
-        """Return when the leaders of controller manager and scheduler last renewed their leases, in seconds since 1970.
+        """Return when the leaders of controller manager and scheduler last renewed their leases,
+        in seconds since 1970.
 
         The time is 0 if nobody leads. A component that elects no leader is left out.
         """
-        leases = {lease["metadata"]["name"]: lease["spec"] for lease in self.items(f"{_LEASES}/kube-system/leases")}
+        leases = {
+            lease["metadata"]["name"]: lease["spec"]
+            for lease in self.items(f"{_LEASES}/kube-system/leases")
+        }
         # A leader that shuts down in order renews its lease with an empty holder.
         return {
-            name: objects.moment(leases[name].get("renewTime")) if leases[name].get("holderIdentity") else 0.0
+            name: objects.moment(leases[name].get("renewTime"))
+            if leases[name].get("holderIdentity")
+            else 0.0
             for name in _LED
             if name in leases
         }
 
     def find_leader(self, component: str) -> str:
-        """Return the node whose controller manager or scheduler holds its Lease; '' if none does."""
+        """Return the node whose controller manager or scheduler holds its Lease;
+        '' if none does.
+        """
         leases = self._named(f"{_LEASES}/kube-system/leases", component)
         identity: str = leases[0]["spec"].get("holderIdentity", "") if leases else ""
         return identity.rpartition("_")[0]  # client-go writes NODE_UUID
@@ -207,7 +232,11 @@ class Kube:
         """Return the pods of a namespace, or of all namespaces."""
         path = "/api/v1/pods" if namespace is None else f"/api/v1/namespaces/{namespace}/pods"
         items = self.items(path, labelSelector=selector)
-        return tuple(sorted((snapshots.pod(item) for item in items), key=lambda pod: (pod.namespace, pod.name)))
+        return tuple(
+            sorted(
+                (snapshots.pod(item) for item in items), key=lambda pod: (pod.namespace, pod.name)
+            )
+        )
 
     def items(self, path: str, *, patience: float = 1, **query: str) -> list[dict[str, Any]]:
         """Return all objects of a kind as the API writes them.
@@ -219,7 +248,9 @@ class Kube:
         try:
             items: list[dict[str, Any]] = json.loads(said)["items"] or []
         except (ValueError, KeyError, TypeError) as error:
-            raise ApiUnavailable(f"{path} is not a list", evidence=[said[-300:].decode(errors="replace")]) from error
+            raise ApiUnavailable(
+                f"{path} is not a list", evidence=[said[-300:].decode(errors="replace")]
+            ) from error
         return items
 
     def read(self, path: str, *, patience: float = 1) -> dict[str, Any] | None:
@@ -257,7 +288,8 @@ class Kube:
 
         Args:
             selector: of fields. `labels` is one of labels.
-            version: the resourceVersion to go on from. With '', all objects come first, and then a BOOKMARK.
+            version: the resourceVersion to go on from. With '', all objects come first, and then a
+                BOOKMARK.
         """
         query = {"fieldSelector": selector}
         if labels:
@@ -289,13 +321,20 @@ class Kube:
         return bytes(answer.data)
 
     def _request(
-        self, method: str, path: str, patience: float = 1, headers: Mapping[str, str] | None = None, **content: Any
+        self,
+        method: str,
+        path: str,
+        patience: float = 1,
+        headers: Mapping[str, str] | None = None,
+        **content: Any,
     ) -> Any:
-        """Send a request, and return the answer. If the login has ended, log in again and repeat the request.
+        """Send a request, and return the answer.
+
+        If the login has ended, log in again and repeat the request.
 
         The generated methods of the kubernetes library are not used: they
-        lack /readyz, take half a second of a core to import, and build a model of each object, which costs many times
-        the CPU of reading JSON. A starting cluster has no core to spare.
+        lack /readyz, take half a second of a core to import, and build a model of each object,
+        which costs many times the CPU of reading JSON. A starting cluster has no core to spare.
         """
         login = self._login.headers()
         with translated():
@@ -333,12 +372,16 @@ def unready(servers: Mapping[str, Kube]) -> list[str]:
 
 
 def unanswered(said: str) -> bool:
-    """Return whether kubectl's output says that the API did not answer, rather than that it refused the request."""
+    """Return whether kubectl's output says that the API did not answer,
+    rather than that it refused the request.
+    """
     return any(words in said for words in _NO_ANSWER)
 
 
 def connection(kubeconfig: str) -> Any:
-    """Return a connection of the kubernetes library to an API. The connection never retries, because `until` does.
+    """Return a connection of the kubernetes library to an API.
+
+    The connection never retries, because `until` does.
 
     Args:
         kubeconfig: the text, not a path; its current context is used.
@@ -354,4 +397,6 @@ def translated() -> Iterator[None]:
     try:
         yield
     except (urllib3.exceptions.HTTPError, OSError) as error:
-        raise ApiUnavailable("the API does not respond", evidence=[connection_errors.plain(error)]) from error
+        raise ApiUnavailable(
+            "the API does not respond", evidence=[connection_errors.plain(error)]
+        ) from error

@@ -1,6 +1,7 @@
 """Plain YAML text that Kubernetes' programs take for a number or a boolean, but PyYAML for text.
 
-PyYAML writes such text without quotes, unless it is told otherwise. kubectl and kubeadm then refuse the whole file.
+PyYAML writes such text without quotes, unless it is told otherwise. kubectl and kubeadm then refuse
+the whole file.
 """
 
 from __future__ import annotations

@@ -152,7 +152,9 @@ def _without_nulls(value: object) -> object:
     return list(map(_without_nulls, value)) if isinstance(value, list) else value
 
 
-def list_lost(saved: ClusterObjects, last: ClusterObjects, now: ClusterObjects | None) -> dict[Identity, Change]:
+def list_lost(
+    saved: ClusterObjects, last: ClusterObjects, now: ClusterObjects | None
+) -> dict[Identity, Change]:
     """Return the user's changes that a restore has undone. Pure.
 
     Args:

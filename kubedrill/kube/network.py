@@ -41,7 +41,10 @@ def etcd_peer(address: str) -> str:
 
 @dataclass(frozen=True)
 class Addresses:
-    """The addresses in a cluster's subnet. Role and number determine them, so that a restart changes none."""
+    """The addresses in a cluster's subnet.
+
+    Role and number determine them, so that a restart changes none.
+    """
 
     subnet: ipaddress.IPv4Network
 
@@ -57,16 +60,23 @@ class Addresses:
 
     @property
     def floating(self) -> str:
-        """The floating address of `--endpoint`. Scripts grep for it, so no other address begins with it."""
+        """The floating address of `--endpoint`.
+
+        Scripts grep for it, so no other address begins with it.
+        """
         return str(self.subnet[40])
 
     def node(self, key: str) -> str:
         """Return the address of control-plane-N, etcd-N or worker-N."""
         role, _, number = key.rpartition("-")
-        return str(self.subnet[{"control-plane": 10, "etcd": 20, "worker": 100}[role] + int(number)])
+        return str(
+            self.subnet[{"control-plane": 10, "etcd": 20, "worker": 100}[role] + int(number)]
+        )
 
     def endpoint(self, spec: ClusterSpec) -> str:
-        """Return the API endpoint's address inside the cluster: the load balancer, or the only control plane."""
+        """Return the API endpoint's address inside the cluster: the load balancer,
+        or the only control plane.
+        """
         return self.balancer if spec.control_planes > 1 else self.node("control-plane-1")
 
 
@@ -84,10 +94,10 @@ def _flannel_pod(image: str, endpoint: str) -> dict[str, Any]:
         "image": image,
         "imagePullPolicy": "IfNotPresent",
         "command": ["/opt/bin/flanneld"],
-        # The node's address selects the interface. Choosing the interface that can reach the API endpoint would give lo
-        # on the endpoint's own node.
-        # flannel restores deleted iptables rules within 30 s, as kube-proxy does. With flannel's default of 5 s,
-        # iptables takes a tenth of the processor time of an idle cluster.
+        # The node's address selects the interface. Choosing the interface that can reach the API
+        # endpoint would give lo on the endpoint's own node.
+        # flannel restores deleted iptables rules within 30 s, as kube-proxy does. With flannel's
+        # default of 5 s, iptables takes a tenth of the processor time of an idle cluster.
         "args": [
             "--ip-masq",
             "--kube-subnet-mgr",
@@ -96,9 +106,10 @@ def _flannel_pod(image: str, endpoint: str) -> dict[str, Any]:
             "--iptables-resync=30",
         ],
         "ports": [{"name": "healthz", "containerPort": FLANNEL_HEALTH, "protocol": "TCP"}],
-        # As in the project's manifest, except for the timeout: the project's 1 s is too short for slow nodes. The
-        # project's readiness probe is left out: it first runs 5 s after the start, and then every 10 s, so that `up`
-        # (1+2 nodes) took 25 s instead of 16 s. The lease that flannel writes into its Node shows whether it is ready.
+        # As in the project's manifest, except for the timeout: the project's 1 s is too short for
+        # slow nodes. The project's readiness probe is left out: it first runs 5 s after the start,
+        # and then every 10 s, so that `up` (1+2 nodes) took 25 s instead of 16 s. The lease that
+        # flannel writes into its Node shows whether it is ready.
         "livenessProbe": {
             "httpGet": {"path": "/healthz", "port": "healthz"},
             "initialDelaySeconds": 10,
@@ -124,7 +135,10 @@ def _flannel_pod(image: str, endpoint: str) -> dict[str, Any]:
         "volumes": [
             {"name": "run", "hostPath": {"path": "/run/flannel", "type": "DirectoryOrCreate"}},
             {"name": "flannel-cfg", "configMap": {"name": "kube-flannel-cfg"}},
-            {"name": "xtables-lock", "hostPath": {"path": "/run/xtables.lock", "type": "FileOrCreate"}},
+            {
+                "name": "xtables-lock",
+                "hostPath": {"path": "/run/xtables.lock", "type": "FileOrCreate"},
+            },
         ],
     }
 
@@ -132,32 +146,52 @@ def _flannel_pod(image: str, endpoint: str) -> dict[str, Any]:
 def flannel_manifest(spec: ClusterSpec, image: str, endpoint: str) -> str:
     """Return flannel's manifest.
 
-    It is the flannel project's own (Documentation/kube-flannel.yml), but without the installer of CNI files:
-    kubedrill-cni writes these on the node. KUBERNETES_SERVICE_HOST names the API endpoint, so that flannel need not
-    wait for kube-proxy.
+    It is the flannel project's own (Documentation/kube-flannel.yml), but without the installer of
+    CNI files: kubedrill-cni writes these on the node. KUBERNETES_SERVICE_HOST names the API
+    endpoint, so that flannel need not wait for kube-proxy.
     """
     labels = {"app": "flannel", "tier": "node", "k8s-app": "flannel"}
     net_conf = {
         **({"EnableIPv4": False} if spec.ip_family == "ipv6" else {"Network": spec.pod_subnet}),
-        **({} if spec.ip_family == "ipv4" else {"EnableIPv6": True, "IPv6Network": spec.pod_subnet_v6}),
+        **(
+            {}
+            if spec.ip_family == "ipv4"
+            else {"EnableIPv6": True, "IPv6Network": spec.pod_subnet_v6}
+        ),
         "EnableNFTables": spec.proxy_mode == "nftables",
         "Backend": {"Type": spec.flannel_backend},
     }
     pod = _flannel_pod(image, endpoint)
-    rules = [rule("", "pods", "get"), rule("", "nodes", "get list watch"), rule("", "nodes/status", "patch")]
+    rules = [
+        rule("", "pods", "get"),
+        rule("", "nodes", "get list watch"),
+        rule("", "nodes/status", "patch"),
+    ]
     documents: list[object] = [
-        {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": FLANNEL_NAMESPACE, "labels": PRIVILEGED}},
+        {
+            "apiVersion": "v1",
+            "kind": "Namespace",
+            "metadata": {"name": FLANNEL_NAMESPACE, "labels": PRIVILEGED},
+        },
         *identity("flannel", FLANNEL_NAMESPACE, rules),
         {
             "apiVersion": "v1",
             "kind": "ConfigMap",
-            "metadata": {"name": "kube-flannel-cfg", "namespace": FLANNEL_NAMESPACE, "labels": labels},
+            "metadata": {
+                "name": "kube-flannel-cfg",
+                "namespace": FLANNEL_NAMESPACE,
+                "labels": labels,
+            },
             "data": {"net-conf.json": json.dumps(net_conf, indent=2) + "\n"},
         },
         {
             "apiVersion": "apps/v1",
             "kind": "DaemonSet",
-            "metadata": {"name": "kube-flannel-ds", "namespace": FLANNEL_NAMESPACE, "labels": labels},
+            "metadata": {
+                "name": "kube-flannel-ds",
+                "namespace": FLANNEL_NAMESPACE,
+                "labels": labels,
+            },
             "spec": {
                 "selector": {"matchLabels": {"app": "flannel", "k8s-app": "flannel"}},
                 "template": {"metadata": {"labels": labels}, "spec": pod},

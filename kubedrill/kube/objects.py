@@ -63,15 +63,24 @@ def is_ready(item: Object) -> bool:
 
 
 def is_routed(node: Object) -> bool:
-    """Return whether a Node's pod network is reported as set up. flannel reports that once it has a lease."""
+    """Return whether a Node's pod network is reported as set up.
+
+    flannel reports that once it has a lease.
+    """
     conditions = node.get("status", {}).get("conditions") or []
-    return any(found["type"] == "NetworkUnavailable" and found["status"] == "False" for found in conditions)
+    return any(
+        found["type"] == "NetworkUnavailable" and found["status"] == "False" for found in conditions
+    )
 
 
 def why_unready(node: Object) -> str:
     """Return the kubelet's message about the readiness of a Node."""
     found = ready(node)
-    return (found.get("message") or found.get("reason") or "") if found else "the kubelet has not reported yet"
+    return (
+        (found.get("message") or found.get("reason") or "")
+        if found
+        else "the kubelet has not reported yet"
+    )
 
 
 def taints(node: Object) -> tuple[str, ...]:
@@ -90,7 +99,9 @@ def kubelet_version(node: Object) -> str:
 
 
 def machine(node: Object) -> str:
-    """Return the system and the processor of a Node, such as 'linux/amd64'; '' before its kubelet has reported."""
+    """Return the system and the processor of a Node, such as 'linux/amd64';
+    '' before its kubelet has reported.
+    """
     info = node.get("status", {}).get("nodeInfo", {})
     return f"{info['operatingSystem']}/{info['architecture']}" if info.get("architecture") else ""
 
@@ -101,7 +112,8 @@ def containers(pod: Object) -> list[Object]:
 
 
 def why_waiting(pod: Object) -> str:
-    """Return why a Pod has no node, was rejected by its node, or has a container that does not start.
+    """Return why a Pod has no node, was rejected by its node,
+    or has a container that does not start.
 
     The result is '' if nobody gives a reason.
     """
@@ -147,7 +159,10 @@ def restarts(pod: Object) -> int:
 
 
 def last_seen(event: Object) -> float:
-    """Return when an Event last happened, in seconds since 1970. The field depends on the Event's writer."""
+    """Return when an Event last happened, in seconds since 1970.
+
+    The field depends on the Event's writer.
+    """
     series = event.get("series") or {}
     return moment(
         series.get("lastObservedTime")

@@ -1,8 +1,8 @@
 """Recognize the user's network plugin among the workloads of a cluster. Pure.
 
-The plugin's agents are the DaemonSets that mount the nodes' directory of CNI configurations. Nothing
-is stored, so a plugin that was installed by hand is found, too. kubedrill's flannel mounts no such
-directory.
+The plugin's agents are the DaemonSets that mount the nodes' directory of CNI configurations.
+Nothing is stored, so a plugin that was installed by hand is found, too. kubedrill's flannel mounts
+no such directory.
 """
 
 from __future__ import annotations
@@ -45,7 +45,10 @@ class PluginWorkload:
 
 @dataclass(frozen=True)
 class Plugin:
-    """A network plugin at one moment. `version` is the tag of its agent's image; '' if there is none."""
+    """A network plugin at one moment.
+
+    `version` is the tag of its agent's image; '' if there is none.
+    """
 
     name: str
     version: str

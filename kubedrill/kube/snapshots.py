@@ -17,7 +17,8 @@ CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
 class NodeSnapshot:
     """A Node object at one moment.
 
-    `routed` tells whether its pod network has been set up. `machine` is its system and processor: 'linux/amd64'.
+    `routed` tells whether its pod network has been set up. `machine` is its system and processor:
+    'linux/amd64'.
     """
 
     name: str
@@ -42,9 +43,10 @@ class NodeSnapshot:
 class PodSnapshot:
     """A Pod object at one moment.
 
-    `owner` is 'DaemonSet/NAME', for example, or 'Node/NAME' for the mirror of a static pod. `started` is when the first
-    of the running containers was started, in seconds since 1970; 0 if none is running. `why` is what the scheduler or
-    the kubelet says about a pod that does not run yet, and `lacks` what it will never start without.
+    `owner` is 'DaemonSet/NAME', for example, or 'Node/NAME' for the mirror of a static pod.
+    `started` is when the first of the running containers was started, in seconds since 1970; 0 if
+    none is running. `why` is what the scheduler or the kubelet says about a pod that does not run
+    yet, and `lacks` what it will never start without.
     """
 
     namespace: str
@@ -104,7 +106,9 @@ def node(item: Object) -> NodeSnapshot:
         control_plane=CONTROL_PLANE in item["metadata"].get("labels", {}),
         unschedulable=spec.get("unschedulable", False),
         taints=objects.taints(item),
-        address=next((found["address"] for found in addresses if found["type"] == "InternalIP"), ""),
+        address=next(
+            (found["address"] for found in addresses if found["type"] == "InternalIP"), ""
+        ),
         version=objects.kubelet_version(item),
         routed=objects.is_routed(item),
         machine=objects.machine(item),
@@ -115,7 +119,9 @@ def node(item: Object) -> NodeSnapshot:
 def pod(item: Object) -> PodSnapshot:
     """Return the snapshot of a Pod, given as the API writes it."""
     metadata, status = item["metadata"], item.get("status", {})
-    running = [(found.get("state") or {}).get("running") or {} for found in objects.containers(item)]
+    running = [
+        (found.get("state") or {}).get("running") or {} for found in objects.containers(item)
+    ]
     obstacle = objects.find_obstacle(item, init_containers=False)
     return PodSnapshot(
         namespace=metadata["namespace"],
@@ -128,9 +134,15 @@ def pod(item: Object) -> PodSnapshot:
         deleting="deletionTimestamp" in metadata,
         labels=metadata.get("labels", {}),
         uid=metadata.get("uid", ""),
-        owner=next((f"{owner['kind']}/{owner['name']}" for owner in metadata.get("ownerReferences", [])), ""),
+        owner=next(
+            (f"{owner['kind']}/{owner['name']}" for owner in metadata.get("ownerReferences", [])),
+            "",
+        ),
         annotations=metadata.get("annotations", {}),
-        started=min((objects.moment(found["startedAt"]) for found in running if found.get("startedAt")), default=0.0),
+        started=min(
+            (objects.moment(found["startedAt"]) for found in running if found.get("startedAt")),
+            default=0.0,
+        ),
         why=obstacle.why,
         lacks=obstacle.lacks,
     )

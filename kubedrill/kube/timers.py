@@ -12,13 +12,20 @@ from kubedrill.kube.client import ApiUnavailable, Kube
 
 MANAGER, SCHEDULER = "kube-controller-manager", "kube-scheduler"
 # The components by their keys in `extraArgs`.
-_COMPONENTS = {"apiserver": "kube-apiserver", "controllerManager": MANAGER, "scheduler": SCHEDULER, "etcd": "etcd"}
+_COMPONENTS = {
+    "apiserver": "kube-apiserver",
+    "controllerManager": MANAGER,
+    "scheduler": SCHEDULER,
+    "etcd": "etcd",
+}
 _LEASES = "/apis/coordination.k8s.io/v1/namespaces/{}/leases"
 
 
 @dataclass(frozen=True)
 class Election:
-    """How a component's instances pass on their Lease: how long it lasts, and how often others try to get it."""
+    """How a component's instances pass on their Lease: how long it lasts,
+    and how often others try to get it.
+    """
 
     lease: float = 15
     retry: float = 2
@@ -36,7 +43,8 @@ class Timers:
     Args:
         etcd_timeout: a member of etcd calls an election after this silence, or up to twice as much.
         heartbeat: the interval in which a kubelet renews its node's Lease.
-        node_grace: a node is NotReady after so long without a heartbeat. It is checked every `node_monitor`.
+        node_grace: a node is NotReady after so long without a heartbeat. It is checked every
+            `node_monitor`.
         toleration: by default, pods stay on an unreachable node for so long.
     """
 
@@ -75,11 +83,15 @@ def read(api: Kube, extra_args: Mapping[str, Mapping[str, Any]]) -> Timers:
         extra_args: stand in for components that the API does not show, such as an external etcd.
     """
     flags = {name: dict(extra_args.get(key, {})) for key, name in _COMPONENTS.items()}
-    for pod in _list(api, "/api/v1/namespaces/kube-system/pods", labelSelector="tier=control-plane"):
+    for pod in _list(
+        api, "/api/v1/namespaces/kube-system/pods", labelSelector="tier=control-plane"
+    ):
         for container in pod["spec"]["containers"]:
             program, *words = (container.get("command") or [""]) + (container.get("args") or [])
             pairs = (word.lstrip("-").partition("=") for word in words)
-            flags.get(program.rpartition("/")[2], {}).update({name: value for name, _, value in pairs})
+            flags.get(program.rpartition("/")[2], {}).update(
+                {name: value for name, _, value in pairs}
+            )
     # A Lease also shows what a file of settings has chosen.
     leases = {item["metadata"]["name"]: item for item in _list(api, _LEASES.format("kube-system"))}
     of_node = next(iter(_list(api, _LEASES.format("kube-node-lease"), limit="1")), None)
@@ -91,7 +103,9 @@ def read(api: Kube, extra_args: Mapping[str, Mapping[str, Any]]) -> Timers:
         heartbeat=_read_duration(of_node) / 4 or usual.heartbeat,
         node_grace=_parse(flags[MANAGER].get("node-monitor-grace-period")) or usual.node_grace,
         node_monitor=_parse(flags[MANAGER].get("node-monitor-period")) or usual.node_monitor,
-        toleration=_parse(flags["kube-apiserver"].get("default-unreachable-toleration-seconds", usual.toleration)),
+        toleration=_parse(
+            flags["kube-apiserver"].get("default-unreachable-toleration-seconds", usual.toleration)
+        ),
     )
 
 
@@ -104,7 +118,9 @@ def _list(api: Kube, path: str, **query: Any) -> list[dict[str, Any]]:
 
 def _read_election(flags: Mapping[str, Any], lease: Mapping[str, Any] | None) -> Election:
     duration = _parse(flags.get("leader-elect-lease-duration")) or _read_duration(lease)
-    return Election(duration or Election.lease, _parse(flags.get("leader-elect-retry-period")) or Election.retry)
+    return Election(
+        duration or Election.lease, _parse(flags.get("leader-elect-retry-period")) or Election.retry
+    )
 
 
 def _read_duration(lease: Mapping[str, Any] | None) -> float:
@@ -112,5 +128,8 @@ def _read_duration(lease: Mapping[str, Any] | None) -> float:
 
 
 def _parse(value: object, unit: str = "s") -> float:
-    """Return the seconds of '1m30s', or of a number in a unit; 0 for None. Of a repeated flag, the last counts."""
+    """Return the seconds of '1m30s', or of a number in a unit; 0 for None.
+
+    Of a repeated flag, the last counts.
+    """
     return parse_duration(str(value[-1] if isinstance(value, list) else value), unit)

@@ -12,7 +12,8 @@ from kubedrill.kube.selectors import Labels, match_expression
 
 Item = Mapping[str, Any]
 
-# Annotations of a PersistentVolume whose node's disk is gone: the node's name, or the host directory with the data.
+# Annotations of a PersistentVolume whose node's disk is gone: the node's name, or the host
+# directory with the data.
 LOST, KEPT = "kubedrill.io/data-lost-with", "kubedrill.io/data-kept-in"
 HOSTNAME = "kubernetes.io/hostname"
 
@@ -46,7 +47,10 @@ class Volume:
 
     @property
     def local(self) -> bool:
-        """Whether the type is `local`. Unlike a hostPath, the kubelet never creates its directory."""
+        """Whether the type is `local`.
+
+        Unlike a hostPath, the kubelet never creates its directory.
+        """
         return "local" in self.item["spec"]
 
     @property
@@ -58,31 +62,53 @@ class Volume:
     @property
     def terms(self) -> Sequence[Item]:
         """The terms of the node affinity. Without terms, every node can use the volume."""
-        return list(self.item["spec"].get("nodeAffinity", {}).get("required", {}).get("nodeSelectorTerms", []))
+        return list(
+            self.item["spec"]
+            .get("nodeAffinity", {})
+            .get("required", {})
+            .get("nodeSelectorTerms", [])
+        )
 
     def annotation(self, key: str) -> str:
         """Return an annotation; '' if it is missing."""
         return str((self.item["metadata"].get("annotations") or {}).get(key, ""))
 
     def nodes(self, known: Mapping[str, Labels]) -> list[str]:
-        """Return the nodes that can use the volume. `known` has the labels of all nodes, by name."""
+        """Return the nodes that can use the volume.
+
+        `known` has the labels of all nodes, by name.
+        """
         terms = self.terms
-        return [name for name, labels in known.items() if not terms or any(_fits(term, name, labels) for term in terms)]
+        return [
+            name
+            for name, labels in known.items()
+            if not terms or any(_fits(term, name, labels) for term in terms)
+        ]
 
     def used_by(self, pod: Item) -> bool:
         """Return whether a pod mounts the volume's claim."""
-        claims = [volume.get("persistentVolumeClaim", {}).get("claimName") for volume in pod["spec"].get("volumes", [])]
+        claims = [
+            volume.get("persistentVolumeClaim", {}).get("claimName")
+            for volume in pod["spec"].get("volumes", [])
+        ]
         own = [
             f"{pod['metadata']['name']}-{volume['name']}"
             for volume in pod["spec"].get("volumes", [])
             if "ephemeral" in volume
         ]
         namespace, _, name = self.claim.partition("/")
-        return self.phase == "Bound" and pod["metadata"]["namespace"] == namespace and name in (*claims, *own)
+        return (
+            self.phase == "Bound"
+            and pod["metadata"]["namespace"] == namespace
+            and name in (*claims, *own)
+        )
 
 
 def labels_of(nodes: Iterable[Item], names: Iterable[str]) -> dict[str, Labels]:
-    """Return the labels of Node objects by name. Each of `names` that the API does not know gets its host name."""
+    """Return the labels of Node objects by name.
+
+    Each of `names` that the API does not know gets its host name.
+    """
     known = {node["metadata"]["name"]: node["metadata"].get("labels") or {} for node in nodes}
     return {**{name: {HOSTNAME: name} for name in names}, **known}
 
@@ -98,5 +124,9 @@ def is_below(path: str, directory: str) -> bool:
 
 
 def _fits(term: Item, name: str, labels: Labels) -> bool:
-    by_label = all(match_expression(expression, labels) for expression in term.get("matchExpressions", []))
-    return by_label and all(match_expression(field, {"metadata.name": name}) for field in term.get("matchFields", []))
+    by_label = all(
+        match_expression(expression, labels) for expression in term.get("matchExpressions", [])
+    )
+    return by_label and all(
+        match_expression(field, {"metadata.name": name}) for field in term.get("matchFields", [])
+    )

@@ -1,12 +1,13 @@
 """Watch a cluster's API: list the existing objects, then report each change until stopped.
 
-A list gives all objects and a version, and the watch continues from that version. A stream that ends or breaks is
-resumed from the last version seen, so no change is missed. If the API no longer knows that version (410 Gone), the
-objects are listed again. https://kubernetes.io/docs/reference/using-api/api-concepts/#efficient-detection-of-changes
+A list gives all objects and a version, and the watch continues from that version. A stream that
+ends or breaks is resumed from the last version seen, so no change is missed. If the API no longer
+knows that version (410 Gone), the objects are listed again.
+https://kubernetes.io/docs/reference/using-api/api-concepts/#efficient-detection-of-changes
 
-The connections are those of the kubernetes library, but its class `Watch` is not used. That class takes an ERROR
-without `raw_object` for a bug of its own, lists nothing, and builds a model of each object, which costs many times the
-CPU of reading JSON.
+The connections are those of the kubernetes library, but its class `Watch` is not used. That class
+takes an ERROR without `raw_object` for a bug of its own, lists nothing, and builds a model of each
+object, which costs many times the CPU of reading JSON.
 """
 
 from __future__ import annotations
@@ -27,8 +28,8 @@ KINDS = {
     "leases": "/apis/coordination.k8s.io/v1/leases",
     "events": "/api/v1/events",
 }
-# Seconds after which the API server ends a stream by itself, and seconds within which data must arrive. The second
-# limit detects a connection whose other end died silently.
+# Seconds after which the API server ends a stream by itself, and seconds within which data must
+# arrive. The second limit detects a connection whose other end died silently.
 _STREAM = 50
 _SILENCE = 60
 _CONNECT = 2
@@ -66,10 +67,13 @@ class Watches:
     def __init__(self, kubeconfig: str, sink: Sink) -> None:
         self._connection = client.connection(kubeconfig)
         self._stop = threading.Event()
-        self._watches = [_Watch(kind, path, self._connection, sink, self._stop) for kind, path in KINDS.items()]
+        self._watches = [
+            _Watch(kind, path, self._connection, sink, self._stop) for kind, path in KINDS.items()
+        ]
         # Daemon threads, so that a program that forgets to stop them can still end.
         self._threads = [
-            threading.Thread(target=watch.run, name=f"watch-{watch.kind}", daemon=True) for watch in self._watches
+            threading.Thread(target=watch.run, name=f"watch-{watch.kind}", daemon=True)
+            for watch in self._watches
         ]
 
     def start(self) -> None:
@@ -78,7 +82,10 @@ class Watches:
             thread.start()
 
     def reconnect(self) -> None:
-        """Restart all watches over new connections. After an API outage, an old connection may be silently dead."""
+        """Restart all watches over new connections.
+
+        After an API outage, an old connection may be silently dead.
+        """
         for watch in self._watches:
             watch.interrupt()
 
@@ -93,7 +100,9 @@ class Watches:
 
 
 class _Watch:
-    def __init__(self, kind: str, path: str, connection: Any, sink: Sink, stop: threading.Event) -> None:
+    def __init__(
+        self, kind: str, path: str, connection: Any, sink: Sink, stop: threading.Event
+    ) -> None:
         self.kind = kind
         self._path, self._connection, self._sink, self._stop = path, connection, sink, stop
         self._lock = threading.Lock()
@@ -106,8 +115,9 @@ class _Watch:
         while not self._stop.is_set():
             try:
                 if connected != self._interrupted:
-                    # The API may be back with older data (from a checkpoint or a snapshot). Asked for changes since the
-                    # last version seen, it would stay silent until it reaches that version again.
+                    # The API may be back with older data (from a checkpoint or a snapshot). Asked
+                    # for changes since the last version seen, it would stay silent until it reaches
+                    # that version again.
                     version, connected = "", self._interrupted
                 version = version or self._list()
                 version = self._follow(version, connected)
@@ -116,7 +126,8 @@ class _Watch:
             except ApiUnavailable as error:
                 if not self._stop.is_set():
                     self._sink.lost(self.kind, "; ".join([error.what, *error.evidence])[:300])
-            # This is a pause that `stop` can end. wait.until does not fit, because no condition is awaited.
+            # This is a pause that `stop` can end. wait.until does not fit, because no condition is
+            # awaited.
             self._stop.wait(_PAUSE)
 
     def interrupt(self) -> None:
@@ -135,17 +146,24 @@ class _Watch:
         return str(content["metadata"]["resourceVersion"])
 
     def _follow(self, version: str, connected: int) -> str:
-        """Report each change until the stream ends or breaks. Return the version to continue from."""
+        """Report each change until the stream ends or breaks.
+
+        Return the version to continue from.
+        """
         with translated():
             answer = _good(
                 self._ask(
-                    watch="true", resourceVersion=version, allowWatchBookmarks="true", timeoutSeconds=str(_STREAM)
+                    watch="true",
+                    resourceVersion=version,
+                    allowWatchBookmarks="true",
+                    timeoutSeconds=str(_STREAM),
                 )
             )
             # The answer begins at once, but the next change may take long.
             answer.connection.sock.settimeout(_SILENCE)
         with self._lock:
-            if self._interrupted != connected or self._stop.is_set():  # while the stream was being opened
+            # While the stream was being opened.
+            if self._interrupted != connected or self._stop.is_set():
                 answer.close()
                 return version
             self._response = answer
@@ -155,7 +173,9 @@ class _Watch:
                 if change["type"] == "ERROR":
                     if item.get("code") == 410:
                         raise Gone
-                    raise ApiUnavailable(f"the watch ended: {item.get('message', 'no reason given')}")
+                    raise ApiUnavailable(
+                        f"the watch ended: {item.get('message', 'no reason given')}"
+                    )
                 version = str(item["metadata"]["resourceVersion"])
                 if change["type"] != "BOOKMARK":
                     self._sink.changed(self.kind, change["type"], item)
@@ -187,8 +207,8 @@ class _Watch:
                 *lines, left = (left + piece).split(b"\n")
                 yield from (json.loads(line) for line in lines if line)
         except (urllib3.exceptions.HTTPError, OSError, ValueError):
-            # Whatever broke the stream, even within a line: the watch resumes from the last version. If the API is
-            # gone, the next request fails.
+            # Whatever broke the stream, even within a line: the watch resumes from the last
+            # version. If the API is gone, the next request fails.
             return
 
 
@@ -196,5 +216,8 @@ def _good(answer: Any) -> Any:
     if answer.status == 410:
         raise Gone
     if answer.status != 200:
-        raise ApiUnavailable(f"the API returned {answer.status}", evidence=[answer.data.decode(errors="replace")[:300]])
+        raise ApiUnavailable(
+            f"the API returned {answer.status}",
+            evidence=[answer.data.decode(errors="replace")[:300]],
+        )
     return answer

@@ -105,7 +105,10 @@ class Table(_StrictTable):
 
     def cells(self) -> list[Cell]:
         """Return each combination of the axes, as the settings of a cluster."""
-        return [dict(zip(self.axes, values, strict=True)) for values in itertools.product(*self.axes.values())]
+        return [
+            dict(zip(self.axes, values, strict=True))
+            for values in itertools.product(*self.axes.values())
+        ]
 
     def times(self, cell: Cell) -> float:
         """Return the factor by which estimates are multiplied for a cluster."""
@@ -131,7 +134,11 @@ def load(text: str | None = None, *, drills: Collection[str]) -> Table:
     except ValidationError as error:
         problems = [f"{'.'.join(map(str, item['loc']))}: {item['msg']}" for item in error.errors()]
     if problems:
-        raise InvalidSpec("the matrix cannot be read", evidence=problems, todo=["correct kubedrill/matrix/matrix.toml"])
+        raise InvalidSpec(
+            "the matrix cannot be read",
+            evidence=problems,
+            todo=["correct kubedrill/matrix/matrix.toml"],
+        )
     return table
 
 
@@ -145,8 +152,15 @@ def _problems(table: Table, drills: Sequence[str]) -> Iterator[str]:
             if key not in table.axes:
                 yield f"{what}: there is no axis '{key}'{nearest(key, list(table.axes))}"
             elif value not in table.axes[key]:
-                yield f"{what}: {key} cannot be {value!r}, only {', '.join(map(repr, table.axes[key]))}"
-    named = [(name, "except") for exception in table.exceptions for name in (*exception.drills, *exception.spare)]
+                yield (
+                    f"{what}: {key} cannot be {value!r}, "
+                    f"only {', '.join(map(repr, table.axes[key]))}"
+                )
+    named = [
+        (name, "except")
+        for exception in table.exceptions
+        for name in (*exception.drills, *exception.spare)
+    ]
     named += [(name, "night.always") for rule in table.night.always for name in rule.drills]
     for name, what in [
         *named,

@@ -13,11 +13,14 @@ from kubedrill.results.history import EMULATED, PACKAGES, Record, kind_of_cluste
 
 # With fewer runs than FEWEST, an estimate is better. Runs before the last NEWEST are out of date.
 FEWEST, NEWEST = 3, 10
-# The number of workers in a kind of cluster. A drill takes no longer if there are more workers than it needs.
+# The number of workers in a kind of cluster. A drill takes no longer if there are more workers than
+# it needs.
 _WORKERS = re.compile(r"\+\d+ ")
 
 
-def measured(records: Sequence[Record], machine: str) -> Callable[[str, Mapping[str, Any]], float | None]:
+def measured(
+    records: Sequence[Record], machine: str
+) -> Callable[[str, Mapping[str, Any]], float | None]:
     """Return a function that tells how many minutes a drill takes; None if too few runs passed.
 
     Its arguments are the drill's name, and the settings of the cluster that the drill needs.
@@ -36,8 +39,8 @@ def measured(records: Sequence[Record], machine: str) -> Callable[[str, Mapping[
             and "took" in record.figures
             and (made := _made(record.cluster, wanted)) is not None
         ]
-        # Nodes can be VMs with or without KVM, and built from modules or packages. The next run is expected to have the
-        # same nodes as the newest one.
+        # Nodes can be VMs with or without KVM, and built from modules or packages. The next run is
+        # expected to have the same nodes as the newest one.
         took = [seconds for made, seconds in found if made == found[-1][0]]
         return statistics.median(took[-NEWEST:]) / 60 if len(took) >= FEWEST else None
 
@@ -49,7 +52,9 @@ def _kind(cluster: str) -> str:
 
 
 def _made(cluster: str, wanted: str) -> frozenset[str] | None:
-    """Return what the nodes were beyond the settings (EMULATED, PACKAGES); None for another kind of cluster."""
+    """Return what the nodes were beyond the settings (EMULATED, PACKAGES);
+    None for another kind of cluster.
+    """
     kind = _kind(cluster)
     # Other versions of the nodes' parts start a new trend, but hardly change how long a job takes.
     words = kind.removeprefix(wanted).split()

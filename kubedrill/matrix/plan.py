@@ -14,10 +14,11 @@ from kubedrill.scenario import Scenario
 
 # Version of the JSON that `invoke matrix --json` prints.
 SCHEMA = 1
-# Returns how many minutes a drill takes on the smallest cluster that it can run on; None if that is unknown.
+# Returns how many minutes a drill takes on the smallest cluster that it can run on; None if that is
+# unknown.
 Measured = Callable[[str, Cell], float | None]
-# Drills that need different numbers of these nodes share the larger cluster. Hollow nodes are not included: a thousand
-# of them would run beside drills that are about something else.
+# Drills that need different numbers of these nodes share the larger cluster. Hollow nodes are not
+# included: a thousand of them would run beside drills that are about something else.
 _SHARED = ("controlPlanes", "workers")
 
 
@@ -89,7 +90,8 @@ def plan(
     """Divide the matrix into jobs.
 
     Args:
-        measured: returns how long a drill took before; if that is unknown, the table's estimate counts.
+        measured: returns how long a drill took before; if that is unknown, the table's estimate
+            counts.
     """
     jobs: list[Job] = []
     skipped: list[Skipped] = []
@@ -102,7 +104,10 @@ def plan(
             minutes = _minutes(table, cell, drill, measured)
             whole = _setup(table) + _up(table, cell, drill) + minutes
             if whole > table.minutes.job:
-                why = f"takes {whole:.0f} minutes with its cluster, and a job has {table.minutes.job:.0f}"
+                why = (
+                    f"takes {whole:.0f} minutes with its cluster, "
+                    f"and a job has {table.minutes.job:.0f}"
+                )
                 skipped.append(Skipped(drill.name, cell, why))
             else:
                 runs.append((drill, minutes))
@@ -123,8 +128,8 @@ def name_of(cell: Cell) -> str:
 def from_data(data: Any) -> tuple[Job, ...]:
     """Return the jobs of a plan that was printed as JSON.
 
-    A host that runs one of these jobs must not make its own plan: its history may be longer, and lead to other
-    jobs.
+    A host that runs one of these jobs must not make its own plan: its history may be longer, and
+    lead to other jobs.
     """
     try:
         if (schema := data["schema"]) != SCHEMA:
@@ -133,7 +138,10 @@ def from_data(data: Any) -> tuple[Job, ...]:
             Job(
                 str(job["name"]),
                 {"provider": str(job["provider"])},
-                tuple(Group(dict(group["settings"]), tuple(map(str, group["drills"]))) for group in job["groups"]),
+                tuple(
+                    Group(dict(group["settings"]), tuple(map(str, group["drills"])))
+                    for group in job["groups"]
+                ),
                 float(job["minutes"]),
             )
             for job in data["jobs"]
@@ -149,7 +157,8 @@ def from_data(data: Any) -> tuple[Job, ...]:
 def shard(jobs: Sequence[Job], part: int, of: int) -> tuple[Job, ...]:
     """Return the jobs of one of `of` parts; the first part is 1.
 
-    Jobs are assigned to parts from the longest to the shortest, each to the part that has the least to do so far.
+    Jobs are assigned to parts from the longest to the shortest, each to the part that has the least
+    to do so far.
     """
     parts: list[list[Job]] = [[] for _ in range(of)]
     for job in sorted(jobs, key=lambda job: (-job.minutes, job.name)):
@@ -203,7 +212,9 @@ def _jobs(table: Table, cell: Cell, runs: Sequence[tuple[Scenario, float]]) -> l
     ups = {key: _up(table, cell, drills[0]) for key, drills in by_cluster.items()}
     minutes = {drill.name: took for drill, took in runs}
     bins: list[_Bin] = []
-    for key, drills in sorted(by_cluster.items(), key=lambda item: -sum(minutes[drill.name] for drill in item[1])):
+    for key, drills in sorted(
+        by_cluster.items(), key=lambda item: -sum(minutes[drill.name] for drill in item[1])
+    ):
         for drill in sorted(drills, key=lambda drill: (-minutes[drill.name], drill.name)):
             for place in bins:
                 more = minutes[drill.name] + (0 if key in place.clusters else ups[key])
@@ -220,10 +231,14 @@ def _jobs(table: Table, cell: Cell, runs: Sequence[tuple[Scenario, float]]) -> l
         Job(
             f"{name}-{number}",
             cell,
-            # The cluster with the most hollow nodes comes last, so that what is left of it disturbs no other.
+            # The cluster with the most hollow nodes comes last, so that what is left of it disturbs
+            # no other.
             tuple(
                 sorted(
-                    (Group(settings[key], tuple(sorted(names))) for key, names in item.clusters.items()),
+                    (
+                        Group(settings[key], tuple(sorted(names)))
+                        for key, names in item.clusters.items()
+                    ),
                     key=lambda group: int(group.settings.get("hollow", 0)),
                 )
             ),
@@ -234,10 +249,15 @@ def _jobs(table: Table, cell: Cell, runs: Sequence[tuple[Scenario, float]]) -> l
 
 
 def _by_cluster(runs: Sequence[tuple[Scenario, float]], cell: Cell) -> dict[str, list[Scenario]]:
-    """Group drills by what they need besides the number of real nodes. The drills of a group can share a cluster."""
+    """Group drills by what they need besides the number of real nodes.
+
+    The drills of a group can share a cluster.
+    """
     found: dict[str, list[Scenario]] = {}
     for drill, _ in runs:
-        needs = {key: value for key, value in drill.within(cell).needs.items() if key not in _SHARED}
+        needs = {
+            key: value for key, value in drill.within(cell).needs.items() if key not in _SHARED
+        }
         found.setdefault(json.dumps(needs, sort_keys=True), []).append(drill)
     return found
 

@@ -15,7 +15,8 @@ class Access:
     """The address of an API, and the login of a user.
 
     Args:
-        tls: trusts only the cluster's CA, and presents the user's client certificate. None for plain http.
+        tls: trusts only the cluster's CA, and presents the user's client certificate. None for
+            plain http.
     """
 
     server: str
@@ -26,8 +27,8 @@ class Access:
         """Return the endpoint to connect to.
 
         Args:
-            url: another server than the kubeconfig's, such as one control plane: 'https://172.20.0.3:6443'. Its address
-                must be in the server's certificate.
+            url: another server than the kubeconfig's, such as one control plane:
+                'https://172.20.0.3:6443'. Its address must be in the server's certificate.
         """
         found = SocketAddress.of(url or self.server, self.tls)
         if self.login is None:
@@ -48,8 +49,8 @@ def access(kubeconfig: str) -> Access:
         kubeconfig: the text, not a path.
 
     Raises:
-        BrokenKubeconfig: an entry is missing or unusable. The message does not quote the kubeconfig, because that holds
-            a key.
+        BrokenKubeconfig: an entry is missing or unusable. The message does not quote the
+            kubeconfig, because that holds a key.
         KubedrillError: the login plugin failed.
     """
     login = Credentials(kubeconfig)

@@ -22,11 +22,12 @@ class Probe(Protocol):
         """Send one request.
 
         Args:
-            timeout: seconds after which an answer no longer counts. The call returns no later than that.
+            timeout: seconds after which an answer no longer counts. The call returns no later than
+                that.
 
         Returns:
-            (ok, which pod answered), (failed, what went wrong) or (unknown, why there is no answer). An exception means
-            that the probe itself is broken.
+            (ok, which pod answered), (failed, what went wrong) or (unknown, why there is no
+            answer). An exception means that the probe itself is broken.
         """
         ...
 
@@ -40,7 +41,8 @@ class Probe(Protocol):
 
 
 def repeated_after_login(ask: Callable[[P, float], Answered]) -> Callable[[P, float], Answered]:
-    """Let `Probe.ask` send its request again, with its whole timeout, if the user's login had ended.
+    """Let `Probe.ask` send its request again, with its whole timeout,
+    if the user's login had ended.
 
     To log in may take a second. The cluster is not to blame for that.
     """
@@ -59,9 +61,12 @@ def repeated_after_login(ask: Callable[[P, float], Answered]) -> Callable[[P, fl
 def unanswered_read(error: Unanswered) -> Answered:
     """Return the outcome of a read without an answer.
 
-    It has failed if the connection was refused or the answer was nonsense. Otherwise the outcome is unknown.
+    It has failed if the connection was refused or the answer was nonsense. Otherwise the outcome is
+    unknown.
     """
-    return ("unknown" if error.sent and not isinstance(error, WrongAnswer) else "failed"), error.what
+    return (
+        "unknown" if error.sent and not isinstance(error, WrongAnswer) else "failed"
+    ), error.what
 
 
 def brief(body: bytes, limit: int = 120) -> str:

@@ -1,7 +1,7 @@
 """An HTTP/1.1 client with one deadline for a whole request.
 
-h11 parses the responses. http.client does not fit: its timeout starts again with each read, so a slow response outlasts
-it, and it does not say whether the request was sent.
+h11 parses the responses. http.client does not fit: its timeout starts again with each read, so a
+slow response outlasts it, and it does not say whether the request was sent.
 """
 
 from __future__ import annotations
@@ -31,7 +31,8 @@ class Unanswered(KubedrillError):
     """A request got no complete answer.
 
     Args:
-        sent: whether any part of the request may have been sent. If so, the server may have carried it out.
+        sent: whether any part of the request may have been sent. If so, the server may have carried
+            it out.
     """
 
     def __init__(self, what: str, *, sent: bool) -> None:
@@ -47,11 +48,17 @@ class WrongAnswer(Unanswered):
 
 
 class LoginRenewed(Exception):
-    """The server refused a login that had ended. A new login is there, so the request makes sense again."""
+    """The server refused a login that had ended.
+
+    A new login is there, so the request makes sense again.
+    """
 
 
 class Authenticator(Protocol):
-    """What a user presents in each request. kubedrill.kube.access.credentials.Credentials is one."""
+    """What a user presents in each request.
+
+    kubedrill.kube.access.credentials.Credentials is one.
+    """
 
     def headers(self) -> Mapping[str, str]:
         """Return the headers of a request."""
@@ -113,7 +120,11 @@ class Link:
         self.usable = True
         try:
             plain = tunnel.connect(
-                endpoint.host, endpoint.port, endpoint.proxy, deadline, fresh_port=endpoint.is_service
+                endpoint.host,
+                endpoint.port,
+                endpoint.proxy,
+                deadline,
+                fresh_port=endpoint.is_service,
             )
         except OSError as error:
             raise Unanswered(f"connecting: {_reason(error)}", sent=False) from error
@@ -122,13 +133,20 @@ class Link:
             plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             if endpoint.tls is not None:
                 plain.settimeout(tunnel.left(deadline))
-                self._socket = endpoint.tls.wrap_socket(plain, server_hostname=endpoint.server_name or endpoint.host)
+                self._socket = endpoint.tls.wrap_socket(
+                    plain, server_hostname=endpoint.server_name or endpoint.host
+                )
         except OSError as error:
             plain.close()
             raise Unanswered(f"TLS: {_reason(error)}", sent=False) from error
 
     def ask(
-        self, method: str, path: str, deadline: float, body: bytes = b"", headers: Mapping[str, str] | None = None
+        self,
+        method: str,
+        path: str,
+        deadline: float,
+        body: bytes = b"",
+        headers: Mapping[str, str] | None = None,
     ) -> HttpResponse:
         """Send a request and read its whole answer.
 
@@ -159,12 +177,22 @@ class Link:
             raise LoginRenewed
 
     def send(
-        self, method: str, path: str, deadline: float, body: bytes = b"", headers: Mapping[str, str] | None = None
+        self,
+        method: str,
+        path: str,
+        deadline: float,
+        body: bytes = b"",
+        headers: Mapping[str, str] | None = None,
     ) -> None:
-        """Send a request without waiting for its answer. Arguments and errors are those of `ask`."""
+        """Send a request without waiting for its answer.
+
+        Arguments and errors are those of `ask`.
+        """
         self._presented = self._login.headers() if self._login else {}
         lines = [f"{method} {self._prefix}{path} HTTP/1.1", f"Host: {self._host}"]
-        lines += [f"{name}: {value}" for name, value in {**self._presented, **(headers or {})}.items()]
+        lines += [
+            f"{name}: {value}" for name, value in {**self._presented, **(headers or {})}.items()
+        ]
         if body:
             lines.append(f"Content-Length: {len(body)}")
         request = "\r\n".join([*lines, "", ""]).encode() + body
@@ -193,7 +221,9 @@ class Link:
 
     def list_names(self) -> list[str]:
         """Return the host names and addresses in the server's certificate."""
-        certificate = self._socket.getpeercert() if isinstance(self._socket, ssl.SSLSocket) else None
+        certificate = (
+            self._socket.getpeercert() if isinstance(self._socket, ssl.SSLSocket) else None
+        )
         return [str(entry[1]) for entry in (certificate or {}).get("subjectAltName", ())]
 
     def shutdown(self) -> None:
@@ -210,7 +240,10 @@ class Link:
         self._socket.close()
 
     def _read(self, method: str, deadline: float) -> HttpResponse:
-        """Read the final response to a request. Close the connection unless it can carry another request."""
+        """Read the final response to a request.
+
+        Close the connection unless it can carry another request.
+        """
         parser, status, body = _Parser(method), 0, list[bytes]()
         while not isinstance(event := parser.next(), h11.EndOfMessage):
             if isinstance(event, h11.Response):
@@ -228,7 +261,9 @@ class Link:
 
 
 class _Parser:
-    """Parser of the responses to one request: any number of informational ones (1xx), then the final one."""
+    """Parser of the responses to one request: any number of informational ones (1xx),
+    then the final one.
+    """
 
     def __init__(self, method: str) -> None:
         self._connection = h11.Connection(h11.CLIENT, max_incomplete_event_size=MOST)
@@ -242,7 +277,8 @@ class _Parser:
         """Add received bytes; none mean that the server has closed the connection.
 
         Raises:
-            ValueError: the server speaks another protocol. h11 would wait for the end of the headers.
+            ValueError: the server speaks another protocol. h11 would wait for the end of the
+                headers.
         """
         if len(self._start) < len(_HTTP):
             self._start += data[:40]
@@ -257,7 +293,9 @@ class _Parser:
             return self._connection.next_event()
         except h11.RemoteProtocolError as error:
             if self._closed:
-                raise Unanswered("the connection was closed before the response was complete", sent=True) from error
+                raise Unanswered(
+                    "the connection was closed before the response was complete", sent=True
+                ) from error
             if error.error_status_hint == HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE:
                 raise ValueError("the headers do not end") from error
             # After a colon h11 quotes the line, which may hold a cookie.
@@ -268,7 +306,9 @@ class _Parser:
         return len(self._connection.trailing_data[0])
 
     def reusable(self) -> bool:
-        """Return whether the response has ended, the server keeps the connection open, and nothing else arrived."""
+        """Return whether the response has ended, the server keeps the connection open,
+        and nothing else arrived.
+        """
         return self._connection.their_state is h11.DONE and not self.unread()
 
 
@@ -278,7 +318,11 @@ def _request(method: str) -> h11.Request:
 
 
 def ask_once(
-    endpoint: SocketAddress, method: str, path: str, timeout: float, headers: Mapping[str, str] | None = None
+    endpoint: SocketAddress,
+    method: str,
+    path: str,
+    timeout: float,
+    headers: Mapping[str, str] | None = None,
 ) -> HttpResponse:
     """Send one request on a connection of its own.
 
@@ -311,7 +355,10 @@ class HttpResponse(NamedTuple):
 
 
 class Head(NamedTuple):
-    """The status and headers of an HTTP answer, and the offset of its body. Names of headers are in lower case."""
+    """The status and headers of an HTTP answer, and the offset of its body.
+
+    Names of headers are in lower case.
+    """
 
     status: int
     headers: Mapping[str, str]
@@ -319,7 +366,10 @@ class Head(NamedTuple):
 
 
 def parse_head(data: bytes) -> Head | None:
-    """Return the head of the final response, or None while it is incomplete. Informational responses are skipped."""
+    """Return the head of the final response, or None while it is incomplete.
+
+    Informational responses are skipped.
+    """
     parser = _Parser("GET")
     if data:
         parser.feed(data)

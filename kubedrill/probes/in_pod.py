@@ -1,8 +1,8 @@
 """Read the samples of the probe that runs inside a pod.
 
-The pod's log is a file on its node. So it can be read while the API is down, and after the pod is gone from the API.
-The probe reads its node's wall clock once, when it begins, and counts on from there (cmd/probe/main.go).
-`convert_times` turns its times into those of the run.
+The pod's log is a file on its node. So it can be read while the API is down, and after the pod is
+gone from the API. The probe reads its node's wall clock once, when it begins, and counts on from
+there (cmd/probe/main.go). `convert_times` turns its times into those of the run.
 """
 
 from __future__ import annotations
@@ -42,9 +42,10 @@ class PodProbe:
     """A probe that a pod samples.
 
     Args:
-        probe_info: its kind selects the protocol: 'service' for HTTP, 'dns' for a DNS query, any other for the API.
-        target: a URL such as http://hello.default/, or a DNS name. End the name with a dot: the search list of the pod
-            would turn any other name into several queries.
+        probe_info: its kind selects the protocol: 'service' for HTTP, 'dns' for a DNS query, any
+            other for the API.
+        target: a URL such as http://hello.default/, or a DNS name. End the name with a dot: the
+            search list of the pod would turn any other name into several queries.
         own: whether the target is a service of the user's, as `OwnService.question` returns it.
         confidential: whether the pod gets the target from the Secret that `secret` returns.
         reads_endpoints: whether the pod watches the EndpointSlices of the target.
@@ -70,7 +71,9 @@ class PodProbe:
 
     @property
     def variable(self) -> str:
-        """Name of the environment variable, and of the key in the Secret, that holds a confidential target."""
+        """Name of the environment variable, and of the key in the Secret,
+        that holds a confidential target.
+        """
         return self.probe_info.name.upper().replace("-", "_")
 
 
@@ -93,9 +96,10 @@ class PodSamples:
 
     Args:
         overhead: share of one core that the program used for each probe, 0 to 1.
-        noise: lines that are not samples: errors of the program, or a panic. If there are any, the probes are
-            inconclusive.
-        version: of the program, which comes with the nodes. 1 has modes, and 2 sends methods and bodies.
+        noise: lines that are not samples: errors of the program, or a panic. If there are any, the
+            probes are inconclusive.
+        version: of the program, which comes with the nodes. 1 has modes, and 2 sends methods and
+            bodies.
     """
 
     probes: dict[str, tuple[Sample, ...]]
@@ -106,22 +110,33 @@ class PodSamples:
 
 def arguments(probes: Sequence[PodProbe], timeout: float) -> list[str]:
     """Return the arguments with which the program `probe` samples probes."""
-    return ["-timeout", f"{timeout:g}s", *(probe.argument() for probe in probes if not probe.uses_api)]
+    return [
+        "-timeout",
+        f"{timeout:g}s",
+        *(probe.argument() for probe in probes if not probe.uses_api),
+    ]
 
 
 def secret(probes: Sequence[PodProbe]) -> dict[str, Any] | None:
     """Return the Secret with the targets of confidential probes; None if there are none."""
-    data = {probe.variable: base64.b64encode(probe.target.encode()).decode() for probe in probes if probe.confidential}
+    data = {
+        probe.variable: base64.b64encode(probe.target.encode()).decode()
+        for probe in probes
+        if probe.confidential
+    }
     about = {"name": SECRET, "namespace": NAMESPACE}
     return {"apiVersion": "v1", "kind": "Secret", "metadata": about, "data": data} if data else None
 
 
 def environment(probes: Sequence[PodProbe]) -> dict[str, Any]:
-    """Return the fields by which a container gets the Secret of `secret`, and the probes that use the API.
+    """Return the fields by which a container gets the Secret of `secret`,
+    and the probes that use the API.
 
     The program of an older cluster ignores these probes. As arguments, they would end it.
     """
-    fields: dict[str, Any] = {"envFrom": [{"secretRef": {"name": SECRET}}]} if secret(probes) else {}
+    fields: dict[str, Any] = (
+        {"envFrom": [{"secretRef": {"name": SECRET}}]} if secret(probes) else {}
+    )
     if of_api := [probe.argument() for probe in probes if probe.uses_api]:
         fields["env"] = [{"name": "PROBE_LANES", "value": "\n".join(of_api)}]
     return fields
@@ -140,7 +155,8 @@ def pod_manifest(
 ) -> str:
     """Return the manifest of a pod that samples probes.
 
-    The pod is bound to its node without the scheduler, tolerates all taints, and restarts when it ends.
+    The pod is bound to its node without the scheduler, tolerates all taints, and restarts when it
+    ends.
 
     Args:
         timeout: seconds for each request.
@@ -154,7 +170,11 @@ def pod_manifest(
             {
                 "apiVersion": "v1",
                 "kind": "Pod",
-                "metadata": {"name": name, "namespace": namespace, "labels": {"app": PROBE_LABEL, **OWNER}},
+                "metadata": {
+                    "name": name,
+                    "namespace": namespace,
+                    "labels": {"app": PROBE_LABEL, **OWNER},
+                },
                 "spec": {
                     "nodeName": node,
                     "hostNetwork": host_network,
@@ -170,8 +190,8 @@ def pod_manifest(
                             "imagePullPolicy": "Never",
                             "command": ["/usr/local/bin/probe", *arguments(probes, timeout)],
                             **environment(probes),
-                            # Without a CPU request, the pod would be the last on its node to get CPU, and its samples
-                            # would be late.
+                            # Without a CPU request, the pod would be the last on its node to get
+                            # CPU, and its samples would be late.
                             "resources": {"requests": {"cpu": f"{comfort.millicores}m"}},
                         }
                     ],
@@ -182,9 +202,12 @@ def pod_manifest(
 
 
 def process_logs(tree: bytes, pod: str, namespace: str = NAMESPACE) -> list[list[str]]:
-    """Return the lines of `log_lines`, in one list for each process: a container that restarts begins a new one."""
+    """Return the lines of `log_lines`, in one list for each process:
+    a container that restarts begins a new one.
+    """
     found: dict[str, list[str]] = {}
-    directory = re.compile(rf"/{namespace}_{re.escape(pod)}(-\w{{5}})?_")  # a DaemonSet appends five characters
+    # A DaemonSet appends five characters.
+    directory = re.compile(rf"/{namespace}_{re.escape(pod)}(-\w{{5}})?_")
     with tarfile.open(fileobj=io.BytesIO(tree)) as tar:
         for member in tar:
             opened = tar.extractfile(member) if directory.search(f"/{member.name}") else None
@@ -194,13 +217,19 @@ def process_logs(tree: bytes, pod: str, namespace: str = NAMESPACE) -> list[list
             if member.name.endswith(".gz"):
                 content = gzip.decompress(content)
             # The log of restart N is N.log; rotated parts are N.log.TIME.
-            process = str(PurePath(member.name).with_name(PurePath(member.name).name.partition(".")[0]))
-            found.setdefault(process, []).extend(content.decode(errors="replace").splitlines(keepends=True))
+            process = str(
+                PurePath(member.name).with_name(PurePath(member.name).name.partition(".")[0])
+            )
+            found.setdefault(process, []).extend(
+                content.decode(errors="replace").splitlines(keepends=True)
+            )
     return list(found.values())
 
 
 def tail_command(pod: str) -> list[str]:
-    """Return the command for a pod's node that prints the newest samples of kubedrill's own probes."""
+    """Return the command for a pod's node that prints the newest samples of
+    kubedrill's own probes.
+    """
     newest = f"$(ls -t {LOGS}/{NAMESPACE}_{pod}_*/probe/*.log | head -n 1)"
     return ["sh", "-c", f"""tail -n 5000 "{newest}" | grep -F '":"pod-' | tail -n 150"""]
 
@@ -211,7 +240,8 @@ def unwrap(lines: Iterable[str]) -> list[tuple[str, str]]:
     The tag P marks a line that goes on in the next one.
 
     Args:
-        lines: with their line ends. A line without one was cut off while it was written, and is skipped.
+        lines: with their line ends. A line without one was cut off while it was written, and is
+            skipped.
 
     Returns:
         (stream, text) of each complete line. The stream is empty if a line is not in this format.
@@ -261,7 +291,10 @@ def parse(lines: Iterable[str], started_wall: float) -> PodSamples:
     # The probe quotes an argument that it cannot use.
     noise = [_QUOTED.sub("", without_url(text)) for text in noise]
     return PodSamples(
-        probes={name: tuple(sorted(samples, key=lambda sample: sample.start)) for name, samples in probes.items()},
+        probes={
+            name: tuple(sorted(samples, key=lambda sample: sample.start))
+            for name, samples in probes.items()
+        },
         overhead=max(costs.values(), default=0.0),
         noise=tuple(noise),
         version=version,
@@ -269,7 +302,9 @@ def parse(lines: Iterable[str], started_wall: float) -> PodSamples:
 
 
 def moments(lines: Iterable[str]) -> Iterator[tuple[float, float]]:
-    """Yield when each sample was written, by the node's wall clock, and the end that the probe gave it."""
+    """Yield when each sample was written, by the node's wall clock,
+    and the end that the probe gave it.
+    """
     for line in lines:
         written, _, text = line.partition(" stdout F ")
         try:
@@ -287,7 +322,10 @@ def convert_times(samples: PodSamples, place: Callable[[float], float]) -> PodSa
     return replace(
         samples,
         probes={
-            name: tuple(replace(sample, start=place(sample.start), end=place(sample.end)) for sample in probe)
+            name: tuple(
+                replace(sample, start=place(sample.start), end=place(sample.end))
+                for sample in probe
+            )
             for name, probe in samples.probes.items()
         },
     )

@@ -12,7 +12,8 @@ from kubedrill.probes.http import HttpResponse, WrongAnswer
 from kubedrill.results.linearizability import Operation, value
 from kubedrill.results.run import Outcome
 
-# The content of an answer: the version of the object ('' if the object does not exist), and the numbers in it.
+# The content of an answer: the version of the object ('' if the object does not exist), and the
+# numbers in it.
 Content = tuple[str, tuple[int, ...]]
 
 
@@ -34,23 +35,37 @@ class Operations:
             return tuple(sorted(self._all, key=lambda item: item.start))
 
     def read(self, key: str, client: str, start: float, content: Content) -> None:
-        """Record a read that was answered just now. A read without an answer says nothing, so it is not recorded.
+        """Record a read that was answered just now.
+
+        A read without an answer says nothing, so it is not recorded.
 
         Args:
             start: in seconds of the run.
         """
         version, numbers = content
         revision = int(version) if version else None
-        self._add(Operation(key, client, "read", start, self.now(), "ok", seen=value(numbers), revision=revision))
+        self._add(
+            Operation(
+                key, client, "read", start, self.now(), "ok", seen=value(numbers), revision=revision
+            )
+        )
 
     def write(
-        self, key: str, client: str, start: float, outcome: Outcome, before: tuple[int, ...], number: int, version: str
+        self,
+        key: str,
+        client: str,
+        start: float,
+        outcome: Outcome,
+        before: tuple[int, ...],
+        number: int,
+        version: str,
     ) -> None:
         """Record a write that was answered or given up just now.
 
         Args:
             start: in seconds of the run.
-            before: the numbers to which the write appends, on the condition that nobody has changed them.
+            before: the numbers to which the write appends, on the condition that nobody has changed
+                them.
             version: the acknowledged revision; '' if it is not known.
         """
         end = self.now()
@@ -65,7 +80,9 @@ class Operations:
 
 def numbers_of(config_map: Mapping[str, Any]) -> tuple[int, ...]:
     """Return the numbers in a ConfigMap that holds a list of writes, in order."""
-    return tuple(int(number) for number in (config_map.get("data") or {}).get("numbers", "").split())
+    return tuple(
+        int(number) for number in (config_map.get("data") or {}).get("numbers", "").split()
+    )
 
 
 def content(answer: HttpResponse) -> Content:

@@ -42,18 +42,22 @@ class OwnService:
     """A service of the user's.
 
     Args:
-        text: how the user names it: https://shop.example/health, or shop/cart:8080/ready for a Service of the cluster.
+        text: how the user names it: https://shop.example/health, or shop/cart:8080/ready for a
+            Service of the cluster.
         url: what is asked. With the scheme tcp, a connection is enough; grpc is a health check.
         inside: whether pods of the cluster ask. Otherwise this host does.
         good: ranges of status codes, with both ends.
         host: name in TLS and in the header Host; '' for that of the URL.
         secure: whether a Service of the cluster speaks TLS; None if its port tells.
-        number: tells services apart whose names differ only in parts that are not shown; 1 for the first.
+        number: tells services apart whose names differ only in parts that are not shown; 1 for the
+            first.
         label: the name to show instead of `text`; '' for none.
         mode: KEPT or SLOW; '' for quick requests, each over a new connection. Only pods have modes.
         method: '' for GET. Only pods send another one, and a `body`.
-        as_kubelet: whether pods send the request with the headers of a kubelet, and follow its redirects.
-        held_port: the name of the Service's port, to keep a request open on each pod that is stopping.
+        as_kubelet: whether pods send the request with the headers of a kubelet, and follow its
+            redirects.
+        held_port: the name of the Service's port, to keep a request open on each pod that is
+            stopping.
     """
 
     text: str = field(repr=False)
@@ -85,13 +89,19 @@ class OwnService:
     def secrets(self) -> set[str]:
         """What may be secret in the request, in each form in which another program may log it."""
         headers = [(name, value) for name, value in self.headers if name.lower() != "content-type"]
-        return redaction.list_url_secrets(self.text, headers) | redaction.list_body_secrets(self.body)
+        return redaction.list_url_secrets(self.text, headers) | redaction.list_body_secrets(
+            self.body
+        )
 
     @property
     def probe_name(self) -> str:
         """Name of the probe with its samples."""
         name = OWN + re.sub(r"[^a-z0-9]+", "-", self.name.lower()).strip("-")
-        return name if len(name) <= _LONGEST else f"{name[:_LONGEST]}-{hashlib.sha256(name.encode()).hexdigest()[:8]}"
+        return (
+            name
+            if len(name) <= _LONGEST
+            else f"{name[:_LONGEST]}-{hashlib.sha256(name.encode()).hexdigest()[:8]}"
+        )
 
     @property
     def title(self) -> str:
@@ -112,8 +122,18 @@ class OwnService:
 
     def question(self) -> str:
         """Return the service as the program `probe` reads it (cmd/probe/own.go)."""
-        question = {"url": self.url, "good": self.good, "headers": dict(self.headers), "host": self.host}
-        optional = {"mode": self.mode, "method": self.method, "body": self.body, "kubelet": self.as_kubelet}
+        question = {
+            "url": self.url,
+            "good": self.good,
+            "headers": dict(self.headers),
+            "host": self.host,
+        }
+        optional = {
+            "mode": self.mode,
+            "method": self.method,
+            "body": self.body,
+            "kubelet": self.as_kubelet,
+        }
         if self.held_port is not None:
             namespace, name = place(self)
             path = f"/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices"
@@ -147,7 +167,10 @@ def of_url(text: str, good: str = "", headers: Iterable[str] = (), host: str = "
     except (RequestException, ValueError):
         usable = False
     if not usable:
-        raise InvalidSpec(f"'{shown(text)}' is no http or https URL", todo=["write --url https://shop.example/health"])
+        raise InvalidSpec(
+            f"'{shown(text)}' is no http or https URL",
+            todo=["write --url https://shop.example/health"],
+        )
     if found.username or found.password:
         raise InvalidSpec(
             "a URL with a password would stand in the report",
@@ -156,7 +179,9 @@ def of_url(text: str, good: str = "", headers: Iterable[str] = (), host: str = "
     return OwnService(text, found.geturl(), False, _codes(good), _headers(headers), host)
 
 
-def of_service(text: str, good: str = "", headers: Iterable[str] = (), host: str = "") -> OwnService:
+def of_service(
+    text: str, good: str = "", headers: Iterable[str] = (), host: str = ""
+) -> OwnService:
     """Return a Service of the cluster that pods ask. `located` completes its address."""
     if not _SERVICE.fullmatch(text):
         raise InvalidSpec(
@@ -172,7 +197,9 @@ def of_request(
     headers: Iterable[str] = (),
     host: str = "",
 ) -> OwnService:
-    """Return the Service of a request that was derived from its pods, changed by the user's flags."""
+    """Return the Service of a request that was derived from its pods,
+    changed by the user's flags.
+    """
     all_headers = [f"{name}: {value}" for name, value in request.headers]
     all_headers += headers
     service = of_service(request.address, good or GOOD, all_headers, host or request.host)
@@ -187,7 +214,9 @@ def place(service: OwnService) -> tuple[str, str]:
 
 
 def port(service: OwnService, found: Mapping[str, Any] | None) -> int:
-    """Return the port of a Service of the cluster: the one that the user names, else its first one, else 80."""
+    """Return the port of a Service of the cluster: the one that the user names,
+    else its first one, else 80.
+    """
     parts = _SERVICE.fullmatch(service.text)
     assert parts, service.name
     ports = (found or {}).get("spec", {}).get("ports") or [{"port": 80}]
@@ -204,7 +233,8 @@ def located(service: OwnService, found: Mapping[str, Any] | None) -> OwnService:
     """Return a Service of the cluster with its URL.
 
     Args:
-        found: the Service object; None if the user may not read it. Then the port is 80 unless the text names one.
+        found: the Service object; None if the user may not read it. Then the port is 80 unless the
+            text names one.
     """
     parts = _SERVICE.fullmatch(service.text)
     assert parts, service.name
@@ -225,7 +255,10 @@ def located(service: OwnService, found: Mapping[str, Any] | None) -> OwnService:
     if parts["grpc"]:
         scheme = "grpcs" if secure else "grpc"
     # The pod's own search list adds the cluster's domain, whatever that is.
-    return replace(service, url=f"{scheme}://{parts['name']}.{parts['namespace']}:{number}{parts['path'] or ''}")
+    return replace(
+        service,
+        url=f"{scheme}://{parts['name']}.{parts['namespace']}:{number}{parts['path'] or ''}",
+    )
 
 
 class OwnUrl(Probe):
@@ -238,10 +271,16 @@ class OwnUrl(Probe):
     def ask(self, timeout: float) -> Answered:
         """Send one request. See `Probe.ask`."""
         try:
-            answer = ask_once(self._endpoint, "GET", self._path, timeout, dict(self._service.headers))
+            answer = ask_once(
+                self._endpoint, "GET", self._path, timeout, dict(self._service.headers)
+            )
         except Unanswered as error:
             return unanswered_read(error)
-        return ("ok", "") if self._service.is_good(answer.status) else ("failed", f"returned {answer.status}")
+        return (
+            ("ok", "")
+            if self._service.is_good(answer.status)
+            else ("failed", f"returned {answer.status}")
+        )
 
 
 def require_good(service: OwnService) -> None:
@@ -260,7 +299,11 @@ def require_good(service: OwnService) -> None:
 
     try:
         until(
-            ask, lambda good: (good, "no good response"), within=_FIRST, every=1, what=f"a response from {service.name}"
+            ask,
+            lambda good: (good, "no good response"),
+            within=_FIRST,
+            every=1,
+            what=f"a response from {service.name}",
         )
     except TimedOut:
         raise last[-1] from None
@@ -301,7 +344,9 @@ def _refused(service: OwnService, head: Head) -> KubedrillError:
     what = f"{service.name} returns {head.status}"
     accept = f"or count that as good: --good 200-299,{head.status}"
     if 300 <= head.status < 400 and (target := head.headers.get("location")):
-        return KubedrillError(f"{what}: it redirects to {shown(target)}", todo=["watch that address instead", accept])
+        return KubedrillError(
+            f"{what}: it redirects to {shown(target)}", todo=["watch that address instead", accept]
+        )
     if head.status in (401, 403):
         login = "send one with each request: --header 'Authorization: Bearer TOKEN'"
         return KubedrillError(f"{what}: it wants a login", todo=[login, accept])
@@ -312,7 +357,10 @@ def _unanswered(service: OwnService, error: Unanswered) -> KubedrillError:
     todo = [f"see what it says: curl --verbose {shlex.quote(shown(service.url))}"]
     if "certificate" in error.what or "hostname" in error.what.lower():
         todo = [
-            "if a CA of your company has issued its certificate, name that CA's file: SSL_CERT_FILE=FILE invoke ...",
+            (
+                "if a CA of your company has issued its certificate, name that CA's file: "
+                "SSL_CERT_FILE=FILE invoke ..."
+            ),
             "if the certificate is for another name: --host NAME",
         ]
     return KubedrillError(f"{service.name} does not respond: {error.what}", todo=todo)

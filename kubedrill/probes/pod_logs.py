@@ -1,4 +1,6 @@
-"""Read the logs of the probe's pods through the API while they run, since a log vanishes with its pod."""
+"""Read the logs of the probe's pods through the API while they run,
+since a log vanishes with its pod.
+"""
 
 from __future__ import annotations
 
@@ -13,10 +15,12 @@ from kubedrill.host.clock import RunClock
 from kubedrill.probes import in_pod
 from kubedrill.probes.in_pod import PodSamples
 
-# Seconds between two reads. A pod that is told to end goes on sampling for a little longer (LINGER).
+# Seconds between two reads. A pod that is told to end goes on sampling for a little longer
+# (LINGER).
 _EVERY = 5.0
 LINGER = 6
-# A log is this many seconds behind at most. A greater difference means that the node's clock differs from this one.
+# A log is this many seconds behind at most. A greater difference means that the node's clock
+# differs from this one.
 _BEHIND, _AHEAD = 2.0, 0.2
 
 
@@ -27,13 +31,17 @@ class _Log:
     lines: list[str] = field(default_factory=list)
     newest: str = ""
     newest_at: float = 0.0
-    # The smallest difference between this host's time and the probe's in a line that had just arrived, in seconds.
-    # The probe's time does not jump, unlike the node's wall clock, which gives the lines their times.
+    # The smallest difference between this host's time and the probe's in a line that had just
+    # arrived, in seconds.
+    # The probe's time does not jump, unlike the node's wall clock, which gives the lines their
+    # times.
     lag: float = float("inf")
 
     @property
     def ahead(self) -> float:
-        """How many seconds the node's clock is ahead of this host's; 0 if both agree, as far as logs can tell."""
+        """How many seconds the node's clock is ahead of this host's; 0 if both agree,
+        as far as logs can tell.
+        """
         return -self.lag if self.lines and not -_AHEAD <= self.lag <= _BEHIND else 0.0
 
 
@@ -41,17 +49,22 @@ class PodLogs:
     """A thread that reads new lines every few seconds.
 
     Args:
-        read: returns the log of a pod, each line with its time in front, from a time on ('' for all).
-        clock: returns the seconds since 1970 at the start of the run, and those that have passed since then. A wall
-            clock that somebody sets during the run would move samples.
+        read: returns the log of a pod, each line with its time in front, from a time on ('' for
+            all).
+        clock: returns the seconds since 1970 at the start of the run, and those that have passed
+            since then. A wall clock that somebody sets during the run would move samples.
     """
 
     def __init__(
-        self, pods: Callable[[], Sequence[str]], read: Callable[[str, str], str], clock: Callable[[], float] = time.time
+        self,
+        pods: Callable[[], Sequence[str]],
+        read: Callable[[str, str], str],
+        clock: Callable[[], float] = time.time,
     ) -> None:
         self._pods, self._read, self._clock = pods, read, clock
         self._logs: dict[str, _Log] = {}
-        # For each probe, the end of its last sample, and of its last good one or the start of its first one.
+        # For each probe, the end of its last sample, and of its last good one or the start of its
+        # first one.
         self._newest: dict[str, tuple[float, float]] = {}
         self._stop = threading.Event()
         self._turn = threading.Lock()
@@ -82,13 +95,20 @@ class PodLogs:
         with self._turn:
             found = []
             for log in self._logs.values():
-                place = run.of_neighbour(list(in_pod.moments(log.lines))) if run and run.jumps() else None
+                place = (
+                    run.of_neighbour(list(in_pod.moments(log.lines)))
+                    if run and run.jumps()
+                    else None
+                )
                 parsed = in_pod.parse(log.lines, 0.0 if place else started + log.ahead)
                 found.append(in_pod.convert_times(parsed, place) if place else parsed)
             return found
 
     def silent_for(self, probe: str) -> float:
-        """Return the seconds from the last good answer on a probe to its last sample. Both are known a little late."""
+        """Return the seconds from the last good answer on a probe to its last sample.
+
+        Both are known a little late.
+        """
         with self._turn:
             last, good = self._newest.get(probe, (0.0, 0.0))
         return last - good

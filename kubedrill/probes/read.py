@@ -21,13 +21,14 @@ class ApiRead(Probe):
 
     The read has no resourceVersion, so the API server asks a quorum of etcd.
 
-    If the probe's connection is 'new', each request opens its own connection. If it is 'kept', all requests share one,
-    as those of a real client do. Then a request waits for the one before it, and the wait counts toward its timeout. If
-    the connection breaks, the request is not repeated, and the next one opens a new connection.
+    If the probe's connection is 'new', each request opens its own connection. If it is 'kept', all
+    requests share one, as those of a real client do. Then a request waits for the one before it,
+    and the wait counts toward its timeout. If the connection breaks, the request is not repeated,
+    and the next one opens a new connection.
 
     Args:
-        history: records the reads, if the ConfigMaps are the lists of an ApiWrite. A list that does not exist yet is
-            then a valid answer.
+        history: records the reads, if the ConfigMaps are the lists of an ApiWrite. A list that does
+            not exist yet is then a valid answer.
     """
 
     def __init__(
@@ -90,7 +91,10 @@ class ApiRead(Probe):
 
 
 class ApiPing(Probe):
-    """A probe whose request needs an API server, but not etcd. It connects to each endpoint in turn."""
+    """A probe whose request needs an API server, but not etcd.
+
+    It connects to each endpoint in turn.
+    """
 
     def __init__(self, probe_info: ProbeInfo, endpoints: Sequence[SocketAddress]) -> None:
         self.probe_info, self._endpoints = probe_info, itertools.cycle(endpoints)
@@ -107,8 +111,8 @@ class ApiPing(Probe):
 class HttpService(Probe):
     """A probe that calls a Service of `hello` pods from outside the cluster.
 
-    Each request opens its own connection, so that each may reach another pod. The detail of a sample names the pod that
-    answered.
+    Each request opens its own connection, so that each may reach another pod. The detail of a
+    sample names the pod that answered.
 
     Args:
         urls: called in turn: the node port on one or several nodes, as http://ADDRESS:PORT/path.
@@ -127,7 +131,10 @@ class HttpService(Probe):
         with self._turn:
             endpoint, path = next(self._targets)
         outcome, detail = _hello(endpoint, path, timeout)
-        return outcome, detail if outcome == "ok" or not self._several else f"{endpoint.host}: {detail}"
+        return (
+            outcome,
+            detail if outcome == "ok" or not self._several else f"{endpoint.host}: {detail}",
+        )
 
 
 def _hello(endpoint: SocketAddress, path: str, timeout: float) -> Answered:

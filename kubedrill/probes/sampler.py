@@ -1,11 +1,12 @@
 """Call one probe on a fixed schedule, and record every answer, its cost and its delay.
 
-The schedule is absolute: request n is due n intervals after the start, however long the answers take. Worker threads
-send the requests, so one that hangs does not hold up the next. There are enough workers for all requests that can be
-open within the timeout.
+The schedule is absolute: request n is due n intervals after the start, however long the answers
+take. Worker threads send the requests, so one that hangs does not hold up the next. There are
+enough workers for all requests that can be open within the timeout.
 
-If no worker is free, or the sampler itself was not running in time, the request is skipped. It is never made up for in
-a burst. `outages.figures` reports the longest such gap between two starts as `stalled`.
+If no worker is free, or the sampler itself was not running in time, the request is skipped. It is
+never made up for in a burst. `outages.figures` reports the longest such gap between two starts as
+`stalled`.
 """
 
 from __future__ import annotations
@@ -25,7 +26,8 @@ from kubedrill.probes.base import Probe
 from kubedrill.results.run import Sample
 
 FLUSH_EVERY = 1.0
-# Seconds that a request may exceed its timeout before the probe counts as broken: a busy host is slow.
+# Seconds that a request may exceed its timeout before the probe counts as broken: a busy host is
+# slow.
 _GRACE = 2.0
 
 
@@ -74,7 +76,8 @@ class Recording:
 
     Args:
         overhead: share of one core that the sampler used, 0 to 1.
-        broken: errors of the probe or the sampler itself. If there are any, its samples prove nothing.
+        broken: errors of the probe or the sampler itself. If there are any, its samples prove
+            nothing.
         missed: number of requests that were due and not sent.
     """
 
@@ -85,7 +88,9 @@ class Recording:
 
 
 def next_number(origin: float, interval: float, now: float, last: int) -> int:
-    """Return the number of the next request: the one after `last`, or the newest that is due if that is later."""
+    """Return the number of the next request: the one after `last`,
+    or the newest that is due if that is later.
+    """
     return max(last + 1, math.floor((now - origin) / interval + 1e-9))
 
 
@@ -93,12 +98,19 @@ class Sampler:
     """A thread that calls one probe until it is stopped.
 
     Args:
-        file: gets new samples each second, as JSON lines. Its directory is created. None for no file.
+        file: gets new samples each second, as JSON lines. Its directory is created. None for no
+            file.
         timeout: seconds for each request.
     """
 
     def __init__(
-        self, probe: Probe, pace: Pace, file: Path | None = None, *, timeout: float = 1.0, asker: Asker | None = None
+        self,
+        probe: Probe,
+        pace: Pace,
+        file: Path | None = None,
+        *,
+        timeout: float = 1.0,
+        asker: Asker | None = None,
     ) -> None:
         self.probe_info = probe.probe_info
         self.probe = probe
@@ -106,9 +118,13 @@ class Sampler:
         self._file = file
         self._timeout = timeout
         self._room = math.ceil(timeout / self.probe_info.interval) + 2
-        self._asker = asker or ThreadPoolExecutor(self._room, thread_name_prefix=f"probe-{self.probe_info.name}")
+        self._asker = asker or ThreadPoolExecutor(
+            self._room, thread_name_prefix=f"probe-{self.probe_info.name}"
+        )
         # A daemon thread, so that a program can end even if it forgets to stop the sampler.
-        self._thread = threading.Thread(target=self._run, name=f"sampler-{self.probe_info.name}", daemon=True)
+        self._thread = threading.Thread(
+            target=self._run, name=f"sampler-{self.probe_info.name}", daemon=True
+        )
         self._stop = threading.Event()
         self._lock = threading.Lock()
         self._samples: list[Sample] = []
@@ -181,7 +197,9 @@ class Sampler:
         origin = flushed + self._after
         used = time.thread_time()
         number = 0
-        while not self._pace.wait(self._stop, origin + number * self.probe_info.interval - self._pace.now()):
+        while not self._pace.wait(
+            self._stop, origin + number * self.probe_info.interval - self._pace.now()
+        ):
             # After a late wake-up, send only the newest request that is due.
             due = next_number(origin, self.probe_info.interval, self._pace.now(), number - 1)
             self._begin()
@@ -234,7 +252,10 @@ class Sampler:
 
 
 def stop_all(samplers: Sequence[Sampler]) -> dict[str, Recording]:
-    """Stop all samplers at the same moment. A watch must not outlive the writes that it is measured by."""
+    """Stop all samplers at the same moment.
+
+    A watch must not outlive the writes that it is measured by.
+    """
     for sampler in samplers:
         sampler.halt()
     return {sampler.probe_info.name: sampler.stop() for sampler in samplers}

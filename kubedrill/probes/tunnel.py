@@ -14,8 +14,8 @@ from urllib.parse import urlsplit
 
 from kubedrill.host import proxy as proxies
 
-# Seconds for which the addresses of a name are used without asking again. Ten requests a second are no reason for ten
-# queries, and the measured API is not the resolver of this host.
+# Seconds for which the addresses of a name are used without asking again. Ten requests a second are
+# no reason for ten queries, and the measured API is not the resolver of this host.
 _KEPT = 5.0
 # Bytes of a proxy's answer that are read, to find out why it does not connect.
 _REASON = 1000
@@ -32,13 +32,16 @@ def left(deadline: float) -> float:
     return max(deadline - time.monotonic(), 1e-3)
 
 
-def connect(host: str, port: int, proxy: str, deadline: float, *, fresh_port: bool = False) -> socket.socket:
+def connect(
+    host: str, port: int, proxy: str, deadline: float, *, fresh_port: bool = False
+) -> socket.socket:
     """Return an open connection.
 
     Args:
         proxy: URL of an HTTP proxy; '' for none.
         deadline: the time.monotonic() by which the connection must be open.
-        fresh_port: whether to avoid the source ports of recent connections. A proxy chooses its own.
+        fresh_port: whether to avoid the source ports of recent connections. A proxy chooses its
+            own.
     """
     if not proxy:
         return _connect(host, port, deadline, fresh_port=fresh_port)
@@ -103,7 +106,10 @@ def _connect_from_fresh_port(address: tuple[str, int], timeout: float) -> socket
 
 
 def _addresses(host: str, deadline: float) -> list[str]:
-    """Return the addresses of a host. A resolver that does not answer leaves those that were known."""
+    """Return the addresses of a host.
+
+    A resolver that does not answer leaves those that were known.
+    """
     try:
         return [str(ipaddress.ip_address(host))]
     except ValueError:
@@ -113,7 +119,10 @@ def _addresses(host: str, deadline: float) -> list[str]:
     # getaddrinfo has no timeout of its own.
     asked = _resolver.submit(socket.getaddrinfo, host, None, type=socket.SOCK_STREAM)
     try:
-        found = [str(answer[4][0]) for answer in asked.result(left(deadline) / 2 if known else left(deadline))]
+        found = [
+            str(answer[4][0])
+            for answer in asked.result(left(deadline) / 2 if known else left(deadline))
+        ]
     except OSError:  # TimeoutError is an OSError
         if not known:
             raise

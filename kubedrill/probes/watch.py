@@ -2,13 +2,15 @@
 
 Each sample takes the newest acknowledged write:
 
-- ok: an event with the number of that write arrives within the timeout after the acknowledgement. The detail of the
-  sample is the delay between the two.
+- ok: an event with the number of that write arrives within the timeout after the acknowledgement.
+  The detail of the sample is the delay between the two.
 - failed: no such event arrives in time.
-- unknown: no write was acknowledged lately, so there is nothing to see. That counts as downtime, too.
+- unknown: no write was acknowledged lately, so there is nothing to see. That counts as downtime,
+  too.
 
-So a watch is never reported better than it was. Its downtime contains the downtime of writes; the difference is what
-the watch adds. A sample waits for the very first acknowledgement, so that a run does not begin with downtime.
+So a watch is never reported better than it was. Its downtime contains the downtime of writes; the
+difference is what the watch adds. A sample waits for the very first acknowledgement, so that a run
+does not begin with downtime.
 """
 
 from __future__ import annotations
@@ -36,8 +38,8 @@ class Watch(Probe):
 
     Args:
         run: the `run` of the ApiWrite whose objects are watched.
-        silence: seconds without an event after which the connection counts as broken. (client-go notices a vanished
-            peer after 45 s, unless something else closes the connection.)
+        silence: seconds without an event after which the connection counts as broken. (client-go
+            notices a vanished peer after 45 s, unless something else closes the connection.)
         recent: maximum age of the newest acknowledgement, in seconds; 5 intervals by default.
     """
 
@@ -53,7 +55,9 @@ class Watch(Probe):
     ) -> None:
         self.probe_info = probe_info
         self._endpoint = endpoint
-        self._path = f"{CONFIG_MAPS}?watch=1&timeoutSeconds=3600&labelSelector={quote(f'{RUN_LABEL}={run}')}"
+        self._path = (
+            f"{CONFIG_MAPS}?watch=1&timeoutSeconds=3600&labelSelector={quote(f'{RUN_LABEL}={run}')}"
+        )
         self._newest = newest
         self._silence = silence
         self._recent = 5 * probe_info.interval if recent is None else recent
@@ -65,7 +69,9 @@ class Watch(Probe):
         self._ending = threading.Event()
         self._link: Link | None = None
         self._given: list[Link] = []
-        self._reader = threading.Thread(target=self._read_on, name=f"watch-{probe_info.name}", daemon=True)
+        self._reader = threading.Thread(
+            target=self._read_on, name=f"watch-{probe_info.name}", daemon=True
+        )
         self._reader.start()
 
     def ask(self, timeout: float) -> Answered:
@@ -78,17 +84,28 @@ class Watch(Probe):
             raise KubedrillError("the thread that reads the watch has died", evidence=[self._state])
         ack = self._newest() or self._first(timeout)
         if ack is None or time.monotonic() - ack.at > self._recent:
-            return "unknown", f"no write was acknowledged in the last {self._recent:g} s, so there is nothing to see"
+            return (
+                "unknown",
+                f"no write was acknowledged in the last {self._recent:g} s, "
+                "so there is nothing to see",
+            )
         with self._news:
-            self._news.wait_for(lambda: ack.number in self._seen, ack.at + timeout - time.monotonic())
+            self._news.wait_for(
+                lambda: ack.number in self._seen, ack.at + timeout - time.monotonic()
+            )
             seen = self._seen.get(ack.number)
             state = self._state
         if seen is None or seen > ack.at + timeout:
-            return "failed", f"write {ack.number} not seen {timeout:g} s after its acknowledgement ({state})"
+            return (
+                "failed",
+                f"write {ack.number} not seen {timeout:g} s after its acknowledgement ({state})",
+            )
         return "ok", f"write {ack.number} seen after {max(seen - ack.at, 0):.3f} s"
 
     def _first(self, timeout: float) -> Ack | None:
-        """Wait for the first acknowledgement, so that no run begins with downtime that nobody could have seen."""
+        """Wait for the first acknowledgement,
+        so that no run begins with downtime that nobody could have seen.
+        """
         with self._news:
             return self._news.wait_for(self._newest, timeout)
 
@@ -138,8 +155,8 @@ class Watch(Probe):
                 data += self._receive(link)
             rest, lines = data[head.body_at :], b""
             if head.status != 200:
-                # 410: the requested version is compacted away. A watch without a version first reports all existing
-                # objects.
+                # 410: the requested version is compacted away. A watch without a version first
+                # reports all existing objects.
                 self._version = ""
                 if head.status == 401:
                     link.refused()

@@ -1,19 +1,21 @@
 """Write numbers to the API, so that a lost or reordered write is detected.
 
-Each write appends its number to a list in a ConfigMap. The write carries a condition (resourceVersion): nobody may have
-changed the ConfigMap since it was read. The reasons:
+Each write appends its number to a list in a ConfigMap. The write carries a condition
+(resourceVersion): nobody may have changed the ConfigMap since it was read. The reasons:
 
-- The list is the history. If the store goes back to an earlier state, numbers are missing from the list, whatever is
-  written later. A single value would be overwritten by the next write, and the loss would be hidden.
-- The condition settles unknown outcomes. Once a later write to the same list is acknowledged, an earlier write without
-  an answer is in the list, or can never get into it.
-- Writes to one list must wait for each other. So there are several lists (slots), used in turn. There are enough of
-  them that a hanging write reaches its timeout before its slot is used again. This keeps the schedule, and all writes
-  of a run are some 15 objects in etcd, not thousands.
-- Each acknowledgement carries the revision from etcd, which gives the order across lists. A write that began after
-  another one's acknowledgement must have a greater revision.
+- The list is the history. If the store goes back to an earlier state, numbers are missing from the
+  list, whatever is written later. A single value would be overwritten by the next write, and the
+  loss would be hidden.
+- The condition settles unknown outcomes. Once a later write to the same list is acknowledged, an
+  earlier write without an answer is in the list, or can never get into it.
+- Writes to one list must wait for each other. So there are several lists (slots), used in turn.
+  There are enough of them that a hanging write reaches its timeout before its slot is used again.
+  This keeps the schedule, and all writes of a run are some 15 objects in etcd, not thousands.
+- Each acknowledgement carries the revision from etcd, which gives the order across lists. A write
+  that began after another one's acknowledgement must have a greater revision.
 
-The details of the samples hold number and revision, so the saved samples are enough to rebuild the ledger.
+The details of the samples hold number and revision, so the saved samples are enough to rebuild the
+ledger.
 """
 
 from __future__ import annotations
@@ -68,12 +70,14 @@ class ApiWrite(Probe):
     The outcomes:
 
     - ok: acknowledged with a revision.
-    - failed: certainly not done. The write was not sent, was refused with a 4xx status, or its list could not be read
-      before.
-    - unknown: anything else. There was no answer, or a 5xx status, and etcd may still have done the write.
+    - failed: certainly not done. The write was not sent, was refused with a 4xx status, or its list
+      could not be read before.
+    - unknown: anything else. There was no answer, or a 5xx status, and etcd may still have done the
+      write.
 
     Args:
-        run: names the objects of this run, and must never be used again: lower-case letters, digits, dashes.
+        run: names the objects of this run, and must never be used again: lower-case letters,
+            digits, dashes.
         timeout: seconds that the sampler gives each write. This decides the number of lists.
     """
 
@@ -93,7 +97,10 @@ class ApiWrite(Probe):
         self._lock = threading.Lock()
         self._last = 0
         self._newest: Ack | None = None
-        self._slots = [_Slot(f"probe-{run}-{n:02d}") for n in range(math.ceil(timeout / probe_info.interval) + 3)]
+        self._slots = [
+            _Slot(f"probe-{run}-{n:02d}")
+            for n in range(math.ceil(timeout / probe_info.interval) + 3)
+        ]
 
     @repeated_after_login
     def ask(self, timeout: float) -> Answered:
@@ -102,7 +109,8 @@ class ApiWrite(Probe):
         The detail of the sample is '#NUMBER @REVISION' or '#NUMBER: what went wrong'.
 
         Raises:
-            KubedrillError: lists of another run with the same name exist, so the result would prove nothing.
+            KubedrillError: lists of another run with the same name exist, so the result would prove
+                nothing.
         """
         deadline = time.monotonic() + timeout
         with self._lock:
@@ -131,7 +139,9 @@ class ApiWrite(Probe):
         with self._lock:
             return self._newest
 
-    def read_back(self, timeout: float = 10.0, endpoint: SocketAddress | None = None) -> dict[str, tuple[int, ...]]:
+    def read_back(
+        self, timeout: float = 10.0, endpoint: SocketAddress | None = None
+    ) -> dict[str, tuple[int, ...]]:
         """Return the numbers of each list in the store.
 
         Each list is read by name, so the answer comes from a quorum of etcd.
@@ -152,7 +162,9 @@ class ApiWrite(Probe):
                 if seen is None:
                     raise KubedrillError(
                         "the writes of the drill could not be read back",
-                        evidence=[f"GET {slot.name} returned {answer.status}: {brief(answer.body)}"],
+                        evidence=[
+                            f"GET {slot.name} returned {answer.status}: {brief(answer.body)}"
+                        ],
                     )
                 found[slot.name] = seen[1]
         finally:
@@ -181,9 +193,11 @@ class ApiWrite(Probe):
                 detail = f"returned {answer.status}: {brief(answer.body)}"
                 if answer.status not in (404, 409):
                     return lost, detail
-                if answer.status == 409:  # if something on the way repeats requests, perhaps with this very write
+                # If something on the way repeats requests, perhaps with this very write.
+                if answer.status == 409:
                     lost = "unknown"
-                # An earlier write that had no answer has changed the list since it was read. Another read shows how.
+                # An earlier write that had no answer has changed the list since it was read.
+                # Another read shows how.
                 slot.version = None
             return lost, detail
         except Unanswered as error:
@@ -200,11 +214,17 @@ class ApiWrite(Probe):
         try:
             answer, seen = self._get(link, slot, deadline)
             if seen is None:
-                return f"reading the list before the write: returned {answer.status}: {brief(answer.body)}"
+                return (
+                    f"reading the list before the write: returned {answer.status}: "
+                    f"{brief(answer.body)}"
+                )
             if seen[0] and not slot.begun:
                 raise KubedrillError(
                     f"the ConfigMap {slot.name} already exists, but this run has not written it",
-                    todo=["give each run its own name", f"or remove old lists: kubectl delete namespace {NAMESPACE}"],
+                    todo=[
+                        "give each run its own name",
+                        f"or remove old lists: kubectl delete namespace {NAMESPACE}",
+                    ],
                 )
             slot.version, slot.numbers = seen
         except Unanswered as error:
@@ -239,11 +259,17 @@ class ApiWrite(Probe):
             outcome = "unknown" if error.sent else "failed"
             raise
         finally:
-            self._history.write(slot.name, self.probe_info.name, start, outcome, before, number, version)
+            self._history.write(
+                slot.name, self.probe_info.name, start, outcome, before, number, version
+            )
         return answer
 
     def _send(self, link: Link, slot: _Slot, number: int, deadline: float) -> HttpResponse:
-        metadata: dict[str, Any] = {"name": slot.name, "namespace": NAMESPACE, "labels": {RUN_LABEL: self._run}}
+        metadata: dict[str, Any] = {
+            "name": slot.name,
+            "namespace": NAMESPACE,
+            "labels": {RUN_LABEL: self._run},
+        }
         if slot.version:
             metadata["resourceVersion"] = slot.version
         body = json.dumps(
@@ -255,14 +281,17 @@ class ApiWrite(Probe):
             }
         ).encode()
         slot.begun = True
-        method, path = ("PUT", f"{CONFIG_MAPS}/{slot.name}") if slot.version else ("POST", CONFIG_MAPS)
+        method, path = (
+            ("PUT", f"{CONFIG_MAPS}/{slot.name}") if slot.version else ("POST", CONFIG_MAPS)
+        )
         return link.ask(method, path, deadline, body, {"Content-Type": "application/json"})
 
 
 def _outcome(status: int) -> Outcome:
     """Return the outcome of a write with this HTTP status.
 
-    A conflict is not certain: if something on the way repeats requests, the conflict may be with this very write.
+    A conflict is not certain: if something on the way repeats requests, the conflict may be with
+    this very write.
     """
     if status in (200, 201):
         return "ok"
@@ -270,7 +299,9 @@ def _outcome(status: int) -> Outcome:
 
 
 def ledger(samples: Iterable[Sample]) -> tuple[Write, ...]:
-    """Return the writes that the samples of an ApiWrite probe describe, for `writes.lost_writes`."""
+    """Return the writes that the samples of an ApiWrite probe describe,
+    for `writes.lost_writes`.
+    """
     writes = []
     for sample in samples:
         found = _DETAIL.match(sample.detail)

@@ -1,5 +1,5 @@
 """Create nodes as containers (`docker/`) or as VMs (`vagrant/`).
 
-Both providers implement the protocols in `base.py` and pass the tests in tests/contract. This package imports `host`.
-To add a provider, copy the shape of `docker/`.
+Both providers implement the protocols in `base.py` and pass the tests in tests/contract. This
+package imports `host`. To add a provider, copy the shape of `docker/`.
 """

@@ -31,9 +31,10 @@ class NodeSpec:
     Args:
         address: the IPv4 address in the cluster's subnet. A node keeps its address for life.
         image: the container image, or the path of the box for a VM.
-        stores: the image stores that the node mounts, by Kubernetes version: a volume, or the path of a disk for a VM.
-            The node uses the first one.
-        publish: ports of the node that are published on Docker's host: {(node port, protocol): host port}.
+        stores: the image stores that the node mounts, by Kubernetes version: a volume, or the path
+            of a disk for a VM. The node uses the first one.
+        publish: ports of the node that are published on Docker's host: {(node port, protocol): host
+            port}.
         mounts: files and directories of the host: (host path, node path, read-only).
         memory: MiB; 0 for a VM of the role's default size, or a container without a limit.
         cpus: cores; 0 means the same.
@@ -63,7 +64,10 @@ class NetworkSpec:
 
 @dataclass(frozen=True)
 class File:
-    """File to write into a node. One that is not needed, such as a log, is skipped in a mount of the user's."""
+    """File to write into a node.
+
+    One that is not needed, such as a log, is skipped in a mount of the user's.
+    """
 
     path: str
     content: str
@@ -119,7 +123,10 @@ class Node(Protocol):
         ...
 
     def write(self, files: Sequence[File]) -> None:
-        """Write files that root owns, and create missing directories. Never write into a mount of the user's."""
+        """Write files that root owns, and create missing directories.
+
+        Never write into a mount of the user's.
+        """
         ...
 
     def send(self, source: Path, path: str) -> None:
@@ -155,7 +162,9 @@ class Node(Protocol):
         ...
 
     def kill(self) -> None:
-        """Stop the node at once, as a power cut would: it sends no more packets, not even to close a connection."""
+        """Stop the node at once, as a power cut would: it sends no more packets,
+        not even to close a connection.
+        """
         ...
 
     def pause(self) -> None:
@@ -171,7 +180,9 @@ class Node(Protocol):
         ...
 
     def shell_argv(self, command: Sequence[str]) -> Sequence[str]:
-        """Return the command for this machine that opens a terminal in the node and runs `command` there."""
+        """Return the command for this machine that opens a terminal in the node and runs
+        `command` there.
+        """
         ...
 
     def attach(self, command: Sequence[str], *, terminal: bool) -> int:
@@ -287,11 +298,16 @@ class ProviderHooks(Protocol):
         ...
 
     def settings(self, spec: ClusterSpec, image: str) -> Mapping[str, str]:
-        """Return the strings that `create_network` needs for nodes of this image, besides the cluster's record."""
+        """Return the strings that `create_network` needs for nodes of this image,
+        besides the cluster's record.
+        """
         ...
 
     def stores(self, cluster: str) -> Mapping[str, str]:
-        """Return the image stores of existing nodes, as `NodeSpec.stores`. Those of a newer kubedrill lack images."""
+        """Return the image stores of existing nodes, as `NodeSpec.stores`.
+
+        Those of a newer kubedrill lack images.
+        """
         ...
 
 
@@ -332,15 +348,18 @@ class CheckpointStore(Protocol):
 
         Raises:
             NotFound: the cluster has no nodes.
-            KubedrillError: a node is not stopped, or the checkpoint exists already. Nothing is saved then.
+            KubedrillError: a node is not stopped, or the checkpoint exists already. Nothing is
+                saved then.
         """
         ...
 
     def put_back(self, cluster: str, checkpoint: str) -> None:
-        """Replace all nodes of a cluster, whatever their state, by the stopped nodes of a checkpoint.
+        """Replace all nodes of a cluster, whatever their state,
+        by the stopped nodes of a checkpoint.
 
-        An interrupted restore is finished by running it again, because the checkpoint is only read. Until the restore
-        has finished, the metadata of the cluster's network contain the name of the checkpoint as `record.RESTORING`.
+        An interrupted restore is finished by running it again, because the checkpoint is only read.
+        Until the restore has finished, the metadata of the cluster's network contain the name of
+        the checkpoint as `record.RESTORING`.
 
         Raises:
             NotFound: the checkpoint is missing. Nothing was changed.
@@ -363,14 +382,21 @@ class CheckpointStore(Protocol):
 
 @runtime_checkable
 class DiskKeeper(Protocol):
-    """Provider whose nodes can be lost without their disks. A removed container leaves its volume, for example."""
+    """Provider whose nodes can be lost without their disks.
+
+    A removed container leaves its volume, for example.
+    """
 
     def lost_disks(self, cluster: str) -> Mapping[str, str]:
-        """Return where the disks of lost nodes are, by host name. Only nodes that had joined count."""
+        """Return where the disks of lost nodes are, by host name.
+
+        Only nodes that had joined count.
+        """
         ...
 
     def set_aside(self, cluster: str, node: str) -> str:
-        """Rename the disk of a lost node, so that a new node of the same name starts with an empty disk.
+        """Rename the disk of a lost node, so that a new node of the same name starts with
+        an empty disk.
 
         Returns:
             Where the disk is now. `remove_cluster` removes it.
@@ -382,7 +408,10 @@ class DiskKeeper(Protocol):
 
 
 class ClusterNodes(Protocol):
-    """Nodes of a cluster, for code that works on them. `Cluster` in clusters/cluster.py implements this protocol."""
+    """Nodes of a cluster, for code that works on them.
+
+    `Cluster` in clusters/cluster.py implements this protocol.
+    """
 
     @property
     def nodes(self) -> Sequence[Node]:

@@ -28,7 +28,9 @@ KIND = "provider"
 class AllProviders:
     """Provider of containers, VMs and pods."""
 
-    def __init__(self, containers: Provider, machines: Provider, pods: Provider | None = None) -> None:
+    def __init__(
+        self, containers: Provider, machines: Provider, pods: Provider | None = None
+    ) -> None:
         self._containers = containers
         self._others = {VMS: machines, **({PODS: pods} if pods else {})}
 
@@ -42,7 +44,10 @@ class AllProviders:
             provider.check_for(spec)
 
     def settings(self, spec: ClusterSpec, image: str) -> Mapping[str, str]:
-        """Return what the provider of a new cluster needs, and its name. Containers are those without a name."""
+        """Return what the provider of a new cluster needs, and its name.
+
+        Containers are those without a name.
+        """
         provider = self._others.get(spec.provider, self._containers)
         own = provider.settings(spec, image) if isinstance(provider, ProviderHooks) else {}
         return own if provider is self._containers else {KIND: spec.provider, **own}
@@ -53,9 +58,15 @@ class AllProviders:
         return of.stores(cluster) if isinstance(of, ProviderHooks) else {}
 
     def clusters(self) -> Sequence[str]:
-        """Return the names of all clusters of which any part exists. Pods come before clusters that may host them."""
+        """Return the names of all clusters of which any part exists.
+
+        Pods come before clusters that may host them.
+        """
         pods = self._others[PODS].clusters() if PODS in self._others else ()
-        return [*pods, *sorted({*self._others[VMS].clusters(), *self._containers.clusters()} - {*pods})]
+        return [
+            *pods,
+            *sorted({*self._others[VMS].clusters(), *self._containers.clusters()} - {*pods}),
+        ]
 
     @dry_run.forbidden
     def create_network(self, cluster: str, network: NetworkSpec) -> None:
@@ -130,7 +141,9 @@ class AllProviders:
         return self._keeper(cluster).forget(cluster, checkpoint)
 
     def lost_disks(self, cluster: str) -> Mapping[str, str]:
-        """Return the disks of lost nodes, by host name; none if the provider keeps no such disks."""
+        """Return the disks of lost nodes, by host name;
+        none if the provider keeps no such disks.
+        """
         of = self._of(cluster)
         return of.lost_disks(cluster) if isinstance(of, DiskKeeper) else {}
 
@@ -158,4 +171,7 @@ class AllProviders:
         return KINDS[self._provider(cluster)].plural
 
     def _provider(self, cluster: str) -> str:
-        return next((kind for kind, other in self._others.items() if cluster in other.clusters()), CONTAINERS)
+        return next(
+            (kind for kind, other in self._others.items() if cluster in other.clusters()),
+            CONTAINERS,
+        )

@@ -14,7 +14,9 @@ class DisksInUse(KubedrillError):
         used: the names of these containers, by volume.
     """
 
-    def __init__(self, cluster: str, removed: Sequence[str], used: Mapping[str, Sequence[str]]) -> None:
+    def __init__(
+        self, cluster: str, removed: Sequence[str], used: Mapping[str, Sequence[str]]
+    ) -> None:
         super().__init__(
             f"{cluster} is removed, except for volumes that your own containers mount",
             evidence=[f"{volume}: mounted by {', '.join(users)}" for volume, users in used.items()],

@@ -31,7 +31,9 @@ def read_pieces(file: Path) -> Iterator[bytes]:
 
 
 def tar_stream(source: Path, path: str) -> Iterator[bytes]:
-    """Yield a tar of one file of this machine in pieces, so that the file is never in memory as a whole."""
+    """Yield a tar of one file of this machine in pieces,
+    so that the file is never in memory as a whole.
+    """
     entry = tarfile.TarInfo(path.lstrip("/"))
     entry.size = source.stat().st_size
     yield entry.tobuf()
@@ -41,7 +43,9 @@ def tar_stream(source: Path, path: str) -> Iterator[bytes]:
 
 
 def unpack(archive: bytes, target: Path) -> None:
-    """Unpack the regular files of a directory that Docker sent. Links and special files are left out.
+    """Unpack the regular files of a directory that Docker sent.
+
+    Links and special files are left out.
 
     Args:
         archive: a tar in which everything is below one directory.
@@ -64,7 +68,9 @@ def extract(tar: tarfile.TarFile, folder: Path) -> None:
     for member in tar:
         parts = PurePosixPath(member.name.lstrip("/")).parts
         if ".." in parts:
-            raise KubedrillError("cannot unpack an archive", evidence=[f"{member.name} would be outside of {folder}"])
+            raise KubedrillError(
+                "cannot unpack an archive", evidence=[f"{member.name} would be outside of {folder}"]
+            )
         path = folder.joinpath(*parts)
         if member.isdir():
             path.mkdir(parents=True, exist_ok=True)
@@ -82,8 +88,14 @@ def _save(tar: tarfile.TarFile, member: tarfile.TarInfo, path: Path, mode: int) 
 
 
 def save_file(pieces: Iterable[bytes], target: Path) -> None:
-    """Write the only file in a tar, which comes in pieces, to a file. The tar is never in memory as a whole."""
-    with io.BufferedReader(_Pieces(iter(pieces))) as stream, tarfile.open(fileobj=stream, mode="r|") as tar:
+    """Write the only file in a tar, which comes in pieces, to a file.
+
+    The tar is never in memory as a whole.
+    """
+    with (
+        io.BufferedReader(_Pieces(iter(pieces))) as stream,
+        tarfile.open(fileobj=stream, mode="r|") as tar,
+    ):
         for entry in tar:
             if (content := tar.extractfile(entry)) is not None:
                 with target.open("wb") as opened:
@@ -110,7 +122,8 @@ class _Pieces(io.RawIOBase):
         return True
 
     def close(self) -> None:
-        # Docker locks a container while it sends its files: after Ctrl-C, the container could not be removed.
+        # Docker locks a container while it sends its files: after Ctrl-C, the container could not
+        # be removed.
         if isinstance(self._pieces, Generator):
             self._pieces.close()
         super().close()

@@ -9,7 +9,8 @@ from kubedrill.providers.record import require_finished, resume_command
 
 # This file exists in nodes that have joined the cluster.
 JOINED = "/var/lib/kubedrill/joined"
-# This file exists on control planes of a cluster that was ready once, and may hold data that somebody needs.
+# This file exists on control planes of a cluster that was ready once, and may hold data that
+# somebody needs.
 READY = "/var/lib/kubedrill/ready"
 
 
@@ -29,10 +30,18 @@ def has_file(node: Node, path: str) -> bool:
 
 
 def half_restored(name: str, checkpoint: str) -> str:
-    """Return the status of a cluster whose restore was interrupted, and the command that continues the restore."""
-    return f"being restored to the checkpoint {checkpoint} (continue: {resume_command(name, 'restore', checkpoint)})"
+    """Return the status of a cluster whose restore was interrupted,
+    and the command that continues the restore.
+    """
+    return (
+        f"being restored to the checkpoint {checkpoint} (continue: "
+        f"{resume_command(name, 'restore', checkpoint)})"
+    )
 
 
 def require_no_unfinished_restore(name: str, checkpoint: str) -> None:
-    """Raise if a restore was interrupted. `checkpoint` is stored under RESTORING; '' if it is not."""
+    """Raise if a restore was interrupted.
+
+    `checkpoint` is stored under RESTORING; '' if it is not.
+    """
     require_finished(name, {"restore": checkpoint})

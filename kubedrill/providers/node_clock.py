@@ -1,4 +1,7 @@
-"""Compare a node's clock with this host's. A VM has a clock of its own, and so has a Docker daemon's other host."""
+"""Compare a node's clock with this host's.
+
+A VM has a clock of its own, and so has a Docker daemon's other host.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +12,8 @@ from kubedrill.providers.base import Node
 
 
 def ahead(node: Node, now: Callable[[], float] = time.time) -> float:
-    """Return how many seconds the clock of a running node is ahead of this host's; negative if it is behind.
+    """Return how many seconds the clock of a running node is ahead of this host's;
+    negative if it is behind.
 
     Args:
         now: returns this host's time in seconds since 1970.

@@ -23,7 +23,14 @@ def in_order(nodes: Iterable[Node]) -> list[Node]:
 
 def until_api_serves(node: Node, within: float) -> None:
     """Wait until a control plane's own API server is ready, whatever its kubeconfigs say."""
-    ask = ["curl", "--silent", "--insecure", "--max-time", "30", f"https://{node.address}:{_API}/readyz"]
+    ask = [
+        "curl",
+        "--silent",
+        "--insecure",
+        "--max-time",
+        "30",
+        f"https://{node.address}:{_API}/readyz",
+    ]
     until(
         lambda: node.run(ask, check=False, show=False),
         lambda said: (said.stdout == "ok", said.output.strip()[-200:]),
@@ -34,9 +41,11 @@ def until_api_serves(node: Node, within: float) -> None:
 
 
 def as_written(component: str, manifest: str) -> str:
-    """Return a shell script that fails unless a component runs with exactly the flags in its manifest.
+    """Return a shell script that fails unless a component runs with exactly the flags
+    in its manifest.
 
-    Only for programs that import it. kubedrill itself reads a manifest as YAML: see kube/components/static_manifest.py.
+    Only for programs that import it. kubedrill itself reads a manifest as YAML: see
+    kube/components/static_manifest.py.
     """
     return (
         f"wanted=$(sed -n 's/^    - \\(--.*\\)$/\\1/p' {manifest} | sort); "

@@ -1,6 +1,7 @@
 """What is stored with a cluster: its settings, where its API is, and which tasks were interrupted.
 
-Providers store strings. Released versions wrote the same keys and values, so their clusters need no migration.
+Providers store strings. Released versions wrote the same keys and values, so their clusters need no
+migration.
 """
 
 from __future__ import annotations
@@ -16,22 +17,31 @@ from kubedrill.providers.base import Provider, Resizable
 
 Task = Literal["install", "restore", "upgrade", "remove-node", "add-node"]
 
-# Keys of the stored strings: settings as JSON, exact Kubernetes version, and what the first nodes were built from.
+# Keys of the stored strings: settings as JSON, exact Kubernetes version, and what the first nodes
+# were built from.
 SPEC, VERSION, SOURCE = "spec", "version", "source"
 # The parts of those nodes as JSON. Older releases neither write nor read it.
 PARTS = "parts"
 # The API as this machine reaches it. Without a host it is LOCALHOST. Pods have a proxy on the way.
 PORT, HOST, PROXY = "api-port", "api-host", "api-proxy"
-# Only of a cluster that got its load balancer later: the API before that, and the load balancer's port.
+# Only of a cluster that got its load balancer later: the API before that, and the load balancer's
+# port.
 FIRST_PORT, FIRST_HOST, BALANCER_PORT = "first-api-port", "first-api-host", "balancer-api-port"
 # 'yes' if nodes can be lost with their disks, and the cluster was ready once.
 WAS_READY = "was-ready"
-# Only while a task is unfinished: 'by hand' if a learner installs Kubernetes, the checkpoint, the new minor version,
-# the node that leaves with the load balancer, the new node.
-INSTALLING, RESTORING, UPGRADING, REMOVING, ADDING = "installing", "restoring", "upgrading", "removing", "adding"
+# Only while a task is unfinished: 'by hand' if a learner installs Kubernetes, the checkpoint, the
+# new minor version, the node that leaves with the load balancer, the new node.
+INSTALLING, RESTORING, UPGRADING, REMOVING, ADDING = (
+    "installing",
+    "restoring",
+    "upgrading",
+    "removing",
+    "adding",
+)
 
 LOCALHOST = "127.0.0.1"
-# For each task: its key, what is unfinished, and the command that continues. They must be continued in this order.
+# For each task: its key, what is unfinished, and the command that continues. They must be continued
+# in this order.
 _TASKS: Mapping[Task, tuple[str, str, str]] = {
     "install": (INSTALLING, "installation {}", "course --check"),
     "restore": (RESTORING, "restore of the checkpoint {}", "restore {}"),
@@ -43,7 +53,10 @@ _TASKS: Mapping[Task, tuple[str, str, str]] = {
 
 @dataclass(frozen=True)
 class Endpoint:
-    """Where this machine reaches the API. `proxy` is the URL of an HTTP proxy on the way; '' for none."""
+    """Where this machine reaches the API.
+
+    `proxy` is the URL of an HTTP proxy on the way; '' for none.
+    """
 
     port: int
     host: str = LOCALHOST
@@ -55,12 +68,14 @@ class ClusterRecord:
     """What is stored with a cluster.
 
     Args:
-        source: 'modules' or 'packages', from which the first nodes were built; '' if that was not recorded.
+        source: 'modules' or 'packages', from which the first nodes were built; '' if that was not
+            recorded.
         first_api: the API before the cluster got its load balancer; None if it never got one.
         balancer_port: the port of that load balancer.
         was_ready: stored only if nodes can be lost with their disks.
         unfinished: interrupted tasks, each with its checkpoint, version or node.
-        parts: those of the first nodes, with what upgrades have replaced. Empty if an older release made the cluster.
+        parts: those of the first nodes, with what upgrades have replaced. Empty if an older release
+            made the cluster.
     """
 
     spec: ClusterSpec
@@ -74,7 +89,10 @@ class ClusterRecord:
 
     def ended(self, task: Task) -> ClusterRecord:
         """Return the record without an interrupted task."""
-        return replace(self, unfinished={detail: what for detail, what in self.unfinished.items() if detail != task})
+        return replace(
+            self,
+            unfinished={detail: what for detail, what in self.unfinished.items() if detail != task},
+        )
 
     def strings(self) -> dict[str, str]:
         """Return the strings that are stored."""
@@ -113,7 +131,9 @@ def read(stored: Mapping[str, str], name: str = "") -> ClusterRecord:
             todo=[f"remove it: invoke down --name {name}"],
         )
     api = Endpoint(int(stored[PORT]), stored.get(HOST, LOCALHOST), stored.get(PROXY, ""))
-    first = replace(api, port=int(stored.get(FIRST_PORT, 0)), host=stored.get(FIRST_HOST, LOCALHOST))
+    first = replace(
+        api, port=int(stored.get(FIRST_PORT, 0)), host=stored.get(FIRST_HOST, LOCALHOST)
+    )
     return ClusterRecord(
         ClusterSpec.of_metadata(stored),
         api,
@@ -127,7 +147,10 @@ def read(stored: Mapping[str, str], name: str = "") -> ClusterRecord:
 
 
 def changed(stored: Mapping[str, str], old: ClusterRecord, new: ClusterRecord) -> dict[str, str]:
-    """Return the stored strings with the differences between two records. All others stay, also unknown ones."""
+    """Return the stored strings with the differences between two records.
+
+    All others stay, also unknown ones.
+    """
     before, after = old.strings(), new.strings()
     kept = {key: value for key, value in stored.items() if key not in before or key in after}
     return {**kept, **{key: value for key, value in after.items() if value != before.get(key)}}
@@ -153,7 +176,9 @@ def stored(provider: Provider, name: str) -> Mapping[str, str]:
     """
     found = provider.network(name)
     if found is None:
-        raise KubedrillError(f"the network of {name} is gone", todo=[f"run: invoke down --name {name}"])
+        raise KubedrillError(
+            f"the network of {name} is gone", todo=[f"run: invoke down --name {name}"]
+        )
     return found.metadata
 
 
@@ -174,7 +199,11 @@ def require_finished(name: str, unfinished: Mapping[Task, str], but: Collection[
                 evidence=["nodes may be missing, or from different points in time"] if half else [],
                 todo=[
                     f"continue: {resume_command(name, task, what)}",
-                    *([f"or remove the cluster, and its checkpoints: invoke down --name {name}"] if half else []),
+                    *(
+                        [f"or remove the cluster, and its checkpoints: invoke down --name {name}"]
+                        if half
+                        else []
+                    ),
                 ],
             )
 
@@ -185,5 +214,9 @@ def resume_command(name: str, task: Task, what: str) -> str:
 
 
 def describe(name: str, task: Task, what: str) -> str:
-    """Describe an interrupted task: 'unfinished removal of control-plane-2 (continue: invoke ...)'."""
-    return f"unfinished {_TASKS[task][1].format(what)} (continue: {resume_command(name, task, what)})"
+    """Describe an interrupted task: 'unfinished removal of control-plane-2 (continue:
+    invoke ...)'.
+    """
+    return (
+        f"unfinished {_TASKS[task][1].format(what)} (continue: {resume_command(name, task, what)})"
+    )

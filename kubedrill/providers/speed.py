@@ -1,4 +1,7 @@
-"""Measure how many times slower than real hardware a node is. Emulated VMs are 12 to 27 times slower."""
+"""Measure how many times slower than real hardware a node is.
+
+Emulated VMs are 12 to 27 times slower.
+"""
 
 from __future__ import annotations
 
@@ -22,28 +25,34 @@ REFERENCE = 0.2
 _MOST = 30.0
 # The same for counting to _COUNT in Python.
 _COUNT, _COUNT_REFERENCE = 100_000, 0.0032
-# Kubernetes' defaults bear a node that is three times slower than real hardware: its API server starts in a minute.
+# Kubernetes' defaults bear a node that is three times slower than real hardware: its API server
+# starts in a minute.
 _DEFAULTS_BEAR = 4.0
 # Seconds after which a node counts as slow.
 _SURE = 5.0
 # Long time limits, and pauses between polls, grow by this factor at most.
 MOST_PATIENCE = 6.0
-# Seconds up to which a time limit grows by the whole factor. A longer limit has a wide margin already.
+# Seconds up to which a time limit grows by the whole factor. A longer limit has a wide margin
+# already.
 _SHORT = 300.0
 # Tests on emulated machines slow all clocks, and set this variable to the factor.
 SLOWED = "KUBEDRILL_SLOWED_CLOCK"
 
 
 def measure_processor(node: Node) -> float:
-    """Return how many times slower than real hardware the processor of a node is; 1 if Kubernetes' defaults suffice.
+    """Return how many times slower than real hardware the processor of a node is;
+    1 if Kubernetes' defaults suffice.
 
     Only processor time counts, so that other work on a shared host makes no difference.
     """
-    return processor_factor(node.run(["bash", "-c", TIMED], timeout=300, show=False).stderr, node.name)
+    return processor_factor(
+        node.run(["bash", "-c", TIMED], timeout=300, show=False).stderr, node.name
+    )
 
 
 def processor_factor(timed: str, name: str) -> float:
-    """Return how many times slower than real hardware a processor is; 1 if Kubernetes' defaults suffice.
+    """Return how many times slower than real hardware a processor is;
+    1 if Kubernetes' defaults suffice.
 
     Args:
         timed: what TIMED printed.
@@ -57,10 +66,12 @@ def processor_factor(timed: str, name: str) -> float:
 
 
 def this_machine() -> float:
-    """Return how many times slower than real hardware this host is; 1 if Kubernetes' defaults suffice.
+    """Return how many times slower than real hardware this host is;
+    1 if Kubernetes' defaults suffice.
 
-    Takes 20 ms on real hardware. Only the processor time of this thread counts, so that other work makes no difference.
-    A host may slow down its VMs for a moment, so a slow node is measured for some seconds.
+    Takes 20 ms on real hardware. Only the processor time of this thread counts, so that other work
+    makes no difference. A host may slow down its VMs for a moment, so a slow node is measured for
+    some seconds.
     """
     fastest = [math.inf]
 
@@ -69,19 +80,29 @@ def this_machine() -> float:
         return machine_factor(min(fastest))
 
     with contextlib.suppress(TimedOut):
-        until(measured, lambda slow: (slow == 1, f"{slow:g} times"), within=_SURE, every=0.2, what="a fast processor")
+        until(
+            measured,
+            lambda slow: (slow == 1, f"{slow:g} times"),
+            within=_SURE,
+            every=0.2,
+            what="a fast processor",
+        )
     return machine_factor(min(fastest))
 
 
 def of(host: DockerHost) -> float:
-    """Return how many times slower than real hardware a node is; 1 if Kubernetes' defaults suffice."""
+    """Return how many times slower than real hardware a node is;
+    1 if Kubernetes' defaults suffice.
+    """
     if host.is_this_one:
         return this_machine()
     return processor_factor((host.files / docker_host.SPEED).read_text(), "Docker's host")
 
 
 def machine_factor(seconds: float) -> float:
-    """Return how many times slower than real hardware a node is that took this many seconds to count."""
+    """Return how many times slower than real hardware a node is that took this many
+    seconds to count.
+    """
     times = seconds / _COUNT_REFERENCE
     return 1.0 if times < _DEFAULTS_BEAR else round(min(times, _MOST), 1)
 
@@ -102,10 +123,15 @@ def patience(slow: float) -> float:
 
 
 def limit(seconds: float, slow: float) -> float:
-    """Return a time limit for nodes that are `slow` times slower than real hardware, given that for real hardware."""
+    """Return a time limit for nodes that are `slow` times slower than real hardware,
+    given that for real hardware.
+    """
     return max(seconds * patience(slow), min(seconds * slow, _SHORT))
 
 
 def clock_slowdown() -> str:
-    """Return how many times slower than the real one the clock of this run is. Empty for the real clock."""
+    """Return how many times slower than the real one the clock of this run is.
+
+    Empty for the real clock.
+    """
     return os.environ.get(SLOWED, "")

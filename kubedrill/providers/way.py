@@ -17,7 +17,9 @@ _OPEN = 30
 
 
 def is_open_to_all(proxy: str) -> bool:
-    """Return whether a proxy serves requests without a password, as those of clusters in pods once did."""
+    """Return whether a proxy serves requests without a password,
+    as those of clusters in pods once did.
+    """
     way = urlsplit(proxy)
     connection = http.client.HTTPConnection(way.hostname or "", way.port, timeout=_SECONDS)
     with contextlib.closing(connection), contextlib.suppress(OSError, http.client.HTTPException):

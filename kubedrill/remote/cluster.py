@@ -37,7 +37,8 @@ class ForeignCluster(Cluster):
     """Handle of a cluster that is known by a kubeconfig alone.
 
     Args:
-        image: name of the image with the programs `hello` and `probe`, as the cluster's nodes pull it.
+        image: name of the image with the programs `hello` and `probe`, as the cluster's nodes pull
+            it.
         chooses_users: whether the cluster itself decides as whom pods run, as OpenShift does.
         on_nodes: whether the user allows faults on nodes.
     """
@@ -73,7 +74,8 @@ class ForeignNode:
     def refusal(self) -> KubedrillError:
         """Return the error of everything that the API cannot do."""
         return KubedrillError(
-            f"{self.name} can only be reached through the API", todo=["use a cluster of kubedrill's own: invoke up"]
+            f"{self.name} can only be reached through the API",
+            todo=["use a cluster of kubedrill's own: invoke up"],
         )
 
     def _refuse(self, *_: Any, **__: Any) -> Any:
@@ -89,12 +91,17 @@ def attach(login: Login, image: str, pull_secret: str = "") -> ForeignCluster:
     A user who may not list nodes gets a handle without nodes.
     """
     login.begin()
-    version = json.loads(login.kubectl("version", "--output=json").stdout)["serverVersion"]["gitVersion"]
+    version = json.loads(login.kubectl("version", "--output=json").stdout)["serverVersion"][
+        "gitVersion"
+    ]
     try:
         seen = Kube(login.kubeconfig, timeout=_SECONDS).nodes()
     except ApiUnavailable:
         seen = ()
-    nodes = [ForeignNode(node.name, "control-plane" if node.control_plane else "worker", node.address) for node in seen]
+    nodes = [
+        ForeignNode(node.name, "control-plane" if node.control_plane else "worker", node.address)
+        for node in seen
+    ]
     planes = sum(node.role == "control-plane" for node in nodes)
     spec = ForeignSpec.model_construct(
         name=short_name(login), control_planes=planes, workers=len(nodes) - planes, exact=version
@@ -111,7 +118,10 @@ def attach(login: Login, image: str, pull_secret: str = "") -> ForeignCluster:
 
 
 def remember(login: Login, image: str, pull_secret: str = "") -> None:
-    """Keep which context a cluster's short name stands for, so that `invoke heal` finds it. No secret is kept."""
+    """Keep which context a cluster's short name stands for, so that `invoke heal` finds it.
+
+    No secret is kept.
+    """
     kept = {
         "context": login.context,
         "files": [str(file) for file in login.files],
@@ -122,7 +132,8 @@ def remember(login: Login, image: str, pull_secret: str = "") -> None:
 
 
 def recall(name: str) -> tuple[Login, str, str] | None:
-    """Return the login of a cluster by its short name, with the image and the pull secret of its drills.
+    """Return the login of a cluster by its short name,
+    with the image and the pull secret of its drills.
 
     Returns:
         None if no such cluster was used here.
@@ -132,12 +143,17 @@ def recall(name: str) -> tuple[Login, str, str] | None:
         return None
     try:
         kept = json.loads(file.read_text())
-        context, files, image, secret = (kept[key] for key in ("context", "files", "image", "pull_secret"))
+        context, files, image, secret = (
+            kept[key] for key in ("context", "files", "image", "pull_secret")
+        )
     except (ValueError, KeyError, TypeError) as error:
         raise KubedrillError(
             f"the file that says where {name} is cannot be read",
             evidence=[f"{file}: {error}"],
-            todo=["run a drill there again, which writes it anew: invoke scenario hello --context NAME"],
+            todo=[
+                "run a drill there again, which writes it anew: "
+                "invoke scenario hello --context NAME"
+            ],
         ) from error
     return Login.among(context, [Path(file) for file in files]), image, secret
 

@@ -1,4 +1,6 @@
-"""The dry run for a cluster that kubedrill did not create: what its platform and the user's rights allow."""
+"""The dry run for a cluster that kubedrill did not create:
+what its platform and the user's rights allow.
+"""
 
 from __future__ import annotations
 
@@ -42,7 +44,12 @@ def list_nodes(kubectl: Kubectl) -> list[Object]:
 
 
 def judge(
-    nodes: Sequence[Object], lacking: Sequence[Right], hindered: Mapping[str, str], where: str, *, on_nodes: bool
+    nodes: Sequence[Object],
+    lacking: Sequence[Right],
+    hindered: Mapping[str, str],
+    where: str,
+    *,
+    on_nodes: bool,
 ) -> list[DoctorFinding]:
     """Return the rows of the dry run. This function is pure.
 
@@ -52,7 +59,11 @@ def judge(
     """
     rbac = f"invoke doctor {where}{' --allow nodes' if on_nodes else ''} --rbac"
     ask = f"print the permissions for an administrator: {rbac}"
-    rows = _about(nodes) if nodes else [DoctorFinding("platform", "unknown: you may not list nodes", "fail", ask)]
+    rows = (
+        _about(nodes)
+        if nodes
+        else [DoctorFinding("platform", "unknown: you may not list nodes", "fail", ask)]
+    )
     rows += [_drill(name, rules, lacking, hindered, ask) for name, rules in rights.BY_API.items()]
     if on_nodes:
         victims = _victims(nodes)
@@ -65,14 +76,27 @@ def judge(
         ]
     else:
         victims = DoctorFinding(
-            "faults on nodes", "not allowed", "warn", f"for {' and '.join(rights.ON_NODES)}: --allow nodes"
+            "faults on nodes",
+            "not allowed",
+            "warn",
+            f"for {' and '.join(rights.ON_NODES)}: --allow nodes",
         )
     return [
         *rows,
         _by_api(lacking),
         victims,
-        DoctorFinding("other faults", "not possible: kill, pause, power off", "warn", "they need the provider's API"),
-        DoctorFinding("lanes", "API: reads, writes, watch; inside: Service, DNS", "ok", "no Service from outside"),
+        DoctorFinding(
+            "other faults",
+            "not possible: kill, pause, power off",
+            "warn",
+            "they need the provider's API",
+        ),
+        DoctorFinding(
+            "lanes",
+            "API: reads, writes, watch; inside: Service, DNS",
+            "ok",
+            "no Service from outside",
+        ),
     ]
 
 
@@ -81,23 +105,34 @@ def _about(nodes: Sequence[Object]) -> list[DoctorFinding]:
     count = Counter(kind.name for kind in found)
     planes = sum(map(is_control_plane, nodes))
     all_nodes = several(len(nodes), "node")
-    size = f"{planes}+{len(nodes) - planes} nodes" if planes else f"{all_nodes}, and a control plane out of sight"
+    size = (
+        f"{planes}+{len(nodes) - planes} nodes"
+        if planes
+        else f"{all_nodes}, and a control plane out of sight"
+    )
     kinds = ", ".join(
-        f"{name} ({several(number, 'node')})" if len(count) > 1 else name for name, number in count.items()
+        f"{name} ({several(number, 'node')})" if len(count) > 1 else name
+        for name, number in count.items()
     )
     versions = ", ".join(sorted({objects.kubelet_version(node) for node in nodes}))
     besides = "; ".join(dict.fromkeys(kind.besides for kind in found if kind.besides))
     broken = unready([snapshots.node(node) for node in nodes])
     return [
         DoctorFinding("platform", f"{kinds}; {size}; Kubernetes {versions}", "ok", besides),
-        DoctorFinding("nodes", f"not Ready: {', '.join(broken)}", "fail", "drills begin on healthy clusters")
+        DoctorFinding(
+            "nodes", f"not Ready: {', '.join(broken)}", "fail", "drills begin on healthy clusters"
+        )
         if broken
         else DoctorFinding("nodes", "all Ready", "ok"),
     ]
 
 
 def _drill(
-    name: str, rules: Sequence[Rule], lacking: Sequence[Right], hindered: Mapping[str, str], ask: str
+    name: str,
+    rules: Sequence[Rule],
+    lacking: Sequence[Right],
+    hindered: Mapping[str, str],
+    ask: str,
 ) -> DoctorFinding:
     if wanting := _wanting(rules, lacking):
         return DoctorFinding(name, f"you may not {rights.described(wanting)}", "fail", ask)
@@ -131,6 +166,8 @@ def _victims(nodes: Sequence[Object]) -> DoctorFinding:
     if possible:
         more = f" and {len(possible) - _NAMED} more" if len(possible) > _NAMED else ""
         where = ", ".join(possible[:_NAMED]) + more
-        return DoctorFinding("faults on nodes", f"stop the kubelet, add a static pod: on {where}", "ok")
+        return DoctorFinding(
+            "faults on nodes", f"stop the kubelet, add a static pod: on {where}", "ok"
+        )
     why = "; ".join(dict.fromkeys(reasons.values())) or "you may not list nodes"
     return DoctorFinding("faults on nodes", f"not possible: {why}", "fail")

@@ -33,8 +33,8 @@ from kubedrill.remote.platform import platforms
 class SilenceNode(OnNode):
     """A stopped kubelet: the cluster hears nothing of the node any more, while its pods go on.
 
-    Nothing can be run on such a node through the API. The undo deletes kubedrill's pod there, which makes the pod start
-    the kubelet. If that fails, the node does so when its time limit ends.
+    Nothing can be run on such a node through the API. The undo deletes kubedrill's pod there, which
+    makes the pod start the kubelet. If that fails, the node does so when its time limit ends.
 
     Args:
         unit: the systemd unit that runs the kubelet.
@@ -53,7 +53,8 @@ class SilenceNode(OnNode):
         """Return a plan that stops the kubelet; the undo starts it."""
         node = node_name(cluster, self.node)
         active = Command(node, ("systemctl", "is-active", self.unit))
-        # The answer to the command passes through the kubelet, so the kubelet must end a moment later.
+        # The answer to the command passes through the kubelet, so the kubelet must end a moment
+        # later.
         stop = (
             "systemd-run",
             "--quiet",
@@ -79,7 +80,10 @@ class SilenceNode(OnNode):
             Plan(
                 before=(active,),
                 inject=(Command(node, stop),),
-                undo=(Command(ANY_CONTROL_PLANE, delete), Command(node, ("systemctl", "start", self.unit))),
+                undo=(
+                    Command(ANY_CONTROL_PLANE, delete),
+                    Command(node, ("systemctl", "start", self.unit)),
+                ),
                 healed=(active,),
             ),
         )
@@ -88,14 +92,18 @@ class SilenceNode(OnNode):
 def for_shared_cluster(fault: Fault, cluster: ForeignCluster) -> Fault:
     """Return a fault of a drill in a form that does no harm to others.
 
-    A drain evicts only the drill's own pods, and a static pod uses the user's image. Instead of killing a node, its
-    kubelet is stopped: nothing here could start the node again.
+    A drain evicts only the drill's own pods, and a static pod uses the user's image. Instead of
+    killing a node, its kubelet is stopped: nothing here could start the node again.
     """
     if isinstance(fault, Drain):
         return replace(fault, only=own_pods("hello"))
     if isinstance(fault, KillNode):
-        return SilenceNode(fault.node, platforms(list_nodes(cluster.login.kubectl))[fault.subject].kubelet)
+        return SilenceNode(
+            fault.node, platforms(list_nodes(cluster.login.kubectl))[fault.subject].kubelet
+        )
     if isinstance(fault, StaticPod):
         with contextlib.suppress(yaml.YAMLError):  # a drill may want a malformed manifest
-            return replace(fault, manifest=to_yaml([adapted(yaml.safe_load(fault.manifest), cluster)]))
+            return replace(
+                fault, manifest=to_yaml([adapted(yaml.safe_load(fault.manifest), cluster)])
+            )
     return fault

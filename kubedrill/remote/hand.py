@@ -1,4 +1,5 @@
-"""`NodeShell`, a privileged pod on one node, which runs commands as if they were typed on the node itself.
+"""`NodeShell`, a privileged pod on one node,
+which runs commands as if they were typed on the node itself.
 
 Whoever deletes the pod heals the node at once, even if its kubelet is stopped.
 """
@@ -19,8 +20,9 @@ from kubedrill.system.locks import Owner
 from kubedrill.system.shell import Result, pasteable
 from kubedrill.system.wait import CheckResult, until
 
-# The pod always has this name, so there is never more than one: kubedrill breaks one node at a time. The name cannot
-# change: Roles that administrators have applied let the pod watch itself by it.
+# The pod always has this name, so there is never more than one: kubedrill breaks one node at a
+# time. The name cannot change: Roles that administrators have applied let the pod watch itself by
+# it.
 POD = "hand"
 # Seconds after which the kubelet ends a pod that a killed drill left.
 _LIFE = 3600
@@ -29,11 +31,17 @@ _STARTED = 180
 # Annotation of the pod: the machine whose drill created it.
 _MACHINE = "kubedrill/computer"
 # What kubectl says if the pod was deleted or has ended.
-_GONE = (f'pods "{POD}" not found', f'container not found ("{POD}")', "cannot exec into a deleted pod", "completed pod")
-# What the API says if the next try may succeed: the controller manager gives a new namespace its ServiceAccount.
+_GONE = (
+    f'pods "{POD}" not found',
+    f'container not found ("{POD}")',
+    "cannot exec into a deleted pod",
+    "completed pod",
+)
+# What the API says if the next try may succeed: the controller manager gives a new namespace its
+# ServiceAccount.
 _AGAIN = ("AlreadyExists", 'serviceaccount "default" not found')
-# Enters the namespaces of the node's first process. Not every image has nsenter, but nearly every node does. Its
-# libraries are the node's, too, so the node's dynamic linker starts it.
+# Enters the namespaces of the node's first process. Not every image has nsenter, but nearly every
+# node does. Its libraries are the node's, too, so the node's dynamic linker starts it.
 _ENTER = """
 PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 export PATH
@@ -48,11 +56,12 @@ for linker in $root/lib64/ld-linux-x86-64.so.2 $root/lib/ld-linux-aarch64.so.1; 
 done
 echo "neither the image nor the node has nsenter" >&2
 exit 127
-"""
+"""  # noqa: E501
 
 
-# The pod's own process. Somebody who deletes the pod wants the node back, but a stopped kubelet cannot tell the pod. So
-# the pod asks the API, and then undoes at once what the node would undo later by itself.
+# The pod's own process. Somebody who deletes the pod wants the node back, but a stopped kubelet
+# cannot tell the pod. So the pod asks the API, and then undoes at once what the node would undo
+# later by itself.
 _WATCH = """
 trap : TERM
 account=/var/run/secrets/kubernetes.io/serviceaccount
@@ -62,7 +71,7 @@ until curl --silent --max-time 5 --cacert $account/ca.crt --header "Authorizatio
     sleep 1
 done
 exec sh -c "$3" sh sh -c "$4"
-"""
+"""  # noqa: E501
 
 
 class NodeShell:
@@ -78,13 +87,18 @@ class NodeShell:
         self._there = False
 
     def run(
-        self, argv: Sequence[str], *, stdin: str | None = None, check: bool = True, timeout: float | None = None
+        self,
+        argv: Sequence[str],
+        *,
+        stdin: str | None = None,
+        check: bool = True,
+        timeout: float | None = None,
     ) -> Result:
         """Run a command on the node, as root, in the namespaces of its first process.
 
         Raises:
-            CommandFailed: the exit status was not 0 (with `check`), the command ran out of time, or the node's kubelet
-                does not answer.
+            CommandFailed: the exit status was not 0 (with `check`), the command ran out of time, or
+                the node's kubelet does not answer.
             Busy: another drill has such a pod.
             KubedrillError: the cluster refuses the pod.
             TimedOut: the pod does not start.
@@ -92,7 +106,19 @@ class NodeShell:
         if not self._there:
             self._create()
         told = ("--stdin",) if stdin is not None else ()
-        inside = ("exec", "--namespace", rights.NODES, POD, *told, "--", "sh", "-c", _ENTER, "sh", *argv)
+        inside = (
+            "exec",
+            "--namespace",
+            rights.NODES,
+            POD,
+            *told,
+            "--",
+            "sh",
+            "-c",
+            _ENTER,
+            "sh",
+            *argv,
+        )
         try:
             result = self._kubectl(*inside, stdin=stdin, check=False, timeout=timeout or 90)
         except CommandFailed as error:
@@ -104,7 +130,9 @@ class NodeShell:
 
     def _create(self) -> None:
         """Create the pod, and wait until it runs."""
-        if not self._kubectl("get", "namespace", rights.NODES, "--ignore-not-found", "-o", "name").stdout:
+        if not self._kubectl(
+            "get", "namespace", rights.NODES, "--ignore-not-found", "-o", "name"
+        ).stdout:
             space, *rest = rights.own_objects(rights.NODES)
             space["metadata"]["labels"] |= OWNER
             self._order([space, *rest])
@@ -124,18 +152,24 @@ class NodeShell:
         Raises:
             Busy: the pod belongs to another drill.
         """
-        said = self._kubectl("get", "pod", "--namespace", rights.NODES, POD, "--ignore-not-found", "-o", "json").stdout
+        said = self._kubectl(
+            "get", "pod", "--namespace", rights.NODES, POD, "--ignore-not-found", "-o", "json"
+        ).stdout
         if not said:
             self._order([self._pod])
             return {}
         found: dict[str, Any] = json.loads(said)
-        if found.get("status", {}).get("phase") in ("Succeeded", "Failed"):  # its time limit has ended
+        # Its time limit has ended.
+        if found.get("status", {}).get("phase") in ("Succeeded", "Failed"):
             self._kubectl("delete", "pod", "--namespace", rights.NODES, POD, "--ignore-not-found")
             return {}
-        if "deletionTimestamp" in found["metadata"] or (_is_mine(found) and found["spec"]["nodeName"] == self._node):
+        if "deletionTimestamp" in found["metadata"] or (
+            _is_mine(found) and found["spec"]["nodeName"] == self._node
+        ):
             return found
         raise Busy(
-            f"another drill breaks the node {found['spec']['nodeName']}; only one node is broken at a time",
+            f"another drill breaks the node {found['spec']['nodeName']}; "
+            "only one node is broken at a time",
             todo=[f"if no drill is running: kubectl delete pod --namespace {rights.NODES} {POD}"],
         )
 
@@ -159,7 +193,9 @@ def remove(kubectl: Kubectl, say: Callable[[str], None] = lambda _: None) -> Non
     if not said or not _is_mine(json.loads(said)):
         return
     kubectl("delete", "pod", POD, *where, "--timeout=60s")
-    labels = json.loads(kubectl("get", "namespace", rights.NODES, "-o", "json").stdout)["metadata"]["labels"]
+    labels = json.loads(kubectl("get", "namespace", rights.NODES, "-o", "json").stdout)["metadata"][
+        "labels"
+    ]
     if OWNER.items() <= labels.items():
         NamespaceRemover(kubectl, say).remove(rights.NODES)
 
@@ -169,7 +205,11 @@ def pod(node: str, image: str, pull_secret: str = "") -> dict[str, Any]:
     return {
         "apiVersion": "v1",
         "kind": "Pod",
-        "metadata": {"name": POD, "namespace": rights.NODES, "annotations": {_MACHINE: Owner.me().boot}},
+        "metadata": {
+            "name": POD,
+            "namespace": rights.NODES,
+            "annotations": {_MACHINE: Owner.me().boot},
+        },
         "spec": {
             "nodeName": node,
             "hostPID": True,
@@ -200,6 +240,11 @@ def _runs(found: dict[str, Any]) -> CheckResult:
     status = found.get("status", {})
     if "deletionTimestamp" in found.get("metadata", {}):
         return False, "the pod of the last fault is still ending"
-    waiting = [container.get("state", {}).get("waiting", {}) for container in status.get("containerStatuses", [])]
-    why = "; ".join(f"{item['reason']}: {item.get('message', '')}" for item in waiting if item.get("reason"))
+    waiting = [
+        container.get("state", {}).get("waiting", {})
+        for container in status.get("containerStatuses", [])
+    ]
+    why = "; ".join(
+        f"{item['reason']}: {item.get('message', '')}" for item in waiting if item.get("reason")
+    )
     return status.get("phase") == "Running", why or status.get("phase", "the pod was just created")

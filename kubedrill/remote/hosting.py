@@ -1,4 +1,6 @@
-"""Tell whether a cluster can run the nodes of a lab as pods: `invoke doctor --provider kubernetes --context CTX`."""
+"""Tell whether a cluster can run the nodes of a lab as pods:
+`invoke doctor --provider kubernetes --context CTX`.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +22,8 @@ from kubedrill.remote.safeguards import hosts, name_of
 from kubedrill.terminal.console import several
 
 _ALL = ("get", "list", "create", "delete")
-# What a user needs who brings labs up. Whoever makes a Role must have its rights: here, to watch pods.
+# What a user needs who brings labs up. Whoever makes a Role must have its rights: here, to watch
+# pods.
 RULES = (
     Rule("", ("nodes",), ("list",)),
     Rule("", ("namespaces", "pods"), (*_ALL, "watch")),
@@ -31,7 +34,9 @@ RULES = (
     Rule("rbac.authorization.k8s.io", ("roles", "rolebindings"), ("create",)),
 )
 # On OpenShift, what lets pods be privileged. Whoever gives the lab's pods this right must have it.
-_CONSTRAINT = Rule("security.openshift.io", ("securitycontextconstraints",), ("use",), names=("privileged",))
+_CONSTRAINT = Rule(
+    "security.openshift.io", ("securitycontextconstraints",), ("use",), names=("privileged",)
+)
 # Platforms that run no privileged pods.
 _UNABLE = ("Windows", "virtual node", "EKS Fargate", "GKE Autopilot")
 
@@ -52,11 +57,21 @@ def examine(kubectl: Kubectl, spec: ClusterSpec) -> list[DoctorFinding]:
         stdin=json.dumps(objects.home("doctor", "kubedrill-doctor")),
         check=False,
     )
-    return judge(spec, nodes, lacking, reachable(addresses_of(nodes)), "" if home.status == 0 else home.output.strip())
+    return judge(
+        spec,
+        nodes,
+        lacking,
+        reachable(addresses_of(nodes)),
+        "" if home.status == 0 else home.output.strip(),
+    )
 
 
 def judge(
-    spec: ClusterSpec, nodes: Sequence[Object], lacking: Sequence[Right], answering: Sequence[str], refusal: str
+    spec: ClusterSpec,
+    nodes: Sequence[Object],
+    lacking: Sequence[Right],
+    answering: Sequence[str],
+    refusal: str,
 ) -> list[DoctorFinding]:
     """Return the rows of the dry run. This function is pure.
 
@@ -70,24 +85,47 @@ def judge(
         DoctorFinding("rights", f"you may not {rights.described(lacking)}", "fail", ask)
         if lacking
         else DoctorFinding("rights", "all that a cluster of pods needs", "ok"),
-        DoctorFinding("namespace", refusal.splitlines()[-1], "fail", "it needs the Pod Security level 'privileged'")
+        DoctorFinding(
+            "namespace",
+            refusal.splitlines()[-1],
+            "fail",
+            "it needs the Pod Security level 'privileged'",
+        )
         if refusal
-        else DoctorFinding("namespace", "can be created, with the Pod Security level 'privileged'", "ok"),
+        else DoctorFinding(
+            "namespace", "can be created, with the Pod Security level 'privileged'", "ok"
+        ),
         *(_about(spec, nodes) if nodes else []),
-        DoctorFinding("way to the nodes", f"your machine reaches {answering[0]}", "ok", "node ports must be open, too")
+        DoctorFinding(
+            "way to the nodes",
+            f"your machine reaches {answering[0]}",
+            "ok",
+            "node ports must be open, too",
+        )
         if answering
         else DoctorFinding(
-            "way to the nodes", "no kubelet responds", "warn", "their node ports must be open to your machine"
+            "way to the nodes",
+            "no kubelet responds",
+            "warn",
+            "their node ports must be open to your machine",
         ),
     ]
 
 
 def _about(spec: ClusterSpec, nodes: Sequence[Object]) -> list[DoctorFinding]:
     kinds, there = platforms(nodes), {node.name for node in hosts(list(map(snapshots.node, nodes)))}
-    able = [node for node in nodes if name_of(node) in there and kinds[name_of(node)].name not in _UNABLE]
+    able = [
+        node
+        for node in nodes
+        if name_of(node) in there and kinds[name_of(node)].name not in _UNABLE
+    ]
     names = ", ".join(sorted({kind.name for kind in kinds.values()}))
     if not able:
-        return [DoctorFinding("hosts", f"{names}: no node takes privileged pods", "fail", "use another cluster")]
+        return [
+            DoctorFinding(
+                "hosts", f"{names}: no node takes privileged pods", "fail", "use another cluster"
+            )
+        ]
     needed, room = objects.requests(spec), [objects.allocatable(node) for node in able]
     cores, memory = (sum(amount[index] for amount in room) for index in (0, 1))
     fits = needed[0] <= cores and needed[1] <= memory
@@ -97,6 +135,7 @@ def _about(spec: ClusterSpec, nodes: Sequence[Object]) -> list[DoctorFinding]:
             "room",
             f"{cores:g} cores and {memory:.0f} GiB, of which other pods use a part",
             "ok" if fits else "fail",
-            f"{spec.control_planes}+{spec.workers} nodes request {needed[0]:g} cores and {needed[1]:.1f} GiB",
+            f"{spec.control_planes}+{spec.workers} nodes request {needed[0]:g} cores and "
+            f"{needed[1]:.1f} GiB",
         ),
     ]

@@ -24,8 +24,14 @@ from kubedrill.system.shell import Result
 
 # Keys whose value is a path. A relative path begins in the directory of its kubeconfig.
 _PATHS = ("certificate-authority", "client-certificate", "client-key", "tokenFile")
-# All other single values of a kubeconfig are strings, even if they look like numbers, dates or booleans.
-_NO_STRINGS = ("insecure-skip-tls-verify", "disable-compression", "provideClusterInfo", "extensions")
+# All other single values of a kubeconfig are strings, even if they look like numbers, dates or
+# booleans.
+_NO_STRINGS = (
+    "insecure-skip-tls-verify",
+    "disable-compression",
+    "provideClusterInfo",
+    "extensions",
+)
 _NULL = "tag:yaml.org,2002:null"
 
 
@@ -34,7 +40,8 @@ class Login:
     """A user's access to a cluster.
 
     Args:
-        kubeconfig: text of a kubeconfig that has this context alone and works in any directory. It may hold secrets.
+        kubeconfig: text of a kubeconfig that has this context alone and works in any directory. It
+            may hold secrets.
         files: the user's kubeconfigs, in kubectl's order.
     """
 
@@ -52,7 +59,9 @@ class Login:
             file: a kubeconfig; '' for the files that kubectl reads.
         """
         if file and not Path(file).expanduser().exists():
-            raise NotFound(f"there is no kubeconfig {file}", todo=["name another file: --kubeconfig FILE"])
+            raise NotFound(
+                f"there is no kubeconfig {file}", todo=["name another file: --kubeconfig FILE"]
+            )
         return cls.among(context, [Path(file).expanduser()] if file else kubeconfig_files.listed())
 
     @classmethod
@@ -66,7 +75,9 @@ class Login:
             raise _no_context(name, roots, files)
         entries = {"contexts": chosen}
         for key, of in (("clusters", "cluster"), ("users", "user")):
-            directory, found = _find(roots, key, kubeconfig_yaml.scalar(kubeconfig_yaml.get(chosen, of)) or "")
+            directory, found = _find(
+                roots, key, kubeconfig_yaml.scalar(kubeconfig_yaml.get(chosen, of)) or ""
+            )
             if found is not None:
                 _make_absolute(found, directory)
                 entries[key] = found
@@ -77,14 +88,19 @@ class Login:
                 evidence=[f"kubeconfig: {_listed(files)}"],
                 todo=[f"see how kubectl reads it: kubectl config view --minify --context {name}"],
             )
-        if (proxy := proxies.of_url(server)) and kubeconfig_yaml.get(entries["clusters"], "proxy-url") is None:
+        if (proxy := proxies.of_url(server)) and kubeconfig_yaml.get(
+            entries["clusters"], "proxy-url"
+        ) is None:
             kubeconfig_yaml.put(entries["clusters"], "proxy-url", kubeconfig_yaml.text(proxy))
         return cls(name, server, _write(name, entries), files)
 
     def begin(self) -> None:
-        """Let a login plugin ask the user something, if there is a terminal. Plugins keep the login for later calls.
+        """Let a login plugin ask the user something, if there is a terminal.
 
-        Other calls of kubectl have no terminal. A plugin that waits for a code or a browser would wait in silence.
+        Plugins keep the login for later calls.
+
+        Other calls of kubectl have no terminal. A plugin that waits for a code or a browser would
+        wait in silence.
 
         Raises:
             KubedrillError: kubectl cannot log in or reach the API. It has told the user why.
@@ -103,7 +119,9 @@ class Login:
         users = yaml.safe_load(self.kubeconfig).get("users") or []
         return any((user.get("user") or {}).get("exec") for user in users)
 
-    def kubectl(self, *arguments: str, stdin: str | None = None, check: bool = True, timeout: float = 90) -> Result:
+    def kubectl(
+        self, *arguments: str, stdin: str | None = None, check: bool = True, timeout: float = 90
+    ) -> Result:
         """Run kubectl on this host, with the user's own kubeconfigs."""
         return shell.run(
             [kubectl.program(), f"--context={self.context}", *arguments],
@@ -118,8 +136,13 @@ class Login:
 program = kubectl.program
 
 
-def _find(roots: Sequence[tuple[Path, MappingNode]], key: str, name: str) -> tuple[Path, MappingNode | None]:
-    """Return an entry, and the directory of its kubeconfig. Of several entries with one name, the first one counts."""
+def _find(
+    roots: Sequence[tuple[Path, MappingNode]], key: str, name: str
+) -> tuple[Path, MappingNode | None]:
+    """Return an entry, and the directory of its kubeconfig.
+
+    Of several entries with one name, the first one counts.
+    """
     for directory, root in roots:
         if (found := kubeconfig.entry(root, key, name)) is not None:
             return directory, found
@@ -132,7 +155,8 @@ def _make_absolute(entry: MappingNode, directory: Path) -> None:
             kubeconfig_yaml.put(entry, key, kubeconfig_yaml.text(str(directory / path)))
     plugin = kubeconfig_yaml.get(entry, "exec")
     command = kubeconfig_yaml.scalar(kubeconfig_yaml.get(plugin, "command")) or ""
-    if isinstance(plugin, MappingNode) and os.sep in command:  # other commands are searched in $PATH
+    # Other commands are searched in $PATH.
+    if isinstance(plugin, MappingNode) and os.sep in command:
         kubeconfig_yaml.put(plugin, "command", kubeconfig_yaml.text(str(directory / command)))
 
 
@@ -142,34 +166,49 @@ def _write(name: str, entries: dict[str, MappingNode]) -> str:
     for key, content in entries.items():
         kind = kubeconfig_yaml.LISTS[key]
         title = (
-            name if key == "contexts" else kubeconfig_yaml.scalar(kubeconfig_yaml.get(entries["contexts"], kind)) or ""
+            name
+            if key == "contexts"
+            else kubeconfig_yaml.scalar(kubeconfig_yaml.get(entries["contexts"], kind)) or ""
         )
-        entry = kubeconfig_yaml.mapping(name=kubeconfig_yaml.text(title), **{kind: _strings(content)})
+        entry = kubeconfig_yaml.mapping(
+            name=kubeconfig_yaml.text(title), **{kind: _strings(content)}
+        )
         kubeconfig_yaml.put(root, key, kubeconfig_yaml.sequence([entry]))
     kubeconfig_yaml.put(root, "current-context", kubeconfig_yaml.text(name))
     return kubeconfig_yaml.write(root)
 
 
 def _strings(node: Node) -> Node:
-    """Return a node whose values are strings wherever client-go reads strings, whatever YAML takes them for."""
+    """Return a node whose values are strings wherever client-go reads strings,
+    whatever YAML takes them for.
+    """
     if isinstance(node, ScalarNode):
         return node if node.tag == _NULL else kubeconfig_yaml.text(node.value)
     if isinstance(node, SequenceNode):
         return kubeconfig_yaml.sequence([_strings(child) for child in node.value])
     return MappingNode(
         node.tag,
-        [(key, value if kubeconfig_yaml.scalar(key) in _NO_STRINGS else _strings(value)) for key, value in node.value],
+        [
+            (key, value if kubeconfig_yaml.scalar(key) in _NO_STRINGS else _strings(value))
+            for key, value in node.value
+        ],
     )
 
 
-def _no_context(name: str, roots: Sequence[tuple[Path, MappingNode]], files: Sequence[Path]) -> NotFound:
+def _no_context(
+    name: str, roots: Sequence[tuple[Path, MappingNode]], files: Sequence[Path]
+) -> NotFound:
     known = list(
         dict.fromkeys(
-            kubeconfig_yaml.name_of(item) or "" for _, root in roots for item in kubeconfig_yaml.items(root, "contexts")
+            kubeconfig_yaml.name_of(item) or ""
+            for _, root in roots
+            for item in kubeconfig_yaml.items(root, "contexts")
         )
     )
     return NotFound(
-        f"there is no context '{name}'{nearest(name, known)}" if name else "the kubeconfig has no current context",
+        f"there is no context '{name}'{nearest(name, known)}"
+        if name
+        else "the kubeconfig has no current context",
         evidence=[f"kubeconfig: {_listed(files)}", f"contexts: {', '.join(known) or 'none'}"],
         todo=["choose one: --context NAME", "or another kubeconfig: --kubeconfig FILE"],
     )

@@ -21,7 +21,10 @@ from kubedrill.system.shell import Result
 
 @dataclass(frozen=True)
 class RemoteNode(ForeignNode):
-    """A node that a privileged pod reaches. What only the provider's API could do is refused, such as `kill`."""
+    """A node that a privileged pod reaches.
+
+    What only the provider's API could do is refused, such as `kill`.
+    """
 
     hand: NodeShell = field(compare=False)
 
@@ -35,7 +38,10 @@ class RemoteNode(ForeignNode):
             self._put(file.path, file.content.encode(), file.mode)
 
     def send(self, source: Path, path: str) -> None:
-        """Copy a file of this machine into the node. It passes through the API, so it should be small."""
+        """Copy a file of this machine into the node.
+
+        It passes through the API, so it should be small.
+        """
         self._put(path, source.read_bytes(), 0o644)
 
     def journal(self) -> str:
@@ -116,7 +122,8 @@ class SparedNode(ForeignNode):
 class RemoteNodes:
     """The nodes of a foreign cluster for faults. See `kubedrill.providers.base.ClusterNodes`.
 
-    Faults that call the API do so on a control plane. Here that is this host alone, so all nodes are workers.
+    Faults that call the API do so on a control plane. Here that is this host alone, so all nodes
+    are workers.
     """
 
     nodes: tuple[Node, ...]
@@ -127,8 +134,8 @@ class RemoteNodes:
         """Return the nodes of a cluster. No pod is created before a command runs on a node.
 
         Args:
-            spared: why no fault may be injected on a node, by its name (see `safeguards.refusals`); None if the user
-                allows none on any node.
+            spared: why no fault may be injected on a node, by its name (see `safeguards.refusals`);
+                None if the user allows none on any node.
         """
         login = cluster.login
 
@@ -139,7 +146,9 @@ class RemoteNodes:
             hand = NodeShell(login.kubectl, node.name, cluster.image, cluster.pull_secret)
             return RemoteNode(node.name, "worker", node.address, hand)
 
-        return cls((LocalKubectl("your machine", "control-plane", "", login), *map(wrap, cluster.nodes)))
+        return cls(
+            (LocalKubectl("your machine", "control-plane", "", login), *map(wrap, cluster.nodes))
+        )
 
     def node(self, name: str) -> Node:
         """Return a node by its name.

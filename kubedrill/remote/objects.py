@@ -23,10 +23,13 @@ _USER = {"runAsUser": 65532}
 _CONTAINER = {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}}
 
 
-def adapted(made: Mapping[str, Any], cluster: ForeignCluster, prefer: Sequence[str] = ()) -> dict[str, Any]:
+def adapted(
+    made: Mapping[str, Any], cluster: ForeignCluster, prefer: Sequence[str] = ()
+) -> dict[str, Any]:
     """Return an object for kubedrill's namespace.
 
-    Pods pass the Pod Security level `restricted` and use the user's image. Services take no port of the nodes.
+    Pods pass the Pod Security level `restricted` and use the user's image. Services take no port of
+    the nodes.
 
     Args:
         prefer: names of the nodes that the pods of a Deployment prefer.
@@ -52,17 +55,25 @@ def adapted(made: Mapping[str, Any], cluster: ForeignCluster, prefer: Sequence[s
 
 
 def own_pods(app: str) -> str:
-    """Return the selector of a drill's pods. A drain applies it to all namespaces, where others use `app`, too."""
+    """Return the selector of a drill's pods.
+
+    A drain applies it to all namespaces, where others use `app`, too.
+    """
     return ",".join(f"{key}={value}" for key, value in {"app": app, **OWNER}.items())
 
 
 def remove(kubectl: Kubectl, say: Callable[[str], None] = lambda _: None) -> None:
     """Remove all objects of kubedrill, and their namespace if kubedrill created it."""
-    said = kubectl("get", "namespace", NAMESPACE, "--ignore-not-found", "--output=json", check=False)
+    said = kubectl(
+        "get", "namespace", NAMESPACE, "--ignore-not-found", "--output=json", check=False
+    )
     if not said.status and not said.stdout:
         return
     labels = json.loads(said.stdout)["metadata"].get("labels") or {} if not said.status else {}
-    where, ours = ("--namespace", NAMESPACE), ",".join(f"{key}={value}" for key, value in OWNER.items())
+    where, ours = (
+        ("--namespace", NAMESPACE),
+        ",".join(f"{key}={value}" for key, value in OWNER.items()),
+    )
     # A user who may not delete the Secret could not create it.
     kubectl("delete", "secret", SECRET, *where, "--ignore-not-found", "--wait=false", check=False)
     kinds = "deployments,poddisruptionbudgets,services,pods,configmaps"
@@ -84,4 +95,8 @@ def _restrict(pod: dict[str, Any], cluster: ForeignCluster) -> None:
     if cluster.pull_secret:
         pod["imagePullSecrets"] = [{"name": cluster.pull_secret}]
     for container in pod["containers"]:
-        container |= {"image": cluster.image, "imagePullPolicy": "IfNotPresent", "securityContext": _CONTAINER}
+        container |= {
+            "image": cluster.image,
+            "imagePullPolicy": "IfNotPresent",
+            "securityContext": _CONTAINER,
+        }

@@ -1,4 +1,7 @@
-"""Find out what in a cluster keeps a drill from running. The dry run and the drill itself ask here."""
+"""Find out what in a cluster keeps a drill from running.
+
+The dry run and the drill itself ask here.
+"""
 
 from __future__ import annotations
 
@@ -31,17 +34,29 @@ def require_none(kubectl: Kubectl, drill: str) -> None:
 
 def obstacle(kubectl: Kubectl, drill: str, nodes: Sequence[Object]) -> str:
     """Return what keeps a drill from running; '' if nothing does."""
-    known = [snapshots.node(node) for node in nodes if HOLLOW not in (node["metadata"].get("labels") or {})]
+    known = [
+        snapshots.node(node)
+        for node in nodes
+        if HOLLOW not in (node["metadata"].get("labels") or {})
+    ]
     there = hosts(known)
     if drill == "hello":
         # With a single worker, its pods also run on control planes.
         single = sum(not node.control_plane for node in known) == 1
-        return "" if len(hosts(known, control_planes=single)) > 1 else "it needs two nodes that take its pods"
+        return (
+            ""
+            if len(hosts(known, control_planes=single)) > 1
+            else "it needs two nodes that take its pods"
+        )
     if not there:
         return "no node takes its pods, which tolerate no taints"
     if drill in ("drain", CHECKUP):
         return next((why for node in there if (why := needed(known, node.name))), "")
-    return _of_dns(kubectl) if drill == "dns" else _of_nodes(drill, nodes, [node.name for node in there])
+    return (
+        _of_dns(kubectl)
+        if drill == "dns"
+        else _of_nodes(drill, nodes, [node.name for node in there])
+    )
 
 
 def _of_nodes(drill: str, nodes: Sequence[Object], there: Sequence[str]) -> str:
@@ -59,24 +74,38 @@ def _of_nodes(drill: str, nodes: Sequence[Object], there: Sequence[str]) -> str:
 
 
 def _of_dns(kubectl: Kubectl) -> str:
-    """Return why CoreDNS cannot be scaled here: it is no Deployment, has a single pod, or is scaled by others."""
+    """Return why CoreDNS cannot be scaled here: it is no Deployment, has a single pod,
+    or is scaled by others.
+    """
     where = ("--namespace", "kube-system", "-o", "json")
     pods: list[Object] = json.loads(kubectl("get", "pods", *where).stdout)["items"]
-    servers = [pod for pod in pods if (pod["metadata"].get("labels") or {}).get("k8s-app") == _DNS_PODS]
+    servers = [
+        pod for pod in pods if (pod["metadata"].get("labels") or {}).get("k8s-app") == _DNS_PODS
+    ]
     # A ReplicaSet has the name of its Deployment, and a hash.
     owners = {
-        owner["name"].rpartition("-")[0] for pod in servers for owner in pod["metadata"].get("ownerReferences", [])
+        owner["name"].rpartition("-")[0]
+        for pod in servers
+        for owner in pod["metadata"].get("ownerReferences", [])
     }
     if owners != {_DEPLOYMENT}:
-        return f"names come from {', '.join(sorted(owners)) or 'elsewhere'}, not from a Deployment {_DEPLOYMENT}"
+        return (
+            f"names come from {', '.join(sorted(owners)) or 'elsewhere'}, "
+            f"not from a Deployment {_DEPLOYMENT}"
+        )
     if len(servers) < 2:
         return "CoreDNS has a single pod, and names would fail without it"
     for pod in pods:
-        if any(_TARGET.search(" ".join(_command(container))) for container in pod["spec"].get("containers", [])):
+        if any(
+            _TARGET.search(" ".join(_command(container)))
+            for container in pod["spec"].get("containers", [])
+        ):
             return f"the autoscaler {pod['metadata']['name']} sets the number of CoreDNS's pods"
     # Few users may list these. Then nobody knows.
     said = kubectl("get", "horizontalpodautoscalers", *where, check=False)
-    scalers: list[Object] = json.loads(said.stdout)["items"] if said.status == 0 and said.stdout else []
+    scalers: list[Object] = (
+        json.loads(said.stdout)["items"] if said.status == 0 and said.stdout else []
+    )
     if any(scaler["spec"]["scaleTargetRef"]["name"] == _DEPLOYMENT for scaler in scalers):
         return "a HorizontalPodAutoscaler sets the number of CoreDNS's pods"
     return ""

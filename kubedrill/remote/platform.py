@@ -1,4 +1,6 @@
-"""Recognise the platform of a node by its Node object, and tell whether its nodes can bear a fault."""
+"""Recognise the platform of a node by its Node object,
+and tell whether its nodes can bear a fault.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +21,8 @@ class NodePlatform:
     Args:
         refuses: why kubedrill injects no fault on such a node; '' if faults are possible.
         kubelet: the systemd unit that runs the kubelet.
-        static_pods: whether kubelets are configured as kubeadm does, so that the directory of static pods is known.
+        static_pods: whether kubelets are configured as kubeadm does, so that the directory of
+            static pods is known.
         besides: what users of node faults must know.
     """
 
@@ -54,15 +57,22 @@ class _Signs:
         )
 
 
-UNKNOWN = NodePlatform("unknown", "kubedrill does not know this platform, nor whether its nodes would come back")
+UNKNOWN = NodePlatform(
+    "unknown", "kubedrill does not know this platform, nor whether its nodes would come back"
+)
 KUBEADM = NodePlatform("kubeadm", static_pods=True)
 KUBEDRILL = NodePlatform(
-    "kubedrill", besides="with --name instead of --context, all drills are possible", static_pods=True
+    "kubedrill",
+    besides="with --name instead of --context, all drills are possible",
+    static_pods=True,
 )
 _NO_SYSTEMD = "its nodes have no systemd, which would heal them"
 # The first match counts: special kinds of a platform come before the platform itself.
 _PLATFORMS: tuple[tuple[NodePlatform, Callable[[_Signs], bool]], ...] = (
-    (NodePlatform("Windows", _NO_SYSTEMD), lambda node: node.labels.get("kubernetes.io/os") == "windows"),
+    (
+        NodePlatform("Windows", _NO_SYSTEMD),
+        lambda node: node.labels.get("kubernetes.io/os") == "windows",
+    ),
     (
         NodePlatform("virtual node", "there is no machine behind this node"),
         lambda node: (
@@ -76,7 +86,9 @@ _PLATFORMS: tuple[tuple[NodePlatform, Callable[[_Signs], bool]], ...] = (
         lambda node: node.labels.get("eks.amazonaws.com/compute-type") == "fargate",
     ),
     (
-        NodePlatform("Talos", "Talos has neither a shell nor systemd; only its own API changes a node"),
+        NodePlatform(
+            "Talos", "Talos has neither a shell nor systemd; only its own API changes a node"
+        ),
         lambda node: node.os.startswith("Talos"),
     ),
     (
@@ -84,7 +96,10 @@ _PLATFORMS: tuple[tuple[NodePlatform, Callable[[_Signs], bool]], ...] = (
         lambda node: node.os.startswith("Bottlerocket"),
     ),
     (
-        NodePlatform("OpenShift", besides="the pod on the node also needs the SecurityContextConstraints 'privileged'"),
+        NodePlatform(
+            "OpenShift",
+            besides="the pod on the node also needs the SecurityContextConstraints 'privileged'",
+        ),
         lambda node: "node.openshift.io/os_id" in node.labels,
     ),
     (
@@ -100,11 +115,16 @@ _PLATFORMS: tuple[tuple[NodePlatform, Callable[[_Signs], bool]], ...] = (
         lambda node: "-eks-" in node.kubelet,
     ),
     (
-        NodePlatform("AKS", besides="AKS reboots or replaces a node that is NotReady for 5 minutes"),
+        NodePlatform(
+            "AKS", besides="AKS reboots or replaces a node that is NotReady for 5 minutes"
+        ),
         lambda node: "kubernetes.azure.com/cluster" in node.labels,
     ),
     (NodePlatform("kops"), lambda node: "kops.k8s.io/instancegroup" in node.labels),
-    (NodePlatform("minikube", static_pods=True), lambda node: "minikube.k8s.io/name" in node.labels),
+    (
+        NodePlatform("minikube", static_pods=True),
+        lambda node: "minikube.k8s.io/name" in node.labels,
+    ),
     (NodePlatform("kind", static_pods=True), lambda node: node.provider.startswith("kind://")),
     (NodePlatform("k3d", _NO_SYSTEMD), lambda node: node.os.startswith("K3s")),
     (
@@ -112,23 +132,34 @@ _PLATFORMS: tuple[tuple[NodePlatform, Callable[[_Signs], bool]], ...] = (
         lambda node: "+k3s" in node.kubelet and CONTROL_PLANE in node.labels,
     ),
     (NodePlatform("k3s agent", kubelet="k3s-agent"), lambda node: "+k3s" in node.kubelet),
-    (KUBEDRILL, lambda node: _by_kubeadm(node) and re.search(r"-control-plane-\d+$", node.name) is not None),
+    (
+        KUBEDRILL,
+        lambda node: _by_kubeadm(node) and re.search(r"-control-plane-\d+$", node.name) is not None,
+    ),
     (KUBEADM, lambda node: _by_kubeadm(node)),
 )
 # Annotations of nodes that belong to a Machine object, of Cluster API or of OpenShift.
 _MACHINES = {"cluster.x-k8s.io/machine", "machine.openshift.io/machine"}
-_HEALTH_CHECK = "a MachineHealthCheck may replace nodes that are NotReady: it must wait for at least 4 minutes"
+_HEALTH_CHECK = (
+    "a MachineHealthCheck may replace nodes that are NotReady: it must wait for at least 4 minutes"
+)
 
 
 def _by_kubeadm(node: _Signs) -> bool:
-    """Return whether kubeadm created a control plane. It labels no workers (its phase mark-control-plane)."""
-    return {CONTROL_PLANE, "node.kubernetes.io/exclude-from-external-load-balancers"} <= set(node.labels)
+    """Return whether kubeadm created a control plane.
+
+    It labels no workers (its phase mark-control-plane).
+    """
+    return {CONTROL_PLANE, "node.kubernetes.io/exclude-from-external-load-balancers"} <= set(
+        node.labels
+    )
 
 
 def platforms(nodes: Sequence[Object]) -> Mapping[str, NodePlatform]:
     """Return the platform of each node, by the node's name.
 
-    Workers of kubeadm carry no sign of their own. They are recognised by the control planes of their cluster.
+    Workers of kubeadm carry no sign of their own. They are recognised by the control planes of
+    their cluster.
     """
     signs = [_Signs.of(node) for node in nodes]
     found = {node.name: _platform(node) for node in signs}
@@ -137,7 +168,9 @@ def platforms(nodes: Sequence[Object]) -> Mapping[str, NodePlatform]:
     for node in signs:
         platform = rest if found[node.name] == UNKNOWN else found[node.name]
         if _MACHINES & node.annotations.keys():
-            platform = replace(platform, besides="; ".join(filter(None, [platform.besides, _HEALTH_CHECK])))
+            platform = replace(
+                platform, besides="; ".join(filter(None, [platform.besides, _HEALTH_CHECK]))
+            )
         known[node.name] = platform
     return known
 

@@ -1,4 +1,6 @@
-"""Rights that drills need in a cluster that kubedrill did not create: one table for questions and for RBAC."""
+"""Rights that drills need in a cluster that kubedrill did not create:
+one table for questions and for RBAC.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +30,9 @@ _SERVICE_ACCOUNT = re.compile(r"system:serviceaccount:([^:]+):([^:]+)")
 class Kubectl(Protocol):
     """Runs kubectl with a user's credentials: `Login.kubectl`."""
 
-    def __call__(self, *arguments: str, stdin: str | None = None, check: bool = True, timeout: float = 90) -> Result:
+    def __call__(
+        self, *arguments: str, stdin: str | None = None, check: bool = True, timeout: float = 90
+    ) -> Result:
         """Run kubectl."""
         ...
 
@@ -72,7 +76,8 @@ class Rule:
 def _there(namespace: str) -> Rule:
     """Return the right to see one of kubedrill's namespaces.
 
-    An administrator creates them. Whoever may change a namespace may also change its Pod Security level.
+    An administrator creates them. Whoever may change a namespace may also change its Pod Security
+    level.
     """
     return Rule("", ("namespaces",), ("get",), namespace)
 
@@ -108,7 +113,8 @@ _CHECKUP = (
     Rule("apps", ("deployments", "statefulsets"), _READ),
     Rule("policy", ("poddisruptionbudgets",), _READ),
 )
-# Without these, a check-up leaves something out and a drill explains less; both say so. Older roles lack them.
+# Without these, a check-up leaves something out and a drill explains less; both say so. Older roles
+# lack them.
 OPTIONAL = (
     Rule("apps", ("daemonsets",), _READ),
     Rule("autoscaling", ("horizontalpodautoscalers",), _READ),
@@ -116,14 +122,23 @@ OPTIONAL = (
     Rule("", ("namespaces", "resourcequotas"), _READ),
     Rule("networking.k8s.io", ("ingresses", "networkpolicies"), _READ),
     Rule("discovery.k8s.io", ("endpointslices",), _READ),
-    Rule("admissionregistration.k8s.io", ("mutatingwebhookconfigurations", "validatingwebhookconfigurations"), _READ),
+    Rule(
+        "admissionregistration.k8s.io",
+        ("mutatingwebhookconfigurations", "validatingwebhookconfigurations"),
+        _READ,
+    ),
     Rule("", ("secrets",), ("create",), manifest.NAMESPACE),
     Rule("", ("secrets",), ("get", "patch", "delete"), manifest.NAMESPACE, ("probe-requests",)),
 )
 # What each fault needs that only calls the API.
-FAULTS: Mapping[str, tuple[Rule, ...]] = {"cordon, taint": _DRAIN[:1], "drain": _DRAIN, "change CoreDNS": _DNS}
+FAULTS: Mapping[str, tuple[Rule, ...]] = {
+    "cordon, taint": _DRAIN[:1],
+    "drain": _DRAIN,
+    "change CoreDNS": _DNS,
+}
 CHECKUP = "checkup"
-# What each drill needs, and the task `checkup`. The first part needs only the API, the second one breaks nodes.
+# What each drill needs, and the task `checkup`. The first part needs only the API, the second one
+# breaks nodes.
 BY_API: Mapping[str, tuple[Rule, ...]] = {
     "hello": _LOOK,
     "drain": (*_LOOK, *_DRAIN),
@@ -143,10 +158,14 @@ def drills(allow: str) -> Mapping[str, tuple[Rule, ...]]:
     """Return what each drill needs that a user allows.
 
     Args:
-        allow: 'api' or '' for drills that only call the API, 'nodes' for those that break nodes, too.
+        allow: 'api' or '' for drills that only call the API, 'nodes' for those that break nodes,
+            too.
     """
     if allow not in ("", "api", BREAK_NODES):
-        raise InvalidSpec(f"--allow takes api or nodes, not '{allow}'", todo=["write --allow nodes, or leave it out"])
+        raise InvalidSpec(
+            f"--allow takes api or nodes, not '{allow}'",
+            todo=["write --allow nodes, or leave it out"],
+        )
     return {**BY_API, **(ON_NODES if allow == BREAK_NODES else {})}
 
 
@@ -155,7 +174,11 @@ def missing(kubectl: Kubectl, rules: Iterable[Rule]) -> list[Right]:
     rights = list(dict.fromkeys(right for rule in rules for right in rule.rights()))
     batches = [rights[start : start + _BATCH] for start in range(0, len(rights), _BATCH)]
     with ThreadPoolExecutor(_PROCESSES) as pool:
-        allowed = [answer for answers in pool.map(lambda batch: _ask(kubectl, batch), batches) for answer in answers]
+        allowed = [
+            answer
+            for answers in pool.map(lambda batch: _ask(kubectl, batch), batches)
+            for answer in answers
+        ]
     return [right for right, ok in zip(rights, allowed, strict=True) if not ok]
 
 
@@ -165,7 +188,10 @@ def require(kubectl: Kubectl, drill: str) -> None:
         level = "nodes" if drill in ON_NODES else "api"
         raise KubedrillError(
             f"the drill {drill} needs permissions that you lack: {described(lacking)}",
-            todo=[f"print them for an administrator: invoke doctor --context NAME --allow {level} --rbac"],
+            todo=[
+                "print them for an administrator: "
+                f"invoke doctor --context NAME --allow {level} --rbac"
+            ],
         )
 
 
@@ -187,12 +213,17 @@ def whoami(kubectl: Kubectl) -> str:
 
 def groups(kubectl: Kubectl) -> list[str]:
     """Return the groups of the user, without those that Kubernetes itself adds."""
-    said = kubectl("auth", "whoami", "-o", "jsonpath={.status.userInfo.groups[*]}", check=False).stdout
+    said = kubectl(
+        "auth", "whoami", "-o", "jsonpath={.status.userInfo.groups[*]}", check=False
+    ).stdout
     return [name for name in said.split() if not name.startswith("system:")]
 
 
 def is_session(user: str) -> bool:
-    """Return whether a user may have another name after the next login. On EKS, a role's ends with the session's."""
+    """Return whether a user may have another name after the next login.
+
+    On EKS, a role's ends with the session's.
+    """
     return ":assumed-role/" in user
 
 
@@ -205,7 +236,10 @@ def described(rights: Sequence[Right]) -> str:
     things: dict[tuple[str, str], list[str]] = {}
     for (what, namespace), found in verbs.items():
         things.setdefault((", ".join(found), namespace), []).append(what)
-    lines = [f"{how} {', '.join(what)}{f' in {where}' if where else ''}" for (how, where), what in things.items()]
+    lines = [
+        f"{how} {', '.join(what)}{f' in {where}' if where else ''}"
+        for (how, where), what in things.items()
+    ]
     more = len(lines) - _NAMED
     return "; ".join(lines[:_NAMED]) + (f"; and {more} more" if more > 0 else "")
 
@@ -214,8 +248,9 @@ def rbac(user: str, rules: Iterable[Rule]) -> str:
     """Return the objects that give a user these rights, as YAML for `kubectl apply`.
 
     Args:
-        user: the name by which the API knows the user. A ServiceAccount, system:serviceaccount:NAMESPACE:NAME, is
-            created if it is missing, as is its namespace. group:NAME is a group.
+        user: the name by which the API knows the user. A ServiceAccount,
+            system:serviceaccount:NAMESPACE:NAME, is created if it is missing, as is its namespace.
+            group:NAME is a group.
     """
     wanted = list(dict.fromkeys(rules))
     own = [rule.namespace for rule in wanted if rule.resources == ("namespaces",)]
@@ -224,7 +259,11 @@ def rbac(user: str, rules: Iterable[Rule]) -> str:
         subject = {"kind": "ServiceAccount", "namespace": account[1], "name": account[2]}
     else:
         kind = "Group" if user.startswith(_GROUP) else "User"
-        subject = {"kind": kind, "apiGroup": "rbac.authorization.k8s.io", "name": user.removeprefix(_GROUP)}
+        subject = {
+            "kind": kind,
+            "apiGroup": "rbac.authorization.k8s.io",
+            "name": user.removeprefix(_GROUP),
+        }
     spaces = dict.fromkeys([*own, account[1]] if account else own)
     objects = [item for name in spaces for item in own_objects(name)]
     if account:
@@ -232,25 +271,36 @@ def rbac(user: str, rules: Iterable[Rule]) -> str:
         objects.append({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": about})
     for place in dict.fromkeys(rule.namespace for rule in wanted):
         of_user = f"kubedrill:{re.sub('[/%]', '-', user)}"  # names may contain all other characters
-        objects += _role("kubedrill", [rule for rule in wanted if rule.namespace == place], of_user, subject)
+        objects += _role(
+            "kubedrill", [rule for rule in wanted if rule.namespace == place], of_user, subject
+        )
     return to_yaml(objects)
 
 
 def own_objects(namespace: str) -> list[dict[str, Any]]:
     """Return one of kubedrill's namespaces, and what belongs to it.
 
-    The one for the privileged pod has the Pod Security label that such a pod needs. The pod may read itself, to notice
-    that somebody deletes it.
+    The one for the privileged pod has the Pod Security label that such a pod needs. The pod may
+    read itself, to notice that somebody deletes it.
     """
-    made: dict[str, Any] = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}}
+    made: dict[str, Any] = {
+        "apiVersion": "v1",
+        "kind": "Namespace",
+        "metadata": {"name": namespace},
+    }
     if namespace != NODES:
         return [made]
     made["metadata"]["labels"] = {"pod-security.kubernetes.io/enforce": "privileged"}
     account = {"kind": "ServiceAccount", "namespace": namespace, "name": "default"}
-    return [made, *_role("hand", [Rule("", ("pods",), ("get",), namespace, ("hand",))], "hand", account)]
+    return [
+        made,
+        *_role("hand", [Rule("", ("pods",), ("get",), namespace, ("hand",))], "hand", account),
+    ]
 
 
-def _role(name: str, rules: Sequence[Rule], binding: str, subject: Mapping[str, str]) -> list[dict[str, Any]]:
+def _role(
+    name: str, rules: Sequence[Rule], binding: str, subject: Mapping[str, str]
+) -> list[dict[str, Any]]:
     """Return a role for rules that all have the same namespace, and its binding."""
     place, group = rules[0].namespace, "rbac.authorization.k8s.io"
     kind, where = ("Role", {"namespace": place}) if place else ("ClusterRole", {})
@@ -264,7 +314,12 @@ def _role(name: str, rules: Sequence[Rule], binding: str, subject: Mapping[str, 
         for rule in rules
     ]
     return [
-        {"apiVersion": f"{group}/v1", "kind": kind, "metadata": {**where, "name": name}, "rules": granted},
+        {
+            "apiVersion": f"{group}/v1",
+            "kind": kind,
+            "metadata": {**where, "name": name},
+            "rules": granted,
+        },
         {
             "apiVersion": f"{group}/v1",
             "kind": f"{kind}Binding",
@@ -285,7 +340,9 @@ def _ask(kubectl: Kubectl, rights: Sequence[Right]) -> list[bool]:
         for right in rights
     ]
     form = 'jsonpath={.status.allowed}{"\\n"}'
-    said = kubectl("create", "--validate=false", "-f", "-", "-o", form, stdin=to_yaml(reviews)).stdout.split()
+    said = kubectl(
+        "create", "--validate=false", "-f", "-", "-o", form, stdin=to_yaml(reviews)
+    ).stdout.split()
     if len(said) != len(rights):
         raise KubedrillError(
             "the API did not say which permissions you have",

@@ -1,4 +1,7 @@
-"""Tell which nodes a cluster can do without for a while, and which take the pods of drills. Pure."""
+"""Tell which nodes a cluster can do without for a while, and which take the pods of drills.
+
+Pure.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +25,10 @@ def refusals(nodes: Sequence[Object]) -> Mapping[str, str]:
         if kinds[name].refuses:
             return f"{kinds[name].name}: {kinds[name].refuses}"
         if not runs_image(machines[name]):
-            return f"it is {machines[name]}, and the image of drills is for linux/{facts.architecture()}"
+            return (
+                f"it is {machines[name]}, and the image of drills is for "
+                f"linux/{facts.architecture()}"
+            )
         if name in planes and 2 * (len(planes) - 1) <= len(planes):
             return "etcd would lose its quorum"
         return needed(known, name)
@@ -38,7 +44,9 @@ def needed(nodes: Sequence[NodeSnapshot], victim: str) -> str:
 
 
 def hosts(nodes: Sequence[NodeSnapshot], *, control_planes: bool = False) -> list[NodeSnapshot]:
-    """Return the nodes that take the pods of drills. These pods tolerate no taints, since others want them respected.
+    """Return the nodes that take the pods of drills.
+
+    These pods tolerate no taints, since others want them respected.
 
     Args:
         control_planes: whether the pods tolerate the usual taint of control planes.
@@ -46,13 +54,21 @@ def hosts(nodes: Sequence[NodeSnapshot], *, control_planes: bool = False) -> lis
     tolerated = CONTROL_PLANE_TAINT if control_planes else ""
 
     def open_(node: NodeSnapshot) -> bool:
-        return all(taint == tolerated or taint.endswith(":PreferNoSchedule") for taint in node.taints)
+        return all(
+            taint == tolerated or taint.endswith(":PreferNoSchedule") for taint in node.taints
+        )
 
-    return [node for node in nodes if not node.unschedulable and runs_image(node.machine) and open_(node)]
+    return [
+        node
+        for node in nodes
+        if not node.unschedulable and runs_image(node.machine) and open_(node)
+    ]
 
 
 def runs_image(machine: str) -> bool:
-    """Return whether a machine runs kubedrill's image, which was built for this host's processor."""
+    """Return whether a machine runs kubedrill's image,
+    which was built for this host's processor.
+    """
     return machine in ("", f"linux/{facts.architecture()}")
 
 

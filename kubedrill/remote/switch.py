@@ -1,4 +1,5 @@
-"""Let a node undo a fault by itself, after a time limit, whatever happens to kubedrill, the network or the API.
+"""Let a node undo a fault by itself, after a time limit, whatever happens to kubedrill,
+the network or the API.
 
 The undo is a transient timer of the node's systemd. It needs neither the kubelet nor a pod.
 """
@@ -12,9 +13,11 @@ from kubedrill.faults.model import Action, Command
 from kubedrill.faults.undo.journal import Entry, Journal
 from kubedrill.providers.base import ClusterNodes
 
-# Seconds. AKS and Cluster API's usual MachineHealthCheck replace a node that is NotReady for five minutes.
+# Seconds. AKS and Cluster API's usual MachineHealthCheck replace a node that is NotReady for five
+# minutes.
 LIMIT = 240
-# Undoes all armed faults of a node at once. `systemctl start` matches patterns with active units alone.
+# Undoes all armed faults of a node at once. `systemctl start` matches patterns with active units
+# alone.
 NOW = """
 systemctl list-units --all --plain --no-legend 'kubedrill-heal-*.service' |
     while read -r unit _; do systemctl start "$unit"; done

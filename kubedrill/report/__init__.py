@@ -1,7 +1,7 @@
 """Reports of runs: an HTML page, an index, JUnit XML and trends. Start with `page.py`.
 
-The package `results` keeps the data (report.json, samples). All reports can be written again from that data at any
-time.
+The package `results` keeps the data (report.json, samples). All reports can be written again from
+that data at any time.
 """
 
 from __future__ import annotations
@@ -32,6 +32,7 @@ def write(run: Run, samples: Mapping[str, Sequence[Sample]], folder: Path) -> Pa
         run = recoveries.add_to_run(run, samples)
     (folder / "junit.xml").write_bytes(junit.xml(run))
     page = folder / "index.html"
-    # Write bytes, with lone surrogates replaced: a broken character in a pod's message must not prevent the report.
+    # Write bytes, with lone surrogates replaced: a broken character in a pod's message must not
+    # prevent the report.
     page.write_bytes(render(run, samples, stored.read(run, folder)).encode("utf-8", "replace"))
     return page

@@ -40,12 +40,16 @@ class CellTable:
 
     @classmethod
     def of(cls, cells: Sequence[Cell]) -> CellTable:
-        """Arrange cells in the order of their first mention; checks, which name no Service, come last."""
+        """Arrange cells in the order of their first mention; checks, which name no Service,
+        come last.
+        """
         found = {(cell.service, cell.event): cell for cell in cells}
         checks = {cell.service for cell in cells if cell.kind == cell_sentences.CHECK}
         events = list(dict.fromkeys(cell.event for cell in cells))
         services = sorted(dict.fromkeys(cell.service for cell in cells), key=checks.__contains__)
-        return cls(events, [(name, [found.get((name, event)) for event in events]) for name in services])
+        return cls(
+            events, [(name, [found.get((name, event)) for event in events]) for name in services]
+        )
 
     def request(self, name: str) -> str:
         """Return what a row sends; '' for a check, and in reports of older versions."""
@@ -105,7 +109,9 @@ def _deciding_figure(cell: Cell) -> str:
 
 def legend(cells: Sequence[Cell]) -> list[str]:
     """Return what each event allows, and the meaning of the states that the cells have."""
-    lines = [f"{where} must have: {allowed}" for allowed, where in _group(cells, _list_limits).items()]
+    lines = [
+        f"{where} must have: {allowed}" for allowed, where in _group(cells, _list_limits).items()
+    ]
     return lines + list_meanings(cells)
 
 
@@ -126,13 +132,20 @@ def _list_limits(cell: Cell) -> Sequence[str]:
 
 def causes(cells: Sequence[Cell]) -> dict[str, str]:
     """Return each note once, with the cells that it explains. Those of failed cells come first."""
-    return _group(sorted(cells, key=lambda cell: cell.state != "failed"), lambda cell: cell.notes, name_rows=True)
+    return _group(
+        sorted(cells, key=lambda cell: cell.state != "failed"),
+        lambda cell: cell.notes,
+        name_rows=True,
+    )
 
 
 def _group(
     cells: Sequence[Cell], texts_of: Callable[[Cell], Sequence[str]], *, name_rows: bool = False
 ) -> dict[str, str]:
-    """Return where each text stands. An event's rows are named if its texts differ, or with `name_rows`."""
+    """Return where each text stands.
+
+    An event's rows are named if its texts differ, or with `name_rows`.
+    """
     rows_by_text: dict[str, dict[str, list[str]]] = {}
     for cell in cells:
         for text in texts_of(cell):
@@ -144,7 +157,9 @@ def _group(
             is_alone = sum(event in others for others in rows_by_text.values()) == 1
             whose = "" if is_alone and not name_rows else f"{', '.join(rows)} in "
             events_by_rows.setdefault(whose, []).append(event)
-        places[text] = "; ".join(f"{whose}{', '.join(events)}" for whose, events in events_by_rows.items())
+        places[text] = "; ".join(
+            f"{whose}{', '.join(events)}" for whose, events in events_by_rows.items()
+        )
     return places
 
 
@@ -156,7 +171,11 @@ def lines(cell: Cell | None) -> list[str]:
     if not cell.requests or cell.state in ("not hit", "not measured"):
         return [word]
     if not cell.failed:
-        return [word if cell_sentences.CONTROLLER in cell.missed or cell.kind == "pods" else f"{word} {p99}"]
+        return [
+            word
+            if cell_sentences.CONTROLLER in cell.missed or cell.kind == "pods"
+            else f"{word} {p99}"
+        ]
     return [
         f"{word} down {cell.downtime:.1f} s",
         f"({cell.at_least:.1f} to {cell.at_most:.1f} s)",
@@ -182,7 +201,9 @@ def change(run: Run) -> str:
     if not bad and not new:
         return "with the fixes, no cell fails either"
     fixed = sum(after.get(key) == "ok" for key in bad)
-    return f"with the fixes, {fixed} of {len(bad)} failed cells pass" + (f", and {len(new)} others fail" if new else "")
+    return f"with the fixes, {fixed} of {len(bad)} failed cells pass" + (
+        f", and {len(new)} others fail" if new else ""
+    )
 
 
 def markdown(run: Run) -> str:

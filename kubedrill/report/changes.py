@@ -1,15 +1,16 @@
 """Decide which figures changed beyond their noise. Pure functions.
 
-A series holds the values of one figure on one kind of machine, one kind of cluster and one Kubernetes minor. A figure
-has changed if its two newest values are both above, or both below, all of up to 30 earlier values, and if the newest
-value differs from their median by more than a tenth and by more than half a second. At least 10 earlier values are
-needed.
+A series holds the values of one figure on one kind of machine, one kind of cluster and one
+Kubernetes minor. A figure has changed if its two newest values are both above, or both below, all
+of up to 30 earlier values, and if the newest value differs from their median by more than a tenth
+and by more than half a second. At least 10 earlier values are needed.
 
-Inconclusive runs never count, and neither do runs during which the host took more than a twentieth of the cores. Of the
-earlier runs, only those that passed count.
+Inconclusive runs never count, and neither do runs during which the host took more than a twentieth
+of the cores. Of the earlier runs, only those that passed count.
 
-A series that has ended has no newest value. A series has ended if the last run of its kind did not measure the figure,
-or if that run is more than a week older than the newest one on that kind of machine.
+A series that has ended has no newest value. A series has ended if the last run of its kind did not
+measure the figure, or if that run is more than a week older than the newest one on that kind of
+machine.
 """
 
 from __future__ import annotations
@@ -42,7 +43,9 @@ class Key:
 
 @dataclass(frozen=True)
 class Point:
-    """Value of a series in seconds, with start, verdict and version of its run, and the host's share of the cores."""
+    """Value of a series in seconds, with start, verdict and version of its run,
+    and the host's share of the cores.
+    """
 
     at: str
     value: float
@@ -76,12 +79,16 @@ class Series:
 
     @property
     def disturbed(self) -> bool:
-        """Return whether the newest value says little, because the host took too much of the cores meanwhile."""
+        """Return whether the newest value says little,
+        because the host took too much of the cores meanwhile.
+        """
         return self.points[-1].disturbed
 
     @property
     def short(self) -> bool:
-        """Return whether an undisturbed newest value has too few earlier values to be compared with."""
+        """Return whether an undisturbed newest value has too few earlier values to be
+        compared with.
+        """
         return not self.disturbed and len(self.earlier) < FEWEST
 
 
@@ -101,7 +108,10 @@ class Counted:
 
     @property
     def judged(self) -> int:
-        """Return the number of series that are judged. Only these can be said to have changed or not."""
+        """Return the number of series that are judged.
+
+        Only these can be said to have changed or not.
+        """
         return self.series - self.disturbed - self.short
 
 
@@ -119,8 +129,10 @@ class Change:
     def __str__(self) -> str:
         word = "slower" if self.now > self.median else "faster"
         return (
-            f"{self.key.name} on {self.key.cluster}, Kubernetes {self.key.minor}: {self.key.figure}: {self.now:.1f} s, "
-            f"{word} than {self.median:.1f} s (median of {self.runs} earlier runs: {self.lowest:.1f} to "
+            f"{self.key.name} on {self.key.cluster}, Kubernetes {self.key.minor}: "
+            f"{self.key.figure}: {self.now:.1f} s, "
+            f"{word} than {self.median:.1f} s (median of {self.runs} earlier runs: "
+            f"{self.lowest:.1f} to "
             f"{self.highest:.1f} s)"
         )
 
@@ -133,9 +145,13 @@ def series(records: Iterable[Record]) -> list[Series]:
             continue
         for figure, value in record.trend_figures.items():
             name = stored_words.current(figure)
-            key = Key(record.machine, record.name, record.cluster, name, minor_of(record.kubernetes))
+            key = Key(
+                record.machine, record.name, record.cluster, name, minor_of(record.kubernetes)
+            )
             trend = found.setdefault(key, Series(key))
-            trend.points.append(Point(record.at, value, record.verdict, record.kubernetes, record.stolen))
+            trend.points.append(
+                Point(record.at, value, record.verdict, record.kubernetes, record.stolen)
+            )
     return list(found.values())
 
 
@@ -152,7 +168,9 @@ def change_of(one: Series) -> Change | None:
 
 
 def going_on(found: Sequence[Series]) -> list[Series]:
-    """Return the series that have not ended: the last run of their kind measured them, and was not long ago."""
+    """Return the series that have not ended: the last run of their kind measured them,
+    and was not long ago.
+    """
     runs: dict[Key, str] = {}
     machines: dict[str, str] = {}
     for series in found:
@@ -173,11 +191,17 @@ def _days(at: str) -> datetime:
 
 def changes(records: Iterable[Record]) -> list[Change]:
     """Return all changes beyond the noise, the relatively largest first."""
-    found = [change for trend in going_on(series(records)) if (change := change_of(trend)) is not None]
-    return sorted(found, key=lambda change: -abs(change.now - change.median) / max(change.median, SECONDS))
+    found = [
+        change for trend in going_on(series(records)) if (change := change_of(trend)) is not None
+    ]
+    return sorted(
+        found, key=lambda change: -abs(change.now - change.median) / max(change.median, SECONDS)
+    )
 
 
 def counted(records: Iterable[Record]) -> Counted:
     """Count the newest values, and those that are not judged, by reason."""
     found = going_on(series(records))
-    return Counted(len(found), sum(series.disturbed for series in found), sum(series.short for series in found))
+    return Counted(
+        len(found), sum(series.disturbed for series in found), sum(series.short for series in found)
+    )

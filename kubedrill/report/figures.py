@@ -25,12 +25,15 @@ COLUMNS = (
 
 @dataclass(frozen=True)
 class Row:
-    """Figures of one probe as text. A probe is one kind of request that is sent to the cluster again and again.
+    """Figures of one probe as text.
+
+    A probe is one kind of request that is sent to the cluster again and again.
 
     Args:
         note: how often the request was sent, and over which kind of connection.
         cells: a text for each of COLUMNS.
-        windows: start, end and duration of each time without a success, and of each time in which no request was sent.
+        windows: start, end and duration of each time without a success, and of each time in which
+            no request was sent.
         recoveries: a line for each fault and undo after which requests failed.
     """
 
@@ -44,8 +47,12 @@ class Row:
 
 
 def table(run: Run) -> tuple[Row, ...]:
-    """Return a row for each probe, even if it has no figures, and for all figures, even if they have no probe."""
-    return tuple(_build_row(subject(run, name), name, probe, figures) for name, probe, figures in paired(run))
+    """Return a row for each probe, even if it has no figures, and for all figures,
+    even if they have no probe.
+    """
+    return tuple(
+        _build_row(subject(run, name), name, probe, figures) for name, probe, figures in paired(run)
+    )
 
 
 def paired(run: Run) -> Iterator[tuple[str, ProbeInfo | None, ProbeFigures | None]]:
@@ -75,8 +82,12 @@ def _build_row(title: str, name: str, probe: ProbeInfo | None, figures: ProbeFig
         *(_describe_latency(figures, period) for period in PERIODS),
         f"{seconds(figures.stalled)}, {percent(figures.overhead)}",
     )
-    recoveries = tuple(_describe_one_recovery(recovery) for recovery in figures.recoveries if recovery.failed)
-    return Row(name, title, note, cells, tuple(_list_outages(figures)), bool(figures.downtime), recoveries)
+    recoveries = tuple(
+        _describe_one_recovery(recovery) for recovery in figures.recoveries if recovery.failed
+    )
+    return Row(
+        name, title, note, cells, tuple(_list_outages(figures)), bool(figures.downtime), recoveries
+    )
 
 
 def _describe_longest_outage(figures: ProbeFigures) -> str:
@@ -87,20 +98,31 @@ def _describe_longest_outage(figures: ProbeFigures) -> str:
 
 
 def _describe_one_recovery(recovery: Recovery) -> str:
-    causes = {"fault": f"F{recovery.fault}", "undo": f"the undo of F{recovery.fault}", "failure": "a failure"}
+    causes = {
+        "fault": f"F{recovery.fault}",
+        "undo": f"the undo of F{recovery.fault}",
+        "failure": "a failure",
+    }
     failures_text = f"{recovery.failed:,} of {recovery.samples:,} requests failed"
     if recovery.stray:
         failures_text += f", of which {recovery.stray} timed out alone, outside the recovery"
     duration_text = f"still failing after {seconds(recovery.lasted)}"
     if recovery.seconds is not None:
         upper_bound = "" if recovery.at_most is None else f", at most {seconds(recovery.at_most)}"
-        duration_text = f"{seconds(recovery.seconds)} (at least {seconds(recovery.at_least)}{upper_bound})"
-    return f"After {causes[recovery.after]} at {moment(recovery.start)}: {duration_text}; {failures_text}"
+        duration_text = (
+            f"{seconds(recovery.seconds)} (at least {seconds(recovery.at_least)}{upper_bound})"
+        )
+    return (
+        f"After {causes[recovery.after]} at {moment(recovery.start)}: {duration_text}; "
+        f"{failures_text}"
+    )
 
 
 def _list_outages(figures: ProbeFigures) -> Iterator[tuple[str, str, str]]:
     if not figures.gaps:  # reports of older versions have no bounds
-        yield from ((moment(start), moment(end), seconds(end - start)) for start, end in figures.windows)
+        yield from (
+            (moment(start), moment(end), seconds(end - start)) for start, end in figures.windows
+        )
     for gap in figures.gaps:
         if gap.bad and figures.is_unfinished(gap.end):
             yield moment(gap.start), "the end", f"over {seconds(gap.measured)}"

@@ -14,12 +14,16 @@ NOTHING = "–"
 VERDICTS = {
     "passed": "Passed: everything that the drill requires was measured and met.",
     "failed": "Failed: something that the drill requires was not met.",
-    "inconclusive": "Inconclusive: the run leaves open whether the cluster does what the drill requires.",
+    "inconclusive": (
+        "Inconclusive: the run leaves open whether the cluster does what the drill requires."
+    ),
 }
 
 
 def seconds(value: float | None) -> str:
-    """Format a time in seconds, only as precisely as is useful: '0.24 s', '83.2 s', '4 min 10 s'."""
+    """Format a time in seconds, only as precisely as is useful: '0.24 s', '83.2 s',
+    '4 min 10 s'.
+    """
     if value is None or not math.isfinite(value):
         return NOTHING
     if value == 0:
@@ -39,7 +43,9 @@ def bounded(measured: float, longest: float) -> str:
 
 
 def moment(value: float) -> str:
-    """Format a moment of the run, in seconds since its start, always with one decimal: '143.2 s'."""
+    """Format a moment of the run, in seconds since its start, always with one decimal:
+    '143.2 s'.
+    """
     return f"{value:.1f} s" if math.isfinite(value) else NOTHING
 
 
@@ -61,7 +67,10 @@ def count(number: int, one: str, many: str = "") -> str:
 
 
 def parsed(started: str) -> datetime | None:
-    """Return when a run started; None if the text is not an ISO 8601 time. A time without a zone is UTC."""
+    """Return when a run started; None if the text is not an ISO 8601 time.
+
+    A time without a zone is UTC.
+    """
     try:
         when = datetime.fromisoformat(started)
     except ValueError:
@@ -70,7 +79,10 @@ def parsed(started: str) -> datetime | None:
 
 
 def calendar(started: str) -> str:
-    """Format the start of a run: '2026-11-24 19:56:16 UTC'. Text that is not an ISO 8601 time stays as it is."""
+    """Format the start of a run: '2026-11-24 19:56:16 UTC'.
+
+    Text that is not an ISO 8601 time stays as it is.
+    """
     when = parsed(started)
     return f"{when:%Y-%m-%d %H:%M:%S} {when.tzname()}" if when else started
 
@@ -83,5 +95,6 @@ def shortened(text: str, limit: int) -> str:
 def plain(values: Mapping[str, Any]) -> tuple[tuple[str, str], ...]:
     """Return keys and values as text. Values that are not text are written as JSON."""
     return tuple(
-        (str(key), value if isinstance(value, str) else json.dumps(value, default=str)) for key, value in values.items()
+        (str(key), value if isinstance(value, str) else json.dumps(value, default=str))
+        for key, value in values.items()
     )

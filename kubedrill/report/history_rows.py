@@ -33,7 +33,9 @@ def list_rows(history: ClusterHistory, probes: Collection[str]) -> list[HistoryR
     of Services to which nothing has happened.
     """
     users_probes = [probe for probe in probes if probe.startswith(OWN)]
-    pods = [pod for pod in history.pods if set(pod.probes) & set(users_probes or probes) and pod.ready]
+    pods = [
+        pod for pod in history.pods if set(pod.probes) & set(users_probes or probes) and pod.ready
+    ]
     hit_probes = {probe for pod in pods if _was_hit(pod, history) for probe in pod.probes}
     pods = [pod for pod in pods if hit_probes & set(pod.probes)]
     shown_pods = sorted(pods, key=lambda pod: not _was_hit(pod, history))[:_MOST_PODS]
@@ -63,7 +65,13 @@ def _describe_pod(pod: ObservedPod, history: ClusterHistory) -> HistoryRow:
 def _describe_node(node: str, history: ClusterHistory) -> HistoryRow:
     down = history.list_node_downtimes(node)
     without_etcd = observed.select(history.members.get(node, ()), "down")
-    only_etcd = [time for time in windows.subtract(without_etcd, down) if time[1] - time[0] >= _SHORTEST]
+    only_etcd = [
+        time for time in windows.subtract(without_etcd, down) if time[1] - time[0] >= _SHORTEST
+    ]
     up = windows.subtract(observed.select(history.nodes[node], "up"), only_etcd)
-    title = f"node {node}, with etcd" if node in history.members and "etcd" not in node else f"node {node}"
+    title = (
+        f"node {node}, with etcd"
+        if node in history.members and "etcd" not in node
+        else f"node {node}"
+    )
     return HistoryRow(title, {"up": up, "down": down, "etcd down": only_etcd})

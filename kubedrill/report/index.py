@@ -52,7 +52,9 @@ def index(folder: Path) -> Path:
             todo=["write an index of all runs: invoke report --list"],
         )
     folder.mkdir(parents=True, exist_ok=True)
-    found = sorted((entry(file, folder) for file in folder.rglob("report.json")), key=lambda item: item.folder)
+    found = sorted(
+        (entry(file, folder) for file in folder.rglob("report.json")), key=lambda item: item.folder
+    )
     found.sort(key=lambda item: item.when, reverse=True)
     return write_static(
         "index.html",
@@ -73,7 +75,10 @@ def entry(file: Path, folder: Path) -> IndexEntry:
     except (OSError, ValueError, TypeError, KeyError, AttributeError) as error:
         written = datetime.fromtimestamp(file.lstat().st_mtime, UTC)
         return IndexEntry(
-            written, place, link, problem=f"{type(error).__name__}: {formatting.shortened(str(error), 200)}"
+            written,
+            place,
+            link,
+            problem=f"{type(error).__name__}: {formatting.shortened(str(error), 200)}",
         )
 
 
@@ -87,7 +92,9 @@ def _read(run: history.Run, place: str, link: str) -> IndexEntry:
         drill=run.drill,
         title=run.title,
         verdict=run.verdict,
-        reason="\n".join(shorten_nodes(run, line) for line in [sentences.verdict(run), *sentences.details(run)]),
+        reason="\n".join(
+            shorten_nodes(run, line) for line in [sentences.verdict(run), *sentences.details(run)]
+        ),
         started=formatting.calendar(run.started),
         duration=formatting.seconds(run.duration),
         kubernetes=run.kubernetes,

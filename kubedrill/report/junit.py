@@ -23,7 +23,8 @@ ELEMENT = {"failed": "failure", "inconclusive": "error"}
 def xml(run: Run) -> bytes:
     """Return the JUnit document of a run.
 
-    A failed drill is a <failure>, an inconclusive one an <error>. The figures are properties (seconds, counts).
+    A failed drill is a <failure>, an inconclusive one an <error>. The figures are properties
+    (seconds, counts).
     """
     suites = ElementTree.Element("testsuites")
     suite = ElementTree.SubElement(
@@ -38,24 +39,35 @@ def xml(run: Run) -> bytes:
     )
     if start_time := parsed(run.started):
         suite.set("timestamp", start_time.isoformat(timespec="seconds"))
-    # The properties belong to the suite, because the schema of most servers has none for a test case.
+    # The properties belong to the suite, because the schema of most servers has none for a test
+    # case.
     properties = ElementTree.SubElement(suite, "properties")
     for name, value in _list_properties(run):
         ElementTree.SubElement(properties, "property", name=_clean(name), value=_clean(value))
     case = ElementTree.SubElement(
-        suite, "testcase", classname="kubedrill.drills", name=_clean(run.drill), time=f"{run.duration:.3f}"
+        suite,
+        "testcase",
+        classname="kubedrill.drills",
+        name=_clean(run.drill),
+        time=f"{run.duration:.3f}",
     )
     if element := ELEMENT.get(run.verdict):
-        problem = ElementTree.SubElement(case, element, message=_clean(run.reason), type=run.verdict)
+        problem = ElementTree.SubElement(
+            case, element, message=_clean(run.reason), type=run.verdict
+        )
         unmet_lines = [
             f"{requirement.state}: {requirement.text} (measured: {requirement.measured})"
             for requirement in run.requirements
             if not requirement.ok
         ]
         problem.text = _clean("\n".join([run.reason, *unmet_lines]))
-    ElementTree.SubElement(case, "system-out").text = _clean("\n".join(map(_format_step, run.steps)))
+    ElementTree.SubElement(case, "system-out").text = _clean(
+        "\n".join(map(_format_step, run.steps))
+    )
     for cell in run.cells:
-        _add_case(suite, (cell.service, cell.event), cell.state, ", ".join(cells.lines(cell)), cell.notes)
+        _add_case(
+            suite, (cell.service, cell.event), cell.state, ", ".join(cells.lines(cell)), cell.notes
+        )
     for drill, requirements in controllers.group_by_drill(run).items():
         for item, state in controllers.list_verdicts(requirements):
             kind = "controller" if isinstance(item, controllers.Unmeasured) else item.KIND
@@ -68,13 +80,18 @@ def xml(run: Run) -> bytes:
 
 
 def of_unfinished(unfinished: Sequence[DrillOutcome]) -> str:
-    """Return the JUnit document of drills without a report. Each is an <error>, unless it was skipped."""
+    """Return the JUnit document of drills without a report.
+
+    Each is an <error>, unless it was skipped.
+    """
     suites = ElementTree.Element("testsuites")
     counts = dict.fromkeys(("tests", "failures", "errors", "skipped"), "0")
     suite = ElementTree.SubElement(suites, "testsuite", {"name": "kubedrill", **counts})
     for outcome in unfinished:
         class_name = ".".join(filter(None, ("kubedrill.drills", outcome.job)))
-        name = f"{outcome.drill} (run {outcome.run_number})" if outcome.run_number else outcome.drill
+        name = (
+            f"{outcome.drill} (run {outcome.run_number})" if outcome.run_number else outcome.drill
+        )
         state: CellState = "not played" if outcome.verdict == outcomes.SKIPPED else "undecided"
         message = ": ".join(filter(None, (outcome.verdict, outcome.reason)))
         _add_case(suite, (class_name, name), state, message, ())
@@ -84,14 +101,30 @@ def of_unfinished(unfinished: Sequence[DrillOutcome]) -> str:
 
 
 def _add_case(
-    suite: ElementTree.Element, names: tuple[str, str], state: CellState, message: str, notes: Sequence[str]
+    suite: ElementTree.Element,
+    names: tuple[str, str],
+    state: CellState,
+    message: str,
+    notes: Sequence[str],
 ) -> None:
-    """Add the test case of a cell, a controller or an event. `names` are those of its class and its own."""
-    elements = {"failed": "failure", "undecided": "error", "not hit": "skipped", "not played": "skipped"}
+    """Add the test case of a cell, a controller or an event.
+
+    `names` are those of its class and its own.
+    """
+    elements = {
+        "failed": "failure",
+        "undecided": "error",
+        "not hit": "skipped",
+        "not played": "skipped",
+    }
     elements["not measured"] = "skipped"
-    case = ElementTree.SubElement(suite, "testcase", classname=_clean(names[0]), name=_clean(names[1]))
+    case = ElementTree.SubElement(
+        suite, "testcase", classname=_clean(names[0]), name=_clean(names[1])
+    )
     if element := elements.get(state):
-        ElementTree.SubElement(case, element, message=_clean(message)).text = _clean("\n".join(notes))
+        ElementTree.SubElement(case, element, message=_clean(message)).text = _clean(
+            "\n".join(notes)
+        )
     else:
         ElementTree.SubElement(case, "system-out").text = _clean(message)
     for count in ("tests", {"failure": "failures", "error": "errors"}.get(element or "", element)):
@@ -117,7 +150,10 @@ def _list_properties(run: Run) -> Iterator[tuple[str, str]]:
             for key, value in item.latency.get(period, {}).items():
                 yield f"{item.lane}.latency.{period}.{key}", f"{value:.4f}"
     for number, requirement in enumerate(run.requirements, 1):
-        yield f"requirement.{number}", f"{requirement.text}: {requirement.measured} ({requirement.state})"
+        yield (
+            f"requirement.{number}",
+            f"{requirement.text}: {requirement.measured} ({requirement.state})",
+        )
     for prefix, values in (("target", run.targets), ("cluster", run.cluster), ("fact", run.facts)):
         for key, text in plain(values):
             yield f"{prefix}.{key}", text
@@ -131,7 +167,10 @@ def _list_recoveries(figures: ProbeFigures) -> Iterator[tuple[str, str]]:
             missing = "unknown" if recovery.is_cut_short else "never"
             yield name, missing if recovery.seconds is None else f"{recovery.seconds:.3f}"
             yield f"{name}.at_least", f"{recovery.at_least:.3f}"
-            yield f"{name}.at_most", "unknown" if recovery.at_most is None else f"{recovery.at_most:.3f}"
+            yield (
+                f"{name}.at_most",
+                "unknown" if recovery.at_most is None else f"{recovery.at_most:.3f}",
+            )
             yield f"{name}.failed", str(recovery.failed)
 
 

@@ -98,13 +98,20 @@ def write_static(name: str, file: Path, **values: object) -> Path:
 
 
 def policy(scripts: Sequence[str]) -> str:
-    """Return the page's content security policy: only these scripts may run, and no request may be sent.
+    """Return the page's content security policy: only these scripts may run,
+    and no request may be sent.
 
-    All text is escaped when it is put into the page. If that ever fails, a script in a pod's name would still not run.
+    All text is escaped when it is put into the page. If that ever fails, a script in a pod's name
+    would still not run.
     """
-    digests = [base64.b64encode(hashlib.sha256(script.encode()).digest()).decode() for script in scripts]
+    digests = [
+        base64.b64encode(hashlib.sha256(script.encode()).digest()).decode() for script in scripts
+    ]
     script_sources = " ".join(f"'sha256-{digest}'" for digest in digests) or "'none'"
-    return f"default-src 'none'; script-src {script_sources}; style-src 'unsafe-inline'; img-src data: blob:"
+    return (
+        f"default-src 'none'; script-src {script_sources}; style-src 'unsafe-inline'; "
+        "img-src data: blob:"
+    )
 
 
 @cache
@@ -120,7 +127,11 @@ def _environment() -> Environment:
         lstrip_blocks=True,
         finalize=_adapt_commands,
     )
-    environment.filters |= {"seconds": formatting.seconds, "moment": formatting.moment, "calendar": formatting.calendar}
+    environment.filters |= {
+        "seconds": formatting.seconds,
+        "moment": formatting.moment,
+        "calendar": formatting.calendar,
+    }
     environment.filters["current"] = stored_words.current
     return environment
 
@@ -167,7 +178,9 @@ def _list_main_probes(run: Run, summary: RunSummary) -> list[str]:
 
 def _list_requirements(run: Run) -> list[tuple[str, Requirement]]:
     """Return each requirement with what it wanted, in today's words. Missed ones come first."""
-    ordered = sorted(run.requirements, key=lambda requirement: figures.STATES.index(requirement.state))
+    ordered = sorted(
+        run.requirements, key=lambda requirement: figures.STATES.index(requirement.state)
+    )
     titles = figures.titles(run)
     named = []
     for requirement in ordered:
@@ -188,7 +201,10 @@ def _choose_tone(text: str) -> str:
 
 
 def _list_cell_tables(run: Run) -> list[tuple[str, cells.CellTable]]:
-    titled_cells = (("Each Service in each event", run.cells), (cells.change(run).capitalize(), run.with_fixes))
+    titled_cells = (
+        ("Each Service in each event", run.cells),
+        (cells.change(run).capitalize(), run.with_fixes),
+    )
     return [(title, cells.CellTable.of(table)) for title, table in titled_cells if table]
 
 
@@ -222,17 +238,25 @@ def _describe_fault(run: Run, fault: FaultSpan) -> dict[str, str]:
         "role": fault.role,
         "injected": formatting.moment(fault.injected),
         "healed": "not healed" if healed_at is None else formatting.moment(healed_at),
-        "lasted": "to the end" if healed_at is None else formatting.seconds(healed_at - fault.injected),
+        "lasted": "to the end"
+        if healed_at is None
+        else formatting.seconds(healed_at - fault.injected),
     }
 
 
 def _list_zoom_ranges(run: Run, end: float) -> list[tuple[str, float, float]]:
-    """Return the ranges that the timeline can zoom to with a click: each event or fault, with a margin."""
+    """Return the ranges that the timeline can zoom to with a click: each event or fault,
+    with a margin.
+    """
     if events := rehearsed_events(run):
-        return [(event.name, max(0.0, event.start - 2), min(end, event.end + 2)) for event in events]
+        return [
+            (event.name, max(0.0, event.start - 2), min(end, event.end + 2)) for event in events
+        ]
     views = []
     for number, fault in enumerate(run.faults, 1):
         until = end if fault.healed is None else fault.healed
         margin = max(2.0, 0.25 * (until - fault.injected))
-        views.append((f"Fault {number}", max(0.0, fault.injected - margin), min(end, until + margin)))
+        views.append(
+            (f"Fault {number}", max(0.0, fault.injected - margin), min(end, until + margin))
+        )
     return views

@@ -12,8 +12,8 @@ LIBRARY = "plotly.min.js"
 def share(runs: Path) -> int:
     """Move the library that draws timelines from all pages below a directory into one file.
 
-    The content security policy of these pages then also allows scripts from their own server. A second call does no
-    harm.
+    The content security policy of these pages then also allows scripts from their own server. A
+    second call does no harm.
     """
     text = library()
     held = f"<script>{text}</script>"

@@ -1,7 +1,7 @@
 """Merge thousands of samples into a few bars. Pure functions.
 
-A probe that is sampled ten times a second has 2400 samples in four minutes, but on a good day only three stretches with
-the same outcome. The page draws these stretches.
+A probe that is sampled ten times a second has 2400 samples in four minutes, but on a good day only
+three stretches with the same outcome. The page draws these stretches.
 """
 
 from __future__ import annotations
@@ -12,8 +12,8 @@ from dataclasses import dataclass
 
 from kubedrill.results.run import Outcome, Sample
 
-# Number of stretches that a probe may have before neighbours are merged. More could not be told apart on a screen, and
-# would slow it down.
+# Number of stretches that a probe may have before neighbours are merged. More could not be told
+# apart on a screen, and would slow it down.
 LIMIT = 400
 WORST: tuple[Outcome, ...] = ("failed", "unknown", "ok")
 # Number of a probe's intervals that may pass without a request before that shows as a gap.
@@ -26,7 +26,8 @@ class Segment:
 
     Args:
         start: when the first request was sent (seconds).
-        end: when the next stretch began or, if nothing follows, when the last answer came (seconds).
+        end: when the next stretch began or, if nothing follows, when the last answer came
+            (seconds).
         outcome: the outcome of the answers; the worst one if stretches were merged.
         median: the median time to an answer (seconds).
         slowest: the longest time to an answer (seconds).
@@ -48,22 +49,32 @@ def segments(samples: Sequence[Sample], interval: float, limit: int = LIMIT) -> 
     Args:
         samples: of one probe, in any order.
         interval: seconds between two requests. If much more time passed, a gap is left.
-        limit: the approximate maximum of stretches. Beyond it, neighbours are merged, and the worst outcome wins.
+        limit: the approximate maximum of stretches. Beyond it, neighbours are merged, and the worst
+            outcome wins.
     """
-    stretches = _split_into_stretches(sorted(samples, key=lambda sample: sample.start), interval or 1.0)
+    stretches = _split_into_stretches(
+        sorted(samples, key=lambda sample: sample.start), interval or 1.0
+    )
     if len(stretches) > limit:
         stretches = _merge_stretches(stretches, limit)
     return tuple(_build_segment(part, end) for part, end in stretches)
 
 
-def _split_into_stretches(sorted_samples: Sequence[Sample], interval: float) -> list[tuple[list[Sample], float]]:
-    """Split samples where the outcome changes or requests pause. Return each stretch with its end."""
+def _split_into_stretches(
+    sorted_samples: Sequence[Sample], interval: float
+) -> list[tuple[list[Sample], float]]:
+    """Split samples where the outcome changes or requests pause.
+
+    Return each stretch with its end.
+    """
     stretches: list[tuple[list[Sample], float]] = []
     current: list[Sample] = []
     latest_end = 0.0
     for sample in sorted_samples:
         follows_gap = (
-            sample.start > max(latest_end, current[-1].start + interval) + PATIENCE * interval if current else False
+            sample.start > max(latest_end, current[-1].start + interval) + PATIENCE * interval
+            if current
+            else False
         )
         if current and (follows_gap or sample.outcome != current[-1].outcome):
             stretches.append((current, latest_end if follows_gap else sample.start))
@@ -75,8 +86,12 @@ def _split_into_stretches(sorted_samples: Sequence[Sample], interval: float) -> 
     return stretches
 
 
-def _merge_stretches(stretches: list[tuple[list[Sample], float]], limit: int) -> list[tuple[list[Sample], float]]:
-    """Divide the time into `limit` equal bins, and join the stretches that begin in the same one."""
+def _merge_stretches(
+    stretches: list[tuple[list[Sample], float]], limit: int
+) -> list[tuple[list[Sample], float]]:
+    """Divide the time into `limit` equal bins,
+    and join the stretches that begin in the same one.
+    """
     first_start = stretches[0][0][0].start
     width = (stretches[-1][1] - first_start) / limit or 1.0
     bins: dict[int, tuple[list[Sample], float]] = {}

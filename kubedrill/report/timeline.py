@@ -1,7 +1,7 @@
 """Draw the timeline of a run as a Plotly figure. Pure functions.
 
-Colours are names such as '$failed', which assets/timeline.js looks up in the style sheet. So light and dark colours are
-defined in one place.
+Colours are names such as '$failed', which assets/timeline.js looks up in the style sheet. So light
+and dark colours are defined in one place.
 """
 
 from __future__ import annotations
@@ -30,15 +30,15 @@ MARGIN = {"l": 8, "r": 8, "t": 22, "b": 44}
 _BESIDE = {"l": 372, "r": 100}
 # Characters in a line of a label beside the bars.
 _LINE = 54
-# Position of the label (on a narrow screen) and the bar in a row, measured from its top (a row has the height 1), and
-# the height of a bar. Bars of trouble are higher than the others.
+# Position of the label (on a narrow screen) and the bar in a row, measured from its top (a row has
+# the height 1), and the height of a bar. Bars of trouble are higher than the others.
 LABEL, BAR = 0.2, 0.66
 HEIGHT: dict[Outcome, float] = {"ok": 0.32, "failed": 0.54, "unknown": 0.54}
 # The height of a bar with a name in it.
 _NAMED = 0.68
 PATTERN: dict[Outcome, str] = {"ok": "", "failed": "/", "unknown": "."}
-# Faults that are closer to each other than this share of the run have one mark. On a phone, two marks would cover each
-# other.
+# Faults that are closer to each other than this share of the run have one mark. On a phone, two
+# marks would cover each other.
 CLOSE = 0.06
 # More faults share one row, or they would push all else out of sight.
 _MOST_FAULT_ROWS = 4
@@ -61,7 +61,8 @@ class Timeline:
     Args:
         figure: data and layout for Plotly.
         narrow: the parts of the layout that a narrow screen replaces.
-        merged: the titles of probes that changed so often that neighbouring stretches are drawn as one.
+        merged: the titles of probes that changed so often that neighbouring stretches are drawn as
+            one.
     """
 
     figure: Part
@@ -106,13 +107,21 @@ def timeline(
     return _assemble(run, rows, end, merged, borders=rehearsed_events(run))
 
 
-def other_probes(run: Run, samples: Mapping[str, Sequence[Sample]], drawn: Sequence[str]) -> Timeline:
-    """Draw what `timeline` leaves out: the probes that are not `drawn`, phases, and the cluster's events."""
+def other_probes(
+    run: Run, samples: Mapping[str, Sequence[Sample]], drawn: Sequence[str]
+) -> Timeline:
+    """Draw what `timeline` leaves out: the probes that are not `drawn`, phases,
+    and the cluster's events.
+    """
     rows: list[_Row] = []
-    merged = _add_probes(rows, run, samples, [name for name, _, _ in paired(run) if name not in drawn])
+    merged = _add_probes(
+        rows, run, samples, [name for name, _, _ in paired(run) if name not in drawn]
+    )
     phases = [replace(phase, name=stored_words.current(phase.name)) for phase in run.phases]
     rows.append(_draw_phases("Phases", "phases", phases, len(rows)))
-    rows.append(_Row("Cluster events", str(len(run.events) or "none"), [_draw_events(run, len(rows))]))
+    rows.append(
+        _Row("Cluster events", str(len(run.events) or "none"), [_draw_events(run, len(rows))])
+    )
     return _assemble(run, rows, extent(run, samples), merged, borders=run.phases)
 
 
@@ -144,7 +153,9 @@ def _add_probes(
 def _add_faults(rows: list[_Row], run: Run, end: float) -> None:
     faults = [replace(fault, target=shorten_nodes(run, fault.target)) for fault in run.faults]
     if len(faults) > _MOST_FAULT_ROWS:
-        bars = [_draw_fault(fault, number, len(rows), end) for number, fault in enumerate(faults, 1)]
+        bars = [
+            _draw_fault(fault, number, len(rows), end) for number, fault in enumerate(faults, 1)
+        ]
         are_all_healed = all(fault.healed is not None for fault in faults)
         rows.append(_Row(f"{len(bars)} faults", "" if are_all_healed else "NOT HEALED", bars))
         return
@@ -164,9 +175,14 @@ def _assemble(
 ) -> Timeline:
     rows = rows or [_Row("Nothing was sampled", "", [])]
     marks = [] if run.cells else _draw_fault_marks(run, end)
-    side_labels = [label for number, row in enumerate(rows) for label in _labels_beside(row, number)]
+    side_labels = [
+        label for number, row in enumerate(rows) for label in _labels_beside(row, number)
+    ]
     traces = [trace for row in rows for trace in row.traces]
-    figure = {"data": traces, "layout": _build_layout(run, len(rows), end, side_labels + marks, borders)}
+    figure = {
+        "data": traces,
+        "layout": _build_layout(run, len(rows), end, side_labels + marks, borders),
+    }
     narrow_layout = {
         "annotations": [_label_above(row, number) for number, row in enumerate(rows)] + marks,
         "height": len(rows) * NARROW_ROW + MARGIN["t"] + MARGIN["b"],
@@ -187,7 +203,9 @@ def rehearsed_events(run: Run) -> list[Phase]:
 
 
 def extent(run: Run, samples: Mapping[str, Sequence[Sample]]) -> float:
-    """Return the end of the timeline in seconds: the end of the run, or of the last thing that was seen after it."""
+    """Return the end of the timeline in seconds: the end of the run,
+    or of the last thing that was seen after it.
+    """
     ends = [sample.end for probe in samples.values() for sample in probe]
     ends += [event.time for event in run.events] + [phase.end for phase in run.phases]
     return max([run.duration, *ends]) or 1.0
@@ -202,7 +220,9 @@ def _draw_phases(title: str, name: str, phases: Sequence[Phase], row: int) -> _R
     lines = [[phase.name, f"{moment(phase.start)} to {moment(phase.end)}"] for phase in phases]
     spans = [(phase.start, phase.end) for phase in phases]
     bars = _draw_bars(name, spans, lines, row, _NAMED, "$phase")
-    bars["marker"]["color"] = ["$phase" if number % 2 else "$phase-other" for number in range(len(phases))]
+    bars["marker"]["color"] = [
+        "$phase" if number % 2 else "$phase-other" for number in range(len(phases))
+    ]
     named_bars = _with_texts(bars, [phase.name for phase in phases])
     return _Row(title, "" if phases else "none", [named_bars])
 
@@ -220,9 +240,14 @@ def _draw_history(history_row: HistoryRow, row: int) -> _Row:
     """Return the row of a node or a pod. Its bars are pale, and say what they mean."""
     traces = []
     for condition, spans in history_row.times.items():
-        lines = [[history_row.title, f"{condition}: {moment(start)} to {moment(end)}"] for start, end in spans]
+        lines = [
+            [history_row.title, f"{condition}: {moment(start)} to {moment(end)}"]
+            for start, end in spans
+        ]
         tone = _TONES[condition]
-        bars = _draw_bars(f"{history_row.title} {condition}", spans, lines, row, _NAMED, f"${tone}-fill")
+        bars = _draw_bars(
+            f"{history_row.title} {condition}", spans, lines, row, _NAMED, f"${tone}-fill"
+        )
         bars["marker"]["line"] = {"color": f"${tone}-text", "width": 1}
         traces.append(_with_texts(bars, [condition] * len(spans)))
     return _Row(history_row.title, "", traces)
@@ -254,7 +279,9 @@ def _draw_fault(fault: FaultSpan, number: int, row: int, end: float) -> Part:
     return _draw_bars(f"fault {number}", [(fault.injected, until)], [lines], row, 0.4, "$fault")
 
 
-def _draw_outcome(title: str, probe: str, stretches: Sequence[Segment], outcome: Outcome, row: int) -> Part:
+def _draw_outcome(
+    title: str, probe: str, stretches: Sequence[Segment], outcome: Outcome, row: int
+) -> Part:
     """Return the bars of those stretches of a probe that have one outcome."""
     matching_stretches = [stretch for stretch in stretches if stretch.outcome == outcome]
     spans = [(stretch.start, stretch.end) for stretch in matching_stretches]
@@ -270,7 +297,12 @@ def _draw_outcome(title: str, probe: str, stretches: Sequence[Segment], outcome:
     # The outline keeps trouble of 0.1 s visible in a run of 4 minutes.
     part["marker"]["line"] = {"color": f"${outcome}", "width": 1 if outcome == "ok" else 2}
     if PATTERN[outcome]:
-        part["marker"]["pattern"] = {"shape": PATTERN[outcome], "fgcolor": "$pattern", "size": 7, "solidity": 0.2}
+        part["marker"]["pattern"] = {
+            "shape": PATTERN[outcome],
+            "fgcolor": "$pattern",
+            "size": 7,
+            "solidity": 0.2,
+        }
         part["marker"]["pattern"]["bgcolor"] = f"${outcome}"
     return part
 
@@ -286,10 +318,16 @@ def _sum_up_probe(stretches: Sequence[Segment], figures: ProbeFigures | None) ->
 
 
 def _describe_stretch(title: str, stretch: Segment) -> list[str]:
-    latency_text = f"responded in {milliseconds(stretch.median)} (median), {milliseconds(stretch.slowest)} (slowest)"
+    latency_text = (
+        f"responded in {milliseconds(stretch.median)} (median), "
+        f"{milliseconds(stretch.slowest)} (slowest)"
+    )
     return [
         title,
-        f"{stretch.outcome}: {moment(stretch.start)} to {moment(stretch.end)} ({seconds(stretch.end - stretch.start)})",
+        (
+            f"{stretch.outcome}: {moment(stretch.start)} to {moment(stretch.end)} "
+            f"({seconds(stretch.end - stretch.start)})"
+        ),
         ", ".join(f"{number:,} {outcome}" for outcome, number in stretch.counts),
         latency_text,
         *(f"{number:,} x {shortened(detail, 160)}" for detail, number in stretch.details),
@@ -298,7 +336,8 @@ def _describe_stretch(title: str, stretch: Segment) -> list[str]:
 
 def _draw_events(run: Run, row: int) -> Part:
     lines = [
-        [f"{moment(event.time)} {event.subject}", event.reason, shortened(event.message, 300)] for event in run.events
+        [f"{moment(event.time)} {event.subject}", event.reason, shortened(event.message, 300)]
+        for event in run.events
     ]
     return {
         "type": "scatter",
@@ -307,14 +346,24 @@ def _draw_events(run: Run, row: int) -> Part:
         "x": [event.time for event in run.events],
         # Events come in bursts, so neighbouring marks have different heights.
         "y": [row + BAR + 0.16 * (number % 3 - 1) for number in range(len(run.events))],
-        "marker": {"symbol": "diamond", "size": 9, "color": "$event", "line": {"color": "$paper", "width": 1}},
+        "marker": {
+            "symbol": "diamond",
+            "size": 9,
+            "color": "$event",
+            "line": {"color": "$paper", "width": 1},
+        },
         "hovertext": [_format_tooltip(line) for line in lines],
         "hovertemplate": "%{hovertext}<extra></extra>",
     }
 
 
 def _draw_bars(
-    name: str, spans: Sequence[tuple[float, float]], lines: Sequence[list[str]], row: int, height: float, colour: str
+    name: str,
+    spans: Sequence[tuple[float, float]],
+    lines: Sequence[list[str]],
+    row: int,
+    height: float,
+    colour: str,
 ) -> Part:
     return {
         "type": "bar",
@@ -368,7 +417,10 @@ def _y_axis(rows: int, top: float) -> Part:
 
 
 def _draw_fault_marks(run: Run, end: float) -> list[Part]:
-    """Return the labels F1, F2 and so on above the timeline. Faults that are close to each other share one."""
+    """Return the labels F1, F2 and so on above the timeline.
+
+    Faults that are close to each other share one.
+    """
     groups: list[tuple[float, list[str]]] = []
     for number, fault in sorted(enumerate(run.faults, 1), key=lambda pair: pair[1].injected):
         if groups and fault.injected - groups[-1][0] < CLOSE * end:
@@ -391,7 +443,9 @@ def _draw_fault_marks(run: Run, end: float) -> list[Part]:
     ]
 
 
-def _build_layout(run: Run, rows: int, end: float, annotations: list[Part], phases: Sequence[Phase]) -> Part:
+def _build_layout(
+    run: Run, rows: int, end: float, annotations: list[Part], phases: Sequence[Phase]
+) -> Part:
     behind_all_rows = {"layer": "below", "xref": "x", "yref": "paper", "y0": 0, "y1": 1}
     shades = [
         {
@@ -440,7 +494,11 @@ def _build_layout(run: Run, rows: int, end: float, annotations: list[Part], phas
             "ticksuffix": " s",
             "nticks": 9,
             "tickangle": 0,
-            "title": {"text": "seconds since the start of the run", "standoff": 6, "font": {"size": 12}},
+            "title": {
+                "text": "seconds since the start of the run",
+                "standoff": 6,
+                "font": {"size": 12},
+            },
             "gridcolor": "$grid",
             "linecolor": "$rule",
             "ticks": "outside",

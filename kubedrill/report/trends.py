@@ -15,8 +15,8 @@ from kubedrill.report.changes import Change, Key, Point, Series
 from kubedrill.report.page import write_static
 from kubedrill.results.history import Record
 
-# Size of a chart in the units of its viewBox. Lines differ in colour and dash: the classes line-0 to line-3 of
-# trends.html.
+# Size of a chart in the units of its viewBox. Lines differ in colour and dash: the classes line-0
+# to line-3 of trends.html.
 WIDTH, HEIGHT, EDGE = 320, 72, 6
 STYLES = 4
 
@@ -33,7 +33,8 @@ class ChartLine:
         newest: the newest value as text.
         usual: the median of the earlier runs and their range, as text.
         runs: the number of values.
-        change: what the newest value is: 'slower' or 'faster' (beyond the noise), 'disturbed' (by the host), or ''.
+        change: what the newest value is: 'slower' or 'faster' (beyond the noise), 'disturbed' (by
+            the host), or ''.
     """
 
     minor: str
@@ -89,17 +90,25 @@ def write(records: Sequence[Record], file: Path) -> list[Change]:
 
 
 def blocks(records: Sequence[Record], changes: Sequence[Change] = ()) -> list[ChartGroup]:
-    """Return the content of the page. For each machine, bring-ups come first, then drills by name."""
+    """Return the content of the page.
+
+    For each machine, bring-ups come first, then drills by name.
+    """
     named = {change.key: change for change in changes}
     grouped: dict[tuple[str, str, str], dict[str, list[Series]]] = {}
     for series in noise.series(records):
         where = (series.key.machine, series.key.name, series.key.cluster)
         grouped.setdefault(where, {}).setdefault(series.key.figure, []).append(series)
-    order = sorted(grouped, key=lambda where: (where[0], where[1] != "bring-up", where[1], where[2]))
+    order = sorted(
+        grouped, key=lambda where: (where[0], where[1] != "bring-up", where[1], where[2])
+    )
     return [
         ChartGroup(
             f"{name}, {cluster} ({machine})",
-            tuple(_chart(figure, series, named) for figure, series in grouped[machine, name, cluster].items()),
+            tuple(
+                _chart(figure, series, named)
+                for figure, series in grouped[machine, name, cluster].items()
+            ),
             name,
             cluster,
             machine,
@@ -125,16 +134,21 @@ def _chart(figure: str, series: Sequence[Series], named: Mapping[Key, Change]) -
     )
 
 
-def _line(series: Series, style: int, first: float, last: float, top: float, beyond: Change | None) -> ChartLine:
+def _line(
+    series: Series, style: int, first: float, last: float, top: float, beyond: Change | None
+) -> ChartLine:
     def place(point: Point) -> tuple[float, float]:
         across = (_moment(point) - first) / (last - first) if last > first else 0.5
         up = point.value / top if top else 0.0
-        return round(EDGE + across * (WIDTH - 2 * EDGE), 1), round(HEIGHT - EDGE - up * (HEIGHT - 2 * EDGE), 1)
+        return round(EDGE + across * (WIDTH - 2 * EDGE), 1), round(
+            HEIGHT - EDGE - up * (HEIGHT - 2 * EDGE), 1
+        )
 
     dots = tuple(
         (
             *place(point),
-            f"{formatting.calendar(point.at)}, {point.version}: {formatting.seconds(point.value)}{_stolen(point)}",
+            f"{formatting.calendar(point.at)}, {point.version}: "
+            f"{formatting.seconds(point.value)}{_stolen(point)}",
             point.verdict == "failed",
         )
         for point in series.points
@@ -160,7 +174,11 @@ def _line(series: Series, style: int, first: float, last: float, top: float, bey
 
 
 def _stolen(point: Point) -> str:
-    return f", {formatting.percent(point.stolen)} of the cores taken by the host" if point.stolen is not None else ""
+    return (
+        f", {formatting.percent(point.stolen)} of the cores taken by the host"
+        if point.stolen is not None
+        else ""
+    )
 
 
 def _moment(point: Point) -> float:

@@ -21,15 +21,27 @@ from kubedrill.results.run import ProbeFigures, Run, Step
 from kubedrill.system import paths
 
 SCHEMA = 1
-# If a probe was not sampled for more seconds, its longest gap is not known. Busy hosts delay requests by less.
+# If a probe was not sampled for more seconds, its longest gap is not known. Busy hosts delay
+# requests by less.
 _UNMEASURED = 5.0
 BRING_UP, HOLLOW = "bring-up", "hollow nodes"
-# Properties of nodes that no spec tells: VMs without KVM, and nodes from official packages instead of Go modules.
+# Properties of nodes that no spec tells: VMs without KVM, and nodes from official packages instead
+# of Go modules.
 EMULATED, PACKAGES = "emulated", "packages"
 # Settings that the first words of a cluster's kind tell already, or that change no figure.
 _SUBNETS = ("pod_subnet", "service_subnet", "pod_subnet_v6", "service_subnet_v6")
-_TOLD = {"name", "kubernetes", "control_planes", "workers", "provider", "proxy_mode", "etcd", *_SUBNETS}
-# The random part of a pod's name, and the number of a node. Which node leads or is chosen differs from run to run.
+_TOLD = {
+    "name",
+    "kubernetes",
+    "control_planes",
+    "workers",
+    "provider",
+    "proxy_mode",
+    "etcd",
+    *_SUBNETS,
+}
+# The random part of a pod's name, and the number of a node. Which node leads or is chosen differs
+# from run to run.
 _POD = re.compile(r"-[0-9a-f]{8,10}-[a-z0-9]{5}\b")
 _NODE = re.compile(r"\b(control-plane|worker)-\d+\b")
 # JSON may have true, NaN and Infinity, which have no median.
@@ -41,12 +53,14 @@ class Record:
     """Measurements of one run. Only bring-ups that passed are recorded.
 
     Args:
-        at: when the run began. Other forms of ISO 8601 than 2026-11-30T02:17:00 would not sort as text.
+        at: when the run began. Other forms of ISO 8601 than 2026-11-30T02:17:00 would not sort as
+            text.
         name: BRING_UP, HOLLOW, or the name of a drill.
         cluster: from `kind_of_cluster`, as `machine` is from `kind_of_machine`.
         figures: seconds, by what was measured.
         judged: seconds of the figures that the drill limits; None in records of older versions.
-        busy: the share (0 to 1) of the cores' time in which they were not idle. The hypervisor took `stolen`.
+        busy: the share (0 to 1) of the cores' time in which they were not idle. The hypervisor took
+            `stolen`.
     """
 
     at: Annotated[str, Field(pattern=r"^[0-9]{4}-[0-9]{2}-[0-9]{2}")]
@@ -65,11 +79,16 @@ class Record:
         """The figures that trends show: the duration and the judged ones, or else all."""
         if self.judged is None:
             return self.figures
-        return {**self.judged, **{name: self.figures[name] for name in self.figures.keys() & {"took"}}}
+        return {
+            **self.judged,
+            **{name: self.figures[name] for name in self.figures.keys() & {"took"}},
+        }
 
 
 class Kept(NamedTuple):
-    """The records, oldest first and without duplicates, and the number of lines that are no records."""
+    """The records, oldest first and without duplicates,
+    and the number of lines that are no records.
+    """
 
     records: tuple[Record, ...]
     passed_over: int
@@ -87,12 +106,16 @@ def append(record: Record, target: Path | None = None) -> None:
         # A process that was killed while it wrote left half a line, which would spoil this one.
         sink.seek(max(sink.tell() - 1, 0))
         before = "" if sink.read(1) in (b"", b"\n") else "\n"
-        # The whole line is one write, so lines that other processes append at the same time come before or after it.
+        # The whole line is one write, so lines that other processes append at the same time come
+        # before or after it.
         sink.write((before + line).encode())
 
 
 def read(source: Path | None = None) -> tuple[Record, ...]:
-    """Return all records, oldest first and without duplicates. Lines that are no records are ignored."""
+    """Return all records, oldest first and without duplicates.
+
+    Lines that are no records are ignored.
+    """
     return kept(source).records
 
 
@@ -109,7 +132,10 @@ def kept(source: Path | None = None) -> Kept:
 
 
 def _parse(line: str, adapter: TypeAdapter[Record]) -> Record | None:
-    """Return the record of a line; None if the line is no record. Fields that a later version may add are ignored."""
+    """Return the record of a line; None if the line is no record.
+
+    Fields that a later version may add are ignored.
+    """
     try:
         content = json.loads(line)
         record = adapter.validate_python(content)
@@ -122,7 +148,8 @@ def _parse(line: str, adapter: TypeAdapter[Record]) -> Record | None:
 
 
 def of_run(run: Run, made: Sequence[str] = (), taken: Taken | None = None) -> Record:
-    """Return the record of a drill: its duration, each recovery that it waited for, and the figures of each probe.
+    """Return the record of a drill: its duration, each recovery that it waited for,
+    and the figures of each probe.
 
     These are the longest gap, and the recovery from each fault. What had not ended is left out.
     """
@@ -130,7 +157,8 @@ def of_run(run: Run, made: Sequence[str] = (), taken: Taken | None = None) -> Re
     spec = ClusterSpec.from_json(json.dumps(dict(run.cluster)))
     gaps: dict[str, float] = {}
     for figures in run.figures:
-        # Each control plane has a probe of its own. Of probes of the same kind, the longest gap counts.
+        # Each control plane has a probe of its own. Of probes of the same kind, the longest gap
+        # counts.
         title = _lasting(titles.get(figures.lane, figures.lane), spec.name)
         if figures.samples and not any(gap.silent > _UNMEASURED for gap in figures.gaps):
             for name, seconds in _of_probe(figures):
@@ -140,7 +168,9 @@ def of_run(run: Run, made: Sequence[str] = (), taken: Taken | None = None) -> Re
         at=run.started,
         name=run.drill,
         kubernetes=run.kubernetes,
-        cluster=kind_of_cluster(spec, [*made, f"endpoint={run.endpoint}"] if run.endpoint else made),
+        cluster=kind_of_cluster(
+            spec, [*made, f"endpoint={run.endpoint}"] if run.endpoint else made
+        ),
         machine=kind_of_machine(run.machine),
         verdict=run.verdict,
         figures={"took": run.duration, **_recoveries(run.steps, spec.name), **gaps},
@@ -149,12 +179,22 @@ def of_run(run: Run, made: Sequence[str] = (), taken: Taken | None = None) -> Re
 
 
 def _of_probe(figures: ProbeFigures) -> Iterator[tuple[str, float]]:
-    """Yield the figures of a probe, each with the beginning of its name. One that had not ended is infinite."""
+    """Yield the figures of a probe, each with the beginning of its name.
+
+    One that had not ended is infinite.
+    """
     _, end = max(figures.windows, key=lambda window: window[1] - window[0], default=(0, 0))
-    yield "longest gap: ", math.inf if figures.windows and figures.is_unfinished(end) else figures.longest
+    yield (
+        "longest gap: ",
+        math.inf if figures.windows and figures.is_unfinished(end) else figures.longest,
+    )
     for recovery in figures.recoveries:
         if recovery.after != "undo" and recovery.samples:
-            name = f"recovery from fault {recovery.fault}: " if recovery.fault else "longest recovery: "
+            name = (
+                f"recovery from fault {recovery.fault}: "
+                if recovery.fault
+                else "longest recovery: "
+            )
             yield name, math.inf if recovery.seconds is None else round(recovery.seconds, 2)
 
 
@@ -175,12 +215,14 @@ def of_bring_up(
 
 
 def kind_of_cluster(spec: ClusterSpec, made: Sequence[str] = ()) -> str:
-    """Return the kind of a cluster: '3+2 docker iptables', and then each setting that is not the default.
+    """Return the kind of a cluster: '3+2 docker iptables',
+    and then each setting that is not the default.
 
     Figures can be compared between clusters of the same kind.
 
     Args:
-        made: properties of the nodes that the spec does not tell: EMULATED, PACKAGES, 'parts=FINGERPRINT'.
+        made: properties of the nodes that the spec does not tell: EMULATED, PACKAGES,
+            'parts=FINGERPRINT'.
     """
     apart = ["external-etcd"] if spec.etcd == "external" else []
     first = f"{spec.control_planes}+{spec.workers} {spec.provider} {spec.proxy_mode}"
@@ -188,7 +230,9 @@ def kind_of_cluster(spec: ClusterSpec, made: Sequence[str] = ()) -> str:
 
 
 def _further(spec: ClusterSpec) -> Iterator[str]:
-    """Yield the settings that differ from the defaults: 'hollow=1000', 'extraArgs.etcd.quota-backend-bytes=1000'."""
+    """Yield the settings that differ from the defaults: 'hollow=1000',
+    'extraArgs.etcd.quota-backend-bytes=1000'.
+    """
     given = spec.model_dump(by_alias=True, exclude=_TOLD)
     usual = dict(_flat("", ClusterSpec().model_dump(by_alias=True)))
     # 'auto' stands for KVM or emulation, too. `made` tells which of the two was used.
@@ -223,8 +267,13 @@ def _shares(taken: Taken | None) -> dict[str, Any]:
 
 
 def kind_of_machine(text: str) -> str:
-    """Return '2 cores, 24 GiB, cgroup v1' for '2 cores, 24105 MiB, ...'. Figures of one kind can be compared."""
-    cores, memory, cgroup = (re.search(pattern, text) for pattern in (r"\d+ cores", r"(\d+) MiB", r"cgroup v\d"))
+    """Return '2 cores, 24 GiB, cgroup v1' for '2 cores, 24105 MiB, ...'.
+
+    Figures of one kind can be compared.
+    """
+    cores, memory, cgroup = (
+        re.search(pattern, text) for pattern in (r"\d+ cores", r"(\d+) MiB", r"cgroup v\d")
+    )
     size = f"{round(int(memory[1]) / 1024)} GiB" if memory else ""
     return ", ".join(part for part in (cores and cores[0], size, cgroup and cgroup[0]) if part)
 
@@ -235,10 +284,17 @@ def _lasting(text: str, cluster: str) -> str:
 
 
 def _recoveries(steps: Iterable[Step], cluster: str) -> dict[str, float]:
-    """Return the seconds of each wait since the first fault, by what was awaited. Repeated waits are numbered."""
+    """Return the seconds of each wait since the first fault, by what was awaited.
+
+    Repeated waits are numbered.
+    """
     found: dict[str, float] = {}
     for step in steps:
-        if step.kind != "wait" or step.measured is None or step.phase not in ("fault", "heal", "converge"):
+        if (
+            step.kind != "wait"
+            or step.measured is None
+            or step.phase not in ("fault", "heal", "converge")
+        ):
             continue
         text = _lasting(step.text, cluster)
         name, number = text, 1

@@ -1,12 +1,14 @@
 """Reads and writes of single objects, in the form that a linearizability checker takes. Pure.
 
-An object is a register: a read sees its value, and a write sets a new value if the old one is as expected (compare and
-set). A history is linearizable if one order explains all answers. In this order each read sees the value of the write
-before it, and no operation comes before another that had already ended when it began (Herlihy and Wing,
-'Linearizability: A Correctness Condition for Concurrent Objects', 1990). Each object is checked by itself, which is
-enough (theorem 1 of that paper).
+An object is a register: a read sees its value, and a write sets a new value if the old one is as
+expected (compare and set). A history is linearizable if one order explains all answers. In this
+order each read sees the value of the write before it, and no operation comes before another that
+had already ended when it began (Herlihy and Wing, 'Linearizability: A Correctness Condition for
+Concurrent Objects', 1990). Each object is checked by itself, which is enough (theorem 1 of that
+paper).
 
-A write with an unknown outcome may have been done at any time from its beginning to the end of the history, or never.
+A write with an unknown outcome may have been done at any time from its beginning to the end of the
+history, or never.
 """
 
 from __future__ import annotations
@@ -52,7 +54,10 @@ class Operation:
 
 @dataclass(frozen=True)
 class Judgement:
-    """The checker's verdict, which is 'unknown' if its time ran out. `measured` names operations that do not fit."""
+    """The checker's verdict, which is 'unknown' if its time ran out.
+
+    `measured` names operations that do not fit.
+    """
 
     result: Literal["linearizable", "not linearizable", "unknown"]
     measured: str
@@ -71,14 +76,19 @@ def value(numbers: Sequence[int]) -> str:
 def complete(operations: Sequence[Operation], restored: Restored | None) -> tuple[Operation, ...]:
     """Return the operations, and for a restore of the store one more operation for each object.
 
-    The restore set each object to its value at the snapshot's revision, at some time after the restore began.
+    The restore set each object to its value at the snapshot's revision, at some time after the
+    restore began.
     """
     if restored is None or not operations:
         return tuple(operations)
     end = max(max(operation.end for operation in operations), restored.at)
     values = {operation.key: NOTHING for operation in operations}
     for operation in sorted(operations, key=lambda operation: operation.revision or 0):
-        if operation.outcome == "ok" and operation.revision is not None and operation.revision <= restored.revision:
+        if (
+            operation.outcome == "ok"
+            and operation.revision is not None
+            and operation.revision <= restored.revision
+        ):
             values[operation.key] = operation.after if operation.kind == "cas" else operation.seen
     restore = Operation("", "the restore", "restore", restored.at, end, "ok")
     return (*operations, *(replace(restore, key=key, after=values[key]) for key in sorted(values)))
@@ -86,7 +96,9 @@ def complete(operations: Sequence[Operation], restored: Restored | None) -> tupl
 
 def document(operations: Sequence[Operation], timeout: float) -> str:
     """Return the history in the checker's format (images/components/porcupine/cmd/linearizable)."""
-    return json.dumps({"timeout": timeout, "operations": [_given(operation) for operation in operations]})
+    return json.dumps(
+        {"timeout": timeout, "operations": [_given(operation) for operation in operations]}
+    )
 
 
 def _given(operation: Operation) -> dict[str, Any]:
@@ -103,11 +115,16 @@ def _given(operation: Operation) -> dict[str, Any]:
     }
 
 
-def judgement(answer: Mapping[str, Any], operations: Sequence[Operation], timeout: float) -> Judgement:
+def judgement(
+    answer: Mapping[str, Any], operations: Sequence[Operation], timeout: float
+) -> Judgement:
     """Return the checker's verdict on the operations that it was given, in the same order."""
     judged = Counter((operation.kind, operation.outcome) for operation in operations)
     reads, writes, unknown = judged["read", "ok"], judged["cas", "ok"], judged["cas", "unknown"]
-    measured = f"{answer['keys']} objects, {reads} reads, {writes} writes acknowledged, {unknown} of unknown outcome"
+    measured = (
+        f"{answer['keys']} objects, {reads} reads, {writes} writes acknowledged, "
+        f"{unknown} of unknown outcome"
+    )
     match answer["result"]:
         case "unknown":
             measured += f": not decided within {timeout:g} s ({answer['key']})"
@@ -117,10 +134,16 @@ def judgement(answer: Mapping[str, Any], operations: Sequence[Operation], timeou
 
 
 def _reason(answer: Mapping[str, Any], operations: Sequence[Operation]) -> str:
-    stuck = sorted((operations[number] for number in answer.get("stuck", ())), key=lambda operation: operation.start)
-    told = "; ".join(map(_told, stuck[:_TOLD])) + (f"; and {len(stuck) - _TOLD} more" if len(stuck) > _TOLD else "")
+    stuck = sorted(
+        (operations[number] for number in answer.get("stuck", ())),
+        key=lambda operation: operation.start,
+    )
+    told = "; ".join(map(_told, stuck[:_TOLD])) + (
+        f"; and {len(stuck) - _TOLD} more" if len(stuck) > _TOLD else ""
+    )
     return (
-        f"{len(answer.get('order', ()))} operations on {answer['key']} fit into one order, which ends with "
+        f"{len(answer.get('order', ()))} operations on {answer['key']} fit into one order, "
+        "which ends with "
         f"{_shown(answer['state'])}; these do not fit: {told}"
     )
 
@@ -139,8 +162,12 @@ def _shown(state: str) -> str:
 
 
 def save(operations: Iterable[Operation], folder: Path) -> None:
-    """Write operations to a run's directory, one JSON line each, so that the run can be judged again."""
-    (folder / FILE).write_text("".join(f"{json.dumps(asdict(operation))}\n" for operation in operations))
+    """Write operations to a run's directory, one JSON line each,
+    so that the run can be judged again.
+    """
+    (folder / FILE).write_text(
+        "".join(f"{json.dumps(asdict(operation))}\n" for operation in operations)
+    )
 
 
 def load(folder: Path) -> tuple[Operation, ...]:

@@ -1,6 +1,7 @@
 """Tell other processes about a running drill, in the file live.json.
 
-The file names the process that runs the drill. So if that process was killed, nobody takes the drill for a running one.
+The file names the process that runs the drill. So if that process was killed, nobody takes the
+drill for a running one.
 """
 
 from __future__ import annotations
@@ -44,7 +45,10 @@ class Live:
 
 
 class Present(NamedTuple):
-    """The part of `Live` that changes while a drill runs. `started` does if somebody sets the wall clock."""
+    """The part of `Live` that changes while a drill runs.
+
+    `started` does if somebody sets the wall clock.
+    """
 
     phase: str
     steps: Sequence[Step]
@@ -54,8 +58,13 @@ class Present(NamedTuple):
 
 
 @contextlib.contextmanager
-def going_on(folder: Path, about: Live, present: Callable[[], Present]) -> Iterator[Callable[[], None]]:
-    """Keep live.json while the block runs. Yield a function that updates the file after a change."""
+def going_on(
+    folder: Path, about: Live, present: Callable[[], Present]
+) -> Iterator[Callable[[], None]]:
+    """Keep live.json while the block runs.
+
+    Yield a function that updates the file after a change.
+    """
     turn = threading.Lock()
     file = folder / FILE
 
@@ -75,7 +84,9 @@ def going_on(folder: Path, about: Live, present: Callable[[], Present]) -> Itera
 
 
 def read(folder: Path) -> Live | None:
-    """Return the running drill of a directory; None if the drill has ended, or if another version wrote the file."""
+    """Return the running drill of a directory; None if the drill has ended,
+    or if another version wrote the file.
+    """
     try:
         return cast("Live", from_json(Live, json.loads((folder / FILE).read_text())))
     except (OSError, ValueError, TypeError, KeyError):

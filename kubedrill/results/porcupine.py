@@ -19,7 +19,8 @@ COMPONENT = "porcupine"
 PROGRAM = "linearizable"
 # Porcupine's own page about the operations that fit into no order.
 PICTURE = "linearizability.html"
-# Seconds. A decision can take for ever, because the problem is NP-complete. Histories of drills take about a second.
+# Seconds. A decision can take for ever, because the problem is NP-complete. Histories of drills
+# take about a second.
 TIMEOUT = 60.0
 
 
@@ -36,7 +37,9 @@ def check(
     *,
     timeout: float = TIMEOUT,
 ) -> Judgement:
-    """Check whether one order explains all responses. If none does, write PICTURE into the directory.
+    """Check whether one order explains all responses.
+
+    If none does, write PICTURE into the directory.
 
     Raises:
         KubedrillError: the checker cannot be built, or did not understand its input.
@@ -44,7 +47,9 @@ def check(
     given = linearizability.complete(operations, restored)
     history = linearizability.document(given, timeout)
     (folder / PICTURE).unlink(missing_ok=True)
-    brought = next((build for build in loaded.builds() if COMPONENT in build.description.programs), None)
+    brought = next(
+        (build for build in loaded.builds() if COMPONENT in build.description.programs), None
+    )
     if brought and not processor.is_the_same():
         program = brought.directory / COMPONENT / PROGRAM
         result = _in_container(brought.built().node_image, program, history, folder)
@@ -65,11 +70,16 @@ def check(
 
 
 def _in_container(image: str, program: Path, history: str, directory: Path) -> shell.Result:
-    """Run the checker of a loaded build, which is for Linux. Otherwise a Mac would need Go for it."""
+    """Run the checker of a loaded build, which is for Linux.
+
+    Otherwise a Mac would need Go for it.
+    """
     from kubedrill.providers import files
     from kubedrill.providers.docker.docker_client import BUILDER, Docker
 
-    given = files.tar_of({PROGRAM: (program.read_bytes(), 0o755), "history": (history.encode(), 0o644)})
+    given = files.tar_of(
+        {PROGRAM: (program.read_bytes(), 0o755), "history": (history.encode(), 0o644)}
+    )
     result, _ = Docker().run_once(
         image,
         ["sh", "-c", f"touch /{PICTURE} && /{PROGRAM} -picture /{PICTURE} </history"],

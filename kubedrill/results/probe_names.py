@@ -1,4 +1,6 @@
-"""The one name by which people know each of kubedrill's own probes, and what the probe stands for."""
+"""The one name by which people know each of kubedrill's own probes,
+and what the probe stands for.
+"""
 
 from __future__ import annotations
 

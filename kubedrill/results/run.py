@@ -1,7 +1,9 @@
-"""The data of a run: samples, steps, faults, events and the verdict. Saved as report.json and samples/.
+"""The data of a run: samples, steps, faults, events and the verdict.
 
-Times are seconds since the start of the run, on one clock that nobody sets and that runs on while the host sleeps
-(host/clock.py). `started` ties them to the calendar.
+Saved as report.json and samples/.
+
+Times are seconds since the start of the run, on one clock that nobody sets and that runs on while
+the host sleeps (host/clock.py). `started` ties them to the calendar.
 """
 
 from __future__ import annotations
@@ -21,7 +23,15 @@ SCHEMA = 1
 Outcome = Literal["ok", "failed", "unknown"]
 Verdict = Literal["passed", "failed", "inconclusive"]
 CellState = Literal[
-    "ok", "failed", "undecided", "known", "suffers", "no limit", "not hit", "not played", "not measured"
+    "ok",
+    "failed",
+    "undecided",
+    "known",
+    "suffers",
+    "no limit",
+    "not hit",
+    "not played",
+    "not measured",
 ]
 Cause = Literal["", "busy", "other"]
 # Who took the cores: a CPU limit, other programs, or the cluster's own nodes.
@@ -32,9 +42,25 @@ Window = tuple[float, float]
 OWN = "own-"
 # Keys that are left out of a report if they are empty.
 _OF_REHEARSALS = ("cells", "with_fixes", "left_out", "later_controllers")
-_OF_SOME_DRILLS = ("summary", "readings", "endpoint", "holders", "failovers", "placement", "tasks", "plugin")
+_OF_SOME_DRILLS = (
+    "summary",
+    "readings",
+    "endpoint",
+    "holders",
+    "failovers",
+    "placement",
+    "tasks",
+    "plugin",
+)
 _OF_COMMANDS = ("command", "cluster_flags", "previous", "background")
-_OPTIONAL = (*_OF_REHEARSALS, *_OF_SOME_DRILLS, *_OF_COMMANDS, "failed_requests", "lanes_in_reason", "overload")
+_OPTIONAL = (
+    *_OF_REHEARSALS,
+    *_OF_SOME_DRILLS,
+    *_OF_COMMANDS,
+    "failed_requests",
+    "lanes_in_reason",
+    "overload",
+)
 PHASES = ("assumptions", "baseline", "fault", "heal", "converge", "verify")
 
 
@@ -43,9 +69,11 @@ class Sample:
     """One request, from when it was sent until it got a response or was given up.
 
     Args:
-        outcome: failed: refused, or a wrong response; unknown: no response, so it may have been carried out.
+        outcome: failed: refused, or a wrong response; unknown: no response, so it may have been
+            carried out.
         detail: what went wrong, or which pod answered.
-        failure: how a request to a service of the user's failed (failures.py); '' if that is unknown.
+        failure: how a request to a service of the user's failed (failures.py); '' if that is
+            unknown.
     """
 
     start: float
@@ -81,7 +109,10 @@ class ProbeInfo:
 
 @dataclass(frozen=True)
 class Step:
-    """One line of the event log. A 'wait' saw its state after `measured` seconds; `expected` is the prediction."""
+    """One line of the event log.
+
+    A 'wait' saw its state after `measured` seconds; `expected` is the prediction.
+    """
 
     time: float
     phase: str
@@ -109,7 +140,9 @@ class FaultSpan:
 
 @dataclass(frozen=True)
 class ClusterEvent:
-    """An event that the cluster itself reported: an Event object, or a change of a node's condition."""
+    """An event that the cluster itself reported: an Event object,
+    or a change of a node's condition.
+    """
 
     time: float
     subject: str
@@ -128,7 +161,9 @@ class Phase:
 
 @dataclass(frozen=True)
 class Restored:
-    """A restore of etcd during a run: the snapshot's newest revision, and when the old store was replaced."""
+    """A restore of etcd during a run: the snapshot's newest revision,
+    and when the old store was replaced.
+    """
 
     revision: int
     at: float
@@ -139,12 +174,15 @@ class Requirement:
     """One requirement of a drill: 'API reads were down for at most 15 s'.
 
     Args:
-        rule: the kind of requirement, and what judge/requirements.py needs to judge it again from samples;
-            empty if it does not follow from samples.
-        undecided: if nobody can tell whether the requirement is met, the kind of reason, as in `Run.cause`.
+        rule: the kind of requirement, and what judge/requirements.py needs to judge it again from
+            samples; empty if it does not follow from samples.
+        undecided: if nobody can tell whether the requirement is met, the kind of reason, as in
+            `Run.cause`.
         excuse: why something else than the cluster may have missed the limit.
-        proven: whether the requirement is certainly not met: no busy host and no late samples can explain it.
-        found: the values that `measured` puts into words. Read them with `old_requirements.read_found`.
+        proven: whether the requirement is certainly not met: no busy host and no late samples can
+            explain it.
+        found: the values that `measured` puts into words. Read them with
+            `old_requirements.read_found`.
     """
 
     text: str
@@ -171,12 +209,14 @@ class Requirement:
 
 @dataclass(frozen=True)
 class Gap:
-    """An outage of a probe with its bounds, or a time in which an outage could have gone unseen (judge/outages.py).
+    """An outage of a probe with its bounds, or a time in which an outage could have gone unseen
+    (judge/outages.py).
 
     Args:
         since: the outage began no earlier.
         start: when the first request without a good answer was sent; `end` if there is none.
-        begun: when that request was given up, so the outage had begun by then; `end` if there is none.
+        begun: when that request was given up, so the outage had begun by then; `end` if there is
+            none.
         end: the outage ended no later.
         shortest: seconds that the outage lasted at least.
         silent: seconds of the gap in which a request was due and none was sent.
@@ -210,7 +250,8 @@ class Recovery:
         after: what the seconds count from; 'failure' is a failed request, in a run without faults.
         fault: the number of the fault, from 1 in the order of injection; 0 if there is none.
         start: when that was set off. Requests count from then until `end`.
-        stray: 1 if one of the `failed` requests is a lone timeout outside the recovery. Older versions left more out.
+        stray: 1 if one of the `failed` requests is a lone timeout outside the recovery. Older
+            versions left more out.
         good_in_a_row: the most requests that succeeded one after another.
         first: seconds until the first failed request.
         seconds: until requests stopped failing; None if they had not by `end`.
@@ -240,11 +281,14 @@ class Recovery:
 
 @dataclass(frozen=True)
 class ProbeFigures:
-    """Figures that follow from the samples of a probe. Older reports lack those from `gaps` on, and the p99.
+    """Figures that follow from the samples of a probe.
+
+    Older reports lack those from `gaps` on, and the p99.
 
     Args:
         windows: the times in which nothing succeeded. `downtime` is their sum.
-        latency: {'before' | 'during' | 'after' a fault: {'p50', 'p95', 'p99', 'max'}}, of successful samples.
+        latency: {'before' | 'during' | 'after' a fault: {'p50', 'p95', 'p99', 'max'}}, of
+            successful samples.
         stalled: the longest time in which the sampler sent no request although one was due.
         overhead: share of one core that the sampler used, 0 to 1.
         refused: the times in which connections were refused, without a response in between.
@@ -291,8 +335,8 @@ class Cell:
 
     Args:
         service: NAMESPACE/NAME; or the name of a check, which has no figures.
-        state: `suffers` is for a dependency that hurts, although no limit is missed. `no limit` is for failed
-            requests that nothing judged.
+        state: `suffers` is for a dependency that hurts, although no limit is missed. `no limit` is
+            for failed requests that nothing judged.
         downtime: the longest outage, which lasted from `at_least` to `at_most`.
         p99: of the latency of successful requests; None without any.
         missed: the kinds of limits that were missed for certain, also if a baseline excuses that.
@@ -300,16 +344,20 @@ class Cell:
         notes: these findings with their fixes, and what else the figures do not tell.
         request: what the row sends, in words.
         allowed: the cell's limits, in words.
-        crash_share: percent of requests that failed for `crash_seconds`, until a dead node was NotReady.
-        kept_requests: those of the `requests` that went over kept connections. `kept_failed` of them failed.
+        crash_share: percent of requests that failed for `crash_seconds`, until a dead node was
+            NotReady.
+        kept_requests: those of the `requests` that went over kept connections. `kept_failed` of
+            them failed.
         kind: what the row measures (`RowKind` of a rehearsal), or 'check'.
         limits: by their kinds (cell_sentences.py), before a baseline has widened them.
-        failures: by kind (failures.py), how often requests and containers failed. Empty in older reports.
+        failures: by kind (failures.py), how often requests and containers failed. Empty in older
+            reports.
         problem: the kind of reason why a check failed.
         causes: those of the `notes` that may explain the failures.
         warnings: those of the `notes` that name a container that failed without failing the cell.
         doubt: why the cell is undecided.
-        recovery: the longest time from a fault until requests stopped failing; None in older reports.
+        recovery: the longest time from a fault until requests stopped failing; None in older
+            reports.
         first_failure: the seconds of that time before the first failed request.
         has_recovered: False if requests still failed after that time.
         harms: each object that made a check fail, with what happened to it.
@@ -377,7 +425,10 @@ class Failover:
 
 @dataclass(frozen=True)
 class DrillFigure:
-    """A figure that a drill has measured itself during a fault. Less is better; a count has no unit."""
+    """A figure that a drill has measured itself during a fault.
+
+    Less is better; a count has no unit.
+    """
 
     fault: str
     name: str
@@ -391,29 +442,36 @@ class Run:
 
     Args:
         ended: why the drill broke off; empty if it ran to its end.
-        cause: kind of reason for an inconclusive verdict: 'busy' if only full cores or late samples prevent a verdict,
-            otherwise 'other'. Empty for runs that passed or failed, and in reports of older versions.
+        cause: kind of reason for an inconclusive verdict: 'busy' if only full cores or late samples
+            prevent a verdict, otherwise 'other'. Empty for runs that passed or failed, and in
+            reports of older versions.
         notes: what the verdict alone would hide, such as failed requests. `reason` ends with them.
         bare_reason: `reason` without the notes, if there are any. Read it with `notes.bare`.
         failed_requests: the note on failed requests, if `notes` has one.
         lanes_in_reason: probes whose missed or undecided requirements the reason names.
-        parts: what the nodes were made of. Empty if an older release made the cluster or the report.
+        parts: what the nodes were made of. Empty if an older release made the cluster or the
+            report.
         cells: the table of a rehearsal; `with_fixes` is that of the same events after the fixes.
-        by_cells: whether the cells explain the verdict. A drill or a broken probe may decide instead.
-        left_out: by name, why a rehearsal could not play a default event. Such an event has no cells.
-        by_requirements: whether requirements alone explain a verdict other than passed; None in older reports.
+        by_cells: whether the cells explain the verdict. A drill or a broken probe may decide
+            instead.
+        left_out: by name, why a rehearsal could not play a default event. Such an event has no
+            cells.
+        by_requirements: whether requirements alone explain a verdict other than passed; None in
+            older reports.
         summary: what the drill has found out, in its own words. A pass begins with it.
         endpoint: the set-up of `--endpoint`; '' for the cluster's own load balancer.
         later_controllers: by drill, the requirements on controllers of a rehearsal's further runs.
         overload: who took the cores, if `cause` is 'busy' and that is known.
         placement: by watched Service and node, the number of ready pods before the first fault.
         tasks: those of the user's runbook.
-        background: those of the `notes` that only explain. The terminal prints them with `--verbose`.
+        background: those of the `notes` that only explain. The terminal prints them with
+            `--verbose`.
         version: of kubedrill, with its commit if that is known.
         command: repeats the run. All that may be a secret is masked.
         cluster_flags: those with which a command names the cluster.
         previous: the directory, beside this one, of the last run of the same `command`.
-        plugin: the user's network plugin with its version; '' for kubedrill's flannel, which is among the `parts`.
+        plugin: the user's network plugin with its version; '' for kubedrill's flannel, which is
+            among the `parts`.
     """
 
     drill: str
@@ -496,7 +554,10 @@ def load(folder: Path) -> Run:
 
 
 def from_json(kind: Any, value: Any) -> Any:
-    """Return parsed JSON as a dataclass or tuple. It checks no value: a user's drill may have stored any."""
+    """Return parsed JSON as a dataclass or tuple.
+
+    It checks no value: a user's drill may have stored any.
+    """
     if isinstance(kind, type) and is_dataclass(kind):
         types = _list_fields(kind)
         return kind(**{key: from_json(types.get(key), value[key]) for key in value})
@@ -523,14 +584,20 @@ def _migrate_sentences(run: dict[str, Any]) -> None:
     """Add the values that reports of older versions have only in the words of reason and notes."""
     notes = run.get("notes", ())
     reason = run["reason"].removesuffix("".join(f"; {note}" for note in notes))
-    named = [item["rule"] for item in run["requirements"] if not item["ok"] and item["text"] in reason]
+    named = [
+        item["rule"] for item in run["requirements"] if not item["ok"] and item["text"] in reason
+    ]
     run["lanes_in_reason"] = [rule["lane"] for rule in named if "lane" in rule]
     run["bare_reason"] = reason if notes else ""
-    run["failed_requests"] = next((note for note in notes if note.startswith("failed requests in the whole run")), "")
+    run["failed_requests"] = next(
+        (note for note in notes if note.startswith("failed requests in the whole run")), ""
+    )
 
 
 def write_samples(samples: Iterable[Sample], folder: Path, probe: str) -> Path:
-    """Write the samples of a probe to samples/PROBE.jsonl, one JSON line each, and return that file's path."""
+    """Write the samples of a probe to samples/PROBE.jsonl, one JSON line each,
+    and return that file's path.
+    """
     file = samples_file(folder, probe)
     file.parent.mkdir(parents=True, exist_ok=True)
     file.write_text("".join(sample.to_line() for sample in samples))
@@ -543,7 +610,9 @@ def samples_file(folder: Path, probe: str) -> Path:
 
 
 def read_samples(folder: Path, probe: str) -> tuple[Sample, ...]:
-    """Return the samples of a probe that `write_samples` wrote, up to the first line that was cut off."""
+    """Return the samples of a probe that `write_samples` wrote,
+    up to the first line that was cut off.
+    """
     samples = []
     for line in samples_file(folder, probe).read_text().splitlines():
         try:

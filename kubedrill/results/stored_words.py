@@ -1,6 +1,7 @@
 """Show stored texts in today's words. Pure.
 
-Histories, benchmarks and JSON keep the words of their release, and so does the probe in images that exist already.
+Histories, benchmarks and JSON keep the words of their release, and so does the probe in images that
+exist already.
 """
 
 from __future__ import annotations
@@ -28,7 +29,9 @@ _TODAY = (
 
 
 def current(text: str) -> str:
-    """Return the name of a figure, finding, phase or part, or the detail of a sample, as a person reads it."""
+    """Return the name of a figure, finding, phase or part, or the detail of a sample,
+    as a person reads it.
+    """
     for old, new in _TODAY:
         text = re.sub(old, new, text)
     return text

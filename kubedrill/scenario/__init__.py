@@ -1,11 +1,14 @@
-"""Declare, run and judge drills. The drills themselves are in scenarios/ at the top of the repository.
+"""Declare, run and judge drills.
 
-Each drill has a negative control in the tests: a variant without the drill's remedy (such as the undo of its fault),
-which must fail.
+The drills themselves are in scenarios/ at the top of the repository.
+
+Each drill has a negative control in the tests: a variant without the drill's remedy (such as the
+undo of its fault), which must fail.
 """
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
@@ -36,10 +39,11 @@ class Scenario:
         title: the first line of the function's docstring.
         text: the rest of that docstring.
         needs: keys of a cluster configuration. Node counts are minima.
-        controllers: whether the drill tests controllers. A rehearsal then leaves them on workers, and Kubernetes'
-            timing as it is.
+        controllers: whether the drill tests controllers. A rehearsal then leaves them on workers,
+            and Kubernetes' timing as it is.
         kernel: what the drill needs of its nodes' kernel: keys of `OF_KERNEL` in faults/needs.py.
-        runbook: whether the drill runs the file of `--runbook`, and so changes its cluster for good.
+        runbook: whether the drill runs the file of `--runbook`, and so changes its cluster for
+            good.
     """
 
     name: str
@@ -59,7 +63,9 @@ class Scenario:
 
     def lenient(self) -> Scenario:
         """Return the same drill without the settings that it only prefers."""
-        return replace(self, needs={key: value for key, value in self.needs.items() if key not in self.prefers})
+        return replace(
+            self, needs={key: value for key, value in self.needs.items() if key not in self.prefers}
+        )
 
     def spec(self, name: str) -> ClusterSpec:
         """Return the configuration of a new cluster for this drill."""
@@ -82,14 +88,20 @@ class Scenario:
         return reasons
 
     def conflicts(self, settings: Mapping[str, Any]) -> list[str]:
-        """Return why the drill cannot run with these settings: it needs more nodes, or another setting."""
+        """Return why the drill cannot run with these settings: it needs more nodes,
+        or another setting.
+        """
         reasons = []
         for key in sorted(settings.keys() & self.needs.keys()):
             given, needed = settings[key], self.needs[key]
             if key == "kubernetes":
                 if needed == versions.PREVIOUS and given not in versions.FIXED:
-                    if versions.number(versions.minor_of(given)) >= versions.number(versions.newest_minor()):
-                        reasons.append(f"needs kubernetes before {versions.newest_minor()}, to upgrade from")
+                    if versions.number(versions.minor_of(given)) >= versions.number(
+                        versions.newest_minor()
+                    ):
+                        reasons.append(
+                            f"needs kubernetes before {versions.newest_minor()}, to upgrade from"
+                        )
                     continue
                 needed = versions.in_components(needed) or needed
             if key in COUNTS:
@@ -108,9 +120,17 @@ class Scenario:
         The larger node count wins. Any other setting of the drill itself takes precedence, but for
         flags that it only prefers.
         """
-        counts = {key: max(settings[key], self.needs.get(key, 0)) for key in COUNTS if key in settings}
-        own = {key: value for key, value in self.needs.items() if value != versions.PREVIOUS or key not in settings}
-        chosen = {key: settings[key] for key in self.prefers if isinstance(settings.get(key), Mapping)}
+        counts = {
+            key: max(settings[key], self.needs.get(key, 0)) for key in COUNTS if key in settings
+        }
+        own = {
+            key: value
+            for key, value in self.needs.items()
+            if value != versions.PREVIOUS or key not in settings
+        }
+        chosen = {
+            key: settings[key] for key in self.prefers if isinstance(settings.get(key), Mapping)
+        }
         return replace(self, needs=merge(merge(settings, own), chosen | counts))
 
 
@@ -135,30 +155,35 @@ def scenario(
         control_planes: minimum number of control planes.
         workers: minimum number of workers.
         slow: whether the drill takes so long that it runs only if the user asks for it.
-        builds: directories of images/components whose programs the drill uses. They are built before the drill begins,
-            so the build takes none of its time.
-        shared: whether the drill can run on a cluster that others use, too. It must leave their pods alone then.
-        prefers: keys of `settings` that a new cluster gets, but that the drill can do without on the user's cluster.
+        builds: directories of images/components whose programs the drill uses. They are built
+            before the drill begins, so the build takes none of its time.
+        shared: whether the drill can run on a cluster that others use, too. It must leave their
+            pods alone then.
+        prefers: keys of `settings` that a new cluster gets, but that the drill can do without on
+            the user's cluster.
         controllers: whether the drill tests controllers, with `check_controllers`.
         kernel: what its faults need of the nodes' kernel. Without that, the drill does not start.
         reuse: whether the drill may take a running cluster that the user has not named. False if it
             can lose writes, or changes the control plane's settings, as drills of controllers do.
-        endpoint: whether the drill can run behind the set-up of `--endpoint`, as drills of controllers can.
-        runbook: whether its function takes the `runbook` of that flag. Such a drill runs only if it is named.
+        endpoint: whether the drill can run behind the set-up of `--endpoint`, as drills of
+            controllers can.
+        runbook: whether its function takes the `runbook` of that flag. Such a drill runs only if it
+            is named.
         settings: further keys of a cluster configuration, as in its file (extraArgs, proxyMode).
     """
-    from kubedrill.faults.needs import declared  # slow to import, and pytest always loads this module
+    # Slow to import, and pytest always loads this module.
+    from kubedrill.faults.needs import declared
 
     of_kernel = declared(kernel)
 
     def declare(body: Callable[[Lab], None]) -> Scenario:
-        title, _, text = (body.__doc__ or "").strip().partition("\n")
+        title, text = _split_docstring(body.__doc__ or "")
         needs = {"controlPlanes": control_planes, "workers": workers, **settings}
         name = body.__name__.replace("_", "-")
         return Scenario(
             name,
             title,
-            text.strip(),
+            text,
             body,
             needs,
             slow=slow,
@@ -176,7 +201,9 @@ def scenario(
 
 
 def _is_version(there: str, wanted: str) -> bool:
-    """Return whether a cluster has the Kubernetes version that a drill needs, in any patch version."""
+    """Return whether a cluster has the Kubernetes version that a drill needs,
+    in any patch version.
+    """
     if wanted == versions.PREVIOUS != there:
         from kubedrill.images.selection import releases
 
@@ -185,7 +212,16 @@ def _is_version(there: str, wanted: str) -> bool:
 
 
 def _contains(there: Any, wanted: Any) -> bool:
-    """Return whether a setting has the wanted value. A mapping needs only the wanted keys to match."""
+    """Return whether a setting has the wanted value.
+
+    A mapping needs only the wanted keys to match.
+    """
     if isinstance(wanted, Mapping) and isinstance(there, Mapping):
         return all(key in there and _contains(there[key], value) for key, value in wanted.items())
     return bool(there == wanted)
+
+
+def _split_docstring(docstring: str) -> tuple[str, str]:
+    """Return a drill's title and its further text. A title that is a long sentence may wrap."""
+    title, *text = re.split(r"(?<=\.)\n|\n\s*\n", docstring.strip(), maxsplit=1)
+    return " ".join(title.split()), "".join(text).strip()

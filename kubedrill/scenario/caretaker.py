@@ -1,4 +1,6 @@
-"""Look after a cluster before and after a drill: remove objects, check health, keep logs and figures."""
+"""Look after a cluster before and after a drill: remove objects, check health,
+keep logs and figures.
+"""
 
 from __future__ import annotations
 
@@ -37,13 +39,21 @@ _NAMESPACES = (workload.NAMESPACE, manifest.NAMESPACE)
 
 
 def tell_of_probes(cluster: Cluster, console: Console) -> None:
-    """Name probe pods that still send requests. They are not removed: a running measurement holds no lock to ask."""
+    """Name probe pods that still send requests.
+
+    They are not removed: a running measurement holds no lock to ask.
+    """
     pods = f"/api/v1/namespaces/{manifest.NAMESPACE}/pods"
     ours = ",".join(map("=".join, manifest.OWNER.items()))
     with contextlib.suppress(KubedrillError):  # a cluster that is off sends none
         if Kube(cluster.admin_conf(), timeout=cluster.limit(2)).items(pods, labelSelector=ours):
-            kubectl = f"kubectl --context {PREFIX}{cluster.spec.name} --namespace {manifest.NAMESPACE}"
-            console.say("probe pods are running. If their run was killed, remove them, and the headers that they send:")
+            kubectl = (
+                f"kubectl --context {PREFIX}{cluster.spec.name} --namespace {manifest.NAMESPACE}"
+            )
+            console.say(
+                "probe pods are running. If their run was killed, remove them, "
+                "and the headers that they send:"
+            )
             console.line(f"{kubectl} delete deployments,pods --selector {ours}")
             console.line(f"{kubectl} delete --ignore-not-found secret {in_pod.SECRET}")
 
@@ -51,14 +61,16 @@ def tell_of_probes(cluster: Cluster, console: Console) -> None:
 def _forget_unanswered(node: Node, console: Console) -> None:
     """Delete a node's conntrack entries of connections to Services that no pod has answered.
 
-    The kernel keeps such an entry for two minutes, and kube-proxy does not delete it. A new connection from the same
-    port would go to a pod that died in an earlier drill, and its failure would count for this drill.
+    The kernel keeps such an entry for two minutes, and kube-proxy does not delete it. A new
+    connection from the same port would go to a pod that died in an earlier drill, and its failure
+    would count for this drill.
     """
     delete = ["conntrack", "--delete", "--proto", "tcp", "--state", "SYN_SENT", "--dst-nat"]
     try:
         node.run(delete, show=False, timeout=30)
     except KubedrillError as error:
-        if isinstance(error, CommandFailed) and "0 flow entries" in error.output:  # its status is 1 then
+        # Its status is 1 then.
+        if isinstance(error, CommandFailed) and "0 flow entries" in error.output:
             return
         console.say(
             f"{node.name} may still send requests to dead pods of an earlier drill: {error.what}; "
@@ -94,7 +106,9 @@ class Caretaker:
         within = recovery.PLUGIN_RESTART if self.plugin else 60
         try:
             lab.expect_quietly(
-                lambda: status.cluster_status(self.cluster), lambda found: (found.healthy, found.summary), within=within
+                lambda: status.cluster_status(self.cluster),
+                lambda found: (found.healthy, found.summary),
+                within=within,
             )
         except KubedrillError as error:
             return [f"the cluster is not healthy after the drill: {'; '.join(error.evidence)}"]
@@ -113,7 +127,8 @@ class Caretaker:
         """Remove what earlier runs left, and find out which namespaces are the user's.
 
         Raises:
-            KubedrillError: the user has a namespace with the name of the drill's, or the API does not respond.
+            KubedrillError: the user has a namespace with the name of the drill's, or the API does
+                not respond.
             NamespaceStuck: a namespace of an earlier run stays Terminating.
         """
         if changes := self.cluster.spec.imported.changes:
@@ -122,17 +137,25 @@ class Caretaker:
             lab.fact("settings that are in no ConfigMap", "\n".join(edits))
         if not self.cluster.spec.has_flannel:
             self.plugin = str(lab.read(lab.api.plugin) or "")
-        said = lab.kubectl_retrying("get", "namespace", *_NAMESPACES, "--ignore-not-found", "--output=json").stdout
+        said = lab.kubectl_retrying(
+            "get", "namespace", *_NAMESPACES, "--ignore-not-found", "--output=json"
+        ).stdout
         namespaces = json.loads(said)["items"] if said.strip() else []
         found = [item["metadata"] for item in namespaces]
-        others = [item["name"] for item in found if not manifest.OWNER.items() <= (item.get("labels") or {}).items()]
+        others = [
+            item["name"]
+            for item in found
+            if not manifest.OWNER.items() <= (item.get("labels") or {}).items()
+        ]
         if workload.NAMESPACE in others:
             raise KubedrillError(
-                f"drills delete the namespace {workload.NAMESPACE}, and kubedrill did not create the one that exists",
+                f"drills delete the namespace {workload.NAMESPACE}, "
+                "and kubedrill did not create the one that exists",
                 evidence=["nothing was changed"],
                 todo=[
                     "run the drill on a new cluster: invoke scenario NAME --fresh",
-                    f"if a killed drill left it, delete it: kubectl --context {PREFIX}{self.cluster.spec.name} "
+                    "if a killed drill left it, delete it: "
+                    f"kubectl --context {PREFIX}{self.cluster.spec.name} "
                     f"delete namespace {workload.NAMESPACE}",
                 ],
             )
@@ -175,17 +198,22 @@ class Caretaker:
     def _remove_objects(self, lab: Lab) -> None:
         """Delete the drill's objects and namespaces. Raise NamespaceStuck if one of these stays.
 
-        Pods are deleted first. If a pod is left when its namespace is deleted, the namespace controller looks again
-        only after half of the pods' grace period (ResourcesRemainingError in pkg/controller/namespace). On slow nodes
-        each look takes a minute.
+        Pods are deleted first. If a pod is left when its namespace is deleted, the namespace
+        controller looks again only after half of the pods' grace period (ResourcesRemainingError in
+        pkg/controller/namespace). On slow nodes each look takes a minute.
         """
         if not self._ours:
             return
         limit = f"--timeout={lab.cluster.limit(30):g}s"
         kinds = "deployments,daemonsets,statefulsets,replicasets,pods"
-        first: list[tuple[str, ...]] = [(kinds, "--all", "--namespace", name) for name in self._ours]
-        if manifest.NAMESPACE not in self._ours:  # an administrator has created it, for `measure` or for a pull Secret
-            account = [f"{kind}/{in_pod.ACCOUNT}" for kind in ("rolebinding", "role", "serviceaccount")]
+        first: list[tuple[str, ...]] = [
+            (kinds, "--all", "--namespace", name) for name in self._ours
+        ]
+        # An administrator has created it, for `measure` or for a pull Secret.
+        if manifest.NAMESPACE not in self._ours:
+            account = [
+                f"{kind}/{in_pod.ACCOUNT}" for kind in ("rolebinding", "role", "serviceaccount")
+            ]
             secret, read = f"secret/{in_pod.SECRET}", f"configmap/{manifest.READ}"
             pods = (f"daemonset/{POD}", f"pod/{POD}", f"pod/{SECOND_POD}")
             probes = (*pods, secret, read, *account, "--ignore-not-found")

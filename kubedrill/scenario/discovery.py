@@ -23,7 +23,8 @@ def own() -> Path:
 
 
 def folders(here: Path | None = None) -> list[Path]:
-    """Return the directories that hold drills: kubedrill's own, and `scenarios` in the current directory.
+    """Return the directories that hold drills: kubedrill's own,
+    and `scenarios` in the current directory.
 
     Args:
         here: replaces the current directory.
@@ -50,12 +51,20 @@ def allow_imports(directory: Path) -> None:
 def needs(drill: Scenario) -> str:
     """Describe the cluster that a drill needs: '3+2, hollow 1000, slow'."""
     counts = f"{drill.needs['controlPlanes']}+{drill.needs['workers']}"
-    further = [text for key, value in drill.needs.items() if key not in COUNTS[:2] for text in _words(key, value)]
+    further = [
+        text
+        for key, value in drill.needs.items()
+        if key not in COUNTS[:2]
+        for text in _words(key, value)
+    ]
     return ", ".join([counts, *further, *(["slow"] if drill.slow else [])])
 
 
 def _words(key: str, value: object) -> list[str]:
-    """Describe a setting. Of nested settings, name only the innermost: 'node-monitor-grace-period 20s'."""
+    """Describe a setting.
+
+    Of nested settings, name only the innermost: 'node-monitor-grace-period 20s'.
+    """
     if isinstance(value, Mapping):
         return [text for name, inner in value.items() for text in _words(name, inner)]
     return [f"{key} {value}"]
@@ -82,10 +91,13 @@ def drills(folder: Path) -> list[Scenario]:
 
 
 def load(file: Path) -> ModuleType:
-    """Import a file of drills. Its module has a name of its own, so files of the same name do not clash.
+    """Import a file of drills.
+
+    Its module has a name of its own, so files of the same name do not clash.
 
     Raises:
-        ImportError: the file, or a module that it needs, cannot be imported. Its own errors are raised, too.
+        ImportError: the file, or a module that it needs, cannot be imported. Its own errors are
+            raised, too.
     """
     allow_imports(file.parent)
     spec = importlib.util.spec_from_file_location(f"drills of {file}", file)
@@ -98,7 +110,8 @@ def load(file: Path) -> ModuleType:
 
 
 def without_replaced(found: Sequence[T], drill: Callable[[T], Scenario]) -> list[T]:
-    """Leave out each of kubedrill's own drills if another one has the same name: a copy that somebody changed.
+    """Leave out each of kubedrill's own drills if another one has the same name:
+    a copy that somebody changed.
 
     Args:
         found: drills, or anything that has one.

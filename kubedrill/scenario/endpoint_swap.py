@@ -106,7 +106,9 @@ def _await_service(lab: Lab) -> None:
         lab.expect_quietly(lab.api.readyz, lambda said: (said == "ok", said), within=_START)
     except TimedOut as error:
         evidence = [*error.evidence, *_explain_silence(lab)]
-        raise _unusable(f"the API does not work through {endpoint.layout.name}", evidence) from error
+        raise _unusable(
+            f"the API does not work through {endpoint.layout.name}", evidence
+        ) from error
     try:
         lab.expect_quietly(endpoint.list_failing_checks, lambda bad: (not bad, ""), within=_START)
     except TimedOut as error:
@@ -127,7 +129,9 @@ def _restart_clients(lab: Lab) -> None:
         return [node.name for node in proxies if not _has_synced(node)]
 
     what = "every kube-proxy to read its Services"
-    lab.expect_quietly(list_behind, lambda bad: (not bad, ", ".join(bad)), within=90, what=what, every=1)
+    lab.expect_quietly(
+        list_behind, lambda bad: (not bad, ", ".join(bad)), within=90, what=what, every=1
+    )
 
 
 def _restart_on(node: Node) -> bool:
@@ -138,7 +142,9 @@ def _restart_on(node: Node) -> bool:
 
 
 def _restart_unready_kubelets(lab: Lab) -> None:
-    """After a long outage, a kubelet's watch may pause for a minute before it sees that it is NotReady."""
+    """After a long outage, a kubelet's watch may pause for a minute before it sees that
+    it is NotReady.
+    """
     with contextlib.suppress(KubedrillError):  # the check of the cluster's health follows
         for node in lab.read(lab.api.nodes, within=10):
             if not node.ready:

@@ -62,11 +62,13 @@ class Lab:
     Attributes:
         now: returns seconds since the start of the run.
         shared: whether others use the cluster, too. A drill must leave their pods alone then.
-        patience: how many times less often slow nodes are polled. For time limits, use `cluster.limit`.
+        patience: how many times less often slow nodes are polled. For time limits, use
+            `cluster.limit`.
         summary: what the drill has found out, as a sentence. The line of a pass begins with it.
         background: those of the notes that only explain. The terminal prints them with `--verbose`.
         doubts: reasons why the run says nothing about the cluster, whatever was measured.
-        excuses: missed time limits for which the host may be at fault. Their requirements are undecided.
+        excuses: missed time limits for which the host may be at fault. Their requirements are
+            undecided.
     """
 
     namespace, shared = workload.NAMESPACE, False
@@ -110,7 +112,9 @@ class Lab:
         if cluster.slow > 1:
             self.fact("nodes are slower than real hardware", f"{cluster.slow:g} times")
         if slowdown := speed.clock_slowdown():
-            self.fact("the clock was slowed, so no figure is that of real hardware", f"{slowdown} times")
+            self.fact(
+                "the clock was slowed, so no figure is that of real hardware", f"{slowdown} times"
+            )
 
     # The cluster
 
@@ -126,16 +130,27 @@ class Lab:
         """Return the control planes, in order."""
         return [node for node in self.cluster.nodes if node.role == "control-plane"]
 
-    def kubectl(self, *arguments: str, stdin: str | None = None, check: bool = True, timeout: float = 90) -> Result:
-        """Run kubectl on a running control plane. With `check`, raise CommandFailed unless its exit status is 0."""
+    def kubectl(
+        self, *arguments: str, stdin: str | None = None, check: bool = True, timeout: float = 90
+    ) -> Result:
+        """Run kubectl on a running control plane.
+
+        With `check`, raise CommandFailed unless its exit status is 0.
+        """
         node = next((node for node in self.control_planes() if node.state() == "running"), None)
         if node is None:
             raise NotFound("no control plane is running")
-        return node.run(["kubectl", *arguments], stdin=stdin, check=check, timeout=self.cluster.limit(timeout))
+        return node.run(
+            ["kubectl", *arguments], stdin=stdin, check=check, timeout=self.cluster.limit(timeout)
+        )
 
     def kubectl_retrying(self, *arguments: str, stdin: str | None = None) -> Result:
-        """Run a kubectl command that may be repeated, for up to a minute while the API is busy or restarts."""
-        return retry.retry_until_answered(lambda: self.kubectl(*arguments, stdin=stdin), patience=self.patience)
+        """Run a kubectl command that may be repeated,
+        for up to a minute while the API is busy or restarts.
+        """
+        return retry.retry_until_answered(
+            lambda: self.kubectl(*arguments, stdin=stdin), patience=self.patience
+        )
 
     def context(self) -> str:
         """Return the name of the cluster's context in the user's kubeconfig."""
@@ -143,25 +158,39 @@ class Lab:
 
     def apply(self, *objects: dict[str, Any]) -> None:
         """Apply objects in the drill's namespace, which is removed at the end of the run."""
-        manifest = workload.manifest(*(workload.patient(item, self.cluster.slow) for item in objects))
+        manifest = workload.manifest(
+            *(workload.patient(item, self.cluster.slow) for item in objects)
+        )
         try:
             self.kubectl_retrying(*slow_nodes.apply(self.cluster.slow), "-f", "-", stdin=manifest)
         except CommandFailed as error:
-            if refusals.PORT_TAKEN in error.output and (changed_objects := workload.on_any_port(objects)) != objects:
+            if (
+                refusals.PORT_TAKEN in error.output
+                and (changed_objects := workload.on_any_port(objects)) != objects
+            ):
                 self.apply(*changed_objects)
                 self.monitor.node_port = self.node_port(resolving.SERVICE) or self.monitor.node_port
                 return
             todo = refusals.todo(self.api, error.output, self.namespace)
-            raise CommandFailed(error.command, error.status, error.output, error.where, todo=todo) from error
+            raise CommandFailed(
+                error.command, error.status, error.output, error.where, todo=todo
+            ) from error
 
     def node_port(self, service: str) -> int | None:
-        """Return the node port of a Service of the drill. It differs from the manifest's if a user has that one."""
-        services = self.read(lambda: self.api.items(f"/api/v1/namespaces/{self.namespace}/services"))
+        """Return the node port of a Service of the drill.
+
+        It differs from the manifest's if a user has that one.
+        """
+        services = self.read(
+            lambda: self.api.items(f"/api/v1/namespaces/{self.namespace}/services")
+        )
         return workload.find_node_port(services, service)
 
     def in_pod(self, pod: str, command: str, *, check: bool = True) -> Result:
         """Run a shell command line in a pod of the drill's namespace."""
-        return self.kubectl("exec", "--namespace", self.namespace, pod, "--", "sh", "-c", command, check=check)
+        return self.kubectl(
+            "exec", "--namespace", self.namespace, pod, "--", "sh", "-c", command, check=check
+        )
 
     def pods(self, name: str) -> tuple[client.PodSnapshot, ...]:
         """Return the pods of one of the drill's workloads."""
@@ -183,7 +212,9 @@ class Lab:
         self.facts[name] = str(value)
 
     def note(self, text: str) -> None:
-        """Add a line to the event log that the verdict repeats: what the run has left out, or has not hit."""
+        """Add a line to the event log that the verdict repeats: what the run has left out,
+        or has not hit.
+        """
         if text not in self.notes:
             self.notes.append(text)
             self._narrator.detail(text)
@@ -192,50 +223,72 @@ class Lab:
         """Record which node was chosen as a target, and why."""
         self.targets[chosen.node] = f"{chosen.role}{f' ({chosen.why})' if chosen.why else ''}"
         sentence = describe_target(chosen.node, chosen.role)
-        self._narrator.detail(f"{sentence} ({chosen.why})" if chosen.why else sentence, summary=sentence)
+        self._narrator.detail(
+            f"{sentence} ({chosen.why})" if chosen.why else sentence, summary=sentence
+        )
         return chosen
 
     def folded(self, summary: str) -> contextlib.AbstractContextManager[None]:
-        """Print one line in place of those of the block. The report and `--verbose` have them all."""
+        """Print one line in place of those of the block.
+
+        The report and `--verbose` have them all.
+        """
         return self._narrator.folded(summary)
 
     # Sampling
 
-    def watch(self, what: str, *, good: str = "", headers: Sequence[str] = (), host: str = "") -> str:
-        """Sample a service of the user's, too, and return the name of its probe. Call this before `baseline`.
+    def watch(
+        self, what: str, *, good: str = "", headers: Sequence[str] = (), host: str = ""
+    ) -> str:
+        """Sample a service of the user's, too, and return the name of its probe.
 
-        The arguments are those of the flags: a URL or NAMESPACE/NAME:PORT/PATH, '200-299,401', 'NAME: VALUE'.
+        Call this before `baseline`.
+
+        The arguments are those of the flags: a URL or NAMESPACE/NAME:PORT/PATH, '200-299,401',
+        'NAME: VALUE'.
         """
         parse = own_service.of_url if "://" in what.partition("?")[0] else own_service.of_service
         return self.add_service(parse(what, good, headers, host))
 
     def add_service(self, service: own_service.OwnService) -> str:
-        """Sample a service as `watch` does. Raise if it does not exist, or does not respond even now."""
+        """Sample a service as `watch` does.
+
+        Raise if it does not exist, or does not respond even now.
+        """
         return self.services.add(service)
 
     def aim(self, nodes: Sequence[str]) -> Target | None:
-        """Return the node whose loss would hurt the watched Services most; None if none of these has their pods.
+        """Return the node whose loss would hurt the watched Services most;
+        None if none of these has their pods.
 
-        If a drill calls this and then hits none of their pods, limits for these Services are undecided. With
-        `--target`, the node is one of that zone or label, and never None.
+        If a drill calls this and then hits none of their pods, limits for these Services are
+        undecided. With `--target`, the node is one of that zone or label, and never None.
         """
         return self.services.aim(nodes)
 
     def await_watched(self) -> None:
-        """Wait until the watched Services have all their pods again, so that the run measures their whole outage."""
+        """Wait until the watched Services have all their pods again,
+        so that the run measures their whole outage.
+        """
         self.services.await_pods()
 
     def baseline(
-        self, seconds: float, *, inside: str | None = "", every: float = SHORTEST, dense: bool = False
+        self,
+        seconds: float,
+        *,
+        inside: str | None = "",
+        every: float = SHORTEST,
+        dense: bool = False,
     ) -> None:
         """Sample the healthy cluster for a while, before any fault.
 
         Args:
-            inside: the node of the pod that samples from inside the cluster; '' for the last node, None for no pod.
-            every: seconds between two requests of a probe, at least. Take more for a drill that keeps the host busy:
-                requests that wait for a core look like an outage.
-            dense: request the drill's Service that often even on a busy host. If requests will fail by chance, only
-                many of them can tell bad luck from an outage.
+            inside: the node of the pod that samples from inside the cluster; '' for the last node,
+                None for no pod.
+            every: seconds between two requests of a probe, at least. Take more for a drill that
+                keeps the host busy: requests that wait for a core look like an outage.
+            dense: request the drill's Service that often even on a busy host. If requests will fail
+                by chance, only many of them can tell bad luck from an outage.
         """
         self.monitor.dense = dense
         self._narrator.enter("baseline")
@@ -251,7 +304,10 @@ class Lab:
             self.fact("each probe is sampled", pace)
             self._narrator.detail(f"each probe is sampled {pace}")
         duration = f"for {seconds:g} s before anything is broken"
-        self._narrator.detail(f"sampling {', '.join(self.monitor.names())} {duration}", summary=f"measuring {duration}")
+        self._narrator.detail(
+            f"sampling {', '.join(self.monitor.names())} {duration}",
+            summary=f"measuring {duration}",
+        )
         if inside:
             self._await_probes()
         began_at = self.now()
@@ -272,7 +328,9 @@ class Lab:
 
     @must_be_entered
     def fault(self, *faults: Fault, role: str = "") -> Iterator[None]:
-        """Inject faults for the duration of the block, and undo them at its end, whatever happens."""
+        """Inject faults for the duration of the block, and undo them at its end,
+        whatever happens.
+        """
         self._narrator.enter("fault")
         injections: list[tuple[Fault, Entry, float]] = []
         stopped_nodes = fault_effects.list_stopped(faults, self.cluster)
@@ -300,13 +358,18 @@ class Lab:
         self.rollbacks.prepare(fault)
         start = self.now()
         with live_line.running(f"the fault to take effect: {fault.name} {fault.subject}"):
-            entry = undos.enter_context(inject(fault, self.cluster_nodes, self._journal, note=self.note))
-        self._narrator.step(f"{entry.fault}{f' (by {entry.means})' if entry.means else ''}", "fault")
+            entry = undos.enter_context(
+                inject(fault, self.cluster_nodes, self._journal, note=self.note)
+            )
+        self._narrator.step(
+            f"{entry.fault}{f' (by {entry.means})' if entry.means else ''}", "fault"
+        )
         return fault, entry, start
 
     @must_be_entered
     def way_back(self, whole: ClusterUndo, back: Callable[[], None]) -> Iterator[None]:
-        """Let the block change the cluster as a whole, and call `back` at its end, whatever happens.
+        """Let the block change the cluster as a whole, and call `back` at its end,
+        whatever happens.
 
         If this process is killed, `invoke heal` runs the same undo from `whole`.
         """
@@ -315,7 +378,10 @@ class Lab:
             yield
 
     def _record_faults(self, injections: Sequence[tuple[Fault, Entry, float]], role: str) -> None:
-        """Record when each fault of a block was in place. One that is still in the journal has not been undone."""
+        """Record when each fault of a block was in place.
+
+        One that is still in the journal has not been undone.
+        """
         self._timed_from = self.now()
         for fault, entry, start in injections:
             healed_at = None if self._journal.has(entry) else self._timed_from
@@ -328,17 +394,26 @@ class Lab:
     # Waiting
 
     def change(self, text: str) -> None:
-        """Announce a change that the drill makes now. The next expectations are timed from this moment."""
+        """Announce a change that the drill makes now.
+
+        The next expectations are timed from this moment.
+        """
         self._narrator.step(text)
         self.from_now()
 
     def from_now(self) -> float:
-        """Time the next expectations from now instead of from the last fault or undo. Return the run's time."""
+        """Time the next expectations from now instead of from the last fault or undo.
+
+        Return the run's time.
+        """
         self._timed_from = self.now()
         return self._timed_from
 
     def hold(self, seconds: float) -> None:
-        """Let time pass while sampling goes on. Slow nodes are sampled less often, so they get more time."""
+        """Let time pass while sampling goes on.
+
+        Slow nodes are sampled less often, so they get more time.
+        """
         seconds *= self.cluster.slow
         began_at = self.now()
         with live_line.running(f"{seconds:g} s of samples"):
@@ -367,12 +442,14 @@ class Lab:
             read: returns the present state. An API that does not answer counts as "not yet".
             check: returns (True, why), or only a true value, once the state is as expected.
             within: seconds from now; more on slow nodes. `every` is the seconds between two reads.
-            predicted: seconds after the fault or undo at which the check should hold, calculated from settings.
+            predicted: seconds after the fault or undo at which the check should hold, calculated
+                from settings.
 
         Raises:
             Unmet: the check did not hold in time.
-            Inconclusive: it did not, but nothing was broken yet, the nodes are slow, or the host was overloaded. Before
-                any fault, the wait ends early if the API refuses the awaited pods.
+            Inconclusive: it did not, but nothing was broken yet, the nodes are slow, or the host
+                was overloaded. Before any fault, the wait ends early if the API refuses the awaited
+                pods.
         """
         self._wait_began = began_at = self.now()
         self._awaited_workloads.clear()
@@ -384,7 +461,8 @@ class Lab:
 
         def explain_delay() -> KubedrillError | None:
             cause = self._explain_missing_pods(is_before_faults)
-            if cause and is_before_faults:  # Kubernetes' reason is news then. The wait itself may go on for minutes.
+            # Kubernetes' reason is news then. The wait itself may go on for minutes.
+            if cause and is_before_faults:
                 progress.tell_cause(cause.what)
             return cause
 
@@ -409,13 +487,18 @@ class Lab:
             reason = "; ".join([error.what, *error.evidence, *error.todo])
             excuse = self.excuse([(began_at, self.now())])
             if is_before_faults or excuse:
-                raise Inconclusive(reason, excuse if timeouts.ran_out_of_time(error) else None) from error
+                raise Inconclusive(
+                    reason, excuse if timeouts.ran_out_of_time(error) else None
+                ) from error
             raise Unmet(reason) from error
         self._narrator.step(what, "wait", predicted, self.now() - self._timed_from)
         return state
 
     def _explain_missing_pods(self, is_before_faults: bool) -> KubedrillError | None:
-        """Return why pods of the awaited workloads are missing. Only before any fault can that end the wait."""
+        """Return why pods of the awaited workloads are missing.
+
+        Only before any fault can that end the wait.
+        """
         cause = awaited_pods.explain(
             self.api,
             self.cluster,
@@ -424,17 +507,29 @@ class Lab:
             waited=self.now() - self._wait_began,
             is_shared=self.shared,
         )
-        return cause if is_before_faults or cause is None else KubedrillError(cause.what, todo=cause.todo)
+        return (
+            cause
+            if is_before_faults or cause is None
+            else KubedrillError(cause.what, todo=cause.todo)
+        )
 
-    def assume(self, what: str, read: Callable[[], T], check: Callable[[T], object], *, within: float = 60) -> T:
-        """Wait for a precondition of the drill. If it does not hold in time, the run is inconclusive."""
+    def assume(
+        self, what: str, read: Callable[[], T], check: Callable[[T], object], *, within: float = 60
+    ) -> T:
+        """Wait for a precondition of the drill.
+
+        If it does not hold in time, the run is inconclusive.
+        """
         try:
             return self.expect(what, read, check, within=within)
         except Unmet as error:
             raise Inconclusive(str(error)) from error
 
     def assume_true(self, what: str, ok: object, measured: object = "") -> None:
-        """Report a precondition that is already known. If it does not hold, the run is inconclusive."""
+        """Report a precondition that is already known.
+
+        If it does not hold, the run is inconclusive.
+        """
         holds, detail = check_results.describe(ok, measured)
         self._narrator.detail(f"{what}: {detail}", "say" if holds else "fail")
         if not holds:
@@ -449,18 +544,27 @@ class Lab:
         what: str = "a settled cluster",
         every: float = 0.5,
     ) -> T:
-        """Wait until a check holds, without a line in the event log. Raise TimedOut if it does not."""
+        """Wait until a check holds, without a line in the event log.
+
+        Raise TimedOut if it does not.
+        """
         limit, pause = self.cluster.limit(within), every * self.patience
         return until(read, check, within=limit, every=pause, what=what, transient=_TRANSIENT)
 
     def read(self, read: Callable[[], T], *, within: float = 30) -> T:
-        """Read something now. Repeat the read while the API is slow to respond, or raise TimedOut."""
+        """Read something now.
+
+        Repeat the read while the API is slow to respond, or raise TimedOut.
+        """
         return self.expect_quietly(read, lambda _: (True, "read"), within=within, what="a response")
 
     # Requirements
 
     def verify(self) -> None:
-        """Stop sampling, and begin to check requirements. Call this once all faults are undone and all is settled."""
+        """Stop sampling, and begin to check requirements.
+
+        Call this once all faults are undone and all is settled.
+        """
         self.monitor.await_clear_endings()
         self._narrator.enter("verify")
         self.monitor.stop()
@@ -469,33 +573,52 @@ class Lab:
         self.services.watched.look(self.api)  # the drill may go on to restore a checkpoint
 
     def require(self, text: str, ok: object, measured: object = "") -> None:
-        """Require something of the run, such as 'no write is lost'. `ok` is a truth value, or (ok, why)."""
+        """Require something of the run, such as 'no write is lost'.
+
+        `ok` is a truth value, or (ok, why).
+        """
         holds, detail = check_results.describe(ok, measured)
         self.add_requirement(Requirement(text, detail, holds))
 
     def has_probe(self, name: str) -> bool:
-        """Return whether a probe is sampled on this kind of cluster. If not, nothing can be required of it."""
+        """Return whether a probe is sampled on this kind of cluster.
+
+        If not, nothing can be required of it.
+        """
         return True
 
     def figures(self, probe: str) -> ProbeFigures:
         """Return the figures of a probe. They are available once sampling has ended."""
         figures = self.monitor.figures(probe, self.windows())
         samples = self.monitor.samples()[probe]
-        return recoveries.add_to_figures(figures, self.monitor.find_probe(probe), samples, self._list_periods())
+        return recoveries.add_to_figures(
+            figures, self.monitor.find_probe(probe), samples, self._list_periods()
+        )
 
     def _list_periods(self) -> list[recoveries.Period]:
         return recoveries.list_periods(self.spans, self._narrator.steps, self._narrator.phases)
 
     def span(self) -> tuple[float, float]:
-        """Return the start and end of the newest fault: just before its injection, and once it was undone."""
+        """Return the start and end of the newest fault: just before its injection,
+        and once it was undone.
+        """
         return self.windows()[-1]
 
     def windows(self) -> list[tuple[float, float]]:
         """Return the (start, end) of each fault, in seconds of the run."""
-        return [(span.injected, span.healed if span.healed is not None else self.now()) for span in self.spans]
+        return [
+            (span.injected, span.healed if span.healed is not None else self.now())
+            for span in self.spans
+        ]
 
     def require_downtime(
-        self, probe: str, at_most: float, *, between: _Window = None, when: str = "", by_chance: bool = False
+        self,
+        probe: str,
+        at_most: float,
+        *,
+        between: _Window = None,
+        when: str = "",
+        by_chance: bool = False,
     ) -> None:
         """Require that a probe had no gap longer than a limit.
 
@@ -503,16 +626,20 @@ class Lab:
             at_most: the limit in seconds; with 0, every request of the probe must have succeeded.
             between: count only gaps that began, or may have begun, in this part of the run.
             when: describes that part, for the report; '' names its start and end.
-            by_chance: single requests fail by chance, as long as some of them still go to a dead pod. On a busy
-                host requests are rare, and many in a row may fail without an outage.
+            by_chance: single requests fail by chance, as long as some of them still go to a dead
+                pod. On a busy host requests are rare, and many in a row may fail without an outage.
         """
         limit = RequestLimit(DOWNTIME, at_most, between)
         self.probe_limits.require(probe, limit, when, in_a_row=IN_A_ROW if by_chance else 0)
 
-    def require_recovery(self, probe: str, at_most: float, *, between: _Window = None, when: str = "") -> float:
-        """Require that a probe's requests stop failing within `at_most` seconds of each fault, and before its undo.
+    def require_recovery(
+        self, probe: str, at_most: float, *, between: _Window = None, when: str = ""
+    ) -> float:
+        """Require that a probe's requests stop failing within `at_most` seconds of each fault,
+        and before its undo.
 
-        `between` chooses the faults. Return the longest recovery in seconds; infinite if one never came.
+        `between` chooses the faults. Return the longest recovery in seconds; infinite if one never
+        came.
         """
         return self.probe_limits.require_recovery(probe, at_most, between, when)
 
@@ -520,51 +647,85 @@ class Lab:
         """Require that every request of a probe succeeded."""
         self.probe_limits.require(probe, RequestLimit(DOWNTIME, 0), counts_failures=True)
 
-    def require_failures(self, probe: str, percent: float, *, between: _Window = None, when: str = "") -> None:
-        """Require that at most so many percent of a probe's requests failed. `between` limits when they were sent."""
+    def require_failures(
+        self, probe: str, percent: float, *, between: _Window = None, when: str = ""
+    ) -> None:
+        """Require that at most so many percent of a probe's requests failed.
+
+        `between` limits when they were sent.
+        """
         self.probe_limits.require(probe, RequestLimit(FAILURES, percent, between), when)
 
-    def require_latency(self, probe: str, p99: float, *, between: _Window = None, when: str = "") -> None:
-        """Require that 99 % of a probe's requests took at most `p99` seconds. Refused ones do not count."""
-        self.probe_limits.require(probe, RequestLimit(LATENCY, p99, between, ignores_refusals=True), when)
+    def require_latency(
+        self, probe: str, p99: float, *, between: _Window = None, when: str = ""
+    ) -> None:
+        """Require that 99 % of a probe's requests took at most `p99` seconds.
 
-    def require_within(self, text: str, began: float, ended: float, at_most: float, every: float = LOOKS) -> None:
+        Refused ones do not count.
+        """
+        self.probe_limits.require(
+            probe, RequestLimit(LATENCY, p99, between, ignores_refusals=True), when
+        )
+
+    def require_within(
+        self, text: str, began: float, ended: float, at_most: float, every: float = LOOKS
+    ) -> None:
         """Require that something, such as 'the API is back', took no longer than `at_most` seconds.
 
         `every` is the time between two reads of the state; 0 if `ended` is exact.
         """
         check_results.require_in_order((began, ended))
-        self.add_requirement(rules.within(text, ended - began, at_most, every), [(began, ended)], at_most)
+        self.add_requirement(
+            rules.within(text, ended - began, at_most, every), [(began, ended)], at_most
+        )
 
     def require_never_together(self, probes: Sequence[str], what: str) -> None:
-        """Require that no two of these probes were refused a connection at once. `what` names their targets.
+        """Require that no two of these probes were refused a connection at once.
+
+        `what` names their targets.
 
         Only the order of events matters here, so a slow host is no excuse.
         """
         self.add_requirement(rules.never_together(what, [self.figures(probe) for probe in probes]))
 
     def require_writes(self, restored: Restored | None = None) -> None:
-        """Require that every acknowledged write is stored, in order, but for those after a restored snapshot."""
+        """Require that every acknowledged write is stored, in order,
+        but for those after a restored snapshot.
+        """
         self.add_requirement(rules.writes(self.monitor.writes_check(restored), restored))
 
     def require_linearizable(self, restored: Restored | None = None) -> None:
-        """Require that one order explains all reads and writes. Call it last: it may build the checker first."""
-        self.add_requirement(rules.linearizable(self.monitor.linearizable(self.say, restored), restored))
+        """Require that one order explains all reads and writes.
 
-    def require_seen(self, text: str, read: Callable[[], T], check: Callable[[T], object], *, within: float) -> bool:
-        """Require that a check holds in time, and return whether it did. The drill goes on in any case."""
+        Call it last: it may build the checker first.
+        """
+        self.add_requirement(
+            rules.linearizable(self.monitor.linearizable(self.say, restored), restored)
+        )
+
+    def require_seen(
+        self, text: str, read: Callable[[], T], check: Callable[[T], object], *, within: float
+    ) -> bool:
+        """Require that a check holds in time, and return whether it did.
+
+        The drill goes on in any case.
+        """
         began_at = self.now()
         try:
             with live_line.showing(wait_words.for_state(text)):
                 self.expect_quietly(read, check, within=within)
         except TimedOut as error:
-            self.add_requirement(Requirement(text, "; ".join(error.evidence), False), [(began_at, self.now())])
+            self.add_requirement(
+                Requirement(text, "; ".join(error.evidence), False), [(began_at, self.now())]
+            )
             return False
         self.require(text, True, f"after {self.now() - self._timed_from:.1f} s")
         return True
 
     def require_trustworthy(self, jumps: Sequence[Jump]) -> None:
-        """Add the requirements on the run itself: the host never slept, and each probe had a good response."""
+        """Add the requirements on the run itself: the host never slept,
+        and each probe had a good response.
+        """
         trust.require_sound_run(self, jumps)
 
     def host_load(self) -> HostLoad:
@@ -572,29 +733,48 @@ class Lab:
         return wait_log.read_load(self.monitor.cores, self.monitor.waits, self.cluster.slow)
 
     def too_slow(self) -> Excuse | None:
-        """Return the excuse for a time limit that slow nodes missed; None if the nodes are not slow."""
+        """Return the excuse for a time limit that slow nodes missed;
+        None if the nodes are not slow.
+        """
         return self.host_load().excuse_slow_nodes()
 
-    def excuse(self, moments: Sequence[tuple[float, float]] = (), at_most: float = 0.0) -> Excuse | None:
-        """Return why the host may have caused these delays, each (start, end); None if the cluster caused one."""
+    def excuse(
+        self, moments: Sequence[tuple[float, float]] = (), at_most: float = 0.0
+    ) -> Excuse | None:
+        """Return why the host may have caused these delays, each (start, end);
+        None if the cluster caused one.
+        """
         load, delays = self.host_load(), moments or [(0.0, self.now())]
-        reasons = [load.excuse((start, end), end - start - at_most if at_most else None) for start, end in delays]
+        reasons = [
+            load.excuse((start, end), end - start - at_most if at_most else None)
+            for start, end in delays
+        ]
         return reasons[0] if all(reasons) else None
 
     def add_requirement(
-        self, requirement: Requirement, moments: Sequence[tuple[float, float]] = (), at_most: float = 0
+        self,
+        requirement: Requirement,
+        moments: Sequence[tuple[float, float]] = (),
+        at_most: float = 0,
     ) -> None:
-        """Record a requirement. A missed one is undecided if the host may have caused the delays at `moments`."""
+        """Record a requirement.
+
+        A missed one is undecided if the host may have caused the delays at `moments`.
+        """
         probe = requirement.rule.get("lane", "")
         if untested := self.services.untested.get(probe):
             requirement = rules.excused(requirement, untested)
         if requirement.state == "undecided" and (reason := self.monitor.unasked(probe)):
             requirement = rules.excused(requirement, reason)
         excuse = (
-            self.excuse(moments, at_most) if not requirement.ok and (moments or requirement.kind == "within") else None
+            self.excuse(moments, at_most)
+            if not requirement.ok and (moments or requirement.kind == "within")
+            else None
         )
         requirement = rules.with_excuse(requirement, excuse)
         if excuse or requirement.found.get("doubt") in (Doubt.BUSY, Doubt.SLOW_NODES):
-            self.excuses.append(f"{requirement.text}: {requirement.measured} ({requirement.excuse})")
+            self.excuses.append(
+                f"{requirement.text}: {requirement.measured} ({requirement.excuse})"
+            )
         self.requirements.append(requirement)
         self._narrator.requirement(requirement)

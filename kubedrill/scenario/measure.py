@@ -27,7 +27,10 @@ def duration(text: str) -> float:
 
 
 def measurement(seconds: float) -> Scenario:
-    """Return a drill that breaks nothing. Ctrl-C ends it early, and its report is complete all the same."""
+    """Return a drill that breaks nothing.
+
+    Ctrl-C ends it early, and its report is complete all the same.
+    """
 
     def body(lab: Lab) -> None:
         lab.apply(workload.deployment("hello", 2), workload.service("hello"))
@@ -38,7 +41,10 @@ def measurement(seconds: float) -> Scenario:
             if not lab.monitor.names():  # sampling could not begin
                 raise
             lab.say(f"the cluster works badly already: {error}")
-        lab.change(f"measuring for {seconds:g} s: change the cluster as you like; Ctrl-C ends the measurement")
+        lab.change(
+            f"measuring for {seconds:g} s: change the cluster as you like; "
+            "Ctrl-C ends the measurement"
+        )
         try:
             _wait(lab, seconds)
         except KeyboardInterrupt:
@@ -49,7 +55,13 @@ def measurement(seconds: float) -> Scenario:
             lab.say(f"outages may be caused by the host: {busy}")
         lab.require_writes()
 
-    return Scenario(NAME, "Measure what users notice while somebody changes the cluster.", "", body, {"workers": 0})
+    return Scenario(
+        NAME,
+        "Measure what users notice while somebody changes the cluster.",
+        "",
+        body,
+        {"workers": 0},
+    )
 
 
 def _tell_outages(lab: Lab) -> None:
@@ -58,7 +70,8 @@ def _tell_outages(lab: Lab) -> None:
         if (figures := lab.figures(name)).windows:
             began, _ = max(figures.windows, key=lambda window: window[1] - window[0])
             lab.say(
-                f"{lab.monitor.find_probe(name).title}: failed requests: {notes.failed(figures)}, from {began:.0f} s on"
+                f"{lab.monitor.find_probe(name).title}: failed requests: "
+                f"{notes.failed(figures)}, from {began:.0f} s on"
             )
 
 
@@ -74,7 +87,8 @@ def _wait(lab: Lab, seconds: float) -> None:
                 lab.say(f"{lab.monitor.find_probe(name).title}: no response")
             elif name in silent and since <= _SILENT:
                 lab.say(
-                    f"{lab.monitor.find_probe(name).title}: responds again after {lab.now() - silent.pop(name):.1f} s"
+                    f"{lab.monitor.find_probe(name).title}: "
+                    f"responds again after {lab.now() - silent.pop(name):.1f} s"
                 )
         return lab.now() - began
 

@@ -30,12 +30,15 @@ class Pool:
     """The clusters for the drills of one pytest run: existing ones that fit, and new ones.
 
     Args:
-        name: use only the cluster of this name; '' for a new one, or any that fits a drill with `reuse`.
+        name: use only the cluster of this name; '' for a new one, or any that fits a drill with
+            `reuse`.
         fresh: create a new cluster for the first drill that needs it, even if an existing one fits.
         keep: do not remove the created clusters at the end.
-        checkpoint: restore the named cluster to this checkpoint before each drill; '' for no restore.
+        checkpoint: restore the named cluster to this checkpoint before each drill; '' for no
+            restore.
         merge: make a kept cluster the current context of the user's kubeconfig.
-        instead: how to get a new cluster if the named one cannot be used, if not with `scenario --fresh`.
+        instead: how to get a new cluster if the named one cannot be used, if not with `scenario
+            --fresh`.
         once_serving: gets the control plane of a new cluster while its workers join.
         plane_files: as in `up`.
     """
@@ -74,7 +77,8 @@ class Pool:
 
         Raises:
             MissingPrerequisite: the named cluster does not fit the drill, or is not healthy.
-            Unsupported: the kernel lacks a need of the drill. If the host shows that, no cluster is created.
+            Unsupported: the kernel lacks a need of the drill. If the host shows that, no cluster is
+                created.
             KubedrillError: no cluster can be created, or the checkpoint cannot be restored.
         """
         if self._platform is None:
@@ -127,13 +131,22 @@ class Pool:
                     down.down(platform.provider, name, self.console, quiet=True)
                 self._created.remove(name)
             except KubedrillError as error:
-                self.console.say(f"{name} could not be removed (later: invoke down --name {name}): {error}")
+                self.console.say(
+                    f"{name} could not be removed (later: invoke down --name {name}): {error}"
+                )
 
     def _find_existing(self, platform: Platform, drill: Scenario) -> Cluster | None:
-        """Return an existing cluster that a drill can use; None if there is none. Raise if the named one is unfit."""
+        """Return an existing cluster that a drill can use; None if there is none.
+
+        Raise if the named one is unfit.
+        """
         for name in self._list_candidates(platform, drill):
             candidate = self._attach(platform, name)
-            reasons = _list_reasons_to_reject(drill, candidate) if candidate else ["`invoke up` did not create it"]
+            reasons = (
+                _list_reasons_to_reject(drill, candidate)
+                if candidate
+                else ["`invoke up` did not create it"]
+            )
             if name in self._spent:
                 reasons = ["an earlier drill has changed it, and has no undo"]
             if reasons and self._name:
@@ -157,14 +170,19 @@ class Pool:
         return None
 
     def _create(self, platform: Platform, drill: Scenario) -> Cluster:
-        """Create a cluster for a drill. Raise before that if the host's kernel lacks something that the drill needs."""
+        """Create a cluster for a drill.
+
+        Raise before that if the host's kernel lacks something that the drill needs.
+        """
         if not (drill.reuse or self._fresh or self._created) and platform.provider.clusters():
             self.console.say(f"drill {drill.name} gets a new cluster; to use one of yours: --name")
         name = self._choose_name(platform)
         self._spent.discard(name)  # a removed cluster may have had this name
         spec = drill.spec(name)
         self._check_network(platform, drill, spec)
-        support.require(platform, drill, spec, support.lacks_of_host(platform, spec, drill.kernel, self.console))
+        support.require(
+            platform, drill, spec, support.lacks_of_host(platform, spec, drill.kernel, self.console)
+        )
 
         if not dry_run.is_on():
             self._created.append(name)
@@ -182,13 +200,19 @@ class Pool:
         except dry_run.Stopped as creation:
             self._planned.append(spec)
             self._note_use(name, drill)
-            use = f"then it would run {drill.name}, and {'keep' if self._keep else 'remove'} the cluster"
+            use = (
+                f"then it would run {drill.name}, "
+                f"and {'keep' if self._keep else 'remove'} the cluster"
+            )
             raise dry_run.Stopped(creation.change, [*creation.details, use]) from None
         support.require(platform, drill, spec, support.lacks_of_cluster(new_cluster, drill.kernel))
         return new_cluster
 
     def _check_network(self, platform: Platform, drill: Scenario, spec: ClusterSpec) -> None:
-        """Raise if a new cluster would have no pod network. Say so if it lacks the plugin of the user's cluster."""
+        """Raise if a new cluster would have no pod network.
+
+        Say so if it lacks the plugin of the user's cluster.
+        """
         if spec.network == "none":
             raise MissingPrerequisite(
                 "with `network: none`, a new cluster has no pod network",
@@ -206,39 +230,55 @@ class Pool:
                 return
 
     def _choose_name(self, platform: Platform) -> str:
-        """Return a name that no cluster has. Sessions in two containers can have the same process id."""
-        used_names = {*self._created, *(spec.name for spec in self._planned), *platform.provider.clusters()}
+        """Return a name that no cluster has.
+
+        Sessions in two containers can have the same process id.
+        """
+        used_names = {
+            *self._created,
+            *(spec.name for spec in self._planned),
+            *platform.provider.clusters(),
+        }
         names = (f"{_PREFIX}-{os.getpid()}-{number}" for number in itertools.count(1))
         return next(name for name in names if name not in used_names)
 
     def _list_candidates(self, platform: Platform, drill: Scenario) -> list[str]:
-        """Return the names of the clusters that a drill may use, those that this pool has created first."""
+        """Return the names of the clusters that a drill may use,
+        those that this pool has created first.
+        """
         if self._name:
             return [self._name]
         if self._fresh or not drill.reuse:
             return list(self._created)
         names = [
-            name for name in platform.provider.clusters() if name in self._created or not _belongs_to_another_run(name)
+            name
+            for name in platform.provider.clusters()
+            if name in self._created or not _belongs_to_another_run(name)
         ]
         return sorted(names, key=lambda name: name not in self._created)
 
     def _restore_checkpoint(self, platform: Platform, drill: Scenario) -> None:
         """Restore the named cluster to the checkpoint, whatever the last drill left of it.
 
-        The restore comes before the check whether the cluster fits a drill, because the cluster may have grown since
-        the checkpoint.
+        The restore comes before the check whether the cluster fits a drill, because the cluster may
+        have grown since the checkpoint.
         """
-        checkpoints.need(platform.provider, self._name, self._checkpoint)  # refuse an unknown name before locking it
+        # Refuse an unknown name before locking it.
+        checkpoints.need(platform.provider, self._name, self._checkpoint)
         with only_one(self._name):
             dry_run.stop_before_change(
-                f"restore the cluster {self._name} to the checkpoint '{self._checkpoint}', and run {drill.name} on it"
+                f"restore the cluster {self._name} to the checkpoint '{self._checkpoint}', "
+                f"and run {drill.name} on it"
             )
             Journal.of(self._name).claim()
             checkpoints.restore(platform.provider, self._name, self._checkpoint, self.console)
         self._spent.discard(self._name)
 
     def _attach(self, platform: Platform, name: str) -> Cluster | None:
-        """Return the cluster of that name; None if it cannot be used. If the user has named it, raise instead."""
+        """Return the cluster of that name; None if it cannot be used.
+
+        If the user has named it, raise instead.
+        """
         try:
             return cluster.attach(platform.provider, name)
         except KubedrillError:
@@ -248,7 +288,9 @@ class Pool:
 
 
 def _list_reasons_to_reject(drill: Scenario, candidate: Cluster) -> list[str]:
-    """Return why a drill cannot use a cluster: it has other settings, is in use or broken, or has cordoned nodes."""
+    """Return why a drill cannot use a cluster: it has other settings, is in use or broken,
+    or has cordoned nodes.
+    """
     name = candidate.spec.name
     if misfits := drill.misfits(candidate.spec):
         return misfits
@@ -259,7 +301,9 @@ def _list_reasons_to_reject(drill: Scenario, candidate: Cluster) -> list[str]:
             if fault_journals.has_lab(name):
                 return [f"a lab is open there; to end it: invoke course --undo --name {name}"]
             if not Journal.of(name).is_empty():
-                return [f"a killed drill left faults in the cluster: run `invoke heal --name {name}`"]
+                return [
+                    f"a killed drill left faults in the cluster: run `invoke heal --name {name}`"
+                ]
             health = status.cluster_status(candidate)
     except Busy as error:
         return [error.what]
@@ -268,7 +312,10 @@ def _list_reasons_to_reject(drill: Scenario, candidate: Cluster) -> list[str]:
     if health.waits:
         return [health.waits]
     cordoned_nodes = [node.name for node in health.nodes if node.cordoned]
-    return [f"{node} takes no new pods; to change that: kubectl uncordon {node}" for node in cordoned_nodes]
+    return [
+        f"{node} takes no new pods; to change that: kubectl uncordon {node}"
+        for node in cordoned_nodes
+    ]
 
 
 def is_for_drills(name: str) -> bool:
@@ -277,6 +324,8 @@ def is_for_drills(name: str) -> bool:
 
 
 def _belongs_to_another_run(name: str) -> bool:
-    """Return whether a running process created the cluster of this name for its own drills, and will remove it."""
+    """Return whether a running process created the cluster of this name for its own drills,
+    and will remove it.
+    """
     match = re.fullmatch(_NAME, name)
     return match is not None and locks.is_running(int(match[1]))

@@ -73,7 +73,13 @@ class ProbeLimits:
         return min((at_most for _, _, at_most in taken), default=default)
 
     def require(
-        self, probe: str, limit: RequestLimit, when: str = "", *, in_a_row: int = 0, counts_failures: bool = False
+        self,
+        probe: str,
+        limit: RequestLimit,
+        when: str = "",
+        *,
+        in_a_row: int = 0,
+        counts_failures: bool = False,
     ) -> float:
         """Require a limit if this cluster has the probe, and return the figure.
 
@@ -123,7 +129,9 @@ class ProbeLimits:
         explanations += self.of_probes.get(probe.name, [])
         return explanations + (self.of_settings if failures.is_of_control_plane(probe) else [])
 
-    def require_recovery(self, probe: str, at_most: float, between: Window | None = None, when: str = "") -> float:
+    def require_recovery(
+        self, probe: str, at_most: float, between: Window | None = None, when: str = ""
+    ) -> float:
         """Do what `Lab.require_recovery` says."""
         lab = self._lab
         require_in_order(between)

@@ -1,7 +1,7 @@
 """Collect drills as pytest items.
 
-`pytest scenarios/` runs every drill of a directory named scenarios. `invoke scenario` does the same, and
-gives its `DrillRequest` in place of the `--drill-*` options.
+`pytest scenarios/` runs every drill of a directory named scenarios. `invoke scenario` does the
+same, and gives its `DrillRequest` in place of the `--drill-*` options.
 """
 
 from __future__ import annotations
@@ -33,7 +33,8 @@ FOLDER = "scenarios"
 INCONCLUSIVE = 3
 
 
-# The docstrings of the next two classes are printed as the first line of a failure, and other programs compare them.
+# The docstrings of the next two classes are printed as the first line of a failure, and other
+# programs compare them.
 class DrillFailed(Exception):
     """The drill ran, and the cluster did not do what it requires."""
 
@@ -61,7 +62,8 @@ def _inconclusive_if_host_fails() -> Iterator[None]:
 def get_request(config: pytest.Config) -> DrillRequest:
     """Return the request of the command that started pytest, or else that of pytest's options."""
     if REQUEST not in config.stash:
-        from kubedrill.scenario import request  # slow to import, and pytest always loads this module
+        # Slow to import, and pytest always loads this module.
+        from kubedrill.scenario import request
 
         config.stash[REQUEST] = request.from_options(config.getoption)
     return config.stash[REQUEST]
@@ -142,7 +144,9 @@ class DrillItem(pytest.Item):
             pytest.skip(f"needs VMs; to run it: invoke scenario {name}")
 
     def _get_cluster(self) -> Cluster:
-        """Build the programs of the drill, and find or create a cluster with the user's settings."""
+        """Build the programs of the drill, and find or create a cluster with the
+        user's settings.
+        """
         from kubedrill.faults.errors import Unsupported
         from kubedrill.scenario import runbook_drills, runner
         from kubedrill.scenario import settings as cluster_settings
@@ -150,12 +154,17 @@ class DrillItem(pytest.Item):
         request, drill = self.request, self.drill
         settings = cluster_settings.parse(self.settings)
         if request.config:
-            # The cluster is to be the user's twin, so it gets no setting that only shortens the drill.
+            # The cluster is to be the user's twin, so it gets no setting that only shortens the
+            # drill.
             drill = drill.lenient()
             of_file = cluster_settings.read_file(request.config, drill.needs, chosen=settings)
             settings = cluster_settings.merge(of_file, settings)
         drill = runbook_drills.choose_cluster(
-            drill, request.runbook, settings, is_new=not request.cluster, has_endpoint=bool(self.endpoint)
+            drill,
+            request.runbook,
+            settings,
+            is_new=not request.cluster,
+            has_endpoint=bool(self.endpoint),
         )
         if conflicts := drill.conflicts(settings):
             raise DrillInconclusive(f"no cluster to run it on: it {'; '.join(conflicts)}")
@@ -177,7 +186,9 @@ class DrillItem(pytest.Item):
             raise DrillInconclusive(f"{NO_CLUSTER}: {error}", "other") from error
 
     def _run_on(self, cluster: Cluster) -> tuple[Run, Path]:
-        """Run the drill on a cluster that kubedrill created, and return the run with its directory."""
+        """Run the drill on a cluster that kubedrill created,
+        and return the run with its directory.
+        """
         from kubedrill.scenario import runner
         from kubedrill.scenario.safeguards import consent
 
@@ -194,11 +205,14 @@ class DrillItem(pytest.Item):
             )
         except Busy as error:
             raise DrillInconclusive(f"the drill did not begin: {error}") from error
-        except KubedrillError as error:  # not from the drill itself: `runner.run` turns those into a verdict
+        except KubedrillError as error:
+            # Not from the drill itself: `runner.run` turns those into a verdict.
             raise DrillInconclusive(f"{NO_CLUSTER}: {error}", "other") from error
 
     def _choose_endpoint(self) -> None:
-        """Put the drill behind the load balancer of `--endpoint`, or skip it if it cannot run there."""
+        """Put the drill behind the load balancer of `--endpoint`,
+        or skip it if it cannot run there.
+        """
         from kubedrill.scenario import endpoint_swap
 
         name = self.endpoint
@@ -220,7 +234,9 @@ class DrillItem(pytest.Item):
         """Run the drill on a cluster that kubedrill did not create."""
         request = self.request
         try:
-            return other_cluster.run(self.drill, self.pool.console, slow=request.slow, watching=request.watching)
+            return other_cluster.run(
+                self.drill, self.pool.console, slow=request.slow, watching=request.watching
+            )
         except KubedrillError as error:
             raise DrillInconclusive(f"{NO_CLUSTER}: {error}", "other") from error
 
@@ -262,15 +278,32 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group = parser.getgroup("kubedrill", "drills on real clusters")
     group.addoption("--drill-cluster", default="", help="run on the cluster of this name")
     group.addoption(
-        "--drill-from-checkpoint", default="", help="restore --drill-cluster to this checkpoint before each drill"
+        "--drill-from-checkpoint",
+        default="",
+        help="restore --drill-cluster to this checkpoint before each drill",
     )
-    group.addoption("--drill-fresh", action="store_true", help="create a new cluster, even if an existing one fits")
-    group.addoption("--drill-keep", action="store_true", help="keep the clusters that were created for drills")
-    group.addoption("--drill-slow", action="store_true", help="run slow drills, too")
-    group.addoption("--drill-show-commands", action="store_true", help="print every command that runs in a node")
-    group.addoption("--drill-verbose", action="store_true", help="also print phases, requirements and all figures")
     group.addoption(
-        "--drill-with", action="append", default=[], help="KEY=VALUE: run on clusters with this setting; repeatable"
+        "--drill-fresh",
+        action="store_true",
+        help="create a new cluster, even if an existing one fits",
+    )
+    group.addoption(
+        "--drill-keep", action="store_true", help="keep the clusters that were created for drills"
+    )
+    group.addoption("--drill-slow", action="store_true", help="run slow drills, too")
+    group.addoption(
+        "--drill-show-commands", action="store_true", help="print every command that runs in a node"
+    )
+    group.addoption(
+        "--drill-verbose",
+        action="store_true",
+        help="also print phases, requirements and all figures",
+    )
+    group.addoption(
+        "--drill-with",
+        action="append",
+        default=[],
+        help="KEY=VALUE: run on clusters with this setting; repeatable",
     )
     group.addoption(
         "--drill-delete-emptydir-data",
@@ -280,10 +313,14 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     for name, what in _ELSEWHERE.items():
         group.addoption(f"--drill-{name}", default="", help=what)
     group.addoption("--drill-config", default="", help="file with the settings of new clusters")
-    group.addoption("--drill-endpoint", default="", help="name or directory of the API's load balancer")
+    group.addoption(
+        "--drill-endpoint", default="", help="name or directory of the API's load balancer"
+    )
     group.addoption("--drill-fault", default="", help="the only fault that endpoint-failover plays")
     group.addoption("--drill-runbook", default="", help="the user's runbook, as JSON of `Runbook`")
-    group.addoption("--drill-watching", default="", help="services of the user's, as JSON of `Watching`")
+    group.addoption(
+        "--drill-watching", default="", help="services of the user's, as JSON of `Watching`"
+    )
     group.addoption("--drill", action="append", default=[], help="run only this drill; repeatable")
 
 
@@ -306,11 +343,14 @@ def pytest_collect_file(
     return collectors
 
 
-def pytest_pycollect_makeitem(collector: pytest.Module, name: str, obj: object) -> list[pytest.Item] | None:
+def pytest_pycollect_makeitem(
+    collector: pytest.Module, name: str, obj: object
+) -> list[pytest.Item] | None:
     """Make an item of each drill that a module declares."""
     if not isinstance(obj, Scenario):
         return None
-    # An imported drill is collected in its own module. A drill in a test module is that test's business.
+    # An imported drill is collected in its own module. A drill in a test module is that test's
+    # business.
     if obj.body.__module__ != collector.obj.__name__ or not _is_drill_file(collector.path):
         return []
     request = get_request(collector.config)
@@ -329,22 +369,27 @@ def pytest_pycollect_makeitem(collector: pytest.Module, name: str, obj: object) 
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Leave out drills of kubedrill that the user has replaced, and move those that need hollow nodes to the end.
+    """Leave out drills of kubedrill that the user has replaced,
+    and move those that need hollow nodes to the end.
 
-    The cluster of hollow nodes stays until pytest ends, beside the clusters of later drills. No drill may get a
-    cluster after a runbook.
+    The cluster of hollow nodes stays until pytest ends, beside the clusters of later drills. No
+    drill may get a cluster after a runbook.
     """
     drills = [item for item in items if isinstance(item, DrillItem)]
     kept_drills = discovery.without_replaced(drills, lambda item: item.drill)
     if replaced_drills := [item for item in drills if item not in kept_drills]:
         config.hook.pytest_deselected(items=replaced_drills)
         items[:] = [item for item in items if item not in replaced_drills]
-    items.sort(key=lambda item: isinstance(item, DrillItem) and bool(item.drill.needs.get("hollow")))
+    items.sort(
+        key=lambda item: isinstance(item, DrillItem) and bool(item.drill.needs.get("hollow"))
+    )
     items.sort(key=lambda item: isinstance(item, DrillItem) and item.drill.runbook)
 
 
 def pytest_collection_finish(session: pytest.Session) -> None:
-    """Prepare the pool of clusters if there are drills to run, and the clean-up after whatever ends this process."""
+    """Prepare the pool of clusters if there are drills to run,
+    and the clean-up after whatever ends this process.
+    """
     if not _has_drills(session):
         return
     from kubedrill.scenario.controllers import audit_log
@@ -360,7 +405,9 @@ def pytest_collection_finish(session: pytest.Session) -> None:
     is_audited = all(item.drill.controllers and not item.endpoint for item in drills)
     has_own_files = request.endpoint or request.runbook
     session.stash[_POOL] = Pool(
-        plane_files=audit_log.as_files if is_audited and not (request.keep or request.config) else None,
+        plane_files=audit_log.as_files
+        if is_audited and not (request.keep or request.config)
+        else None,
         name=request.cluster,
         fresh=request.fresh,
         keep=request.keep,
@@ -376,12 +423,20 @@ def pytest_collection_finish(session: pytest.Session) -> None:
 def pytest_runtest_makereport(
     item: pytest.Item, call: pytest.CallInfo[None]
 ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
-    """Report a failed drill or a crash as a failure, and an inconclusive drill as an error, in JUnit too."""
+    """Report a failed drill or a crash as a failure, and an inconclusive drill as an error,
+    in JUnit too.
+    """
     error = call.excinfo.value if call.excinfo is not None else None
     if isinstance(item, DrillItem) and isinstance(error, DrillFailed | DrillInconclusive):
         # Other programs read these properties from the JUnit file, because texts may change.
-        verdict, cause = ("failed", "") if isinstance(error, DrillFailed) else ("inconclusive", error.cause)
-        item.user_properties += [("verdict", verdict), ("cause", cause), ("reason", hinted(str(error)))]
+        verdict, cause = (
+            ("failed", "") if isinstance(error, DrillFailed) else ("inconclusive", error.cause)
+        )
+        item.user_properties += [
+            ("verdict", verdict),
+            ("cause", cause),
+            ("reason", hinted(str(error))),
+        ]
     report = yield
     if isinstance(error, DrillInconclusive) and report.when == "call":
         report.when = "setup"
@@ -397,11 +452,20 @@ def pytest_sessionfinish(session: pytest.Session) -> Iterator[None]:
     reporter = session.config.pluginmanager.get_plugin("terminalreporter")
     is_drill_session = _has_drills(session) or session.config.getoption("--drill")
     if is_drill_session and session.exitstatus == pytest.ExitCode.INTERNAL_ERROR:
-        # pytest's status for an internal error is 3, too. A crash of pytest must not look like an inconclusive drill.
+        # pytest's status for an internal error is 3, too. A crash of pytest must not look like an
+        # inconclusive drill.
         session.exitstatus = pytest.ExitCode.TESTS_FAILED
-    elif _has_drills(session) and reporter is not None and session.exitstatus == pytest.ExitCode.TESTS_FAILED:
+    elif (
+        _has_drills(session)
+        and reporter is not None
+        and session.exitstatus == pytest.ExitCode.TESTS_FAILED
+    ):
         failed, errors = (reporter.stats.get(kind, []) for kind in ("failed", "error"))
-        if errors and not failed and all(("verdict", "inconclusive") in error.user_properties for error in errors):
+        if (
+            errors
+            and not failed
+            and all(("verdict", "inconclusive") in error.user_properties for error in errors)
+        ):
             session.exitstatus = INCONCLUSIVE
     return result
 
@@ -411,4 +475,8 @@ def _has_drills(session: pytest.Session) -> bool:
 
 
 def _is_drill_file(file: Path) -> bool:
-    return file.suffix == ".py" and file.parent.name == FOLDER and file.name not in ("conftest.py", "__init__.py")
+    return (
+        file.suffix == ".py"
+        and file.parent.name == FOLDER
+        and file.name not in ("conftest.py", "__init__.py")
+    )

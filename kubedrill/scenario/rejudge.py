@@ -25,7 +25,8 @@ from kubedrill.results.run import Restored, Run, Sample
 
 # What a run has recorded of its host. Runs of b2230a5d and older lack this file.
 LOAD = "load.json"
-# The samples of released versions include failures that nobody measured: no request was sent from a node that was down.
+# The samples of released versions include failures that nobody measured: no request was sent from a
+# node that was down.
 _INVENTED = "the pod's own node is down"
 
 
@@ -41,7 +42,13 @@ def rejudge(folder: Path) -> tuple[Run, Run]:
     # The verdict of a rehearsal may be that of another run, whose requirements are not here.
     if not final and not saved.cells:
         judged = judge(Ending(saved.ended), now.requirements, [])
-        now = replace(now, verdict=judged.verdict, reason=judged.reason, cause=judged.cause, overload=judged.overload)
+        now = replace(
+            now,
+            verdict=judged.verdict,
+            reason=judged.reason,
+            cause=judged.cause,
+            overload=judged.overload,
+        )
         now = replace(now, lanes_in_reason=judged.probes, by_requirements=judged.by_requirements)
     now = notes.noted(now)
     run.save(now, folder)
@@ -66,35 +73,53 @@ def read(folder: Path) -> tuple[Run, Mapping[str, Sequence[Sample]]]:
     try:
         saved, samples = run.load(folder), {}
         # A run that ended before a pod's log was read has no samples of the probes in that pod.
-        for name in (probe.name for probe in saved.lanes if run.samples_file(folder, probe.name).exists()):
-            samples[name] = tuple(sample for sample in run.read_samples(folder, name) if sample.detail != _INVENTED)
+        for name in (
+            probe.name for probe in saved.lanes if run.samples_file(folder, probe.name).exists()
+        ):
+            samples[name] = tuple(
+                sample for sample in run.read_samples(folder, name) if sample.detail != _INVENTED
+            )
     except (OSError, ValueError, TypeError, KeyError) as error:
         what = f"the run in {folder} cannot be judged again"
-        raise KubedrillError(what, evidence=[str(error)], todo=["see all runs: invoke report --list"]) from error
+        raise KubedrillError(
+            what, evidence=[str(error)], todo=["see all runs: invoke report --list"]
+        ) from error
     return saved, samples
 
 
 def recalculate(saved: Run, samples: Mapping[str, Sequence[Sample]], directory: Path) -> Run:
     """Return a run with the figures and requirements that its samples give. Its verdict stays."""
-    last = max((sample.end for probe in samples.values() for sample in probe), default=saved.duration)
-    faults = [(span.injected, span.healed if span.healed is not None else last) for span in saved.faults]
+    last = max(
+        (sample.end for probe in samples.values() for sample in probe), default=saved.duration
+    )
+    faults = [
+        (span.injected, span.healed if span.healed is not None else last) for span in saved.faults
+    ]
     probes = {probe.name: probe for probe in saved.lanes}
     before, figures = {old.lane: old for old in saved.figures}, {}
     for name in samples:
         was = before.get(name)
         # Reports of older versions do not say when sampling ended.
         end = last if was is None or was.until is None else was.until
-        figures[name] = outages.figures(probes[name], samples[name], faults, end, overhead=was.overhead if was else 0)
+        figures[name] = outages.figures(
+            probes[name], samples[name], faults, end, overhead=was.overhead if was else 0
+        )
 
     def check(restored: Restored | None) -> WritesCheck:
-        return lost_writes(ledger(samples["api-write"]), load_found(directory / "writes-found.json"), restored)
+        return lost_writes(
+            ledger(samples["api-write"]), load_found(directory / "writes-found.json"), restored
+        )
 
     def judge_order(restored: Restored | None) -> Judgement:
         return porcupine.check(linearizability.load(directory), restored, directory, lambda _: None)
 
     first_fault = min((start for start, _ in faults), default=math.inf)
-    evidence = SavedEvidence(probes, samples, figures, _read_load(directory), first_fault, check, judge_order)
-    requirements = [evidence.judge_again(old) for old in saved.requirements if old.kind != rules.ANSWERED]
+    evidence = SavedEvidence(
+        probes, samples, figures, _read_load(directory), first_fault, check, judge_order
+    )
+    requirements = [
+        evidence.judge_again(old) for old in saved.requirements if old.kind != rules.ANSWERED
+    ]
     if dead := rules.answered({probes[name].title: item for name, item in figures.items()}):
         requirements.append(dead)
     now = replace(saved, requirements=tuple(requirements), figures=tuple(figures.values()))

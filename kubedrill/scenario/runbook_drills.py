@@ -21,13 +21,22 @@ def takes_runbook(drill: Scenario) -> bool:
 def with_runbook(drill: Scenario, runbook: Runbook) -> Scenario:
     """Return the drill that runs this runbook, and so has no undo."""
     body: Callable[..., object] = drill.body
-    return replace(drill, body=wraps(body)(partial(body, runbook=runbook)), runbook=True, reuse=False)
+    return replace(
+        drill, body=wraps(body)(partial(body, runbook=runbook)), runbook=True, reuse=False
+    )
 
 
 def choose_cluster(
-    drill: Scenario, runbook: Runbook | None, settings: Mapping[str, Any], *, is_new: bool, has_endpoint: bool
+    drill: Scenario,
+    runbook: Runbook | None,
+    settings: Mapping[str, Any],
+    *,
+    is_new: bool,
+    has_endpoint: bool,
 ) -> Scenario:
-    """Return the drill with the user's number of control planes, and the version to upgrade from."""
+    """Return the drill with the user's number of control planes,
+    and the version to upgrade from.
+    """
     if not drill.runbook:
         return drill
     needs = dict(drill.needs)

@@ -25,7 +25,15 @@ from kubedrill.host.clock import RunClock
 from kubedrill.images.saved import loaded
 from kubedrill.judge.flaws import FLAWS
 from kubedrill.judge.requirements import WHOLE
-from kubedrill.judge.verdict import Ending, Inconclusive, InterruptedWithResults, RunDoubt, Unmet, judge, set_aside
+from kubedrill.judge.verdict import (
+    Ending,
+    Inconclusive,
+    InterruptedWithResults,
+    RunDoubt,
+    Unmet,
+    judge,
+    set_aside,
+)
 from kubedrill.judge.words import notes
 from kubedrill.kube.components.static_manifest import SettingsClash
 from kubedrill.results import live, observed
@@ -60,7 +68,8 @@ def runs() -> Path:
 def build(drill: Scenario, console: Console) -> None:
     """Build the programs that a drill uses, if they are missing.
 
-    A build takes minutes, so it is done before the drill's own time begins. A dry run goes on without it.
+    A build takes minutes, so it is done before the drill's own time begins. A dry run goes on
+    without it.
     """
     if dry_run.is_on():
         return
@@ -69,7 +78,9 @@ def build(drill: Scenario, console: Console) -> None:
 
 
 def describe_builds(drills: Sequence[Scenario]) -> list[str]:
-    """Return the line of a dry run's plan about what `build` would compile; none if nothing is missing."""
+    """Return the line of a dry run's plan about what `build` would compile;
+    none if nothing is missing.
+    """
     names = {name for drill in drills for name in drill.builds}
     missing = sorted(name for name in names if not loaded.is_available(name))
     return [f"first it would compile {', '.join(missing)}"] if missing else []
@@ -92,7 +103,10 @@ class InterruptedAfterReport(KeyboardInterrupt):
 
 
 class Parts(NamedTuple):
-    """The classes that a run is made of. Those for a cluster that kubedrill did not create are in remote_lab.py."""
+    """The classes that a run is made of.
+
+    Those for a cluster that kubedrill did not create are in remote_lab.py.
+    """
 
     lab: Callable[..., Lab]
     monitor: type[Monitor]
@@ -142,17 +156,20 @@ def run(
         cluster_flags: those that name the cluster in a printed command, if not its --name.
 
     Returns:
-        The run and its directory, which holds report.json, the samples, junit.xml, log.txt and index.html.
+        The run and its directory, which holds report.json, the samples, junit.xml, log.txt and
+        index.html.
 
     Raises:
         MissingPrerequisite: the run could not be written: the disk is full or read-only.
-        Busy: another process runs a drill on this cluster, or changes it. Each process would take the other's changes
-            for its own.
+        Busy: another process runs a drill on this cluster, or changes it. Each process would take
+            the other's changes for its own.
         KeyboardInterrupt: the user stopped the drill. Its faults are undone.
     """
     kept_run = None
     try:
-        with measure(drill, cluster, console, slow=slow, parts=parts, watching=watching) as measured:
+        with measure(
+            drill, cluster, console, slow=slow, parts=parts, watching=watching
+        ) as measured:
             final_run = replace(notes.noted(measured.run), cluster_flags=tuple(cluster_flags))
             final_run = repeat_command.stamp(final_run, measured.directory)
             measured.keep(final_run)
@@ -197,11 +214,17 @@ def measure(
         monitor = classes.monitor(cluster, run_name, clock.now, started, directory, kubectl, clock)
         stack.callback(lambda: monitor.waits.stop())  # `start` replaces the log
         lab: Lab = classes.lab(cluster, monitor, journal, narrator, clock.now, slow=slow)
-        live_run = Live(cluster.spec.name, drill.name, drill.title, started, Owner.me(), narrator.phase)
-        with live.going_on(directory, live_run, lambda: _read_live_state(narrator, monitor, clock)) as publish_progress:
+        live_run = Live(
+            cluster.spec.name, drill.name, drill.title, started, Owner.me(), narrator.phase
+        )
+        with live.going_on(
+            directory, live_run, lambda: _read_live_state(narrator, monitor, clock)
+        ) as publish_progress:
             publish_progress()
             caretaker = classes.caretaker(cluster, console)
-            measured = _sample_and_judge(drill, caretaker, lab, narrator, directory, clock, watching or Watching())
+            measured = _sample_and_judge(
+                drill, caretaker, lab, narrator, directory, clock, watching or Watching()
+            )
             try:
                 with live_line.running("the report, and the logs of a run that has not passed"):
                     yield measured
@@ -243,25 +266,35 @@ def _sample_and_judge(
     return Measured(judged_run, directory, lab.monitor.samples(), ending, reasons, keep)
 
 
-def _play(drill: Scenario, caretaker: Caretaker, lab: Lab, directory: Path, watching: Watching) -> Ending:
+def _play(
+    drill: Scenario, caretaker: Caretaker, lab: Lab, directory: Path, watching: Watching
+) -> Ending:
     """Remove what earlier runs left, call the drill, and return how it ended."""
     try:
-        # This run would take the objects of a killed one for its own, and could not change their pods.
+        # This run would take the objects of a killed one for its own, and could not change their
+        # pods.
         with live_line.running("the removal of what earlier runs left"):
             caretaker.prepare(lab)
-        with caretaker.console.keeping_commands(directory / "commands.txt"), entering.recording() as calls:
+        with (
+            caretaker.console.keeping_commands(directory / "commands.txt"),
+            entering.recording() as calls,
+        ):
             ending = _call_drill(drill, lab, watching)
         return _check_faults_began(drill, lab, calls, ending)
-    except BaseException as error:  # Ctrl-C, or a bug in the drill: write no report, but clean up the cluster
+    except BaseException as error:
+        # Ctrl-C, or a bug in the drill: write no report, but clean up the cluster.
         _abandon(error, caretaker, lab)
         raise
 
 
-def _settle(ending: Ending, caretaker: Caretaker, lab: Lab, watching: Watching) -> tuple[Ending, list[RunDoubt]]:
+def _settle(
+    ending: Ending, caretaker: Caretaker, lab: Lab, watching: Watching
+) -> tuple[Ending, list[RunDoubt]]:
     """End the sampling, undo the faults that are left, and wait for a healthy cluster.
 
     Returns:
-        The ending, with an excuse if a busy host explains a late recovery; and the reasons to doubt the run.
+        The ending, with an excuse if a busy host explains a late recovery; and the reasons to doubt
+        the run.
     """
     monitor = lab.monitor
     monitor.stop()
@@ -283,15 +316,21 @@ def _settle(ending: Ending, caretaker: Caretaker, lab: Lab, watching: Watching) 
     if doubts and ending.error and not monitor.names():  # that is why nothing was sampled
         doubts.append(RunDoubt(ending.error))
     if ending.late and not damage:
-        # An undo has a time limit, too. If it missed the limit on busy cores and worked at the second try, it may only
-        # have been late.
+        # An undo has a time limit, too. If it missed the limit on busy cores and worked at the
+        # second try, it may only have been late.
         if excuse := lab.excuse([(lab.span()[0], stopped_at)] if lab.spans else []):
             late_undo = Inconclusive(f"{ending.error}; the second try worked", excuse)
             ending = replace(Ending.of(late_undo), spoils=ending.spoils)
-    elif damage and not (undo_errors or ending.untrustworthy) and (excuse := lab.excuse([(stopped_at, lab.now())])):
+    elif (
+        damage
+        and not (undo_errors or ending.untrustworthy)
+        and (excuse := lab.excuse([(stopped_at, lab.now())]))
+    ):
         late_recovery = Inconclusive("; ".join(doubt.reason for doubt in doubts), excuse)
         ending = _end_by_accident(lab, late_recovery)
-    unused_flags = _judge_flags(lab, watching, expects_samples=expects_samples, has_finished=not ending.error)
+    unused_flags = _judge_flags(
+        lab, watching, expects_samples=expects_samples, has_finished=not ending.error
+    )
     doubts += [RunDoubt(reason, probes=frozenset()) for reason in unused_flags]
     return ending, doubts
 
@@ -354,16 +393,26 @@ def _build_run(
 
 
 def _note_limits_of_kube_proxy(lab: Lab, plugin: str) -> None:
-    """Say that limits on requests to Services were chosen for kube-proxy, if the user's plugin may route them."""
+    """Say that limits on requests to Services were chosen for kube-proxy,
+    if the user's plugin may route them.
+    """
     limited_probes = {requirement.rule.get("lane", "") for requirement in lab.requirements}
     if plugin and not limited_probes.isdisjoint(_THROUGH_KUBE_PROXY):
         role = "may route" if lab.cluster.spec.has_kube_proxy else "routes"
-        lab.note(f"the drill's limits on Services rest on kube-proxy's timing; here {plugin} {role} them")
+        lab.note(
+            f"the drill's limits on Services rest on kube-proxy's timing; here {plugin} {role} them"
+        )
 
 
 def _is_judged_broken(lab: Lab) -> bool:
-    """Return whether the drill has found its cluster broken. That is a result then, and no reason for a doubt."""
-    return any(requirement.kind in (WHOLE, FLAWS) and not requirement.ok for requirement in lab.requirements)
+    """Return whether the drill has found its cluster broken.
+
+    That is a result then, and no reason for a doubt.
+    """
+    return any(
+        requirement.kind in (WHOLE, FLAWS) and not requirement.ok
+        for requirement in lab.requirements
+    )
 
 
 def _doubt_probes(lab: Lab, *, expects_samples: bool) -> list[RunDoubt]:
@@ -378,8 +427,13 @@ def _doubt_probes(lab: Lab, *, expects_samples: bool) -> list[RunDoubt]:
     return doubts
 
 
-def _keep(caretaker: Caretaker, lab: Lab, directory: Path, cpu_usage: cpu.Taken, final_run: Run) -> None:
-    """Save a run with its report and its line of history. If it has not passed, save the cluster's logs, too."""
+def _keep(
+    caretaker: Caretaker, lab: Lab, directory: Path, cpu_usage: cpu.Taken, final_run: Run
+) -> None:
+    """Save a run with its report and its line of history.
+
+    If it has not passed, save the cluster's logs, too.
+    """
     monitor = lab.monitor
     if final_run.verdict != "passed":
         caretaker.keep_logs(directory / "logs")
@@ -404,12 +458,19 @@ def _abandon(error: BaseException, caretaker: Caretaker, lab: Lab) -> None:
     caretaker.clear(lab)
 
 
-def _judge_flags(lab: Lab, watching: Watching, *, expects_samples: bool, has_finished: bool) -> list[str]:
-    """Require what the user's flags say. Return a doubt for each flag that the drill could not obey."""
+def _judge_flags(
+    lab: Lab, watching: Watching, *, expects_samples: bool, has_finished: bool
+) -> list[str]:
+    """Require what the user's flags say.
+
+    Return a doubt for each flag that the drill could not obey.
+    """
     lab.services.conclude()
     doubts = []
     if watching.target and has_finished and not lab.services.watched.aimed:
-        doubts.append(f"--target {watching.target} was not used: this drill does not choose a worker")
+        doubts.append(
+            f"--target {watching.target} was not used: this drill does not choose a worker"
+        )
     for probe, kind, at_most in lab.probe_limits.of_user:
         if probe in lab.monitor.samples():
             lab.services.require_limit(probe, at_most, kind)
@@ -424,7 +485,9 @@ def _read_live_state(narrator: Narrator, monitor: Monitor, clock: RunClock) -> P
     return Present(narrator.phase, narrator.steps, narrator.awaited, probes, clock.zero())
 
 
-def _check_faults_began(drill: Scenario, lab: Lab, calls: Sequence[entering.FaultCall], ending: Ending) -> Ending:
+def _check_faults_began(
+    drill: Scenario, lab: Lab, calls: Sequence[entering.FaultCall], ending: Ending
+) -> Ending:
     """Return the ending of a drill, which is inconclusive if one of its faults never began."""
     unentered_calls = [call for call in calls if not call.entered]
     if unentered_calls and not ending.untrustworthy:
@@ -439,7 +502,9 @@ def _check_faults_began(drill: Scenario, lab: Lab, calls: Sequence[entering.Faul
 def _call_drill(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
     """Call a drill's function, and return how it ended."""
     lab.services.target = watching.target
-    lab.probe_limits.of_user = [(limit.probe_name, limit.kind, limit.seconds) for limit in watching.judged()]
+    lab.probe_limits.of_user = [
+        (limit.probe_name, limit.kind, limit.seconds) for limit in watching.judged()
+    ]
     try:
         for service in watching.services:
             lab.add_service(service)
@@ -462,7 +527,11 @@ def _call_drill(drill: Scenario, lab: Lab, watching: Watching) -> Ending:
         return replace(ending, late=error.late)
     except DrainFailed as error:
         excuse = None if error.is_hopeless else lab.excuse([_last_seconds(lab)])
-        return _end_by_accident(lab, Inconclusive(error.what, excuse)) if excuse else Ending(str(error))
+        return (
+            _end_by_accident(lab, Inconclusive(error.what, excuse))
+            if excuse
+            else Ending(str(error))
+        )
     except KubedrillError as error:
         excuse = lab.excuse([_last_seconds(lab)]) if timeouts.ran_out_of_time(error) else None
         return _end_by_accident(lab, Inconclusive(f"the drill broke off: {error}", excuse))
@@ -481,16 +550,23 @@ def _last_seconds(lab: Lab) -> tuple[float, float]:
 def _refuse_result(result: object) -> None:
     """Raise if a drill returns False or (False, why), as if it were a check."""
     if (result[0] if isinstance(result, tuple) and result else result) is False:
-        raise Inconclusive(f"the drill returned {result}, which judges nothing; give that to lab.require")
+        raise Inconclusive(
+            f"the drill returned {result}, which judges nothing; give that to lab.require"
+        )
 
 
 def _undo_leftovers(lab: Lab, console: Console) -> list[str]:
-    """Undo the faults whose undo has failed, or was left out on purpose. Return the reason if that is impossible."""
+    """Undo the faults whose undo has failed, or was left out on purpose.
+
+    Return the reason if that is impossible.
+    """
     name = lab.cluster.spec.name
     journal = Journal.of(name)
     try:
         if not journal.is_empty():
-            for line in heal(lab.cluster_nodes, journal, console.say, whole_cluster.cluster_undo(name, console)):
+            for line in heal(
+                lab.cluster_nodes, journal, console.say, whole_cluster.cluster_undo(name, console)
+            ):
                 console.say(line)
     except KubedrillError as error:
         return [f"not all faults could be undone: {error.what}"]
@@ -498,7 +574,9 @@ def _undo_leftovers(lab: Lab, console: Console) -> list[str]:
 
 
 def _read_events(lab: Lab, clock: RunClock) -> tuple[ClusterEvent, ...]:
-    """Return the cluster's events since the run began, oldest first; none if the API does not respond."""
+    """Return the cluster's events since the run began, oldest first;
+    none if the API does not respond.
+    """
     try:
         # A kept connection may lead to a node that no longer holds the API's address.
         with live_line.running("the cluster's events"):

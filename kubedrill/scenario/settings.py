@@ -17,11 +17,15 @@ _LISTS = (("network", "values"), ("network", "manifests"))
 def parse(pairs: Sequence[str]) -> dict[str, Any]:
     """Parse words such as 'controlPlanes=3' into keys and values of a cluster configuration.
 
-    Keys may be written like the flags of `invoke up`, and values in any case. The result has their usual form.
-    Dots lead to a key below another: 'extraArgs.etcd.election-timeout=5000'.
+    Keys may be written like the flags of `invoke up`, and values in any case. The result has their
+    usual form. Dots lead to a key below another: 'extraArgs.etcd.election-timeout=5000'.
     """
     only_in_files = ("name", "extra_volumes", "patches", "imported")
-    fields = [field.alias or name for name, field in ClusterSpec.model_fields.items() if name not in only_in_files]
+    fields = [
+        field.alias or name
+        for name, field in ClusterSpec.model_fields.items()
+        if name not in only_in_files
+    ]
     found: dict[str, Any] = {}
     problems = []
     for pair in pairs:
@@ -34,17 +38,26 @@ def parse(pairs: Sequence[str]) -> dict[str, Any]:
         else:
             nested: Any = value
             if (key, *below) in _LISTS:
-                earlier = found[key].get(below[0], []) if isinstance(found.get(key), Mapping) else []
+                earlier = (
+                    found[key].get(below[0], []) if isinstance(found.get(key), Mapping) else []
+                )
                 nested = [*earlier, value]
             for name in reversed(below):
                 nested = {name: nested}
             found = merge(found, {key: nested})
     if problems:
-        raise InvalidSpec("invalid cluster settings", evidence=problems, todo=["docs/configuration.md lists the keys"])
+        raise InvalidSpec(
+            "invalid cluster settings",
+            evidence=problems,
+            todo=["docs/configuration.md lists the keys"],
+        )
     # The plugin that replaces kube-proxy may stand in a file.
     plugin = {"network": "none"} if str(found.get("proxyMode")).lower() == "none" else {}
     usual = load(None, plugin | found).model_dump(by_alias=True)
-    return {key: value if isinstance(usual[key], Mapping) else usual[key] for key, value in found.items()}
+    return {
+        key: value if isinstance(usual[key], Mapping) else usual[key]
+        for key, value in found.items()
+    }
 
 
 def read_file(
@@ -55,7 +68,8 @@ def read_file(
 ) -> dict[str, Any]:
     """Return the settings of a configuration file or a saved twin, without a name.
 
-    A drill decides the numbers of nodes for a file. To a twin, it only adds the nodes that it needs.
+    A drill decides the numbers of nodes for a file. To a twin, it only adds the nodes that it
+    needs.
 
     Args:
         chosen: the settings of `--setting`, which win over those of the file.
@@ -65,10 +79,14 @@ def read_file(
     if file.is_dir():
         counts = _count_nodes_of_twin(file, counts, chosen)
     elif not config_file.read(file, foreign.expanded).content:
-        raise InvalidSpec(f"{file} is empty", todo=["to test the default settings, leave out --config"])
+        raise InvalidSpec(
+            f"{file} is empty", todo=["to test the default settings, leave out --config"]
+        )
     # What is said about the file depends on these.
     overriding_keys = chosen.keys() & {"kubernetes", "network", "proxyMode"}
-    spec = load(file, {"name": "drill", **counts, **{key: chosen[key] for key in overriding_keys}}, say)
+    spec = load(
+        file, {"name": "drill", **counts, **{key: chosen[key] for key in overriding_keys}}, say
+    )
     if spec.imported.edits:
         overriding = merge(needs.get("extraArgs", {}), chosen.get("extraArgs", {}))
         imported = twin_edits.without_edits_of(spec.imported, overriding)
@@ -79,7 +97,9 @@ def read_file(
     return {key: value for key, value in spec.as_settings().items() if key not in left_out}
 
 
-def _count_nodes_of_twin(directory: Path, needed: Mapping[str, int], chosen: Mapping[str, Any]) -> dict[str, int]:
+def _count_nodes_of_twin(
+    directory: Path, needed: Mapping[str, int], chosen: Mapping[str, Any]
+) -> dict[str, int]:
     twin = twin_directory.read(directory)
     counts = twin_settings.count_nodes(twin)
     # A drill's pods cannot run on workers with taints.

@@ -19,10 +19,15 @@ from kubedrill.scenario import Scenario
 from kubedrill.terminal.console import Reporter
 
 _OTHER_DOCKER = "use Docker on a host with Debian or Ubuntu: export DOCKER_HOST=ssh://USER@HOST"
-_IN_VMS = f"or use VMs, which have their own kernel: invoke up --provider {VMS} --name vms, then add --name vms"
+_IN_VMS = (
+    "or use VMs, which have their own kernel: "
+    f"invoke up --provider {VMS} --name vms, then add --name vms"
+)
 
 
-def lacks_of_host(platform: Platform, spec: ClusterSpec, wanted: Sequence[str], console: Reporter) -> list[Lack]:
+def lacks_of_host(
+    platform: Platform, spec: ClusterSpec, wanted: Sequence[str], console: Reporter
+) -> list[Lack]:
     """Return the needs that a new cluster is known to lack. Only containers get Docker's kernel."""
     if not wanted or not spec.kind.shares_kernel:
         return []
@@ -42,7 +47,9 @@ def lacks_of_cluster(cluster: Cluster, wanted: Sequence[str]) -> list[Lack]:
 def require(platform: Platform, drill: Scenario, spec: ClusterSpec, lacks: Sequence[Lack]) -> None:
     """Raise Unsupported if there are lacks."""
     if lacks:
-        raise Unsupported(f"{drill.name} cannot run on this host", lacks, todo=advise(platform, spec))
+        raise Unsupported(
+            f"{drill.name} cannot run on this host", lacks, todo=advise(platform, spec)
+        )
 
 
 def advise(platform: Platform, spec: ClusterSpec) -> list[str]:

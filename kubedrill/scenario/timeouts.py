@@ -8,7 +8,9 @@ from kubedrill.errors import CommandFailed, KubedrillError, NoAnswer, TimedOut
 from kubedrill.kube import client
 
 # How kubectl, etcdctl, curl and the API say that their own time limit has passed.
-_TIMED_OUT = re.compile(r"timed out|i/o timeout|handshake timeout|deadline exceeded|time allotted|Timeout: ")
+_TIMED_OUT = re.compile(
+    r"timed out|i/o timeout|handshake timeout|deadline exceeded|time allotted|Timeout: "
+)
 
 
 def ran_out_of_time(error: BaseException | None) -> bool:

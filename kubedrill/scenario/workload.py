@@ -22,7 +22,8 @@ NODE_PORT = 30080
 PORT = 8080
 # The second Service of `hello`, on clusters with a load balancer for Services.
 ADDRESS = "hello-address"
-# Without a CPU request, a pod is the last to get CPU on its node. Drills measure the cluster, not a crowded core.
+# Without a CPU request, a pod is the last to get CPU on its node. Drills measure the cluster, not a
+# crowded core.
 REQUESTS = {"cpu": "50m"}
 
 
@@ -40,7 +41,9 @@ class WorkloadRunner(Observer, Protocol):
 
 
 def run_hello(lab: WorkloadRunner, replicas: int, **how: Any) -> tuple[PodSnapshot, ...]:
-    """Run pods of `hello` behind a Service, whose users the drill measures. Return the pods once they are ready.
+    """Run pods of `hello` behind a Service, whose users the drill measures.
+
+    Return the pods once they are ready.
 
     Args:
         how: further arguments of `deployment`.
@@ -49,14 +52,19 @@ def run_hello(lab: WorkloadRunner, replicas: int, **how: Any) -> tuple[PodSnapsh
     return await_hello(lab, replicas, within=90)
 
 
-def await_hello(lab: Observer, replicas: int, what: str = "hello is ready", **limits: float) -> tuple[PodSnapshot, ...]:
+def await_hello(
+    lab: Observer, replicas: int, what: str = "hello is ready", **limits: float
+) -> tuple[PodSnapshot, ...]:
     """Wait until so many pods of `hello` are ready and no other is left, and return them.
 
     Args:
         limits: `within` (60 s if missing), `predicted` and `every`, as in `Lab.expect`.
     """
     return lab.expect(
-        what, lambda: lab.pods("hello"), lambda pods: checks.pods_running(pods, replicas), **{"within": 60, **limits}
+        what,
+        lambda: lab.pods("hello"),
+        lambda pods: checks.pods_running(pods, replicas),
+        **{"within": 60, **limits},
     )
 
 
@@ -70,10 +78,12 @@ def find_node_port(services: Iterable[Mapping[str, Any]], name: str) -> int | No
 
 
 def announce_hello(lab: WorkloadRunner) -> Target | None:
-    """Let MetalLB give `hello` an address, which the drill samples if this is called before `Lab.baseline`.
+    """Let MetalLB give `hello` an address, which the drill samples if this is called before
+    `Lab.baseline`.
 
     Returns:
-        The node that announces the address; None if the cluster has no MetalLB, or if others use the cluster, too.
+        The node that announces the address; None if the cluster has no MetalLB, or if others use
+        the cluster, too.
     """
     if lab.shared or not lab.read(lambda: lab.api.has_namespace(metallb.NAMESPACE)):
         return None
@@ -85,7 +95,10 @@ def announce_hello(lab: WorkloadRunner) -> Target | None:
     found = lab.expect(
         "a node announces an address for hello",
         lambda: metallb.announced(lab.api, lab.namespace, ADDRESS),
-        lambda found: (bool(found.node), f"{found.address or 'no address'}, {found.node or 'no node'}"),
+        lambda found: (
+            bool(found.node),
+            f"{found.address or 'no address'}, {found.node or 'no node'}",
+        ),
         within=90,
     )
     lab.monitor.address = found.address
@@ -112,10 +125,12 @@ def deployment(
 
     Args:
         name: name of the Deployment, and value of its label `app`.
-        tolerate: seconds that pods stay bound to a node that is NotReady; None for Kubernetes' default of 300.
+        tolerate: seconds that pods stay bound to a node that is NotReady; None for Kubernetes'
+            default of 300.
         spread: whether the pods must run on different nodes, as far as there are enough nodes.
-        linger: how long a pod goes on serving after it is told to terminate, so that its endpoint is removed first. On
-            a node whose API server is slow, kube-proxy hears of that more than 2 s later.
+        linger: how long a pod goes on serving after it is told to terminate, so that its endpoint
+            is removed first. On a node whose API server is slow, kube-proxy hears of that more than
+            2 s later.
         grace: seconds until a pod that does not terminate is killed.
         everywhere: whether pods may also run on control planes.
         near: name of a node that the pods prefer.
@@ -140,7 +155,10 @@ def deployment(
                 "imagePullPolicy": "IfNotPresent",
                 "env": env,
                 "ports": [{"containerPort": PORT}],
-                "readinessProbe": {"httpGet": {"path": "/healthz", "port": PORT}, "periodSeconds": 1},
+                "readinessProbe": {
+                    "httpGet": {"path": "/healthz", "port": PORT},
+                    "periodSeconds": 1,
+                },
                 "resources": {"requests": REQUESTS},
             }
         ],
@@ -156,12 +174,18 @@ def deployment(
             for why in ("not-ready", "unreachable")
         ]
     if everywhere:
-        taint = {"key": "node-role.kubernetes.io/control-plane", "operator": "Exists", "effect": "NoSchedule"}
+        taint = {
+            "key": "node-role.kubernetes.io/control-plane",
+            "operator": "Exists",
+            "effect": "NoSchedule",
+        }
         pod["tolerations"] = [*pod.get("tolerations", []), taint]
     if near:
         term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [near]}]}
         preferred = [{"weight": 100, "preference": term}]
-        pod["affinity"] = {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": preferred}}
+        pod["affinity"] = {
+            "nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": preferred}
+        }
     if spread:
         pod["topologySpreadConstraints"] = [
             {
@@ -186,7 +210,9 @@ def deployment(
 
 
 def selector(name: str) -> str:
-    """Return the label selector of a Deployment's pods, for commands that look into all namespaces."""
+    """Return the label selector of a Deployment's pods,
+    for commands that look into all namespaces.
+    """
     return own_pods(name)
 
 
@@ -205,7 +231,8 @@ def stateful_set(name: str, near: str) -> dict[str, Any]:
 
 
 def patient(made: dict[str, Any], slow: float) -> dict[str, Any]:
-    """Return a Deployment with readiness probes that suit slow nodes: fewer probes, with longer timeouts.
+    """Return a Deployment with readiness probes that suit slow nodes: fewer probes,
+    with longer timeouts.
 
     Args:
         made: the Deployment. Any other object is returned unchanged.
@@ -223,7 +250,10 @@ def patient(made: dict[str, Any], slow: float) -> dict[str, Any]:
 
 
 def service(name: str, node_port: int | None = None) -> dict[str, Any]:
-    """Return a Service for the Deployment of the same name. A node port makes it reachable from outside."""
+    """Return a Service for the Deployment of the same name.
+
+    A node port makes it reachable from outside.
+    """
     port: dict[str, Any] = {"port": 80, "targetPort": PORT}
     if node_port:
         port["nodePort"] = node_port
@@ -231,7 +261,11 @@ def service(name: str, node_port: int | None = None) -> dict[str, Any]:
         "apiVersion": "v1",
         "kind": "Service",
         "metadata": {"name": name, "namespace": NAMESPACE},
-        "spec": {"type": "NodePort" if node_port else "ClusterIP", "selector": {"app": name}, "ports": [port]},
+        "spec": {
+            "type": "NodePort" if node_port else "ClusterIP",
+            "selector": {"app": name},
+            "ports": [port],
+        },
     }
 
 
@@ -245,7 +279,9 @@ def on_any_port(objects: Sequence[dict[str, Any]]) -> tuple[dict[str, Any], ...]
 
 
 def budget(name: str, at_least: int) -> dict[str, Any]:
-    """Return a PodDisruptionBudget that keeps a number of pods available, for the Deployment of the same name."""
+    """Return a PodDisruptionBudget that keeps a number of pods available,
+    for the Deployment of the same name.
+    """
     return {
         "apiVersion": "policy/v1",
         "kind": "PodDisruptionBudget",
@@ -256,7 +292,11 @@ def budget(name: str, at_least: int) -> dict[str, Any]:
 
 def namespace() -> dict[str, Any]:
     """Return the namespace for everything that drills create."""
-    return {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE, "labels": OWNER | PRIVILEGED}}
+    return {
+        "apiVersion": "v1",
+        "kind": "Namespace",
+        "metadata": {"name": NAMESPACE, "labels": OWNER | PRIVILEGED},
+    }
 
 
 def manifest(*objects: dict[str, Any]) -> str:

@@ -61,7 +61,9 @@ def require_in_order(period: tuple[float, float] | None) -> None:
     """Raise Slip if a period ends before it begins. No request would fall into it."""
     if period and period[1] < period[0]:
         start, end = period
-        raise Slip(f"the period from {start:g} s to {end:g} s ends before it begins; give (start, end)")
+        raise Slip(
+            f"the period from {start:g} s to {end:g} s ends before it begins; give (start, end)"
+        )
 
 
 def _is_true_either_way(first: object) -> bool:

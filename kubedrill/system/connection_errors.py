@@ -11,10 +11,16 @@ import re
 _CAUSES = (
     (r"certificate has expired", "the server's certificate has expired"),
     (r"certificate is not.yet.valid", "the server's certificate is valid only in the future"),
-    (r"address mismatch|hostname mismatch|doesn't match", "the server's certificate is for another name"),
+    (
+        r"address mismatch|hostname mismatch|doesn't match",
+        "the server's certificate is for another name",
+    ),
     (r"certificate.verify.failed", "the server's certificate is not trusted"),
     (r"alert.certificate.expired", "the client's certificate has expired"),
-    (r"alert.(bad.certificate|unknown.ca|certificate)", "the server refuses the client's certificate"),
+    (
+        r"alert.(bad.certificate|unknown.ca|certificate)",
+        "the server refuses the client's certificate",
+    ),
     (r"wrong.version.number|record.layer.failure", "the server does not speak TLS"),
     (r"connection ?refused", "connection refused"),
     (r"connection ?reset", "connection reset"),
@@ -26,8 +32,11 @@ _CAUSES = (
     (r"no such file or directory", "no such file or socket"),
     (r"\beof\b|closed connection|broken ?pipe|incompleteread|aborted", "the connection was closed"),
 )
-# What Python adds to a message: names of classes and objects, numbers of errors, places in its source.
-_NOTATION = re.compile(r"<[^>]*>[:,]? ?|\[(Errno -?\d+|SSL[^\]]*)\] ?| ?\(_ssl\.c:\d+\)|\w+Pool\([^)]*\): ")
+# What Python adds to a message: names of classes and objects, numbers of errors, places in its
+# source.
+_NOTATION = re.compile(
+    r"<[^>]*>[:,]? ?|\[(Errno -?\d+|SSL[^\]]*)\] ?| ?\(_ssl\.c:\d+\)|\w+Pool\([^)]*\): "
+)
 _INNERMOST = re.compile(r"""\w+\((?:\d+, )?(['"])((?:(?!\1).)+)\1\)""")
 
 

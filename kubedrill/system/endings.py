@@ -1,6 +1,8 @@
-"""End this program in one way, whatever ends it: Ctrl-C, SIGTERM, a closed terminal, or output that nobody reads.
+"""End this program in one way, whatever ends it: Ctrl-C, SIGTERM, a closed terminal,
+or output that nobody reads.
 
-Each of them raises KeyboardInterrupt in the main thread, so whoever cleans up after Ctrl-C cleans up after all.
+Each of them raises KeyboardInterrupt in the main thread, so whoever cleans up after Ctrl-C cleans
+up after all.
 """
 
 from __future__ import annotations
@@ -33,7 +35,11 @@ def heeded() -> Iterator[None]:
     global _first, _lost
     default = (signal.SIG_DFL, signal.default_int_handler)
     main = threading.current_thread() is threading.main_thread()
-    before = {number: handler for number in SIGNALS if main and (handler := signal.getsignal(number)) in default}
+    before = {
+        number: handler
+        for number in SIGNALS
+        if main and (handler := signal.getsignal(number)) in default
+    }
     if before:
         _first, _lost = None, False
     for number in before:
@@ -48,8 +54,9 @@ def heeded() -> Iterator[None]:
 def interrupt(number: int, _frame: FrameType | None) -> None:
     """Raise KeyboardInterrupt, as a signal handler.
 
-    The clean-up that the first signal began is interrupted only by a user who presses Ctrl-C again. `timeout` sends
-    SIGTERM twice, and a closed terminal SIGHUP, which whoever started this process may pass on as Ctrl-C.
+    The clean-up that the first signal began is interrupted only by a user who presses Ctrl-C again.
+    `timeout` sends SIGTERM twice, and a closed terminal SIGHUP, which whoever started this process
+    may pass on as Ctrl-C.
     """
     global _first
     if _first is not None and not _first == number == signal.SIGINT:
@@ -76,9 +83,11 @@ def raise_if_requested() -> None:
 
 
 def unread(stream: TextIO) -> None:
-    """Discard further output of a stream that cannot be written, and end this program, unless it is ending already.
+    """Discard further output of a stream that cannot be written, and end this program,
+    unless it is ending already.
 
-    A signal does that, because a fault that is being undone delays signals, and any thread may have printed.
+    A signal does that, because a fault that is being undone delays signals, and any thread may have
+    printed.
     """
     global _lost
     discard(stream)
@@ -90,7 +99,9 @@ def unread(stream: TextIO) -> None:
 
 
 def status() -> int:
-    """Return the exit status of this program after KeyboardInterrupt: that of a program that the signal killed."""
+    """Return the exit status of this program after KeyboardInterrupt:
+    that of a program that the signal killed.
+    """
     return 128 + (signal.SIGPIPE if _lost else _first or signal.SIGINT)
 
 

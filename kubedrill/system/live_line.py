@@ -54,8 +54,13 @@ def shown() -> Iterator[None]:
         for frame in itertools.cycle(_FRAMES):
             if ended.wait(_TICK):
                 return
-            with _lock, contextlib.suppress(OSError, ValueError, termios.error):  # the terminal may have been closed
-                if not (ended.is_set() or _suspended) and time.monotonic() - _printed >= _QUIET and _is_ours():
+            # The terminal may have been closed.
+            with _lock, contextlib.suppress(OSError, ValueError, termios.error):
+                if (
+                    not (ended.is_set() or _suspended)
+                    and time.monotonic() - _printed >= _QUIET
+                    and _is_ours()
+                ):
                     _draw(f"{time.monotonic() - began:7.0f} s {frame} {_text()}")
 
     threading.Thread(target=tick, name="live_line", daemon=True).start()
@@ -164,9 +169,13 @@ def _text() -> str:
 
 
 def _is_ours() -> bool:
-    """Return false in a background job, and while another process, such as a credential helper, reads a password."""
+    """Return false in a background job, and while another process, such as a credential helper,
+    reads a password.
+    """
     terminal = sys.stdout.fileno()
-    return os.tcgetpgrp(terminal) == os.getpgrp() and bool(termios.tcgetattr(terminal)[3] & termios.ECHO)
+    return os.tcgetpgrp(terminal) == os.getpgrp() and bool(
+        termios.tcgetattr(terminal)[3] & termios.ECHO
+    )
 
 
 def _draw(text: str) -> None:
@@ -174,9 +183,14 @@ def _draw(text: str) -> None:
     global _drawn
     room = (os.get_terminal_size(sys.stdout.fileno()).columns or 80) - 1
     letters = [letter if letter.isprintable() else " " for letter in text[:room]]
-    widths = itertools.accumulate(2 if unicodedata.east_asian_width(letter) in "WF" else 1 for letter in letters)
+    widths = itertools.accumulate(
+        2 if unicodedata.east_asian_width(letter) in "WF" else 1 for letter in letters
+    )
     _drawn = True
-    _write(ERASE + "".join(letter for letter, width in zip(letters, widths, strict=True) if width <= room))
+    _write(
+        ERASE
+        + "".join(letter for letter, width in zip(letters, widths, strict=True) if width <= room)
+    )
 
 
 def _write(text: str) -> None:

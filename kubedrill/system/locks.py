@@ -32,7 +32,8 @@ def serve_parent() -> None:
 def only_one(name: str, doing: str = "") -> Iterator[None]:
     """Lock a cluster, so that no other process of this user on this machine changes it.
 
-    If the holder only cleans up after a killed command, wait for it. A script's next step is often `down`.
+    If the holder only cleans up after a killed command, wait for it. A script's next step is often
+    `down`.
 
     Args:
         doing: what other processes are told is running: 'the drill drain'.
@@ -148,7 +149,12 @@ class Owner:
         if not proc.is_dir():  # macOS has no /proc
             return is_running(self.pid)
         found = _process(self.pid, proc)
-        return found is not None and found[0] not in "ZX" and found[1] == self.started and _boot(proc) == self.boot
+        return (
+            found is not None
+            and found[0] not in "ZX"
+            and found[1] == self.started
+            and _boot(proc) == self.boot
+        )
 
 
 def is_running(pid: int) -> bool:

@@ -1,4 +1,6 @@
-"""Directories for caches, state and the files of the repository (XDG base directory specification, freedesktop.org)."""
+"""Directories for caches, state and the files of the repository (XDG base directory specification,
+freedesktop.org).
+"""
 
 from __future__ import annotations
 
@@ -22,7 +24,10 @@ def repository() -> Path:
 
 
 def is_installed() -> bool:
-    """Return whether this is an installed wheel, not a checkout. setup.py adds `shipped` only to wheels."""
+    """Return whether this is an installed wheel, not a checkout.
+
+    setup.py adds `shipped` only to wheels.
+    """
     return (_PACKAGE / "shipped").is_dir()
 
 
@@ -32,9 +37,13 @@ def cache() -> Path:
 
 
 def state() -> Path:
-    """Return the directory for locks, logs and other state of this user's clusters. Only its owner may enter it."""
+    """Return the directory for locks, logs and other state of this user's clusters.
+
+    Only its owner may enter it.
+    """
     directory = _xdg("XDG_STATE_HOME", ".local/state")
-    # Older versions left it open. This fails for a directory of another user, or on a read-only disk.
+    # Older versions left it open. This fails for a directory of another user, or on a read-only
+    # disk.
     with contextlib.suppress(OSError):
         if directory.stat().st_mode & 0o077:
             directory.chmod(0o700)
@@ -42,7 +51,10 @@ def state() -> Path:
 
 
 def known_home() -> Path | None:
-    """Return this user's home directory. None if HOME is not set and this machine does not know the user."""
+    """Return this user's home directory.
+
+    None if HOME is not set and this machine does not know the user.
+    """
     try:
         return Path.home()
     except RuntimeError:
@@ -72,7 +84,9 @@ def new_folder(parent: Path, before: str = "", after: str = "") -> Path:
     """
     moment = time.time()
     while True:
-        directory = parent / f"{before}{time.strftime('%Y%m%d-%H%M%S', time.localtime(moment))}{after}"
+        directory = (
+            parent / f"{before}{time.strftime('%Y%m%d-%H%M%S', time.localtime(moment))}{after}"
+        )
         try:
             directory.mkdir(parents=True)
         except FileExistsError:
@@ -82,7 +96,10 @@ def new_folder(parent: Path, before: str = "", after: str = "") -> Path:
 
 
 def write_whole(file: Path, text: str) -> None:
-    """Replace the text of a file in one step, and create missing directories. A full disk leaves the file as it was."""
+    """Replace the text of a file in one step, and create missing directories.
+
+    A full disk leaves the file as it was.
+    """
     file.parent.mkdir(parents=True, exist_ok=True)
     unfinished = file.with_name(f".{file.name}-{os.urandom(4).hex()}")
     try:
@@ -98,13 +115,20 @@ def as_root(command: str) -> str:
     sudo sets HOME to root's, so the command would otherwise build into root's cache.
     """
     parents = {"XDG_CACHE_HOME": cache().parent, "XDG_STATE_HOME": state().parent}
-    settings = " ".join(f"{name}={shlex.quote(str(directory))}" for name, directory in parents.items())
+    settings = " ".join(
+        f"{name}={shlex.quote(str(directory))}" for name, directory in parents.items()
+    )
     return f'sudo env "PATH=$PATH" {settings} {command}; {take_over()}'
 
 
 def take_over() -> str:
-    """Return the line by which a user takes over the caches and state that a command left as root."""
-    return f'sudo chown -R "$(id -u)" {" ".join(shlex.quote(str(directory)) for directory in folders())}'
+    """Return the line by which a user takes over the caches and state that a
+    command left as root.
+    """
+    return (
+        'sudo chown -R "$(id -u)" '
+        f"{' '.join(shlex.quote(str(directory)) for directory in folders())}"
+    )
 
 
 def _directory(variable: str, fallback: str) -> Path:

@@ -20,7 +20,9 @@ _NAME = re.compile(
     re.IGNORECASE,
 )
 _TEXT = (
-    re.compile(r"-----BEGIN [A-Z ]*PRIVATE KEY-----.*?(-----END [A-Z ]*PRIVATE KEY-----|\Z)", re.DOTALL),
+    re.compile(
+        r"-----BEGIN [A-Z ]*PRIVATE KEY-----.*?(-----END [A-Z ]*PRIVATE KEY-----|\Z)", re.DOTALL
+    ),
     re.compile(r"\beyJ[\w-]{8,}\.[\w-]{8,}\.[\w-]*"),  # a JSON web token
     re.compile(r"(?<![\w./-])[a-z0-9]{6}\.[a-z0-9]{16}(?![\w./-])"),  # a bootstrap token
     re.compile(r"(?<=://)[^/\s:@]+:[^/\s@]+(?=@)"),  # a user and a password in a URL
@@ -139,7 +141,9 @@ def list_url_secrets(text: str, headers: Iterable[tuple[str, str]]) -> set[str]:
 
 
 def list_body_secrets(body: str) -> set[str]:
-    """Return what may be secret in a request's body: the whole, and the values of JSON or a form."""
+    """Return what may be secret in a request's body: the whole,
+    and the values of JSON or a form.
+    """
     values = re.findall(r'"((?:[^"\\]|\\.)*)"(?=\s*[,}\]])', body)
     values += re.findall(r"=([^&]*)", body)
     values += re.findall(r"\d+", body)

@@ -40,7 +40,9 @@ class Result:
         return self.stdout + self.stderr
 
 
-def pasteable(argv: Sequence[str], env: Mapping[str, str] | None = None, cwd: Path | None = None) -> str:
+def pasteable(
+    argv: Sequence[str], env: Mapping[str, str] | None = None, cwd: Path | None = None
+) -> str:
     """Return the line that a person would type to run the same command."""
     settings = [f"{key}={shlex.quote(without_logins(value))}" for key, value in (env or {}).items()]
     line = " ".join([*settings, shlex.join(argv)])
@@ -64,8 +66,8 @@ def run(
         env: variables to set in addition to those of this process.
         stdin: text for standard input. Without it, standard input is empty, not the terminal.
         timeout: seconds until the command is stopped.
-        log: a file that receives both streams while the command runs. The result's stdout is then the text of this
-            file.
+        log: a file that receives both streams while the command runs. The result's stdout is then
+            the text of this file.
         keep_locale: run in the user's locale. For the user's own programs, whose output no code
             interprets.
 
@@ -89,7 +91,11 @@ def run(
             raise
         raise _missing(argv[0], line) from error
     except subprocess.TimeoutExpired as error:
-        output = log.read_text(errors="replace") if log is not None else _text(error.stdout) + _text(error.stderr)
+        output = (
+            log.read_text(errors="replace")
+            if log is not None
+            else _text(error.stdout) + _text(error.stderr)
+        )
         raise CommandFailed(line, None, output, "this machine") from error
     if check and result.status != 0:
         raise CommandFailed(line, result.status, result.output, "this machine")
@@ -131,7 +137,11 @@ def _complete(
 
 
 def pipe(
-    argv: Sequence[str], *, source: Path | None = None, sink: Path | None = None, timeout: float | None = None
+    argv: Sequence[str],
+    *,
+    source: Path | None = None,
+    sink: Path | None = None,
+    timeout: float | None = None,
 ) -> Result:
     """Run a command that reads bytes from a file, or writes bytes to a file, of any size.
 
@@ -159,15 +169,17 @@ def pipe(
                 timeout=timeout,
             )
         except subprocess.TimeoutExpired as error:
-            raise CommandFailed(pasteable(argv), None, _text(error.stderr), "this machine") from error
+            raise CommandFailed(
+                pasteable(argv), None, _text(error.stderr), "this machine"
+            ) from error
     return Result(done.returncode, "", done.stderr.decode(errors="replace"))
 
 
 def interactive(argv: Sequence[str]) -> int:
     """Run a command on the user's own terminal, and return its exit status.
 
-    Ctrl-C reaches the command too. The command may have to clean up, so this function waits instead of killing it.
-    SIGTERM to this process, or a closed terminal, is passed on as Ctrl-C.
+    Ctrl-C reaches the command too. The command may have to clean up, so this function waits instead
+    of killing it. SIGTERM to this process, or a closed terminal, is passed on as Ctrl-C.
     """
     return attended(argv).status
 
@@ -178,15 +190,17 @@ class TerminalExit:
 
     Args:
         status: the exit status; if below 0, the signal that ended the command.
-        interrupted: whether this process received Ctrl-C, SIGTERM or SIGHUP meanwhile. The exit status of a command
-            does not tell.
+        interrupted: whether this process received Ctrl-C, SIGTERM or SIGHUP meanwhile. The exit
+            status of a command does not tell.
     """
 
     status: int
     interrupted: bool = False
 
 
-def attended(argv: Sequence[str], *, stdin: int | None = None, stderr: int | None = None) -> TerminalExit:
+def attended(
+    argv: Sequence[str], *, stdin: int | None = None, stderr: int | None = None
+) -> TerminalExit:
     """Run a command as `interactive` does, and also return whether the user interrupted it."""
     process: subprocess.Popen[bytes] | None = None
     interrupted = passed_on = False
@@ -194,7 +208,8 @@ def attended(argv: Sequence[str], *, stdin: int | None = None, stderr: int | Non
     def told(number: int, _frame: object) -> None:
         nonlocal interrupted, passed_on
         interrupted = True
-        # `timeout` sends SIGTERM twice, and a second Ctrl-C would interrupt the clean-up that the first one began.
+        # `timeout` sends SIGTERM twice, and a second Ctrl-C would interrupt the clean-up that the
+        # first one began.
         if number != signal.SIGINT and process is not None and not passed_on:
             passed_on = True
             process.send_signal(signal.SIGINT)
@@ -219,9 +234,9 @@ def tied(
 ) -> TerminalExit:
     """Run a child that ends with this process, and wait for its clean-up. See `parent.Parent`.
 
-    Only this process can write to the pipe that carries the request. It closes the pipe at any ending
-    signal, and the kernel does so at its death. Signals alone would not do: SIGKILL cannot be passed
-    on, and nobody can tell whether a SIGINT has reached the child, too.
+    Only this process can write to the pipe that carries the request. It closes the pipe at any
+    ending signal, and the kernel does so at its death. Signals alone would not do: SIGKILL cannot
+    be passed on, and nobody can tell whether a SIGINT has reached the child, too.
 
     Args:
         env: the child's whole environment.
@@ -265,9 +280,9 @@ def tied(
 def _handling_endings(handler: Callable[[int, object], None]) -> Iterator[None]:
     """Call a handler for each ending signal while a child runs.
 
-    A KeyboardInterrupt could lose the status of a child that ends at that moment. Enter this context
-    before the child starts, because it inherits ignored signals: a process that a script starts in
-    the background ignores Ctrl-C.
+    A KeyboardInterrupt could lose the status of a child that ends at that moment. Enter this
+    context before the child starts, because it inherits ignored signals: a process that a script
+    starts in the background ignores Ctrl-C.
     """
     old_handlers = {
         number: signal.signal(number, handler)
@@ -282,11 +297,12 @@ def _handling_endings(handler: Callable[[int, object], None]) -> Iterator[None]:
 
 
 def attached(argv: Sequence[str], *, added: str = "") -> int:
-    """Run a program on this process's standard streams that only carries the streams of a command elsewhere.
+    """Run a program on this process's standard streams that only carries the streams of a
+    command elsewhere.
 
     Args:
-        added: the line that the program adds to standard error if the command fails, with {} for the exit status. It is
-            left out, because the command did not print it.
+        added: the line that the program adds to standard error if the command fails, with {} for
+            the exit status. It is left out, because the command did not print it.
 
     Returns:
         The exit status; if a signal ended the program, 128 and its number, as a shell says it.
@@ -320,7 +336,9 @@ def _copied(source: int, sink: int, mark: bytes) -> bytes:
     while piece := os.read(source, 1 << 16):
         held += piece
         found = re.search(rb"%b\d*\n?\Z" % re.escape(mark), held)
-        begun = (size for size in range(min(len(mark), len(held)), 0, -1) if held.endswith(mark[:size]))
+        begun = (
+            size for size in range(min(len(mark), len(held)), 0, -1) if held.endswith(mark[:size])
+        )
         keep = len(held) - found.start() if found else next(begun, 0)
         with contextlib.suppress(OSError):  # nobody reads it, but the program must not block
             os.write(sink, held[: len(held) - keep])
@@ -334,7 +352,10 @@ def on_terminal(stream: TextIO | None) -> bool:
 
 
 def may_read(number: int) -> bool:
-    """Return whether this process may read a file. If it read its terminal in the background, it would be stopped."""
+    """Return whether this process may read a file.
+
+    If it read its terminal in the background, it would be stopped.
+    """
     try:
         return not os.isatty(number) or os.tcgetpgrp(number) == os.getpgrp()
     except OSError:  # it is a terminal, but not the one that controls this process
@@ -343,7 +364,10 @@ def may_read(number: int) -> bool:
 
 @dataclass(frozen=True)
 class Daemon:
-    """Process that outlives this one. Calling this object returns the exit status, or None while the process runs."""
+    """Process that outlives this one.
+
+    Calling this object returns the exit status, or None while the process runs.
+    """
 
     pid: int
     poll: Callable[[], int | None]
@@ -378,7 +402,9 @@ def start_daemon(argv: Sequence[str], log: Path, *, tied: bool = False) -> Daemo
 def _missing(program: str, line: str = "") -> MissingPrerequisite:
     evidence = [f"$ {line}"] if line else []
     return MissingPrerequisite(
-        f"there is no command '{program}' on this machine", evidence=evidence, todo=["run: invoke setup"]
+        f"there is no command '{program}' on this machine",
+        evidence=evidence,
+        todo=["run: invoke setup"],
     )
 
 

@@ -1,4 +1,6 @@
-"""Explain why this host refuses something: a full disk, a read-only directory, a missing right, a limit."""
+"""Explain why this host refuses something: a full disk, a read-only directory, a missing right,
+a limit.
+"""
 
 from __future__ import annotations
 
@@ -13,9 +15,12 @@ from kubedrill.system import paths
 
 # A run, its logs and locks need this much at least.
 _ROOM = 2**20
-OTHER_FOLDERS = "use another disk: export XDG_STATE_HOME=DIRECTORY XDG_CACHE_HOME=DIRECTORY TMPDIR=DIRECTORY"
+OTHER_FOLDERS = (
+    "use another disk: export XDG_STATE_HOME=DIRECTORY XDG_CACHE_HOME=DIRECTORY TMPDIR=DIRECTORY"
+)
 _ELSEWHERE = f"or {OTHER_FOLDERS}"
-# What a user can change. Other errors of the system are mistakes in kubedrill, whose traceback is needed.
+# What a user can change. Other errors of the system are mistakes in kubedrill, whose traceback is
+# needed.
 _REASONS = {
     errno.ENOSPC: ("a disk of this machine is full", ("make room: invoke prune", _ELSEWHERE)),
     errno.EDQUOT: ("this user's disk quota is used up", ("make room: invoke prune", _ELSEWHERE)),
@@ -24,15 +29,24 @@ _REASONS = {
     errno.ESTALE: ("a network disk of this machine is gone", ("mount it again", _ELSEWHERE)),
     errno.ENOTDIR: ("a file is in the place of a directory", ("rename that file", _ELSEWHERE)),
     errno.EEXIST: ("a file is in the place of a directory", ("rename that file", _ELSEWHERE)),
-    errno.EFBIG: ("this process may not write such a large file", ("raise the limit: ulimit -f unlimited",)),
-    errno.ENOMEM: ("this machine has no memory left", ("remove clusters: invoke status; invoke down --name NAME",)),
+    errno.EFBIG: (
+        "this process may not write such a large file",
+        ("raise the limit: ulimit -f unlimited",),
+    ),
+    errno.ENOMEM: (
+        "this machine has no memory left",
+        ("remove clusters: invoke status; invoke down --name NAME",),
+    ),
     errno.EMFILE: ("this process may not open more files", ("raise the limit: ulimit -n 4096",)),
     errno.ENFILE: ("this machine cannot open more files", ("see: sysctl fs.file-nr fs.file-max",)),
 }
 
 
 def explained(error: OSError | RuntimeError) -> KubedrillError | None:
-    """Return an error that names the cause and the next step. None if a user cannot change the cause."""
+    """Return an error that names the cause and the next step.
+
+    None if a user cannot change the cause.
+    """
     evidence = [str(error)]
     if isinstance(error, RuntimeError):
         if "start new thread" not in str(error):
@@ -43,11 +57,16 @@ def explained(error: OSError | RuntimeError) -> KubedrillError | None:
             todo=["raise the limit: ulimit -u, or --pids-limit of this container"],
         )
     if error.errno == errno.ENOENT and error.filename is None and not _has_directory():
-        return KubedrillError("the current directory no longer exists", evidence=evidence, todo=["cd"])
+        return KubedrillError(
+            "the current directory no longer exists", evidence=evidence, todo=["cd"]
+        )
     if error.errno in (errno.EACCES, errno.EPERM):
         todo = [f"if a command with sudo created it: {paths.take_over()}"]
-        return KubedrillError("this user lacks the permission for a file", evidence=evidence, todo=todo)
-    if error.errno == errno.ENOENT and error.filename is None and "temporary" in str(error):  # from tempfile
+        return KubedrillError(
+            "this user lacks the permission for a file", evidence=evidence, todo=todo
+        )
+    # From tempfile.
+    if error.errno == errno.ENOENT and error.filename is None and "temporary" in str(error):
         return KubedrillError(
             "no directory for temporary files can be written",
             evidence=evidence,
@@ -72,8 +91,14 @@ def problem_with(folder: Path) -> str:
 
 
 def unwritable() -> tuple[str, ...]:
-    """Return why builds, runs and locks could not be written, a line for each directory. Nothing is created."""
-    places = (next(path for path in (directory, *directory.parents) if path.exists()) for directory in paths.folders())
+    """Return why builds, runs and locks could not be written, a line for each directory.
+
+    Nothing is created.
+    """
+    places = (
+        next(path for path in (directory, *directory.parents) if path.exists())
+        for directory in paths.folders()
+    )
     return tuple(dict.fromkeys(problem for place in places if (problem := problem_with(place))))
 
 
@@ -83,7 +108,10 @@ def require_writable(*folders: Path) -> None:
         raise MissingPrerequisite(
             "kubedrill cannot write to its directories",
             evidence=problems,
-            todo=["make room there, or take the directories over if another user owns them", _ELSEWHERE],
+            todo=[
+                "make room there, or take the directories over if another user owns them",
+                _ELSEWHERE,
+            ],
         )
 
 

@@ -9,13 +9,14 @@ from typing import Protocol, TypeVar
 from kubedrill.errors import Hopeless, KubedrillError, TimedOut
 from kubedrill.system import check_results, connection_errors
 
-# Seconds. Without this tolerance, rounding of the clock could cause one more read a few nanoseconds before the end.
+# Seconds. Without this tolerance, rounding of the clock could cause one more read a few nanoseconds
+# before the end.
 _TICK = 1e-6
-# Seconds until the reason of a failing check is searched for the first time, and between two searches. Most waits are
-# shorter.
+# Seconds until the reason of a failing check is searched for the first time, and between two
+# searches. Most waits are shorter.
 _SEARCHED = 5.0
-# Seconds for which a reason must stand before it counts as Hopeless. Kubernetes notices a change up to 10 s later: that
-# is how long the scheduler waits before it tries a pod again.
+# Seconds for which a reason must stand before it counts as Hopeless. Kubernetes notices a change up
+# to 10 s later: that is how long the scheduler waits before it tries a pod again.
 _STANDS = 10.0
 
 T = TypeVar("T")
@@ -49,15 +50,16 @@ def until(
     """Read a state again and again until a check passes, and return that state.
 
     Args:
-        check: returns (True, why) if the state is as it should be, and (False, what is missing) if not. A bare
-            truth value will do.
+        check: returns (True, why) if the state is as it should be, and (False, what is missing) if
+            not. A bare truth value will do.
         within: seconds to wait at most. A state that passes at the very end still counts.
         what: a name of the condition, for the error.
         every: seconds between two reads.
         transient: errors of `read` that only mean "not yet".
         seen: called with what is missing, each time that changes.
-        because: finds out why the check fails, if it fails for some seconds. If time runs out, the first line of the
-            error has this reason. If the reason is Hopeless for 10 s, the wait ends with it.
+        because: finds out why the check fails, if it fails for some seconds. If time runs out, the
+            first line of the error has this reason. If the reason is Hopeless for 10 s, the wait
+            ends with it.
         clock: the source of time.
 
     Raises:
@@ -110,7 +112,8 @@ def until(
         return left() <= _TICK
 
     def pause(_: tenacity.RetryCallState) -> float:
-        return max(0.0, min(every, left()))  # the last read is at the end, not up to `every` after it
+        # The last read is at the end, not up to `every` after it.
+        return max(0.0, min(every, left()))
 
     retrying = tenacity.Retrying(
         retry=tenacity.retry_if_result(lambda outcome: not outcome[0]),
@@ -126,7 +129,9 @@ def until(
         if reason is None:
             raise TimedOut(waited, evidence=[f"last seen: {last}"]) from last_error
         raise TimedOut(
-            f"{waited}: {reason.what}", evidence=[f"last seen: {last}", *reason.evidence], todo=reason.todo
+            f"{waited}: {reason.what}",
+            evidence=[f"last seen: {last}", *reason.evidence],
+            todo=reason.todo,
         ) from last_error
     return state  # type: ignore[return-value]  # a state that passed the check is never the None of a failed read
 

@@ -7,8 +7,12 @@ from __future__ import annotations
 
 import re
 
-_VERBS = "respond|run|serve|end|stop|start|succeed|take|accept|hold|lead|use|know|get|resolve|announce"
-_CLAUSE = re.compile(rf"(?P<subject>.+?) (?P<verb>is|are|has|have|(?:{_VERBS})s?)(?P<rest>(?: .*)?)")
+_VERBS = (
+    "respond|run|serve|end|stop|start|succeed|take|accept|hold|lead|use|know|get|resolve|announce"
+)
+_CLAUSE = re.compile(
+    rf"(?P<subject>.+?) (?P<verb>is|are|has|have|(?:{_VERBS})s?)(?P<rest>(?: .*)?)"
+)
 # Signs of a second verb or of a negation. Such a clause has no simple infinitive.
 _COMPOUND = re.compile(r"[,:;]|\b(and|but|that|which|does|no|not)\b")
 _INFINITIVES = {"is": "be", "are": "be", "has": "have"}

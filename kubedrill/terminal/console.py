@@ -37,14 +37,19 @@ _SECRET = re.compile(r"""\bkind["']?: *["']?Secret\b""")
 
 
 class Passing(str):
-    """Temporary line for `say`. A terminal shows it in the live line; elsewhere, few such lines are printed.
+    """Temporary line for `say`.
+
+    A terminal shows it in the live line; elsewhere, few such lines are printed.
 
     An empty `Passing` erases the previous one.
     """
 
 
 class Waiting(str):
-    """Line for `say` about a wait. A terminal shows it in the live line; elsewhere it is a line like any other."""
+    """Line for `say` about a wait.
+
+    A terminal shows it in the live line; elsewhere it is a line like any other.
+    """
 
 
 class Detail(str):
@@ -93,7 +98,9 @@ class Reporter(Protocol):
 
 
 class _Standard:
-    """Standard output or standard error. If it can no longer be written, this program ends as after Ctrl-C.
+    """Standard output or standard error.
+
+    If it can no longer be written, this program ends as after Ctrl-C.
 
     Whatever the clean-up prints then is discarded.
     """
@@ -142,8 +149,12 @@ def _terminal(file: IO[str]) -> RichConsole | None:
     return RichConsole(file=file, highlight=False, soft_wrap=True, emoji=False)
 
 
-def _print(file: IO[str], terminal: RichConsole | None, text: str, prefix: str = "", style: str = "") -> None:
-    """Print a line: plain in a pipe; on a terminal wrapped at words, with colored verdicts and a dim prefix."""
+def _print(
+    file: IO[str], terminal: RichConsole | None, text: str, prefix: str = "", style: str = ""
+) -> None:
+    """Print a line: plain in a pipe; on a terminal wrapped at words,
+    with colored verdicts and a dim prefix.
+    """
     with live_line.erased():
         if terminal is None:
             file.write(f"{prefix}{text.translate(_CONTROLS).expandtabs()}\n")
@@ -152,7 +163,9 @@ def _print(file: IO[str], terminal: RichConsole | None, text: str, prefix: str =
         from rich.text import Text
 
         terminal.print(
-            Text(prefix, "dim"), _colored(terminal_text.wrapped(text, terminal.width, len(prefix)), style), sep=""
+            Text(prefix, "dim"),
+            _colored(terminal_text.wrapped(text, terminal.width, len(prefix)), style),
+            sep="",
         )
 
 
@@ -201,7 +214,9 @@ class Console:
             if isinstance(text, Passing) and (not text or now - self._printed < _SELDOM):
                 return
             self._printed = now
-            _print(_OUT, self._terminal, hinted(self.redacted(text)), f"{now - self._started:7.1f} s  ")
+            _print(
+                _OUT, self._terminal, hinted(self.redacted(text)), f"{now - self._started:7.1f} s  "
+            )
 
     @contextlib.contextmanager
     def keeping_log(self, file: Path) -> Iterator[None]:
@@ -213,11 +228,17 @@ class Console:
             self._log = None
 
     def log(self, text: str) -> None:
-        """Add a line to the file of `keeping_log`. A full disk must not keep a fault from its undo."""
+        """Add a line to the file of `keeping_log`.
+
+        A full disk must not keep a fault from its undo.
+        """
         file = self._log
         if file is None:
             return
-        with contextlib.suppress(OSError), file.open("a", encoding="utf-8", errors="replace") as log:
+        with (
+            contextlib.suppress(OSError),
+            file.open("a", encoding="utf-8", errors="replace") as log,
+        ):
             log.write(f"{hinted(self.redacted(text))}\n")
 
     def command(self, node: str, argv: Sequence[str], stdin: str | None) -> None:
@@ -261,7 +282,9 @@ class Console:
             self._sink = sink
 
     def wrote(self, node: str, path: str, content: str) -> None:
-        """Print a file that was written in a node, as the command that a person would type there."""
+        """Print a file that was written in a node,
+        as the command that a person would type there.
+        """
         self.command(node, ["sh", "-c", f"cat >{path}"], content)
 
     def redact(self, *words: str) -> None:
@@ -290,7 +313,9 @@ class Console:
 
     @contextlib.contextmanager
     def folded_step(self, what: str) -> Iterator[None]:
-        """Do what `step` does, and print the steps within it only with `--verbose`, or if they fail."""
+        """Do what `step` does, and print the steps within it only with `--verbose`,
+        or if they fail.
+        """
         with self.step(what):
             self._folds_steps = not self._show_commands
             try:
@@ -314,7 +339,10 @@ class Console:
         """Print a table. Cells wrap only if it is wider than the terminal."""
         cells = [[hinted(cell) for cell in row] for row in rows]
         lines = [list(columns), *cells] if any(columns) else cells
-        widths = [max(map(terminal_text.width_of, column)) for column in itertools.zip_longest(*lines, fillvalue="")]
+        widths = [
+            max(map(terminal_text.width_of, column))
+            for column in itertools.zip_longest(*lines, fillvalue="")
+        ]
         if (
             self._terminal is None
             and sum(widths) + 2 * len(widths) <= _WIDTH
@@ -328,23 +356,32 @@ class Console:
         # A word longer than its column continues on the next line, so nothing is cut off.
         headers = [Column(name, overflow="fold") for name in columns]
         if self._terminal and cells:
-            words = [max(map(len, " ".join(column).split()), default=0) for column in zip(*lines, strict=False)]
+            words = [
+                max(map(len, " ".join(column).split()), default=0)
+                for column in zip(*lines, strict=False)
+            ]
             if sum(min(word, _WORD) + 2 for word in words) > self._terminal.width:
                 self._rows(lines, widths)  # an address that is cut in two looks like another one
                 return
             for header, width, word in list(zip(headers, widths, words, strict=False))[:-1]:
-                if sum(widths) > self._terminal.width and widths[-1] > 2 * width:  # leave room for a long last column
+                # Leave room for a long last column.
+                if sum(widths) > self._terminal.width and widths[-1] > 2 * width:
                     header.max_width = max(word, _WORD)
-        table = Table(*headers, box=None, pad_edge=False, header_style="bold", show_header=any(columns))
+        table = Table(
+            *headers, box=None, pad_edge=False, header_style="bold", show_header=any(columns)
+        )
         for row in cells:
             table.add_row(*map(_colored, row))
         with live_line.erased():
-            (self._terminal or RichConsole(file=_OUT, width=_WIDTH, highlight=False, emoji=False)).print(table)
+            (
+                self._terminal or RichConsole(file=_OUT, width=_WIDTH, highlight=False, emoji=False)
+            ).print(table)
 
     def _rows(self, lines: Sequence[Sequence[str]], widths: Sequence[int]) -> None:
         for row in lines:
             padded = (
-                cell + " " * (width - terminal_text.width_of(cell)) for cell, width in zip(row, widths, strict=False)
+                cell + " " * (width - terminal_text.width_of(cell))
+                for cell, width in zip(row, widths, strict=False)
             )
             _print(_OUT, None, "  ".join(padded))
 
@@ -374,5 +411,6 @@ def _typed(argv: Sequence[str], stdin: str | None) -> str:
 def _without_secrets(manifest: str) -> str:
     documents = re.split(r"^---\n", manifest, flags=re.MULTILINE)
     return "---\n".join(
-        "# a Secret, which is not shown\n" if _SECRET.search(document) else document for document in documents
+        "# a Secret, which is not shown\n" if _SECRET.search(document) else document
+        for document in documents
     )

@@ -1,7 +1,8 @@
-"""Write commands in hints as the user must type them: with `invoke` or `kubedrill`, and with the cluster's name.
+"""Write commands in hints as the user must type them: with `invoke` or `kubedrill`,
+and with the cluster's name.
 
-Texts in the code say `invoke`. Everything that shows them to a person (console, pytest, pages, reports) passes them
-through `hinted`.
+Texts in the code say `invoke`. Everything that shows them to a person (console, pytest, pages,
+reports) passes them through `hinted`.
 """
 
 from __future__ import annotations
@@ -63,18 +64,21 @@ OTHER_TASKS = (
     "up",
 )
 TASKS = tuple(sorted({form.split()[0] for form in ON_ONE_CLUSTER + OTHER_TASKS}))
-# Only the names of tasks match. A cluster's own messages, such as "failed to invoke webhook", stay unchanged.
+# Only the names of tasks match. A cluster's own messages, such as "failed to invoke webhook", stay
+# unchanged.
 _TASK = re.compile(rf"\binvoke (?=(?:{'|'.join(TASKS)})(?![-\w]))")
 # A command that works on one cluster, and names none yet. In backticks it is only mentioned.
 _FOR_A_CLUSTER = re.compile(
     rf"(?<!`)\binvoke (?=(?:{'|'.join(ON_ONE_CLUSTER)})(?![-\w]))[-\w]+"
     r"(?![-\w])(?!(?:(?!invoke ).)*--(?:name|all|help)\b)"
 )
-# Commands that take the default cluster. Those that delete data keep their --name, since a user may paste
-# them into a terminal that lacks the variable.
+# Commands that take the default cluster. Those that delete data keep their --name, since a user may
+# paste them into a terminal that lacks the variable.
 _DELETING = ("checkpoint", "down", "remove-node", "restore")
 _WITH_DEFAULT = "|".join(
-    sorted({*(form.split()[0] for form in ON_ONE_CLUSTER), "checkup", "measure", "up"} - {*_DELETING})
+    sorted(
+        {*(form.split()[0] for form in ON_ONE_CLUSTER), "checkup", "measure", "up"} - {*_DELETING}
+    )
 )
 _cluster = ""
 
@@ -90,7 +94,9 @@ def program() -> str:
 
 
 def about(cluster: str) -> None:
-    """Make hints name this cluster from now on, if they would not find it without its name. '' for no cluster."""
+    """Make hints name this cluster from now on,
+    if they would not find it without its name. '' for no cluster.
+    """
     global _cluster
     plain = cluster == DEFAULT_CLUSTER and os.environ.get(CLUSTER_VARIABLE, "") in ("", cluster)
     _cluster = cluster if not plain and re.fullmatch(r"[a-z0-9][a-z0-9-]*", cluster) else ""
@@ -99,7 +105,8 @@ def about(cluster: str) -> None:
 def hinted(text: str, *, keep_names: bool = False) -> str:
     """Return the text with its commands as the user must type them.
 
-    A command names its cluster unless that is the default, and says `kubedrill` if the user calls that program.
+    A command names its cluster unless that is the default, and says `kubedrill` if the user calls
+    that program.
 
     Args:
         keep_names: leave --name in commands for the default cluster, as output for programs does.
@@ -115,5 +122,8 @@ def _without_default_name(text: str) -> str:
     default = re.escape(os.environ.get(CLUSTER_VARIABLE) or DEFAULT_CLUSTER)
     # A configuration file may name another cluster.
     arguments = r"(?:(?!invoke |--config|[;:] ).)*?"
-    command = rf"(\binvoke (?:{_WITH_DEFAULT})(?![-\w]){arguments}) --name {default}(?![-\w])(?!.*--config)"
+    command = (
+        rf"(\binvoke (?:{_WITH_DEFAULT})(?![-\w]){arguments}) --name "
+        rf"{default}(?![-\w])(?!.*--config)"
+    )
     return re.sub(command, r"\1", text)

@@ -5,12 +5,12 @@ from __future__ import annotations
 import re
 import unicodedata
 
-# A command reaches to the end of its line, or to a mark that ends it in a sentence. It is never wrapped, since users
-# paste it. The terminal itself continues a longer one on the next line.
+# A command reaches to the end of its line, or to a mark that ends it in a sentence. It is never
+# wrapped, since users paste it. The terminal itself continues a longer one on the next line.
 _COMMAND = (
     r"`[^`]*`|(?:(?<=\$ )|(?<= # )).*"
     r"|(?:^|(?<=: )|(?<=：)|(?<=> )|(?<=\()|(?<=  ))"
-    r"(?:invoke|kubedrill|kubectl|kubeadm|docker|sudo|export|apt-get|python3?|pip|curl|systemctl|mv|rm|ssh) "
+    r"(?:invoke|kubedrill|kubectl|kubeadm|docker|sudo|export|apt-get|python3?|pip|curl|systemctl|mv|rm|ssh) "  # noqa: E501
     r"(?:'[^']*'|\"[^\"]*\"|(?!; (?:or|to|then|in) |\. [A-Z]|[。；]).)*"
 )
 _WIDE = r"[\u2e80-\u9fff][\u3000-\u303f\uff00-\uffef]*"
@@ -22,7 +22,10 @@ _ALONE = r"(?:^|(?<=  ))(?:{})(?=  |:|$)"
 COLORS = (
     (rf"\b(?:PASS|PASSED)\b|{_ALONE.format('passed|met|ok|solved')}|^Ready\b", "bold green"),
     (rf"\b(?:FAIL|FAILED|NOT MET)\b|{_ALONE.format('failed|error')}|^NotReady\b", "bold red"),
-    (rf"\b(?:INCONCLUSIVE|UNDECIDED)\b|{_ALONE.format('inconclusive|undecided|warning|interrupted')}", "bold yellow"),
+    (
+        rf"\b(?:INCONCLUSIVE|UNDECIDED)\b|{_ALONE.format('inconclusive|undecided|warning|interrupted')}",
+        "bold yellow",
+    ),
     (r"^  on purpose  .*", "dim"),
     (r"^-- \w+$|^(?:A colleague reports|同事反映|Your task|你的任务)[\s\S]*", "bold"),
 )
@@ -66,7 +69,9 @@ def printable(text: str) -> str:
 
 
 def markdown(text: str) -> str:
-    """Return a line of the user's text that stays text in Markdown, also in a table, and mentions nobody."""
+    """Return a line of the user's text that stays text in Markdown, also in a table,
+    and mentions nobody.
+    """
     return (
         re.sub(r"[\\`*_\[\]<>|&~$#!]", r"\\\g<0>", printable(text))
         .replace("@", "@&#8203;")

@@ -77,10 +77,14 @@ def _clean_flags(given: object, component: str) -> list[dict[str, str]]:
     return cleaned
 
 
-def _clean_fields(document: Mapping[str, Any] | None, component: str, defaults: node_agents.Fields) -> dict[str, Any]:
+def _clean_fields(
+    document: Mapping[str, Any] | None, component: str, defaults: node_agents.Fields
+) -> dict[str, Any]:
     chosen = {}
     for path, value in node_agents.flatten(document or {}).items():
-        is_usual = path in node_agents.OF_NETWORKING or node_agents.is_default(path, value, defaults)
+        is_usual = path in node_agents.OF_NETWORKING or node_agents.is_default(
+            path, value, defaults
+        )
         if not is_usual:
             chosen[path] = value
     cleaned = node_agents.nest(chosen)

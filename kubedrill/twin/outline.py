@@ -28,7 +28,8 @@ class Outline:
 
     Args:
         models: for each node of the twin, the names of the source's nodes that it stands for.
-        addresses: for each address of the source's API and pods, the placeholder that stands for it.
+        addresses: for each address of the source's API and pods, the placeholder that stands for
+            it.
     """
 
     twin: Twin
@@ -76,10 +77,14 @@ def _list_nodes(survey: SourceSurvey) -> Sequence[SourceNode]:
 
 
 def _is_control_plane(node: SourceNode, survey: SourceSurvey) -> bool:
-    return node.is_control_plane or "kube-apiserver" in (survey.mirror_pods or {}).get(node.name, ())
+    return node.is_control_plane or "kube-apiserver" in (survey.mirror_pods or {}).get(
+        node.name, ()
+    )
 
 
-def _group_workers(workers: Sequence[SourceNode], survey: SourceSurvey) -> list[tuple[TwinNode, list[str]]]:
+def _group_workers(
+    workers: Sequence[SourceNode], survey: SourceSurvey
+) -> list[tuple[TwinNode, list[str]]]:
     """Return each kind of worker with its nodes: those without taints first, then the commonest.
 
     A worker whose kubelet was not read counts among the first kind of its zone and taints.
@@ -172,7 +177,9 @@ def _list_unread(survey: SourceSurvey, control_planes: Sequence[SourceNode]) -> 
 
 
 def _list_changes(
-    survey: SourceSurvey, nodes: Sequence[SourceNode], further_kinds: Sequence[tuple[TwinNode, list[str]]]
+    survey: SourceSurvey,
+    nodes: Sequence[SourceNode],
+    further_kinds: Sequence[tuple[TwinNode, list[str]]],
 ) -> Iterator[str]:
     if survey.proxy == {} and _has_kube_proxy(survey):
         yield "kube-proxy has kubeadm's defaults, since your cluster has no ConfigMap of it"

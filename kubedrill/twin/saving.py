@@ -31,7 +31,9 @@ def save_temporarily(context: str, say: Callable[[str], None]) -> Iterator[Path]
         more = f" and {len(names) - _NAMED_MODELS} more" if len(names) > _NAMED_MODELS else ""
         say(f"{key} stands for {printable(', '.join(names[:_NAMED_MODELS]))}{more}")
     with tempfile.TemporaryDirectory(prefix="kubedrill-twin-") as directory:
-        twin_directory.write(Path(directory), {**texts, twin_directory.ADDRESSES: json.dumps(twin.addresses)})
+        twin_directory.write(
+            Path(directory), {**texts, twin_directory.ADDRESSES: json.dumps(twin.addresses)}
+        )
         yield Path(directory)
 
 

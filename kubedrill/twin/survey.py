@@ -1,4 +1,7 @@
-"""Read what a twin needs from a running cluster. Every request is a GET, and none is for a Secret."""
+"""Read what a twin needs from a running cluster.
+
+Every request is a GET, and none is for a Secret.
+"""
 
 from __future__ import annotations
 
@@ -90,7 +93,9 @@ def read(api: Kube, context: str) -> SourceSurvey:
     survey.kubelet = _parse(read_text("kubelet-config", "kubelet"), "kubelet-config")
     survey.proxy = _parse(read_text("kube-proxy", "config.conf"), "kube-proxy")
     survey.corefile = read_text("coredns", "Corefile")
-    survey.daemon_sets = attempt("the network plugin", "list daemonsets", lambda: _list_daemon_sets(api))
+    survey.daemon_sets = attempt(
+        "the network plugin", "list daemonsets", lambda: _list_daemon_sets(api)
+    )
     survey.nodes = attempt(
         "the workers, zones, taints and hand edits of kubelets",
         "list nodes",
@@ -184,4 +189,6 @@ def _ask_kubelets(api: Kube, survey: SourceSurvey) -> None:
         raise refusals[0]
     if silent := len(nodes) - len(survey.kubelets):
         kubelets = several(silent, "kubelet")
-        survey.unread.append(f"hand edits of {kubelets} of {len(nodes)}, for lack of a response in time")
+        survey.unread.append(
+            f"hand edits of {kubelets} of {len(nodes)}, for lack of a response in time"
+        )

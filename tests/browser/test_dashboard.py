@@ -1,4 +1,6 @@
-"""The dashboard in a real browser, fed by a test: it draws what it is told, changes without a reload, is harmless."""
+"""The dashboard in a real browser, fed by a test: it draws what it is told,
+changes without a reload, is harmless.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +17,9 @@ from kubedrill.dashboard.hub import Hub
 from kubedrill.dashboard.server import Server
 from kubedrill.results import run as history
 
-CHROMIUM = next(filter(None, map(shutil.which, ("chromium", "chromium-browser", "google-chrome"))), None)
+CHROMIUM = next(
+    filter(None, map(shutil.which, ("chromium", "chromium-browser", "google-chrome"))), None
+)
 DRIVER = shutil.which("chromedriver")
 FLAGS = (
     "--headless",
@@ -32,15 +36,31 @@ HOSTILE = "<script>document.title='owned'</script><img src=x onerror=\"document.
 pytestmark = [
     pytest.mark.browser,
     pytest.mark.skipif(
-        not (CHROMIUM and DRIVER), reason="no Chromium with chromedriver here: apt-get install chromium chromium-driver"
+        not (CHROMIUM and DRIVER),
+        reason="no Chromium with chromedriver here: apt-get install chromium chromium-driver",
     ),
 ]
 
 
-def node(name: str, ready: bool | None = True, state: str = "running", **more: Any) -> dict[str, Any]:
-    said = {"name": f"lab-{name}", "ready": ready, "why": "because", "cordoned": False, "taints": [], "created": 1}
+def node(
+    name: str, ready: bool | None = True, state: str = "running", **more: Any
+) -> dict[str, Any]:
+    said = {
+        "name": f"lab-{name}",
+        "ready": ready,
+        "why": "because",
+        "cordoned": False,
+        "taints": [],
+        "created": 1,
+    }
     role = name.rpartition("-")[0]
-    return {"name": f"lab-{name}", "role": role, "address": "x", "state": state, "node": {**said, **more}}
+    return {
+        "name": f"lab-{name}",
+        "role": role,
+        "address": "x",
+        "state": state,
+        "node": {**said, **more},
+    }
 
 
 def pod(name: str, node: str = "lab-worker-1", **more: Any) -> dict[str, Any]:
@@ -71,7 +91,9 @@ def event(reason: str, message: str = "", at: float = 1) -> dict[str, Any]:
     }
 
 
-def control(answers: bool = True, why: str = "", lost: dict[str, str] | None = None) -> dict[str, Any]:
+def control(
+    answers: bool = True, why: str = "", lost: dict[str, str] | None = None
+) -> dict[str, Any]:
     said = {"answers": answers, "since": 1, "why": why}
     servers = [{"node": f"lab-control-plane-{n}", **said, "answers": n < 3} for n in (1, 2, 3)]
     roles = ("follows", "leads", "no response")
@@ -79,7 +101,14 @@ def control(answers: bool = True, why: str = "", lost: dict[str, str] | None = N
         {"node": f"lab-control-plane-{n}", "role": role, "term": 3, "size": 2**21, "problems": ""}
         for n, role in enumerate(roles, 1)
     ]
-    return {"api": said, "servers": servers, "members": members, "etcd": "", "lost": lost or {}, "last_failure": 1}
+    return {
+        "api": said,
+        "servers": servers,
+        "members": members,
+        "etcd": "",
+        "lost": lost or {},
+        "last_failure": 1,
+    }
 
 
 def drill(status: str = "running", **more: Any) -> dict[str, Any]:
@@ -132,7 +161,11 @@ def drill(status: str = "running", **more: Any) -> dict[str, Any]:
         "steps": steps,
         **more,
     }
-    return {"run": run, "broken": [{"fault": "kill the node lab-control-plane-3", "since": 1}], "left": []}
+    return {
+        "run": run,
+        "broken": [{"fault": "kill the node lab-control-plane-3", "since": 1}],
+        "left": [],
+    }
 
 
 @pytest.fixture(scope="module")
@@ -152,7 +185,15 @@ def browser(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Chrome]:
 def hub() -> Hub:
     made = Hub()
     made.publish("cluster", {"name": "lab", "problem": "", "removed": 0, "kubernetes": "v1.37.2"})
-    made.publish("nodes", [node("control-plane-1"), node("control-plane-2"), node("control-plane-3"), node("worker-1")])
+    made.publish(
+        "nodes",
+        [
+            node("control-plane-1"),
+            node("control-plane-2"),
+            node("control-plane-3"),
+            node("worker-1"),
+        ],
+    )
     made.publish("pods", [pod("web-1"), pod("etcd-lab-control-plane-1", "lab-control-plane-1")])
     leaders = [
         {
@@ -194,12 +235,17 @@ def script(browser: Chrome, source: str, *arguments: Any) -> Any:
 
 
 def wait(browser: Chrome, condition: str) -> None:
-    WebDriverWait(browser, 10, 0.05).until(lambda _: script(browser, f"return {condition}"), condition)
+    WebDriverWait(browser, 10, 0.05).until(
+        lambda _: script(browser, f"return {condition}"), condition
+    )
 
 
 def text(browser: Chrome, selector: str) -> list[str]:
     """The text of all that match, as it is seen."""
-    found = "return [...document.querySelectorAll(arguments[0])].map((one) => one.innerText.replace(/\\s+/g, ' '))"
+    found = (
+        "return [...document.querySelectorAll(arguments[0])].map((one) => "
+        "one.innerText.replace(/\\s+/g, ' '))"
+    )
     return [str(one).strip() for one in script(browser, found, selector)]
 
 
@@ -230,19 +276,30 @@ def test_nodes_pods_roles_and_events_are_drawn(page: Chrome) -> None:
     assert text(page, "#drill-title") == ["No drill is running"]
 
 
-def test_a_change_is_shown_without_a_reload_and_what_stays_is_left_alone(page: Chrome, hub: Hub) -> None:
+def test_a_change_is_shown_without_a_reload_and_what_stays_is_left_alone(
+    page: Chrome, hub: Hub
+) -> None:
     script(page, "window.before = document.querySelector('#nodes tr')")
     loose = pod("loose", "", status="Pending", ready="0/1", well=False, why="no node fits")
-    hub.publish("pods", [pod("web-1"), pod("web-2", restarts=3, well=False, status="CrashLoopBackOff"), loose])
     hub.publish(
-        "nodes", [node("control-plane-1"), node("worker-1", None, "stopped", cordoned=True, taints=["a/b=c:NoExecute"])]
+        "pods",
+        [pod("web-1"), pod("web-2", restarts=3, well=False, status="CrashLoopBackOff"), loose],
+    )
+    hub.publish(
+        "nodes",
+        [
+            node("control-plane-1"),
+            node("worker-1", None, "stopped", cordoned=True, taints=["a/b=c:NoExecute"]),
+        ],
     )
     wait(page, "document.querySelectorAll('.pod').length === 3")
     assert text(page, ".unplaced")[0].startswith("Not scheduled 0 of 1 healthy loose")
     assert "CrashLoopBackOff" in text(page, ".pod.ill")[0]
     assert "3 restarts" in text(page, ".pod.ill")[0]
     worker = text(page, "#nodes tr")[1]
-    assert all(word in worker for word in ("stopped", "Unknown", "cordoned", "a/b=c:NoExecute")), worker
+    assert all(word in worker for word in ("stopped", "Unknown", "cordoned", "a/b=c:NoExecute")), (
+        worker
+    )
     assert script(page, "return window.before === document.querySelector('#nodes tr')") is True
     hub.publish("events", [event("Killing", at=2), event("Unhealthy", "probe failed")])
     wait(page, "document.querySelectorAll('#events tr').length === 2")
@@ -254,7 +311,9 @@ def test_the_lanes_and_the_story_of_a_running_drill(page: Chrome, hub: Hub) -> N
     wait(page, "document.querySelectorAll('#lanes tr').length === 2")
     assert text(page, "#drill-title") == ["Drill ha-failover"]
     assert text(page, "#phases [aria-current]") == ["fault"]
-    assert text(page, "#broken li")[0].startswith("Broken now: kill the node lab-control-plane-3, for ")
+    assert text(page, "#broken li")[0].startswith(
+        "Broken now: kill the node lab-control-plane-3, for "
+    )
     first, second = text(page, "#lanes tr")
     assert "connection refused" in first
     assert "4.5 s" in first
@@ -267,7 +326,9 @@ def test_the_lanes_and_the_story_of_a_running_drill(page: Chrome, hub: Hub) -> N
     )
     assert parts == [["", 100], ["is-ok", 10], ["is-failed", 9], ["is-unknown", 1]]
     background = "getComputedStyle(document.querySelector('#lanes .is-{}')).background"
-    assert script(page, f"return {background.format('ok')} !== {background.format('failed')}") is True
+    assert (
+        script(page, f"return {background.format('ok')} !== {background.format('failed')}") is True
+    )
     assert text(page, "#steps li")[0].endswith(" s waiting for reads; now: none yet")
     assert "expected after about 2 s, seen after 2.5 s" in text(page, "#steps li")[1]
     hub.publish("drill", {**drill("passed", reason="5 requirements met"), "broken": []})
@@ -275,7 +336,9 @@ def test_the_lanes_and_the_story_of_a_running_drill(page: Chrome, hub: Hub) -> N
     assert text(page, "#broken li") == []
 
 
-def test_a_silent_api_a_removed_cluster_and_an_ended_dashboard_are_said_so(page: Chrome, hub: Hub) -> None:
+def test_a_silent_api_a_removed_cluster_and_an_ended_dashboard_are_said_so(
+    page: Chrome, hub: Hub
+) -> None:
     hub.publish("control", control(False, "refused"))
     wait(page, "document.getElementById('state').textContent === 'API down'")
     assert "The API has been down since" in text(page, "#notices")[0]
@@ -302,9 +365,16 @@ def test_nothing_looks_healthy_on_old_data_while_the_api_is_down(page: Chrome, h
     assert text(page, "#about") == ["Kubernetes v1.37.2"]
     assert text(page, "#nodes td:nth-child(3)") == ["last seen Ready"] * 4
     assert all("last seen: " in title for title in text(page, ".place h3"))
-    assert text(page, "#control td:nth-child(2) .badge") == ["last seen ready", "last seen ready", "not ready"]
+    assert text(page, "#control td:nth-child(2) .badge") == [
+        "last seen ready",
+        "last seen ready",
+        "not ready",
+    ]
     assert text(page, "#control tr")[1].endswith("last seen: scheduler")
-    greens = "return [...document.querySelectorAll('#lanes .is-ok, .pod > i')].map((e) => getComputedStyle(e).filter)"
+    greens = (
+        "return [...document.querySelectorAll('#lanes .is-ok, "
+        ".pod > i')].map((e) => getComputedStyle(e).filter)"
+    )
     assert set(script(page, greens)) == {"grayscale(1)"}
 
     # A probe that succeeds after the failure is believed, and the banner follows.
@@ -314,11 +384,16 @@ def test_nothing_looks_healthy_on_old_data_while_the_api_is_down(page: Chrome, h
     assert text(page, "#lanes td:nth-child(3)") == ["up", "unknown"]
 
 
-def test_a_killed_node_is_not_ready_although_kubernetes_still_says_so(page: Chrome, hub: Hub) -> None:
+def test_a_killed_node_is_not_ready_although_kubernetes_still_says_so(
+    page: Chrome, hub: Hub
+) -> None:
     hub.publish("nodes", [node("control-plane-1"), node("control-plane-2", state="stopped")])
     wait(page, "nodes.children.length === 2")
     assert text(page, "#about") == ["Kubernetes v1.37.2, 1 of 2 nodes Ready"]
-    assert text(page, "#nodes td:nth-child(3)") == ["Ready", "last seen Ready Kubernetes has not noticed yet"]
+    assert text(page, "#nodes td:nth-child(3)") == [
+        "Ready",
+        "last seen Ready Kubernetes has not noticed yet",
+    ]
     assert text(page, ".place h3")[1] == "control-plane-2 last seen: 0 of 0 healthy"
     assert text(page, "#control td:nth-child(2)")[1] == "unknown"
     assert text(page, "#control tr")[1].endswith("last seen: scheduler")
@@ -336,9 +411,15 @@ def test_hostile_text_does_nothing(page: Chrome, hub: Hub) -> None:
     hub.publish("pods", [pod(HOSTILE, why=HOSTILE, namespace=HOSTILE, status=HOSTILE, well=False)])
     hub.publish("events", [event(HOSTILE, HOSTILE)])
     hub.publish("nodes", [node("worker-1", False, why=HOSTILE, taints=[HOSTILE])])
-    hub.publish("drill", {**drill(drill=HOSTILE, title=HOSTILE, waiting=HOSTILE), "left": [HOSTILE]})
+    hub.publish(
+        "drill", {**drill(drill=HOSTILE, title=HOSTILE, waiting=HOSTILE), "left": [HOSTILE]}
+    )
     hub.publish("control", control(False, HOSTILE))
-    wait(page, "document.querySelectorAll('.pod').length === 1 && document.querySelectorAll('#lanes tr').length === 2")
+    wait(
+        page,
+        "document.querySelectorAll('.pod').length === 1 && document.querySelectorAll('#lanes "
+        "tr').length === 2",
+    )
     assert script(page, "return document.querySelectorAll('main img, main script').length") == 0
     assert "owned" not in page.title.replace(HOSTILE, "")
     assert HOSTILE in script(page, "return document.body.textContent")

@@ -19,7 +19,9 @@ from kubedrill.judge.words.requirement_sentences import subject
 from kubedrill.results import run as history
 from kubedrill.results.run import Run
 
-CHROMIUM = next(filter(None, map(shutil.which, ("chromium", "chromium-browser", "google-chrome"))), None)
+CHROMIUM = next(
+    filter(None, map(shutil.which, ("chromium", "chromium-browser", "google-chrome"))), None
+)
 DRIVER = shutil.which("chromedriver")
 FLAGS = (
     "--headless",
@@ -35,7 +37,8 @@ FLAGS = (
 pytestmark = [
     pytest.mark.browser,
     pytest.mark.skipif(
-        not (CHROMIUM and DRIVER), reason="no Chromium with chromedriver here: apt-get install chromium chromium-driver"
+        not (CHROMIUM and DRIVER),
+        reason="no Chromium with chromedriver here: apt-get install chromium chromium-driver",
     ),
 ]
 # Elements that stick out of the window to the right, as 'tag.class'.
@@ -44,7 +47,7 @@ return [...document.querySelectorAll("main *")]
   .filter((item) => item.getClientRects().length && item.getBoundingClientRect().right > innerWidth + 1)
   .filter((item) => !item.closest("#timeline, #others, #latency, .wide") && !item.closest("thead"))
   .map((item) => item.tagName + "." + item.className)
-"""
+"""  # noqa: E501
 
 
 @pytest.fixture(scope="module")
@@ -66,23 +69,35 @@ Show = Callable[..., None]
 
 @pytest.fixture
 def show(browser: Chrome, tmp_path: Path) -> Iterator[Show]:
-    """Open the page of a run; when the test is over, nothing may have been asked for, and nothing complained."""
+    """Open the page of a run; when the test is over, nothing may have been asked for,
+    and nothing complained.
+    """
 
-    def opened(run: Run, samples: report_demo.Samples, *, width: int = 1280, scheme: str = "light") -> None:
+    def opened(
+        run: Run, samples: report_demo.Samples, *, width: int = 1280, scheme: str = "light"
+    ) -> None:
         screen = {"width": width, "height": 800, "deviceScaleFactor": 1, "mobile": width < 700}
         browser.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", screen)
         wanted = [{"name": "prefers-color-scheme", "value": scheme}]
         browser.execute_cdp_cmd("Emulation.setEmulatedMedia", {"features": wanted})
         browser.get(report.write(run, samples, tmp_path).absolute().as_uri())
-        WebDriverWait(browser, 20).until(lambda _: script(browser, "return timeline.dataset.drawn") == "yes")
+        WebDriverWait(browser, 20).until(
+            lambda _: script(browser, "return timeline.dataset.drawn") == "yes"
+        )
 
     browser.get_log("browser")
     browser.get_log("performance")
     yield opened
     assert browser.get_log("browser") == []
     asked = [json.loads(entry["message"])["message"] for entry in browser.get_log("performance")]
-    urls = {item["params"]["request"]["url"] for item in asked if item["method"] == "Network.requestWillBeSent"}
-    assert {url for url in urls if not url.startswith("data:")} == {(tmp_path / "index.html").absolute().as_uri()}
+    urls = {
+        item["params"]["request"]["url"]
+        for item in asked
+        if item["method"] == "Network.requestWillBeSent"
+    }
+    assert {url for url in urls if not url.startswith("data:")} == {
+        (tmp_path / "index.html").absolute().as_uri()
+    }
 
 
 def script(browser: Chrome, source: str, *arguments: Any) -> Any:
@@ -96,7 +111,10 @@ def shown(browser: Chrome) -> list[float]:
 def test_each_lane_each_fault_and_each_event_is_drawn(browser: Chrome, show: Show) -> None:
     run, samples = report_demo.failover()
     show(run, samples)
-    drawn = script(browser, "return [...timeline.querySelectorAll('.annotation-text')].map((item) => item.textContent)")
+    drawn = script(
+        browser,
+        "return [...timeline.querySelectorAll('.annotation-text')].map((item) => item.textContent)",
+    )
     for lane in run.lanes:
         assert any(text.startswith(subject(run, lane.name)) for text in drawn), lane.title
     for number, fault in enumerate(run.faults, 1):
@@ -106,7 +124,9 @@ def test_each_lane_each_fault_and_each_event_is_drawn(browser: Chrome, show: Sho
     script(browser, "others.closest('details').open = true")
     events = "return others.querySelectorAll('.scatterlayer .point').length"
     assert WebDriverWait(browser, 20).until(lambda _: script(browser, events)) == len(run.events)
-    assert script(browser, "return timeline.querySelectorAll('.barlayer .point').length") >= 2 * len(run.lanes)
+    assert script(
+        browser, "return timeline.querySelectorAll('.barlayer .point').length"
+    ) >= 2 * len(run.lanes)
 
 
 @pytest.mark.parametrize("scheme", ["light", "dark"])
@@ -123,9 +143,12 @@ def test_colours_follow_the_readers_choice(browser: Chrome, show: Show, scheme: 
 
 @pytest.mark.parametrize("width", [375, 500, 768, 1280])
 @pytest.mark.parametrize(
-    "demo", [report_demo.failover, report_demo.undecided, report_demo.nothing, report_demo.rehearsed]
+    "demo",
+    [report_demo.failover, report_demo.undecided, report_demo.nothing, report_demo.rehearsed],
 )
-def test_nothing_sticks_out(browser: Chrome, show: Show, width: int, demo: Callable[[], Any]) -> None:
+def test_nothing_sticks_out(
+    browser: Chrome, show: Show, width: int, demo: Callable[[], Any]
+) -> None:
     run, samples = demo()
     show(run, samples, width=width)
     script(browser, "document.querySelectorAll('details').forEach((item) => { item.open = true; })")
@@ -140,12 +163,17 @@ def test_nothing_sticks_out(browser: Chrome, show: Show, width: int, demo: Calla
     assert plot == 0
 
 
-@pytest.mark.parametrize("demo", [report_demo.quorum_lost, report_demo.drained, report_demo.rehearsed])
+@pytest.mark.parametrize(
+    "demo", [report_demo.quorum_lost, report_demo.drained, report_demo.rehearsed]
+)
 def test_the_first_screen_has_the_verdict_the_table_and_the_first_probe(
     browser: Chrome, show: Show, demo: Callable[[], Any]
 ) -> None:
     run, samples = demo()
-    edges = "return [...document.querySelectorAll(arguments[0])].map((e) => e.getBoundingClientRect().bottom)"
+    edges = (
+        "return [...document.querySelectorAll(arguments[0])].map((e) => "
+        "e.getBoundingClientRect().bottom)"
+    )
     for width in (1280, 500):
         show(run, samples, width=width)
         (verdict,) = script(browser, edges, ".verdict")
@@ -178,7 +206,8 @@ def test_the_buttons_zoom_and_move(browser: Chrome, show: Show) -> None:
     def press(name: str) -> list[float]:
         script(
             browser,
-            "[...document.querySelectorAll('.tools button')].find((b) => b.textContent === arguments[0]).click()",
+            "[...document.querySelectorAll('.tools button')].find((b) => b.textContent === "
+            "arguments[0]).click()",
             name,
         )
         return shown(browser)
@@ -202,7 +231,8 @@ def test_details_are_shown_where_the_mouse_is(browser: Chrome, show: Show) -> No
         "const row = timeline.data.find((trace) => trace.name === 'api-read failed').y[0];"
         "timeline.scrollIntoView({block: 'center'});"
         "const box = timeline.querySelector('.nsewdrag').getBoundingClientRect();"
-        "return [box.left + box.width / 2, box.top + box.height * row / timeline.layout.yaxis.range[0]]",
+        "return [box.left + box.width / 2, "
+        "box.top + box.height * row / timeline.layout.yaxis.range[0]]",
     )
     for step in (0, 3):
         position = {"type": "mouseMoved", "x": place[0] + step, "y": place[1]}
@@ -217,7 +247,8 @@ def test_hostile_text_does_nothing(browser: Chrome, show: Show) -> None:
     run, samples = report_demo.failover()
     hostile = "</script><img src=x onerror='document.title=\"owned\"'><a href=x>"
     lanes = tuple(
-        history.ProbeInfo(lane.name, hostile, lane.interval, lane.kind, lane.connection) for lane in run.lanes
+        history.ProbeInfo(lane.name, hostile, lane.interval, lane.kind, lane.connection)
+        for lane in run.lanes
     )
     events = (history.ClusterEvent(3, hostile, hostile, hostile),)
     show(history.Run(**{**vars(run), "reason": hostile, "lanes": lanes, "events": events}), samples)

@@ -17,7 +17,8 @@ from kubedrill.system import paths, shell
 from kubedrill.system.shell import Result
 
 STEPS = {
-    one.get("name"): one for one in yaml.safe_load((paths.repository() / "action.yml").read_text())["runs"]["steps"]
+    one.get("name"): one
+    for one in yaml.safe_load((paths.repository() / "action.yml").read_text())["runs"]["steps"]
 }
 WEAK = str(paths.repository() / "examples" / "weak.yaml")
 FAKE = f"""#!/bin/sh
@@ -45,12 +46,21 @@ def run(step: str, folder: Path, fake: str = FAKE, **env: str) -> Result:
     (folder / "kubedrill").chmod(0o755)
     if "FILENAME" in env and step != NAME:
         assert run(NAME, folder, fake, **env).status == 0
-    env |= {"PATH": f"{folder}:{os.environ['PATH']}", "OUT": ".", "GITHUB_OUTPUT": "out", "GITHUB_STEP_SUMMARY": "md"}
-    return shell.run(["bash", "-eo", "pipefail", "-c", STEPS[step]["run"]], cwd=folder, env=env, check=False)
+    env |= {
+        "PATH": f"{folder}:{os.environ['PATH']}",
+        "OUT": ".",
+        "GITHUB_OUTPUT": "out",
+        "GITHUB_STEP_SUMMARY": "md",
+    }
+    return shell.run(
+        ["bash", "-eo", "pipefail", "-c", STEPS[step]["run"]], cwd=folder, env=env, check=False
+    )
 
 
 @pytest.mark.parametrize(("flags", "status"), [("", 1), ("--fail-on never", 0)])
-def test_findings_do_not_keep_the_rehearsal_from_running(tmp_path: Path, flags: str, status: int) -> None:
+def test_findings_do_not_keep_the_rehearsal_from_running(
+    tmp_path: Path, flags: str, status: int
+) -> None:
     assert run("Check the manifests", tmp_path, FILENAME=WEAK, FLAGS=flags).status == 0
     assert (tmp_path / "out").read_text() == f"status={status}\n"
     assert "one-replica" in (tmp_path / "checkup.md").read_text()
@@ -63,10 +73,28 @@ def test_a_mistake_ends_the_job(tmp_path: Path, file: str, flags: str) -> None:
 
 
 def test_inputs_stay_text(tmp_path: Path) -> None:
-    assert run("Rehearse", tmp_path, FILENAME="my k8s", FLAGS='--within "all 5s"\n--verify "$(id) *"').status == 0
-    words = ["rehearse", "--filename", "my k8s", "--within", "all 5s", "--verify", "$(id) *", "--out", "."]
+    assert (
+        run(
+            "Rehearse", tmp_path, FILENAME="my k8s", FLAGS='--within "all 5s"\n--verify "$(id) *"'
+        ).status
+        == 0
+    )
+    words = [
+        "rehearse",
+        "--filename",
+        "my k8s",
+        "--within",
+        "all 5s",
+        "--verify",
+        "$(id) *",
+        "--out",
+        ".",
+    ]
     assert (tmp_path / "arguments").read_text().splitlines() == words
-    assert [(tmp_path / name).read_text() for name in ("out", "summary.md")] == ["status=3\n", "table\n"]
+    assert [(tmp_path / name).read_text() for name in ("out", "summary.md")] == [
+        "status=3\n",
+        "table\n",
+    ]
 
 
 def test_the_summary_begins_with_the_rehearsal(tmp_path: Path) -> None:
@@ -77,7 +105,9 @@ def test_the_summary_begins_with_the_rehearsal(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("name", "has_release"), [("k8s", True), ("rendered.yaml", False)])
-def test_a_shallow_checkout_gets_the_base_of_its_pull_request(tmp_path: Path, name: str, has_release: bool) -> None:
+def test_a_shallow_checkout_gets_the_base_of_its_pull_request(
+    tmp_path: Path, name: str, has_release: bool
+) -> None:
     origin, clone = tmp_path / "origin", tmp_path / "clone"
     commit(origin, {"k8s/a.yaml": Path(WEAK).read_text()})
     base = git(origin, "rev-parse", "HEAD").strip()
@@ -85,10 +115,19 @@ def test_a_shallow_checkout_gets_the_base_of_its_pull_request(tmp_path: Path, na
     git(tmp_path, "clone", "--depth=1", origin.as_uri(), str(clone))
     assert run("Rehearse", clone, FILENAME=name, FROM=base, BASE=base, FLAGS="").status == 0
     old = ["--from", base] if has_release else []
-    assert (clone / "arguments").read_text().split() == ["rehearse", "--filename", name, *old, "--out", "."]
+    assert (clone / "arguments").read_text().split() == [
+        "rehearse",
+        "--filename",
+        name,
+        *old,
+        "--out",
+        ".",
+    ]
 
 
-@pytest.mark.parametrize(("checkup", "rehearse", "status"), [("0", "0", 0), ("1", "0", 1), ("0", "3", 1)])
+@pytest.mark.parametrize(
+    ("checkup", "rehearse", "status"), [("0", "0", 0), ("1", "0", 1), ("0", "3", 1)]
+)
 def test_the_verdict(tmp_path: Path, checkup: str, rehearse: str, status: int) -> None:
     assert run("Verdict", tmp_path, CHECKUP=checkup, REHEARSE=rehearse).status == status
 

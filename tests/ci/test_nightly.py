@@ -1,4 +1,6 @@
-"""What the nightly run promises and neither a schema nor actionlint knows: one word less, and it is silently green."""
+"""What the nightly run promises and neither a schema nor actionlint knows: one word less,
+and it is silently green.
+"""
 
 from __future__ import annotations
 
@@ -14,11 +16,19 @@ from kubedrill.images.nodes import rootfs
 from kubedrill.system import paths
 
 GITHUB = paths.repository() / ".github"
-WORKFLOWS = {name: yaml.safe_load((GITHUB / "workflows" / name).read_text()) for name in ("nightly.yml", "ci.yml")}
+WORKFLOWS = {
+    name: yaml.safe_load((GITHUB / "workflows" / name).read_text())
+    for name in ("nightly.yml", "ci.yml")
+}
 NIGHTLY = WORKFLOWS["nightly.yml"]["jobs"]
-HISTORY = yaml.safe_load((GITHUB / "actions" / "history" / "action.yml").read_text())["runs"]["steps"]
+HISTORY = yaml.safe_load((GITHUB / "actions" / "history" / "action.yml").read_text())["runs"][
+    "steps"
+]
 # The steps that bring what a job measured out of it.
-REPORTING = {"nightly.yml": ("drill", "Upload reports"), "ci.yml": ("clusters", "Upload reports and logs")}
+REPORTING = {
+    "nightly.yml": ("drill", "Upload reports"),
+    "ci.yml": ("clusters", "Upload reports and logs"),
+}
 
 
 def named(steps: list[dict[str, Any]], name: str) -> dict[str, Any]:
@@ -56,13 +66,17 @@ def state(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> str:
 class TestWhatFailedIsSeen:
     @pytest.mark.parametrize("file", REPORTING)
     def test_reports_leave_a_job_that_failed(self, file: str) -> None:
-        """Those of failed drills are the ones that matter: on success() alone, none of them would be uploaded."""
+        """Those of failed drills are the ones that matter: on success() alone,
+        none of them would be uploaded.
+        """
         job, upload = REPORTING[file]
         steps = WORKFLOWS[file]["jobs"][job]["steps"]
         assert named(steps, upload)["if"] == "always()"
 
     def test_a_failed_drill_takes_neither_the_page_nor_its_publication(self) -> None:
-        """Without always() a job is skipped where any job before it failed, and so the page of a bad night."""
+        """Without always() a job is skipped where any job before it failed,
+        and so the page of a bad night.
+        """
         assert NIGHTLY["page"]["if"] == "always() && needs.plan.result == 'success'"
         assert NIGHTLY["publish"]["if"].startswith("always() && needs.page.result == 'success' && ")
         assert "needs.drill" not in NIGHTLY["page"]["if"]
@@ -76,13 +90,17 @@ class TestWhatFailedIsSeen:
                 assert "continue-on-error" not in job
 
     def test_drills_run_unless_something_before_them_failed(self) -> None:
-        """With a condition of its own the step could be skipped, and a job without a drill passes."""
+        """With a condition of its own the step could be skipped,
+        and a job without a drill passes.
+        """
         assert "if" not in named(NIGHTLY["drill"]["steps"], "Run drills")
 
     def test_what_pipes_does_so_with_pipefail(self) -> None:
         """GitHub runs a step with `bash -e`, and with pipefail only where it says `shell: bash`."""
         piping = [
-            (file, name, step) for file, name, step in each() if re.search(r"[^|]\|[^|]", shell_of(step.get("run", "")))
+            (file, name, step)
+            for file, name, step in each()
+            if re.search(r"[^|]\|[^|]", shell_of(step.get("run", "")))
         ]
         assert {step["name"] for _, _, step in piping} == {"Run drills", "Make one page of them"}
         for file, name, step in piping:
@@ -99,15 +117,23 @@ class TestReports:
 
     @pytest.mark.parametrize("file", REPORTING)
     def test_what_is_uploaded_is_the_state(self, file: str, state: str) -> None:
-        """Of a wrong folder nothing is uploaded, and `if-no-files-found: ignore` says nothing of it."""
+        """Of a wrong folder nothing is uploaded, and `if-no-files-found:
+        ignore` says nothing of it.
+        """
         job, upload = REPORTING[file]
         given = named(WORKFLOWS[file]["jobs"][job]["steps"], upload)["with"]
         assert given["path"] == f"{state}/"
 
     @pytest.mark.parametrize("file", REPORTING)
     def test_a_job_that_is_run_again_takes_the_place_of_its_first_attempt(self, file: str) -> None:
-        """Artifacts are of a run, not of an attempt: without `overwrite` the second upload ends in a 409."""
-        uploads = [step["with"] for of, _, step in each() if of == file and using([step], "upload-artifact")]
+        """Artifacts are of a run, not of an attempt:
+        without `overwrite` the second upload ends in a 409.
+        """
+        uploads = [
+            step["with"]
+            for of, _, step in each()
+            if of == file and using([step], "upload-artifact")
+        ]
         assert any(given["name"].startswith("state-") for given in uploads)
         for given in uploads:
             assert given["overwrite"] is True, given["name"]
@@ -128,7 +154,10 @@ class TestReports:
         assert publish["with"]["path"] == f"{state}/runs"
 
     def test_a_publication_that_is_run_again_finds_the_page(self) -> None:
-        """The number of the attempt has grown by then. A job that is not run again keeps its outputs."""
+        """The number of the attempt has grown by then.
+
+        A job that is not run again keeps its outputs.
+        """
         (upload,) = using(NIGHTLY["page"]["steps"], "upload-pages-artifact")
         (deploy,) = using(NIGHTLY["publish"]["steps"], "deploy-pages")
         assert deploy["with"]["artifact_name"] == "${{ needs.page.outputs.artifact }}"
@@ -143,7 +172,9 @@ class TestAsUsersDo:
 
     def test_the_first_command_of_the_readme_runs_with_nothing_before_it(self) -> None:
         readme = (paths.repository() / "README.md").read_text().splitlines()
-        first = next(line.strip() for line in readme if line.startswith("    ") and "invoke" in line)
+        first = next(
+            line.strip() for line in readme if line.startswith("    ") and "invoke" in line
+        )
         checkout, command = WORKFLOWS["ci.yml"]["jobs"]["readme"]["steps"]
         assert using([checkout], "checkout")
         assert command["run"] == first
@@ -152,7 +183,9 @@ class TestAsUsersDo:
         """Without one, each of them would get the default version."""
         for file, name, step in each():
             if "strategy" in WORKFLOWS[file]["jobs"][name] and name != "slow":
-                for command in re.findall(r"bin/invoke (?:up|build|scenario|test)\b.*", step.get("run", "")):
+                for command in re.findall(
+                    r"bin/invoke (?:up|build|scenario|test)\b.*", step.get("run", "")
+                ):
                     assert re.search(r'--kubernetes "\$|"kubernetes=\$', command), f"{file}: {name}"
 
 
@@ -195,7 +228,9 @@ class TestBudget:
 
 class TestCaches:
     def test_drills_take_what_was_built(self) -> None:
-        """By the very key under which it was kept: any other is missed, and each job builds for an hour or fails."""
+        """By the very key under which it was kept: any other is missed,
+        and each job builds for an hour or fails.
+        """
         (kept,) = using(NIGHTLY["build"]["steps"], "cache/save")
         taken = named(NIGHTLY["drill"]["steps"], "Take what was built")["with"]
         assert taken == {**kept["with"], "fail-on-cache-miss": True}
@@ -203,15 +238,23 @@ class TestCaches:
     def test_an_upgrade_takes_the_other_version_by_its_key(self) -> None:
         (kept,) = using(NIGHTLY["build"]["steps"], "cache/save")
         key = (
-            kept["with"]["key"].replace("matrix.kubernetes", "matrix.also").replace("matrix.cache", "matrix.also_cache")
+            kept["with"]["key"]
+            .replace("matrix.kubernetes", "matrix.also")
+            .replace("matrix.cache", "matrix.also_cache")
         )
         step = named(NIGHTLY["drill"]["steps"], "Take what an upgrade goes to")
-        assert step["with"] == {"path": kept["with"]["path"], "key": key, "fail-on-cache-miss": True}
+        assert step["with"] == {
+            "path": kept["with"]["path"],
+            "key": key,
+            "fail-on-cache-miss": True,
+        }
         assert step["if"] == "matrix.also != ''"
 
     @pytest.mark.parametrize(("file", "job"), [("nightly.yml", "build"), ("ci.yml", "clusters")])
     def test_what_is_kept_is_found_the_next_time(self, file: str, job: str) -> None:
-        """Under another key each run would build anew; what is close enough is found by its beginning."""
+        """Under another key each run would build anew;
+        what is close enough is found by its beginning.
+        """
         steps = WORKFLOWS[file]["jobs"][job]["steps"]
         (kept,), (taken,) = using(steps, "cache/save"), using(steps, "cache/restore")
         further = taken["with"]["restore-keys"]
@@ -219,23 +262,31 @@ class TestCaches:
         assert kept["with"]["key"].startswith(further)
         assert kept["if"] == f"steps.{taken['id']}.outputs.cache-hit != 'true'"
 
-    def test_it_is_the_folder_that_is_built_into(self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_it_is_the_folder_that_is_built_into(
+        self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
         within = paths.cache().relative_to(tmp_path).as_posix()
         for file, _, step in each():
             if "builds-" in step.get("with", {}).get("key", ""):
-                assert step["with"]["path"] == f"{WORKFLOWS[file]['env']['XDG_CACHE_HOME']}/{within}"
+                assert (
+                    step["with"]["path"] == f"{WORKFLOWS[file]['env']['XDG_CACHE_HOME']}/{within}"
+                )
 
 
 class TestHistory:
     def test_it_is_kept_whatever_becomes_of_the_page(self, state: str) -> None:
-        """If no run left a report there is no page; what bring-ups measured is kept before that fails."""
+        """If no run left a report there is no page;
+        what bring-ups measured is kept before that fails.
+        """
         steps = NIGHTLY["page"]["steps"]
         gathered, made = position(steps, "Gather them"), position(steps, "Make one page of them")
         for name in ("Keep the history", "Keep the history for people, too"):
             assert gathered < position(steps, name) < made
             assert named(steps, name)["with"]["path"] == f"{state}/history.jsonl"
-        assert "invoke" not in named(steps, "Gather them")["run"], "what can end in an error comes later"
+        assert "invoke" not in named(steps, "Gather them")["run"], (
+            "what can end in an error comes later"
+        )
 
     def test_a_later_night_finds_it(self) -> None:
         """By the beginning of its key, which no other night has whole."""

@@ -1,4 +1,6 @@
-"""The workflows of CI: schema, actionlint (with a Go toolchain, built once), and what neither of them knows."""
+"""The workflows of CI: schema, actionlint (with a Go toolchain, built once),
+and what neither of them knows.
+"""
 
 from __future__ import annotations
 
@@ -33,13 +35,17 @@ PERMISSIONS = {
 def actionlint() -> Path:
     """The program, built from its Go module as its go.sum says, into the cache of builds."""
     folder = Path(__file__).parent / "actionlint"
-    tool = GoComponent("actionlint", folder, ("github.com/rhysd/actionlint/cmd/actionlint",), "", "", (), False, ())
+    tool = GoComponent(
+        "actionlint", folder, ("github.com/rhysd/actionlint/cmd/actionlint",), "", "", (), False, ()
+    )
     target = paths.cache() / "tools" / f"actionlint-{components.key(tool, components.go_version())}"
     target.mkdir(parents=True, exist_ok=True)
     with FileLock(f"{target}.lock"):
         if not (target / "actionlint").exists():
             argv, env = go_toolchain.go_command()
-            shell.run(tool.command(argv, target), cwd=folder, env={**env, "CGO_ENABLED": "0"}, timeout=600)
+            shell.run(
+                tool.command(argv, target), cwd=folder, env={**env, "CGO_ENABLED": "0"}, timeout=600
+            )
     return target / "actionlint"
 
 
@@ -54,8 +60,13 @@ def test_actionlint(actionlint: Path) -> None:
 
 def test_actionlint_finds_what_is_wrong(actionlint: Path, tmp_path: Path) -> None:
     file = tmp_path / "wrong.yml"
-    file.write_text(WORKFLOWS[1].read_text().replace("needs.plan.outputs.jobs", "needs.plan.outputs.jbos"))
-    assert '"jbos" is not defined' in shell.run([str(actionlint), "-no-color", str(file)], check=False).output
+    file.write_text(
+        WORKFLOWS[1].read_text().replace("needs.plan.outputs.jobs", "needs.plan.outputs.jbos")
+    )
+    assert (
+        '"jbos" is not defined'
+        in shell.run([str(actionlint), "-no-color", str(file)], check=False).output
+    )
 
 
 @pytest.mark.parametrize(
@@ -75,11 +86,20 @@ def test_schema(schema: str, files: list[Path]) -> None:
 def test_the_schema_finds_what_is_wrong(tmp_path: Path) -> None:
     file = tmp_path / "wrong.yml"
     file.write_text(WORKFLOWS[0].read_text().replace("runs-on:", "runs-under:"))
-    check = [sys.executable, "-m", "check_jsonschema", "--builtin-schema", "vendor.github-workflows", str(file)]
+    check = [
+        sys.executable,
+        "-m",
+        "check_jsonschema",
+        "--builtin-schema",
+        "vendor.github-workflows",
+        str(file),
+    ]
     assert shell.run(check, check=False).status == 1
 
 
-@pytest.mark.parametrize("file", [*WORKFLOWS, *ACTIONS], ids=lambda file: file.parent.name + "-" + file.name)
+@pytest.mark.parametrize(
+    "file", [*WORKFLOWS, *ACTIONS], ids=lambda file: file.parent.name + "-" + file.name
+)
 class TestEach:
     def test_actions_are_pinned_by_digest_and_say_their_version(self, file: Path) -> None:
         used = [line.strip() for line in file.read_text().splitlines() if "uses:" in line]
@@ -102,7 +122,9 @@ class TestEach:
             for task, flags in re.findall(called, step.get("run", "")):
                 assert task in known
                 accepted = shell.run([sys.executable, "-m", "kubedrill", task, "--help"]).stdout
-                assert [flag for flag in flags.split() if flag.startswith("--") and flag not in accepted] == []
+                assert [
+                    flag for flag in flags.split() if flag.startswith("--") and flag not in accepted
+                ] == []
 
 
 @pytest.mark.parametrize("file", WORKFLOWS[:2], ids=lambda file: file.name)
@@ -114,11 +136,15 @@ class TestMatrix:
         (plan,) = [step for step in jobs["plan"]["steps"] if step.get("id") == "plan"]
         assert re.search(r'\.venv/bin/invoke matrix (--night "\$NIGHT" )?--json >', plan["run"])
         matrices = {
-            name: job["strategy"]["matrix"] for name, job in jobs.items() if "strategy" in job and name != "slow"
+            name: job["strategy"]["matrix"]
+            for name, job in jobs.items()
+            if "strategy" in job and name != "slow"
         }
         assert matrices
         for name, matrix in matrices.items():
-            found = re.fullmatch(r"\$\{\{ fromJSON\(needs\.plan\.outputs\.(builds|jobs)\) \}\}", matrix)
+            found = re.fullmatch(
+                r"\$\{\{ fromJSON\(needs\.plan\.outputs\.(builds|jobs)\) \}\}", matrix
+            )
             assert found
             assert "plan" in jobs[name]["needs"]
             assert jobs["plan"]["outputs"][found[1]] == f"${{{{ steps.plan.outputs.{found[1]} }}}}"
@@ -131,7 +157,11 @@ class TestMatrix:
             assert not runs or "strategy" in job or name in ("readme", "tests", "vms"), name
 
     def test_builds_are_cached_by_their_content_address(self, file: Path) -> None:
-        saved = [step["with"]["key"] for step in steps(file) if step.get("uses", "").startswith("actions/cache/save@")]
+        saved = [
+            step["with"]["key"]
+            for step in steps(file)
+            if step.get("uses", "").startswith("actions/cache/save@")
+        ]
         builds = "builds-${{ runner.os }}-${{ matrix.kubernetes }}-${{ matrix.cache }}"
         assert [key for key in saved if "history" not in key] == [builds]
 
@@ -145,7 +175,9 @@ def test_each_change_runs_on_every_kubernetes() -> None:
 
 def test_each_change_makes_a_cluster_of_official_packages() -> None:
     """'auto' would hide that they fail: it goes on with modules."""
-    (script,) = [step["run"] for step in steps(WORKFLOWS[0]) if "--source packages" in step.get("run", "")]
+    (script,) = [
+        step["run"] for step in steps(WORKFLOWS[0]) if "--source packages" in step.get("run", "")
+    ]
     assert re.search(r"bin/invoke up .*--source packages$", script, flags=re.MULTILINE)
 
 
@@ -156,7 +188,9 @@ class TestPermissions:
 
     def test_each_job_says_what_it_needs_and_no_more_is_known(self, file: Path) -> None:
         for job in yaml.safe_load(file.read_text())["jobs"].values():
-            assert all(level in PERMISSIONS.get(scope, ()) for scope, level in job["permissions"].items())
+            assert all(
+                level in PERMISSIONS.get(scope, ()) for scope, level in job["permissions"].items()
+            )
 
     def test_writing_is_for_the_job_that_publishes(self, file: Path) -> None:
         jobs = yaml.safe_load(file.read_text())["jobs"]
@@ -176,10 +210,18 @@ def test_builds_are_published_for_both_architectures_after_a_cluster_came_up() -
     """tests/cluster/builds/test_saved_builds.py runs the script that pushes."""
     workflow = yaml.safe_load(WORKFLOWS[2].read_text())
     build, publish = workflow["jobs"]["build"], workflow["jobs"]["publish"]
-    assert build["strategy"] == publish["strategy"] == {"matrix": {"runner": ["ubuntu-24.04", "ubuntu-24.04-arm"]}}
+    assert (
+        build["strategy"]
+        == publish["strategy"]
+        == {"matrix": {"runner": ["ubuntu-24.04", "ubuntu-24.04-arm"]}}
+    )
     assert publish["needs"] == "build"
     assert publish["permissions"] == {"packages": "write"}
-    assert re.search(r"--save .* --load .*bin/invoke up", "".join(one.get("run", "") for one in build["steps"]), re.S)
+    assert re.search(
+        r"--save .* --load .*bin/invoke up",
+        "".join(one.get("run", "") for one in build["steps"]),
+        re.S,
+    )
     assert set(workflow[True]) == {"push", "workflow_dispatch"}  # YAML reads `on` as true
 
 

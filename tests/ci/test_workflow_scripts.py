@@ -1,4 +1,6 @@
-"""The scripts of workflows and actions that decide something, run here with stand-ins for what only CI has."""
+"""The scripts of workflows and actions that decide something,
+run here with stand-ins for what only CI has.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +22,9 @@ from kubedrill.system import paths, shell
 from kubedrill.system.shell import Result
 
 GITHUB = paths.repository() / ".github"
-NIGHTLY, CI = (yaml.safe_load((GITHUB / "workflows" / name).read_text()) for name in ("nightly.yml", "ci.yml"))
+NIGHTLY, CI = (
+    yaml.safe_load((GITHUB / "workflows" / name).read_text()) for name in ("nightly.yml", "ci.yml")
+)
 HISTORY = yaml.safe_load((GITHUB / "actions" / "history" / "action.yml").read_text())
 
 
@@ -44,16 +48,27 @@ def stand_in(file: Path, text: str) -> None:
 def bring_up(day: int) -> Record:
     """A line of the history."""
     return Record(
-        f"2026-11-2{day}", "bring-up", "v1.37.2", "1+2 docker iptables", "4 cores, 16 GiB", "passed", {"took": 9.0}
+        f"2026-11-2{day}",
+        "bring-up",
+        "v1.37.2",
+        "1+2 docker iptables",
+        "4 cores, 16 GiB",
+        "passed",
+        {"took": 9.0},
     )
 
 
 class TestRunDrills:
-    """Failed fails the job, inconclusive is a warning, and the table is in the summary whatever happened."""
+    """Failed fails the job, inconclusive is a warning,
+    and the table is in the summary whatever happened.
+    """
 
     def run(self, folder: Path, status: int) -> Result:
         table = "job      drill   verdict\\n1.37-x  hello   whatever"
-        stand_in(folder / ".venv" / "bin" / "invoke", f'echo "$@" >called\nprintf "noise\\n{table}\\n"\nexit {status}')
+        stand_in(
+            folder / ".venv" / "bin" / "invoke",
+            f'echo "$@" >called\nprintf "noise\\n{table}\\n"\nexit {status}',
+        )
         environment = {
             "JOB": "1.37-x",
             "RUNNER_TEMP": str(folder),
@@ -78,8 +93,12 @@ class TestRunDrills:
     ("status", "cause", "becomes"),
     [(0, "", 0), (1, "", 1), (3, "busy", 0), (3, "other", 3), (3, None, 3), (130, None, 130)],
 )
-def test_the_first_drill_of_a_change(tmp_path: Path, status: int, cause: str | None, becomes: int) -> None:
-    """Only busy cores make a warning of a drill without a verdict; if no cluster could be made there is no report."""
+def test_the_first_drill_of_a_change(
+    tmp_path: Path, status: int, cause: str | None, becomes: int
+) -> None:
+    """Only busy cores make a warning of a drill without a verdict;
+    if no cluster could be made there is no report.
+    """
     stand_in(tmp_path / ".venv" / "bin" / "invoke", f'echo "$@" >called\nexit {status}')
     if cause is not None:
         folder = tmp_path / "kubedrill" / "runs" / "20261201-hello"
@@ -89,13 +108,17 @@ def test_the_first_drill_of_a_change(tmp_path: Path, status: int, cause: str | N
     environment = {"KUBERNETES": "1.36", "XDG_STATE_HOME": str(tmp_path)}
     result = shell.run(command, env=environment, cwd=tmp_path, check=False)
     assert result.status == becomes
-    assert ("::warning title=Inconclusive::hello on Kubernetes 1.36" in result.stdout) is (cause == "busy")
+    assert ("::warning title=Inconclusive::hello on Kubernetes 1.36" in result.stdout) is (
+        cause == "busy"
+    )
     called = (tmp_path / "called").read_text()
     assert called == "scenario --setting kubernetes=1.36 --drill hello\n"
 
 
 class TestHistory:
-    """The cache, else what was published; where neither has it that is a warning, and nothing stops."""
+    """The cache, else what was published; where neither has it that is a warning,
+    and nothing stops.
+    """
 
     def run(self, folder: Path, curl: str) -> tuple[Result, Path]:
         stand_in(folder / "bin" / "curl", f'echo "$@" >"{folder}/called"\n{curl}')
@@ -117,13 +140,21 @@ class TestHistory:
         assert not (tmp_path / "called").exists()
 
     def test_that_of_the_page(self, tmp_path: Path) -> None:
-        result, file = self.run(tmp_path, 'while [ "$1" != --output ]; do shift; done; echo published >"$2"')
+        result, file = self.run(
+            tmp_path, 'while [ "$1" != --output ]; do shift; done; echo published >"$2"'
+        )
         assert file.read_text() == "published\n"
-        assert (tmp_path / "called").read_text().endswith(" https://someone.github.io/kubedrill/history.jsonl\n")
+        assert (
+            (tmp_path / "called")
+            .read_text()
+            .endswith(" https://someone.github.io/kubedrill/history.jsonl\n")
+        )
         assert "::warning" not in result.stdout
 
     def test_none(self, tmp_path: Path) -> None:
-        result, file = self.run(tmp_path, 'while [ "$1" != --output ]; do shift; done; echo cut >"$2"; exit 22')
+        result, file = self.run(
+            tmp_path, 'while [ "$1" != --output ]; do shift; done; echo cut >"$2"; exit 22'
+        )
         assert "::warning title=No history::" in result.stdout
         assert list(file.parent.iterdir()) == []
 
@@ -135,19 +166,26 @@ class TestHistory:
         }
         assert takers == {"plan", "page"}
         kept = [
-            one["with"]["path"] for one in NIGHTLY["jobs"]["page"]["steps"] if "with" in one and "path" in one["with"]
+            one["with"]["path"]
+            for one in NIGHTLY["jobs"]["page"]["steps"]
+            if "with" in one and "path" in one["with"]
         ]
-        assert kept.count("/opt/kubedrill/state/kubedrill/history.jsonl") == 2  # cache and artifact; the page: above
+        # Cache and artifact; the page: above.
+        assert kept.count("/opt/kubedrill/state/kubedrill/history.jsonl") == 2
 
 
 class TestPage:
     def run(self, folder: Path) -> Result:
         """Both steps, the first as GitHub runs what names no shell."""
         assert self.gathered(folder).status == 0
-        return self.step(folder, as_github_does(NIGHTLY["jobs"]["page"]["steps"], "Make one page of them"))
+        return self.step(
+            folder, as_github_does(NIGHTLY["jobs"]["page"]["steps"], "Make one page of them")
+        )
 
     def gathered(self, folder: Path) -> Result:
-        return self.step(folder, ["bash", "-e", "-c", script(NIGHTLY["jobs"]["page"]["steps"], "Gather them")])
+        return self.step(
+            folder, ["bash", "-e", "-c", script(NIGHTLY["jobs"]["page"]["steps"], "Gather them")]
+        )
 
     def step(self, folder: Path, command: Sequence[str]) -> Result:
         *shell_of_it, text = command
@@ -161,11 +199,15 @@ class TestPage:
         command = [*shell_of_it, text]
         return shell.run(command, env=environment, cwd=paths.repository(), check=False, timeout=120)
 
-    def test_without_any_report_the_history_is_gathered_and_no_page_is_made(self, tmp_path: Path) -> None:
+    def test_without_any_report_the_history_is_gathered_and_no_page_is_made(
+        self, tmp_path: Path
+    ) -> None:
         """Bring-ups alone: what they measured is kept by the steps in between (test_nightly.py)."""
         for number, job in enumerate(["1.36-docker", "1.37-docker"]):
             (tmp_path / "artifacts" / f"state-{job}").mkdir(parents=True)
-            records.append(bring_up(number), tmp_path / "artifacts" / f"state-{job}" / "history.jsonl")
+            records.append(
+                bring_up(number), tmp_path / "artifacts" / f"state-{job}" / "history.jsonl"
+            )
         result = self.run(tmp_path)
         assert result.status == 1
         assert "there is no report" in result.output
@@ -186,7 +228,10 @@ class TestPage:
             records.append(bring_up(number), lines)
             lines.write_text(lines.read_text() + '{"schema": 1, "at": ')
         assert self.gathered(tmp_path).status == 0
-        assert records.kept(tmp_path / "state" / "kubedrill" / "history.jsonl") == ((bring_up(0), bring_up(1)), 2)
+        assert records.kept(tmp_path / "state" / "kubedrill" / "history.jsonl") == (
+            (bring_up(0), bring_up(1)),
+            2,
+        )
 
     def test_an_error_of_trends_is_one_of_the_step(self, tmp_path: Path) -> None:
         """It is piped through tee, whose status alone would count."""
@@ -201,10 +246,19 @@ class TestPage:
 
     def test_runs_of_two_jobs_that_began_in_the_same_second(self, tmp_path: Path) -> None:
         (tmp_path / "state" / "kubedrill").mkdir(parents=True)
-        record = Record("", "hello", "v1.37.2", "1+2 docker iptables", "4 cores, 16 GiB", "passed", {"took": 9.0})
+        record = Record(
+            "",
+            "hello",
+            "v1.37.2",
+            "1+2 docker iptables",
+            "4 cores, 16 GiB",
+            "passed",
+            {"took": 9.0},
+        )
         for number in range(10):
             records.append(
-                replace(record, at=f"2026-11-{number + 1:02}"), tmp_path / "state" / "kubedrill" / "history.jsonl"
+                replace(record, at=f"2026-11-{number + 1:02}"),
+                tmp_path / "state" / "kubedrill" / "history.jsonl",
             )
         for number, job in enumerate(["1.36-docker", "1.37-docker"]):
             run = tmp_path / "artifacts" / f"state-{job}" / "runs" / "20261126-021700-hello"
@@ -213,7 +267,9 @@ class TestPage:
             (run / "index.html").write_text("the page")
             history.save(replace(report_demo.failover()[0], drill=f"of-{job}"), run)
             lines = tmp_path / "artifacts" / f"state-{job}" / "history.jsonl"
-            records.append(replace(record, at=f"2026-11-2{number}", figures={"took": 20.0 + number}), lines)
+            records.append(
+                replace(record, at=f"2026-11-2{number}", figures={"took": 20.0 + number}), lines
+            )
         (tmp_path / "artifacts" / "state-cut-off").mkdir()
         result = self.run(tmp_path)
         assert result.status == 0, result.output

@@ -1,6 +1,9 @@
-"""Drills on Cilium, run as a user runs them. `pytest -m cilium` takes about 40 minutes, so CI leaves it out.
+"""Drills on Cilium, run as a user runs them.
 
-Cilium is compiled here. With KUBEDRILL_TESTS_CILIUM=official, its makers' chart and images are used.
+`pytest -m cilium` takes about 40 minutes, so CI leaves it out.
+
+Cilium is compiled here. With KUBEDRILL_TESTS_CILIUM=official, its makers' chart and images are
+used.
 """
 
 from __future__ import annotations
@@ -26,7 +29,9 @@ VERSION = "1.20.6"
 IMAGE = f"cilium.local/cilium:{VERSION}"
 HERE = Path(__file__).parent
 # Cilium's agent writes these two. The first could not be undone without a reboot.
-HOST_SYSCTLS = [Path("/proc/sys/kernel", name) for name in ("unprivileged_bpf_disabled", "timer_migration")]
+HOST_SYSCTLS = [
+    Path("/proc/sys/kernel", name) for name in ("unprivileged_bpf_disabled", "timer_migration")
+]
 Results = dict[str, dict[str, Any]]
 
 
@@ -51,15 +56,33 @@ def _the_host_keeps_its_sysctls() -> Iterator[None]:
 
 @pytest.fixture
 def drill(chart: dict[str, Any], tmp_path: Path) -> Callable[..., Results]:
-    """Run drills on a new cluster, and return their results. With `api`, Cilium replaces kube-proxy."""
+    """Run drills on a new cluster, and return their results.
+
+    With `api`, Cilium replaces kube-proxy.
+    """
 
     def run(*names: str, api: str = "") -> Results:
-        values = {"kubeProxyReplacement": True, "k8sServiceHost": api, "k8sServicePort": 6443} if api else {}
+        values = (
+            {"kubeProxyReplacement": True, "k8sServiceHost": api, "k8sServicePort": 6443}
+            if api
+            else {}
+        )
         (tmp_path / "values.yaml").write_text(yaml.safe_dump(values))
         network = {**chart, "values": [*chart["values"], "values.yaml"]}
         config = tmp_path / "cluster.yaml"
-        config.write_text(yaml.safe_dump({"network": network, "proxyMode": "none" if api else "iptables"}))
-        command = [sys.executable, "-m", "kubedrill", "scenario", *names, "--config", str(config), "--json"]
+        config.write_text(
+            yaml.safe_dump({"network": network, "proxyMode": "none" if api else "iptables"})
+        )
+        command = [
+            sys.executable,
+            "-m",
+            "kubedrill",
+            "scenario",
+            *names,
+            "--config",
+            str(config),
+            "--json",
+        ]
         result = shell.run(command, check=False, timeout=3600)
         sys.stdout.write(result.stderr)
         return {outcome["drill"]: outcome for outcome in json.loads(result.stdout)["drills"]}
@@ -79,7 +102,9 @@ def test_ha_failover_fails_if_cilium_knows_one_control_plane(drill: Callable[...
     assert "control-plane-3, the only address in k8sServiceHost" in outcome["reason"]
 
 
-def test_ha_failover_passes_if_cilium_knows_the_load_balancer(drill: Callable[..., Results]) -> None:
+def test_ha_failover_passes_if_cilium_knows_the_load_balancer(
+    drill: Callable[..., Results],
+) -> None:
     demand(drill("ha-failover", api="${API_ENDPOINT}")["ha-failover"], "passed")
 
 

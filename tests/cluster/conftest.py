@@ -1,4 +1,6 @@
-"""Real clusters, one a module: brought up by the same code that `invoke up` calls, and taken down whatever happened."""
+"""Real clusters, one a module: brought up by the same code that `invoke up` calls,
+and taken down whatever happened.
+"""
 
 from __future__ import annotations
 
@@ -48,14 +50,24 @@ def user_config(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
 
 
 @pytest.fixture(scope="module")
-def lab(request: pytest.FixtureRequest, place: Platform, console: Console, user_config: Path) -> Iterator[Cluster]:
-    """The cluster that a module asks for in its SPEC; with --on the one of that name, which stays."""
+def lab(
+    request: pytest.FixtureRequest, place: Platform, console: Console, user_config: Path
+) -> Iterator[Cluster]:
+    """The cluster that a module asks for in its SPEC; with --on the one of that name,
+    which stays.
+    """
     if there := request.config.getoption("--on"):
         found = cluster.attach(place.provider, there)
         wanted = spec.load(None, {**request.module.SPEC, "name": there}).model_dump(by_alias=True)
         has = found.spec.model_dump(by_alias=True)
-        others = [f"{key} {wanted[key]}, not {has[key]}" for key in request.module.SPEC if wanted[key] != has[key]]
-        assert not others, f"{request.module.__name__} needs another cluster than {there}: {', '.join(others)}"
+        others = [
+            f"{key} {wanted[key]}, not {has[key]}"
+            for key in request.module.SPEC
+            if wanted[key] != has[key]
+        ]
+        assert not others, (
+            f"{request.module.__name__} needs another cluster than {there}: {', '.join(others)}"
+        )
         yield found
         return
     asked = spec.load(None, {**request.module.SPEC, "name": f"test-{os.getpid()}"})

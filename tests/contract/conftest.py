@@ -1,4 +1,6 @@
-"""The providers that the contract is put to: the fake, Docker's engine (marked `engine`), VMs (`vagrant`)."""
+"""The providers that the contract is put to: the fake, Docker's engine (marked `engine`),
+VMs (`vagrant`).
+"""
 
 from __future__ import annotations
 

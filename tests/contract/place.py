@@ -35,7 +35,8 @@ from kubedrill.terminal.console import Console
 
 # The cluster whose pods are nodes.
 HOST = "contract-host"
-# What the fake runs on this machine: programs that look at their arguments and standard input alone.
+# What the fake runs on this machine: programs that look at their arguments and standard input
+# alone.
 REAL = ("sh", "printf", "sleep", "cat")
 
 
@@ -78,10 +79,14 @@ class Place:
         found = self.provider.network(cluster)
         assert found is not None
         last = {"load-balancer": 20, "control-plane": 40, "worker": 60}[role] + number
-        return NodeSpec(f"{cluster}-{role}-{number}", role, str(IPv4Network(found.subnet)[last]), self.image)
+        return NodeSpec(
+            f"{cluster}-{role}-{number}", role, str(IPv4Network(found.subnet)[last]), self.image
+        )
 
     def prune(self, cluster: str, *names: str) -> None:
-        """Remove nodes, or with none named the whole stopped cluster's nodes and network, as `docker system prune`."""
+        """Remove nodes, or with none named the whole stopped cluster's nodes and network,
+        as `docker system prune`.
+        """
         if isinstance(self.provider, FakeProvider):
             for name in names or [one.name for one in self.provider.nodes(cluster)]:
                 self.provider.lose(name)
@@ -124,14 +129,18 @@ def docker() -> tuple[Provider, str]:
     """Docker's engine, and a node image for it."""
     engine = Docker()
     missing = frozenset(missing_docker_capabilities() or ())
-    return DockerProvider(engine, missing), build.ensure(engine, versions.DEFAULT, missing, lambda _: None).node_image
+    return DockerProvider(engine, missing), build.ensure(
+        engine, versions.DEFAULT, missing, lambda _: None
+    ).node_image
 
 
 def vagrant() -> tuple[Provider, str]:
     """VMs by Vagrant and libvirt, and the box for them."""
     provider = VagrantProvider()
     provider.check()
-    return provider, str(vagrant_box.ensure(rootfs.choose(), components.go_version(), lambda _: None).file)
+    return provider, str(
+        vagrant_box.ensure(rootfs.choose(), components.go_version(), lambda _: None).file
+    )
 
 
 def pods() -> tuple[Provider, str]:

@@ -18,7 +18,9 @@ from kubedrill.providers.vagrant.serial_console import BootStopped
 from kubedrill.providers.vagrant.virsh import Virsh
 from kubedrill.system import paths, shell
 
-pytestmark = pytest.mark.parametrize("place", [pytest.param("vagrant", marks=pytest.mark.vagrant)], indirect=True)
+pytestmark = pytest.mark.parametrize(
+    "place", [pytest.param("vagrant", marks=pytest.mark.vagrant)], indirect=True
+)
 CHINESE_ERRORS = """
 module Libvirt
   class Error < StandardError
@@ -30,7 +32,10 @@ end
 
 @pytest.fixture
 def box(tmp_path: Path) -> Iterator[Path]:
-    """Name of a box file for this test alone. Vagrant's and libvirt's copies of the box are removed afterwards."""
+    """Name of a box file for this test alone.
+
+    Vagrant's and libvirt's copies of the box are removed afterwards.
+    """
     file = tmp_path / f"kubedrill-test-{os.getpid()}.box"
     yield file
     shell.run(["vagrant", "box", "remove", "--force", file.stem], cwd=tmp_path, check=False)
@@ -67,7 +72,9 @@ class TestBoxWithoutKernel:
     def test_the_boot_loader_is_named_and_no_vm_is_left(self, place: Place, box: Path) -> None:
         cluster = place.cluster("no-kernel")
         with pytest.raises(KubedrillError, match="it stopped in its boot loader") as caught:
-            place.provider.create_node(cluster, replace(place.spec(cluster, "load-balancer", 1), image=str(box)))
+            place.provider.create_node(
+                cluster, replace(place.spec(cluster, "load-balancer", 1), image=str(box))
+            )
         assert "/boot/vmlinuz-6.1' not found" in str(caught.value)
         assert list(place.provider.nodes(cluster)) == []
         assert not Virsh().exists(f"kubedrill-{cluster}-load-balancer-1")
@@ -80,12 +87,16 @@ class TestLikeUbuntu:
         (tmp_path / "components").symlink_to(paths.cache() / "components")
         with monkeypatch.context() as patched:
             patched.setattr(paths, "cache", lambda: tmp_path)
-            patched.setenv("PATH", str(paths.repository() / "tests/vms/like-ubuntu"), prepend=os.pathsep)
+            patched.setenv(
+                "PATH", str(paths.repository() / "tests/vms/like-ubuntu"), prepend=os.pathsep
+            )
             built = vagrant_box.ensure(rootfs.choose(), components.go_version(), lambda _: None)
         built.file.rename(box)
         built.key.rename(box.with_suffix(".key"))
         cluster = place.cluster("like-ubuntu")
-        node = place.provider.create_node(cluster, replace(place.spec(cluster, "load-balancer", 1), image=str(box)))
+        node = place.provider.create_node(
+            cluster, replace(place.spec(cluster, "load-balancer", 1), image=str(box))
+        )
         node.run(["sh", "-c", "[ -L /boot/vmlinuz ] && [ ! -L /vmlinuz ]"])
 
         node.run(["e2label", "/dev/vda1", "other"])

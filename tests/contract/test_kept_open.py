@@ -1,4 +1,6 @@
-"""The contract of commands and files once more, with the ways into containers kept open; and what follows from that."""
+"""The contract of commands and files once more, with the ways into containers kept open;
+and what follows from that.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +23,10 @@ pytestmark = pytest.mark.engine
 
 
 def docker_place() -> Iterator[Place]:
-    """Docker's engine. The connection to a VM is kept in any case, so that the other suite tests it."""
+    """Docker's engine.
+
+    The connection to a VM is kept in any case, so that the other suite tests it.
+    """
     made = Place("docker", *docker())
     yield made
     for cluster in made.made:
@@ -81,7 +86,9 @@ def test_many_at_once_do_not_mix(steady: Node) -> None:
     assert answers == [(f"{number}\n" * 5000, f"{number}\n") for number in range(40)]
 
 
-def test_they_are_shared_while_they_are_kept_and_gone_afterwards(subject: Node, apart: Place) -> None:
+def test_they_are_shared_while_they_are_kept_and_gone_afterwards(
+    subject: Node, apart: Place
+) -> None:
     with apart.provider.kept_open():
         subject.run(["true"])  # it runs: from now on it may have shells
         for _ in range(3):
@@ -103,7 +110,9 @@ def test_a_node_that_dies_under_a_command_ends_it(subject: Node, apart: Place) -
     with apart.provider.kept_open(), ThreadPoolExecutor(max_workers=1) as pool:
         subject.run(["true"])
         assert subject.run(SHELLS).stdout
-        running = pool.submit(subject.run, ["sh", "-c", "echo begun >/run/begun; exec sleep 60"], check=False)
+        running = pool.submit(
+            subject.run, ["sh", "-c", "echo begun >/run/begun; exec sleep 60"], check=False
+        )
         until(
             lambda: subject.run(["test", "-e", "/run/begun"], check=False),
             lambda found: (found.status == 0, "no"),
@@ -128,12 +137,16 @@ def test_a_node_that_was_off_has_new_ones(subject: Node, apart: Place) -> None:
         assert subject.run(["cat"], stdin="again").stdout == "again"
 
 
-def test_where_there_is_no_room_for_standard_input_nothing_is_run(subject: Node, apart: Place) -> None:
+def test_where_there_is_no_room_for_standard_input_nothing_is_run(
+    subject: Node, apart: Place
+) -> None:
     """What is not taken over as input must not be taken for commands."""
     full = "\n".join(["touch /etc/contract-misread"] * 200_000)
     with apart.provider.kept_open():
         subject.run(["true"])
-        used = int(subject.run(["df", "--output=used", "--block-size=1K", "/run"]).stdout.split()[-1])
+        used = int(
+            subject.run(["df", "--output=used", "--block-size=1K", "/run"]).stdout.split()[-1]
+        )
         subject.run(["mount", "-o", f"remount,size={used + 64}k", "/run"])
         result = subject.run(["sh", "-c", "touch /etc/contract-ran"], stdin=full, check=False)
         assert result.status != 0

@@ -17,15 +17,34 @@ from kubedrill.errors import CommandFailed, KubedrillError, NotFound
 from kubedrill.providers.base import File, NetworkSpec, Node, NodeSpec
 from kubedrill.system.wait import until
 
-ODD = ["", " ", "two words", "it's", '"quoted"', "$HOME `id` $(id)", "back\\slash", "a\nb", "; exit 7", "*", "-n", "é✓"]
-# Long enough for the slowest call that does end, far less than the 30 s of the command that must be cut short.
+ODD = [
+    "",
+    " ",
+    "two words",
+    "it's",
+    '"quoted"',
+    "$HOME `id` $(id)",
+    "back\\slash",
+    "a\nb",
+    "; exit 7",
+    "*",
+    "-n",
+    "é✓",
+]
+# Long enough for the slowest call that does end, far less than the 30 s of the command that must be
+# cut short.
 LIMIT = 1.5
 
 
 class TestNetwork:
     def test_what_is_kept_with_it_comes_back(self, place: Place) -> None:
         name = place.name("kept")
-        metadata = {"spec": '{"name":"x","odd":"é\\n\'=,"}', "api-port": "6443", "empty": "", "lines": "a\nb"}
+        metadata = {
+            "spec": '{"name":"x","odd":"é\\n\'=,"}',
+            "api-port": "6443",
+            "empty": "",
+            "lines": "a\nb",
+        }
         given = NetworkSpec(str(place.subnet()), metadata)
         assert place.provider.network(name) is None
         place.provider.create_network(name, given)
@@ -75,7 +94,9 @@ class TestRun:
         result = steady.run(["sh", "-c", "echo err >&2; exit 3"], check=False)
         assert (result.status, result.stdout, result.stderr) == (3, "", "err\n")
 
-    @pytest.mark.parametrize("text", ["", "a", "a\n", "$HOME 'x' \"y\"\n", "é✓\n", "line\n" * 200_000])
+    @pytest.mark.parametrize(
+        "text", ["", "a", "a\n", "$HOME 'x' \"y\"\n", "é✓\n", "line\n" * 200_000]
+    )
     def test_standard_input(self, steady: Node, text: str) -> None:
         assert steady.run(["cat"], stdin=text).stdout == text
 
@@ -83,12 +104,16 @@ class TestRun:
         assert steady.run(["cat"], timeout=20).stdout == ""
 
     def test_standard_input_and_a_status(self, steady: Node) -> None:
-        result = steady.run(["sh", "-c", "read line; echo $line >&2; exit 4"], stdin="hello\n", check=False)
+        result = steady.run(
+            ["sh", "-c", "read line; echo $line >&2; exit 4"], stdin="hello\n", check=False
+        )
         assert (result.status, result.stdout, result.stderr) == (4, "", "hello\n")
 
     @pytest.mark.parametrize("stdin", [None, "unread"])
     @pytest.mark.parametrize("timeout", [None, 30.0])
-    def test_odd_characters_reach_the_program(self, steady: Node, stdin: str | None, timeout: float | None) -> None:
+    def test_odd_characters_reach_the_program(
+        self, steady: Node, stdin: str | None, timeout: float | None
+    ) -> None:
         result = steady.run(["printf", "<%s>", *ODD], stdin=stdin, timeout=timeout)
         assert result.stdout == "".join(f"<{word}>" for word in ODD)
 
@@ -97,7 +122,9 @@ class TestRun:
 
     @pytest.mark.parametrize("stdin", [None, "some"])
     @pytest.mark.parametrize("timeout", [None, 30.0])
-    def test_an_unknown_program(self, steady: Node, stdin: str | None, timeout: float | None) -> None:
+    def test_an_unknown_program(
+        self, steady: Node, stdin: str | None, timeout: float | None
+    ) -> None:
         with pytest.raises(CommandFailed) as caught:
             steady.run(["no-such-program", "-x"], stdin=stdin, timeout=timeout)
         assert caught.value.status in (126, 127)
@@ -118,7 +145,11 @@ class TestRun:
 
 class TestFiles:
     def test_modes_and_folders(self, steady: Node) -> None:
-        files = {"/etc/contract/a/b/secret": 0o600, "/etc/contract/open": 0o644, "/opt/contract/program": 0o755}
+        files = {
+            "/etc/contract/a/b/secret": 0o600,
+            "/etc/contract/open": 0o644,
+            "/opt/contract/program": 0o755,
+        }
         steady.write([File(path, f"in {path} é\n", mode) for path, mode in files.items()])
         for path, mode in files.items():
             assert steady.run(["cat", path]).stdout == f"in {path} é\n"
@@ -147,7 +178,10 @@ class TestFiles:
         (tmp_path / "source").write_bytes(content)
         target = f"/var/lib/contract-sent/{size}.bin"
         steady.send(tmp_path / "source", target)
-        assert steady.run(["sha256sum", target]).stdout.split()[0] == hashlib.sha256(content).hexdigest()
+        assert (
+            steady.run(["sha256sum", target]).stdout.split()[0]
+            == hashlib.sha256(content).hexdigest()
+        )
 
     def test_sending_to_a_long_path(self, steady: Node, tmp_path: Path) -> None:
         (tmp_path / "source").write_text("far")
@@ -156,7 +190,9 @@ class TestFiles:
         assert steady.run(["cat", target]).stdout == "far"
 
     def test_a_tree_and_a_file_of_it(self, steady: Node) -> None:
-        steady.write([File("/var/lib/contract-tree/one", "1"), File("/var/lib/contract-tree/deep/two", "2")])
+        steady.write(
+            [File("/var/lib/contract-tree/one", "1"), File("/var/lib/contract-tree/deep/two", "2")]
+        )
         names = tar_names(steady.read_tree("/var/lib/contract-tree"))
         assert {"contract-tree/one", "contract-tree/deep/two"} <= set(names)
         assert logs.text_of(steady.read_tree("/var/lib/contract-tree/deep/two")) == "2"
@@ -175,32 +211,46 @@ class TestNode:
 
     def test_it_is_found_again(self, place: Place, home: str, steady: Node) -> None:
         found = {node.name: node for node in place.provider.nodes(home)}[steady.name]
-        assert (found.role, found.address, found.state()) == (steady.role, steady.address, "running")
+        assert (found.role, found.address, found.state()) == (
+            steady.role,
+            steady.address,
+            "running",
+        )
 
-    def test_a_part_of_a_pipe(self, steady: Node, capfdbinary: pytest.CaptureFixture[bytes]) -> None:
+    def test_a_part_of_a_pipe(
+        self, steady: Node, capfdbinary: pytest.CaptureFixture[bytes]
+    ) -> None:
         script = "cat; printf 'a\\r\\n\\377'; echo err >&2; exit 7"
         assert steady.attach(["sh", "-c", script], terminal=False) == 7
         assert capfdbinary.readouterr() == (b"a\r\n\xff", b"err\n")
 
     def test_a_terminal(self, steady: Node) -> None:
-        """The command comes last, as words of its own or as the one that ssh sends; before it, who runs it."""
+        """The command comes last, as words of its own or as the one that ssh sends; before it,
+        who runs it.
+        """
         who, _, what = " ".join(steady.shell_argv(["bash", "-l"])).rpartition("bash -l")
         assert what == ""
         assert steady.name in who or steady.address in who
 
-    def test_a_second_one_of_that_name_is_refused(self, place: Place, home: str, steady: Node) -> None:
+    def test_a_second_one_of_that_name_is_refused(
+        self, place: Place, home: str, steady: Node
+    ) -> None:
         """It has an address of its own, so that the name alone can be what is refused."""
         victim = place.node(home, 9)
         victim.write([File("/var/lib/contract-first", "mine")])
         spec = place.spec(home, "load-balancer", 8)
         with pytest.raises(KubedrillError):
-            place.provider.create_node(home, NodeSpec(victim.name, spec.role, spec.address, spec.image))
+            place.provider.create_node(
+                home, NodeSpec(victim.name, spec.role, spec.address, spec.image)
+            )
         assert victim.state() == "running"
         assert victim.run(["cat", "/var/lib/contract-first"]).stdout == "mine"
         victim.remove()
 
     @pytest.mark.parametrize("address", ["another's", "of no subnet here"])
-    def test_one_that_cannot_be_leaves_nothing(self, place: Place, home: str, steady: Node, address: str) -> None:
+    def test_one_that_cannot_be_leaves_nothing(
+        self, place: Place, home: str, steady: Node, address: str
+    ) -> None:
         spec = place.spec(home, "load-balancer", 7)
         wrong = steady.address if address == "another's" else "192.0.2.7"
         with pytest.raises(KubedrillError) as caught:
@@ -214,7 +264,9 @@ class TestNode:
         spec = place.spec(home, "load-balancer", 6)
         nowhere = place.name("nowhere")
         with pytest.raises(KubedrillError):
-            place.provider.create_node(nowhere, NodeSpec(f"{nowhere}-worker-1", "worker", spec.address, spec.image))
+            place.provider.create_node(
+                nowhere, NodeSpec(f"{nowhere}-worker-1", "worker", spec.address, spec.image)
+            )
         assert nowhere not in place.provider.clusters()
 
 
@@ -222,9 +274,19 @@ class TestStates:
     @pytest.mark.parametrize("end", ["stop", "kill"])
     def test_down_and_up_again(self, subject: Node, end: str) -> None:
         mark = f"the journal before {end}"
-        subject.write([File(f"/var/lib/contract-{end}", "kept", 0o600), File(f"/etc/contract-{end}", "kept too")])
+        subject.write(
+            [
+                File(f"/var/lib/contract-{end}", "kept", 0o600),
+                File(f"/etc/contract-{end}", "kept too"),
+            ]
+        )
         subject.run(["logger", "--tag", "contract", mark])
-        until(subject.journal, lambda text: (mark in text, text[-200:]), within=20, what="the mark in the journal")
+        until(
+            subject.journal,
+            lambda text: (mark in text, text[-200:]),
+            within=20,
+            what="the mark in the journal",
+        )
 
         getattr(subject, end)()
         assert subject.state() == "stopped"
@@ -240,13 +302,18 @@ class TestStates:
         assert subject.state() == "running"
         booted(subject)
         assert subject.run(["cat", f"/var/lib/contract-{end}"]).stdout == "kept"
-        assert subject.run(["stat", "-c", "%a %U %G", f"/var/lib/contract-{end}"]).stdout == "600 root root\n"
+        assert (
+            subject.run(["stat", "-c", "%a %U %G", f"/var/lib/contract-{end}"]).stdout
+            == "600 root root\n"
+        )
         assert subject.run(["cat", f"/etc/contract-{end}"]).stdout == "kept too"
         assert subject.run(["hostname", "-I"]).stdout.split() == [subject.address]
         assert mark in subject.journal()
 
     @pytest.mark.parametrize(("end", "seen"), [("kill", peers.SILENCE), ("stop", peers.CLOSED)])
-    def test_what_peers_see_of_its_end(self, place: Place, steady: Node, subject: Node, end: str, seen: str) -> None:
+    def test_what_peers_see_of_its_end(
+        self, place: Place, steady: Node, subject: Node, end: str, seen: str
+    ) -> None:
         """VMs are the judge: a machine that loses its power tells nobody."""
         if place.kind == "fake":
             pytest.skip("fake nodes have no network")
@@ -348,7 +415,9 @@ class TestRemoval:
         with pytest.raises(NotFound):
             GONE[action](gone)
 
-    def test_two_clusters_do_not_see_each_other(self, place: Place, home: str, steady: Node) -> None:
+    def test_two_clusters_do_not_see_each_other(
+        self, place: Place, home: str, steady: Node
+    ) -> None:
         """Nodes are made out of order; one cluster is removed, the other is as it was."""
         here, there = place.cluster("here"), place.cluster("here-2")
         wanted = [("load-balancer", 1), ("control-plane", 1), ("worker", 2), ("worker", 10)]

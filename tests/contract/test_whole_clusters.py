@@ -1,4 +1,6 @@
-"""What any provider must do with a whole cluster: stop and start it, pause it, keep it and put it back."""
+"""What any provider must do with a whole cluster: stop and start it, pause it,
+keep it and put it back.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +22,9 @@ ETC, VAR, NEW = "/etc/contract/kept", "/var/lib/contract/kept", "/etc/contract/n
 
 
 class Home:
-    """A cluster of a balancer and two more nodes; the lightest nodes there are, whatever their role is."""
+    """A cluster of a balancer and two more nodes; the lightest nodes there are,
+    whatever their role is.
+    """
 
     def __init__(self, place: Place) -> None:
         self.place = place
@@ -38,7 +42,9 @@ class Home:
     @property
     def cluster(self) -> Cluster:
         """The handle: the balancer counts as the second of two nodes of its spec."""
-        return Cluster(ClusterSpec(name=self.name, control_planes=1, workers=1), tuple(self.nodes), 1)
+        return Cluster(
+            ClusterSpec(name=self.name, control_planes=1, workers=1), tuple(self.nodes), 1
+        )
 
     @property
     def keeper(self) -> CheckpointStore:
@@ -64,7 +70,9 @@ class Home:
     def write(self, text: str) -> None:
         """The same on each node's own files and its disk."""
         for node in self.nodes:
-            node.write([File(ETC, f"{text} {node.name}", 0o600), File(VAR, f"{text} {node.name}", 0o640)])
+            node.write(
+                [File(ETC, f"{text} {node.name}", 0o600), File(VAR, f"{text} {node.name}", 0o640)]
+            )
 
     def read(self) -> set[str]:
         """What of that is there, without the nodes' names."""
@@ -126,7 +134,12 @@ class TestChange:
         name = place.cluster("changed")
         before = place.provider.network(name)
         assert before is not None
-        for metadata in ({"spec": "two", "odd": "é\n'=,"}, {"spec": "three"}, {"spec": "three"}, dict(before.metadata)):
+        for metadata in (
+            {"spec": "two", "odd": "é\n'=,"},
+            {"spec": "three"},
+            {"spec": "three"},
+            dict(before.metadata),
+        ):
             place.provider.change(name, metadata)
             assert place.provider.network(name) == NetworkSpec(before.subnet, metadata)
         place.provider.remove_cluster(name)
@@ -171,7 +184,11 @@ class TestCheckpoints:
         for _ in range(2):  # the checkpoint is only read
             whole.keeper.put_back(whole.name, "first")
             assert [node.name for node in whole.nodes] == [balancer.name, plane.name, worker.name]
-            assert [node.address for node in whole.nodes] == [balancer.address, plane.address, worker.address]
+            assert [node.address for node in whole.nodes] == [
+                balancer.address,
+                plane.address,
+                worker.address,
+            ]
             assert whole.states() == {"stopped"}
             assert whole.read() == {"first"}
             assert provider.network(whole.name) == metadata
@@ -191,7 +208,8 @@ class TestCheckpoints:
             whole.write(text)
             whole.stopped()
             whole.keeper.save(whole.name, text)
-            whole.keeper.put_back(whole.name, text)  # the next one is made of a cluster that was put back
+            # The next one is made of a cluster that was put back.
+            whole.keeper.put_back(whole.name, text)
             lifecycle.start(whole.cluster, Console())
             whole.booted()
         assert [one.name for one in whole.keeper.saved(whole.name)] == ["one", "two"]
@@ -227,7 +245,9 @@ class TestCheckpoints:
         assert whole.states() == {"running"}
         assert not whole.keeper.forget(whole.name, "nothing")
 
-    def test_clusters_whose_names_run_together_do_not_share_them(self, place: Place, whole: Home) -> None:
+    def test_clusters_whose_names_run_together_do_not_share_them(
+        self, place: Place, whole: Home
+    ) -> None:
         """'a' with the checkpoint 'b-c', and 'a-b' with 'c'."""
         other = place.cluster("whole-b")
         spec = place.spec(other, "load-balancer", 1)
@@ -244,7 +264,9 @@ class TestCheckpoints:
         whole.keeper.put_back(whole.name, "b-c")
         assert len(whole.nodes) == 3
 
-    def test_one_whose_nodes_and_network_are_gone_comes_back(self, place: Place, whole: Home) -> None:
+    def test_one_whose_nodes_and_network_are_gone_comes_back(
+        self, place: Place, whole: Home
+    ) -> None:
         if place.kind == "vagrant":
             pytest.skip("`docker system prune` removes neither VMs nor their network")
         whole.write("kept")
@@ -287,8 +309,12 @@ class TestLostDisks:
         place.prune(cluster, member.name, other.name)
         assert list(provider.lost_disks(cluster)) == [member.name], "the other one had never joined"
         with pytest.raises(KubedrillError, match="could not be created"):
-            provider.create_node(cluster, replace(member, image="kubedrill/none:x", address="10.9.8.7"))
-        assert list(provider.lost_disks(cluster)) == [member.name], "a node that cannot be made does not take it along"
+            provider.create_node(
+                cluster, replace(member, image="kubedrill/none:x", address="10.9.8.7")
+            )
+        assert list(provider.lost_disks(cluster)) == [member.name], (
+            "a node that cannot be made does not take it along"
+        )
         aside = provider.set_aside(cluster, member.name)
         assert place.read_aside(member.name, aside, VAR) == "precious"
         assert provider.lost_disks(cluster) == {}

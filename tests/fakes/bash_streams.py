@@ -1,4 +1,6 @@
-"""A real bash behind a socket, whose outputs come in the engine's frames: as a shell in a container is."""
+"""A real bash behind a socket, whose outputs come in the engine's frames:
+as a shell in a container is.
+"""
 
 from __future__ import annotations
 

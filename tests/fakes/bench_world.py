@@ -28,7 +28,8 @@ OK = Result(0, "", "")
 
 @dataclass
 class Place:
-    """A machine: a process takes half a second to start, a node 2 s to make and 1 s to remove; the rest as `takes`.
+    """A machine: a process takes half a second to start, a node 2 s to make and 1 s to remove;
+    the rest as `takes`.
 
     The cores are busy for 60 % of the time, and the host takes 1 % of it; `taken` changes that.
     """
@@ -43,7 +44,9 @@ class Place:
     broken: Callable[[str], Result | None] = lambda _: None
     silent: tuple[str, ...] = ()
 
-    def shell(self, argv: Sequence[str], *, env: Mapping[str, str] | None = None, cwd: Path, **more: Any) -> Result:
+    def shell(
+        self, argv: Sequence[str], *, env: Mapping[str, str] | None = None, cwd: Path, **more: Any
+    ) -> Result:
         before = self.clock
         self.clock += 0.5
         assert argv[0] == sys.executable
@@ -63,8 +66,12 @@ class Place:
     def _kubedrill(self, task: str, words: Sequence[str], line: str) -> Result:
         flags = dict(zip(words[::2], words[1::2], strict=False)) if task in ("up", "down") else {}
         if task == "up":
-            roles = ["control-plane"] * int(flags["--control-planes"]) + ["worker"] * int(flags["--workers"])
-            self.clusters[flags["--name"]] = [SimpleNamespace(role=role, name=role, run=self.run) for role in roles]
+            roles = ["control-plane"] * int(flags["--control-planes"]) + ["worker"] * int(
+                flags["--workers"]
+            )
+            self.clusters[flags["--name"]] = [
+                SimpleNamespace(role=role, name=role, run=self.run) for role in roles
+            ]
             self.clock += 2 * len(roles)
         elif task == "down":
             self.clock += len(self.clusters.pop(flags["--name"]))
@@ -75,7 +82,9 @@ class Place:
     def run(self, argv: Sequence[str], **_: Any) -> Result:
         if argv[0] == "ps":
             name = argv[2]
-            return Result(1, "", "") if name in self.silent else Result(0, f"{1024 * len(name)}\n", "")
+            return (
+                Result(1, "", "") if name in self.silent else Result(0, f"{1024 * len(name)}\n", "")
+            )
         if text_files.READ in argv:
             return kubeadm_manifests.as_read(kubeadm_manifests.of("a", "172.28.0.11"))
         if argv[0] == "du":
@@ -106,7 +115,9 @@ class Place:
 
     def lab(self) -> Any:
         provider = SimpleNamespace(
-            nodes=lambda name: self.clusters[name], clusters=lambda: list(self.clusters), check=lambda: None
+            nodes=lambda name: self.clusters[name],
+            clusters=lambda: list(self.clusters),
+            check=lambda: None,
         )
         engine = SimpleNamespace(info=lambda: {"ServerVersion": "20.10.24", "Driver": "overlay2"})
         return SimpleNamespace(provider=provider, docker=engine, missing=frozenset())
@@ -117,7 +128,10 @@ class Place:
     def started(self) -> list[str]:
         """The sizes that were brought up."""
         words = [line.split() for line in self.commands if line.startswith("up ")]
-        return [f"{one[one.index('--control-planes') + 1]}+{one[one.index('--workers') + 1]}" for one in words]
+        return [
+            f"{one[one.index('--control-planes') + 1]}+{one[one.index('--workers') + 1]}"
+            for one in words
+        ]
 
 
 @pytest.fixture

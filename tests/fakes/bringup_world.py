@@ -66,7 +66,9 @@ class Run:
 
         self.provider.each_for_itself.clear()
         try:
-            BringUp(spec, Addresses(SUBNET), self.provider, MADE, API_PORT, self.console, existing).run(publish)
+            BringUp(
+                spec, Addresses(SUBNET), self.provider, MADE, API_PORT, self.console, existing
+            ).run(publish)
         finally:
             assert self.provider.keepers == 0
 
@@ -81,16 +83,24 @@ class Run:
     def at(self, *event: str) -> int:
         """When something happened for the first time; an event is given by its beginning."""
         for number, found in enumerate(self.provider.events):
-            if found[: len(event) - 1] == event[:-1] and found[len(event) - 1].startswith(event[-1]):
+            if found[: len(event) - 1] == event[:-1] and found[len(event) - 1].startswith(
+                event[-1]
+            ):
                 return number
         raise AssertionError(f"{event} never happened: {self.provider.events}")
 
     def ran(self, beginning: str) -> list[str]:
         """The nodes that ran a command, in order."""
-        return [event[1] for event in self.provider.events if event[0] == "run" and event[2].startswith(beginning)]
+        return [
+            event[1]
+            for event in self.provider.events
+            if event[0] == "run" and event[2].startswith(beginning)
+        ]
 
     def joins(self) -> list[str]:
-        """The nodes that ran `kubeadm join`, in order; of control planes the part that makes them members."""
+        """The nodes that ran `kubeadm join`, in order;
+        of control planes the part that makes them members.
+        """
         return [event[1] for event in self.provider.events if event[0] == "run" and joins(event[2])]
 
     def node(self, name: str) -> FakeNode:
@@ -173,7 +183,9 @@ def spec_of(control_planes: int = 1, workers: int = 2, **others: Any) -> Cluster
 
 
 def joins(line: str) -> bool:
-    """Whether a command makes a node part of the cluster, or of a control plane its etcd: neither before nor after."""
+    """Whether a command makes a node part of the cluster, or of a control plane its etcd:
+    neither before nor after.
+    """
     return line.startswith("kubeadm join") and "etcd-join" in phases(line.split())
 
 

@@ -19,7 +19,12 @@ from kubedrill.images.builder import Builder
 from kubedrill.images.compiled import components, kubernetes_modules
 from kubedrill.images.nodes import node_image, rootfs, store
 from kubedrill.images.nodes.bundle import Bundle
-from kubedrill.images.prebuilt import conda_forge, debian_programs, official_downloads, official_packages
+from kubedrill.images.prebuilt import (
+    conda_forge,
+    debian_programs,
+    official_downloads,
+    official_packages,
+)
 from kubedrill.images.saved import loaded
 from kubedrill.images.selection import bases
 from kubedrill.providers.docker.docker_client import Docker
@@ -34,7 +39,10 @@ def record(volume: str) -> store.Store:
 
 
 class Machine:
-    """Has Go and nothing built. `got` lists what the last `ensure` asked for, and what is in `fails` fails."""
+    """Has Go and nothing built.
+
+    `got` lists what the last `ensure` asked for, and what is in `fails` fails.
+    """
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         self.engine = cast("Docker", self)
@@ -46,7 +54,9 @@ class Machine:
         self.bases = [SUITE]
         # Steps that fail: on all bases, or as 'STEP on DISTRIBUTION' on one.
         self.fails: set[str] = set()
-        self.error: Callable[[str], Exception] = lambda what: BuildFailed(f"{what} failed", evidence=["404"])
+        self.error: Callable[[str], Exception] = lambda what: BuildFailed(
+            f"{what} failed", evidence=["404"]
+        )
         self.got: list[str] = []
         self.said: list[str] = []
         self.images: set[str] = set()
@@ -72,18 +82,28 @@ class Machine:
             (components, "build", lambda name, *_: self._get(f"compiled {name}")),
             (conda_forge, "binaries", lambda name, *_: self._get(f"conda-forge {name}")),
             (debian_programs, "binaries", lambda name, *_: self._get(f"debian {name}")),
-            (official_downloads, "binaries", lambda _, __, part, ___: self._get(f"official {part.name}")),
+            (
+                official_downloads,
+                "binaries",
+                lambda _, __, part, ___: self._get(f"official {part.name}"),
+            ),
             (node_image, "assemble", self._assemble),
             (store, "collect_bases", lambda *_: {}),
             (store, "find", lambda _, volume: self.stores.get(volume)),
             (store, "adopt", lambda *_: None),
             (Builder, "_fill", lambda builder, _: self._fill(builder)),
-            (Builder, "upgrade_bundle", lambda builder: Bundle(builder.image_store().kubernetes, {}, {})),
+            (
+                Builder,
+                "upgrade_bundle",
+                lambda builder: Bundle(builder.image_store().kubernetes, {}, {}),
+            ),
         ]
         for owner, name, fake in fakes:
             monkeypatch.setattr(owner, name, fake)
 
-    def ensure(self, wanted: str, source: str = "auto", *, sites: bool | None = None, **more: str) -> build.Built:
+    def ensure(
+        self, wanted: str, source: str = "auto", *, sites: bool | None = None, **more: str
+    ) -> build.Built:
         """Build. `sites` says whether the official sites respond; with None, nobody may ask."""
 
         def reachable() -> bool:
@@ -92,7 +112,9 @@ class Machine:
 
         self.got, self.said = [], []
         say = self.said.append
-        return build.ensure(self.engine, wanted, frozenset(), say, source, reachable=reachable, **more)
+        return build.ensure(
+            self.engine, wanted, frozenset(), say, source, reachable=reachable, **more
+        )
 
     def has_image(self, tag: str) -> bool:
         return tag in self.images

@@ -93,6 +93,8 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> World:
     monkeypatch.setattr(facts, "upstream_nameservers", lambda: ["192.0.2.53"])
     for module in (applications, bringup, first_control_plane, lost_volumes, outage):
         monkeypatch.setattr(module, "Kube", api)
-    monkeypatch.setattr(context, "until", lambda *args, **named: until(*args, **{**named, "every": 0.005}))
+    monkeypatch.setattr(
+        context, "until", lambda *args, **named: until(*args, **{**named, "every": 0.005})
+    )
     monkeypatch.setattr(kubeadm_config, "new_secrets", lambda: KEYS)
     return made

@@ -49,7 +49,17 @@ from kubedrill.system import dry_run, locks, paths, shell
 from kubedrill.system.shell import Result, TerminalExit
 from kubedrill.terminal.program_name import CLUSTER_VARIABLE
 
-STATES = ("missing", "running", "stopped", "paused", "busy", "lost worker", "lost network", "lab", "fault")
+STATES = (
+    "missing",
+    "running",
+    "stopped",
+    "paused",
+    "busy",
+    "lost worker",
+    "lost network",
+    "lab",
+    "fault",
+)
 CHECKPOINT = "before"
 # The version to which the cluster can be upgraded.
 NEXT = "1.38"
@@ -70,7 +80,9 @@ def _only_reads(call: Call) -> bool:
     return bool(_READS.match(call.line)) or any(mark in call.line for mark in _READING_SCRIPTS)
 
 
-def _run_child_here(_argv: object, request: object, reply: Callable[[object], None], **_: object) -> TerminalExit:
+def _run_child_here(
+    _argv: object, request: object, reply: Callable[[object], None], **_: object
+) -> TerminalExit:
     """Run drills in this process, where the fakes are."""
     return TerminalExit(child.run(request, reply))
 
@@ -226,7 +238,9 @@ class CommandMachine:
         oci.archive(image, "amd64", work / "web.tar")
 
     def _read_files(self) -> dict[str, bytes]:
-        """Return all files but locks and the JUnit of refused drills, and the directories that the user would see."""
+        """Return all files but locks and the JUnit of refused drills,
+        and the directories that the user would see.
+        """
         found = {}
         for path in self._directory.rglob("*"):
             name = str(path.relative_to(self._directory))

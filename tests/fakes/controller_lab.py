@@ -24,7 +24,9 @@ DNS = "kube-system/coredns-1"
 
 
 def watch(client: str, start: float, end: float | None = None, **fields: Any) -> ApiRequest:
-    return replace(ApiRequest(client, "kopf/1.43.0", "watch", "configmaps", "", "", 500, start, end), **fields)
+    return replace(
+        ApiRequest(client, "kopf/1.43.0", "watch", "configmaps", "", "", 500, start, end), **fields
+    )
 
 
 def _ignore(*_: object) -> None:
@@ -55,7 +57,9 @@ class ControllerLab:
         self.api = SimpleNamespace(pods=self._list_pods, items=self._list_leases)
         log = SimpleNamespace(read=self._read_log, rewind=_ignore, mark_cut=self.cuts.append)
         monkeypatch.setattr(controller_check, "AuditLog", lambda *_: log)
-        monkeypatch.setattr(controller_check, "BuiltInReactions", lambda *_: SimpleNamespace(list_all=list))
+        monkeypatch.setattr(
+            controller_check, "BuiltInReactions", lambda *_: SimpleNamespace(list_all=list)
+        )
         monkeypatch.setattr(controller_check.workload, "run_hello", _ignore)
         for module in (workloads, leaders):
             monkeypatch.setattr(module, "list_containers", lambda _: self.containers)
@@ -68,7 +72,20 @@ class ControllerLab:
     def _list_pods(self) -> list[PodSnapshot]:
         pods = []
         for namespace, name in (container.pod.split("/") for container in self.containers):
-            pods.append(PodSnapshot(namespace, name, "n", "", "Running", True, 0, False, {}, owner=f"Set/{name[:-2]}"))
+            pods.append(
+                PodSnapshot(
+                    namespace,
+                    name,
+                    "n",
+                    "",
+                    "Running",
+                    True,
+                    0,
+                    False,
+                    {},
+                    owner=f"Set/{name[:-2]}",
+                )
+            )
         return pods
 
     def _list_leases(self, *_: object, **__: object) -> list[dict[str, Any]]:
@@ -87,7 +104,9 @@ class ControllerLab:
         if not ok:
             raise Inconclusive(what)
 
-    def expect_quietly(self, read: Callable[[], Any], check: Callable[..., Any], *, within: float, every: float) -> Any:
+    def expect_quietly(
+        self, read: Callable[[], Any], check: Callable[..., Any], *, within: float, every: float
+    ) -> Any:
         end = self.time + within
         while not check(state := read())[0]:
             self.time += every

@@ -18,14 +18,21 @@ from kubedrill.terminal.console import Console
 
 
 class FakeChild:
-    """Notes each request. A drill passes unless `endings` has its outcome, or how its process ends."""
+    """Notes each request.
 
-    def __init__(self, monkeypatch: pytest.MonkeyPatch, **endings: DrillOutcome | TerminalExit) -> None:
+    A drill passes unless `endings` has its outcome, or how its process ends.
+    """
+
+    def __init__(
+        self, monkeypatch: pytest.MonkeyPatch, **endings: DrillOutcome | TerminalExit
+    ) -> None:
         self.requests: list[DrillRequest] = []
         self.endings = endings
         monkeypatch.setattr(shell, "tied", self._run)
 
-    def _run(self, _argv: object, request: DrillRequest, reply: Callable[[object], None], **_: object) -> TerminalExit:
+    def _run(
+        self, _argv: object, request: DrillRequest, reply: Callable[[object], None], **_: object
+    ) -> TerminalExit:
         self.requests.append(request)
         for name in request.names:
             reply(DrillOutcome(name, "interrupted"))
@@ -38,4 +45,6 @@ class FakeChild:
 
 def run_scenario(names: Sequence[str], *, everything: bool = False, **fields: Any) -> int:
     """Run the command `scenario` with these fields of a request."""
-    return scenario.run(Console(), DrillRequest(tuple(names), **fields), Ledger(), everything=everything)
+    return scenario.run(
+        Console(), DrillRequest(tuple(names), **fields), Ledger(), everything=everything
+    )

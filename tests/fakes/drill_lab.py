@@ -53,7 +53,9 @@ class DrillLab:
     def read(self, read: Callable[[], Any]) -> Any:
         return read()
 
-    def expect(self, what: str, read: Callable[[], Any], check: Callable[[Any], tuple[bool, str]], **_: Any) -> Any:
+    def expect(
+        self, what: str, read: Callable[[], Any], check: Callable[[Any], tuple[bool, str]], **_: Any
+    ) -> Any:
         state = read()
         if not check(state)[0]:
             self.unmet.append(what)

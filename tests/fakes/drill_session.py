@@ -23,7 +23,9 @@ def drills(**titles: str) -> str:
     """A file of drills. The title of each says how it ends; one that begins with 'slow' is slow."""
     text = HEADER
     for name, title in titles.items():
-        text += f'\n@scenario(slow={name.startswith("slow")})\ndef {name}(lab):\n    """{title}"""\n'
+        text += (
+            f'\n@scenario(slow={name.startswith("slow")})\ndef {name}(lab):\n    """{title}"""\n'
+        )
     return text
 
 
@@ -40,14 +42,20 @@ class Fakes:
 
     def pool(self, **settings: Any) -> Any:
         self.pools.append(settings)
-        return SimpleNamespace(cluster=self.cluster, close=self.close, will_remove=self.will_remove, console=Console())
+        return SimpleNamespace(
+            cluster=self.cluster, close=self.close, will_remove=self.will_remove, console=Console()
+        )
 
     def cluster(self, drill: Scenario) -> str:
         """A cluster, unless the title says that there is none."""
         if drill.title == "no cluster":
-            raise MissingPrerequisite("the cluster 'mine' cannot be used", todo=["see `invoke status`"])
+            raise MissingPrerequisite(
+                "the cluster 'mine' cannot be used", todo=["see `invoke status`"]
+            )
         if drill.title == "unsupported":
-            raise Unsupported("not on this host", [Lack("delay", "no NFQUEUE")], todo=["use another"])
+            raise Unsupported(
+                "not on this host", [Lack("delay", "no NFQUEUE")], todo=["use another"]
+            )
         self.clusters.append(drill.name)
         return "the cluster"
 
@@ -62,7 +70,9 @@ class Fakes:
     def close(self) -> None:
         self.closed += 1
 
-    def run(self, drill: Scenario, cluster: str, console: Console, *, slow: bool, **more: Any) -> tuple[Any, Path]:
+    def run(
+        self, drill: Scenario, cluster: str, console: Console, *, slow: bool, **more: Any
+    ) -> tuple[Any, Path]:
         self.cleans_up.append(more.get("parts") is None)
         assert cluster == "the cluster"
         self.ran.append((drill.name, slow))
@@ -79,7 +89,9 @@ class Fakes:
                 raise OSError(errno.ENOSPC, "No space left on device")
             case "no kubeconfig":
                 raise KubedrillError("no control plane has a kubeconfig", todo=["run: invoke down"])
-        return SimpleNamespace(verdict=drill.title, reason=f"why {drill.name}", cause=""), Path("/runs/one")
+        return SimpleNamespace(verdict=drill.title, reason=f"why {drill.name}", cause=""), Path(
+            "/runs/one"
+        )
 
     def names(self) -> list[str]:
         return [name for name, _ in self.ran]
@@ -91,7 +103,9 @@ def fakes(monkeypatch: pytest.MonkeyPatch, pytester: pytest.Pytester) -> Fakes:
     made = Fakes()
     monkeypatch.setattr(pool, "Pool", made.pool)
     monkeypatch.setattr(runner, "run", made.run)
-    monkeypatch.setattr(runner.loaded.components, "go_version", lambda: "go version go1 linux/amd64")
+    monkeypatch.setattr(
+        runner.loaded.components, "go_version", lambda: "go version go1 linux/amd64"
+    )
     monkeypatch.setattr(runner.loaded.components, "build", made.build)
     return made
 

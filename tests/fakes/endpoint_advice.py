@@ -1,4 +1,6 @@
-"""Follow the advice on a set-up as a user would: read each sentence, and edit the files of all nodes."""
+"""Follow the advice on a set-up as a user would: read each sentence,
+and edit the files of all nodes.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +12,9 @@ from kubedrill.endpoints import causes, directory, layout
 
 def list_advice(setup: str) -> list[str]:
     """Return the causes that come with a change."""
-    return [cause for cause in causes.list_causes(layout.arrange(directory.read(setup))) if "`" in cause]
+    return [
+        cause for cause in causes.list_causes(layout.arrange(directory.read(setup))) if "`" in cause
+    ]
 
 
 def follow_all(setup: str) -> None:
@@ -27,16 +31,24 @@ def follow(advice: str, setup: str) -> None:
     for file in Path(setup).rglob(name):
         text = file.read_text()
         if "track a new vrrp_script" in advice:
-            text = _put(f"vrrp_script new {{\n}}\n{text}", "track_script {\n new\n}", "vrrp_instance")
+            text = _put(
+                f"vrrp_script new {{\n}}\n{text}", "track_script {\n new\n}", "vrrp_instance"
+            )
         for setting in re.findall(r"`(.+?)`", advice):
-            text = _edit_haproxy(text, setting) if name == "haproxy.cfg" else _edit_block(text, setting)
+            text = (
+                _edit_haproxy(text, setting)
+                if name == "haproxy.cfg"
+                else _edit_block(text, setting)
+            )
         file.write_text(text)
 
 
 def _edit_haproxy(text: str, setting: str) -> str:
     if setting == "backup no-check":
         servers = re.findall(r"(?m)^\s*server (\S+) +(\S+)", text)
-        return text + "".join(f"    server {name}-again {address} {setting}\n" for name, address in servers)
+        return text + "".join(
+            f"    server {name}-again {address} {setting}\n" for name, address in servers
+        )
     if setting.startswith(("inter", "check")):
         return re.sub(r"(?m)^\s*server (?!.*(no-check|track)).*", rf"\g<0> {setting}", text)
     if "httpchk" in setting:
@@ -55,7 +67,10 @@ def _edit_block(text: str, setting: str) -> str:
         return re.sub(rf"{keyword} \w+", setting, text)
     block = "vrrp_instance" if "advert" in keyword else "vrrp_script"
     without_old = re.sub(
-        rf"(?ms)^{block}.*?^\}}", lambda found: re.sub(rf"(?m)^ *{keyword} .*\n", "", found[0]), text, count=1
+        rf"(?ms)^{block}.*?^\}}",
+        lambda found: re.sub(rf"(?m)^ *{keyword} .*\n", "", found[0]),
+        text,
+        count=1,
     )
     return _put(without_old, setting, block)
 

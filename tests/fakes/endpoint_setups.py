@@ -11,7 +11,10 @@ import endpoint_advice
 
 from kubedrill.endpoints.directory import SHIPPED
 
-_QUICK = [("**/keepalived.conf", "interval 3", "interval 1"), ("**/keepalived.conf", "fall 10", "fall 2")]
+_QUICK = [
+    ("**/keepalived.conf", "interval 3", "interval 1"),
+    ("**/keepalived.conf", "fall 10", "fall 2"),
+]
 _GAP = ("first/keepalived.conf", "priority 101", "priority 150")
 _SYNC_GROUP = r"""vrrp_sync_group both {
     group {
@@ -39,7 +42,10 @@ VARIANTS = {
     ),
     "no-check": ("keepalived", [("*.conf", r"(track|vrrp)_script [^}]*\}", "")]),
     "guide": ("kubeadm", []),
-    "old-guide": ("kubeadm", [("*.cfg", "httpchk .*", "ssl-hello-chk"), ("*.cfg", " check-ssl verify none", "")]),
+    "old-guide": (
+        "kubeadm",
+        [("*.cfg", "httpchk .*", "ssl-hello-chk"), ("*.cfg", " check-ssl verify none", "")],
+    ),
     "port-check": (
         "kubeadm",
         [
@@ -50,9 +56,15 @@ VARIANTS = {
     "no-weight": ("keepalived", [("*.conf", "weight -10", "")]),
     "nopreempt": (
         "keepalived",
-        [("*.conf", "advert_int 0.5", "advert_int 5\n    nopreempt"), ("*.conf", "fall 3", "fall 10")],
+        [
+            ("*.conf", "advert_int 0.5", "advert_int 5\n    nopreempt"),
+            ("*.conf", "fall 3", "fall 10"),
+        ],
     ),
-    "wrong-port": ("keepalived", [("*.sh", "6443/readyz", "9345 --show-error"), ("*.conf", "script_user .*", "")]),
+    "wrong-port": (
+        "keepalived",
+        [("*.sh", "6443/readyz", "9345 --show-error"), ("*.conf", "script_user .*", "")],
+    ),
     "small-weight": ("kubeadm", [*_QUICK, _GAP]),
     "large-weight": ("kubeadm", [*_QUICK, _GAP, ("**/keepalived.conf", "weight -2", "weight -60")]),
     "owner": ("keepalived", [("*.conf", r"priority \d+", "priority 255")]),

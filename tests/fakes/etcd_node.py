@@ -1,4 +1,7 @@
-"""A folder that stands for a node with a member of etcd. Scripts run in it for real, with fakes of etcdctl and curl."""
+"""A folder that stands for a node with a member of etcd.
+
+Scripts run in it for real, with fakes of etcdctl and curl.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +18,8 @@ from kubedrill.providers import text_files
 from kubedrill.system import shell
 
 ONE, TWO, THREE = (f"lab-control-plane-{number}" for number in (1, 2, 3))
-# etcdctl and etcdutl as far as the scripts use them. The last word of --endpoints is who is asked, else oneself.
+# etcdctl and etcdutl as far as the scripts use them. The last word of --endpoints is who is asked,
+# else oneself.
 CRICTL = """#!/bin/sh
 echo "$@" >>ROOT/crictl.log
 case "$*" in
@@ -32,10 +36,11 @@ case "$*" in
     *"member add"*) echo "added ${*#*member add }" >>ROOT/changes;;
     *"snapshot restore"*) dir=${*#*--data-dir }; mkdir -p "${dir%% *}/member"; echo restored >"${dir%% *}/member/db";;
 esac
-"""
+"""  # noqa: E501
 
 
-# The members that a peer tells of: who is asked is the address in the URL. etcd gives no answer over HTTP/2.
+# The members that a peer tells of: who is asked is the address in the URL. etcd gives no answer
+# over HTTP/2.
 CURL = """#!/bin/sh
 case "$*" in *--http1.1*) ;; *) exit 52;; esac
 at=${*##*https://}
@@ -43,7 +48,9 @@ cat "ROOT/peers-${at%%:*}"
 """
 # As kubeadm writes it: `init` and `upgrade` name the member alone.
 ALONE = kubeadm_manifests.ETCD.format(name=THREE, address="172.28.0.13")
-JOINS = ALONE.replace("    - --initial-cluster=lab-control-plane-3=https://172.28.0.13:2380\n", "").replace(
+JOINS = ALONE.replace(
+    "    - --initial-cluster=lab-control-plane-3=https://172.28.0.13:2380\n", ""
+).replace(
     "    - etcd\n",
     "    - etcd\n    - --initial-cluster=lab-control-plane-1=https://172.28.0.11:2380,77=https://172.28.0.12:2380,"
     "lab-control-plane-3=https://172.28.0.13:2380\n    - --initial-cluster-state=existing\n",
@@ -53,8 +60,14 @@ _PLACES = {"/etc/kubernetes/": "kubernetes/", "/var/lib/etcd": "etcd", "/var/bac
 
 
 def peers(*, replaced: bool = True) -> str:
-    """What etcd answers at /members: the second member has never started; the third is new, or still the old one."""
-    third = "" if replaced else ',"name":"lab-control-plane-3","clientURLs":["https://172.28.0.13:2379"]'
+    """What etcd answers at /members: the second member has never started; the third is new,
+    or still the old one.
+    """
+    third = (
+        ""
+        if replaced
+        else ',"name":"lab-control-plane-3","clientURLs":["https://172.28.0.13:2379"]'
+    )
     return (
         '[{"id":10501334649042878790,"peerURLs":["https://172.28.0.11:2380"],"name":"lab-control-plane-1",'
         '"clientURLs":["https://172.28.0.11:2379"]},{"id":77,"peerURLs":["https://172.28.0.12:2380"]},'
@@ -65,7 +78,8 @@ def peers(*, replaced: bool = True) -> str:
 def listed(*numbers: int) -> str:
     """What `etcdctl member list` prints of members that have started."""
     return "".join(
-        f"a{n}, started, lab-control-plane-{n}, https://172.28.0.1{n}:2380, https://172.28.0.1{n}:2379, false\n"
+        f"a{n}, started, lab-control-plane-{n}, https://172.28.0.1{n}:2380, "
+        f"https://172.28.0.1{n}:2379, false\n"
         for n in numbers
     )
 
@@ -99,7 +113,10 @@ class Node:
         return (self.root / file).read_text() if (self.root / file).exists() else "-"
 
     def do(self, *actions: object) -> list[int]:
-        """Run actions, and return their exit statuses. What steps have to tell is added to `notes`."""
+        """Run actions, and return their exit statuses.
+
+        What steps have to tell is added to `notes`.
+        """
         statuses = []
         for action in actions:
             if isinstance(action, Together):

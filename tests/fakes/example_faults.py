@@ -12,7 +12,9 @@ CART = ServiceAddresses(("10.96.0.9",), ((30080, "tcp"),), (), (("10.244.1.2", 8
 FAULTS: tuple[Fault, ...] = (
     api.ChangeConfigMap("kube-system", "coredns", "Corefile", ".:53 {\n}\n", ""),
     api.ChangeFile("worker-1", "/etc/default/kubelet", sed="s/a/b/"),
-    api.ChangeObject("control-plane-1", "kube-system", "configmap/coredns", "s/a/b/", "deployment/coredns"),
+    api.ChangeObject(
+        "control-plane-1", "kube-system", "configmap/coredns", "s/a/b/", "deployment/coredns"
+    ),
     api.Cordon("worker-1"),
     api.DisableUnit("worker-1", "kubelet"),
     api.Drain("worker-1"),
@@ -52,7 +54,9 @@ FAULTS: tuple[Fault, ...] = (
     api.SkewClock("worker-1", 60),
     api.SlowDisk("control-plane-1", 500),
     api.SlowNetwork(("worker-1",), ("worker-2", "control-plane-1"), 100, 10),
-    api.SlowService("shop/cart", 100, 0, ("worker-1", "worker-2"), ("10.96.0.9",), ((30080, "tcp"),)),
+    api.SlowService(
+        "shop/cart", 100, 0, ("worker-1", "worker-2"), ("10.96.0.9",), ((30080, "tcp"),)
+    ),
     api.StaticPod("worker-1", "by-file", "kind: Pod\n", "drill"),
     api.StopNode("worker-1"),
     api.StopUnit("worker-1", "kubelet"),

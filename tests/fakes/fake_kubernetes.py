@@ -1,4 +1,6 @@
-"""The commands of fake nodes answered as kubeadm, kubectl and systemd would: enough to bring a cluster up."""
+"""The commands of fake nodes answered as kubeadm, kubectl and systemd would:
+enough to bring a cluster up.
+"""
 
 from __future__ import annotations
 
@@ -31,8 +33,11 @@ users:
 CA = "-----BEGIN CERTIFICATE-----\nQUJD\n-----END CERTIFICATE-----\n"
 OK = Result(0, "", "")
 # What etcd writes once it has its first snapshot, once it hears of itself, and once it votes.
-SNAPSHOT, WORD = '{"msg":"applied snapshot"}\n', '{"msg":"published local member to cluster through raft"}\n'
-PROMOTED = '{"msg":"promote member","local-member-id":"5304627255e49b0c","promoted-member-id":"5304627255e49b0c"}\n'
+SNAPSHOT, WORD = (
+    '{"msg":"applied snapshot"}\n',
+    '{"msg":"published local member to cluster through raft"}\n',
+)
+PROMOTED = '{"msg":"promote member","local-member-id":"5304627255e49b0c","promoted-member-id":"5304627255e49b0c"}\n'  # noqa: E501
 
 
 def ends_init(call: Call) -> bool:
@@ -47,7 +52,8 @@ class FakeKubernetes:
     Args:
         answers: asked first, and its Result taken where it gives one: what a test makes go wrong.
         static_pods: how many run once init has begun.
-        plugin: whether there is a network plugin. Without one no node is Ready, and flannel is never applied.
+        plugin: whether there is a network plugin. Without one no node is Ready, and flannel is
+            never applied.
     """
 
     answers: Callable[[FakeNode, Call], Result | None] = lambda _node, _call: None
@@ -127,7 +133,12 @@ class FakeKubernetes:
                 self.registered.add(node.name)
                 self.unmarked.add(node.name)
                 return OK
-            case ("kubeadm", "token", "create", *_) | ("kubectl", "get", "storageclass" | "deployments", *_):
+            case ("kubeadm", "token", "create", *_) | (
+                "kubectl",
+                "get",
+                "storageclass" | "deployments",
+                *_,
+            ):
                 return OK
             case ("sh", "-c", line) if "restart --no-block kubedrill-apply-" in line:
                 marker = line.split()[2].rstrip(";")
@@ -138,7 +149,11 @@ class FakeKubernetes:
             case ("cat", "/proc/1/mountinfo"):
                 return Result(0, "701 690 0:61 /sys /proc/sys ro,relatime - proc proc ro\n", "")
             case ("cat", path):
-                return Result(0, node.text(path), "") if path in node.disk else Result(1, "", f"cat: {path}: not there")
+                return (
+                    Result(0, node.text(path), "")
+                    if path in node.disk
+                    else Result(1, "", f"cat: {path}: not there")
+                )
             case ("sh", "-c", _):
                 return OK
             case ("crictl" | "ctr" | "ip" | "ps", *_):
@@ -168,12 +183,20 @@ class FakeKubernetes:
         """What the API would tell: every node that has joined and runs is Ready."""
         running = {name for name in provider.names() if provider.node(name).state() == "running"}
         planes = {name for name in self.registered - self.unmarked if "control-plane" in name}
-        why = "" if self.plugin else "container runtime network not ready: cni plugin not initialized"
+        why = (
+            "" if self.plugin else "container runtime network not ready: cni plugin not initialized"
+        )
         nodes = tuple(
-            NodeSnapshot(name, name in running and self.plugin, why, name in planes, False, (), "", "v1.37.2")
+            NodeSnapshot(
+                name, name in running and self.plugin, why, name in planes, False, (), "", "v1.37.2"
+            )
             for name in sorted(self.registered)
         )
-        flannel = WorkloadSnapshot("kube-flannel-ds", len(nodes), len(nodes)) if self.flannel.is_set() else None
+        flannel = (
+            WorkloadSnapshot("kube-flannel-ds", len(nodes), len(nodes))
+            if self.flannel.is_set()
+            else None
+        )
         dns = WorkloadSnapshot("coredns", 2, 2) if self.dns.is_set() else None
         return ClusterSnapshot(nodes, dns, flannel)
 

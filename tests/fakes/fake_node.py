@@ -76,7 +76,12 @@ class FakeNode:
 
     @classmethod
     def switched_off(
-        cls, provider: FakeProvider, cluster: str, spec: NodeSpec, disk: dict[str, Stored], lines: list[str]
+        cls,
+        provider: FakeProvider,
+        cluster: str,
+        spec: NodeSpec,
+        disk: dict[str, Stored],
+        lines: list[str],
     ) -> FakeNode:
         """A node that has not booted since it got its disk."""
         node = cls(provider, cluster, spec)
@@ -134,7 +139,9 @@ class FakeNode:
         try:
             result = self._read_files(call) or self.provider.script(self, call)
         except CommandFailed as error:  # from a script that runs something on this machine
-            raise CommandFailed(self._pasteable(argv), error.status, error.output, self.name) from error
+            raise CommandFailed(
+                self._pasteable(argv), error.status, error.output, self.name
+            ) from error
         finally:
             self.provider.note("ran", self.name, call.line)
         if result is not None:
@@ -148,24 +155,32 @@ class FakeNode:
     def _files(self) -> dict[str, bytes]:
         """A control plane without manifests has those of kubeadm."""
         files = {path: stored.content for path, stored in self.disk.items()}
-        if self.role in ("control-plane", "etcd") and not any("/manifests/" in path for path in files):
+        if self.role in ("control-plane", "etcd") and not any(
+            "/manifests/" in path for path in files
+        ):
             files |= kubeadm_manifests.of(self.name, self.address, self.provider.static_pods)
         return files
 
     def command_line(self, call: Call) -> Result | None:
-        """Answer the command that reads a component's command line: it runs as its manifest says."""
+        """Answer the command that reads a component's command line:
+        it runs as its manifest says.
+        """
         found = re.fullmatch(r"sh -c pid=.*\?([a-z-]+)\( .*/cmdline", call.line)
         if not found:
             return None
         pod = yaml.safe_load(self._files()[f"/etc/kubernetes/manifests/{found[1]}.yaml"])
-        return Result(0, "".join(f"{word}\0" for word in pod["spec"]["containers"][0]["command"]), "")
+        return Result(
+            0, "".join(f"{word}\0" for word in pod["spec"]["containers"][0]["command"]), ""
+        )
 
     def _read_files(self, call: Call) -> Result | None:
         """Answer the command that reads files."""
         if call.argv[:3] != ("sh", "-c", text_files.READ):
             return None
         files = self._files()
-        wanted = [path for path in files if {path, str(PurePosixPath(path).parent)} & set(call.argv[4:])]
+        wanted = [
+            path for path in files if {path, str(PurePosixPath(path).parent)} & set(call.argv[4:])
+        ]
         return kubeadm_manifests.as_read({path: files[path] for path in wanted})
 
     def write(self, files: Sequence[File]) -> None:
@@ -193,13 +208,22 @@ class FakeNode:
         """A tar of a file or folder, named after the last part of the path, as Docker does it."""
         self._there()
         base = PurePosixPath(path)
-        found = {name: file for name, file in self.disk.items() if base in (PurePosixPath(name), *parents(name))}
+        found = {
+            name: file
+            for name, file in self.disk.items()
+            if base in (PurePosixPath(name), *parents(name))
+        }
         if not found:
             raise NotFound(f"{self.name} has no {path}")
         buffer = io.BytesIO()
         with tarfile.open(fileobj=buffer, mode="w") as tar:
             for folder in sorted(
-                {parent for name in found for parent in parents(name) if base in _at_or_above(parent)}
+                {
+                    parent
+                    for name in found
+                    for parent in parents(name)
+                    if base in _at_or_above(parent)
+                }
             ):
                 entry = tarfile.TarInfo(str(folder.relative_to(base.parent)))
                 entry.type, entry.mode = tarfile.DIRTYPE, 0o755
@@ -261,7 +285,9 @@ class FakeNode:
     def _down(self, how: str) -> None:
         self._there()
         self._state = "stopped"
-        self.disk = {path: file for path, file in self.disk.items() if not path.startswith(_VOLATILE)}
+        self.disk = {
+            path: file for path, file in self.disk.items() if not path.startswith(_VOLATILE)
+        }
         self.provider.note(how, self.name)
 
     def _there(self) -> None:

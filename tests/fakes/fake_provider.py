@@ -1,4 +1,6 @@
-"""A provider whose nodes live in memory: for unit tests, and held to the same contract as the real ones."""
+"""A provider whose nodes live in memory: for unit tests,
+and held to the same contract as the real ones.
+"""
 
 from __future__ import annotations
 
@@ -40,8 +42,9 @@ class FakeProvider:
         observer: told of each command, as DockerProvider's.
         before_create: called with the spec of each node before it is made; may raise or wait.
         before_put_back: the same for each node of a checkpoint that is put back.
-        events: all that happened, in order: ("create", "lab-worker-1"), ("run", node, line), ("ran", node, line) at the
-            command's end, ("write", node, path), ("stop", node) and so on.
+        events: all that happened, in order: ("create", "lab-worker-1"), ("run", node, line),
+            ("ran", node, line) at the command's end, ("write", node, path), ("stop", node) and so
+            on.
         keepers: how many keep the ways into nodes open.
         each_for_itself: of the events the commands that ran while nobody did.
     """
@@ -66,7 +69,9 @@ class FakeProvider:
         self._lost: dict[str, FakeNode] = {}
         self.aside: dict[str, dict[str, Stored]] = {}
 
-    def lab(self, planes: int = 0, workers: int = 0, *, etcd: int = 0, balancer: bool = False) -> Cluster:
+    def lab(
+        self, planes: int = 0, workers: int = 0, *, etcd: int = 0, balancer: bool = False
+    ) -> Cluster:
         """Create the cluster 'lab', whose nodes have their usual names and addresses."""
         roles: dict[Role, tuple[int, int]] = {
             "etcd": (etcd, 30),
@@ -75,10 +80,14 @@ class FakeProvider:
         }
         self.create_network("lab", NetworkSpec("172.28.0.0/24", {}))
         if balancer:
-            self.create_node("lab", NodeSpec("lab-load-balancer", "load-balancer", "172.28.0.2", "an image"))
+            self.create_node(
+                "lab", NodeSpec("lab-load-balancer", "load-balancer", "172.28.0.2", "an image")
+            )
         for role, (count, last) in roles.items():
             for number in range(1, count + 1):
-                spec = NodeSpec(f"lab-{role}-{number}", role, f"172.28.0.{last + number}", "an image")
+                spec = NodeSpec(
+                    f"lab-{role}-{number}", role, f"172.28.0.{last + number}", "an image"
+                )
                 self.create_node("lab", spec)
         spec = ClusterSpec().model_copy(update={"control_planes": planes, "workers": workers})
         return Cluster(spec, tuple(self.nodes("lab")), 6443)
@@ -151,7 +160,11 @@ class FakeProvider:
         with self._lock:
             if cluster in self._networks:
                 raise KubedrillError(f"the network of {cluster} is there already")
-            taken = [subnet for subnet in self.used_subnets() if wanted.overlaps(ipaddress.IPv4Network(subnet))]
+            taken = [
+                subnet
+                for subnet in self.used_subnets()
+                if wanted.overlaps(ipaddress.IPv4Network(subnet))
+            ]
             if taken:
                 raise KubedrillError(f"{network.subnet} overlaps {taken[0]}")
             self._networks[cluster] = NetworkSpec(network.subnet, dict(network.metadata))
@@ -193,13 +206,22 @@ class FakeProvider:
         with self._lock:
             network = self._networks.get(cluster)
             if network is None:
-                raise KubedrillError(f"the node {spec.name} could not be created: there is no network of {cluster}")
+                raise KubedrillError(
+                    f"the node {spec.name} could not be created: there is no network of {cluster}"
+                )
             if ipaddress.IPv4Address(spec.address) not in ipaddress.IPv4Network(network.subnet):
-                raise KubedrillError(f"the node {spec.name} could not be created: {spec.address} is not in its network")
+                raise KubedrillError(
+                    f"the node {spec.name} could not be created: "
+                    f"{spec.address} is not in its network"
+                )
             for other in self._nodes.values():
-                if other.name == spec.name or (other.cluster, other.address) == (cluster, spec.address):
+                if other.name == spec.name or (other.cluster, other.address) == (
+                    cluster,
+                    spec.address,
+                ):
                     raise KubedrillError(
-                        f"the node {spec.name} could not be created: {other.name} has its name or address"
+                        f"the node {spec.name} could not be created: "
+                        f"{other.name} has its name or address"
                     )
             node = FakeNode(self, cluster, spec)
             self._nodes[spec.name] = node
@@ -223,7 +245,9 @@ class FakeProvider:
             if any(node.state() != "stopped" for node in nodes):
                 raise KubedrillError(f"{cluster} does not stand still")
             names = tuple(sorted(node.name for node in nodes))
-            saved = Checkpoint(checkpoint, len(self._kept), names, len(nodes), self._networks[cluster])
+            saved = Checkpoint(
+                checkpoint, len(self._kept), names, len(nodes), self._networks[cluster]
+            )
             disks = [(node.spec, dict(node.disk), list(node.lines)) for node in nodes]
             self._kept[cluster, checkpoint] = Kept(saved, self._networks[cluster], disks)
             self.note("save", cluster, checkpoint)
@@ -235,7 +259,9 @@ class FakeProvider:
             if (cluster, checkpoint) not in self._kept:
                 raise NotFound(f"{cluster} has no checkpoint {checkpoint}")
             there = self._networks[cluster]
-            self._networks[cluster] = NetworkSpec(there.subnet, {**there.metadata, RESTORING: checkpoint})
+            self._networks[cluster] = NetworkSpec(
+                there.subnet, {**there.metadata, RESTORING: checkpoint}
+            )
             for node in [node for node in self._nodes.values() if node.cluster == cluster]:
                 self.forget_node(node)
             for spec, disk, lines in self._kept[cluster, checkpoint].disks:
@@ -261,8 +287,13 @@ class FakeProvider:
                 self.forget_node(node)
             network = self._networks.pop(cluster, None)
             self._kept = {key: kept for key, kept in self._kept.items() if key[0] != cluster}
-            self._lost = {name: node for name, node in self._lost.items() if node.cluster != cluster}
-        return [*(f"node {node.name}" for node in nodes), *([f"network {cluster}"] if network else [])]
+            self._lost = {
+                name: node for name, node in self._lost.items() if node.cluster != cluster
+            }
+        return [
+            *(f"node {node.name}" for node in nodes),
+            *([f"network {cluster}"] if network else []),
+        ]
 
 
 def _number(name: str) -> int:
@@ -288,4 +319,9 @@ class FakeEngine(Docker):
     def inspect_container(self, name: str) -> Mapping[str, Any]:
         stores = self._provider.node(name).spec.stores
         disk = {"Type": "bind", "Destination": "/lib/modules"}
-        return {"Mounts": [disk, *({"Destination": f"{STORES}/{key}", "Name": stores[key]} for key in stores)]}
+        return {
+            "Mounts": [
+                disk,
+                *({"Destination": f"{STORES}/{key}", "Name": stores[key]} for key in stores),
+            ]
+        }

@@ -15,11 +15,18 @@ from kubedrill.system.shell import Result
 
 
 def answer(monkeypatch: pytest.MonkeyPatch, answers: Mapping[str, Result | None]) -> None:
-    """Answer commands by how they begin: 'docker pull'. None stands for one that does not end in time."""
+    """Answer commands by how they begin: 'docker pull'.
+
+    None stands for one that does not end in time.
+    """
 
     def run(argv: Sequence[str], *, check: bool = True, **_: Any) -> Result:
         line = shlex.join([Path(argv[0]).name, *argv[1:]])
-        found = [result for beginning, result in answers.items() if f"{line} ".startswith(f"{beginning} ")]
+        found = [
+            result
+            for beginning, result in answers.items()
+            if f"{line} ".startswith(f"{beginning} ")
+        ]
         assert found, f"nobody expects this command: {line}"
         if found[0] is None or (check and found[0].status):
             status, output = (found[0].status, found[0].output) if found[0] else (None, "")

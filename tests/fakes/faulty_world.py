@@ -40,7 +40,9 @@ class World:
         self.provider.events.clear()
 
     def answer(self, node: FakeNode, call: Call) -> Result | None:
-        said = self.before(node, call) or stored_data.answer([], node, call) or node.command_line(call)
+        said = (
+            self.before(node, call) or stored_data.answer([], node, call) or node.command_line(call)
+        )
         if said is not None:
             return said
         match call.argv:
@@ -62,11 +64,17 @@ class World:
 
     def fails(self, pattern: str, node_name: str = "") -> None:
         """Commands that match fail from now on."""
-        self.before = lambda node, call: NO if re.search(pattern, call.line) and node.name.endswith(node_name) else None
+        self.before = lambda node, call: (
+            NO if re.search(pattern, call.line) and node.name.endswith(node_name) else None
+        )
 
     def lines(self) -> list[str]:
         """The commands that were run: 'node: line'."""
-        return [f"{event[1].removeprefix('lab-')}: {event[2]}" for event in self.provider.events if event[0] == "run"]
+        return [
+            f"{event[1].removeprefix('lab-')}: {event[2]}"
+            for event in self.provider.events
+            if event[0] == "run"
+        ]
 
     def happened(self) -> list[tuple[str, ...]]:
         return [event for event in self.provider.events if event[0] not in ("run", "ran", "write")]
@@ -99,17 +107,23 @@ class World:
 def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> World:
     """A world in which nobody waits long for what does not come."""
     hurried = {"within": 0.05, "every": 0.005}
-    monkeypatch.setattr(perform, "until", lambda *args, **named: until(*args, **{**named, **hurried}))
+    monkeypatch.setattr(
+        perform, "until", lambda *args, **named: until(*args, **{**named, **hurried})
+    )
     return World(tmp_path)
 
 
 @pytest.fixture
 def no_heal(monkeypatch: pytest.MonkeyPatch) -> None:
-    """This process heals nothing, as one that was killed: it finds none of its entries in the journal."""
+    """This process heals nothing, as one that was killed:
+    it finds none of its entries in the journal.
+    """
     monkeypatch.setattr(Journal, "has", lambda *_: False)
 
 
-def broken_while(world: World, fault: Fault, work: Callable[[], object], end: BaseException | None = None) -> None:
+def broken_while(
+    world: World, fault: Fault, work: Callable[[], object], end: BaseException | None = None
+) -> None:
     """Inject, do some work, end the block, heal."""
     with inject(fault, world.cluster, world.journal):
         work()

@@ -66,13 +66,20 @@ def kubeadm(planes: int, workers: int) -> list[Object]:
 
 def system_pod(name: str, owner: str, *, app: str = "", command: Sequence[str] = ()) -> Object:
     """A pod of a Deployment in kube-system."""
-    about = {"name": name, "labels": {"k8s-app": app}, "ownerReferences": [{"kind": "ReplicaSet", "name": owner}]}
+    about = {
+        "name": name,
+        "labels": {"k8s-app": app},
+        "ownerReferences": [{"kind": "ReplicaSet", "name": owner}],
+    }
     return {"metadata": about, "spec": {"containers": [{"command": list(command)}]}}
 
 
 def coredns(pods: int = 2, deployment: str = "coredns") -> list[Object]:
     """The pods that answer names."""
-    return [system_pod(f"{deployment}-7d4-{n}", f"{deployment}-7d4", app="kube-dns") for n in range(pods)]
+    return [
+        system_pod(f"{deployment}-7d4-{n}", f"{deployment}-7d4", app="kube-dns")
+        for n in range(pods)
+    ]
 
 
 class FakeKubectl:
@@ -83,18 +90,26 @@ class FakeKubectl:
         denied: the rights that the user lacks: (verb, resource, namespace).
     """
 
-    def __init__(self, nodes: Sequence[Object] = (), denied: Sequence[tuple[str, str, str]] = ()) -> None:
+    def __init__(
+        self, nodes: Sequence[Object] = (), denied: Sequence[tuple[str, str, str]] = ()
+    ) -> None:
         self.nodes, self.denied = list(nodes), list(denied)
         self.system = coredns()
         self.calls: list[tuple[str, ...]] = []
-        self.script: Callable[[tuple[str, ...], str | None], Result | None] = lambda _arguments, _stdin: None
+        self.script: Callable[[tuple[str, ...], str | None], Result | None] = (
+            lambda _arguments, _stdin: None
+        )
 
-    def __call__(self, *arguments: str, stdin: str | None = None, check: bool = True, timeout: float = 90) -> Result:
+    def __call__(
+        self, *arguments: str, stdin: str | None = None, check: bool = True, timeout: float = 90
+    ) -> Result:
         programs.check(("kubectl", *arguments))
         self.calls.append(arguments)
         result = self.script(arguments, stdin) or self._answer(arguments, stdin)
         if check and result.status:
-            raise CommandFailed(" ".join(("kubectl", *arguments)), result.status, result.output, "this machine")
+            raise CommandFailed(
+                " ".join(("kubectl", *arguments)), result.status, result.output, "this machine"
+            )
         return result
 
     def _answer(self, arguments: tuple[str, ...], stdin: str | None) -> Result:
@@ -105,9 +120,17 @@ class FakeKubectl:
         if arguments[:2] == ("get", "horizontalpodautoscalers"):
             return Result(1, "", "Error from server (Forbidden)")
         asked = [
-            one for one in yaml.load_all(stdin or "", yaml.CSafeLoader) if one["kind"] == "SelfSubjectAccessReview"
+            one
+            for one in yaml.load_all(stdin or "", yaml.CSafeLoader)
+            if one["kind"] == "SelfSubjectAccessReview"
         ]
-        return Result(0, "".join(f"{json.dumps(self._may(one['spec']['resourceAttributes']))}\n" for one in asked), "")
+        return Result(
+            0,
+            "".join(
+                f"{json.dumps(self._may(one['spec']['resourceAttributes']))}\n" for one in asked
+            ),
+            "",
+        )
 
     def _may(self, asked: dict[str, Any]) -> bool:
         part = f"/{asked['subresource']}" if asked["subresource"] else ""

@@ -109,4 +109,6 @@ class FakeKube:
     def cluster(self) -> ClusterSnapshot:
         nodes = tuple(NodeSnapshot(name, True, "", False, False, (), "", "") for name in self.nodes)
         count = len(nodes)
-        return ClusterSnapshot(nodes, WorkloadSnapshot("coredns", 2, 2), WorkloadSnapshot("flannel", count, count))
+        return ClusterSnapshot(
+            nodes, WorkloadSnapshot("coredns", 2, 2), WorkloadSnapshot("flannel", count, count)
+        )

@@ -58,7 +58,9 @@ class Form:
         assert causes
 
     def record(self, directory: Path) -> None:
-        """Keep what the judge needs of a run, without its event log and the names of this machine."""
+        """Keep what the judge needs of a run,
+        without its event log and the names of this machine.
+        """
         report = json.loads((directory / "report.json").read_text())
         report |= {"steps": [], "events": [], "facts": {}, "machine": "", "parts": []}
         files = {"report.json": json.dumps(report)}

@@ -44,5 +44,8 @@ def of(name: str, address: str, components: Sequence[str] = STATIC_PODS) -> dict
 
 def as_read(files: Mapping[str, bytes]) -> Result:
     """Return what the command of `text_files.read` prints of these files."""
-    pairs = (b" ".join(map(base64.b64encode, (path.encode(), content))) for path, content in files.items())
+    pairs = (
+        b" ".join(map(base64.b64encode, (path.encode(), content)))
+        for path, content in files.items()
+    )
     return Result(0, b"\n".join(pairs).decode(), "")

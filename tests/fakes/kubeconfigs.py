@@ -38,7 +38,8 @@ users:
     client-certificate-data: Q0VSVAo=
     client-key-data: S0VZCg==
 """
-# Everything that a YAML library likes to "correct": booleans, dates, octal, trailing zeros, quotes, tags, anchors.
+# Everything that a YAML library likes to "correct": booleans, dates, octal, trailing zeros, quotes,
+# tags, anchors.
 FOREIGN = """\
 apiVersion: v1
 kind: Config
@@ -76,19 +77,39 @@ extensions: null
 """
 # What else a list may hold, and what a careless YAML library would write in another way.
 NO_ENTRIES = ("just a word", "{cluster: {}}", "{name: [kubedrill-lab]}", "~")
-ODD = ["on", "'0123'", "1.10", "0o17", "0x1F", "1e3", "2024-01-02", "12:30:45", "~", "!own no", "café", "'*'", "*own"]
+ODD = [
+    "on",
+    "'0123'",
+    "1.10",
+    "0o17",
+    "0x1F",
+    "1e3",
+    "2024-01-02",
+    "12:30:45",
+    "~",
+    "!own no",
+    "café",
+    "'*'",
+    "*own",
+]
 NAMES = ("zed", "prod@eu", "lab", "kubedrill-lab2", "kubedrill-other", "'0017'")
 
 
 def login(user: dict[str, Any], **cluster: Any) -> str:
     """A kubeconfig with one context, for a user of a cluster."""
-    entries = {"clusters": {"cluster": cluster}, "contexts": {"context": {"cluster": "x", "user": "x"}}}
-    lists = {key: [{"name": "x", **one}] for key, one in {**entries, "users": {"user": user}}.items()}
+    entries = {
+        "clusters": {"cluster": cluster},
+        "contexts": {"context": {"cluster": "x", "user": "x"}},
+    }
+    lists = {
+        key: [{"name": "x", **one}] for key, one in {**entries, "users": {"user": user}}.items()
+    }
     return json.dumps({"apiVersion": "v1", "kind": "Config", "current-context": "x", **lists})
 
 
 def random_config(rng: random.Random, *ours: str) -> str:
-    """A kubeconfig as people and programs leave it: its entries, their order and spelling are random.
+    """A kubeconfig as people and programs leave it: its entries,
+    their order and spelling are random.
 
     Args:
         ours: names that lists may have, too, and more than once.
@@ -96,12 +117,20 @@ def random_config(rng: random.Random, *ours: str) -> str:
     parts = ["apiVersion: v1\n", "kind: Config\n", "# a comment\n\n"]
     contexts = ["''"]
     for key, content in (("clusters", "cluster"), ("contexts", "context"), ("users", "user")):
-        names = [*rng.sample(NAMES, rng.randrange(4)), *rng.choices(ours, k=rng.randrange(3) if ours else 0)]
-        entries = [f"{{name: {name}, {content}: {{x: {rng.choice(ODD)}, y: {rng.choice(ODD)}}}}}" for name in names]
+        names = [
+            *rng.sample(NAMES, rng.randrange(4)),
+            *rng.choices(ours, k=rng.randrange(3) if ours else 0),
+        ]
+        entries = [
+            f"{{name: {name}, {content}: {{x: {rng.choice(ODD)}, y: {rng.choice(ODD)}}}}}"
+            for name in names
+        ]
         entries += rng.sample(NO_ENTRIES, rng.choice((0, 0, 0, 1)))
         rng.shuffle(entries)
         empty = rng.choice(("", f"{key}:\n", f"{key}: null\n", f"{key}: []\n"))
-        parts.append(f"{key}:\n" + "".join(f"- {entry}\n" for entry in entries) if entries else empty)
+        parts.append(
+            f"{key}:\n" + "".join(f"- {entry}\n" for entry in entries) if entries else empty
+        )
         contexts += names if key == "contexts" else []
     parts.append(f"current-context: {rng.choice([*contexts, *ours])}\n")
     rng.shuffle(parts)

@@ -111,12 +111,16 @@ class FakeMonitor:
         failed, unknown = self.bad
         for number in range(self.count):
             start = number / 10
-            if number < failed + unknown or any(since <= start < until for since, until in self.gaps):
+            if number < failed + unknown or any(
+                since <= start < until for since, until in self.gaps
+            ):
                 outcome = "unknown" if failed <= number < failed + unknown else "failed"
                 samples.append(Sample(start, start + 0.05, outcome, "", self.failure))
             else:
                 samples.append(Sample(start, start, "ok"))
-        return dict.fromkeys([*self.names(), "pod-dns", *(service.lane for service in self.own)], samples)
+        return dict.fromkeys(
+            [*self.names(), "pod-dns", *(service.lane for service in self.own)], samples
+        )
 
     def works(self, name: str) -> bool:
         return name not in self.silent
@@ -125,17 +129,23 @@ class FakeMonitor:
         return name not in self.dead
 
     def find_probe(self, name: str) -> ProbeInfo:
-        return ProbeInfo(name, f"The {name}", 0.1, "read" if name == "api-read" else "service", "new")
+        return ProbeInfo(
+            name, f"The {name}", 0.1, "read" if name == "api-read" else "service", "new"
+        )
 
     def figures(self, name: str, faults: Sequence[tuple[float, float]]) -> ProbeFigures:
         self.faults = faults
-        found = outages.figures(self.find_probe(name), self.samples()[name], faults, self.count / 10)
+        found = outages.figures(
+            self.find_probe(name), self.samples()[name], faults, self.count / 10
+        )
         return replace(found, overhead=self.overhead, refused=self.refused.get(name, ()))
 
     def writes_check(self, restored: Restored | None = None) -> WritesCheck:
         return self.check
 
-    def linearizable(self, say: Callable[[str], None], restored: Restored | None = None) -> Judgement:
+    def linearizable(
+        self, say: Callable[[str], None], restored: Restored | None = None
+    ) -> Judgement:
         say("building porcupine")
         self.restored.append(restored)
         return self.judgement
@@ -145,7 +155,9 @@ class FakeMonitor:
 
 
 class FakeKube:
-    """An API, and what each of its servers answers when it is asked whether it is ready: nothing where it is."""
+    """An API, and what each of its servers answers when it is asked whether it is ready:
+    nothing where it is.
+    """
 
     lacking: ClassVar[dict[str, list[str]]] = {}
     questions: ClassVar[list[str]] = []
@@ -182,11 +194,15 @@ class FakeKube:
 class World:
     """A lab with all that it touches."""
 
-    def __init__(self, folder: Path, workers: int = 2, control_planes: int = 1, slow: float = 1.0) -> None:
+    def __init__(
+        self, folder: Path, workers: int = 2, control_planes: int = 1, slow: float = 1.0
+    ) -> None:
         self.clock = Clock()
         self.provider = FakeProvider(script=self.answer)
         cluster = self.provider.lab(control_planes, workers)
-        FakeKubernetes.put(self.provider.node("lab-control-plane-1"), "/etc/kubernetes/admin.conf", ADMIN)
+        FakeKubernetes.put(
+            self.provider.node("lab-control-plane-1"), "/etc/kubernetes/admin.conf", ADMIN
+        )
         self.journal = Journal.of("lab")
         self.stopped: set[str] = set()
         self.broken: Callable[[Call], Result | None] = lambda _call: None
@@ -210,13 +226,19 @@ class World:
         for node in nodes:
             metadata = {"uid": node, "name": node, "namespace": "shop", "labels": {"app": "a"}}
             watch.take(
-                {"type": "ADDED", "object": {"metadata": metadata, "spec": {"nodeName": node}, "status": ready}}, 0
+                {
+                    "type": "ADDED",
+                    "object": {"metadata": metadata, "spec": {"nodeName": node}, "status": ready},
+                },
+                0,
             )
         watch.take({"type": "BOOKMARK", "object": {"metadata": {"resourceVersion": "1"}}}, 0)
         recorder.services = [ServiceSelector(probe, "shop", {"app": "a"})]
         recorder.share(watch)
 
-    def observe_down(self, nodes: Sequence[str], down: tuple[float, float], etcd_later: float = 0) -> None:
+    def observe_down(
+        self, nodes: Sequence[str], down: tuple[float, float], etcd_later: float = 0
+    ) -> None:
         """Let the run's history show that some nodes were down."""
         for node in nodes:
             self.monitor.recorder.add_witness(node, [down], [(down[0], down[1] + etcd_later)])
@@ -250,7 +272,11 @@ class World:
 
     def lines(self, word: str) -> list[str]:
         """The commands with a word in them, as 'node: line'."""
-        return [f"{event[1]}: {event[2]}" for event in self.provider.events if event[0] == "run" and word in event[2]]
+        return [
+            f"{event[1]}: {event[2]}"
+            for event in self.provider.events
+            if event[0] == "run" and word in event[2]
+        ]
 
     def required(self) -> list[tuple[str, str, bool, str]]:
         """What was required: (text, measured, ok, the rule that it follows)."""

@@ -1,4 +1,6 @@
-"""A real TLS server that fails, hangs, refuses and answers late when it is told to, and what asks it."""
+"""A real TLS server that fails, hangs, refuses and answers late when it is told to,
+and what asks it.
+"""
 
 from __future__ import annotations
 
@@ -66,7 +68,9 @@ def keys(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 class Server:
-    """A store of ConfigMaps with compare-and-set and watch, behind TLS with client certificates, that can misbehave."""
+    """A store of ConfigMaps with compare-and-set and watch, behind TLS with client certificates,
+    that can misbehave.
+    """
 
     def __init__(self, keys: Path, name: str = "server") -> None:
         self.before: Callable[[Handler], bool] = lambda handler: True
@@ -91,7 +95,9 @@ class Server:
         handler = type("Bound", (Handler,), {"place": self})
         server = ThreadingHTTPServer(("127.0.0.1", port), handler)
         server.daemon_threads = True
-        server.socket = self._tls.wrap_socket(server.socket, server_side=True, do_handshake_on_connect=False)
+        server.socket = self._tls.wrap_socket(
+            server.socket, server_side=True, do_handshake_on_connect=False
+        )
         threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
         return server
 
@@ -155,7 +161,9 @@ class Handler(BaseHTTPRequestHandler):
         told = 0
         while True:
             with self.place.lock:
-                self.place.lock.wait_for(lambda told=told: self.place.watching and len(self.place.events) > told, 30)
+                self.place.lock.wait_for(
+                    lambda told=told: self.place.watching and len(self.place.events) > told, 30
+                )
                 events, told = self.place.events[told:], len(self.place.events)
             for event in events:
                 # In two chunks, as a proxy may cut it.

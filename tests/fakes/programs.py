@@ -1,6 +1,9 @@
-"""What a node's programs understand. A fake node fails a test that calls a program which no node has, or wrongly.
+"""What a node's programs understand.
 
-The tables are taken from the programs' `--help`, not from kubedrill, so a wrong command cannot agree with itself.
+A fake node fails a test that calls a program which no node has, or wrongly.
+
+The tables are taken from the programs' `--help`, not from kubedrill, so a wrong command cannot
+agree with itself.
 """
 
 from __future__ import annotations
@@ -12,8 +15,8 @@ import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
-# Commands with the flags that kubedrill uses. `=` marks a flag with a value. Flags of a command are those of its
-# subcommands, too.
+# Commands with the flags that kubedrill uses. `=` marks a flag with a value. Flags of a command are
+# those of its subcommands, too.
 _COMMANDS = """
 crictl
 crictl exec
@@ -79,8 +82,9 @@ kubectl taint --overwrite
 kubectl uncordon
 kubectl version --output=
 kubectl wait --for= --selector= --timeout=
-"""
-# Programs of the node image, and words of the shell, that need no table: each is called in a few simple ways.
+"""  # noqa: E501
+# Programs of the node image, and words of the shell, that need no table: each is called in a few
+# simple ways.
 _OTHERS = """
 containerd dpkg dpkg-deb eval mktemp trap
 [ awk base64 break cat cd chmod cmp command continue cp curl cut date df du echo exit fallocate false find grep hostname
@@ -90,26 +94,36 @@ timeout touch tr true umask umount unshare wait wc kubedrill-at-once kubedrill-b
 find findmnt mountpoint realpath systemd-detect-virt shift ip6tables
 basename dpkg-query id ldconfig nsenter ss ssh ssh-keygen systemd-sysusers comm flock conntrack tac nping env sh
 busctl
-"""
-# The phases in the order of `kubeadm init --help` and `kubeadm join --help`, which hides check-etcd.
+"""  # noqa: E501
+# The phases in the order of `kubeadm init --help` and `kubeadm join --help`, which hides
+# check-etcd.
 _PHASES = {
-    "init": "preflight certs kubeconfig etcd control-plane/apiserver control-plane/controller-manager "
-    "control-plane/scheduler kubelet-start wait-control-plane upload-config upload-certs mark-control-plane "
+    "init": "preflight certs kubeconfig etcd control-plane/apiserver "
+    "control-plane/controller-manager "
+    "control-plane/scheduler kubelet-start wait-control-plane upload-config upload-certs "
+    "mark-control-plane "
     "bootstrap-token kubelet-finalize addon/coredns addon/kube-proxy show-join-command",
     "join": "preflight control-plane-prepare/download-certs control-plane-prepare/certs "
-    "control-plane-prepare/kubeconfig control-plane-prepare/control-plane check-etcd kubelet-start etcd-join "
+    "control-plane-prepare/kubeconfig control-plane-prepare/control-plane check-etcd "
+    "kubelet-start etcd-join "
     "kubelet-wait-bootstrap control-plane-join wait-control-plane",
 }
-# Words before a command, words instead of one, and commands with the number of words before another command.
+# Words before a command, words instead of one, and commands with the number of words before another
+# command.
 _BEFORE = {"!", "{", "do", "elif", "else", "exec", "if", "then", "until", "while"}
 _INSTEAD = {":", "}", "case", "done", "esac", "fi", "for"}
 _AROUND = {"crictl exec": 3, "setsid": 1, "time": 1, "timeout": 2, "unshare --mount": 2}
-# In scripts: a comment, the beginning of a function, and arithmetic with up to two pairs of parentheses in it.
-_NO_COMMAND = re.compile(r"^\s*#.*|\w+\(\)|\$\(\((?:[^()]|\((?:[^()]|\([^()]*\))*\))*\)\)", re.MULTILINE)
+# In scripts: a comment, the beginning of a function, and arithmetic with up to two pairs of
+# parentheses in it.
+_NO_COMMAND = re.compile(
+    r"^\s*#.*|\w+\(\)|\$\(\((?:[^()]|\((?:[^()]|\([^()]*\))*\))*\)\)", re.MULTILINE
+)
 
 
 def check(argv: Sequence[str]) -> None:
-    """Raise AssertionError if a node has no such program, or the program does not know its arguments."""
+    """Raise AssertionError if a node has no such program,
+    or the program does not know its arguments.
+    """
     for command in commands(argv):
         if problem := _problem(command):
             advice = f"if a node has it (see its --help), add it to {Path(__file__).name}"
@@ -122,9 +136,13 @@ def phases(argv: Sequence[str]) -> set[str]:
         return set()
     known = _PHASES[argv[1]].split()
     if argv[2] == "phase":
-        named = "/".join(itertools.takewhile(lambda word: not word.startswith("-"), argv[3:])).removesuffix("/all")
+        named = "/".join(
+            itertools.takewhile(lambda word: not word.startswith("-"), argv[3:])
+        ).removesuffix("/all")
         return {one for one in known if f"{one}/".startswith(f"{named}/")}
-    skipped = {name for word in argv if word.startswith("--skip-phases=") for name in word[14:].split(",")}
+    skipped = {
+        name for word in argv if word.startswith("--skip-phases=") for name in word[14:].split(",")
+    }
     assert skipped <= {*known}, f"kubeadm has no phases {skipped - {*known}}"
     return {*known} - skipped
 
@@ -143,7 +161,11 @@ def _problem(command: Sequence[str]) -> str:
     """Return what is wrong with a command, as its program would say it; empty if nothing is."""
     program, *words = command
     if program not in {one.split()[0] for one in _flags()}:
-        return "" if "/" in program or "$" in program or program in _OTHERS.split() else f"{program}: not found"
+        return (
+            ""
+            if "/" in program or "$" in program or program in _OTHERS.split()
+            else f"{program}: not found"
+        )
     left, flags, named = iter(words), dict(_flags().get(program, {})), program
     for word in left:
         flag = word.partition("=")[0]
@@ -161,14 +183,21 @@ def _problem(command: Sequence[str]) -> str:
 
 
 def commands(argv: Sequence[str]) -> Iterator[Sequence[str]]:
-    """Return a command and all that it contains: those of a shell script, or the one that runs in a container."""
+    """Return a command and all that it contains: those of a shell script,
+    or the one that runs in a container.
+    """
     if [*argv] == ["sh"]:  # with its script as input
         return
     if argv[0] in ("sh", "bash") and argv[1] == "-c":
         own = re.findall(r"(\w+)\(\)", argv[2])
-        yield from itertools.chain.from_iterable(commands(one) for one in _script(argv[2]) if one[0] not in own)
+        yield from itertools.chain.from_iterable(
+            commands(one) for one in _script(argv[2]) if one[0] not in own
+        )
         return
-    count = next((count for first, count in _AROUND.items() if f"{' '.join(argv)} ".startswith(f"{first} ")), len(argv))
+    count = next(
+        (count for first, count in _AROUND.items() if f"{' '.join(argv)} ".startswith(f"{first} ")),
+        len(argv),
+    )
     yield argv[:count]
     if argv[count:]:
         yield from commands(argv[count:])
@@ -178,7 +207,9 @@ def commands(argv: Sequence[str]) -> Iterator[Sequence[str]]:
 
 def _script(text: str) -> Iterator[list[str]]:
     """Return the commands of a shell script, but not those within double quotes."""
-    lexer = shlex.shlex(_NO_COMMAND.sub("", text.replace("\\\n", " ")), posix=True, punctuation_chars="();<>|&\n")
+    lexer = shlex.shlex(
+        _NO_COMMAND.sub("", text.replace("\\\n", " ")), posix=True, punctuation_chars="();<>|&\n"
+    )
     lexer.whitespace, lexer.whitespace_split, lexer.commenters = " \t", True, ""
     around: list[list[str]] = []
     words: list[str] = []
@@ -193,7 +224,11 @@ def _script(text: str) -> Iterator[list[str]]:
                     around.append(words)
                     words = []
                     continue
-                found = list(itertools.dropwhile(lambda word: word in _BEFORE or re.match(r"\w+=|\d$", word), words))
+                found = list(
+                    itertools.dropwhile(
+                        lambda word: word in _BEFORE or re.match(r"\w+=|\d$", word), words
+                    )
+                )
                 if found and found[0] not in _INSTEAD:
                     yield found
                 words = around.pop() if sign == ")" and around else []

@@ -1,4 +1,6 @@
-"""Images whose layers have exactly the given entries, or random ones as any builder may write them."""
+"""Images whose layers have exactly the given entries,
+or random ones as any builder may write them.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +19,9 @@ from kubedrill.host import processor
 from kubedrill.images.formats import oci
 
 Entry = tuple[tarfile.TarInfo, bytes]
-_BIND_LOW_PORTS = struct.pack("<5I", 0x02000001, 1 << 10, 0, 0, 0).decode("utf-8", "surrogateescape")
+_BIND_LOW_PORTS = struct.pack("<5I", 0x02000001, 1 << 10, 0, 0, 0).decode(
+    "utf-8", "surrogateescape"
+)
 _NAMES = ("a", "b", "tmp", "c d", "é", "-e", "f\\n", "g" * 120)
 _OWNERS = (0, 0, 999, 1000, 3_000_000)
 _MODES = (0o755, 0o700, 0o1777, 0o2775, 0o4755, 0o644, 0o555, 0)
@@ -36,15 +40,31 @@ def directory(name: str, **fields: object) -> Entry:
     return entry(name, tarfile.DIRTYPE, **fields)
 
 
-def write(file: Path, name: str, layers: Sequence[Sequence[Entry]], *, zipped: bool = False, user: str = "") -> str:
+def write(
+    file: Path,
+    name: str,
+    layers: Sequence[Sequence[Entry]],
+    *,
+    zipped: bool = False,
+    user: str = "",
+) -> str:
     """Write an OCI archive, and return the digest of its manifest."""
     tars = [tar_bytes(layer) for layer in layers]
     blobs = [gzip.compress(layer, 1) for layer in tars] if zipped else tars
     rootfs = {"type": "layers", "diff_ids": list(map(oci.digest, tars))}
-    about = {"architecture": processor.of_nodes(), "os": "linux", "config": {"User": user}, "rootfs": rootfs}
+    about = {
+        "architecture": processor.of_nodes(),
+        "os": "linux",
+        "config": {"User": user},
+        "rootfs": rootfs,
+    }
     config = json.dumps(about).encode()
     parts = [oci.descriptor(oci.LAYER + "+gzip" * zipped, blob) for blob in blobs]
-    top = {"schemaVersion": 2, "mediaType": oci.MANIFEST, "config": oci.descriptor(oci.CONFIG, config)}
+    top = {
+        "schemaVersion": 2,
+        "mediaType": oci.MANIFEST,
+        "config": oci.descriptor(oci.CONFIG, config),
+    }
     manifest = json.dumps({**top, "layers": parts}).encode()
     with tarfile.open(file, "w") as tar:
         oci.begin(tar, [(name, oci.descriptor(oci.MANIFEST, manifest))])
@@ -54,7 +74,10 @@ def write(file: Path, name: str, layers: Sequence[Sequence[Entry]], *, zipped: b
 
 
 def layers_of(seed: int) -> list[list[Entry]]:
-    """Layers that containerd accepts. With an odd seed they are untidy: parents lack, and paths repeat."""
+    """Layers that containerd accepts.
+
+    With an odd seed they are untidy: parents lack, and paths repeat.
+    """
     chance = random.Random(seed)
     paths: list[str] = []
     return [
@@ -63,8 +86,13 @@ def layers_of(seed: int) -> list[list[Entry]]:
     ]
 
 
-def _layer(chance: random.Random, earlier: list[str], *, is_tidy: bool, is_lowest: bool) -> list[Entry]:
-    """`earlier` has the paths of all layers so far. Most entries are for one of them, or beside one."""
+def _layer(
+    chance: random.Random, earlier: list[str], *, is_tidy: bool, is_lowest: bool
+) -> list[Entry]:
+    """`earlier` has the paths of all layers so far.
+
+    Most entries are for one of them, or beside one.
+    """
     prefix = chance.choice(("", "./", "/"))
     entries = [directory("./", **_metadata(chance))] if chance.random() < 0.3 else []
     kinds: dict[str, bytes] = {}
@@ -73,7 +101,9 @@ def _layer(chance: random.Random, earlier: list[str], *, is_tidy: bool, is_lowes
         parts = parts[: chance.randint(0, 3)] + chance.choices(_NAMES, k=chance.randint(0, 1))
         path = "/".join(parts) or chance.choice(_NAMES)
         parents = ["/".join(parts[:depth]) for depth in range(1, len(parts))]
-        is_blocked = any(kinds.get(parent, tarfile.DIRTYPE) != tarfile.DIRTYPE for parent in parents)
+        is_blocked = any(
+            kinds.get(parent, tarfile.DIRTYPE) != tarfile.DIRTYPE for parent in parents
+        )
         if is_blocked or (path in kinds and (is_tidy or kinds[path] != tarfile.REGTYPE)):
             continue
         for parent in parents:
@@ -101,13 +131,24 @@ def _entries(chance: random.Random, prefix: str, path: str, *, may_delete: bool)
     if kind in ("directory", "emptied"):
         return [directory(name, **fields), *([entry(f"{name}/.wh..wh..opq")] * (kind == "emptied"))]
     if kind == "symlink":
-        return [entry(name, tarfile.SYMTYPE, linkname=chance.choice(("/nowhere", "../none", "none")), **fields)]
+        return [
+            entry(
+                name,
+                tarfile.SYMTYPE,
+                linkname=chance.choice(("/nowhere", "../none", "none")),
+                **fields,
+            )
+        ]
     if kind == "fifo":
         return [entry(name, tarfile.FIFOTYPE, **fields)]
     if chance.random() < 0.3:
         fields["pax_headers"] = {"SCHILY.xattr.security.capability": _BIND_LOW_PORTS}
     file = entry(name, data=chance.randbytes(chance.randint(0, 2000)), **fields)
-    return [file, entry(f"{name}-link", tarfile.LNKTYPE, linkname=name, **fields)] if kind == "hard link" else [file]
+    return (
+        [file, entry(f"{name}-link", tarfile.LNKTYPE, linkname=name, **fields)]
+        if kind == "hard link"
+        else [file]
+    )
 
 
 def _metadata(chance: random.Random, *, attributes: bool = False) -> dict[str, object]:

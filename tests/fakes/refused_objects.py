@@ -1,4 +1,6 @@
-"""Objects that the API refuses, each with the field and the words for it; and some that it takes."""
+"""Objects that the API refuses, each with the field and the words for it;
+and some that it takes.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +20,10 @@ CLAIM = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage":
 
 
 def rolling(surge: object, unavailable: object) -> dict:
-    return edit(WEB, {"spec.strategy": {"rollingUpdate": {"maxSurge": surge, "maxUnavailable": unavailable}}})
+    return edit(
+        WEB,
+        {"spec.strategy": {"rollingUpdate": {"maxSurge": surge, "maxUnavailable": unavailable}}},
+    )
 
 
 def with_cpu(request: object, limit: object) -> dict:
@@ -27,11 +32,19 @@ def with_cpu(request: object, limit: object) -> dict:
 
 
 REFUSED = [
-    (edit(BUDGET, {"apiVersion": "policy/v1beta1"}), "apiVersion", "must be policy/v1, not policy/v1beta1"),
+    (
+        edit(BUDGET, {"apiVersion": "policy/v1beta1"}),
+        "apiVersion",
+        "must be policy/v1, not policy/v1beta1",
+    ),
     (edit(WEB, {"apiVersion": "v1"}), "apiVersion", "must be apps/v1"),
     (edit(WEB, {"apiVersion": "apps.k8s.io/v1"}), "apiVersion", "must be apps/v1"),
     (edit(WEB, {"apiVersion": "extensions/v1beta1"}), "apiVersion", "must be apps/v1"),
-    (edit(SCALER, {"apiVersion": "autoscaling/v2beta2"}), "apiVersion", "autoscaling/v1 or autoscaling/v2"),
+    (
+        edit(SCALER, {"apiVersion": "autoscaling/v2beta2"}),
+        "apiVersion",
+        "autoscaling/v1 or autoscaling/v2",
+    ),
     (make("policy/v1beta1", "PodSecurityPolicy"), "kind", "the kind PodSecurityPolicy"),
     (make("networking.k8s.io/v1", "Ingres"), "kind", "the kind Ingres"),
     (edit(WEB, {"spec.replica": 2}), "spec.replica", "there is no field spec.replica"),
@@ -43,16 +56,28 @@ REFUSED = [
     (edit(WEB, {f"{POD}.tolerations": {}}), f"{POD}.tolerations", "must be a list"),
     (edit(WEB, {f"{POD}.securityContext": []}), f"{POD}.securityContext", "keys and values"),
     (edit(WEB, {f"{APP}.env": [{"name": "A", "value": 1}]}), f"{FIRST}.env[0].value", "in quotes"),
-    (edit(WEB, {f"{APP}.resources": {"limits": {"memory": "1GB"}}}), f"{FIRST}.resources.limits.memory", "quantity"),
+    (
+        edit(WEB, {f"{APP}.resources": {"limits": {"memory": "1GB"}}}),
+        f"{FIRST}.resources.limits.memory",
+        "quantity",
+    ),
     (edit(WEB, {f"{APP}.ports.0.containerPort": 0}), f"{FIRST}.ports", "1 to 65535"),
     (edit(WEB, {f"{APP}.ports.0.name": "a" * 16}), f"{FIRST}.ports", "up to 15"),
     (edit(WEB, {f"{POD}.containers": [CONTAINER] * 2}), f"{POD}.containers[1]", "two containers"),
     (edit(WEB, {f"{APP}.image": None}), f"{FIRST}.image", "has no image"),
     (edit(WEB, {f"{POD}.restartPolicy": "Never"}), f"{POD}.restartPolicy", "must be Always"),
     (edit(WEB, {SLEEP: 31}), f"{FIRST}.lifecycle", "longer than the grace period"),
-    (edit(WEB, {f"{POD}.terminationGracePeriodSeconds": 4}), f"{FIRST}.lifecycle", "longer than the grace period"),
+    (
+        edit(WEB, {f"{POD}.terminationGracePeriodSeconds": 4}),
+        f"{FIRST}.lifecycle",
+        "longer than the grace period",
+    ),
     (with_cpu("1100m", 1), f"{FIRST}.resources", "more cpu than its limit"),
-    (edit(WEB, {f"{APP}.readinessProbe.httpGet.port": "8080"}), f"{FIRST}.readinessProbe", "in quotes"),
+    (
+        edit(WEB, {f"{APP}.readinessProbe.httpGet.port": "8080"}),
+        f"{FIRST}.readinessProbe",
+        "in quotes",
+    ),
     (MOUNTING, f"{FIRST}.volumeMounts", "no volume data"),
     (edit(rolling(1, 1), {"spec.strategy.type": "Recreate"}), "spec.strategy", "Recreate"),
     (rolling(0, "0%"), "spec.strategy", "both be 0"),
@@ -64,20 +89,62 @@ REFUSED = [
     (edit(BUDGET, {"spec.minAvailable": 1}), "spec.minAvailable", "both"),
     (edit(SCALER, {"spec.minReplicas": 2}), "spec.maxReplicas", "below"),
     ({**make("v1", "ConfigMap"), "data": {"on": True}}, "data.on", "in quotes"),
-    (edit(SERVICE, {"spec.ports": [HTTP, {**HTTP, "name": "b"}]}), "spec.ports", "80/TCP stands twice"),
-    (edit(WEB, {f"{APP}.ports": [{"name": "a", "containerPort": n} for n in (1, 2)]}), f"{FIRST}.ports", "twice"),
-    (edit(WEB, {f"{APP}.env": [{**VARIABLE, "value": "a"}]}), f"{FIRST}.env[0]", "exclude each other"),
-    (edit(WEB, {f"{APP}.readinessProbe.tcpSocket": {"port": 1}}), f"{FIRST}.readinessProbe", "exclude"),
-    (edit(WEB, {f"{APP}.lifecycle.preStop.exec": {"command": ["a"]}}), f"{FIRST}.lifecycle", "exclude"),
-    (edit(WEB, {f"{APP}.envFrom": [{"secretRef": DATA, "configMapRef": DATA}]}), f"{FIRST}.envFrom", "exclude"),
+    (
+        edit(SERVICE, {"spec.ports": [HTTP, {**HTTP, "name": "b"}]}),
+        "spec.ports",
+        "80/TCP stands twice",
+    ),
+    (
+        edit(WEB, {f"{APP}.ports": [{"name": "a", "containerPort": n} for n in (1, 2)]}),
+        f"{FIRST}.ports",
+        "twice",
+    ),
+    (
+        edit(WEB, {f"{APP}.env": [{**VARIABLE, "value": "a"}]}),
+        f"{FIRST}.env[0]",
+        "exclude each other",
+    ),
+    (
+        edit(WEB, {f"{APP}.readinessProbe.tcpSocket": {"port": 1}}),
+        f"{FIRST}.readinessProbe",
+        "exclude",
+    ),
+    (
+        edit(WEB, {f"{APP}.lifecycle.preStop.exec": {"command": ["a"]}}),
+        f"{FIRST}.lifecycle",
+        "exclude",
+    ),
+    (
+        edit(WEB, {f"{APP}.envFrom": [{"secretRef": DATA, "configMapRef": DATA}]}),
+        f"{FIRST}.envFrom",
+        "exclude",
+    ),
     (edit(WEB, {f"{POD}.volumes": [DATA, DATA]}), f"{POD}.volumes", "twice"),
-    (edit(WEB, {f"{POD}.volumes": [{**DATA, "emptyDir": {}, "configMap": DATA}]}), f"{POD}.volumes", "exclude"),
-    (edit(WEB, {f"{POD}.volumes": [DATA], f"{APP}.volumeMounts": [MOUNT] * 2}), f"{FIRST}.volumeMounts", "twice"),
-    (edit(WEB, {f"{POD}.initContainers": [INIT]}), f"{POD}.initContainers[0].volumeMounts", "no volume"),
+    (
+        edit(WEB, {f"{POD}.volumes": [{**DATA, "emptyDir": {}, "configMap": DATA}]}),
+        f"{POD}.volumes",
+        "exclude",
+    ),
+    (
+        edit(WEB, {f"{POD}.volumes": [DATA], f"{APP}.volumeMounts": [MOUNT] * 2}),
+        f"{FIRST}.volumeMounts",
+        "twice",
+    ),
+    (
+        edit(WEB, {f"{POD}.initContainers": [INIT]}),
+        f"{POD}.initContainers[0].volumeMounts",
+        "no volume",
+    ),
 ]
 ACCEPTED = [
     edit(SERVICE, {"spec.ports": [HTTP, {**HTTP, "name": "b", "protocol": "UDP"}]}),
-    edit(WEB, {f"{APP}.env": [{**VARIABLE, "value": ""}, VARIABLE], f"{APP}.ports": [{"containerPort": 1}] * 2}),
+    edit(
+        WEB,
+        {
+            f"{APP}.env": [{**VARIABLE, "value": ""}, VARIABLE],
+            f"{APP}.ports": [{"containerPort": 1}] * 2,
+        },
+    ),
     edit(WEB, {f"{APP}.envFrom": [{"secretRef": DATA, "prefix": "A"}]}),
     edit(WEB, {f"{POD}.initContainers": [INIT], f"{POD}.volumes": [DATA]}),
     BUDGET,
@@ -90,7 +157,11 @@ ACCEPTED = [
     edit(WEB, {f"{APP}.readinessProbe.httpGet.httpHeaders": [{"name": "Accept"}]}),
     edit(MOUNTING, {f"{POD}.volumes": [{"name": "data"}]}),
     edit(
-        MOUNTING, {"kind": "StatefulSet", "spec.volumeClaimTemplates": [{"metadata": {"name": "data"}, "spec": CLAIM}]}
+        MOUNTING,
+        {
+            "kind": "StatefulSet",
+            "spec.volumeClaimTemplates": [{"metadata": {"name": "data"}, "spec": CLAIM}],
+        },
     ),
     edit(SERVICE, {"spec.ports": [{"port": 1, "targetPort": 0, "protocol": ""}]}),
     edit(SERVICE, {"spec.ports": [HTTP, {"name": "last", "port": 65535}]}),

@@ -63,7 +63,9 @@ def requests(
         start = number / 10
         end = start + (0.5 if number in slow else 0.01)
         if number in failed:
-            samples.append(Sample(start, start + 1 if failure == "timeout" else end, "failed", "", failure))
+            samples.append(
+                Sample(start, start + 1 if failure == "timeout" else end, "failed", "", failure)
+            )
         elif number not in unsent:
             samples.append(Sample(start, end, "ok"))
     return samples
@@ -111,7 +113,9 @@ def evidence_of(
     accepted: Sequence[tuple[str, str]] = (),
     **more: Any,
 ) -> Evidence:
-    described = {name: TableRow(name, name, probe.lane, kind=kind) for name, probe in PROBES.items()}
+    described = {
+        name: TableRow(name, name, probe.lane, kind=kind) for name, probe in PROBES.items()
+    }
     names = Rows(tuple(described.values()), PROBES).by_name()
     names["all"] = [row for row in names["all"] if row in rows]
     given = given_limits.parse_within(within, names, [*EVENTS, DRILL])

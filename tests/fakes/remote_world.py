@@ -28,7 +28,9 @@ class FakeLogin(Login):
         super().__init__("shop", SERVER, KUBECONFIG, (Path("/config"),))
         self.__dict__.update(answer=answer, told=[])
 
-    def kubectl(self, *arguments: str, stdin: str | None = None, check: bool = True, timeout: float = 90) -> Result:
+    def kubectl(
+        self, *arguments: str, stdin: str | None = None, check: bool = True, timeout: float = 90
+    ) -> Result:
         """Keep a line and what it was given."""
         line = " ".join(arguments)
         programs.check(("kubectl", *arguments))
@@ -47,9 +49,19 @@ class FakeLogin(Login):
 
 
 def foreign(
-    login: Login, *, image: str = "registry.example/hello:1", pull_secret: str = "", on_nodes: bool = False
+    login: Login,
+    *,
+    image: str = "registry.example/hello:1",
+    pull_secret: str = "",
+    on_nodes: bool = False,
 ) -> ForeignCluster:
     """A managed cluster with two workers."""
-    nodes = tuple(ForeignNode(f"ip-10-0-0-{number}", "worker", f"10.0.0.{number}") for number in (1, 2))
-    spec = ForeignSpec.model_construct(name="shop-at-1234", control_planes=0, workers=2, exact="v1.33.4-eks-1")
-    return ForeignCluster(spec, nodes, 0, login=login, image=image, pull_secret=pull_secret, on_nodes=on_nodes)
+    nodes = tuple(
+        ForeignNode(f"ip-10-0-0-{number}", "worker", f"10.0.0.{number}") for number in (1, 2)
+    )
+    spec = ForeignSpec.model_construct(
+        name="shop-at-1234", control_planes=0, workers=2, exact="v1.33.4-eks-1"
+    )
+    return ForeignCluster(
+        spec, nodes, 0, login=login, image=image, pull_secret=pull_secret, on_nodes=on_nodes
+    )

@@ -1,4 +1,6 @@
-"""Runs that look like real ones: a failover of 150 s with 2.4 s without an API, and one that came to nothing."""
+"""Runs that look like real ones: a failover of 150 s with 2.4 s without an API,
+and one that came to nothing.
+"""
 
 from __future__ import annotations
 
@@ -51,22 +53,64 @@ TROUBLE: Mapping[str, Sequence[tuple[float, float, Outcome, str]]] = {
         (OUTAGE[0] + 1.0, OUTAGE[1] + 0.6, "failed", "etcdserver: leader changed"),
     ],
     "cp-2": [(KILLED, BACK + 9.4, "failed", "connect: no route to host")],
-    "nodeport": [(60.2, 60.6, "failed", "i/o timeout"), (CUT, JOINED - 0.4, "failed", "i/o timeout")],
-    "dns": [(CUT + 0.2, CUT + 1.1, "failed", "SERVFAIL"), (CUT + 1.1, CUT + 3.0, "unknown", "no response within 1 s")],
+    "nodeport": [
+        (60.2, 60.6, "failed", "i/o timeout"),
+        (CUT, JOINED - 0.4, "failed", "i/o timeout"),
+    ],
+    "dns": [
+        (CUT + 0.2, CUT + 1.1, "failed", "SERVFAIL"),
+        (CUT + 1.1, CUT + 3.0, "unknown", "no response within 1 s"),
+    ],
 }
 EVENTS = (
     (44.0, "Lease/kube-scheduler", "LeaderElection", "lab-control-plane-3 became leader"),
     (44.1, "Lease/kube-controller-manager", "LeaderElection", "lab-control-plane-1 became leader"),
-    (81.9, "Node/lab-control-plane-2", "NodeNotReady", "Node lab-control-plane-2 status is now: NodeNotReady"),
-    *((82.0 + i * 0.2, f"Pod/kube-system/proxy-{i}x7kq", "NodeNotReady", "Node is not ready") for i in range(6)),
+    (
+        81.9,
+        "Node/lab-control-plane-2",
+        "NodeNotReady",
+        "Node lab-control-plane-2 status is now: NodeNotReady",
+    ),
+    *(
+        (82.0 + i * 0.2, f"Pod/kube-system/proxy-{i}x7kq", "NodeNotReady", "Node is not ready")
+        for i in range(6)
+    ),
     (91.4, "Node/lab-control-plane-2", "Starting", "Starting kubelet."),
-    (92.0, "Node/lab-control-plane-2", "NodeHasSufficientMemory", "Node lab-control-plane-2 has sufficient memory"),
-    (99.8, "Node/lab-control-plane-2", "NodeReady", "Node lab-control-plane-2 status is now: NodeReady"),
-    *((100.1 + i * 0.7, f"Pod/kube-system/etcd-{i}", "Started", "Started container etcd") for i in range(4)),
-    (109.0, "Pod/default/web-6d4c5b9f8-x2x7q", "Unhealthy", "Readiness probe failed: Get http://10.244.3.9: timeout"),
+    (
+        92.0,
+        "Node/lab-control-plane-2",
+        "NodeHasSufficientMemory",
+        "Node lab-control-plane-2 has sufficient memory",
+    ),
+    (
+        99.8,
+        "Node/lab-control-plane-2",
+        "NodeReady",
+        "Node lab-control-plane-2 status is now: NodeReady",
+    ),
+    *(
+        (100.1 + i * 0.7, f"Pod/kube-system/etcd-{i}", "Started", "Started container etcd")
+        for i in range(4)
+    ),
+    (
+        109.0,
+        "Pod/default/web-6d4c5b9f8-x2x7q",
+        "Unhealthy",
+        "Readiness probe failed: Get http://10.244.3.9: timeout",
+    ),
     (113.2, "Pod/default/web-6d4c5b9f8-x2x7q", "Ready", "Readiness probe succeeded"),
-    (131.0, "Node/lab-worker-1", "NodeHasNoDiskPressure", "Node lab-worker-1 status is now: NodeHasNoDiskPressure"),
-    (140.0, "Node/lab-worker-2", "NodeHasSufficientPID", "Node lab-worker-2 has sufficient PID available"),
+    (
+        131.0,
+        "Node/lab-worker-1",
+        "NodeHasNoDiskPressure",
+        "Node lab-worker-1 status is now: NodeHasNoDiskPressure",
+    ),
+    (
+        140.0,
+        "Node/lab-worker-2",
+        "NodeHasSufficientPID",
+        "Node lab-worker-2 has sufficient PID available",
+    ),
 )
 
 
@@ -77,7 +121,10 @@ def failover() -> tuple[Run, Samples]:
     samples = {lane.name: _sampled(lane, random) for lane in LANES}
     run = Run(
         drill="ha-failover",
-        title="Kill the control plane that leads etcd; the API must come back and no acknowledged write may be lost.",
+        title=(
+            "Kill the control plane that leads etcd; "
+            "the API must come back and no acknowledged write may be lost."
+        ),
         verdict="passed",
         reason="All 4 requirements were met; the API could not be read for 2.4 s.",
         started="2026-11-24T19:56:16+00:00",
@@ -103,10 +150,14 @@ def failover() -> tuple[Run, Samples]:
             )
         ),
         steps=(
-            Step(0.2, "assumptions", "3 control planes and 2 workers are ready; etcd has 3 members."),
+            Step(
+                0.2, "assumptions", "3 control planes and 2 workers are ready; etcd has 3 members."
+            ),
             Step(12.0, "baseline", "30 s without a fault, to compare with."),
             Step(KILLED, "fault", "kill node lab-control-plane-2, which leads etcd", "fault"),
-            Step(44.9, "fault", "The API responds again through the load balancer.", "wait", 30, 2.4),
+            Step(
+                44.9, "fault", "The API responds again through the load balancer.", "wait", 30, 2.4
+            ),
             Step(46.0, "fault", "etcd has a new leader: lab-control-plane-3.", "wait", 3.0, 3.7),
             Step(81.9, "fault", "Kubernetes sees the node as not ready.", "wait", 45, 39.6),
             Step(BACK, "heal", "lab-control-plane-2 is started again.", "heal"),
@@ -140,7 +191,10 @@ def nothing() -> tuple[Run, Samples]:
         drill="ha-failover",
         title="Kill the control plane that leads etcd",
         verdict="inconclusive",
-        reason="An assumption does not hold: etcd has 2 members of 3 (lab-control-plane-3 does not respond).",
+        reason=(
+            "An assumption does not hold: "
+            "etcd has 2 members of 3 (lab-control-plane-3 does not respond)."
+        ),
         started="2026-11-24T20:10:02+00:00",
         duration=4.2,
         cluster={},
@@ -158,41 +212,57 @@ def undecided() -> tuple[Run, Samples]:
     run, samples = failover()
     open_one = Requirement(
         "DNS: no outage longer than 3 s (lab-worker-1 is cut off)",
-        "longest outage 2.80 s, but it may have been 4.10 s, since requests were 1.20 s late; 3 s are allowed",
+        "longest outage 2.80 s, but it may have been 4.10 s, since requests were 1.20 s late; "
+        "3 s are allowed",
         False,
         {"kind": "gap"},
         "busy",
     )
     reason = f"{open_one.text}: {open_one.measured}"
     requirements = (*run.requirements, open_one)
-    return replace(run, verdict="inconclusive", reason=reason, cause="busy", requirements=requirements), samples
+    return replace(
+        run, verdict="inconclusive", reason=reason, cause="busy", requirements=requirements
+    ), samples
 
 
-def measured(lanes: Mapping[ProbeInfo, Sequence[tuple[float, float]]], **fields: Any) -> tuple[Run, Samples]:
-    """A run of 60 s that passed. Each lane fails in its (start, end), and has the product's own figures."""
+def measured(
+    lanes: Mapping[ProbeInfo, Sequence[tuple[float, float]]], **fields: Any
+) -> tuple[Run, Samples]:
+    """A run of 60 s that passed.
+
+    Each lane fails in its (start, end), and has the product's own figures.
+    """
     samples = {}
     for lane, outages in lanes.items():
         starts = [number / 10 for number in range(600)]
         failing = {start for start in starts for first, last in outages if first <= start < last}
-        samples[lane.name] = [Sample(at, at + 0.002, "failed" if at in failing else "ok") for at in starts]
+        samples[lane.name] = [
+            Sample(at, at + 0.002, "failed" if at in failing else "ok") for at in starts
+        ]
     figures = tuple(availability.figures(lane, samples[lane.name], (), 60.0) for lane in lanes)
     run = replace(nothing()[0], verdict="passed", reason="met", duration=60.0, steps=(), phases=())
     return replace(run, lanes=tuple(lanes), figures=figures, **fields), samples
 
 
 def quorum_lost() -> tuple[Run, Samples]:
-    """A run that passed, with limits for its first fault, and 17 s without an API from its second one."""
+    """A run that passed, with limits for its first fault,
+    and 17 s without an API from its second one.
+    """
     outages = {LANES[0]: [(10, 11.2), (30, 47)], LANES[2]: [(10, 11.5), (30.5, 46)]}
     faults = (
         FaultSpan("kill node", "lab-control-plane-1", "etcd leader", 9.9, 20),
         FaultSpan("kill node", "lab-control-plane-2", "two of three", 29.9, 40),
     )
-    run, samples = measured({replace(lane, interval=0.1): its for lane, its in outages.items()}, faults=faults)
+    run, samples = measured(
+        {replace(lane, interval=0.1): its for lane, its in outages.items()}, faults=faults
+    )
     limits = [
         rules.gap(lane.title, figures, 3, (9.9, 20), "while one is down")
         for lane, figures in zip(run.lanes, run.figures, strict=True)
     ]
-    stored = Requirement("every write is stored", "118 acknowledged, 0 lost", True, {"kind": "writes"})
+    stored = Requirement(
+        "every write is stored", "118 acknowledged, 0 lost", True, {"kind": "writes"}
+    )
     return notes.noted(replace(run, requirements=(*limits, stored))), samples
 
 
@@ -202,12 +272,16 @@ def drained() -> tuple[Run, Samples]:
     run, samples = measured({LANES[0]: [], WEB: [(10, 14.5)]}, faults=(fault,), drill="drain")
     limit = rules.gap(WEB.title, run.figures[1], 0, None)
     judged = run_verdict.judge(run_verdict.Ending(), [limit], [])
-    return replace(run, verdict=judged.verdict, reason=judged.reason, requirements=(limit,)), samples
+    return replace(
+        run, verdict=judged.verdict, reason=judged.reason, requirements=(limit,)
+    ), samples
 
 
 def rehearsed() -> tuple[Run, Samples]:
     """A rehearsal with two events and twelve faults. The drain fails."""
-    faults = tuple(FaultSpan("drain", f"lab-worker-{n}", "", 20 + 3 * n, 22 + 3 * n) for n in range(12))
+    faults = tuple(
+        FaultSpan("drain", f"lab-worker-{n}", "", 20 + 3 * n, 22 + 3 * n) for n in range(12)
+    )
     run, samples = measured({LANES[0]: [], WEB: [(21, 25.5)]}, faults=faults, drill="rehearse")
     limits = []
     for event, between in (("rollout", (5, 19)), ("drain", (20, 58))):
@@ -219,7 +293,9 @@ def rehearsed() -> tuple[Run, Samples]:
         Cell("default/web", "drain", "failed", 380, 45, 4.5, missed=("downtime",), allowed=allowed),
     )
     reason = "1 ok, 1 failed of 2 cells"
-    return replace(run, verdict="failed", reason=reason, requirements=tuple(limits), cells=cells), samples
+    return replace(
+        run, verdict="failed", reason=reason, requirements=tuple(limits), cells=cells
+    ), samples
 
 
 def _sampled(lane: ProbeInfo, random: Random) -> tuple[Sample, ...]:
@@ -228,12 +304,18 @@ def _sampled(lane: ProbeInfo, random: Random) -> tuple[Sample, ...]:
         start = 12 + number * lane.interval + random.random() * 0.004
         if lane.name == "dns" and 70 < start < 72.5:
             continue  # The sampler itself stood still.
-        trouble = next((item for item in TROUBLE.get(lane.name, ()) if item[0] <= start < item[1]), None)
+        trouble = next(
+            (item for item in TROUBLE.get(lane.name, ()) if item[0] <= start < item[1]), None
+        )
         took = 0.003 * math.exp(random.gauss(0, 0.5)) * (3 if KILLED < start < BACK else 1)
         if trouble:
             samples.append(Sample(start, start + 0.001, trouble[2], trouble[3]))
         else:
-            pod = random.choice(["web-6d4c5b9f8-x2x7q", "web-6d4c5b9f8-9kk2p"]) if lane.kind == "service" else ""
+            pod = (
+                random.choice(["web-6d4c5b9f8-x2x7q", "web-6d4c5b9f8-9kk2p"])
+                if lane.kind == "service"
+                else ""
+            )
             samples.append(Sample(start, start + took, "ok", pod))
     return tuple(samples)
 
@@ -241,10 +323,20 @@ def _sampled(lane: ProbeInfo, random: Random) -> tuple[Sample, ...]:
 def _figures(lane: ProbeInfo, samples: Sequence[Sample]) -> ProbeFigures:
     windows = tuple((start, end) for start, end, *_ in TROUBLE.get(lane.name, ()))
     latency = {}
-    for period, start, end in (("before", 0.0, KILLED), ("during", KILLED, BACK), ("after", BACK, END)):
-        took = sorted(s.end - s.start for s in samples if s.outcome == "ok" and start <= s.start < end)
+    for period, start, end in (
+        ("before", 0.0, KILLED),
+        ("during", KILLED, BACK),
+        ("after", BACK, END),
+    ):
+        took = sorted(
+            s.end - s.start for s in samples if s.outcome == "ok" and start <= s.start < end
+        )
         if took:
-            latency[period] = {"p50": took[len(took) // 2], "p95": took[len(took) * 95 // 100], "max": took[-1]}
+            latency[period] = {
+                "p50": took[len(took) // 2],
+                "p95": took[len(took) * 95 // 100],
+                "max": took[-1],
+            }
     return ProbeFigures(
         lane=lane.name,
         samples=len(samples),

@@ -9,7 +9,14 @@ from kubedrill.system import shell
 
 
 def git(directory: Path, *arguments: str) -> str:
-    settings = ["-c", "user.name=test", "-c", "user.email=test@example.com", "-c", "commit.gpgSign=false"]
+    settings = [
+        "-c",
+        "user.name=test",
+        "-c",
+        "user.email=test@example.com",
+        "-c",
+        "commit.gpgSign=false",
+    ]
     return shell.run(["git", *settings, *arguments], cwd=directory).stdout
 
 

@@ -33,7 +33,9 @@ OK = Result(0, "", "")
 KUBELET = StopUnit("worker-1", "kubelet")
 LANE = ProbeInfo("api-read", "API read", 0.1, "read", "new")
 SAMPLES = (Sample(0.0, 0.1, "ok"), Sample(0.1, 0.2, "failed", "refused"), Sample(0.2, 0.3, "ok"))
-FIGURES = ProbeFigures("api-read", 3, 1, 0, 0.2, 0.2, ((0.1, 0.3),), {"before": {"p50": 0.1, "p95": 0.1, "max": 0.1}})
+FIGURES = ProbeFigures(
+    "api-read", 3, 1, 0, 0.2, 0.2, ((0.1, 0.3),), {"before": {"p50": 0.1, "p95": 0.1, "max": 0.1}}
+)
 
 
 class World:
@@ -48,7 +50,9 @@ class World:
         self.broken: Callable[[Call], Result | None] = lambda _call: None
         self.provider = FakeProvider(script=self.answer)
         self.cluster = self.provider.lab(1, 1)
-        FakeKubernetes.put(self.provider.node("lab-control-plane-1"), "/etc/kubernetes/admin.conf", ADMIN)
+        FakeKubernetes.put(
+            self.provider.node("lab-control-plane-1"), "/etc/kubernetes/admin.conf", ADMIN
+        )
         self.stopped = False
         self.waited: list[tuple[float, float]] = []
         self.throttled: list[tuple[float, float]] = []
@@ -71,7 +75,9 @@ class World:
         return OK
 
     def run(self, body: Callable[[Lab], None], slow: bool = False) -> tuple[Run, Path]:
-        return runner.run(Scenario("a-drill", "A title.", "", body), self.cluster, Console(), slow=slow)
+        return runner.run(
+            Scenario("a-drill", "A title.", "", body), self.cluster, Console(), slow=slow
+        )
 
     def reports(self) -> list[Path]:
         return list(runner.runs().rglob("report.json"))
@@ -101,7 +107,14 @@ def monitor_of(world: World) -> type:
         """One lane."""
 
         def __init__(
-            self, cluster: Cluster, run: str, now: object, started: float, folder: Path, kubectl: Any, clock: object
+            self,
+            cluster: Cluster,
+            run: str,
+            now: object,
+            started: float,
+            folder: Path,
+            kubectl: Any,
+            clock: object,
         ) -> None:
             assert run.startswith("a-drill-")
             world.runs.append(run)
@@ -200,7 +213,9 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> World:
     monkeypatch.setattr(caretaker, "status", SimpleNamespace(cluster_status=made.status))
     monkeypatch.setattr(caretaker, "logs", SimpleNamespace(collect=made.collect))
     monkeypatch.setattr(
-        runner, "report", SimpleNamespace(write=made.write, index=lambda _: made.did.append("index of all"))
+        runner,
+        "report",
+        SimpleNamespace(write=made.write, index=lambda _: made.did.append("index of all")),
     )
     return made
 

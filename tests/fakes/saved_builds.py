@@ -14,7 +14,11 @@ from kubedrill.images.saved.saved_build import Description
 
 def built(node_image: str, volume: str, kubernetes: str = "v1.34.3") -> Built:
     """A build of these names."""
-    return Built(node_image, Store(volume, kubernetes, "3.6.0", None, "flannel:1", "pause:1", ("pause:1",)), "modules")
+    return Built(
+        node_image,
+        Store(volume, kubernetes, "3.6.0", None, "flannel:1", "pause:1", ("pause:1",)),
+        "modules",
+    )
 
 
 def description(of: Built | None = None, **fields: object) -> Description:

@@ -40,7 +40,11 @@ class Built:
     def config(self) -> bytes:
         """As all tools write it."""
         ids = [f"sha256:{sha(layer)}" for layer in self.layers]
-        about = {"architecture": self.architecture, "os": self.os, "rootfs": {"type": "layers", "diff_ids": ids}}
+        about = {
+            "architecture": self.architecture,
+            "os": self.os,
+            "rootfs": {"type": "layers", "diff_ids": ids},
+        }
         return json.dumps(about).encode()
 
 
@@ -57,10 +61,22 @@ def tar(files: Mapping[str, bytes], links: Mapping[str, str] | None = None) -> b
 
 
 def of_docker_24(image: Built, tags: list[str] | None) -> bytes:
-    """`docker save` before version 25: a folder for each layer; one that is there already is a link."""
+    """`docker save` before version 25: a folder for each layer;
+    one that is there already is a link.
+    """
     first, second = image.layers
-    listed = [{"Config": f"{sha(image.config)}.json", "RepoTags": tags, "Layers": ["aa/layer.tar", "bb/layer.tar"]}]
-    files = {"aa/VERSION": b"1.0", f"{sha(image.config)}.json": image.config, "manifest.json": dumped(listed)}
+    listed = [
+        {
+            "Config": f"{sha(image.config)}.json",
+            "RepoTags": tags,
+            "Layers": ["aa/layer.tar", "bb/layer.tar"],
+        }
+    ]
+    files = {
+        "aa/VERSION": b"1.0",
+        f"{sha(image.config)}.json": image.config,
+        "manifest.json": dumped(listed),
+    }
     if first == second:
         return tar({**files, "aa/layer.tar": first}, {"bb/layer.tar": "../aa/layer.tar"})
     return tar({**files, "aa/layer.tar": first, "bb/layer.tar": second})
@@ -69,20 +85,40 @@ def of_docker_24(image: Built, tags: list[str] | None) -> bytes:
 def of_docker_25(image: Built, tags: list[str] | None) -> bytes:
     """`docker save` of version 25.0: both formats, but the manifest of OCI has no layers."""
     files = {blob(data): data for data in (image.config, *image.layers)}
-    listed = [{"Config": blob(image.config), "RepoTags": tags, "Layers": [blob(layer) for layer in image.layers]}]
-    manifest = dumped({"schemaVersion": 2, "mediaType": MANIFEST, "config": about(image.config), "layers": []})
+    listed = [
+        {
+            "Config": blob(image.config),
+            "RepoTags": tags,
+            "Layers": [blob(layer) for layer in image.layers],
+        }
+    ]
+    manifest = dumped(
+        {"schemaVersion": 2, "mediaType": MANIFEST, "config": about(image.config), "layers": []}
+    )
     entries = [
         {**about(manifest), "annotations": {"io.containerd.image.name": f"docker.io/library/{tag}"}}
         for tag in tags or ()
     ]
-    return tar({**files, blob(manifest): manifest, **layout(entries or None), "manifest.json": dumped(listed)})
+    return tar(
+        {
+            **files,
+            blob(manifest): manifest,
+            **layout(entries or None),
+            "manifest.json": dumped(listed),
+        }
+    )
 
 
 def of_podman(image: Built, tags: list[str]) -> bytes:
-    """podman, buildah and skopeo as docker-archive: layers in the root, and links to them for old programs."""
+    """podman, buildah and skopeo as docker-archive: layers in the root,
+    and links to them for old programs.
+    """
     names = [f"{sha(layer)}.tar" for layer in image.layers]
     listed = [{"Config": f"{sha(image.config)}.json", "RepoTags": tags, "Layers": names}]
-    files = {**dict(zip(names, image.layers, strict=True)), f"{sha(image.config)}.json": image.config}
+    files = {
+        **dict(zip(names, image.layers, strict=True)),
+        f"{sha(image.config)}.json": image.config,
+    }
     links = {f"old{number}/layer.tar": f"../{name}" for number, name in enumerate(names)}
     return tar({**files, "manifest.json": dumped(listed), "repositories": b"{}"}, links)
 
@@ -93,21 +129,36 @@ def of_ko(image: Built, tags: list[str]) -> bytes:
     names = [f"{sha(layer)}.tar.gz" for layer in layers]
     config = f"sha256:{sha(image.config)}"
     listed = [{"Config": config, "RepoTags": tags, "Layers": names}]
-    return tar({config: image.config, **dict(zip(names, layers, strict=True)), "manifest.json": dumped(listed)})
+    return tar(
+        {
+            config: image.config,
+            **dict(zip(names, layers, strict=True)),
+            "manifest.json": dumped(listed),
+        }
+    )
 
 
 def oci(image: Built) -> tuple[Files, dict[str, Any]]:
     """The blobs of an image with compressed layers, and its descriptor."""
     layers = [gzip.compress(layer, mtime=0) for layer in image.layers]
     kind = "application/vnd.oci.image.layer.v1.tar+gzip"
-    parts = {"config": about(image.config), "layers": [{**about(layer), "mediaType": kind} for layer in layers]}
+    parts = {
+        "config": about(image.config),
+        "layers": [{**about(layer), "mediaType": kind} for layer in layers],
+    }
     manifest = dumped({"schemaVersion": 2, "mediaType": MANIFEST, **parts})
     found = {blob(data): data for data in (image.config, *layers, manifest)}
-    return found, {**about(manifest), "platform": {"architecture": image.architecture, "os": image.os}}
+    return found, {
+        **about(manifest),
+        "platform": {"architecture": image.architecture, "os": image.os},
+    }
 
 
 def of_several(*images: Built, without: tuple[str, ...] = ()) -> tuple[Files, dict[str, Any]]:
-    """The blobs of an index of platforms, and its descriptor. The architectures in `without` lack their blobs."""
+    """The blobs of an index of platforms, and its descriptor.
+
+    The architectures in `without` lack their blobs.
+    """
     files: Files = {}
     entries = []
     for image in images:
@@ -124,7 +175,9 @@ def layout(entries: list[dict[str, Any]] | None) -> Files:
     return {"oci-layout": b'{"imageLayoutVersion": "1.0.0"}', "index.json": dumped(index)}
 
 
-def called(entry: dict[str, Any], name: str, key: str = "org.opencontainers.image.ref.name") -> dict[str, Any]:
+def called(
+    entry: dict[str, Any], name: str, key: str = "org.opencontainers.image.ref.name"
+) -> dict[str, Any]:
     """A descriptor with a name: podman, buildah and skopeo write only this one."""
     return {**entry, "annotations": {key: name}}
 
@@ -138,7 +191,9 @@ def folder(files: Files, place: Path) -> Path:
 
 
 def read(archive: Path) -> dict[str, tuple[str, tuple[str, ...]]]:
-    """{name: architecture and texts} of the images in an OCI archive, whose digests and sizes must be right."""
+    """{name: architecture and texts} of the images in an OCI archive,
+    whose digests and sizes must be right.
+    """
     with tarfile.open(archive) as packed:
         held = {member.name: packed.extractfile(member).read() for member in packed}  # type: ignore[union-attr]
     used = {"oci-layout", "index.json"}

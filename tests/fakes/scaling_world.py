@@ -72,7 +72,11 @@ class World:
         if "jsonpath={.data.ClusterConfiguration}" in call.line:
             return Result(0, CONFIGURATION, "")
         if call.argv[:3] == ("kubectl", "get", "node"):
-            return Result(0, f"node/{call.argv[3]}\n" if call.argv[3] in self.kubernetes.registered else "", "")
+            return Result(
+                0,
+                f"node/{call.argv[3]}\n" if call.argv[3] in self.kubernetes.registered else "",
+                "",
+            )
         if call.argv[0] == "curl":
             return Result(0, "ok", "")
         if "endpointslice" in call.argv:
@@ -110,7 +114,9 @@ class World:
         text = self.provider.node("lab-load-balancer").text(loadbalancer.CONFIG_PATH)
         text = text.partition("\nbackend last-resort")[0]
         return [
-            line.split()[1] for line in text.splitlines() if line.strip().startswith("server lab") and " check " in line
+            line.split()[1]
+            for line in text.splitlines()
+            if line.strip().startswith("server lab") and " check " in line
         ]
 
     def order(self, *beginnings: str) -> list[str]:
@@ -146,6 +152,8 @@ def fresh(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> World:
         monkeypatch.setattr(module, "Kube", api)
     monkeypatch.setattr(lifecycle, "look", lambda api: lifecycle.Seen(api.cluster(), {}, (), {}))
     for module in (context, lifecycle, endpoint, removal):
-        monkeypatch.setattr(module, "until", lambda *args, **named: until(*args, **{**named, "every": 0.005}))
+        monkeypatch.setattr(
+            module, "until", lambda *args, **named: until(*args, **{**named, "every": 0.005})
+        )
     monkeypatch.setattr(kubeadm_config, "new_secrets", lambda: KEYS)
     return made

@@ -60,11 +60,26 @@ def application(name: str, replicas: int, kind: str = "Deployment", **pod: Any) 
 
 
 def webhook(name: str, **fields: Any) -> Item:
-    """Return a configuration whose webhook checks all new pods, and calls the Service of this name."""
-    rule = {"operations": ["CREATE"], "apiGroups": [""], "apiVersions": ["v1"], "resources": ["pods"]}
-    hook = {"name": "pods.a.example", "sideEffects": "None", "admissionReviewVersions": ["v1"], "rules": [rule]}
+    """Return a configuration whose webhook checks all new pods,
+    and calls the Service of this name.
+    """
+    rule = {
+        "operations": ["CREATE"],
+        "apiGroups": [""],
+        "apiVersions": ["v1"],
+        "resources": ["pods"],
+    }
+    hook = {
+        "name": "pods.a.example",
+        "sideEffects": "None",
+        "admissionReviewVersions": ["v1"],
+        "rules": [rule],
+    }
     hook["clientConfig"] = {"service": {"namespace": "shop", "name": name}}
-    about = {"apiVersion": "admissionregistration.k8s.io/v1", "kind": "ValidatingWebhookConfiguration"}
+    about = {
+        "apiVersion": "admissionregistration.k8s.io/v1",
+        "kind": "ValidatingWebhookConfiguration",
+    }
     return {**about, "metadata": {"name": name}, "webhooks": [{**hook, **fields}]}
 
 
@@ -139,7 +154,9 @@ class ScriptedCluster:
         self.runner_parts: list[runner.Parts | None] = []
         self.controllers = ControllerDemands()
         self._numbers = itertools.count()
-        self._nodes = [SimpleNamespace(name=name, run=partial(self._run, name)) for name in ("plane", *WORKERS)]
+        self._nodes = [
+            SimpleNamespace(name=name, run=partial(self._run, name)) for name in ("plane", *WORKERS)
+        ]
         self.cluster = SimpleNamespace(
             nodes=self._nodes,
             slow=1,
@@ -183,7 +200,9 @@ class ScriptedCluster:
         monkeypatch.setattr(runner, "measure", self._measure)
         monkeypatch.setattr(pod_history, "record_pods", self._record_pods)
         monkeypatch.setattr(adjustments, "journalled", self._journalled)
-        monkeypatch.setattr(adjustments, "let_probes_watch_endpoints", lambda *_: contextlib.nullcontext())
+        monkeypatch.setattr(
+            adjustments, "let_probes_watch_endpoints", lambda *_: contextlib.nullcontext()
+        )
         monkeypatch.setattr(applier, "UserManifests", self._apply)
         monkeypatch.setattr(front_door.tools, "send", lambda *_: None)
         monkeypatch.setattr(installation.user_data, "evicted", at_risk)
@@ -224,7 +243,14 @@ class ScriptedCluster:
     def _begin_run(self) -> None:
         self._tenths = 0
         self._objects: list[Item] = []
-        self._groups = ["apps", "batch", "policy", "apiextensions.k8s.io", "networking.k8s.io", "scheduling.k8s.io"]
+        self._groups = [
+            "apps",
+            "batch",
+            "policy",
+            "apiextensions.k8s.io",
+            "networking.k8s.io",
+            "scheduling.k8s.io",
+        ]
         self._groups.append("admissionregistration.k8s.io")
         self._created: list[Item] = []
         self._frozen: set[str] = set()
@@ -256,7 +282,9 @@ class ScriptedCluster:
     def _record_pods(self, _: object, __: str, history: pod_history.PodHistory) -> Iterator[None]:
         self._history, self._told = history, {}
         self._tell_of_pods()
-        self._history.take({"type": "BOOKMARK", "object": {"metadata": {"resourceVersion": "1"}}}, self.now())
+        self._history.take(
+            {"type": "BOOKMARK", "object": {"metadata": {"resourceVersion": "1"}}}, self.now()
+        )
         yield
 
     def _tell_of_pods(self) -> None:
@@ -265,10 +293,16 @@ class ScriptedCluster:
             pod = json.loads(json.dumps(present.get(uid) or self._told[uid]))
             pod["metadata"]["resourceVersion"] = "1"
             if uid not in present:
-                ended = {"terminated": {"exitCode": self.exit_codes.get(pod["metadata"]["labels"]["app"], 0)}}
+                ended = {
+                    "terminated": {
+                        "exitCode": self.exit_codes.get(pod["metadata"]["labels"]["app"], 0)
+                    }
+                }
                 pod["metadata"]["deletionTimestamp"] = "now"
                 pod["status"] = {"containerStatuses": [{"name": "main", "state": ended}]}
-            self._history.take({"type": "ADDED" if uid in present else "DELETED", "object": pod}, self.now())
+            self._history.take(
+                {"type": "ADDED" if uid in present else "DELETED", "object": pod}, self.now()
+            )
         self._told = present
 
     # Kubernetes
@@ -289,7 +323,9 @@ class ScriptedCluster:
             if item["kind"] in ("Deployment", "StatefulSet"):
                 item["status"] = {"updatedReplicas": item["spec"]["replicas"]}
         if any(item["kind"] == "CustomResourceDefinition" for item in items):
-            self._groups += [item["spec"]["group"] for item in self._of_kind("CustomResourceDefinition")]
+            self._groups += [
+                item["spec"]["group"] for item in self._of_kind("CustomResourceDefinition")
+            ]
         return SimpleNamespace(finish=lambda _: self._schedule())
 
     def _schedule(self) -> None:
@@ -298,12 +334,17 @@ class ScriptedCluster:
             name = workload["metadata"]["name"]
             pods = self._pods(name)
             if self.is_deadlocked and self._frozen:
-                workload["status"]["conditions"] = [{"type": "ReplicaFailure", "message": "failed calling webhook"}]
+                workload["status"]["conditions"] = [
+                    {"type": "ReplicaFailure", "message": "failed calling webhook"}
+                ]
                 continue
             for _ in range(workload["spec"]["replicas"] - len(pods)):
                 used = [pod["spec"]["nodeName"] for pod in self._pods(name)]
                 spec = workload["spec"]["template"]["spec"]
-                allowed = self.places.get(name) or spec.get("nodeSelector", {}).get("node", " ".join(WORKERS)).split()
+                allowed = (
+                    self.places.get(name)
+                    or spec.get("nodeSelector", {}).get("node", " ".join(WORKERS)).split()
+                )
                 free = [node for node in allowed if node not in self._lost]
                 if free:
                     self._objects.append(self._new_pod(workload, min(free, key=used.count)))
@@ -333,7 +374,10 @@ class ScriptedCluster:
         if path.endswith("/nodes"):
             status = {"allocatable": {"cpu": self.cores, "memory": "8Gi"}}
             labels = {"plane": {CONTROL_PLANE: ""}, **{name: {"node": name} for name in WORKERS}}
-            return [{"metadata": {"name": name, "labels": labels[name]}, "status": status} for name in labels]
+            return [
+                {"metadata": {"name": name, "labels": labels[name]}, "status": status}
+                for name in labels
+            ]
         if path.endswith("/kubedrill/pods"):
             return self._created
         objects = self._objects if query else [*self._objects, *self.system]
@@ -368,7 +412,9 @@ class ScriptedCluster:
         lines = []
         for lane, samples in self._samples.items():
             for sample in samples[-5:]:
-                lines.append(f"now stdout F {json.dumps({'lane': lane, 'version': 2, **vars(sample)})}\n")
+                lines.append(
+                    f"now stdout F {json.dumps({'lane': lane, 'version': 2, **vars(sample)})}\n"
+                )
         return shell.Result(0, "".join(lines), "")
 
     @contextlib.contextmanager
@@ -449,13 +495,17 @@ class ScriptedCluster:
         elif verb == "get" and "--ignore-not-found" in arguments:
             output = self._get(stdin)
         elif verb == "get":
-            output = json.dumps({"items": [item for item in self._objects if "." in item.get("apiVersion", "")]})
+            output = json.dumps(
+                {"items": [item for item in self._objects if "." in item.get("apiVersion", "")]}
+            )
         elif verb == "exec":  # each request to a route succeeds
             output = "200\n" * stdin.count("url = ")
         elif verb == "delete" and stdin:
             titles = [_title(item) for item in yaml.safe_load_all(stdin)]
             self.pruned += titles
-            gone = [f"Pod {title.split()[1]}-" for title in titles if title.startswith("Deployment ")]
+            gone = [
+                f"Pod {title.split()[1]}-" for title in titles if title.startswith("Deployment ")
+            ]
             staying = [item for item in self._objects if _title(item) not in titles]
             self._objects = [item for item in staying if not _title(item).startswith((*gone,))]
             return shell.Result(0, "", "")
@@ -468,7 +518,9 @@ class ScriptedCluster:
         else:
             self.did.append(" ".join([verb, *arguments]))
         if verb == "create":
-            self._created = [{**yaml.safe_load(stdin), "status": self.statuses.get("created", READY)}]
+            self._created = [
+                {**yaml.safe_load(stdin), "status": self.statuses.get("created", READY)}
+            ]
         if verb == "delete":
             stateful = {item["metadata"]["name"] for item in self._of_kind("StatefulSet")}
             self._replace([pod for pod in arguments if pod.split("-")[0] not in stateful], after=2)

@@ -1,4 +1,6 @@
-"""Random cases of a test as one test: thousands of tests of a millisecond take longer to report than to run."""
+"""Random cases of a test as one test: thousands of tests of a millisecond take longer to
+report than to run.
+"""
 
 from __future__ import annotations
 

@@ -13,12 +13,26 @@ def service(name: str = "cart", **spec: Any) -> dict[str, Any]:
     return {"metadata": {"name": name, "namespace": "shop"}, "spec": usual | spec}
 
 
-def pod(node: str = "lab-worker-1", app: str = "cart", *, ready: bool = True, uid: str = "") -> dict[str, Any]:
+def pod(
+    node: str = "lab-worker-1", app: str = "cart", *, ready: bool = True, uid: str = ""
+) -> dict[str, Any]:
     """A pod that declares the port 8080."""
-    condition = {"type": "Ready", "status": str(ready), "message": "" if ready else "containers are not ready"}
+    condition = {
+        "type": "Ready",
+        "status": str(ready),
+        "message": "" if ready else "containers are not ready",
+    }
     return {
-        "metadata": {"name": f"{app}-1", "namespace": "shop", "labels": {"app": app}, "uid": uid or f"{app}-{node}"},
-        "spec": {"nodeName": node, "containers": [{"ports": [{"containerPort": 8080, "name": "web"}]}]},
+        "metadata": {
+            "name": f"{app}-1",
+            "namespace": "shop",
+            "labels": {"app": app},
+            "uid": uid or f"{app}-{node}",
+        },
+        "spec": {
+            "nodeName": node,
+            "containers": [{"ports": [{"containerPort": 8080, "name": "web"}]}],
+        },
         "status": {"conditions": [condition]},
     }
 
@@ -32,7 +46,9 @@ def policy(name: str, namespace: str = "shop", **spec: Any) -> dict[str, Any]:
 class ShopApi:
     """Lists objects, except those of forbidden kinds."""
 
-    def __init__(self, pods: list[dict[str, Any]], *policies: dict[str, Any], forbidden: str = "") -> None:
+    def __init__(
+        self, pods: list[dict[str, Any]], *policies: dict[str, Any], forbidden: str = ""
+    ) -> None:
         self.objects = {"pods": pods, "networkpolicies": list(policies), "endpointslices": []}
         self.forbidden = forbidden
 
@@ -41,4 +57,8 @@ class ShopApi:
         if kind in self.forbidden:
             raise ApiForbidden(f"no access to {path}")
         found = [one for one in self.objects[kind] if one["metadata"]["namespace"] == namespace]
-        return [one for one in found if not labelSelector or labelSelector == f"app={one['metadata']['labels']['app']}"]
+        return [
+            one
+            for one in found
+            if not labelSelector or labelSelector == f"app={one['metadata']['labels']['app']}"
+        ]

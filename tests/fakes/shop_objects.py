@@ -26,7 +26,12 @@ BUDGET = {
     "kind": "PodDisruptionBudget",
     "metadata": {"name": "cart", "namespace": "shop"},
     "spec": {"maxUnavailable": 1, "selector": {"matchLabels": LABELS}},
-    "status": {"disruptionsAllowed": 1, "expectedPods": 2, "desiredHealthy": 1, "observedGeneration": 1},
+    "status": {
+        "disruptionsAllowed": 1,
+        "expectedPods": 2,
+        "desiredHealthy": 1,
+        "observedGeneration": 1,
+    },
 }
 SERVER = {
     "name": "web",
@@ -42,7 +47,12 @@ def deployment(replicas: int = 2, kind: str = "Deployment", **spec: Any) -> dict
     return {
         "apiVersion": "apps/v1",
         "kind": kind,
-        "metadata": {"name": "cart", "namespace": "shop", "uid": "1", "annotations": {APPLIED: "{}", **ALLOWED}},
+        "metadata": {
+            "name": "cart",
+            "namespace": "shop",
+            "uid": "1",
+            "annotations": {APPLIED: "{}", **ALLOWED},
+        },
         "spec": {
             "replicas": replicas,
             "selector": {"matchLabels": LABELS},
@@ -76,14 +86,23 @@ def pods(*nodes: str, owner: str = "cart-7f", kind: str = "ReplicaSet") -> list[
 
 
 def node(name: str, zone: str = "") -> dict[str, Any]:
-    labels = {"kubernetes.io/hostname": name, **({"topology.kubernetes.io/zone": zone} if zone else {})}
+    labels = {
+        "kubernetes.io/hostname": name,
+        **({"topology.kubernetes.io/zone": zone} if zone else {}),
+    }
     ready = {"conditions": [{"type": "Ready", "status": "True"}]}
     return {"kind": "Node", "metadata": {"name": name, "labels": labels}, "status": ready}
 
 
-def budget(spec: dict[str, Any], expected: int = 2, name: str = "cart", allowed: int = 0) -> dict[str, Any]:
+def budget(
+    spec: dict[str, Any], expected: int = 2, name: str = "cart", allowed: int = 0
+) -> dict[str, Any]:
     """A budget of the cart whose pods are all healthy."""
-    status = {"disruptionsAllowed": allowed, "expectedPods": expected, "desiredHealthy": expected - allowed}
+    status = {
+        "disruptionsAllowed": allowed,
+        "expectedPods": expected,
+        "desiredHealthy": expected - allowed,
+    }
     return {
         **BUDGET,
         "metadata": {"name": name, "namespace": "shop"},

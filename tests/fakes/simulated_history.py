@@ -35,7 +35,10 @@ class Truth:
         return any(start <= time < end for start, end in self.reboots.get(node, ()))
 
     def serves(self, time: float) -> bool:
-        return any(pod.ready <= time < pod.deleted and not self.is_down(pod.node, time) for pod in self.pods)
+        return any(
+            pod.ready <= time < pod.deleted and not self.is_down(pod.node, time)
+            for pod in self.pods
+        )
 
     def has_quorum(self, time: float) -> bool:
         return sum(self.is_down(node, time) for node in PLANES) < 2
@@ -43,13 +46,19 @@ class Truth:
     def list_samples(self) -> list[Sample]:
         times = [number * EVERY for number in range(int(SECONDS / EVERY))]
         return [
-            Sample(time, time + 0.01, "ok") if self.serves(time) else Sample(time, time + 0.01, "failed", "", "refused")
+            Sample(time, time + 0.01, "ok")
+            if self.serves(time)
+            else Sample(time, time + 0.01, "failed", "", "refused")
             for time in times
         ]
 
     def list_faults(self) -> list[FaultSpan]:
         """A runbook's run knows of reboots, and not of drains."""
-        spans = [FaultSpan("reboot", node, "", *time) for node in self.reboots for time in self.reboots[node]]
+        spans = [
+            FaultSpan("reboot", node, "", *time)
+            for node in self.reboots
+            for time in self.reboots[node]
+        ]
         return sorted(spans, key=lambda span: span.injected)
 
 
@@ -72,7 +81,9 @@ def make_truth(chance: random.Random) -> Truth:
 
 def observe(truth: Truth, chance: random.Random, *, is_blind: bool = False) -> ClusterHistory:
     """Return the history that looks would give. With `is_blind`, nothing is seen for a while."""
-    blind = (start := chance.uniform(0, SECONDS), start + chance.uniform(5, 60)) if is_blind else (0, 0)
+    blind = (
+        (start := chance.uniform(0, SECONDS), start + chance.uniform(5, 60)) if is_blind else (0, 0)
+    )
 
     def delay(time: float) -> float:
         return min(blind[1] if blind[0] <= time < blind[1] else time, SECONDS)
@@ -80,7 +91,9 @@ def observe(truth: Truth, chance: random.Random, *, is_blind: bool = False) -> C
     nodes = {}
     for node in (*WORKERS, *PLANES):
         times = [number * 0.5 + chance.uniform(0, 0.2) for number in range(int(2 * SECONDS))]
-        looks = [Look(time, time, not truth.is_down(node, time)) for time in times if delay(time) == time]
+        looks = [
+            Look(time, time, not truth.is_down(node, time)) for time in times if delay(time) == time
+        ]
         nodes[node] = timelines.from_looks(looks, SECONDS, longest_pause=0.9)
     pods = []
     for number, pod in enumerate(truth.pods):

@@ -46,7 +46,12 @@ CONTAINER = {
     "readinessProbe": {"httpGet": {"port": 8080}},
     "lifecycle": {"preStop": {"sleep": {"seconds": 5}}},
 }
-SPREAD = {"maxSkew": 1, "topologyKey": HOST, "whenUnsatisfiable": "DoNotSchedule", "labelSelector": SELECTOR}
+SPREAD = {
+    "maxSkew": 1,
+    "topologyKey": HOST,
+    "whenUnsatisfiable": "DoNotSchedule",
+    "labelSelector": SELECTOR,
+}
 TEMPLATE = {
     "metadata": {"labels": {"app": "web"}},
     "spec": {"containers": [CONTAINER], "topologySpreadConstraints": [SPREAD]},
@@ -75,4 +80,7 @@ def check(*items: Item, allow: str = "") -> list[Finding]:
 
 def summarize(*items: Item) -> list[str]:
     """Return 'SEVERITY RULE FIELD' of each finding."""
-    return [f"{finding.severity} {finding.rule} {objects.dotted(finding.path)}" for finding in check(*items)]
+    return [
+        f"{finding.severity} {finding.rule} {objects.dotted(finding.path)}"
+        for finding in check(*items)
+    ]

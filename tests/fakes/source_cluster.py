@@ -1,4 +1,6 @@
-"""A cluster that `--like` reads: what the API of a cluster of kind has shown, on any number of nodes."""
+"""A cluster that `--like` reads: what the API of a cluster of kind has shown,
+on any number of nodes.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +21,11 @@ from kubedrill.twin import saving, survey
 
 RECORDED = json.loads((repository() / "tests" / "data" / "twin" / "kind.json").read_text())
 CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
-_KEYS = {"kubeadm-config": "ClusterConfiguration", "kubelet-config": "kubelet", "kube-proxy": "config.conf"}
+_KEYS = {
+    "kubeadm-config": "ClusterConfiguration",
+    "kubelet-config": "kubelet",
+    "kube-proxy": "config.conf",
+}
 
 
 class SourceCluster:
@@ -45,10 +51,21 @@ class SourceCluster:
                 self.pods.append(pod)
         self.add_node("w")
 
-    def add_node(self, name: str, *, labels: dict[str, str] | None = None, taint: str = "", **kubelet: Any) -> None:
-        status = {"conditions": [{"type": "Ready", "status": "True"}], "nodeInfo": {"kubeletVersion": self.version}}
+    def add_node(
+        self, name: str, *, labels: dict[str, str] | None = None, taint: str = "", **kubelet: Any
+    ) -> None:
+        status = {
+            "conditions": [{"type": "Ready", "status": "True"}],
+            "nodeInfo": {"kubeletVersion": self.version},
+        }
         taints = [{"key": taint, "effect": "NoSchedule"}] if taint else []
-        self.nodes.append({"metadata": {"name": name, "labels": labels}, "spec": {"taints": taints}, "status": status})
+        self.nodes.append(
+            {
+                "metadata": {"name": name, "labels": labels},
+                "spec": {"taints": taints},
+                "status": status,
+            }
+        )
         self.kubelets[name] = {**copy.deepcopy(RECORDED["configz"]["kubeletconfig"]), **kubelet}
 
     def pod(self, node: str, component: str) -> dict[str, Any]:
@@ -74,7 +91,9 @@ class SourceCluster:
         twin_directory.write(directory, texts)
         return directory
 
-    def twin(self, directory: Path, say: Callable[[str], None] = lambda _: None, **flags: Any) -> ClusterSpec:
+    def twin(
+        self, directory: Path, say: Callable[[str], None] = lambda _: None, **flags: Any
+    ) -> ClusterSpec:
         return load(self.save(directory), flags, say)
 
     def read(self, path: str, *, patience: float = 1) -> dict[str, Any] | None:
@@ -92,7 +111,9 @@ class SourceCluster:
     def items(self, path: str, *, patience: float = 1, **query: str) -> list[dict[str, Any]]:
         self._ask(path)
         daemon_sets = [{"metadata": {"name": name}} for name in self.daemon_sets]
-        return {"nodes": self.nodes, "pods": self.pods, "daemonsets": daemon_sets}[path.rpartition("/")[2]]
+        return {"nodes": self.nodes, "pods": self.pods, "daemonsets": daemon_sets}[
+            path.rpartition("/")[2]
+        ]
 
     def _ask(self, path: str) -> None:
         self.paths.append(path)

@@ -12,10 +12,21 @@ from kubedrill.system.shell import Result
 Item = dict[str, Any]
 
 
-def volume(name: str, node: str, claim: str = "shop/data", *, phase: str = "Bound", **spec: Any) -> Item:
-    """A PersistentVolume as local-path-provisioner creates it. Without a node, it has no node affinity."""
-    source = {} if {"hostPath", "csi", "nfs"} & spec.keys() else {"local": {"path": f"/var/local-path/{name}"}}
-    term = {"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": [node]}]}
+def volume(
+    name: str, node: str, claim: str = "shop/data", *, phase: str = "Bound", **spec: Any
+) -> Item:
+    """A PersistentVolume as local-path-provisioner creates it.
+
+    Without a node, it has no node affinity.
+    """
+    source = (
+        {}
+        if {"hostPath", "csi", "nfs"} & spec.keys()
+        else {"local": {"path": f"/var/local-path/{name}"}}
+    )
+    term = {
+        "matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": [node]}]
+    }
     namespace, _, claimed = claim.partition("/")
     return {
         "kind": "PersistentVolume",
@@ -31,7 +42,9 @@ def volume(name: str, node: str, claim: str = "shop/data", *, phase: str = "Boun
     }
 
 
-def pod(name: str, node: str, source: Item, *, owner: str = "ReplicaSet", read_only: bool = False) -> Item:
+def pod(
+    name: str, node: str, source: Item, *, owner: str = "ReplicaSet", read_only: bool = False
+) -> Item:
     """A pod NAMESPACE/NAME that mounts one volume, called data."""
     namespace, _, name = name.partition("/")
     owners = [{"kind": owner, "controller": True}] if owner else []
@@ -53,7 +66,9 @@ def in_empty_dir(name: str) -> str:
 
 
 def answer(objects: list[Item], node: FakeNode, call: Call) -> Result | None:
-    """Answer the commands that list and annotate such objects, and those that look at directories."""
+    """Answer the commands that list and annotate such objects,
+    and those that look at directories.
+    """
     match call.argv:
         case ("kubectl", "get", kinds, *_) if kinds.startswith("persistentvolumes,"):
             return Result(0, json.dumps({"items": objects}), "")
@@ -62,9 +77,14 @@ def answer(objects: list[Item], node: FakeNode, call: Call) -> Result | None:
             found["metadata"].setdefault("annotations", {}).update([note.split("=", 1)])
             return Result(0, "", "")
         case ("sh", "-c", script, "sh", *paths) if "echo missing" in script:
-            words = ["files" if any(one.startswith(f"{path}/") for one in node.disk) else "missing" for path in paths]
+            words = [
+                "files" if any(one.startswith(f"{path}/") for one in node.disk) else "missing"
+                for path in paths
+            ]
             return Result(0, "\n".join(words), "")
         case ("sh", "-c", script, "sh", path) if "-maxdepth 1" in script:
-            below = (one.removeprefix(f"{path}/") for one in node.disk if one.startswith(f"{path}/"))
+            below = (
+                one.removeprefix(f"{path}/") for one in node.disk if one.startswith(f"{path}/")
+            )
             return Result(0, "\n".join({f"{path}/{one.partition('/')[0]}" for one in below}), "")
     return None

@@ -19,7 +19,10 @@ PLANE, WORKER, OTHER = "lab-control-plane-1", "lab-worker-1", "lab-worker-2"
 
 @dataclass
 class Node:
-    """A node. Without `objects`, its API does not respond. A path with a final slash is a directory."""
+    """A node.
+
+    Without `objects`, its API does not respond. A path with a final slash is a directory.
+    """
 
     name: str
     role: str = "worker"

@@ -35,7 +35,9 @@ from kubedrill.terminal.console import Console
 OLD, NEW = versions.kubernetes_minors()[-2:]
 BEFORE, AFTER = versions.kubernetes_version(OLD), versions.kubernetes_version(NEW)
 STORE = Store("a-store", AFTER, "3.7.3", "v1.15.0", "flannel:x", "pause:x", ())
-CONFIGURATION = "apiVersion: kubeadm.k8s.io/v1beta4\nkind: ClusterConfiguration\ndns: {imageTag: v1.15.0}\n"
+CONFIGURATION = (
+    "apiVersion: kubeadm.k8s.io/v1beta4\nkind: ClusterConfiguration\ndns: {imageTag: v1.15.0}\n"
+)
 PROXY, SERVER = f"registry.k8s.io/kube-proxy:{AFTER}", f"registry.k8s.io/kube-apiserver:{AFTER}"
 PLAN = """\
 [upgrade/versions] Target version: v1.37.2
@@ -51,11 +53,12 @@ kube-apiserver            lab-control-plane-1   v1.36.5   v1.37.2
 CoreDNS                                         v1.15.0   v1.14.6
 
 You can now apply the upgrade by executing the following command:
-"""
+"""  # noqa: E501
 
 
 class Etcd:
-    """The members of an external etcd: each new kubelet starts its own anew, which takes it some looks.
+    """The members of an external etcd: each new kubelet starts its own anew,
+    which takes it some looks.
 
     Args:
         names: of their computers.
@@ -64,7 +67,8 @@ class Etcd:
     def __init__(self, names: list[str]) -> None:
         self.kubelets = dict.fromkeys(names, BEFORE)
         self.containers = dict.fromkeys(names, "0a")
-        # How often a member's kubelet is still looked at before it ends the old container; then twice there is none.
+        # How often a member's kubelet is still looked at before it ends the old container; then
+        # twice there is none.
         self.lingers, self.stays = 0, False
         self.down: set[str] = set()
         self._looks: dict[str, int] = {}
@@ -84,8 +88,13 @@ class Etcd:
             if self._looks[one] > self.lingers + 2:
                 del self._looks[one]
                 self.containers[one] = "0b"
-        serving = [one for one, container in self.containers.items() if container and one not in self.down]
-        lines = [self.containers[name], *(f"https://{one}:2379 is healthy: successfully" for one in serving)]
+        serving = [
+            one for one, container in self.containers.items() if container and one not in self.down
+        ]
+        lines = [
+            self.containers[name],
+            *(f"https://{one}:2379 is healthy: successfully" for one in serving),
+        ]
         return Result(0 if len(serving) == len(self.containers) else 1, "\n".join(lines), "")
 
 
@@ -118,7 +127,9 @@ class Asked:
 
 
 def budget(name: str, needs: int, there: int, **selector: str) -> dict[str, Any]:
-    """A disruption budget as the API gives it: so many of its pods, which are all healthy, must stay so."""
+    """A disruption budget as the API gives it: so many of its pods, which are all healthy,
+    must stay so.
+    """
     status = {
         "observedGeneration": 1,
         "disruptionsAllowed": max(0, there - needs),
@@ -147,21 +158,33 @@ def pod(name: str, node: str, **labels: str) -> dict[str, Any]:
 class World:
     """A cluster of fakes whose nodes know kubeadm, kubectl and ctr as far as an upgrade uses them.
 
-    Every command of `fails_at` (its number, counted from 1) fails once. In nodes of `left` an earlier kubeadm still
-    runs: for so many looks at it.
+    Every command of `fails_at` (its number, counted from 1) fails once. In nodes of `left` an
+    earlier kubeadm still runs: for so many looks at it.
     """
 
-    def __init__(self, folder: Path, planes: int, workers: int, etcd: Literal["stacked", "external"]) -> None:
+    def __init__(
+        self, folder: Path, planes: int, workers: int, etcd: Literal["stacked", "external"]
+    ) -> None:
         self.provider = FakeProvider(script=self.answer)
         self.spec = ClusterSpec(control_planes=planes, workers=workers, kubernetes=OLD, etcd=etcd)
         self.etcd = Etcd([f"lab-{key}" for key in self.spec.etcd_keys()])
-        metadata = {"spec": self.spec.to_json(), "api-port": "6443", "version": BEFORE, "own": "kept"}
+        metadata = {
+            "spec": self.spec.to_json(),
+            "api-port": "6443",
+            "version": BEFORE,
+            "own": "kept",
+        }
         self.provider.create_network("lab", NetworkSpec("172.28.0.0/24", metadata))
         roles: list[tuple[str, Role]] = [("load-balancer", "load-balancer")] if planes > 1 else []
-        roles += [(key, "worker" if key.startswith("worker") else "control-plane") for key in self.spec.node_keys()]
+        roles += [
+            (key, "worker" if key.startswith("worker") else "control-plane")
+            for key in self.spec.node_keys()
+        ]
         roles += [(key, "etcd") for key in self.spec.etcd_keys()]
         for number, (key, role) in enumerate(roles):
-            self.provider.create_node("lab", NodeSpec(f"lab-{key}", role, f"172.28.0.{10 + number}", "an image"))
+            self.provider.create_node(
+                "lab", NodeSpec(f"lab-{key}", role, f"172.28.0.{10 + number}", "an image")
+            )
         self.kubelets = {f"lab-{key}": BEFORE for key in self.spec.node_keys()}
         self.closed: set[str] = set()
         self.unready: set[str] = set()
@@ -200,12 +223,19 @@ class World:
                 going = [one for one in self.pods if one["spec"]["nodeName"] == name]
                 if "--dry-run=client" in flags:
                     lines = [
-                        f"evicting pod {one['metadata']['namespace']}/{one['metadata']['name']} (dry run)\n"
+                        f"evicting pod {one['metadata']['namespace']}/{one['metadata']['name']} "
+                        "(dry run)\n"
                         for one in going
                     ]
-                    return Result(1, "", f"cannot delete {self.bare}") if self.bare else Result(0, "".join(lines), "")
+                    return (
+                        Result(1, "", f"cannot delete {self.bare}")
+                        if self.bare
+                        else Result(0, "".join(lines), "")
+                    )
                 self.closed.add(name)
-                if drain.select_blocked_pods(going, [drain.Budget(one) for one in self.budgets], hopeless=False):
+                if drain.select_blocked_pods(
+                    going, [drain.Budget(one) for one in self.budgets], hopeless=False
+                ):
                     return Result(1, "", "global timeout reached: 5m0s")
             case ("kubectl", "run", *_):
                 return Result(int(bool(self.denied)), "", self.denied)
@@ -217,15 +247,22 @@ class World:
                 named = flags[1].partition("nodeName=")[2]
                 found = [one for one in self.pods if not named or one["spec"]["nodeName"] == named]
                 return Result(0, json.dumps({"items": found}), "")
-            case ("kubectl", "--namespace", "kube-system", "get", "configmap", *names) if "--ignore-not-found" in names:
-                items = [{"metadata": {"name": name}, "data": data} for name, data in self.config_maps.items()]
+            case ("kubectl", "--namespace", "kube-system", "get", "configmap", *names) if (
+                "--ignore-not-found" in names
+            ):
+                items = [
+                    {"metadata": {"name": name}, "data": data}
+                    for name, data in self.config_maps.items()
+                ]
                 return Result(0, json.dumps({"items": items}), "")
             case ("kubectl", _, "get", kind, name, *_):
                 image = f"registry.k8s.io/{name}:{self.proxy}"
                 item = {"kind": kind, "metadata": {"name": name}, "spec": {"image": image}}
                 return Result(0, json.dumps(item), "")
             case ("ls", folder):
-                names = [path.removeprefix(f"{folder}/") for path in node.disk if path.startswith(folder)]
+                names = [
+                    path.removeprefix(f"{folder}/") for path in node.disk if path.startswith(folder)
+                ]
                 return Result(0, "\n".join(name for name in names if not name.startswith(".")), "")
             case ("mv", "-f", old, new):
                 node.disk[new] = node.disk.pop(old)
@@ -235,7 +272,15 @@ class World:
                 return Result(0, node.disk[path].text, "")
             case ("kubectl", "uncordon", name):
                 self.closed.discard(name)
-            case ("kubectl", "--namespace", "kube-system", "get", "configmap", "kubeadm-config", *_):
+            case (
+                "kubectl",
+                "--namespace",
+                "kube-system",
+                "get",
+                "configmap",
+                "kubeadm-config",
+                *_,
+            ):
                 return Result(0, CONFIGURATION, "")
             case ("ctr", "--namespace", "k8s.io", "images", "list", "--quiet"):
                 return Result(0, "\n".join(self.images.get(node.name, ())), "")
@@ -246,25 +291,33 @@ class World:
             case ("kubeadm", "upgrade", "plan", *_):
                 return Result(0, PLAN, "")
             case ("kubeadm", "upgrade", "apply" | "node", *_):
-                managed = any(manifests.STATIC_POD in self.provider.node(name).disk for name in self.kubelets)
+                managed = any(
+                    manifests.STATIC_POD in self.provider.node(name).disk for name in self.kubelets
+                )
                 self.proxy = self.proxy if managed else AFTER
             case ("sh", "-c", "systemctl daemon-reload && systemctl restart kubelet"):
                 if node.role == "etcd":
                     self.etcd.restarted(node.name)
                 else:
                     self.kubelets[node.name] = AFTER
-            case ("sh", "-c", line) if "crictl ps --quiet --name etcd;" in line and "endpoint health --cluster" in line:
+            case ("sh", "-c", line) if (
+                "crictl ps --quiet --name etcd;" in line and "endpoint health --cluster" in line
+            ):
                 return self.etcd.look(node.name)
             case ("sh", "-c", line) if "pgrep" in line:
                 self.left[node.name] = self.left.get(node.name, 0) - 1
-                return Result(0, "412 kubeadm upgrade apply --yes\n" if self.left[node.name] >= 0 else "", "")
+                return Result(
+                    0, "412 kubeadm upgrade apply --yes\n" if self.left[node.name] >= 0 else "", ""
+                )
             case ("curl", *_):
                 return Result(0, "ok", "")
             case ("rm", "-f", path):
                 node.disk.pop(path, None)
             case ("sh", "-c", line) if "set server" in line:
                 name = line.partition("control-planes/")[2].split()[0]
-                self.out = [one for one in self.out if one != name] + ([name] if "state drain" in line else [])
+                self.out = [one for one in self.out if one != name] + (
+                    [name] if "state drain" in line else []
+                )
         return Result(0, "", "")
 
     def manage(self, version: str) -> None:
@@ -272,7 +325,9 @@ class World:
         proxy = File(f"{manifests.DIRECTORY}/kube-proxy.yaml", f"image: kube-proxy:{version}")
         for name in self.kubelets:
             if "control-plane" in name:
-                self.provider.node(name).write([proxy, File(manifests.STATIC_POD, "its static pod")])
+                self.provider.node(name).write(
+                    [proxy, File(manifests.STATIC_POD, "its static pod")]
+                )
 
     @property
     def there(self) -> Cluster:
@@ -281,7 +336,9 @@ class World:
 
     def nodes(self) -> tuple[NodeSnapshot, ...]:
         return tuple(
-            NodeSnapshot(name, name not in self.unready, "", False, name in self.closed, (), "", version)
+            NodeSnapshot(
+                name, name not in self.unready, "", False, name in self.closed, (), "", version
+            )
             for name, version in self.kubelets.items()
         )
 
@@ -315,7 +372,9 @@ class World:
         for event in self.provider.events:
             line = " ".join(event[1:])
             if event[0] in ("run", "send"):
-                found += [f"{event[1].removeprefix('lab-')}: {part}" for part in parts if part in line]
+                found += [
+                    f"{event[1].removeprefix('lab-')}: {part}" for part in parts if part in line
+                ]
         return found
 
 
@@ -354,7 +413,9 @@ class Api:
         return self.world.nodes()
 
     def pods(self, namespace: str) -> tuple[PodSnapshot, ...]:
-        """Static pods: each kubelet gives them a hash of its own, and those of a new one are away at first."""
+        """Static pods: each kubelet gives them a hash of its own,
+        and those of a new one are away at first.
+        """
         found = []
         for name, version in self.world.kubelets.items():
             found += [
@@ -375,7 +436,8 @@ def make(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> type[World]:
         monkeypatch.setattr(module, "Kube", Api)
     for module in ("clusters.upgrade_kubelet", "etcd_upgrade", "run_kubeadm", "providers.nodes"):
         monkeypatch.setattr(
-            f"kubedrill.{module}.until", lambda *args, **named: until(*args, **{**named, "every": 0.005})
+            f"kubedrill.{module}.until",
+            lambda *args, **named: until(*args, **{**named, "every": 0.005}),
         )
     monkeypatch.setattr(Cluster, "admin_conf", lambda _: "a kubeconfig")
     monkeypatch.setattr(lifecycle, "wait_until_whole", lambda *_: None)
@@ -383,16 +445,25 @@ def make(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> type[World]:
     class Made(World):
         """A world, known to the API."""
 
-        def __init__(self, planes: int = 1, workers: int = 1, etcd: Literal["stacked", "external"] = "stacked") -> None:
+        def __init__(
+            self,
+            planes: int = 1,
+            workers: int = 1,
+            etcd: Literal["stacked", "external"] = "stacked",
+        ) -> None:
             super().__init__(tmp_path, planes, workers, etcd)
             Api.world = self
             monkeypatch.setattr(
-                build, "upgrade_bundle", lambda *_, **__: (Built("kubedrill/node:x", STORE), self.cargo)
+                build,
+                "upgrade_bundle",
+                lambda *_, **__: (Built("kubedrill/node:x", STORE), self.cargo),
             )
 
     return cast(type[World], Made)
 
 
-def made(make: type[World], planes: int, workers: int, etcd: Literal["stacked", "external"] = "stacked") -> World:
+def made(
+    make: type[World], planes: int, workers: int, etcd: Literal["stacked", "external"] = "stacked"
+) -> World:
     """A world of that size."""
     return cast(World, make(planes, workers, etcd))  # type: ignore[call-arg, arg-type]

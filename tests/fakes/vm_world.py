@@ -48,7 +48,9 @@ class World:
         self.box = str(box)
 
     def provider(self) -> VagrantProvider:
-        return VagrantProvider(home=self.home, virsh=FakeVirsh(self), vbox=FakeVirsh(self), kvm=lambda: self.kvm)
+        return VagrantProvider(
+            home=self.home, virsh=FakeVirsh(self), vbox=FakeVirsh(self), kvm=lambda: self.kvm
+        )
 
     def cluster(self, name: str = "lab", subnet: str = SUBNET, **metadata: str) -> VagrantProvider:
         made = self.provider()
@@ -57,7 +59,14 @@ class World:
 
     def spec(self, number: int = 1, **more: Any) -> NodeSpec:
         name = f"lab-worker-{number}"
-        return NodeSpec(name, "worker", f"172.31.9.{100 + number}", self.box, {"v1.37.2": "/pool/store.img"}, **more)
+        return NodeSpec(
+            name,
+            "worker",
+            f"172.31.9.{100 + number}",
+            self.box,
+            {"v1.37.2": "/pool/store.img"},
+            **more,
+        )
 
     def node(self) -> VagrantNode:
         node = self.cluster().create_node("lab", self.spec())
@@ -80,11 +89,21 @@ class FakeVirsh:
         return domain in self.world.vms
 
     def act(self, what: Verb, domain: str) -> None:
-        fits: dict[Verb, State] = {"start": "stopped", "destroy": "running", "suspend": "running", "resume": "paused"}
+        fits: dict[Verb, State] = {
+            "start": "stopped",
+            "destroy": "running",
+            "suspend": "running",
+            "resume": "paused",
+        }
         state = self.state(domain)
         if state != fits[what] and not (what == "destroy" and state == "paused"):
             raise KubedrillError(f"libvirt refuses: {what} {domain}: it is {state}")
-        after: dict[Verb, State] = {"start": "running", "destroy": "stopped", "suspend": "paused", "resume": "running"}
+        after: dict[Verb, State] = {
+            "start": "running",
+            "destroy": "stopped",
+            "suspend": "paused",
+            "resume": "running",
+        }
         self.world.vms[domain] = after[what]
 
     def disk(self, domain: str) -> Path:
@@ -153,7 +172,9 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> World:
         def __init__(self, address: str, keys: Sequence[Path], known: Path) -> None:
             self.address = address
 
-        def command(self, argv: Sequence[str], environment: Mapping[str, str] | None = None, **_: Any) -> Result:
+        def command(
+            self, argv: Sequence[str], environment: Mapping[str, str] | None = None, **_: Any
+        ) -> Result:
             if not made.reachable:
                 raise Unreachable("it does not respond", evidence=["No route to host"])
             made.said.append(" ".join(argv))
@@ -162,13 +183,17 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> World:
             program = argv[3] if argv[0] == "timeout" else argv[0]
             return made.answers.get(program, Result(0, "", ""))
 
-        def copy_in(self, source: Path, argv: Sequence[str], timeout: float | None = None) -> Result:
+        def copy_in(
+            self, source: Path, argv: Sequence[str], timeout: float | None = None
+        ) -> Result:
             if argv[-1].startswith("tar"):
                 with tarfile.open(source) as tar:
                     for member in tar:
                         opened = tar.extractfile(member)
                         assert opened is not None
-                        made.written[f"/{member.name}"] = f"{member.mode:o} {opened.read().decode()}"
+                        made.written[f"/{member.name}"] = (
+                            f"{member.mode:o} {opened.read().decode()}"
+                        )
             else:
                 made.said.append(argv[-1])
             return made.answers.get("copy", Result(0, "", ""))
@@ -184,7 +209,9 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> World:
         def terminal(self, argv: Sequence[str], environment: Mapping[str, str]) -> list[str]:
             return ["ssh", self.address, *argv, *environment]
 
-        def attached(self, argv: Sequence[str], environment: Mapping[str, str], *, terminal: bool) -> list[str]:
+        def attached(
+            self, argv: Sequence[str], environment: Mapping[str, str], *, terminal: bool
+        ) -> list[str]:
             return ["ssh", "-t" if terminal else "-T", *argv]
 
     monkeypatch.setattr(vagrant, "Machines", FakeMachines)

@@ -1,4 +1,6 @@
-"""A cluster of fakes that goes off and on as a whole, and an API that tells what the test lets it remember."""
+"""A cluster of fakes that goes off and on as a whole,
+and an API that tells what the test lets it remember.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +18,13 @@ from kubedrill.clusters.data import volatile
 from kubedrill.clusters.health import outage, status
 from kubedrill.clusters.lifecycle import Seen
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.kube.client import ApiUnavailable, ClusterSnapshot, NodeSnapshot, PodSnapshot, WorkloadSnapshot
+from kubedrill.kube.client import (
+    ApiUnavailable,
+    ClusterSnapshot,
+    NodeSnapshot,
+    PodSnapshot,
+    WorkloadSnapshot,
+)
 from kubedrill.providers.base import NetworkSpec, NodeSpec, Role
 from kubedrill.system.wait import until
 
@@ -29,13 +37,19 @@ NODES: list[tuple[Role, str, int]] = [
 
 
 class World:
-    """A machine with a cluster of three control planes, and an API that tells what the test lets it remember."""
+    """A machine with a cluster of three control planes,
+    and an API that tells what the test lets it remember.
+    """
 
     def __init__(self) -> None:
         self.provider = FakeProvider()
-        self.provider.create_network("lab", NetworkSpec("172.28.0.0/24", {"spec": SPEC.to_json(), "api-port": "1"}))
+        self.provider.create_network(
+            "lab", NetworkSpec("172.28.0.0/24", {"spec": SPEC.to_json(), "api-port": "1"})
+        )
         for role, number, last in NODES:
-            self.provider.create_node("lab", NodeSpec(f"lab-{role}{number}", role, f"172.28.0.{last}", "an image"))
+            self.provider.create_node(
+                "lab", NodeSpec(f"lab-{role}{number}", role, f"172.28.0.{last}", "an image")
+            )
         for node in self.nodes:
             if node.role == "control-plane":
                 node.disk["/etc/kubernetes/admin.conf"] = Stored(ADMIN.encode(), 0o600)
@@ -56,7 +70,11 @@ class World:
 
     def happened(self, *kinds: str) -> list[tuple[str, str]]:
         """What was done to computers, and to which."""
-        return [(event[0], event[1].removeprefix("lab-")) for event in self.provider.events if event[0] in kinds]
+        return [
+            (event[0], event[1].removeprefix("lab-"))
+            for event in self.provider.events
+            if event[0] in kinds
+        ]
 
     def told(self) -> Seen:
         if self.seen is None:
@@ -67,12 +85,19 @@ class World:
 def whole_as_of(moment: float) -> Seen:
     """A cluster of which everything was heard, started and renewed at one moment."""
     names = [f"lab-{role}{number}" for role, number, _ in NODES if role != "load-balancer"]
-    nodes = tuple(NodeSnapshot(name, True, "", "control-plane" in name, False, (), "", "v1") for name in names)
+    nodes = tuple(
+        NodeSnapshot(name, True, "", "control-plane" in name, False, (), "", "v1") for name in names
+    )
     pods = tuple(
-        PodSnapshot("kube-system", f"p-{name}", name, "", "Running", True, 0, False, {}, started=moment)
+        PodSnapshot(
+            "kube-system", f"p-{name}", name, "", "Running", True, 0, False, {}, started=moment
+        )
         for name in names
     )
-    workloads = WorkloadSnapshot("coredns", 2, 2), WorkloadSnapshot("flannel", len(nodes), len(nodes))
+    workloads = (
+        WorkloadSnapshot("coredns", 2, 2),
+        WorkloadSnapshot("flannel", len(nodes), len(nodes)),
+    )
     leaders = dict.fromkeys(("kube-controller-manager", "kube-scheduler"), moment)
     return Seen(ClusterSnapshot(nodes, *workloads), dict.fromkeys(names, moment), pods, leaders)
 
@@ -109,7 +134,9 @@ def world(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> World:
     for module in (lifecycle, outage, status, volatile):
         monkeypatch.setattr(module, "Kube", Api)
     monkeypatch.setattr(lifecycle, "look", lambda _: made.told())
-    monkeypatch.setattr(lifecycle, "until", lambda *args, **named: until(*args, **{**named, "every": 0.005}))
+    monkeypatch.setattr(
+        lifecycle, "until", lambda *args, **named: until(*args, **{**named, "every": 0.005})
+    )
     monkeypatch.setattr(
         "kubedrill.clusters.cluster.local_platform",
         lambda _: Platform(FakeEngine(made.provider), made.provider, frozenset()),

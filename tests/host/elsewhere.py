@@ -1,4 +1,5 @@
-"""Run a command of kubedrill as the ordinary user, in a network that does not reach Docker's containers.
+"""Run a command of kubedrill as the ordinary user,
+in a network that does not reach Docker's containers.
 
 Root starts this script inside the emulated host, because only root can create that network.
 """
@@ -23,7 +24,9 @@ def main(words: list[str]) -> int:
         shutil.chown(home, "user")
         if routes := shell.run(["ip", "-netns", other_computer.NAME, "route"]).stdout:
             sys.exit(f"this network must have no route to any container:\n{routes}")
-        result = client.run(*_AS_USER, sys.executable, "-m", "invoke", *words, check=False, timeout=540)
+        result = client.run(
+            *_AS_USER, sys.executable, "-m", "invoke", *words, check=False, timeout=540
+        )
     sys.stdout.write(result.output)
     return result.status
 

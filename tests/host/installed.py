@@ -31,7 +31,10 @@ METADATA = "kubedrill.dist-info"
 
 
 def saved_build(say: Callable[[str], None]) -> Path:
-    """Return a saved build of this checkout, with MetalLB. Build and save it if the cache lacks it."""
+    """Return a saved build of this checkout, with MetalLB.
+
+    Build and save it if the cache lacks it.
+    """
     if given := os.environ.get(VARIABLE):
         return Path(given).resolve(strict=True)
     root = paths.repository()
@@ -40,14 +43,18 @@ def saved_build(say: Callable[[str], None]) -> Path:
         loaded.program(metallb.COMPONENT, say)  # a saved build holds it only if it is compiled
         shell.run([sys.executable, "-m", "invoke", "build", "--save", str(file)], cwd=root)
 
-    report = cache.timed(say, "saving this machine's build for the emulated host", "saved the build")
+    report = cache.timed(
+        say, "saving this machine's build for the emulated host", "saved the build"
+    )
     return cache.ensure(disk.directory() / f"build-{recipes()}.tar", save, report)
 
 
 def with_build(system: System, build: Path, say: Callable[[str], None]) -> Path:
     """Return a disk on top of the system's, on which the user has loaded a saved build."""
     with build.open("rb") as opened:
-        address = digest.content_address(system.directory.name, hashlib.file_digest(opened, "sha256").digest())
+        address = digest.content_address(
+            system.directory.name, hashlib.file_digest(opened, "sha256").digest()
+        )
 
     def load(layer: Path) -> None:
         machine.new_layer(system.directory / "disk.raw", layer)
@@ -68,7 +75,10 @@ def running(
     factor: int,
     offered: Mapping[int, int] | None = None,
 ) -> Iterator[Host]:
-    """Boot a host with the checkout as it is now. All that the host writes is dropped afterwards."""
+    """Boot a host with the checkout as it is now.
+
+    All that the host writes is dropped afterwards.
+    """
     # Not among temporary files: those may be in memory, and nodes write gigabytes.
     with tempfile.TemporaryDirectory(dir=disk.directory(), prefix=".run-") as place:
         layer = machine.new_layer(below, Path(place) / "disk.qcow2")
@@ -81,17 +91,25 @@ def running(
 def copy_checkout(host: Host) -> None:
     """Replace the user's checkout by this one."""
     pack(paths.repository(), host.shared / "checkout.tar")
-    host.run(f"rm -rf kubedrill && mkdir kubedrill && tar -xmf {machine.SHARED}/checkout.tar -C kubedrill")
+    host.run(
+        f"rm -rf kubedrill && mkdir kubedrill && tar -xmf {machine.SHARED}/checkout.tar "
+        "-C kubedrill"
+    )
 
 
 def pack(checkout: Path, archive: Path) -> None:
-    """Write the files of a checkout to an archive, with uncommitted changes, and without what git ignores."""
-    listed = shell.run(["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"], cwd=checkout).stdout
+    """Write the files of a checkout to an archive, with uncommitted changes,
+    and without what git ignores.
+    """
+    listed = shell.run(
+        ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"], cwd=checkout
+    ).stdout
     with tarfile.open(archive, "w") as tar:
         for name in listed.split("\0"):
             if (checkout / name).is_file():
                 tar.add(checkout / name, name)
-        # With these files the checkout counts as installed, so that pytest finds kubedrill's plugin for drills.
+        # With these files the checkout counts as installed, so that pytest finds kubedrill's plugin
+        # for drills.
         for name, text in _metadata().items():
             content = text.encode()
             entry = tarfile.TarInfo(f"{METADATA}/{name}")
@@ -109,7 +127,9 @@ def recipes() -> str:
 
 def _metadata() -> dict[str, str]:
     project = tomllib.loads((paths.repository() / "pyproject.toml").read_text())["project"]
-    plugins = "".join(f"{name} = {module}\n" for name, module in project["entry-points"]["pytest11"].items())
+    plugins = "".join(
+        f"{name} = {module}\n" for name, module in project["entry-points"]["pytest11"].items()
+    )
     return {
         "METADATA": f"Metadata-Version: 2.1\nName: kubedrill\nVersion: {__version__}\n",
         "entry_points.txt": f"[pytest11]\n{plugins}",

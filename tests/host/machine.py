@@ -42,7 +42,14 @@ _KERNEL = (
 )
 _SSH = (
     *("-F", "/dev/null", "-o", "BatchMode=yes", "-o", "IdentitiesOnly=yes", "-o", "LogLevel=ERROR"),
-    *("-o", "StrictHostKeyChecking=no", "-o", "UserKnownHostsFile=/dev/null", "-o", "KexAlgorithms=curve25519-sha256"),
+    *(
+        "-o",
+        "StrictHostKeyChecking=no",
+        "-o",
+        "UserKnownHostsFile=/dev/null",
+        "-o",
+        "KexAlgorithms=curve25519-sha256",
+    ),
 )
 
 
@@ -74,24 +81,48 @@ class Host:
 
     def login(self, user: str = "user") -> list[str]:
         """Return the command that logs in."""
-        return ["ssh", *_SSH, "-i", str(self.system.directory / "key"), "-p", str(self.port), f"{user}@127.0.0.1"]
+        return [
+            "ssh",
+            *_SSH,
+            "-i",
+            str(self.system.directory / "key"),
+            "-p",
+            str(self.port),
+            f"{user}@127.0.0.1",
+        ]
 
     def run(
-        self, line: str, *, user: str = "user", stdin: str | None = None, check: bool = True, within: float = 600
+        self,
+        line: str,
+        *,
+        user: str = "user",
+        stdin: str | None = None,
+        check: bool = True,
+        within: float = 600,
     ) -> Result:
-        """Run a line of shell. The result's stdout has both streams, which `command.log` shows meanwhile.
+        """Run a line of shell.
+
+        The result's stdout has both streams, which `command.log` shows meanwhile.
 
         Args:
             within: seconds of the host's clock. This only ends a command that hangs.
         """
         log = self.directory / "command.log"
         try:
-            return shell.run([*self.login(user), line], stdin=stdin, check=check, timeout=within * self.factor, log=log)
+            return shell.run(
+                [*self.login(user), line],
+                stdin=stdin,
+                check=check,
+                timeout=within * self.factor,
+                log=log,
+            )
         finally:
             with (self.directory / "commands.log").open("a") as all_commands:
                 all_commands.write(f"{user}$ {line}\n{log.read_text(errors='replace')}")
 
-    def invoke(self, *words: str, stdin: str | None = None, check: bool = True, within: float = 600) -> Result:
+    def invoke(
+        self, *words: str, stdin: str | None = None, check: bool = True, within: float = 600
+    ) -> Result:
         """Run a command of kubedrill as the ordinary user, in the checkout."""
         slowed = f"{speed.SLOWED}={self.factor} " if self.factor > 1 else ""
         line = f". venv/bin/activate && cd kubedrill && {slowed}invoke {shlex.join(words)}"
@@ -100,7 +131,12 @@ class Host:
     def power_off(self) -> None:
         """Shut the host down, so that its disk is complete."""
         self.run("systemctl poweroff", user="root", check=False)
-        until(self.emulator, lambda status: (status is not None, "QEMU runs"), within=_BOOT, what="the host is off")
+        until(
+            self.emulator,
+            lambda status: (status is not None, "QEMU runs"),
+            within=_BOOT,
+            what="the host is off",
+        )
 
 
 def new_layer(below: Path, layer: Path) -> Path:
@@ -137,7 +173,10 @@ def command(
         *("-kernel", str(system.directory / "kernel"), "-initrd", str(system.directory / "initrd")),
         *("-append", " ".join(parameters), "-serial", f"file:{directory / 'console.log'}"),
         *("-drive", f"file={_option(disk)},if=virtio,format=qcow2,cache=unsafe"),
-        *("-virtfs", f"local,path={_option(directory / 'shared')},mount_tag=shared,security_model=none,readonly=on"),
+        *(
+            "-virtfs",
+            f"local,path={_option(directory / 'shared')},mount_tag=shared,security_model=none,readonly=on",  # noqa: E501
+        ),
         *("-netdev", network),
         *("-device", "virtio-net-pci,netdev=net,romfile=", "-device", "virtio-rng-pci"),
     ]
@@ -152,14 +191,22 @@ def slowed(factor: int, root: Path = Path("/")) -> list[str]:
 
 @contextlib.contextmanager
 def tied(argv: list[str], log: Path) -> Iterator[Daemon]:
-    """Run a process until the `with` block ends. The kernel ends it, too, if this process is killed."""
+    """Run a process until the `with` block ends.
+
+    The kernel ends it, too, if this process is killed.
+    """
     process = shell.start_daemon(["setpriv", "--pdeathsig", "KILL", *argv], log)
     try:
         yield process
     finally:
         if process() is None:
             os.kill(process.pid, signal.SIGKILL)
-            until(process, lambda status: (status is not None, "it runs"), within=60, what="QEMU has ended")
+            until(
+                process,
+                lambda status: (status is not None, "it runs"),
+                within=60,
+                what="QEMU has ended",
+            )
 
 
 @contextlib.contextmanager
@@ -170,7 +217,9 @@ def booted(
     factor: int,
     offered: Mapping[int, int] | None = None,
 ) -> Iterator[Host]:
-    """Boot a host from a disk of `new_layer`, wait for Docker, and cut its power at the end of the `with` block."""
+    """Boot a host from a disk of `new_layer`, wait for Docker,
+    and cut its power at the end of the `with` block.
+    """
     (directory / "shared").mkdir(exist_ok=True)
     (directory / "shared").chmod(0o755)
     with socket.create_server(("127.0.0.1", 0)) as free:
@@ -180,7 +229,10 @@ def booted(
         host = Host(system, factor, directory, port, emulator)
         until(
             lambda: _try_login(host),
-            lambda result: (result.status == 0, f"{result.output.strip()}; see {directory / 'console.log'}"),
+            lambda result: (
+                result.status == 0,
+                f"{result.output.strip()}; see {directory / 'console.log'}",
+            ),
             within=_BOOT,
             what="the emulated host has booted",
             every=3,
@@ -191,8 +243,12 @@ def booted(
 
 def _try_login(host: Host) -> Result:
     if (status := host.emulator()) is not None:
-        said = [line for name in ("console.log", "qemu.log") for line in _end_of(host.directory / name)]
-        raise KubedrillError(f"QEMU ended with status {status} while the host booted", evidence=said)
+        said = [
+            line for name in ("console.log", "qemu.log") for line in _end_of(host.directory / name)
+        ]
+        raise KubedrillError(
+            f"QEMU ended with status {status} while the host booted", evidence=said
+        )
     ssh, *rest = host.login("root")
     return shell.run([ssh, "-o", "ConnectTimeout=20", *rest, "true"], check=False)
 

@@ -39,11 +39,13 @@ class Processor:
 def counter_parameters(factor: int, cpuinfo: Path = Path("/proc/cpuinfo")) -> list[str]:
     """Tell an x86 kernel how fast its time stamp counter runs.
 
-    QEMU passes the real counter on, which no library can slow. So the guest must take it for a faster one.
+    QEMU passes the real counter on, which no library can slow. So the guest must take it for a
+    faster one.
     """
     found = re.search(r"^cpu MHz\s*: ([\d.]+)", cpuinfo.read_text(), flags=re.MULTILINE)
     frequency = [f"tsc_early_khz={round(float(found[1]) * 1000 * factor)}"] if found else []
-    # The timer check at boot counts interrupts during some cycles of that counter, and panics if they are too few.
+    # The timer check at boot counts interrupts during some cycles of that counter, and panics if
+    # they are too few.
     return ["tsc=reliable", "no_timer_check", *frequency]
 
 
@@ -51,8 +53,8 @@ AMD64 = Processor(
     name="amd64",
     machine="x86_64",
     package="qemu-system-x86",
-    # The oldest x86-64 with newer integer instructions. Emulated vector code is slower than plain code: SHA-256 takes
-    # four times as long with AVX2.
+    # The oldest x86-64 with newer integer instructions. Emulated vector code is slower than plain
+    # code: SHA-256 takes four times as long with AVX2.
     options=("-machine", "pc", "-cpu", "qemu64,+abm,+adx,+bmi1,+bmi2,+movbe,+popcnt,+rdtscp,-svm"),
     console="ttyS0",
     clock=counter_parameters,
@@ -61,7 +63,8 @@ ARM64 = Processor(
     name="arm64",
     machine="aarch64",
     package="qemu-system-arm",
-    # A common server processor. It lacks pointer authentication and SVE, which cost most when they are emulated.
+    # A common server processor. It lacks pointer authentication and SVE, which cost most when they
+    # are emulated.
     options=("-machine", "virt,gic-version=3", "-cpu", "neoverse-n1"),
     console="ttyAMA0",
     # QEMU derives the counter from its own clock, which is slowed.

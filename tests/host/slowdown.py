@@ -1,7 +1,8 @@
 """Find the factor by which the clock of an emulated host must be slowed.
 
-Emulated code runs many times slower, so the time limits of Kubernetes, etcd and the drills would all run out. With a
-clock that is slower by the same factor, the host is as fast as real hardware in its own time, and no limit changes.
+Emulated code runs many times slower, so the time limits of Kubernetes, etcd and the drills would
+all run out. With a clock that is slower by the same factor, the host is as fast as real hardware in
+its own time, and no limit changes.
 """
 
 from __future__ import annotations
@@ -17,12 +18,14 @@ from kubedrill.errors import InvalidSpec
 
 # A factor to use instead of a measured one.
 VARIABLE = "KUBEDRILL_HOST_SLOWDOWN"
-# On both cores, what clusters and drills do most: start Go binaries, make system calls, and run Python.
+# On both cores, what clusters and drills do most: start Go binaries, make system calls, and run
+# Python.
 WORK = """
 work() { for n in 1 2 3 4 5 6 7 8; do docker version >/dev/null; done; venv/bin/python -c 'import docker, rich.table'; }
 work & work && wait $!
-"""
-# Seconds that WORK takes on two real cores. This is an estimate: a smaller value gives a slower clock.
+"""  # noqa: E501
+# Seconds that WORK takes on two real cores. This is an estimate: a smaller value gives a slower
+# clock.
 REAL_HARDWARE = 0.7
 
 
@@ -35,7 +38,10 @@ def given(environment: Mapping[str, str] = os.environ) -> int | None:
     if not (text := environment.get(VARIABLE, "")):
         return None
     if not text.isdecimal() or int(text) < 1:
-        raise InvalidSpec(f"{VARIABLE}={text} is not a whole number above 0", todo=["unset it: the factor is measured"])
+        raise InvalidSpec(
+            f"{VARIABLE}={text} is not a whole number above 0",
+            todo=["unset it: the factor is measured"],
+        )
     return int(text)
 
 
@@ -48,5 +54,7 @@ def measure(host: Host) -> list[float]:
 
 
 def factor(seconds: list[float]) -> int:
-    """Return the factor with which a host that took so long for WORK is as fast as real hardware."""
+    """Return the factor with which a host that took so long for WORK is as fast as
+    real hardware.
+    """
     return max(1, math.ceil(sum(seconds) / len(seconds) / REAL_HARDWARE))

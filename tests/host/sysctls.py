@@ -17,5 +17,12 @@ def parse(listing: str) -> dict[str, str]:
 
 
 def changed(before: dict[str, str], after: dict[str, str]) -> list[str]:
-    """Describe each setting that has another value. Settings come and go with network devices and modules."""
-    return [f"{name}: {value} -> {after[name]}" for name, value in before.items() if after.get(name, value) != value]
+    """Describe each setting that has another value.
+
+    Settings come and go with network devices and modules.
+    """
+    return [
+        f"{name}: {value} -> {after[name]}"
+        for name, value in before.items()
+        if after.get(name, value) != value
+    ]

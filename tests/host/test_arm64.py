@@ -14,7 +14,9 @@ def test_hello(host: Host) -> None:
     host.invoke("up", "--kubernetes", KUBERNETES, "--workers", "1")
     # The host has no kubectl of its own: the build was made outside.
     architectures = host.invoke(
-        "exec", "control-plane-1", "kubectl get nodes --output='jsonpath={.items[*].status.nodeInfo.architecture}'"
+        "exec",
+        "control-plane-1",
+        "kubectl get nodes --output='jsonpath={.items[*].status.nodeInfo.architecture}'",
     )
     assert architectures.stdout.split() == ["arm64", "arm64"]
     require_passed(host.invoke("scenario", "hello", "--name", "lab", check=False))

@@ -1,4 +1,7 @@
-"""On an ordinary host, a cluster comes up, runs an application, and passes drills. All checks share one cluster."""
+"""On an ordinary host, a cluster comes up, runs an application, and passes drills.
+
+All checks share one cluster.
+"""
 
 from __future__ import annotations
 
@@ -39,18 +42,27 @@ class Lab:
     host: Host
     sysctls: dict[str, str]
 
-    def run_pods(self, *names: str, script: str, namespace: str = "default", mount: str = "", **spec: object) -> str:
+    def run_pods(
+        self, *names: str, script: str, namespace: str = "default", mount: str = "", **spec: object
+    ) -> str:
         """Run a script in new pods until all have succeeded, and return their output.
 
         Args:
             mount: the PersistentVolumeClaim to mount at /data.
         """
-        container: dict[str, object] = {"name": "script", "image": HELLO, "command": ["sh", "-ec", script]}
+        container: dict[str, object] = {
+            "name": "script",
+            "image": HELLO,
+            "command": ["sh", "-ec", script],
+        }
         if mount:
             container["volumeMounts"] = [{"name": "data", "mountPath": "/data"}]
             spec["volumes"] = [{"name": "data", "persistentVolumeClaim": {"claimName": mount}}]
         spec |= {"restartPolicy": "Never", "containers": [container]}
-        pods = [{"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec} for name in names]
+        pods = [
+            {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec}
+            for name in names
+        ]
         there, all_pods = f"--namespace={namespace}", [f"pod/{name}" for name in names]
         kubectl(self.host, there, "create", "-f", "-", stdin="\n".join(map(json.dumps, pods)))
         succeeded = ["wait", "--for=jsonpath={.status.phase}=Succeeded", "--timeout=60s", *all_pods]
@@ -91,13 +103,18 @@ def test_the_host_is_ordinary(lab: Lab) -> None:
     docker = json.loads(host.run("docker info --format json").stdout)
     assert (docker["CgroupVersion"], docker["CgroupDriver"]) == ("2", "systemd")
     assert "name=apparmor" in docker["SecurityOptions"]
-    assert host.run("docker inspect --format '{{.HostConfig.Privileged}}' lab-worker-1").stdout == "true\n"
+    assert (
+        host.run("docker inspect --format '{{.HostConfig.Privileged}}' lab-worker-1").stdout
+        == "true\n"
+    )
 
 
 def test_sysctls_of_the_host_are_unchanged(lab: Lab) -> None:
     """Except for the inotify limits, which nodes raise, as docs/your-machine.md says."""
     assert lab.sysctls["vm.overcommit_memory"] != "1", "a kubelet would have nothing to change"
-    assert [one for one in sysctls.changed(lab.sysctls, read_sysctls(lab.host)) if "inotify" not in one] == []
+    assert [
+        one for one in sysctls.changed(lab.sysctls, read_sysctls(lab.host)) if "inotify" not in one
+    ] == []
 
 
 def test_hello(lab: Lab) -> None:
@@ -105,7 +122,9 @@ def test_hello(lab: Lab) -> None:
 
 
 def test_a_pod_with_a_user_namespace_starts(lab: Lab) -> None:
-    inside, outside, _ = lab.run_pods("own-users", script="cat /proc/self/uid_map", hostUsers=False).split()
+    inside, outside, _ = lab.run_pods(
+        "own-users", script="cat /proc/self/uid_map", hostUsers=False
+    ).split()
     assert inside == "0"
     assert outside != "0"
 
@@ -120,7 +139,14 @@ def test_a_volume_outlives_its_pod(lab: Lab) -> None:
 def test_the_first_request_of_a_new_pod_is_denied(lab: Lab, server: str) -> None:
     request = f"curl --silent --output /dev/null --max-time 2 {server}:8080 && echo 0 || echo $?"
     kubectl(lab.host, "create", "namespace", "closed")
-    kubectl(lab.host, "--namespace=kube-system", "rollout", "status", "daemonset/network-policies", "--timeout=60s")
+    kubectl(
+        lab.host,
+        "--namespace=kube-system",
+        "rollout",
+        "status",
+        "daemonset/network-policies",
+        "--timeout=60s",
+    )
     assert lab.run_pods("control", script=request, namespace="closed") == "0\n"
     kubectl(lab.host, "--namespace=closed", "create", "-f", "-", stdin=DENY_ALL)
     statuses = lab.run_pods("first", "second", "third", script=request, namespace="closed").split()
@@ -136,9 +162,14 @@ def test_the_drill_passes(lab: Lab, drill: str) -> None:
 # Last, since MetalLB stays in the cluster and takes processor time.
 def test_the_host_reaches_a_load_balancer(lab: Lab, server: str) -> None:
     lab.host.invoke("up", "--config", "../lab.yaml", "--load-balancer")
-    kubectl(lab.host, "expose", "pod/server", "--type=LoadBalancer", "--port=80", "--target-port=8080")
+    kubectl(
+        lab.host, "expose", "pod/server", "--type=LoadBalancer", "--port=80", "--target-port=8080"
+    )
     path = "jsonpath={.status.loadBalancer.ingress[0].ip}"
     kubectl(lab.host, "wait", f"--for={path}", "--timeout=90s", "service/server")
     address = kubectl(lab.host, "get", "service/server", f"--output={path}").stdout
     patiently = "--max-time 2 --retry 30 --retry-delay 1 --retry-all-errors"
-    assert json.loads(lab.host.run(f"curl --silent --fail {patiently} {address}").stdout)["pod"] == "server"
+    assert (
+        json.loads(lab.host.run(f"curl --silent --fail {patiently} {address}").stdout)["pod"]
+        == "server"
+    )

@@ -17,6 +17,12 @@ def test_with_local_docker(host: Host, drill: str) -> None:
 @pytest.mark.parametrize("drill", ["ha-failover"])
 def test_with_docker_elsewhere(host: Host, drill: str) -> None:
     """The user reaches only Docker's socket and published ports, as on a Mac."""
-    setting = "PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=tests/cluster/support XDG_CACHE_HOME=/home/user/.cache"
-    line = f"cd /home/user/kubedrill && {setting} ../venv/bin/python tests/host/elsewhere.py scenario {drill} --fresh"
+    setting = (
+        "PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=tests/cluster/support "
+        "XDG_CACHE_HOME=/home/user/.cache"
+    )
+    line = (
+        f"cd /home/user/kubedrill && {setting} ../venv/bin/python tests/host/elsewhere.py scenario "
+        f"{drill} --fresh"
+    )
     require_passed(host.run(line, user="root", check=False))

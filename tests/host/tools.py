@@ -16,7 +16,11 @@ from kubedrill.host.prerequisites import Prerequisite
 def needed(processor: Processor) -> list[Prerequisite]:
     """Return the packages for a host with this processor."""
     foreign = [
-        Prerequisite("qemu-user-static", "runs its installers", programs=(f"qemu-{processor.machine}-static",)),
+        Prerequisite(
+            "qemu-user-static",
+            "runs its installers",
+            programs=(f"qemu-{processor.machine}-static",),
+        ),
         Prerequisite("arch-test", "tells mmdebstrap that they run", programs=("arch-test",)),
     ]
     return [
@@ -25,7 +29,11 @@ def needed(processor: Processor) -> list[Prerequisite]:
         Prerequisite("qemu-utils", "creates layers on its disk", programs=("qemu-img",)),
         Prerequisite("libfaketime", "slows its clock", files=(machine.FAKETIME,)),
         Prerequisite("mmdebstrap", "installs its system", programs=("mmdebstrap",)),
-        Prerequisite("debian-archive-keyring", "verifies its packages", files=("/usr/share/keyrings/debian-archive*",)),
+        Prerequisite(
+            "debian-archive-keyring",
+            "verifies its packages",
+            files=("/usr/share/keyrings/debian-archive*",),
+        ),
         Prerequisite("uidmap", "lets mmdebstrap work without root", programs=("newuidmap",)),
         Prerequisite("fakeroot", "keeps the owners of its files", programs=("fakeroot",)),
         Prerequisite("e2fsprogs", "writes its disk", programs=("mke2fs",)),

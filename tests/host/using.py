@@ -29,6 +29,9 @@ def kubectl(host: Host, *words: str, stdin: str | None = None, check: bool = Tru
 
 
 def require_passed(result: Result) -> None:
-    """Fail unless `invoke scenario` has run one drill, which passed. Inconclusive is a failure here."""
+    """Fail unless `invoke scenario` has run one drill, which passed.
+
+    Inconclusive is a failure here.
+    """
     assert result.status == 0, result.output
     assert "PASSED: " in result.output, result.output

@@ -30,7 +30,9 @@ def wheel(tmp_path_factory: pytest.TempPathFactory) -> Path:
     place = tmp_path_factory.mktemp("wheel")
     shutil.copytree(ROOT, place / "source", ignore=KEPT_OUT)
     (place / "source" / "build" / "lib" / "kubedrill" / "shipped" / "images").mkdir(parents=True)
-    (place / "source" / "build" / "lib" / "kubedrill" / "shipped" / "images" / "of-yesterday").touch()
+    (
+        place / "source" / "build" / "lib" / "kubedrill" / "shipped" / "images" / "of-yesterday"
+    ).touch()
     (place / "source" / "build" / "lib" / "kubedrill" / "of_yesterday.py").touch()
     author = ["-c", "user.name=x", "-c", "user.email=x@example.org"]
     git = ["git", "-C", str(place / "source"), *author]
@@ -47,8 +49,12 @@ def environment(wheel: Path) -> Path:
     environment = wheel.parent / "environment"
     shell.run([sys.executable, "-m", "venv", "--without-pip", str(environment)], timeout=120)
     python = environment / "bin" / "python"
-    shell.run([*PIP, "--python", str(python), "install", "--no-deps", "--no-index", str(wheel)], timeout=120)
-    # A path in a .pth file is not searched for .pth files: the checkout itself is not found through it.
+    shell.run(
+        [*PIP, "--python", str(python), "install", "--no-deps", "--no-index", str(wheel)],
+        timeout=120,
+    )
+    # A path in a .pth file is not searched for .pth files: the checkout itself is not found through
+    # it.
     packages = sysconfig.get_path("purelib", vars={"base": str(environment)})
     (Path(packages) / "dependencies.pth").write_text(sysconfig.get_path("purelib") + "\n")
     return environment
@@ -58,12 +64,16 @@ def environment(wheel: Path) -> Path:
 def shipped(environment: Path) -> Path:
     """The folder that stands for the checkout."""
     code = "from kubedrill import paths; print(paths.repository())"
-    found = shell.run([str(environment / "bin" / "python"), "-c", code], cwd=Path("/")).stdout.strip()
+    found = shell.run(
+        [str(environment / "bin" / "python"), "-c", code], cwd=Path("/")
+    ).stdout.strip()
     assert Path(found).is_relative_to(environment)
     return Path(found)
 
 
-def run(environment: Path, *words: str, status: int = 0, program: str = "kubedrill", **env: str) -> str:
+def run(
+    environment: Path, *words: str, status: int = 0, program: str = "kubedrill", **env: str
+) -> str:
     argv = [str(environment / "bin" / program), *words]
     result = shell.run(argv, cwd=Path("/"), env=env, check=False, timeout=120)
     assert result.status == status, result.output
@@ -130,7 +140,10 @@ def test_drills_of_a_released_version_are_collected(environment: Path, tmp_path:
 
 
 def test_drills_of_a_released_version_run_beside_its_own(environment: Path, tmp_path: Path) -> None:
-    """Their files have the same names. Without a container engine, a drill begins and finds no cluster."""
+    """Their files have the same names.
+
+    Without a container engine, a drill begins and finds no cluster.
+    """
     shell.run(["tar", "--extract", "--no-same-owner", "--file", str(RELEASED)], cwd=tmp_path)
     nothing = {"DOCKER_HOST": f"unix://{tmp_path}/none", "XDG_STATE_HOME": str(tmp_path)}
     argv = [str(environment / "bin" / "kubedrill"), "scenario", "hello", "--name", "nowhere"]
@@ -143,7 +156,9 @@ class TestWhatToDoNamesIt:
     """`invoke` has no tasks where there is no checkout."""
 
     @pytest.mark.parametrize("called", ["kubedrill", "python"])
-    def test_where_a_drill_is_refused(self, environment: Path, shipped: Path, tmp_path: Path, called: str) -> None:
+    def test_where_a_drill_is_refused(
+        self, environment: Path, shipped: Path, tmp_path: Path, called: str
+    ) -> None:
         """By its own task, and by pytest alone, as `matrix --run` calls it."""
         words = ["scenario", "hello", "--name", "nowhere"]
         if called == "python":
@@ -175,12 +190,16 @@ def test_what_it_depends_on_is_written_in_it(environment: Path) -> None:
     code = "from importlib.metadata import requires; print(*requires('kubedrill'), sep='\\n')"
     written = run(environment, "-c", code, program="python").splitlines()
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
-    assert sorted(one for one in written if "extra ==" not in one) == sorted(project["dependencies"])
+    assert sorted(one for one in written if "extra ==" not in one) == sorted(
+        project["dependencies"]
+    )
 
 
 @pytest.fixture
 def alone(wheel: Path) -> Iterator[Path]:
-    """A virtual environment of the wheel and what pip installs with it; 300 MB, so it goes with its test."""
+    """A virtual environment of the wheel and what pip installs with it; 300 MB,
+    so it goes with its test.
+    """
     with tempfile.TemporaryDirectory(prefix="kubedrill-wheel-") as folder:
         python = f"{folder}/bin/python"
         shell.run([sys.executable, "-m", "venv", "--without-pip", folder], timeout=120)
@@ -200,41 +219,62 @@ def test_with_its_dependencies_alone_it_works(alone: Path) -> None:
         "        importlib.import_module(one.name)\n"
         "        print(one.name)\n"
     )
-    assert "kubedrill.providers.docker.docker_client" in run(alone, "-c", modules, program="python").split()
+    assert (
+        "kubedrill.providers.docker.docker_client"
+        in run(alone, "-c", modules, program="python").split()
+    )
 
 
 def test_what_nodes_are_made_of_is_the_same(shipped: Path) -> None:
-    """Names, executable bits and contents: so an installed kubedrill finds what a checkout has built."""
+    """Names, executable bits and contents: so an installed kubedrill finds what a
+    checkout has built.
+    """
     assert digest.of_tree(shipped / "images") == digest.of_tree(ROOT / "images")
     assert digest.of_tree(shipped / "images") != digest.of_tree(shipped / "images" / "files")
 
 
-@pytest.mark.parametrize("name", ["scenarios/hello.py", "tasks.py", "Vagrantfile", "pyproject.toml"])
+@pytest.mark.parametrize(
+    "name", ["scenarios/hello.py", "tasks.py", "Vagrantfile", "pyproject.toml"]
+)
 def test_what_lies_beside_the_package_in_a_checkout(shipped: Path, name: str) -> None:
     assert (shipped / name).read_bytes() == (ROOT / name).read_bytes()
 
 
 def test_its_versions(environment: Path) -> None:
     code = "from kubedrill import versions; print(*versions.kubernetes_minors())"
-    said = shell.run([str(environment / "bin" / "python"), "-c", code], cwd=Path("/")).stdout.split()
+    said = shell.run(
+        [str(environment / "bin" / "python"), "-c", code], cwd=Path("/")
+    ).stdout.split()
     assert said == list(versions.kubernetes_minors())
 
 
 @pytest.mark.parametrize(
-    "name", ["py.typed", "report/assets/style.css", "course/lessons.toml", "course/prelude.sh", "inspect/lib.sh"]
+    "name",
+    [
+        "py.typed",
+        "report/assets/style.css",
+        "course/lessons.toml",
+        "course/prelude.sh",
+        "inspect/lib.sh",
+    ],
 )
 def test_its_data(shipped: Path, name: str) -> None:
     assert (shipped.parent / name).exists()
 
 
 def test_every_file_beside_the_modules_is_in_it(shipped: Path) -> None:
-    """Package data is listed by hand in pyproject.toml; what is forgotten there, only those who install it miss."""
-    # Git knows which files are caches of tools, such as those that ruff leaves beside each ruff.toml.
+    """Package data is listed by hand in pyproject.toml; what is forgotten there,
+    only those who install it miss.
+    """
+    # Git knows which files are caches of tools, such as those that ruff leaves beside each
+    # ruff.toml.
     listing = ["git", "ls-files", "--cached", "--others", "--exclude-standard"]
     names = shell.run(listing, cwd=ROOT / "kubedrill").stdout.splitlines()
     here = {Path(name) for name in names if Path(name).name != "ruff.toml"}
     assert Path("application/schemas.json") in here
-    there = {file.relative_to(shipped.parent) for file in shipped.parent.rglob("*") if file.is_file()}
+    there = {
+        file.relative_to(shipped.parent) for file in shipped.parent.rglob("*") if file.is_file()
+    }
     assert here - there == set()
 
 

@@ -45,7 +45,15 @@ def _estimate_lab(lab: catalogue.Repair) -> float:
     return 60 + lab.settles / 2
 
 
-_SHORT_DRILLS = ("hello", "drain", "ha-failover", "cold-restart", "images", "network-policy", "pod-network")
+_SHORT_DRILLS = (
+    "hello",
+    "drain",
+    "ha-failover",
+    "cold-restart",
+    "images",
+    "network-policy",
+    "pod-network",
+)
 
 # For each test that the pattern matches; the mean if they differ. The first match counts.
 TESTS: dict[str, float] = {
@@ -128,7 +136,10 @@ TESTS: dict[str, float] = {
     "test_rehearse_operators.py": 420,
     "test_rehearse_release.py": 80,
     "test_rehearse_verdicts.py": 70,
-    **{f"test_repairs.py::test_a_lab[{lab.name}: ": _estimate_lab(lab) for lab in catalogue.repairs()},
+    **{
+        f"test_repairs.py::test_a_lab[{lab.name}: ": _estimate_lab(lab)
+        for lab in catalogue.repairs()
+    },
     "test_repairs.py*an_exam": 480,
     "test_repairs.py": 30,
     "test_rolling_reboot.py*the_drill_passes": 360,

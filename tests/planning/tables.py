@@ -1,6 +1,7 @@
 """What each CI run runs, what a change runs, and which files are split into several turns.
 
-A turn is a group of tests that run together. A pattern (names.py) that matches one selects them all.
+A turn is a group of tests that run together. A pattern (names.py) that matches one selects them
+all.
 """
 
 from __future__ import annotations
@@ -156,7 +157,11 @@ CHANGES: dict[str, tuple[str, ...]] = {
     "kubedrill/faults/control_plane/addons.py": ("test_addon_drill.py",),
     "kubedrill/bench/": ("test_bench_peer.py",),
     "kubedrill/matrix/": ("ci/test_nightly.py", "ci/test_nightly_scripts.py"),
-    "kubedrill/course/": ("test_repairs.py*an_exam", "test_exam_of_repairs.py", _LESSON.format("up")),
+    "kubedrill/course/": (
+        "test_repairs.py*an_exam",
+        "test_exam_of_repairs.py",
+        _LESSON.format("up"),
+    ),
     "kubedrill/course/node_": ("test_node_ssh.py",),
     "README.md": ("test_transcripts.py*[readme]",),
     "examples/": ("test_transcripts.py*[readme]",),
@@ -190,7 +195,10 @@ PARTS: dict[str, tuple[str, ...]] = {
     "the guard of endpoints": (_GUARD,),
     "the guard of runbooks": (_RUNBOOK_GUARD,),
     "maintenance": ("test_maintenance.py*the_drill_passes", "test_maintenance.py*its_remedy"),
-    "unchecked work of runbooks": ("test_maintenance.py*not_checked", "test_maintenance.py*a_session_ends"),
+    "unchecked work of runbooks": (
+        "test_maintenance.py*not_checked",
+        "test_maintenance.py*a_session_ends",
+    ),
     "a sound upgrade by a runbook": (_UPGRADES.format("example_passes"),),
     "an upgrade of all nodes at once": (_UPGRADES.format("at_once"),),
     "an upgrade from the old source": (_UPGRADES.format("not_switched"),),
@@ -203,7 +211,10 @@ PARTS: dict[str, tuple[str, ...]] = {
     "settings of endpoints": ("test_endpoints.py*one_setting",),
     "cold-restart of 3+2": ("test_drills.py*[cold-restart]",),
     "selfhosting": ("test_drills.py*on_itself",),
-    "a hardened ha-failover": (_HARDENED.format("[ha-failover]"), _HARDENED.format("[node-failure]")),
+    "a hardened ha-failover": (
+        _HARDENED.format("[ha-failover]"),
+        _HARDENED.format("[node-failure]"),
+    ),
     "a hardened selfhosting": (_HARDENED.format("[selfhosting]"),),
     "a long election": (_HARDENED.format("long_election"), _HARDENED.format("misspelt")),
     "agents that know one control plane": (_PLUGIN.format("ha_failover"),),

@@ -25,10 +25,12 @@ def nobodys_home(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return tmp_path_factory.mktemp("home")
 
 
-# Of a module: this folder is no package, and what is of the session would last for tests/cluster, too.
+# Of a module: this folder is no package, and what is of the session would last for tests/cluster,
+# too.
 @pytest.fixture(scope="module", autouse=True)
 def at_nobodys_home(nobodys_home: Path) -> Iterator[None]:
-    """A home without anything in it, shared by these tests: what forgets to name a folder of its own gets that one.
+    """A home without anything in it, shared by these tests:
+    what forgets to name a folder of its own gets that one.
 
     Go's caches stay where they are: it looks after them itself, and to fill them takes minutes.
     """
@@ -40,7 +42,13 @@ def at_nobodys_home(nobodys_home: Path) -> Iterator[None]:
         ):
             patch.setenv(variable, os.environ.get(variable) or str(Path(folder) / name))
         patch.setenv("HOME", str(nobodys_home))
-        for variable in ("KUBECONFIG", "VAGRANT_HOME", "XDG_CACHE_HOME", "XDG_CONFIG_HOME", "XDG_STATE_HOME"):
+        for variable in (
+            "KUBECONFIG",
+            "VAGRANT_HOME",
+            "XDG_CACHE_HOME",
+            "XDG_CONFIG_HOME",
+            "XDG_STATE_HOME",
+        ):
             patch.delenv(variable, raising=False)
         # A task that a test runs by mistake must not find this computer's clusters.
         patch.setenv("DOCKER_HOST", f"unix://{nobodys_home}/docker.sock")

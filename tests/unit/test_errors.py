@@ -10,7 +10,11 @@ import pytest
 from kubedrill import errors
 from kubedrill.errors import CommandFailed, KubedrillError
 
-ALL = [kind for _, kind in inspect.getmembers(errors, inspect.isclass) if kind.__module__ == errors.__name__]
+ALL = [
+    kind
+    for _, kind in inspect.getmembers(errors, inspect.isclass)
+    if kind.__module__ == errors.__name__
+]
 
 
 @pytest.mark.parametrize(
@@ -22,7 +26,9 @@ ALL = [kind for _, kind in inspect.getmembers(errors, inspect.isclass) if kind._
         (["a"], ["try c", "or d"], "it broke\n    a\n  -> try c\n  -> or d"),
     ],
 )
-def test_the_text_is_what_evidence_todo_in_this_order(evidence: list[str], todo: list[str], text: str) -> None:
+def test_the_text_is_what_evidence_todo_in_this_order(
+    evidence: list[str], todo: list[str], text: str
+) -> None:
     error = KubedrillError("it broke", evidence=evidence, todo=todo)
     assert str(error) == text
     assert (error.what, error.evidence, error.todo) == ("it broke", tuple(evidence), tuple(todo))
@@ -45,10 +51,15 @@ def test_the_hierarchy_is_not_empty() -> None:
     assert {errors.Busy, errors.BrokenKubeconfig, errors.InvalidSpec, errors.TimedOut} <= set(ALL)
 
 
-@pytest.mark.parametrize(("status", "ending"), [(3, "exit status 3"), (0, "exit status 0"), (None, "timed out")])
+@pytest.mark.parametrize(
+    ("status", "ending"), [(3, "exit status 3"), (0, "exit status 0"), (None, "timed out")]
+)
 def test_a_failed_command_says_where_and_how_it_ended(status: int | None, ending: str) -> None:
     error = CommandFailed("kubeadm init", status, "line\n", "lab-worker-1", todo=["look there"])
-    assert str(error) == f"a command failed on lab-worker-1 ({ending})\n    $ kubeadm init\n    line\n  -> look there"
+    assert str(error) == (
+        f"a command failed on lab-worker-1 ({ending})\n    $ kubeadm init\n    line\n"
+        "  -> look there"
+    )
     assert (error.command, error.status, error.output, error.where) == (
         "kubeadm init",
         status,
@@ -72,10 +83,19 @@ def test_an_error_survives_a_pool_of_processes() -> None:
 @pytest.mark.parametrize(
     "said",
     [
-        'Error from server (Forbidden): error when creating "STDIN": pods "a" is forbidden: exceeded quota: few',
-        "The deployments \"hello\" is invalid: : ValidatingAdmissionPolicy 'owner' denied request: say who owns it",
+        (
+            'Error from server (Forbidden): error when creating "STDIN": pods "a" is forbidden: '
+            "exceeded quota: few"
+        ),
+        (
+            'The deployments "hello" is invalid: : '
+            "ValidatingAdmissionPolicy 'owner' denied request: "
+            "say who owns it"
+        ),
     ],
 )
 def test_the_first_line_has_the_reason_of_the_api(said: str) -> None:
-    error = CommandFailed("kubectl apply -f -", 1, f"namespace/drill created\n{said}\n", "lab-control-plane-1")
+    error = CommandFailed(
+        "kubectl apply -f -", 1, f"namespace/drill created\n{said}\n", "lab-control-plane-1"
+    )
     assert error.what == f"a command failed on lab-control-plane-1 (exit status 1): {said}"

@@ -1,7 +1,8 @@
 """Run a command, and the VMs that it creates, with a clock that is slower by a factor.
 
-Emulated VMs miss the fixed timeouts of kubeadm and etcd. With a slowed clock they are as fast as real hardware in their
-own time, so that no limit changes. Give each command for a cluster the factor with which the cluster was created.
+Emulated VMs miss the fixed timeouts of kubeadm and etcd. With a slowed clock they are as fast as
+real hardware in their own time, so that no limit changes. Give each command for a cluster the
+factor with which the cluster was created.
 """
 
 from __future__ import annotations
@@ -31,33 +32,47 @@ _EMULATOR = "qemu-system-x86_64"
 _VAGRANTFILE = """\
 load File.join(Dir.pwd, "Vagrantfile")
 Vagrant.configure("2") {{ |config| config.vm.provider(:libvirt) {{ |libvirt| libvirt.emulator_path = {} }} }}
-"""
+"""  # noqa: E501
 
 
 def library(directory: Path) -> Path:
-    """Return the library that slows the clocks of a process. Compile it if the directory lacks it."""
+    """Return the library that slows the clocks of a process.
+
+    Compile it if the directory lacks it.
+    """
     if not shutil.which("cc"):
-        raise MissingPrerequisite("a slowed clock needs a C compiler", todo=["sudo apt-get install gcc libc6-dev"])
+        raise MissingPrerequisite(
+            "a slowed clock needs a C compiler", todo=["sudo apt-get install gcc libc6-dev"]
+        )
     return cache.ensure(
         directory / f"slow-clock-{digest.content_address(_SOURCE.read_bytes())}.so",
-        lambda target: shell.run(["cc", "-O2", "-Wall", "-shared", "-fPIC", "-o", str(target), str(_SOURCE)]),
+        lambda target: shell.run(
+            ["cc", "-O2", "-Wall", "-shared", "-fPIC", "-o", str(target), str(_SOURCE)]
+        ),
     )
 
 
 def clock(directory: Path, factor: int, start: int) -> dict[str, str]:
     """Return the variables that slow the clocks of a process. The date was right at `start`."""
-    return {"LD_PRELOAD": str(library(directory)), speed.SLOWED: str(factor), "SLOW_CLOCK_START": str(start)}
+    return {
+        "LD_PRELOAD": str(library(directory)),
+        speed.SLOWED: str(factor),
+        "SLOW_CLOCK_START": str(start),
+    }
 
 
 def prepare(directory: Path, factor: int, *, has_vms: bool) -> Mapping[str, str]:
-    """Write an emulator with a slowed clock, and return the variables with which a command uses that clock, too.
+    """Write an emulator with a slowed clock,
+    and return the variables with which a command uses that clock, too.
 
     Args:
         has_vms: whether clusters of VMs exist. If not, the clock starts again at today's date.
     """
     qemu = shutil.which(_EMULATOR)
     if qemu is None:
-        raise MissingPrerequisite(f"{_EMULATOR} is missing", todo=["run: invoke setup --provider vagrant"])
+        raise MissingPrerequisite(
+            f"{_EMULATOR} is missing", todo=["run: invoke setup --provider vagrant"]
+        )
     own = directory / f"slowed-{factor}"
     own.mkdir(parents=True, exist_ok=True)
     start, emulator = own / "start", own / _EMULATOR
@@ -68,7 +83,9 @@ def prepare(directory: Path, factor: int, *, has_vms: bool) -> Mapping[str, str]
         # libvirt does not pass the environment on.
         words = shlex.join(["env", *(f"{name}={value}" for name, value in variables.items()), qemu])
         _write(emulator, f'#!/bin/sh\nexec {words} "$@"\n')
-        _write(own / "Vagrantfile", _VAGRANTFILE.format(json.dumps(str(emulator)).replace("#", r"\#")))
+        _write(
+            own / "Vagrantfile", _VAGRANTFILE.format(json.dumps(str(emulator)).replace("#", r"\#"))
+        )
     return {**variables, "VAGRANT_VAGRANTFILE": str(own / "Vagrantfile")}
 
 
@@ -92,7 +109,9 @@ def main() -> None:
     if not shutil.which(given.command[0]):
         parser.error(f"there is no command '{given.command[0]}'")
     if facts.kvm().works:
-        sys.exit("KVM works on this machine, and its clock cannot be slowed. Run the command as it is.")
+        sys.exit(
+            "KVM works on this machine, and its clock cannot be slowed. Run the command as it is."
+        )
     try:
         directory = paths.cache().with_name("kubedrill-hosts")
         variables = prepare(directory, given.factor, has_vms=bool(VagrantProvider().clusters()))

@@ -35,9 +35,11 @@ from kubedrill.system.shell import Result
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Console
 
-# Name of kind's cluster and of the network that only this cluster uses. kind's default network ('kind') may be in use.
+# Name of kind's cluster and of the network that only this cluster uses. kind's default network
+# ('kind') may be in use.
 NAME = "kubedrill-peer"
-# Where the nodes of both sides come from. kind's image needs a copy of each program, which official packages lack.
+# Where the nodes of both sides come from. kind's image needs a copy of each program, which official
+# packages lack.
 SOURCE = build.CONDA_FORGE
 # Time limits in seconds, not expected durations.
 _CREATE = 900
@@ -53,7 +55,8 @@ class Kind:
     """kind on this machine, ready to run.
 
     Args:
-        folder: holds kind's kubeconfig and configuration and, if kind needs one, its `docker` script.
+        folder: holds kind's kubeconfig and configuration and, if kind needs one, its `docker`
+            script.
     """
 
     docker: Docker
@@ -66,7 +69,9 @@ class Kind:
 
     def helps(self, control_planes: int) -> list[str]:
         """Return what kind cannot do on this machine by itself, a line each."""
-        return config.helps(_spec(control_planes, 0), self.missing, facts.cgroup_version(), envoy=self.envoy)
+        return config.helps(
+            _spec(control_planes, 0), self.missing, facts.cgroup_version(), envoy=self.envoy
+        )
 
     @property
     def kubeconfig(self) -> Path:
@@ -74,7 +79,9 @@ class Kind:
         return self.folder / "kubeconfig"
 
     def up(self, control_planes: int, workers: int) -> None:
-        """Create a cluster, and wait until all nodes are Ready, flannel is running and CoreDNS is available."""
+        """Create a cluster, and wait until all nodes are Ready,
+        flannel is running and CoreDNS is available.
+        """
         self.create(control_planes, workers, ready=True)
 
     def create(self, control_planes: int, workers: int, *, ready: bool = False) -> None:
@@ -84,7 +91,8 @@ class Kind:
             ready: wait until the cluster is ready, too. kind does not wait for that.
 
         Raises:
-            KubedrillError: kind failed, or the cluster did not become ready. Nothing but the cluster's logs is left.
+            KubedrillError: kind failed, or the cluster did not become ready. Nothing but the
+                cluster's logs is left.
         """
         asked = _spec(control_planes, workers)
         file = self.folder / "cluster.yaml"
@@ -123,7 +131,10 @@ class Kind:
         self._run("load", "docker-image", *names, within=_CREATE)
 
     def used(self) -> Used:
-        """Return the memory of all containers, and the disk (/var) of all nodes. The load balancer has no own /var."""
+        """Return the memory of all containers, and the disk (/var) of all nodes.
+
+        The load balancer has no own /var.
+        """
         names = [container["Names"][0].lstrip("/") for container in self._containers()]
         nodes = [name for name in names if not name.endswith(config.BALANCER)]
         memory = sum(float(self._execute(name, MEMORY)) for name in names)
@@ -147,7 +158,8 @@ class Kind:
             "PATH": f"{self.folder}:{os.environ.get('PATH', os.defpath)}",
             "KIND_EXPERIMENTAL_PROVIDER": "docker",
             "KIND_EXPERIMENTAL_DOCKER_NETWORK": NAME,
-            # Use the same Docker daemon as kubedrill, not the one that the user's `docker context` names.
+            # Use the same Docker daemon as kubedrill, not the one that the user's `docker context`
+            # names.
             "DOCKER_CONTEXT": "default",
         }
         argv = [str(self.program), *words, "--name", NAME]
@@ -156,7 +168,9 @@ class Kind:
         return shell.run(argv, env=environment, timeout=within)
 
     def _network(self, asked: ClusterSpec, creating: Future[Result]) -> Kube:
-        """Apply flannel as soon as the API answers, as kubedrill's own bring-up does; return a client of the API."""
+        """Apply flannel as soon as the API answers, as kubedrill's own bring-up does;
+        return a client of the API.
+        """
         first = config.node_names(asked)[0]
 
         def read() -> Result:
@@ -195,7 +209,10 @@ class Kind:
         return api
 
     def _execute(self, container: str, argv: Sequence[str]) -> str:
-        """Return the output of a command in a container. Raise CommandFailed if the command fails."""
+        """Return the output of a command in a container.
+
+        Raise CommandFailed if the command fails.
+        """
         result = self.docker.execute(container, list(argv))
         if result.status != 0:
             raise CommandFailed(shell.pasteable(argv), result.status, result.output, container)
@@ -233,7 +250,9 @@ def here(platform: Platform, kubernetes: str, console: Console, *, several: bool
         directory = Path(temporary)
         if platform.missing:
             wrapper = directory / "docker"
-            wrapper.write_text(config.wrapper(docker_cli, config.flags(isolation.isolation(platform.missing))))
+            wrapper.write_text(
+                config.wrapper(docker_cli, config.flags(isolation.isolation(platform.missing)))
+            )
             wrapper.chmod(0o755)
         envoy = not several or has_envoy(docker, docker_cli)
         kind = Kind(docker, program, directory, made, platform.missing, envoy, store.kubernetes)
@@ -254,7 +273,10 @@ def has_envoy(docker: Docker, program: str) -> bool:
     if docker.has_image(config.ENVOY) and not is_stand_in(docker):
         return True
     try:
-        return shell.run([program, "pull", "--quiet", config.ENVOY], check=False, timeout=_PULL).status == 0
+        return (
+            shell.run([program, "pull", "--quiet", config.ENVOY], check=False, timeout=_PULL).status
+            == 0
+        )
     except CommandFailed:  # the time limit was reached
         return False
 

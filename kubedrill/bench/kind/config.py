@@ -1,4 +1,7 @@
-"""kind's configuration: cluster file, node names, and a `docker` script without --privileged. Pure functions."""
+"""kind's configuration: cluster file, node names, and a `docker` script without --privileged.
+
+Pure functions.
+"""
 
 from __future__ import annotations
 
@@ -14,8 +17,8 @@ from kubedrill.kube.network import to_yaml
 LABEL = "io.x-k8s.kind.cluster"
 NETWORK = "kind"
 BALANCER = "external-load-balancer"
-# The load balancer that kind runs in front of several control planes: pkg/cluster/internal/loadbalancer/const.go of
-# v0.33.0.
+# The load balancer that kind runs in front of several control planes:
+# pkg/cluster/internal/loadbalancer/const.go of v0.33.0.
 ENVOY = "docker.io/envoyproxy/envoy:v1.36.2"
 
 
@@ -35,7 +38,9 @@ class KindImage:
 
 
 def cluster_config(spec: ClusterSpec, image: KindImage, cgroup: int) -> str:
-    """Return kind's configuration of a cluster (https://kind.sigs.k8s.io/docs/user/configuration/)."""
+    """Return kind's configuration of a cluster
+    (https://kind.sigs.k8s.io/docs/user/configuration/).
+    """
     roles = ["control-plane"] * spec.control_planes + ["worker"] * spec.workers
     tags: dict[str, Any] = {"kind": "ClusterConfiguration"}
     if image.etcd_tag:
@@ -68,26 +73,36 @@ def node_names(spec: ClusterSpec) -> tuple[str, ...]:
     """
     counts = (("control-plane", spec.control_planes), ("worker", spec.workers))
     return tuple(
-        f"{spec.name}-{role}{number if number > 1 else ''}" for role, count in counts for number in range(1, count + 1)
+        f"{spec.name}-{role}{number if number > 1 else ''}"
+        for role, count in counts
+        for number in range(1, count + 1)
     )
 
 
 def entrance(spec: ClusterSpec) -> str:
-    """Return the container that serves the API endpoint: the load balancer, or the only control plane."""
+    """Return the container that serves the API endpoint: the load balancer,
+    or the only control plane.
+    """
     return f"{spec.name}-{BALANCER}" if spec.control_planes > 1 else node_names(spec)[0]
 
 
 def flags(isolation: Mapping[str, Any]) -> list[str]:
     """Return the flags of `docker run` that replace --privileged.
 
-    They do not turn off the system-call filter or ask for a cgroup namespace, since kind itself does both.
+    They do not turn off the system-call filter or ask for a cgroup namespace, since kind itself
+    does both.
 
     Args:
-        isolation: the result of `kubedrill.providers.docker.isolation.isolation` for this Docker daemon.
+        isolation: the result of `kubedrill.providers.docker.isolation.isolation` for this Docker
+            daemon.
     """
     given = [word for name in isolation.get("cap_add", []) for word in ("--cap-add", name)]
     given += [word for name in isolation.get("cap_drop", []) for word in ("--cap-drop", name)]
-    given += [word for rule in isolation.get("device_cgroup_rules", []) for word in ("--device-cgroup-rule", rule)]
+    given += [
+        word
+        for rule in isolation.get("device_cgroup_rules", [])
+        for word in ("--device-cgroup-rule", rule)
+    ]
     if isolation.get("MaskedPaths") == []:
         given += ["--security-opt", "systempaths=unconfined"]
     return given
@@ -96,8 +111,9 @@ def flags(isolation: Mapping[str, Any]) -> list[str]:
 def wrapper(docker: str, instead: Sequence[str]) -> str:
     """Return a shell script that kind runs instead of `docker` if Docker refuses --privileged.
 
-    The script gives containers other flags instead. For commands in a container (`docker exec`) it drops --privileged:
-    such a command never has more privileges than the container, and has all of these without the flag.
+    The script gives containers other flags instead. For commands in a container (`docker exec`) it
+    drops --privileged: such a command never has more privileges than the container, and has all of
+    these without the flag.
     """
     return f"""\
 #!/bin/sh
@@ -124,12 +140,17 @@ def helps(spec: ClusterSpec, missing: frozenset[str], cgroup: int, *, envoy: boo
     if missing:
         names = ", ".join(sorted(missing))
         given += [
-            f"Docker lacks {names} and refuses --privileged: a wrapper of `docker` replaces the flag",
+            (
+                f"Docker lacks {names} and refuses --privileged: "
+                "a wrapper of `docker` replaces the flag"
+            ),
             "/sys/fs/cgroup in its nodes is mounted again, to make it writable",
             "/dev/kmsg in its nodes is a link to /dev/null: the kubelet needs a kernel log",
         ]
         if "SYS_RESOURCE" in missing:
-            given.append("restrict_oom_score_adj is true for containerd: OOM scores cannot be lowered there")
+            given.append(
+                "restrict_oom_score_adj is true for containerd: OOM scores cannot be lowered there"
+            )
     if cgroup == 1:
         given.append("cgroup v1: failCgroupV1 is false for the kubelet")
     if spec.control_planes > 1 and not envoy:

@@ -28,16 +28,19 @@ COMPONENT, MODULE = "kind", "sigs.k8s.io/kind"
 STAND_IN = "kubedrill.stand-in"
 # Label of the image that the build of the node image leaves behind.
 _STAGE = "kubedrill.stage=kind-images"
-# Of kubedrill's own images, only the application that is measured is in kind's node image: kind's users would have to
-# load it. Each of kind's nodes copies everything that its image has.
+# Of kubedrill's own images, only the application that is measured is in kind's node image: kind's
+# users would have to load it. Each of kind's nodes copies everything that its image has.
 _OWN_IMAGES, _APPLICATIONS = "kubedrill.local/", (store.HELLO,)
-# Files of our own nodes: the program and units that write the CNI configuration once flannel is running, and the plugin
-# that this configuration names.
+# Files of our own nodes: the program and units that write the CNI configuration once flannel is
+# running, and the plugin that this configuration names.
 _OWN = (
     "opt/cni/bin/kubedrill-bridge",
     "usr/local/sbin/kubedrill-cni",
     "usr/local/lib/kubedrill-lease.sh",
-    *(f"etc/systemd/system/kubedrill-cni{unit}" for unit in (".service", ".path", "-first.service", "-first.path")),
+    *(
+        f"etc/systemd/system/kubedrill-cni{unit}"
+        for unit in (".service", ".path", "-first.service", "-first.path")
+    ),
 )
 # Directories whose files kind's Dockerfile makes executable (COPY --chmod=0755).
 _PROGRAMS = ("usr/local/bin/", "kind/bin/")
@@ -59,7 +62,12 @@ def name(volume: str, suite: rootfs.Suite, compiler: str) -> str:
     plugins = components.key(components.load(node_image.CNI), compiler)
     texts = [file.read_text() for file in (*parts, *own)]
     inputs = digest.content_address(
-        volume, plugins, rootfs.key(suite), version(), json.dumps([_APPLICATIONS, _PROGRAMS, storage.SCRIPTED]), *texts
+        volume,
+        plugins,
+        rootfs.key(suite),
+        version(),
+        json.dumps([_APPLICATIONS, _PROGRAMS, storage.SCRIPTED]),
+        *texts,
     )
     return f"kubedrill/kind-node:{inputs}"
 
@@ -72,7 +80,9 @@ def ensure(
     compiler: str,
     say: Callable[[str], None],
 ) -> str:
-    """Return the name of kind's node image, which has the same programs and images as ours. Build it if it is missing.
+    """Return the name of kind's node image, which has the same programs and images as ours.
+
+    Build it if it is missing.
 
     Args:
         planned: the image store of our nodes.
@@ -107,7 +117,8 @@ def ensure(
 
 
 def names(builds: Sequence[str], suite: rootfs.Suite, compiler: str) -> list[str]:
-    """Return the names of all images for kind that this checkout builds, each with its content address.
+    """Return the names of all images for kind that this checkout builds,
+    each with its content address.
 
     Args:
         builds: names of all other builds. There is an image for each image store.
@@ -117,7 +128,10 @@ def names(builds: Sequence[str], suite: rootfs.Suite, compiler: str) -> list[str
 
 
 def balancer_name(suite: rootfs.Suite) -> str:
-    """Return the name of the image that stands in for Envoy. Its tag is the content address of its inputs."""
+    """Return the name of the image that stands in for Envoy.
+
+    Its tag is the content address of its inputs.
+    """
     return "kubedrill/kind-balancer:" + digest.content_address(
         rootfs.key(suite), digest.of_tree(_directory() / "balancer")
     )
@@ -132,7 +146,9 @@ def ensure_balancer(docker: Docker, suite: rootfs.Suite, say: Callable[[str], No
         with tarfile.open(fileobj=buffer, mode="w") as tar:
             for file in sorted(directory.iterdir()):
                 _add(tar, file.name, file, 0o755)
-        docker.build_image(buffer.getvalue(), tag, {"ROOTFS": node_image.ensure_rootfs(docker, suite, say)})
+        docker.build_image(
+            buffer.getvalue(), tag, {"ROOTFS": node_image.ensure_rootfs(docker, suite, say)}
+        )
     return tag
 
 
@@ -142,7 +158,10 @@ def wanted(image: str) -> bool:
 
 
 def mode(path: str) -> int:
-    """Return the mode that kind's Dockerfile gives one of kind's own files. Go modules do not keep modes."""
+    """Return the mode that kind's Dockerfile gives one of kind's own files.
+
+    Go modules do not keep modes.
+    """
     return 0o755 if path.startswith(_PROGRAMS) else 0o644
 
 
@@ -151,7 +170,10 @@ def _directory() -> Path:
 
 
 def _module() -> Path:
-    """Return the directory of kind's Go module. Download the module, and verify it by go.sum, if it is missing."""
+    """Return the directory of kind's Go module.
+
+    Download the module, and verify it by go.sum, if it is missing.
+    """
     argv, env = go_toolchain.go_command()
     fetched = shell.run(
         [*argv, "mod", "download", "-json", MODULE],
@@ -160,12 +182,19 @@ def _module() -> Path:
         check=False,
     )
     if fetched.status != 0:
-        raise BuildFailed(f"downloading the Go module of kind {version()} failed", evidence=fetched.output.splitlines())
+        raise BuildFailed(
+            f"downloading the Go module of kind {version()} failed",
+            evidence=fetched.output.splitlines(),
+        )
     return Path(json.loads(fetched.stdout)["Dir"])
 
 
 def _add_files(
-    tar: tarfile.TarFile, programs: Sequence[Path], plugins: Path, binaries: Mapping[str, Path], kubernetes: str
+    tar: tarfile.TarFile,
+    programs: Sequence[Path],
+    plugins: Path,
+    binaries: Mapping[str, Path],
+    kubernetes: str,
 ) -> None:
     for part in ("Dockerfile", "import.sh"):
         _add(tar, part, _directory() / part, 0o644)
@@ -180,13 +209,18 @@ def _add_files(
         _add(tar, f"files/{path}", file, mode(path))
     for path in _OWN:
         _add(
-            tar, f"own/{path}", paths.repository() / "images/files" / path, 0o644 if path.startswith("etc/") else 0o755
+            tar,
+            f"own/{path}",
+            paths.repository() / "images/files" / path,
+            0o644 if path.startswith("etc/") else 0o755,
         )
     _add(tar, "own/kind/bin/kubedrill-help", _directory() / "kubedrill-help", 0o755)
     _add_text(tar, "own/kind/version", kubernetes)
 
 
-def _add_images(tar: tarfile.TarFile, images: Sequence[oci.Image], sandbox: str, directory: Path) -> None:
+def _add_images(
+    tar: tarfile.TarFile, images: Sequence[oci.Image], sandbox: str, directory: Path
+) -> None:
     _add_text(tar, "archives/sandbox-image", sandbox)
     for number, image in enumerate(images):
         archive = directory / "image.tar"
@@ -203,9 +237,11 @@ def _add_text(tar: tarfile.TarFile, path: str, text: str) -> None:
     _add_data(tar, path, io.BytesIO(text.encode()), len(text.encode()), 0o644)
 
 
-def _add_data(tar: tarfile.TarFile, path: str, data: IO[bytes], size: int, permissions: int) -> None:
-    # Add all parent directories explicitly. Otherwise Docker would choose their modes, and COPY would pass these on to
-    # /etc and /usr.
+def _add_data(
+    tar: tarfile.TarFile, path: str, data: IO[bytes], size: int, permissions: int
+) -> None:
+    # Add all parent directories explicitly. Otherwise Docker would choose their modes, and COPY
+    # would pass these on to /etc and /usr.
     told = set(tar.getnames())
     for directory in reversed(PurePosixPath(path).parents):
         if str(directory) not in {".", *told}:

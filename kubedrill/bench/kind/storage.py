@@ -1,4 +1,6 @@
-"""kind's storage driver: its manifest from kind's own source, and images under the names that the manifest has."""
+"""kind's storage driver: its manifest from kind's own source,
+and images under the names that the manifest has.
+"""
 
 from __future__ import annotations
 
@@ -40,7 +42,9 @@ def read(source: str) -> Driver:
     _, _, text = source.partition("const defaultStorageManifest = `")
     try:
         # In Go's raw strings, each name is spliced in like this: ` + storageHelperImage + `
-        manifest = re.sub(r"` \+ (\w+) \+ `", lambda spliced: names[spliced[1]], text).partition("`")[0]
+        manifest = re.sub(r"` \+ (\w+) \+ `", lambda spliced: names[spliced[1]], text).partition(
+            "`"
+        )[0]
         found = Driver(manifest, names["storageProvisionerImage"], names["storageHelperImage"])
     except KeyError as error:
         raise BuildFailed(f"kind's {SOURCE} does not define {error}") from error

@@ -21,17 +21,26 @@ from kubedrill.system import dry_run
 from kubedrill.terminal.console import Console, fail
 
 
-def bench(console: Console, *, runs: int, only: str, json_file: str, against: Sequence[str], beside: str = "") -> int:
+def bench(
+    console: Console,
+    *,
+    runs: int,
+    only: str,
+    json_file: str,
+    against: Sequence[str],
+    beside: str = "",
+) -> int:
     """Measure figures and print them, or compare two files of figures.
 
     Args:
         json_file: file that the figures are also written to, after each group; '' for none.
-        against: files of figures. One file is compared with the new figures. Two files are compared with each other,
-            and nothing is measured.
+        against: files of figures. One file is compared with the new figures. Two files are compared
+            with each other, and nothing is measured.
         beside: a peer (kind) to measure in turn with kubedrill; '' for none.
 
     Returns:
-        The exit status: 1 if something could not be measured. All other figures are still printed and saved.
+        The exit status: 1 if something could not be measured. All other figures are still printed
+        and saved.
     """
     if len(against) > 2:
         raise InvalidSpec(
@@ -40,9 +49,13 @@ def bench(console: Console, *, runs: int, only: str, json_file: str, against: Se
             todo=["name one or two files: invoke bench --compare OLD --compare NEW"],
         )
     if runs < 1:
-        raise InvalidSpec(f"--runs {runs} measures nothing", todo=["use at least 1: invoke bench --runs 1"])
+        raise InvalidSpec(
+            f"--runs {runs} measures nothing", todo=["use at least 1: invoke bench --runs 1"]
+        )
     if beside and beside not in peer.PEERS:
-        raise InvalidSpec(f"there is no peer '{beside}'", todo=[f"choose one of: {', '.join(peer.PEERS)}"])
+        raise InvalidSpec(
+            f"there is no peer '{beside}'", todo=[f"choose one of: {', '.join(peer.PEERS)}"]
+        )
     wanted = tuple(peer.sizes(only)) if beside else measure.groups(only)
     given = [compare.load(Path(file)) for file in against]
     if len(given) == 2:
@@ -53,7 +66,9 @@ def bench(console: Console, *, runs: int, only: str, json_file: str, against: Se
     if json_file and Path(json_file).is_dir():
         raise compare.unwritable(Path(json_file), "it is a directory")
     platform = cluster.local_platform(console)
-    described = machine.describe(platform.docker.info(), versions.kubernetes_version(versions.FIXED[versions.DEFAULT]))
+    described = machine.describe(
+        platform.docker.info(), versions.kubernetes_version(versions.FIXED[versions.DEFAULT])
+    )
     sheet = Sheet(described, wanted, Path(json_file) if json_file else None)
     with user_commands.alone(platform, console) as commands, contextlib.ExitStack() as provided:
         change = f"measure these groups, on clusters of its own: {', '.join(wanted)}"
@@ -78,10 +93,13 @@ def bench(console: Console, *, runs: int, only: str, json_file: str, against: Se
 class Sheet:
     """Figures measured so far.
 
-    If a group fails, the other groups are still measured. If the run ends early, the file keeps the groups before that.
+    If a group fails, the other groups are still measured. If the run ends early, the file keeps the
+    groups before that.
     """
 
-    def __init__(self, described: Mapping[str, str], wanted: Sequence[str], file: Path | None) -> None:
+    def __init__(
+        self, described: Mapping[str, str], wanted: Sequence[str], file: Path | None
+    ) -> None:
         self.machine = dict(described)
         self.figures: list[Figure] = []
         self.missing: list[str] = []
@@ -109,14 +127,23 @@ class Sheet:
 
 
 def _beside_kind(
-    platform: Platform, console: Console, commands: user_commands.Fresh, sheet: Sheet, wanted: Sequence[str], runs: int
+    platform: Platform,
+    console: Console,
+    commands: user_commands.Fresh,
+    sheet: Sheet,
+    wanted: Sequence[str],
+    runs: int,
 ) -> None:
     several = max(measure.SIZES[group][0] for group in wanted)
     ours: list[Figure] = []
     theirs: list[Figure] = []
     with clusters.here(platform, versions.DEFAULT, console, several=several > 1) as kind:
         helps = kind.helps(several)
-        told = {"kubernetes": kind.kubernetes, "peer": f"kind {image.version()}", "help": "; ".join(helps) or "none"}
+        told = {
+            "kubernetes": kind.kubernetes,
+            "peer": f"kind {image.version()}",
+            "help": "; ".join(helps) or "none",
+        }
         sheet.machine |= told
 
         def take(group: str) -> list[Figure]:
@@ -147,7 +174,9 @@ def _beside_kind(
 
 
 def _machine(console: Console, described: Mapping[str, str]) -> None:
-    console.line("; ".join(stored_words.current(f"{key} {value}") for key, value in described.items()))
+    console.line(
+        "; ".join(stored_words.current(f"{key} {value}") for key, value in described.items())
+    )
 
 
 def _table(console: Console, bench: Bench) -> None:
@@ -165,7 +194,17 @@ def _table(console: Console, bench: Bench) -> None:
         for figure in bench.figures
     ]
     _print(
-        console, ("figure", "median", "spread", "runs", "cores busy", "taken by the hypervisor, at most", "goal"), rows
+        console,
+        (
+            "figure",
+            "median",
+            "spread",
+            "runs",
+            "cores busy",
+            "taken by the hypervisor, at most",
+            "goal",
+        ),
+        rows,
     )
 
 
@@ -184,7 +223,11 @@ def _compare(console: Console, old: Bench, new: Bench) -> None:
         )
         for comparison in comparisons
     ]
-    _print(console, ("figure", "before", "now", "ratio", "beyond the spread", "hypervisor took over 5 %"), rows)
+    _print(
+        console,
+        ("figure", "before", "now", "ratio", "beyond the spread", "hypervisor took over 5 %"),
+        rows,
+    )
     for line in compare.unlike(old.machine, new.machine):
         console.line(f"the machines differ, so ratios say little: {line}")
     for line in compare.explained(comparisons):

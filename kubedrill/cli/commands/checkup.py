@@ -1,4 +1,6 @@
-"""The task `checkup`: list what would hurt the users of a cluster's workloads, and prove it by a drill."""
+"""The task `checkup`: list what would hurt the users of a cluster's workloads,
+and prove it by a drill.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +34,10 @@ from kubedrill.terminal.console import Console
 
 @dataclass(frozen=True)
 class _Commands:
-    """Builds the commands that a user may paste. Every word is quoted, since most come from the cluster."""
+    """Builds the commands that a user may paste.
+
+    Every word is quoted, since most come from the cluster.
+    """
 
     where: Sequence[str]
     of_kubectl: Sequence[str]
@@ -59,7 +64,9 @@ def checkup(
     form: str = "text",
     gate: CheckupGate | None = None,
 ) -> int:
-    """Examine workloads, or run a drill on one. Return the exit status: that of the drill, or 1 if anything was found.
+    """Examine workloads, or run a drill on one.
+
+    Return the exit status: that of the drill, or 1 if anything was found.
 
     Args:
         patch: a file for all safe changes; '' for none.
@@ -67,11 +74,15 @@ def checkup(
         delete_data: let the drill evict pods that have local data.
     """
     if name and (context or kubeconfig):
-        raise InvalidSpec("--name is a cluster of kubedrill's own, --context any other", todo=["use one of them"])
+        raise InvalidSpec(
+            "--name is a cluster of kubedrill's own, --context any other", todo=["use one of them"]
+        )
     if delete_data and not prove:
         raise InvalidSpec("--delete-emptydir-data needs --prove")
     if prove and form != "text":
-        raise InvalidSpec("--prove is a drill, which has a report of its own", todo=["leave out --format"])
+        raise InvalidSpec(
+            "--prove is a drill, which has a report of its own", todo=["leave out --format"]
+        )
     formats.writer(form)
     login, gate = _login(name, context, kubeconfig), gate or CheckupGate()
     there = _take(login, prove.partition("/")[0] or namespace)
@@ -97,9 +108,15 @@ def checkup(
         dry_run.stop_before_change()
         run, _ = runner.run(drill, cluster, console, parts=remote_lab.PARTS, cluster_flags=where)
         return STATUS[run.verdict]
-    commands = _Commands(where, ["--context", login.context, *(["--kubeconfig", kubeconfig] if kubeconfig else [])])
+    commands = _Commands(
+        where, ["--context", login.context, *(["--kubeconfig", kubeconfig] if kubeconfig else [])]
+    )
     advice = [*moved, *_advice(findings, commands, patch, namespace, gate), *unknown]
-    checkup_files.show(console, formats.Checked(there, everything, advice, _proofs(findings, there, commands)), form)
+    checkup_files.show(
+        console,
+        formats.Checked(there, everything, advice, _proofs(findings, there, commands)),
+        form,
+    )
     return gate.status(findings)
 
 
@@ -110,7 +127,9 @@ def _login(name: str, context: str, kubeconfig: str) -> Login:
     except NotFound as error:
         if context or kubeconfig:
             raise
-        todo = [f"if the cluster exists: {shlex.join(['invoke', 'kubeconfig', '--merge', '--name', own])}"]
+        todo = [
+            f"if the cluster exists: {shlex.join(['invoke', 'kubeconfig', '--merge', '--name', own])}"  # noqa: E501
+        ]
         raise NotFound(error.what, evidence=error.evidence, todo=[*todo, *error.todo]) from error
     login.begin()
     return login
@@ -133,31 +152,51 @@ def _take(login: Login, namespace: str) -> Inventory:
         ) from error
 
 
-def _proofs(findings: Sequence[Finding], there: Inventory, commands: _Commands) -> dict[str, list[str]]:
+def _proofs(
+    findings: Sequence[Finding], there: Inventory, commands: _Commands
+) -> dict[str, list[str]]:
     """Return for each workload the lines with commands that show its findings."""
     serving = {id(workload.item): workload for workload in there.serving}
     found: dict[str, dict[str, None]] = {}
     for finding in findings:
         if (workload := serving.get(id(finding.subject))) and not finding.note:
             steps = zip(
-                ("to see it", "and in another terminal"), _proof(finding, workload, there, commands), strict=False
+                ("to see it", "and in another terminal"),
+                _proof(finding, workload, there, commands),
+                strict=False,
             )
-            found.setdefault(finding.workload, {}).update({f"{when}: {command}": None for when, command in steps})
+            found.setdefault(finding.workload, {}).update(
+                {f"{when}: {command}": None for when, command in steps}
+            )
     return {name: list(lines) for name, lines in found.items()}
 
 
 def _proof(found: Finding, workload: Workload, there: Inventory, commands: _Commands) -> list[str]:
-    """Return the commands that show a finding. There are none if they would restart pods that hold data."""
+    """Return the commands that show a finding.
+
+    There are none if they would restart pods that hold data.
+    """
     if found.provable is None or state.holds(workload):
         return []
     if found.provable is Disruption.ROLLOUT or workload.kind == "DaemonSet":
-        restart = ("--namespace", workload.namespace, "rollout", "restart", workload.kind.lower(), workload.name)
-        return [commands.ours("measure", "--service", workload.address()), commands.kubectl(*restart)]
+        restart = (
+            "--namespace",
+            workload.namespace,
+            "rollout",
+            "restart",
+            workload.kind.lower(),
+            workload.name,
+        )
+        return [
+            commands.ours("measure", "--service", workload.address()),
+            commands.kubectl(*restart),
+        ]
     try:
         proof.victim(workload)
     except KubedrillError:  # the drill would refuse
         return []
-    if placement.why_pinned(workload, there, placement.HOST):  # the downtime would last until the drill gives up
+    # The downtime would last until the drill gives up.
+    if placement.why_pinned(workload, there, placement.HOST):
         return []
     return [commands.ours("checkup", "--prove", str(workload))]
 
@@ -173,18 +212,28 @@ def _advice(
         narrowed = ["--namespace", namespace] if namespace else []
         narrowed += [f"--allow={text}" for text in gate.allowed]
         narrowed += [f"--accept={text}" for text in gate.accepted]
-        yield f"to write the patches to a file: {commands.ours('checkup', *narrowed, '--patch', 'FILE')}"
+        yield (
+            "to write the patches to a file: "
+            f"{commands.ours('checkup', *narrowed, '--patch', 'FILE')}"
+        )
     elif patch and counted:
         yield f"no change is safe to make for you, so {patch} is empty"
     if doubled := [finding.workload for finding in counted if finding.adds_pods]:
-        yield f"the patches set replicas to 2 for {', '.join(doubled)}: if you scale first, run checkup again"
+        yield (
+            f"the patches set replicas to 2 for {', '.join(doubled)}: "
+            "if you scale first, run checkup again"
+        )
     yield from checkup_files.warnings(findings)
 
 
 def _no_workloads(login: Login, there: Inventory, namespace: str) -> NotFound:
     what = f"there are no workloads behind a Service{f' in {namespace}' if namespace else ''}"
     with contextlib.suppress(CommandFailed):  # the user may not list namespaces
-        listed = json.loads(login.kubectl("get", "namespaces", "--output=json").stdout)["items"] if namespace else []
+        listed = (
+            json.loads(login.kubectl("get", "namespaces", "--output=json").stdout)["items"]
+            if namespace
+            else []
+        )
         if (known := [item["metadata"]["name"] for item in listed]) and namespace not in known:
             what = f"there is no namespace '{namespace}'{nearest(namespace, known)}"
     see = "see all namespaces: kubectl get services --all-namespaces"

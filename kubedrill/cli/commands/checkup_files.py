@@ -1,4 +1,7 @@
-"""The task `checkup --filename`: examine manifests without a cluster. It imports only what that needs."""
+"""The task `checkup --filename`: examine manifests without a cluster.
+
+It imports only what that needs.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +35,8 @@ def checkup(console: Console, sources: Sources, *, patch: str, form: str, gate: 
     formats.writer(form)
     if Path(patch).suffix in (".yaml", ".yml", ".json"):
         raise InvalidSpec(
-            "with --filename, --patch names a new directory for a kustomize component; nothing was changed",
+            "with --filename, --patch names a new directory for a kustomize component; "
+            "nothing was changed",
             todo=["for example: --patch fixes"],
         )
     read = versions.read(sources)
@@ -48,7 +52,9 @@ def checkup(console: Console, sources: Sources, *, patch: str, form: str, gate: 
     shown = [finding for finding in findings if not (finding.known and gate.only_new)]
     fixes = _find_values(read, gate, findings)
     advice = [
-        *scope.describe_comparison(inventory, sources.old, read.chart.release if read.chart else ""),
+        *scope.describe_comparison(
+            inventory, sources.old, read.chart.release if read.chart else ""
+        ),
         *fixes.describe(),
         *_advice(findings if patch else shown, patch),
         *unknown,
@@ -60,15 +66,25 @@ def checkup(console: Console, sources: Sources, *, patch: str, form: str, gate: 
     if status == 0 and read.old and not scope.count_common(inventory):
         raise InvalidSpec(
             "nothing could be compared: the two versions have no object in common",
-            todo=["check --from, --namespace and --release-name", "for a first release, leave out --from"],
+            todo=[
+                "check --from, --namespace and --release-name",
+                "for a first release, leave out --from",
+            ],
         )
-    show(console, Checked(inventory, everything, advice, only_new=gate.only_new, values=fixes.settings), form)
+    show(
+        console,
+        Checked(inventory, everything, advice, only_new=gate.only_new, values=fixes.settings),
+        form,
+    )
     has_examined = inventory.serving or (inventory.previous and inventory.workloads)
     if status == 0 and not has_examined and gate.fail_on != NEVER:
         where = f" in the namespace {namespace}" if namespace else ""
         raise InvalidSpec(
             f"nothing could be examined: these files have no workload behind a Service{where}",
-            todo=["see what was left out", "name all files of the application, and its chart with --chart"],
+            todo=[
+                "see what was left out",
+                "name all files of the application, and its chart with --chart",
+            ],
         )
     return status
 
@@ -80,7 +96,9 @@ def _list_inventory(version: Installation, namespace: str) -> Inventory:
 def _find_values(read: Versions, gate: CheckupGate, findings: Sequence[Finding]) -> ValueFixes:
     """Each try takes a run of Helm, so a release gets values only for what is new."""
     chart = read.chart
-    wanted = [finding for finding in findings if chart_values.can_fix(finding) and not finding.known]
+    wanted = [
+        finding for finding in findings if chart_values.can_fix(finding) and not finding.known
+    ]
     if chart and chart.kubernetes and int(chart.kubernetes.split(".")[1]) < _SLEEPS:
         wanted = [finding for finding in wanted if finding.rule != "abrupt-end"]
     if chart is None or not wanted:
@@ -88,7 +106,9 @@ def _find_values(read: Versions, gate: CheckupGate, findings: Sequence[Finding])
     beside = [item for item in read.new.objects if not item.is_of_chart]
 
     def render(settings: Sequence[str]) -> Inventory:
-        found = objects.read([], read.namespace, [replace(chart, settings=[*chart.settings, *settings])])
+        found = objects.read(
+            [], read.namespace, [replace(chart, settings=[*chart.settings, *settings])]
+        )
         # No such finding depends on a CRD, and they are most of the text.
         items = [item for item in found.objects if item["kind"] != "CustomResourceDefinition"]
         inventory = defaults.inventory([*items, *beside], read.namespace, (), found.later_hooks)
@@ -119,7 +139,10 @@ def warnings(findings: Sequence[Finding]) -> Iterator[str]:
         new = [finding for finding in counted if not finding.known]
         example = (new or counted)[-1]
         rule, workload = example.rule, example.workload
-        yield f"to ignore a finding: --accept {rule}:{workload}, or annotate its object: {ACCEPT}={rule}"
+        yield (
+            f"to ignore a finding: --accept {rule}:{workload}, or annotate its object: "
+            f"{ACCEPT}={rule}"
+        )
 
 
 def _advice(findings: Sequence[Finding], patch: str) -> Iterator[str]:
@@ -136,5 +159,8 @@ def _advice(findings: Sequence[Finding], patch: str) -> Iterator[str]:
     elif patch:
         yield f"no change is safe to make for you, so {patch} was not written"
     if is_helm and patch:
-        yield "copy the changes into your chart or its values: Helm may undo changes that kubectl makes"
+        yield (
+            "copy the changes into your chart or its values: "
+            "Helm may undo changes that kubectl makes"
+        )
     yield from warnings(findings)

@@ -47,9 +47,13 @@ def up(
         flag = "--config" if config else "--bare"
         raise InvalidSpec("--like gives the cluster its settings", todo=[f"leave out {flag}"])
     if apply and bare:
-        raise InvalidSpec("--bare creates no API that could take manifests", todo=["leave out --apply or --bare"])
+        raise InvalidSpec(
+            "--bare creates no API that could take manifests", todo=["leave out --apply or --bare"]
+        )
     if [config, *apply].count("-") > 1:
-        raise InvalidSpec("standard input can be read only once", todo=["write '-' for one flag alone"])
+        raise InvalidSpec(
+            "standard input can be read only once", todo=["write '-' for one flag alone"]
+        )
     installation = objects.read(apply)
     manifests = objects.as_manifests(installation.objects)
     for line in omissions.describe(installation.omissions):
@@ -63,7 +67,10 @@ def up(
         with saving.save_temporarily(like, console.say) as directory:
             requested_spec = _load_spec(console, str(directory), flags)
         if like == f"{user_config.PREFIX}{requested_spec.name}":
-            what = f"a twin needs another name than '{requested_spec.name}', which is the cluster that it copies"
+            what = (
+                f"a twin needs another name than '{requested_spec.name}', "
+                "which is the cluster that it copies"
+            )
             raise InvalidSpec(what, todo=["add: --name twin"])
     platform = cluster.local_platform(console)
     if not config and like is None:
@@ -91,10 +98,15 @@ def save_twin(console: Console, like: str | None, target: str, *, has_other_flag
     from kubedrill.twin import saving
 
     if like is None or not target:
-        raise InvalidSpec("--save needs --like and a directory", todo=["invoke up --like CONTEXT --save DIRECTORY"])
+        raise InvalidSpec(
+            "--save needs --like and a directory",
+            todo=["invoke up --like CONTEXT --save DIRECTORY"],
+        )
     if has_other_flags:
         todo = [f"give them when you create the twin: invoke up --config {shlex.quote(target)}"]
-        raise InvalidSpec("--save creates no cluster, so it takes no name and no settings for one", todo=todo)
+        raise InvalidSpec(
+            "--save creates no cluster, so it takes no name and no settings for one", todo=todo
+        )
     directory = Path(target).expanduser()
     twin_directory.require_unused(directory)
     with saving.save_temporarily(like, console.say) as read_twin:
@@ -102,7 +114,10 @@ def save_twin(console: Console, like: str | None, target: str, *, has_other_flag
         dry_run.stop_before_change(f"save the twin of {like} in {target}")
         files = [file for file in read_twin.iterdir() if file.name in twin_directory.FILES]
         twin_directory.write(directory, {file.name: file.read_text() for file in files})
-    console.say(f"saved the twin in {target}; add the files that the API cannot give, such as an audit policy")
+    console.say(
+        f"saved the twin in {target}; "
+        "add the files that the API cannot give, such as an audit policy"
+    )
     console.line()
     console.next_commands(
         (f"invoke scenario ha-failover --config {shlex.quote(target)}", "break it"),
@@ -111,10 +126,17 @@ def save_twin(console: Console, like: str | None, target: str, *, has_other_flag
 
 
 def _load_spec(console: Console, config: str | None, flags: Mapping[str, Any]) -> ClusterSpec:
-    """Return the settings of the file and the flags. If these name no cluster, the environment may."""
+    """Return the settings of the file and the flags.
+
+    If these name no cluster, the environment may.
+    """
     settings = spec.load(Path(config) if config else None, convert_flags(flags), console.say)
-    if "name" not in settings.model_fields_set and (name := os.environ.get(program_name.CLUSTER_VARIABLE)):
-        valid_name = spec.load_mapping({"name": name}, source=f"${program_name.CLUSTER_VARIABLE}").name
+    if "name" not in settings.model_fields_set and (
+        name := os.environ.get(program_name.CLUSTER_VARIABLE)
+    ):
+        valid_name = spec.load_mapping(
+            {"name": name}, source=f"${program_name.CLUSTER_VARIABLE}"
+        ).name
         settings = settings.model_copy(update={"name": valid_name})
     program_name.about(settings.name)
     if settings.kind.elsewhere:
@@ -139,7 +161,10 @@ def _hand_over_bare_nodes(console: Console, bare_cluster: Cluster) -> None:
 def _say_how_to_use(console: Console, ready_cluster: Cluster) -> None:
     """Print that a cluster is up, and the commands to use and to remove it."""
     name, nodes = ready_cluster.spec.name, several(len(ready_cluster.nodes), "node")
-    console.say(f"{name} is up: Kubernetes {ready_cluster.spec.version()}, {nodes}, API at {ready_cluster.server}")
+    console.say(
+        f"{name} is up: Kubernetes {ready_cluster.spec.version()}, {nodes}, "
+        f"API at {ready_cluster.server}"
+    )
     if ready_cluster.spec.network == "none":
         from kubedrill.clusters.health.status import cluster_status
 
@@ -168,10 +193,13 @@ def _with_stored_settings(provider: Provider, requested_spec: ClusterSpec) -> Cl
     if network is None or "spec" not in network.metadata:
         return requested_spec
     stored_spec = ClusterSpec.of_metadata(network.metadata)
-    given_settings = {field: getattr(requested_spec, field) for field in requested_spec.model_fields_set}
+    given_settings = {
+        field: getattr(requested_spec, field) for field in requested_spec.model_fields_set
+    }
     if "host_cluster" in given_settings:
         host = {
-            field: getattr(requested_spec.host_cluster, field) for field in requested_spec.host_cluster.model_fields_set
+            field: getattr(requested_spec.host_cluster, field)
+            for field in requested_spec.host_cluster.model_fields_set
         }
         given_settings["host_cluster"] = stored_spec.host_cluster.model_copy(update=host)
     return stored_spec.model_copy(update=given_settings)
@@ -180,7 +208,8 @@ def _with_stored_settings(provider: Provider, requested_spec: ClusterSpec) -> Cl
 def execute(console: Console, name: str, node: str, command: str) -> int:
     """Run a command line in a node as a part of this host's pipe, and return its exit status.
 
-    The command gets a terminal only if this process has nothing but a terminal: a terminal changes the bytes that pass.
+    The command gets a terminal only if this process has nothing but a terminal: a terminal changes
+    the bytes that pass.
     """
     platform = cluster.local_platform(console)
     has_terminal = all(shell.on_terminal(stream) for stream in (sys.stdin, sys.stdout, sys.stderr))
@@ -191,7 +220,10 @@ def execute(console: Console, name: str, node: str, command: str) -> int:
 
 
 def open_shell(console: Console, name: str, node: str) -> int:
-    """Open a shell in a node, and return the shell's exit status. Without a terminal, it reads commands from a pipe."""
+    """Open a shell in a node, and return the shell's exit status.
+
+    Without a terminal, it reads commands from a pipe.
+    """
     platform = cluster.local_platform(console)
     with live_line.suspended():
         login = ["env", "--chdir=/root", "bash", "--login"]
@@ -252,6 +284,8 @@ def convert_flags(flags: Mapping[str, Any]) -> dict[str, Any]:
                 problems.append(f"--{key.replace('_', '-')}: '{value}' is not a number")
     if problems:
         raise InvalidSpec(
-            "invalid cluster configuration (the flags)", evidence=problems, todo=["see the flags: invoke up --help"]
+            "invalid cluster configuration (the flags)",
+            evidence=problems,
+            todo=["see the flags: invoke up --help"],
         )
     return values

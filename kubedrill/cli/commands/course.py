@@ -15,7 +15,18 @@ from kubedrill.cli.commands.operations import alone, require_healed
 from kubedrill.clusters import cluster, up
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.course import by_hand, catalogue, curriculum, exam, overview, pages, practice, recovery, study, syllabus
+from kubedrill.course import (
+    by_hand,
+    catalogue,
+    curriculum,
+    exam,
+    overview,
+    pages,
+    practice,
+    recovery,
+    study,
+    syllabus,
+)
 from kubedrill.course.catalogue import Question, Repair
 from kubedrill.course.practice import Practice
 from kubedrill.errors import InvalidSpec, KubedrillError
@@ -26,11 +37,20 @@ from kubedrill.terminal.console import Console
 from kubedrill.terminal.program_name import CLUSTER_VARIABLE, DEFAULT_CLUSTER
 
 
-def course(console: Console, name: str | None, language: str, cluster_name: str = DEFAULT_CLUSTER) -> None:
-    """Print the course's first page, a domain, the list of lessons, a lab, or a lesson with its commands."""
+def course(
+    console: Console, name: str | None, language: str, cluster_name: str = DEFAULT_CLUSTER
+) -> None:
+    """Print the course's first page, a domain, the list of lessons, a lab,
+    or a lesson with its commands.
+    """
     spoken, all_lessons = syllabus.language(language), syllabus.lessons()
     labs = {repair.name: repair for repair in catalogue.repairs()}
-    known = [*(lesson.name for lesson in all_lessons), *labs, *curriculum.domains(), overview.LESSONS]
+    known = [
+        *(lesson.name for lesson in all_lessons),
+        *labs,
+        *curriculum.domains(),
+        overview.LESSONS,
+    ]
     now = practice.current(cluster_name)
     open_lab = now.lab if now and now.since and now.lab in labs else ""
     if not name:
@@ -79,21 +99,31 @@ def show(console: Console, lines: Iterable[str]) -> None:
 
 
 def _nearest(name: str, known: list[str]) -> str:
-    return "".join(f"; did you mean '{guess}'?" for guess in difflib.get_close_matches(name, known, n=1, cutoff=0.5))
+    return "".join(
+        f"; did you mean '{guess}'?"
+        for guess in difflib.get_close_matches(name, known, n=1, cutoff=0.5)
+    )
 
 
 def require_one(*flags: bool) -> None:
     """Raise if a command line asks for several steps of a lab at once."""
     if sum(flags) > 1:
-        raise InvalidSpec("give only one of --break, --hint, --check, --solution, --undo, --exam and --list")
+        raise InvalidSpec(
+            "give only one of --break, --hint, --check, --solution, --undo, --exam and --list"
+        )
 
 
 def begin(console: Console, name: str, lab: str | None, language: str) -> None:
-    """Undo the last lab, and break the cluster for another. Without a name, take the next one to study."""
+    """Undo the last lab, and break the cluster for another.
+
+    Without a name, take the next one to study.
+    """
     spoken = syllabus.language(language)
     tasks = {lesson.name: lesson.labs[0] for lesson in syllabus.lessons() if lesson.labs}
     if lab in curriculum.domains():
-        raise InvalidSpec(f"{lab} is a domain, not a lab", todo=[f"see its labs: invoke course {lab}"])
+        raise InvalidSpec(
+            f"{lab} is a domain, not a lab", todo=[f"see its labs: invoke course {lab}"]
+        )
     wanted = catalogue.find(tasks.get(lab, lab)) if lab else None
 
     def choose(spec: ClusterSpec) -> Repair:
@@ -112,9 +142,15 @@ def begin(console: Console, name: str, lab: str | None, language: str) -> None:
 
 @contextlib.contextmanager
 def cleared(
-    console: Console, name: str, first: Repair, choose: Callable[[ClusterSpec], Repair], flags: str = ""
+    console: Console,
+    name: str,
+    first: Repair,
+    choose: Callable[[ClusterSpec], Repair],
+    flags: str = "",
 ) -> Iterator[tuple[Cluster, Repair]]:
-    """Lock a cluster, and undo its lab if the chosen one fits. If the cluster is missing, create it for `first`.
+    """Lock a cluster, and undo its lab if the chosen one fits.
+
+    If the cluster is missing, create it for `first`.
 
     Args:
         flags: of the command that asks for this, if that is not --break.
@@ -136,9 +172,13 @@ def cleared(
         if against:
             command = f"invoke course {flags or f'--break {repair.name}'}"
             raise KubedrillError(
-                f"{name} cannot be used for {'an exam' if flags else f'the lab {repair.name}'}: {against[0]}",
+                f"{name} cannot be used for {'an exam' if flags else f'the lab {repair.name}'}: "
+                f"{against[0]}",
                 evidence=against[1:],
-                todo=[f"use a cluster of its own: {command} --name {exam.NAME if flags else repair.name}"],
+                todo=[
+                    "use a cluster of its own: "
+                    f"{command} --name {exam.NAME if flags else repair.name}"
+                ],
             )
         yield there, repair
 
@@ -162,15 +202,21 @@ def _undo(console: Console, there: Cluster, now: Practice, *, for_next: bool) ->
         if disturbed:
             recovery.await_control_plane(there, console)
     if any(lab.checkpoint for lab in labs):
-        console.say("the checkpoint is removed, but the nodes run from its images, which stay until `invoke down`")
+        console.say(
+            "the checkpoint is removed, but the nodes run from its images, "
+            "which stay until `invoke down`"
+        )
     return there
 
 
 def _require_no_exam(name: str) -> None:
     if (open_ := exam.current(name)) and not open_.result:
-        hand_in = "hand it in, which ends it" if open_.form == exam.AT_ONCE else "hand in the open task"
+        hand_in = (
+            "hand it in, which ends it" if open_.form == exam.AT_ONCE else "hand in the open task"
+        )
         raise KubedrillError(
-            f"an exam is running in {name}: until it ends there are no hints, solutions, single checks or other labs",
+            f"an exam is running in {name}: "
+            "until it ends there are no hints, solutions, single checks or other labs",
             todo=[
                 f"see its tasks: invoke course --exam --name {name}",
                 f"{hand_in}: invoke course --exam --check --name {name}",
@@ -203,7 +249,9 @@ def check(console: Console, name: str, language: str, *, wait: bool = False) -> 
         repair, now = _current(name)
         dry_run.stop_before_change()
         if wait:
-            with live_line.running(f"the checks to pass, up to {pages.duration(practice.patience(repair))}"):
+            with live_line.running(
+                f"the checks to pass, up to {pages.duration(practice.patience(repair))}"
+            ):
                 found = practice.check_patiently(there, repair)
         else:
             with live_line.running("the checks of the lab"):
@@ -219,7 +267,10 @@ def check(console: Console, name: str, language: str, *, wait: bool = False) -> 
         gaps = practice.outages(there, repair, done)
         practice.note(name, done)
         practice.record(done)
-    show(console, pages.end(repair, done.solved - done.since, done.hints, gaps, spoken, peeked=done.peeked))
+    show(
+        console,
+        pages.end(repair, done.solved - done.since, done.hints, gaps, spoken, peeked=done.peeked),
+    )
     return 0
 
 
@@ -246,7 +297,9 @@ def _check_installation(console: Console, platform: Platform, there: Cluster, sp
 
 
 def solution(console: Console, name: str, lab: str | None, language: str) -> None:
-    """Print the solution of a lab: the given one, or that of the cluster, which then does not count as solved."""
+    """Print the solution of a lab: the given one, or that of the cluster,
+    which then does not count as solved.
+    """
     spoken = syllabus.language(language)
     _require_no_exam(name)
     if lab and lab.isdecimal():
@@ -285,7 +338,8 @@ def _open(name: str) -> Practice:
     now = practice.current(name)
     if now is None:
         raise KubedrillError(
-            f"no lab is open in the cluster '{name}'", todo=[f"begin one: invoke course --break --name {name}"]
+            f"no lab is open in the cluster '{name}'",
+            todo=[f"begin one: invoke course --break --name {name}"],
         )
     return now
 
@@ -294,10 +348,18 @@ def _current(name: str) -> tuple[Repair, Practice]:
     now = _open(name)
     _require_no_exam(name)
     if not now.since:
-        todo = ["if it was interrupted, run it again", f"or clean up: invoke course --undo --name {name}"]
-        raise KubedrillError(f"the last --break, --exam or --undo in {name} has not finished", todo=todo)
+        todo = [
+            "if it was interrupted, run it again",
+            f"or clean up: invoke course --undo --name {name}",
+        ]
+        raise KubedrillError(
+            f"the last --break, --exam or --undo in {name} has not finished", todo=todo
+        )
     if now.lab == exam.NAME:
-        todo = [f"see the result: invoke course --exam --check --name {name}", "or: invoke course --solution NUMBER"]
+        todo = [
+            f"see the result: invoke course --exam --check --name {name}",
+            "or: invoke course --solution NUMBER",
+        ]
         raise KubedrillError(f"the exam in {name} is handed in", todo=todo)
     return catalogue.find(now.lab), now
 
@@ -308,7 +370,8 @@ def _choose(spec: ClusterSpec) -> Repair:
     fitting = [repair for repair in catalogue.repairs() if not practice.needs_another(repair, spec)]
     if not fitting:
         raise KubedrillError(
-            f"no lab fits {spec.name}", todo=["use a new cluster: invoke course --break --name repair"]
+            f"no lab fits {spec.name}",
+            todo=["use a new cluster: invoke course --break --name repair"],
         )
     upcoming = study.upcoming(fitting, done, last.lab if last else "")
     return upcoming[0] if upcoming else random.choice(fitting)

@@ -20,8 +20,8 @@ def down(console: Console, name: str | None, *, ignore_not_found: bool = False) 
         if dry_run.is_on():
             names = ", ".join(everything(platform.provider)) or "none"
             dry_run.stop_before_change(details=[f"clusters: {names}"])
-        # Remove builders first. One that copied disks for a killed run still uses them, and Docker would refuse to
-        # remove these disks.
+        # Remove builders first. One that copied disks for a killed run still uses them, and Docker
+        # would refuse to remove these disks.
         platform.docker.remove_builders()
         _all_down(console, platform)
         console.say("all clusters are removed")
@@ -35,7 +35,11 @@ def down(console: Console, name: str | None, *, ignore_not_found: bool = False) 
         raise NotFound(
             f"there is no cluster '{name}'",
             evidence=[f"clusters: {', '.join(others) or 'none'}"],
-            todo=[f"to delete it with all its data: invoke down --name {others[0]}" if meant else "see: invoke status"],
+            todo=[
+                f"to delete it with all its data: invoke down --name {others[0]}"
+                if meant
+                else "see: invoke status"
+            ],
         )
 
 

@@ -42,7 +42,8 @@ def heal(console: Console, name: str) -> None:
     """Undo the faults that killed runs left, in one cluster or, without a name, in all.
 
     Raises:
-        KubedrillError: some faults could not be undone. All others were, in each cluster that can be reached.
+        KubedrillError: some faults could not be undone. All others were, in each cluster that can
+            be reached.
     """
     names = [name] if name else fault_journals.clusters()
     if len(names) > 1:
@@ -54,7 +55,9 @@ def heal(console: Console, name: str) -> None:
         names,
         lambda cluster_name: _heal(console, cluster_name),
         "some clusters could not be healed",
-        lambda cluster_name: f"when {cluster_name} can be reached, run: invoke heal --name {cluster_name}",
+        lambda cluster_name: (
+            f"when {cluster_name} can be reached, run: invoke heal --name {cluster_name}"
+        ),
     )
     if not names:
         console.say("nothing to undo in any cluster")
@@ -70,7 +73,9 @@ def _heal(console: Console, name: str) -> None:
             remote_cluster = foreign.attach(*remote_login)
             _stop_dry_run(name, journal)
             nodes = RemoteNodes.of(remote_cluster, {})
-            for line in injection.heal(nodes, SelfHealing(journal, nodes)) or [f"nothing to undo in {name}"]:
+            for line in injection.heal(nodes, SelfHealing(journal, nodes)) or [
+                f"nothing to undo in {name}"
+            ]:
                 console.say(line)
             hand.remove(remote_cluster.login.kubectl)
         return
@@ -91,10 +96,13 @@ def _heal(console: Console, name: str) -> None:
         broken_cluster = cluster.attach(platform.provider, name)
         _require_control_plane(broken_cluster, journal)
         _stop_dry_run(name, journal)
-        for line in injection.heal(broken_cluster, journal, whole=whole_cluster.cluster_undo(name, console)):
+        for line in injection.heal(
+            broken_cluster, journal, whole=whole_cluster.cluster_undo(name, console)
+        ):
             console.say(line)
         fault_journals.lab_file(name).unlink(missing_ok=True)
-        caretaker.tell_of_probes(cluster.attach(platform.provider, name), console)  # a restore replaces the nodes
+        # A restore replaces the nodes.
+        caretaker.tell_of_probes(cluster.attach(platform.provider, name), console)
 
 
 def _stop_dry_run(name: str, journal: Journal) -> None:
@@ -103,10 +111,15 @@ def _stop_dry_run(name: str, journal: Journal) -> None:
 
 
 def _require_control_plane(broken_cluster: cluster.Cluster, journal: Journal) -> None:
-    """Raise if an undo needs the API, but no control plane runs and no undo starts one. It would wait for minutes."""
+    """Raise if an undo needs the API, but no control plane runs and no undo starts one.
+
+    It would wait for minutes.
+    """
     entries, _ = journal.read()
     undos = [action for entry in entries for action in entry.undo]
-    control_plane_nodes = {node.name for node in broken_cluster.nodes if node.role in ("control-plane", "etcd")}
+    control_plane_nodes = {
+        node.name for node in broken_cluster.nodes if node.role in ("control-plane", "etcd")
+    }
     if any(entry.whole for entry in entries) or any(
         isinstance(undo, Power) and undo.node in control_plane_nodes for undo in undos
     ):
@@ -132,15 +145,24 @@ def list_drills(console: Console, *, as_json: bool = False) -> int:
 
 
 def load_drills(directories: Sequence[Path]) -> list[Scenario]:
-    """Return the drills of some directories. A drill of the user replaces kubedrill's own of the same name."""
+    """Return the drills of some directories.
+
+    A drill of the user replaces kubedrill's own of the same name.
+    """
     drills = []
     for directory in directories:
         try:
             drills += discovery.drills(directory)
         except Exception as error:
             cause = error.__cause__ or error
-            what = error.what if isinstance(error, KubedrillError) else f"a file in {directory} cannot be imported"
-            import_advice = ["import a module beside a drill by its plain name: from helpers import LIMIT"]
+            what = (
+                error.what
+                if isinstance(error, KubedrillError)
+                else f"a file in {directory} cannot be imported"
+            )
+            import_advice = [
+                "import a module beside a drill by its plain name: from helpers import LIMIT"
+            ]
             todo = import_advice if isinstance(cause, ImportError) else []
             raise KubedrillError(what, evidence=traced(cause, directory), todo=todo) from error
     return discovery.without_replaced(drills, lambda drill: drill)
@@ -156,19 +178,26 @@ def report(console: Console, drill: str, *, index: bool, again: bool) -> None:
     logs = runs.rglob(f"{_MOMENT}{drill or '*'}/log.txt")
     pages = runs.rglob(f"{_MOMENT}{drill or '*'}/index.html")
     directories = sorted(
-        (page.parent for page in pages if (page.parent / "report.json").exists()), key=lambda run: run.name
+        (page.parent for page in pages if (page.parent / "report.json").exists()),
+        key=lambda run: run.name,
     )
     newest = max((log.parent for log in logs), key=lambda run: run.name, default=None)
     if newest and newest not in directories and all(newest.name > run.name for run in directories):
-        console.line(f"the newest run has no report, since it was interrupted or still goes on: {newest}")
+        console.line(
+            f"the newest run has no report, since it was interrupted or still goes on: {newest}"
+        )
     if not directories:
         raise _build_no_report_error(runs, drill)
     if again:
         dry_run.stop_before_change(f"judge {directories[-1]} again, and replace its report")
         old_run, new_run = _judge_again(directories[-1])
         change = f"was {old_run.verdict}, is {new_run.verdict}"
-        console.line(f"{new_run.drill} of {new_run.started}: {change}: {sentences.verdict(new_run)}")
-    dry_run.stop_before_change("write the index of all runs" if index else f"open the report in {directories[-1]}")
+        console.line(
+            f"{new_run.drill} of {new_run.started}: {change}: {sentences.verdict(new_run)}"
+        )
+    dry_run.stop_before_change(
+        "write the index of all runs" if index else f"open the report in {directories[-1]}"
+    )
     page = reports.index(runs) if index else directories[-1] / "index.html"
     console.line(str(page))
     with live_line.suspended():  # a text browser takes the terminal
@@ -184,7 +213,10 @@ def _build_no_report_error(runs: Path, drill: str) -> NotFound:
 
 
 def _judge_again(directory: Path) -> tuple[Run, Run]:
-    """Judge a saved rehearsal or drill with today's judge. Return the run as it was, and as it is now."""
+    """Judge a saved rehearsal or drill with today's judge.
+
+    Return the run as it was, and as it is now.
+    """
     # Imported late, since rehearsals import all rules of `checkup`.
     from kubedrill.rehearsal.report import again
 
@@ -207,12 +239,17 @@ def publish(console: Console) -> None:
 
 
 def show_trends(console: Console) -> None:
-    """Write the page of trends, print its path and each change beyond the noise, and open the page in a browser."""
+    """Write the page of trends, print its path and each change beyond the noise,
+    and open the page in a browser.
+    """
     records, skipped_count = history.kept()
     if not records:
         raise _build_no_history_error(skipped_count)
     if skipped_count:
-        console.line(f"skipped: {formatting.count(skipped_count, 'line')} of {history.file()} that cannot be read")
+        console.line(
+            f"skipped: {formatting.count(skipped_count, 'line')} of {history.file()} that "
+            "cannot be read"
+        )
     file = paths.state() / "runs" / "trends.html"
     dry_run.stop_before_change(f"write and open {file}")
     for change in trends.write(records, file):
@@ -220,7 +257,8 @@ def show_trends(console: Console) -> None:
     count = changes.counted(records)
     if count.short:
         console.line(
-            f"not judged: {count.short} of {count.series} series, since they have fewer than {changes.FEWEST} earlier "
+            f"not judged: {count.short} of {count.series} series, "
+            f"since they have fewer than {changes.FEWEST} earlier "
             "runs that count"
         )
     if count.disturbed:
@@ -234,7 +272,9 @@ def show_trends(console: Console) -> None:
 
 
 def _build_no_history_error(skipped_count: int) -> NotFound:
-    """Return the error for a missing page of trends: the history is empty, or none of its lines can be read."""
+    """Return the error for a missing page of trends: the history is empty,
+    or none of its lines can be read.
+    """
     if not skipped_count:
         return NotFound(
             "nothing is recorded yet",
@@ -244,10 +284,12 @@ def _build_no_history_error(skipped_count: int) -> NotFound:
     return NotFound(
         "the recorded figures cannot be read",
         evidence=[
-            f"{formatting.count(skipped_count, 'line')} of {history.file()} skipped: cut off, of another schema, or "
+            f"{formatting.count(skipped_count, 'line')} of {history.file()} skipped: "
+            "cut off, of another schema, or "
             "with a field that is missing or of the wrong type"
         ],
         todo=[
-            f"if a newer kubedrill wrote them, use that version; else start a new file: mv {history.file()}{{,.broken}}"
+            "if a newer kubedrill wrote them, use that version; else start a new file: "
+            f"mv {history.file()}{{,.broken}}"
         ],
     )

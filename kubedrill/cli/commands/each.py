@@ -7,7 +7,9 @@ from collections.abc import Callable, Sequence
 from kubedrill.errors import KubedrillError
 
 
-def for_each(names: Sequence[str], act: Callable[[str], object], what: str, todo: Callable[[str], str]) -> None:
+def for_each(
+    names: Sequence[str], act: Callable[[str], object], what: str, todo: Callable[[str], str]
+) -> None:
     """Do something to each cluster, and continue if it fails for one.
 
     Args:

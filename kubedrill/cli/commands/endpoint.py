@@ -16,7 +16,9 @@ from kubedrill.terminal.terminal_text import printable
 _DRILL = "endpoint-failover"
 
 
-def check(name: str, drills: Sequence[Scenario], known: Sequence[Scenario], settings: Sequence[str]) -> None:
+def check(
+    name: str, drills: Sequence[Scenario], known: Sequence[Scenario], settings: Sequence[str]
+) -> None:
     """Raise if the set-up cannot be mapped, or does not go with the drills or the settings."""
     endpoint_swap.require_takers(drills, known)
     layout.arrange(directory.read(name))
@@ -39,10 +41,15 @@ def check_fault(fault: str, drills: Sequence[str], setups: Sequence[str]) -> Non
 
 
 def describe(name: str) -> list[str]:
-    """Return the files that nodes would get, without passwords, the mapping, and the predictions."""
+    """Return the files that nodes would get, without passwords, the mapping,
+    and the predictions.
+    """
     setup = directory.read(name)
     arranged = layout.arrange(setup)
-    lines = [f"the files in {setup.directory}, as they would be in a new cluster in {arranged.addresses.subnet}:"]
+    lines = [
+        f"the files in {setup.directory}, "
+        f"as they would be in a new cluster in {arranged.addresses.subnet}:"
+    ]
     nodes: dict[tuple[str, str], list[str]] = {}
     for host in arranged.hosts:
         for source in host.files.values():
@@ -68,7 +75,10 @@ def _describe_predictions(arranged: Layout) -> list[str]:
             duration = "unknown: several nodes would hold the address"
         lines.append(f"  {fault:12}{duration}")
     if not arranged.floating:
-        lines.append("  'power' means a control plane's. The proxy has no standby, so its own loss is not judged")
+        lines.append(
+            "  'power' means a control plane's. "
+            "The proxy has no standby, so its own loss is not judged"
+        )
     if advice := causes.list_causes(arranged):
         lines += ["", "causes, and what to change on each node:"]
     return lines + [f"  {cause}" for cause in advice]

@@ -17,17 +17,28 @@ from kubedrill.system import dry_run, live_line
 from kubedrill.terminal.console import Console, raw
 
 
-def require_valid(*, is_exam: bool, check: bool, seed: str, as_json: bool, lab: str | None, form: str = "") -> None:
+def require_valid(
+    *, is_exam: bool, check: bool, seed: str, as_json: bool, lab: str | None, form: str = ""
+) -> None:
     """Raise if a command line has words that do not go with --exam, or that need it."""
     if seed and (check or lab or not is_exam):
-        raise InvalidSpec("--seed chooses the tasks of a new exam", todo=["invoke course --exam --seed WORD"])
+        raise InvalidSpec(
+            "--seed chooses the tasks of a new exam", todo=["invoke course --exam --seed WORD"]
+        )
     if form and (check or lab or not is_exam):
-        raise InvalidSpec("--form chooses the form of a new exam", todo=["invoke course --exam --form repairs"])
+        raise InvalidSpec(
+            "--form chooses the form of a new exam", todo=["invoke course --exam --form repairs"]
+        )
     if form and form not in exam.MINUTES:
-        todo = ["for twelve tasks at once: --form tasks", "for four repairs in turn: --form repairs"]
+        todo = [
+            "for twelve tasks at once: --form tasks",
+            "for four repairs in turn: --form repairs",
+        ]
         raise InvalidSpec(f"an exam has no form {form[:50]!r}", todo=todo)
     if as_json and not (is_exam and check):
-        raise InvalidSpec("--json is for the result of an exam", todo=["invoke course --exam --check --json"])
+        raise InvalidSpec(
+            "--json is for the result of an exam", todo=["invoke course --exam --check --json"]
+        )
     if is_exam and lab and not lab.isdecimal():
         todo = ["for a certain set: invoke course --exam --seed WORD"]
         if lab in exam.MINUTES:
@@ -37,13 +48,20 @@ def require_valid(*, is_exam: bool, check: bool, seed: str, as_json: bool, lab: 
         todo = ["to hand in all open tasks, leave the number out"]
         raise InvalidSpec("an exam has no check of a single task; nothing was handed in", todo=todo)
     if seed and not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9._-]{0,39}", seed):
-        raise InvalidSpec(f"{seed[:50]!r} is no seed", todo=["use up to 40 letters, digits, '.', '_' and '-'"])
+        raise InvalidSpec(
+            f"{seed[:50]!r} is no seed", todo=["use up to 40 letters, digits, '.', '_' and '-'"]
+        )
 
 
 def begin(console: Console, name: str, seed: str, language: str, form: str = "") -> None:
     """Begin an exam, or show the one that is running."""
     spoken, given = syllabus.language(language), exam.current(name)
-    if given is None or given.result or seed not in ("", given.seed) or form not in ("", given.form):
+    if (
+        given is None
+        or given.result
+        or seed not in ("", given.seed)
+        or form not in ("", given.form)
+    ):
         seed = seed or str(random.randrange(1000, 10000))
         flags = f"--exam --seed {seed}" + (f" --form {form}" if form else "")
         form = form or exam.AT_ONCE
@@ -69,7 +87,9 @@ def show_task(console: Console, name: str, word: str, language: str) -> None:
     number = task_number(given, word)
     if not given.result and (number not in given.open_numbers or _is_between_tasks(name)):
         todo = [f"see the open task: invoke course --exam --name {name}"]
-        raise InvalidSpec(f"task {number} is not open: this exam has one task after another", todo=todo)
+        raise InvalidSpec(
+            f"task {number} is not open: this exam has one task after another", todo=todo
+        )
     show(console, exam_pages.task(given, number, name, spoken))
     if not given.result:
         console.line()
@@ -77,14 +97,19 @@ def show_task(console: Console, name: str, word: str, language: str) -> None:
 
 
 def hand_in(console: Console, name: str, language: str, *, as_json: bool) -> int:
-    """Hand in the open tasks, and show the next task or the result. Return 1 for a failed exam, else 0."""
+    """Hand in the open tasks, and show the next task or the result.
+
+    Return 1 for a failed exam, else 0.
+    """
     spoken = syllabus.language(language)
     with alone(console, name) as (_, there):
         given, now = _open(name), practice.current(name)
         is_last = len(given.labs) in given.open_numbers and not _is_between_tasks(name)
         if as_json and not (given.result or is_last):
             todo = [f"hand in this task without --json: invoke course --exam --check --name {name}"]
-            raise InvalidSpec("the exam has no result before its last task; nothing was handed in", todo=todo)
+            raise InvalidSpec(
+                "the exam has no result before its last task; nothing was handed in", todo=todo
+            )
         if not given.result and now is not None and now.since:
             dry_run.stop_before_change(f"hand in the open tasks of the exam in {name}")
             if given.form == exam.IN_TURN and not as_json:
@@ -133,5 +158,7 @@ def _is_between_tasks(name: str) -> bool:
 def _open(name: str) -> Exam:
     given = exam.current(name)
     if given is None:
-        raise KubedrillError(f"no exam is open in {name}", todo=[f"begin one: invoke course --exam --name {name}"])
+        raise KubedrillError(
+            f"no exam is open in {name}", todo=[f"begin one: invoke course --exam --name {name}"]
+        )
     return given

@@ -1,7 +1,7 @@
 """The tasks that prepare this host, build and prune.
 
-These tasks have their own module because its imports take a tenth of a second, for which `up` and other tasks would
-have to wait.
+These tasks have their own module because its imports take a tenth of a second, for which `up` and
+other tasks would have to wait.
 """
 
 from __future__ import annotations
@@ -40,11 +40,19 @@ from kubedrill.terminal.console import Console
 
 
 def doctor(
-    console: Console, control_planes: str | None, workers: str | None, kubernetes: str | None, *, as_json: bool
+    console: Console,
+    control_planes: str | None,
+    workers: str | None,
+    kubernetes: str | None,
+    *,
+    as_json: bool,
 ) -> int:
     """Print what this host can do and what follows from that; return 0 if `up` can work."""
     asked = spec.load(
-        None, convert_flags({"control_planes": control_planes, "workers": workers, "kubernetes": kubernetes})
+        None,
+        convert_flags(
+            {"control_planes": control_planes, "workers": workers, "kubernetes": kubernetes}
+        ),
     )
     dry_run.stop_before_change()
     platform = cluster.local_platform(console)
@@ -58,7 +66,11 @@ def doctor(
     except DaemonUnavailable:
         nodes = None
     findings = examination.examine(
-        asked, engine_info=platform.docker.info, built=built, unreachable=official_packages.unreachable, nodes=nodes
+        asked,
+        engine_info=platform.docker.info,
+        built=built,
+        unreachable=official_packages.unreachable,
+        nodes=nodes,
     )
     findings += surroundings.findings(platform.provider, platform.docker, asked, platform.missing)
     if nodes is not None:
@@ -85,18 +97,26 @@ def setup(console: Console, provider: str) -> None:
 
 
 def set_up_containers() -> list[str]:
-    """Install what containers need. With a loaded build, leave out the packages that only a build needs."""
+    """Install what containers need.
+
+    With a loaded build, leave out the packages that only a build needs.
+    """
 
     def look(answers: Callable[[], bool]) -> install.Machine:
         found = install.look(answers)
         return replace(
-            found, packages=tuple(package for package in found.packages if package not in ("mmdebstrap", "uidmap"))
+            found,
+            packages=tuple(
+                package for package in found.packages if package not in ("mmdebstrap", "uidmap")
+            ),
         )
 
     return install.setup(look=look) if loaded.builds() else install.setup()
 
 
-def build(console: Console, kubernetes: str | None, source: str, *, box: bool, extras: bool = False) -> None:
+def build(
+    console: Console, kubernetes: str | None, source: str, *, box: bool, extras: bool = False
+) -> None:
     """Build what nodes are made of; skip what is already built."""
     with dry_run.preparing():
         built = ensure_built(console, kubernetes, source, extras=extras)
@@ -107,8 +127,13 @@ def build(console: Console, kubernetes: str | None, source: str, *, box: bool, e
         console.say(f"box {made.image}, disk {', '.join(made.stores.values())}")
 
 
-def ensure_built(console: Console, kubernetes: str | None, source: str, *, extras: bool) -> building.Built:
-    """Build the node image, the store, and the programs of drills. With `extras`, also those of add-ons."""
+def ensure_built(
+    console: Console, kubernetes: str | None, source: str, *, extras: bool
+) -> building.Built:
+    """Build the node image, the store, and the programs of drills.
+
+    With `extras`, also those of add-ons.
+    """
     asked = spec.load(None, {"kubernetes": kubernetes})
     platform = cluster.local_platform(console)
     with console.step("node image and image store"):
@@ -119,7 +144,9 @@ def ensure_built(console: Console, kubernetes: str | None, source: str, *, extra
     if extras or building.compiler_or_none() is not None:
         with console.step("binaries that drills use"):
             for name in (
-                saving.AT_FIRST_USE if extras else (porcupine.COMPONENT, push.COMPONENT, hollow_nodes.COMPONENT)
+                saving.AT_FIRST_USE
+                if extras
+                else (porcupine.COMPONENT, push.COMPONENT, hollow_nodes.COMPONENT)
             ):
                 loaded.program(name, console.say)
     return built
@@ -128,12 +155,16 @@ def ensure_built(console: Console, kubernetes: str | None, source: str, *, extra
 def list_versions(console: Console) -> None:
     """Print which Kubernetes versions this host can have, from where, and what is built already."""
     platform = cluster.local_platform(console)
-    console.table(("kubernetes", "source", "versions", "what it takes"), available.rows(platform.docker))
+    console.table(
+        ("kubernetes", "source", "versions", "what it takes"), available.rows(platform.docker)
+    )
     console.line("create a cluster with one of them: invoke up --kubernetes VERSION")
 
 
 def pod_image(console: Console, kubernetes: str | None, source: str, target: str) -> None:
-    """Build the image of nodes that are pods, and write it to an archive or push it to a registry."""
+    """Build the image of nodes that are pods,
+    and write it to an archive or push it to a registry.
+    """
     asked = spec.load(None, {"kubernetes": kubernetes})
 
     def write(file: Path) -> None:
@@ -147,7 +178,9 @@ def pod_image(console: Console, kubernetes: str | None, source: str, target: str
             sink.writelines(platform.docker.export_image(made))
 
     if name := push.deliver(target, write, console.say):
-        console.say(f"pushed {name}; use it with: invoke up --provider {PODS} --context CTX --image {name}")
+        console.say(
+            f"pushed {name}; use it with: invoke up --provider {PODS} --context CTX --image {name}"
+        )
     else:
         console.say(f"{target} holds the image; load it into each host: docs/nodes-as-pods.md")
 
@@ -164,14 +197,23 @@ def prune(console: Console, *, dry: bool, everything: bool = False) -> int:
     kept |= pruning.addresses(" ".join(loaded.needed_by(kept)))
     if not everything:
         kept |= pruning.addresses(" ".join(_wanted(docker)))
-    places = pruning.shelves(docker, vagrant=setup_vms.VAGRANT_HOME, disks=libvirtd.IMAGES, refresh=_refresh)
+    places = pruning.shelves(
+        docker, vagrant=setup_vms.VAGRANT_HOME, disks=libvirtd.IMAGES, refresh=_refresh
+    )
     gone, refused = pruning.prune(places, kept, dry=dry)
     if gone:
-        console.table(("what", "name", "MiB"), [(build.kind, build.name, str(build.mebibytes)) for build in gone])
+        console.table(
+            ("what", "name", "MiB"),
+            [(build.kind, build.name, str(build.mebibytes)) for build in gone],
+        )
     for line in refused:
         console.say(f"not removed: {line}; when nothing uses it any more, run: invoke prune")
     size = sum(build.mebibytes for build in gone)
-    console.say(f"{size} MiB {'would be' if dry else 'are'} free again" if gone else "there are no unused builds")
+    console.say(
+        f"{size} MiB {'would be' if dry else 'are'} free again"
+        if gone
+        else "there are no unused builds"
+    )
     return 1 if refused else 0
 
 
@@ -186,5 +228,8 @@ def _wanted(docker: Docker) -> list[str]:
     compiler = building.compiler_or_none()
     wanted = [*building.wanted(docker, compiler), *loaded.names()]
     if compiler is not None:
-        wanted += [*image.names(wanted, rootfs.choose(), compiler), *pods.names(rootfs.choose(), compiler)]
+        wanted += [
+            *image.names(wanted, rootfs.choose(), compiler),
+            *pods.names(rootfs.choose(), compiler),
+        ]
     return wanted

@@ -20,14 +20,18 @@ from kubedrill.terminal.console import Console, raw
 def dashboard(console: Console, name: str, port: str, *, browser: bool) -> None:
     """Serve the live page of a cluster until Ctrl-C."""
     if not port.isdecimal() or int(port) > 65535:
-        raise InvalidSpec(f"'{port}' is not a port", todo=["use a number up to 65535; 0 takes any free port"])
+        raise InvalidSpec(
+            f"'{port}' is not a port", todo=["use a number up to 65535; 0 takes any free port"]
+        )
     platform = cluster.local_platform(console)
     platform.provider.check()
     with live_line.suspended():
         board.show(platform.provider, name, int(port), console.line, browser=browser)
 
 
-def components(console: Console, name: str, node: str | None, component: str, *, as_json: bool, explained: bool) -> int:
+def components(
+    console: Console, name: str, node: str | None, component: str, *, as_json: bool, explained: bool
+) -> int:
     """Print the components of a cluster; return 1 if one of them is unhealthy, else 0."""
     if component and component not in inspect.NAMES:
         raise InvalidSpec(
@@ -43,7 +47,9 @@ def components(console: Console, name: str, node: str | None, component: str, *,
         listed = [asdict(part) for part in there.parts]
         raw(json.dumps({"cluster": name, "components": data, "parts": listed}, indent=1) + "\n")
     else:
-        for block in inspect.blocks(shown, detailed=bool(node or component or explained), explained=explained):
+        for block in inspect.blocks(
+            shown, detailed=bool(node or component or explained), explained=explained
+        ):
             if block.heading or block.rows:
                 console.line(block.heading)
             if block.rows:
@@ -53,7 +59,12 @@ def components(console: Console, name: str, node: str | None, component: str, *,
         if there.parts and not (node or component):
             console.line(f"\nParts of the nodes (in trends: parts={fingerprint(there.parts)})")
             rows = [
-                (stored_words.current(part.name), part.version or "-", part.how(), part.digest[:19] or "-")
+                (
+                    stored_words.current(part.name),
+                    part.version or "-",
+                    part.how(),
+                    part.digest[:19] or "-",
+                )
                 for part in there.parts
             ]
             console.table(("part", "version", "origin", "digest"), rows)

@@ -37,7 +37,9 @@ def check_flags(*, plan: str, night: str | None, runs: bool) -> None:
         todo = ["invoke matrix --json >FILE, and: invoke matrix --run --plan FILE"]
         raise InvalidSpec("--plan needs --run", todo=todo)
     if night == "":  # an unset variable must not start every job
-        raise InvalidSpec("'' is not a night", todo=["write a number, such as --night 1, or --night all"])
+        raise InvalidSpec(
+            "'' is not a night", todo=["write a number, such as --night 1, or --night all"]
+        )
     if plan and night:
         todo = ["invoke matrix --night N --json >FILE, and: invoke matrix --run --plan FILE"]
         raise InvalidSpec("--night and --plan cannot be combined", todo=todo)
@@ -98,17 +100,25 @@ def _describe_cycle(rota: Rota) -> str:
 
 
 def run(
-    console: Console, *, shard: str, job: str, plan: str = "", night: str = "", ledger: Ledger | None = None
+    console: Console,
+    *,
+    shard: str,
+    job: str,
+    plan: str = "",
+    night: str = "",
+    ledger: Ledger | None = None,
 ) -> int:
     """Run jobs on this host, and print a table of their results.
 
     Args:
         shard: 'K/N', a part of the jobs; '' for all.
-        plan: a file that `invoke matrix --json` printed, perhaps on another host; '' to make the plan here.
+        plan: a file that `invoke matrix --json` printed, perhaps on another host; '' to make the
+            plan here.
         night: a number or 'all', to run the jobs of that night; '' for all that this host can run.
 
     Returns:
-        The exit status: 0, 1 (a drill failed), 2 (interrupted) or 3 (none failed, one is inconclusive).
+        The exit status: 0, 1 (a drill failed), 2 (interrupted) or 3 (none failed, one is
+        inconclusive).
     """
     from kubedrill.cli.commands import matrix_jobs  # slow to import, and `show` needs none of it
 
@@ -132,16 +142,23 @@ def run(
 def as_data(
     jobs: Sequence[Job], skipped: Sequence[Skipped], compiler: str, further: Mapping[str, str]
 ) -> dict[str, Any]:
-    """Return the plan as data for CI: jobs as rows of a matrix, builds with their cache keys, and what does not run.
+    """Return the plan as data for CI: jobs as rows of a matrix, builds with their cache keys,
+    and what does not run.
 
     Args:
-        further: the Kubernetes minor that a drill needs built besides its cluster's, by the drill's name.
+        further: the Kubernetes minor that a drill needs built besides its cluster's, by the drill's
+            name.
     """
     also = {job.name: _also(job, further) for job in jobs}
-    needed = {str(job.cell["kubernetes"]) for job in jobs} | {minor for minor in also.values() if minor}
+    needed = {str(job.cell["kubernetes"]) for job in jobs} | {
+        minor for minor in also.values() if minor
+    }
     keys = {minor: build_key(minor, compiler) for minor in sorted(needed, key=versions.number)}
     newest = versions.newest_minor()
-    builds = [{"kubernetes": minor, "cache": key, "newest": minor == newest} for minor, key in keys.items()]
+    builds = [
+        {"kubernetes": minor, "cache": key, "newest": minor == newest}
+        for minor, key in keys.items()
+    ]
     return {
         "schema": SCHEMA,
         "jobs": [
@@ -153,26 +170,41 @@ def as_data(
                 "cache": keys[str(job.cell["kubernetes"])],
                 "also": also[job.name],
                 "also_cache": keys.get(also[job.name], ""),
-                "groups": [{"settings": dict(group.settings), "drills": list(group.drills)} for group in job.groups],
+                "groups": [
+                    {"settings": dict(group.settings), "drills": list(group.drills)}
+                    for group in job.groups
+                ],
             }
             for job in jobs
         ],
         "builds": builds,
-        "skipped": [{"drill": skip.drill, "cluster": dict(skip.cell), "why": skip.why} for skip in skipped],
+        "skipped": [
+            {"drill": skip.drill, "cluster": dict(skip.cell), "why": skip.why} for skip in skipped
+        ],
     }
 
 
 def build_key(minor: str, compiler: str) -> str:
-    """Return the content address of all inputs of a Kubernetes minor's builds, including the Go version."""
+    """Return the content address of all inputs of a Kubernetes minor's builds,
+    including the Go version.
+    """
     images = paths.repository() / "images"
     others = {f"kubernetes-{other}" for other in versions.kubernetes_minors() if other != minor}
     directories = sorted(
-        path for path in (images / "components").iterdir() if path.is_dir() and path.name not in others
+        path
+        for path in (images / "components").iterdir()
+        if path.is_dir() and path.name not in others
     )
     recipes = sorted(path for path in images.iterdir() if path.is_file())
-    parts = [digest.content_address(path.name, digest.of_tree(path)) for path in [*directories, images / "files"]]
+    parts = [
+        digest.content_address(path.name, digest.of_tree(path))
+        for path in [*directories, images / "files"]
+    ]
     return digest.content_address(
-        minor, compiler, *parts, *(part for path in recipes for part in (path.name, path.read_bytes()))
+        minor,
+        compiler,
+        *parts,
+        *(part for path in recipes for part in (path.name, path.read_bytes())),
     )
 
 
@@ -191,13 +223,21 @@ def skipped_rows(skipped: Sequence[Skipped]) -> list[tuple[str, str, str]]:
 
 
 def _common(cells: Sequence[Mapping[str, Any]]) -> str:
-    """Return the settings that all these clusters share, such as 'controlPlanes 1'; 'everywhere' if there are none."""
-    common = [f"{key} {value}" for key, value in cells[0].items() if all(cell[key] == value for cell in cells)]
+    """Return the settings that all these clusters share, such as 'controlPlanes 1';
+    'everywhere' if there are none.
+    """
+    common = [
+        f"{key} {value}"
+        for key, value in cells[0].items()
+        if all(cell[key] == value for cell in cells)
+    ]
     return ", ".join(common) or "everywhere"
 
 
 def _compiler() -> str:
-    """Return the version of the Go that builds here; '' if Go is missing, which `invoke setup` installs."""
+    """Return the version of the Go that builds here; '' if Go is missing,
+    which `invoke setup` installs.
+    """
     try:
         return components.go_version()
     except (MissingPrerequisite, CommandFailed):
@@ -206,7 +246,9 @@ def _compiler() -> str:
 
 def _also(job: Job, further: Mapping[str, str]) -> str:
     """Return the Kubernetes minor that a job needs built besides its own; '' if there is none."""
-    needed = {further[drill] for drill in job.drills if drill in further} - {str(job.cell["kubernetes"])}
+    needed = {further[drill] for drill in job.drills if drill in further} - {
+        str(job.cell["kubernetes"])
+    }
     return max(needed, default="")
 
 
@@ -215,7 +257,9 @@ def _read(file: Path) -> Sequence[Job]:
         return planning.from_data(json.loads(file.read_text()))
     except (OSError, ValueError) as error:
         raise InvalidSpec(
-            f"{file} is no plan", evidence=[str(error)], todo=["create one: invoke matrix --json >FILE"]
+            f"{file} is no plan",
+            evidence=[str(error)],
+            todo=["create one: invoke matrix --json >FILE"],
         ) from error
 
 
@@ -256,11 +300,15 @@ def _chosen(jobs: Sequence[Job], shard: str, job: str) -> Sequence[Job]:
         found = [item for item in jobs if item.name == job]
         if not found:
             todo = ["invoke matrix", "each night has jobs of its own: invoke matrix --night N"]
-            raise NotFound(f"there is no job '{job}'{nearest(job, [job.name for job in jobs])}", todo=todo)
+            raise NotFound(
+                f"there is no job '{job}'{nearest(job, [job.name for job in jobs])}", todo=todo
+            )
         jobs = found
     if not shard:
         return jobs
     parts = re.fullmatch(r"([1-9][0-9]*)/([1-9][0-9]*)", shard)
     if not parts or int(parts[1]) > int(parts[2]):
-        raise InvalidSpec(f"'{shard}' is not a part of the matrix", todo=["write K/N, such as 1/4 to 4/4"])
+        raise InvalidSpec(
+            f"'{shard}' is not a part of the matrix", todo=["write K/N, such as 1/4 to 4/4"]
+        )
     return planning.shard(jobs, int(parts[1]), int(parts[2]))

@@ -30,7 +30,9 @@ def stop(console: Console, name: str) -> None:
     with alone(console, name) as (_, there):
         volatile.tell_losses(there, console.say)
         did = lifecycle.stop(there, console)
-    console.say(f"{name} is {'' if did else 'already '}stopped; start it with: invoke start --name {name}")
+    console.say(
+        f"{name} is {'' if did else 'already '}stopped; start it with: invoke start --name {name}"
+    )
 
 
 def start(console: Console, name: str) -> None:
@@ -49,7 +51,9 @@ def pause(console: Console, name: str) -> None:
         did = lifecycle.pause(there, console)
         if not did and "paused" not in lifecycle.states(there).values():
             lifecycle.require_running(there)
-    console.say(f"{name} is {'' if did else 'already '}paused; resume it with: invoke resume --name {name}")
+    console.say(
+        f"{name} is {'' if did else 'already '}paused; resume it with: invoke resume --name {name}"
+    )
 
 
 def resume(console: Console, name: str) -> None:
@@ -62,11 +66,15 @@ def resume(console: Console, name: str) -> None:
 def _access(there: Cluster) -> str:
     """Say where the API is, or that a learner still installs it."""
     return (
-        record.describe(there.spec.name, "install", there.installing) if there.installing else f"API at {there.server}"
+        record.describe(there.spec.name, "install", there.installing)
+        if there.installing
+        else f"API at {there.server}"
     )
 
 
-def checkpoint(console: Console, checkpoint: str | None, name: str, *, listing: bool, remove: str) -> None:
+def checkpoint(
+    console: Console, checkpoint: str | None, name: str, *, listing: bool, remove: str
+) -> None:
     """Create a checkpoint of a cluster, list its checkpoints, or remove one."""
     if [bool(checkpoint), listing, bool(remove)].count(True) != 1:
         raise InvalidSpec(
@@ -88,8 +96,12 @@ def checkpoint(console: Console, checkpoint: str | None, name: str, *, listing: 
         with alone(console, name) as (platform, there):
             require_healed(name)
             kept = checkpoints.create(platform.provider, there, checkpoint, console)
-        console.say(f"checkpoint {kept.name}: {several(len(kept.nodes), 'node')}, {kept.mebibytes} MiB")
-        console.line(f"invoke restore {kept.name} --name {name}    # undoes all changes from now on")
+        console.say(
+            f"checkpoint {kept.name}: {several(len(kept.nodes), 'node')}, {kept.mebibytes} MiB"
+        )
+        console.line(
+            f"invoke restore {kept.name} --name {name}    # undoes all changes from now on"
+        )
 
 
 def restore(console: Console, checkpoint: str, name: str) -> None:
@@ -117,7 +129,9 @@ def add_node(console: Console, name: str, *, control_plane: bool) -> None:
     with alone(console, name) as (platform, there):
         require_healed(name)
         more = scaling.add(platform, there, console, control_plane=control_plane)
-    new = ", ".join(sorted({node.name for node in more.nodes} - {node.name for node in there.nodes}))
+    new = ", ".join(
+        sorted({node.name for node in more.nodes} - {node.name for node in there.nodes})
+    )
     size = f"{more.spec.control_planes} control planes, {more.spec.workers} workers"
     console.say(f"{name} now has {new or 'all its nodes'}: {size}")
     if more.server != there.server:
@@ -127,14 +141,18 @@ def add_node(console: Console, name: str, *, control_plane: bool) -> None:
 def remove_node(console: Console, node: str, name: str, *, delete_data: bool = False) -> None:
     """Remove a node from a cluster."""
     with alone(console, name) as (platform, there):
-        # `invoke heal` stops at a node that a drill added, if users have data on it. Only this command can go on.
+        # `invoke heal` stops at a node that a drill added, if users have data on it. Only this
+        # command can go on.
         faults, unread = Journal.of(name).read()
         if unread or not faults or not all(isinstance(fault.whole, ShrinkBack) for fault in faults):
             require_healed(name)
         left = scaling.remove(platform.provider, there, node, console, delete_data=delete_data)
         if left.server != there.server:
             addon_manager.renew(left, console.say)  # it reached the API through the load balancer
-    console.say(f"removed {node}: {name} has {left.spec.control_planes} control planes and {left.spec.workers} workers")
+    console.say(
+        f"removed {node}: {name} has {left.spec.control_planes} control planes and "
+        f"{left.spec.workers} workers"
+    )
     if left.server != there.server:
         console.say(f"the API no longer has a load balancer: {left.server}")
 
@@ -147,18 +165,26 @@ def upgrade(console: Console, to: str, name: str, *, delete_data: bool = False) 
     if now is not there:
         nodes = several(len(now.spec.node_keys()), "node")
         etcd = f", {len(now.spec.etcd_keys())} etcd nodes" if now.spec.etcd_keys() else ""
-        console.say(f"{name} now has Kubernetes {now.spec.version()}: {nodes}{etcd}, API at {now.server}")
+        console.say(
+            f"{name} now has Kubernetes {now.spec.version()}: {nodes}{etcd}, API at {now.server}"
+        )
 
 
 def load(console: Console, name: str, image: str, *, registry: bool, new_name: str = "") -> None:
-    """Load an image into every node, or push it to the lab's registry, from which nodes pull it when they need it."""
+    """Load an image into every node, or push it to the lab's registry,
+    from which nodes pull it when they need it.
+    """
     with alone(console, name) as (platform, there), dry_run.preparing():
         lifecycle.require_running(there)
         file: contextlib.AbstractContextManager[object] = contextlib.nullcontext(image)
         if spare := spare_images.named(image, there.spec.kubernetes, platform.docker):
             file = spare_images.built(spare, there.spec.kubernetes, console.say)
         into = partial(registries.bring, say=console.say, proxy=there.proxy) if registry else None
-        where = f"the registry of {name}, which its nodes try first" if registry else f"every node of {name}"
+        where = (
+            f"the registry of {name}, which its nodes try first"
+            if registry
+            else f"every node of {name}"
+        )
         with file as source, loading.found(platform.docker, str(source), new_name) as archive:
             if registry:
                 loading.require_one_name(archive)
@@ -169,15 +195,23 @@ def load(console: Console, name: str, image: str, *, registry: bool, new_name: s
             if fallback:
                 console.line(fallback)
             for unproven in archive.unproven_names():
-                console.line(f"{image} does not have the digest of {unproven}; pods get it under that name anyway")
+                console.line(
+                    f"{image} does not have the digest of {unproven}; "
+                    "pods get it under that name anyway"
+                )
             if not registry:
                 loaded_images.remove_replaced(platform.provider, there, console)
             if not registry and any(name.endswith(":latest") for name in archive.names):
-                console.line("pods need imagePullPolicy: IfNotPresent, since Kubernetes pulls :latest each time")
+                console.line(
+                    "pods need imagePullPolicy: "
+                    "IfNotPresent, since Kubernetes pulls :latest each time"
+                )
 
 
 def run_registry(console: Console, name: str, source: str, upstream: str) -> None:
-    """Run a registry in the lab: one for loaded images, or a pull-through cache of another registry."""
+    """Run a registry in the lab: one for loaded images,
+    or a pull-through cache of another registry.
+    """
     # Lock the cluster: two runs at once would choose the same port.
     with alone(console, name) as (_, there), dry_run.preparing():
         lifecycle.require_running(there)
@@ -185,14 +219,19 @@ def run_registry(console: Console, name: str, source: str, upstream: str) -> Non
             registries.require_valid_mirror(source, upstream)
         binary = upstream_binary(there, "registry", console.say)
         if source:
-            with console.step(f"the cache of {source} is running, and the nodes of {name} try it first"):
+            with console.step(
+                f"the cache of {source} is running, and the nodes of {name} try it first"
+            ):
                 found = registries.mirror(there.nodes, source, upstream, console.say, binary)
-            console.say(f"the cache is at {found.url}, and pulls missing images from {found.upstream}")
+            console.say(
+                f"the cache is at {found.url}, and pulls missing images from {found.upstream}"
+            )
         else:
             with console.step(f"the registry of {name} is running"):
                 found = registries.lab_registry(there.nodes, console.say, binary)
             console.say(
-                f"the registry is at {found.url}; push images to it with: invoke load IMAGE --registry --name {name}"
+                f"the registry is at {found.url}; push images to it with: "
+                f"invoke load IMAGE --registry --name {name}"
             )
 
 
@@ -200,7 +239,9 @@ def require_healed(name: str) -> None:
     """Raise if a cluster still has faults of a drill, or is broken for a lab."""
     fault_journals.require_no_lab(name)
     if not Journal.of(name).is_empty():
-        raise KubedrillError(f"{name} still has faults of a drill", todo=[f"undo them: invoke heal --name {name}"])
+        raise KubedrillError(
+            f"{name} still has faults of a drill", todo=[f"undo them: invoke heal --name {name}"]
+        )
 
 
 def _list(console: Console, name: str) -> None:
@@ -219,7 +260,9 @@ def _list(console: Console, name: str) -> None:
     if rows:
         console.table(("checkpoint", "taken", "nodes", "size"), rows)
     else:
-        console.line(f"{name} has no checkpoint; create one with: invoke checkpoint NAME --name {name}")
+        console.line(
+            f"{name} has no checkpoint; create one with: invoke checkpoint NAME --name {name}"
+        )
 
 
 @contextlib.contextmanager
@@ -235,5 +278,6 @@ def alone(console: Console, name: str) -> Iterator[tuple[Platform, Cluster]]:
     cluster.attach(platform.provider, name)
     with locks.only_one(name):
         Journal.of(name).claim()
-        # Read the cluster again: another process may have changed it just before the lock was taken.
+        # Read the cluster again: another process may have changed it just before the lock was
+        # taken.
         yield platform, cluster.attach(platform.provider, name)

@@ -15,7 +15,9 @@ _EVENTS = "rehearse leaves them out, and refuses them in --event"
 _DRILLS = "scenario --all skips them, and they are refused by name"
 
 
-def findings(features: Sequence[Feature], no_vms: str, advice: Sequence[str]) -> list[DoctorFinding]:
+def findings(
+    features: Sequence[Feature], no_vms: str, advice: Sequence[str]
+) -> list[DoctorFinding]:
     """Return a row on the events, and one on kubedrill's own drills.
 
     Args:
@@ -62,7 +64,9 @@ def _row(
         found.append(f"unknown until nodes run: {', '.join(unknown)}")
     if not names_by_reason:
         return DoctorFinding(title, "; ".join(found) or "the kernel has all that they need", "ok")
-    return DoctorFinding(title, "; ".join(found), "warn", "; ".join([follows, *advice]) if refused else "")
+    return DoctorFinding(
+        title, "; ".join(found), "warn", "; ".join([follows, *advice]) if refused else ""
+    )
 
 
 def _is_unknown(need: str, features: Sequence[Feature]) -> bool:

@@ -23,7 +23,9 @@ from kubedrill.terminal.console import Console
 from kubedrill.terminal.terminal_text import printable
 
 
-def rehearse(console: Console, settings: Settings, *, name: str, keep: bool, out: str, ledger: Ledger) -> int:
+def rehearse(
+    console: Console, settings: Settings, *, name: str, keep: bool, out: str, ledger: Ledger
+) -> int:
     """Rehearse, and return the exit status for the manifests as they are."""
     if keep and name:
         what = "--keep is for a new cluster, and the one of --name stays anyway"
@@ -32,11 +34,15 @@ def rehearse(console: Console, settings: Settings, *, name: str, keep: bool, out
     directory = Path(out) if out else None
 
     def show(result: RehearsalResult) -> None:
-        result_screen.show(result.run, result.original or result.directory, console, result.directory)
+        result_screen.show(
+            result.run, result.original or result.directory, console, result.directory
+        )
         ledger.add_run(result.run, result.directory)
 
     try:
-        result = steps.rehearse(settings, further, console, name=name, keep=keep, out=directory, show=show)
+        result = steps.rehearse(
+            settings, further, console, name=name, keep=keep, out=directory, show=show
+        )
     except NothingToRelease as error:
         console.line(printable(f"INCONCLUSIVE: {error.what}"))
         ledger.outcomes.append(DrillOutcome(rehearsal_plan.NAME, "inconclusive", reason=error.what))
@@ -64,6 +70,8 @@ def _drills(events: Sequence[str]) -> list[Scenario]:
                 todo=[_list_events(), "see all drills: invoke scenario --list"],
             )
         if known[name].runbook:
-            todo = [f"run it as a drill: invoke scenario {name} --name CLUSTER --service NAMESPACE/NAME"]
+            todo = [
+                f"run it as a drill: invoke scenario {name} --name CLUSTER --service NAMESPACE/NAME"
+            ]
             raise InvalidSpec(f"{name} has no undo, so it cannot be an event", todo=todo)
     return [known[name] for name in wanted]

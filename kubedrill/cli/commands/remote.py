@@ -32,7 +32,9 @@ def image(console: Console, target: str) -> None:
 
     def write(file: Path) -> None:
         platform = cluster.local_platform(console)
-        _, bundle = build.upgrade_bundle(platform.docker, versions.DEFAULT, platform.missing, console.say)
+        _, bundle = build.upgrade_bundle(
+            platform.docker, versions.DEFAULT, platform.missing, console.say
+        )
         with cache.workplace(paths.cache()) as directory:
             shutil.copyfile(bundle.archive(HELLO, directory), file)
 
@@ -57,15 +59,20 @@ def measure(
     """Measure a cluster while somebody changes it by other means. Return the exit status."""
     drill = measuring.measurement(measuring.duration(seconds))
     if name and (context or kubeconfig):
-        raise InvalidSpec("--name is a cluster of kubedrill's own, --context any other", todo=["use one of them"])
+        raise InvalidSpec(
+            "--name is a cluster of kubedrill's own, --context any other", todo=["use one of them"]
+        )
     if watching:
         watching.require_good()
     where = cluster_flags(name, context, kubeconfig)
     if not (context or kubeconfig):
-        # By its kubeconfig as well: the lock of a cluster would keep `invoke upgrade` from changing it meanwhile.
+        # By its kubeconfig as well: the lock of a cluster would keep `invoke upgrade` from changing
+        # it meanwhile.
         context = f"{PREFIX}{name or 'lab'}"
     there = foreign.attach(Login.of(context, kubeconfig), image or HELLO, pull_secret)
-    run, directory = runner.run(drill, there, console, parts=remote_lab.PARTS, watching=watching, cluster_flags=where)
+    run, directory = runner.run(
+        drill, there, console, parts=remote_lab.PARTS, watching=watching, cluster_flags=where
+    )
     if ledger:
         ledger.add_run(run, directory)
     return STATUS[run.verdict]

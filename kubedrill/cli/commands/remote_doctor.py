@@ -19,19 +19,32 @@ from kubedrill.terminal.program_name import hinted
 
 
 def examine(console: Console, context: str, kubeconfig: str, *, allow: str, as_json: bool) -> int:
-    """Print what is possible in a cluster that kubedrill did not create; return 0 if nothing is missing."""
+    """Print what is possible in a cluster that kubedrill did not create;
+    return 0 if nothing is missing.
+    """
     rights.drills(allow)
     login = _login(context, kubeconfig)
-    where = shlex.join(["--context", login.context, *(["--kubeconfig", kubeconfig] if kubeconfig else [])])
-    return show_findings(console, doctor.examine(login.kubectl, where, on_nodes=allow == rights.BREAK_NODES), as_json)
+    where = shlex.join(
+        ["--context", login.context, *(["--kubeconfig", kubeconfig] if kubeconfig else [])]
+    )
+    return show_findings(
+        console, doctor.examine(login.kubectl, where, on_nodes=allow == rights.BREAK_NODES), as_json
+    )
 
 
 def examine_host(
-    console: Console, context: str, kubeconfig: str, size: Mapping[str, str | None], *, as_json: bool
+    console: Console,
+    context: str,
+    kubeconfig: str,
+    size: Mapping[str, str | None],
+    *,
+    as_json: bool,
 ) -> int:
     """Print whether a cluster can run the nodes of a lab as pods; return 0 if it can."""
     return show_findings(
-        console, hosting.examine(_login(context, kubeconfig).kubectl, load(None, convert_flags(size))), as_json
+        console,
+        hosting.examine(_login(context, kubeconfig).kubectl, load(None, convert_flags(size))),
+        as_json,
     )
 
 
@@ -40,17 +53,23 @@ def show_findings(console: Console, findings: Sequence[DoctorFinding], as_json: 
     if as_json:
         raw(hinted(json.dumps([asdict(finding) for finding in findings], indent=1)) + "\n")
     else:
-        rows = [(found.verdict, stored_words.current(found.name), found.found, found.follows) for found in findings]
+        rows = [
+            (found.verdict, stored_words.current(found.name), found.found, found.follows)
+            for found in findings
+        ]
         console.table(("", "what", "found", "what follows"), rows)
     return exit_code(findings)
 
 
-def print_rbac(context: str, kubeconfig: str, *, allow: str, user: str, hosting_labs: bool = False) -> None:
+def print_rbac(
+    context: str, kubeconfig: str, *, allow: str, user: str, hosting_labs: bool = False
+) -> None:
     """Print the objects that give a user all rights for drills, as YAML for `kubectl apply -f -`.
 
     Args:
         hosting_labs: print the rights for labs whose nodes are pods of this cluster instead.
-        user: the name by which the API knows the user, or group:NAME; '' for the user of the context.
+        user: the name by which the API knows the user, or group:NAME; '' for the user of the
+            context.
     """
     needed, kubectl = {**rights.drills(allow), "optional": rights.OPTIONAL}, None
     if hosting_labs or not user:
@@ -64,9 +83,12 @@ def print_rbac(context: str, kubeconfig: str, *, allow: str, user: str, hosting_
     if not user and kubectl:
         user = rights.whoami(kubectl)
         if rights.is_session(user):
-            groups = ", ".join(rights.groups(kubectl)) or "none; an access entry of EKS can name some"
+            groups = (
+                ", ".join(rights.groups(kubectl)) or "none; an access entry of EKS can name some"
+            )
             note(
-                f"{user} is the name of one session: after the next login, the permissions may be missing. "
+                f"{user} is the name of one session: "
+                "after the next login, the permissions may be missing. "
                 "Give them to a "
                 f"group instead: --user group:NAME (your groups: {groups})"
             )

@@ -1,4 +1,6 @@
-"""Check the value of `scenario --runbook` before a cluster is made, and say what the run will be like."""
+"""Check the value of `scenario --runbook` before a cluster is made,
+and say what the run will be like.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +10,13 @@ from collections.abc import Sequence
 from kubedrill.clusters import cluster as clusters
 from kubedrill.config import spec as cluster_spec
 from kubedrill.config.spec import ClusterSpec
-from kubedrill.errors import BuildFailed, DaemonUnavailable, InvalidSpec, KubedrillError, MissingPrerequisite
+from kubedrill.errors import (
+    BuildFailed,
+    DaemonUnavailable,
+    InvalidSpec,
+    KubedrillError,
+    MissingPrerequisite,
+)
 from kubedrill.images import build
 from kubedrill.providers.docker import daemon_host
 from kubedrill.runbooks import files, loading, placeholders, preparation, work
@@ -49,18 +57,26 @@ def check(console: Console, request: DrillRequest, drills: Sequence[Scenario]) -
         if runbook.upgrade_to:
             _warn(console, _offer_upgrade(console, runbook))
     except dry_run.Stopped as step:
-        lines += [f"first it would {step.change or 'build the version to upgrade to'}", *step.details]
+        lines += [
+            f"first it would {step.change or 'build the version to upgrade to'}",
+            *step.details,
+        ]
     return [printable(line) for line in lines]
 
 
 def _load(
-    console: Console, runbook: Runbook, found: files.RunbookFiles, spec: ClusterSpec, checked_work: Sequence[Work]
+    console: Console,
+    runbook: Runbook,
+    found: files.RunbookFiles,
+    spec: ClusterSpec,
+    checked_work: Sequence[Work],
 ) -> Sequence[str]:
     """Load the runbook, print its warnings, and return its notes."""
     try:
         loaded = loading.load(runbook, found, _list_nodes(spec), checked_work, console.say)
     except (BuildFailed, DaemonUnavailable, MissingPrerequisite) as error:
-        # This host is at fault, and not the runbook. The drill meets that again, and is inconclusive.
+        # This host is at fault, and not the runbook. The drill meets that again, and is
+        # inconclusive.
         _warn(console, [f"the playbook could not be checked yet: {error.what}"])
         return []
     _warn(console, loaded.warnings)
@@ -76,7 +92,10 @@ def _choose_checked_work(runbook: Runbook, drills: Sequence[Scenario]) -> Sequen
     has_snapshot = placeholders.SNAPSHOT in placeholders.list_used(runbook)
     if any(drill.name == _RESTORING_DRILL for drill in drills):
         if runbook.upgrade_to or drills[1:]:
-            raise InvalidSpec(f"{_RESTORING_DRILL} only restores", todo=["name it alone, and without --upgrade-to"])
+            raise InvalidSpec(
+                f"{_RESTORING_DRILL} only restores",
+                todo=["name it alone, and without --upgrade-to"],
+            )
         if not has_snapshot:
             todo = ["pass its path: --variable 'NAME={snapshot}', or --arguments '{snapshot}'"]
             raise InvalidSpec("the runbook would not know where the snapshot is", todo=todo)
@@ -92,20 +111,32 @@ def _find_spec(console: Console, request: DrillRequest, drill: Scenario) -> Clus
         with contextlib.suppress(KubedrillError):  # the drill says why it cannot use that cluster
             return clusters.attach(clusters.local_platform(console).provider, request.cluster).spec
     chosen = cluster_settings.parse(request.settings)
-    of_file = cluster_settings.read_file(request.config, drill.needs, chosen=chosen) if request.config else {}
+    of_file = (
+        cluster_settings.read_file(request.config, drill.needs, chosen=chosen)
+        if request.config
+        else {}
+    )
     settings = cluster_settings.merge(of_file, chosen)
     has_endpoint = bool(request.endpoint)
-    drill = runbook_drills.choose_cluster(drill, request.runbook, settings, is_new=True, has_endpoint=has_endpoint)
+    drill = runbook_drills.choose_cluster(
+        drill, request.runbook, settings, is_new=True, has_endpoint=has_endpoint
+    )
     return cluster_spec.load(None, drill.within(settings).needs)
 
 
 def _list_nodes(spec: ClusterSpec) -> list[InventoryNode]:
     keys = [*spec.node_keys(), *spec.etcd_keys()]
-    return [InventoryNode(f"{spec.name}-{key}", key, key.rpartition("-")[0], _ANY_ADDRESS) for key in keys]
+    return [
+        InventoryNode(f"{spec.name}-{key}", key, key.rpartition("-")[0], _ANY_ADDRESS)
+        for key in keys
+    ]
 
 
 def _offer_upgrade(console: Console, runbook: Runbook) -> list[str]:
-    """Fetch the version to upgrade to, and say which it is. Return what may keep it from working here."""
+    """Fetch the version to upgrade to, and say which it is.
+
+    Return what may keep it from working here.
+    """
     platform = clusters.local_platform(console)
     built, _ = build.upgrade_bundle(
         platform.docker, runbook.upgrade_to, platform.missing, console.say, version_only=True
@@ -113,4 +144,6 @@ def _offer_upgrade(console: Console, runbook: Runbook) -> list[str]:
     version = built.store.kubernetes.removeprefix("v")
     console.say(f"apt will offer Kubernetes {version}-{preparation.REVISION}")
     cgroup = daemon_host.of(platform.docker).cgroup_version()
-    return offer.list_warnings(version, [*runbook.variables.values(), *runbook.arguments], cgroup=cgroup)
+    return offer.list_warnings(
+        version, [*runbook.variables.values(), *runbook.arguments], cgroup=cgroup
+    )

@@ -18,10 +18,20 @@ from kubedrill.terminal.console import Console
 def require_without(flag: str, others: Mapping[str, object]) -> None:
     """Raise if one of the other flags is set."""
     if given := [f"--{name}" for name, value in others.items() if value]:
-        raise InvalidSpec(f"--{flag} cannot be combined with {', '.join(given)}", todo=["run one after the other"])
+        raise InvalidSpec(
+            f"--{flag} cannot be combined with {', '.join(given)}", todo=["run one after the other"]
+        )
 
 
-def save(console: Console, kubernetes: str | None, source: str, target: str, *, overwrite: bool, extras: bool) -> None:
+def save(
+    console: Console,
+    kubernetes: str | None,
+    source: str,
+    target: str,
+    *,
+    overwrite: bool,
+    extras: bool,
+) -> None:
     """Build what is missing, and save the build to a file or a registry.
 
     Args:
@@ -43,7 +53,9 @@ def load(console: Console, kubernetes: str | None, origin: str) -> None:
     """Install a saved build, and print the command that creates a cluster from it."""
     location = saved_location.to_load(origin, _wanted(kubernetes))
     with console.step(f"loading {location}"):
-        description = loading.load(cluster.local_platform(console).docker, location, _wanted(kubernetes), console.say)
+        description = loading.load(
+            cluster.local_platform(console).docker, location, _wanted(kubernetes), console.say
+        )
     _say_contents(console, "loaded", description)
     plain = loaded.is_wanted(versions.DEFAULT, description.kubernetes)
     flag = "" if plain else f" --kubernetes {description.kubernetes.removeprefix('v')}"
@@ -55,7 +67,10 @@ def _wanted(kubernetes: str | None) -> str:
 
 
 def _say_contents(console: Console, done: str, description: Description) -> None:
-    console.say(f"{done} Kubernetes {description.kubernetes} for {description.architecture}, from {description.source}")
+    console.say(
+        f"{done} Kubernetes {description.kubernetes} for {description.architecture}, "
+        f"from {description.source}"
+    )
     if lacking := [name for name in saving.AT_FIRST_USE if name not in description.programs]:
         advice = " (to include all, add --extras)" if done == "saved" else ""
         console.say(f"not included, and built at first use: {', '.join(lacking)}{advice}")

@@ -28,7 +28,14 @@ from kubedrill.terminal.console import Console, several
 from kubedrill.twin import saving
 
 
-def run(console: Console, request: DrillRequest, ledger: Ledger, *, everything: bool, like: str | None = None) -> int:
+def run(
+    console: Console,
+    request: DrillRequest,
+    ledger: Ledger,
+    *,
+    everything: bool,
+    like: str | None = None,
+) -> int:
     """Run the drills of a request, and return the exit status.
 
     Args:
@@ -46,7 +53,9 @@ def run(console: Console, request: DrillRequest, ledger: Ledger, *, everything: 
         return _run_known(console, replace(request, config=directory), ledger, all_drills)
 
 
-def _run_known(console: Console, request: DrillRequest, ledger: Ledger, all_drills: Sequence[Scenario]) -> int:
+def _run_known(
+    console: Console, request: DrillRequest, ledger: Ledger, all_drills: Sequence[Scenario]
+) -> int:
     drills = [drill for drill in all_drills if drill.name in request.names] or all_drills
     _check_cluster_flags(console, request, drills)
     _check_drill_flags(console, request, all_drills)
@@ -145,7 +154,9 @@ def _check_config(console: Console, request: DrillRequest, drill: Scenario) -> d
     if request.cluster or request.checkpoint or request.elsewhere:
         todo = ["leave out --name and --context"]
         raise InvalidSpec("--config is for a cluster that the drill creates", todo=todo)
-    is_stream = request.config.exists() and not (request.config.is_file() or request.config.is_dir())
+    is_stream = request.config.exists() and not (
+        request.config.is_file() or request.config.is_dir()
+    )
     if request.config.name == "-" or is_stream:
         todo = ["give --config a file"]
         raise InvalidSpec("drills read their configuration again for each cluster", todo=todo)

@@ -43,7 +43,10 @@ def require_unchanged_clusters(series: RunSeries, drill: Scenario, request: Dril
 
 
 def check(
-    series: RunSeries, drills: Sequence[Scenario], known: Sequence[Scenario], flags: Mapping[str, object]
+    series: RunSeries,
+    drills: Sequence[Scenario],
+    known: Sequence[Scenario],
+    flags: Mapping[str, object],
 ) -> None:
     """Raise InvalidSpec unless every variant can run.
 

@@ -31,7 +31,10 @@ def status(console: Console, name: str | None, *, as_json: bool) -> int:
             fail(error)
             broken = True
     if as_json:
-        raw(hinted(json.dumps([asdict(status) for status, _ in found], indent=1), keep_names=True) + "\n")
+        raw(
+            hinted(json.dumps([asdict(status) for status, _ in found], indent=1), keep_names=True)
+            + "\n"
+        )
     elif not found and not broken:
         console.line("there is no cluster; create one with: invoke up")
     for status, waiting in found if not as_json else []:
@@ -46,21 +49,38 @@ def _read(there: Cluster) -> tuple[ClusterStatus, list[str]]:
 
 
 def _print(console: Console, status: ClusterStatus, waiting: list[str]) -> None:
-    console.line(f"{status.name}: Kubernetes {status.kubernetes}, API {status.server}: {status.api_in_words}")
-    columns = ("role", "state", "address", "kubernetes", *(["zone"] if any(node.zone for node in status.nodes) else []))
-    console.table(("node", *columns), [(node.name, *(getattr(node, key) for key in columns)) for node in status.nodes])
+    console.line(
+        f"{status.name}: Kubernetes {status.kubernetes}, API {status.server}: {status.api_in_words}"
+    )
+    columns = (
+        "role",
+        "state",
+        "address",
+        "kubernetes",
+        *(["zone"] if any(node.zone for node in status.nodes) else []),
+    )
+    console.table(
+        ("node", *columns),
+        [(node.name, *(getattr(node, key) for key in columns)) for node in status.nodes],
+    )
     for node in status.nodes:
         if node.cordoned:
-            console.line(f"{node.name} takes no new pods; to change that: kubectl uncordon {node.name}")
+            console.line(
+                f"{node.name} takes no new pods; to change that: kubectl uncordon {node.name}"
+            )
     if fault_journals.has_lab(status.name):
-        console.line(f"a lab is open here, for you to repair: invoke course --check --name {status.name}")
+        console.line(
+            f"a lab is open here, for you to repair: invoke course --check --name {status.name}"
+        )
     else:
         for line in _list_next_steps(status):
             console.line(line)
     for claim in status.lost_claims:
         console.line("\n".join(claim.lines()))
     if status.plugin:
-        console.line(f"network plugin: {status.plugin}; {status.plugin_problem or 'all its pods are ready'}")
+        console.line(
+            f"network plugin: {status.plugin}; {status.plugin_problem or 'all its pods are ready'}"
+        )
     elif status.plugin_problem:
         console.line(status.plugin_problem)
     if status.waits:

@@ -41,12 +41,16 @@ def test(
     if turn is not None and (not turn.isdecimal() or unit or everything or vagrant):
         raise InvalidSpec(
             f"--slice {turn} is not valid here",
-            evidence=["--slice takes a number, and cannot be combined with --unit, --all or --vagrant"],
+            evidence=[
+                "--slice takes a number, and cannot be combined with --unit, --all or --vagrant"
+            ],
             todo=["invoke test --slice 1"],
         )
     _require_checkout()
     if importlib.util.find_spec("xdist") is None:
-        raise MissingPrerequisite("pytest-xdist is not installed", todo=["python -m pip install -e '.[dev]'"])
+        raise MissingPrerequisite(
+            "pytest-xdist is not installed", todo=["python -m pip install -e '.[dev]'"]
+        )
     if not (unit or more or everything or vagrant or keyword or turn is not None):
         if dry_run.is_on():
             with dry_run.preparing():
@@ -56,11 +60,15 @@ def test(
     if not unit:
         with dry_run.preparing():
             host.setup(console, VMS if vagrant else CONTAINERS)
-    marks = ("vagrant" if vagrant else "not vagrant") + ("" if everything or turn is not None else " and not slow")
+    marks = ("vagrant" if vagrant else "not vagrant") + (
+        "" if everything or turn is not None else " and not slow"
+    )
     by_keyword = ["-k", keyword] if keyword else []
     arguments = [*by_keyword, "-m", marks]
     tests = paths.repository() / "tests"
-    first = _NO_TESTS if vagrant else _pytest(tests / "unit", *first_tests.in_parallel(), *arguments)
+    first = (
+        _NO_TESTS if vagrant else _pytest(tests / "unit", *first_tests.in_parallel(), *arguments)
+    )
     if unit or first not in (0, _NO_TESTS):
         return first
     host.build(console, None, building.AUTO, box=vagrant)
@@ -72,7 +80,8 @@ def test(
 
 
 def in_emulated_host(processor: str, keyword: str, others: Mapping[str, bool]) -> int:
-    """Run the checks of tests/host, which install and build what they need, and return pytest's exit status.
+    """Run the checks of tests/host, which install and build what they need,
+    and return pytest's exit status.
 
     Args:
         others: whether each flag that chooses other tests was given.
@@ -83,16 +92,21 @@ def in_emulated_host(processor: str, keyword: str, others: Mapping[str, bool]) -
             todo=["to choose checks: invoke test --host --keyword hello"],
         )
     if given := [f"--{flag}" for flag, is_given in others.items() if is_given]:
-        raise InvalidSpec(f"--host cannot be combined with {', '.join(given)}", todo=["invoke test --host"])
+        raise InvalidSpec(
+            f"--host cannot be combined with {', '.join(given)}", todo=["invoke test --host"]
+        )
     _require_checkout()
     chosen = ["-m", "host", *(["-k", keyword] if keyword else [])]
-    return _pytest(paths.repository() / "tests" / "host", "--verbose", f"--host-processor={processor}", *chosen)
+    return _pytest(
+        paths.repository() / "tests" / "host", "--verbose", f"--host-processor={processor}", *chosen
+    )
 
 
 def _require_checkout() -> None:
     if paths.is_installed():
         raise MissingPrerequisite(
-            "the tests are not part of the installed package", todo=["run them in a clone: invoke test"]
+            "the tests are not part of the installed package",
+            todo=["run them in a clone: invoke test"],
         )
 
 

@@ -91,7 +91,9 @@ def _describe_error(ledger: Ledger, ending: BaseException | None) -> dict[str, A
         return _build_error(f"{type(ending).__name__}: {ending}")
     for outcome in ledger.outcomes:
         if outcome.is_error:
-            return _build_error(f"{outcome.drill}: {outcome.reason}", outcome.evidence, outcome.advice)
+            return _build_error(
+                f"{outcome.drill}: {outcome.reason}", outcome.evidence, outcome.advice
+            )
     return None
 
 

@@ -37,19 +37,33 @@ _REMOVED = "nodes, disks with all volumes, checkpoints, network and kubeconfig e
         "workers": "0 to 99 (default: 2)",
         "hollow": "0 to 3000 simulated (hollow) nodes, played by kwok (default: 0)",
         "kubernetes": "version, such as 1.36, 1.34.3 or latest (default: the newest prebuilt one)",
-        "provider": "docker (nodes are containers, the default), vagrant (VMs) or kubernetes (pods of another cluster)",
+        "provider": (
+            "docker (nodes are containers, the default), "
+            "vagrant (VMs) or kubernetes (pods of another cluster)"
+        ),
         "context": "with --provider kubernetes: the context of the cluster that runs the nodes",
-        "image": "with --provider kubernetes: the image of nodes, if it is in a registry of your own",
+        "image": (
+            "with --provider kubernetes: the image of nodes, if it is in a registry of your own"
+        ),
         "etcd": "stacked (on control planes, the default) or external (on three nodes of its own)",
-        "load_balancer": "give Services of type LoadBalancer an address; also for a cluster that exists",
-        "config": "YAML file with these and more settings, one of kubeadm, kind, k3d or minikube, or a saved twin",
+        "load_balancer": (
+            "give Services of type LoadBalancer an address; also for a cluster that exists"
+        ),
+        "config": (
+            "YAML file with these and more settings, one of kubeadm, kind, k3d or minikube, "
+            "or a saved twin"
+        ),
         "like": "create a twin of the cluster of this context, which is only read",
         "save": "with --like: only write the twin into this directory, for --config",
-        "source": "packages (official), conda-forge (prebuilt) or modules (compiled); default: auto",
+        "source": (
+            "packages (official), conda-forge (prebuilt) or modules (compiled); default: auto"
+        ),
         "keep": "keep the nodes if the bring-up fails",
         "bare": "only create nodes, on which you run kubeadm yourself: invoke course by-hand",
         "show_commands": "print every command run in a node, as a person would type it there",
-        "delete_data": "replace a node that has not finished joining, even if that deletes its volumes",
+        "delete_data": (
+            "replace a node that has not finished joining, even if that deletes its volumes"
+        ),
         "zones": "spread the nodes of each role over this many zones: 0 to 9 (default: 0)",
         "ip_family": "ipv4 (the default), dual or ipv6",
         "apply": "apply this manifest, directory or - as soon as the API serves; repeatable",
@@ -94,8 +108,9 @@ def up(
 ) -> None:
     """Create or repair a cluster, and add it to your kubeconfig.
 
-    The first run builds the node image, which takes some minutes. On an existing cluster, it replaces what is missing,
-    and keeps the settings that you leave out. Flags override --config and --like.
+    The first run builds the node image, which takes some minutes. On an existing cluster, it
+    replaces what is missing, and keeps the settings that you leave out. Flags override --config and
+    --like.
 
     Examples:
         invoke up  # one control plane and two workers
@@ -119,12 +134,18 @@ def up(
         "zones": zones,
         "ip_family": ip_family,
     }
-    given_settings: dict[str, Any] = {key: value for key, value in settings.items() if value is not None}
+    given_settings: dict[str, Any] = {
+        key: value for key, value in settings.items() if value is not None
+    }
     host_cluster = {"context": context, "image": image}
     if context or image:
-        given_settings["host_cluster"] = {key: value for key, value in host_cluster.items() if value}
+        given_settings["host_cluster"] = {
+            key: value for key, value in host_cluster.items() if value
+        }
     if save is not None:
-        has_other_flags = bool(given_settings or config or apply or bare or keep or delete_data or source != "auto")
+        has_other_flags = bool(
+            given_settings or config or apply or bare or keep or delete_data or source != "auto"
+        )
         clusters.save_twin(console(), like, save, has_other_flags=has_other_flags)
         return
     clusters.up(
@@ -215,7 +236,10 @@ def shell(_: Context, node: str, name: str = UNNAMED) -> int:
     effect=ByFlag(READS_ONLY, merge="add {cluster} to your kubeconfig, as the current context"),
     klass=MayNameCluster,
     command_may_follow=True,
-    help={"name": NAME, "merge": "merge it into your kubeconfig instead, and make it the current context"},
+    help={
+        "name": NAME,
+        "merge": "merge it into your kubeconfig instead, and make it the current context",
+    },
 )
 def kubeconfig(_: Context, name: str = UNNAMED, merge: bool = False) -> None:
     """Print a kubeconfig that contains only this cluster.
@@ -284,6 +308,9 @@ def down(
     if all and name is not None:
         raise InvalidSpec(
             "give either --name or --all; nothing was removed",
-            todo=["remove one cluster: invoke down --name NAME", "or all of them: invoke down --all"],
+            todo=[
+                "remove one cluster: invoke down --name NAME",
+                "or all of them: invoke down --all",
+            ],
         )
     command.down(console(), None if all else name, ignore_not_found=ignore_not_found)

@@ -24,29 +24,53 @@ from kubedrill.cli.task import NAME, UNNAMED, MayNameLesson, console, task
     ),
     effect=ByFlag(
         READS_ONLY,
-        break_="undo the last lab of {cluster} and break it for another, and create it first if it is missing",
+        break_=(
+            "undo the last lab of {cluster} and break it for another, "
+            "and create it first if it is missing"
+        ),
         hint="spend a hint of the lab in {cluster}",
         check="check {cluster} with test pods, and record the result",
-        exam="break {cluster} for an exam unless one is running, and create it first if it is missing",
+        exam=(
+            "break {cluster} for an exam unless one is running, "
+            "and create it first if it is missing"
+        ),
         solution="show the solution of a lab, which then does not count as solved",
         undo="undo the lab in {cluster}",
     ),
     klass=MayNameLesson,
     help={
-        "lesson": "a lab, a domain, a lesson, 'lessons', or the number of a task of an exam (default: what comes next)",
+        "lesson": (
+            "a lab, a domain, a lesson, 'lessons', or the number of a task of an exam (default: "
+            "what comes next)"
+        ),
         "language": "en or zh (default: your locale's, else en)",
-        "break_": "undo the last lab, and begin another (default: the next one in the order of study)",
+        "break_": (
+            "undo the last lab, and begin another (default: the next one in the order of study)"
+        ),
         "hint": "show the next hint",
-        "check": "check whether the lab is solved, or with --exam, hand in; exit status 1 if unsolved or failed",
-        "solution": "show how to find and fix the cause; an unsolved lab then does not count as solved",
+        "check": (
+            "check whether the lab is solved, or with --exam, hand in; "
+            "exit status 1 if unsolved or failed"
+        ),
+        "solution": (
+            "show how to find and fix the cause; an unsolved lab then does not count as solved"
+        ),
         "undo": "undo the lab or the exam, solved or not",
-        "exam": "begin a timed exam, or show the one that is running; with a number, only that task",
-        "seed": "with --exam: a word that chooses the labs, the same for everybody (default: a random one)",
+        "exam": (
+            "begin a timed exam, or show the one that is running; with a number, only that task"
+        ),
+        "seed": (
+            "with --exam: a word that chooses the labs, the same for everybody (default: "
+            "a random one)"
+        ),
         "json": "with --exam --check: print the result as JSON",
         "name": NAME,
         "list": "list all labs by domain, with title, level and minutes",
         "wait": "with --check: repeat the checks for as long as a correct fix can take to show",
-        "form": "with --exam: twelve tasks at once (default), or four repairs of nodes and control planes in turn",
+        "form": (
+            "with --exam: twelve tasks at once (default), "
+            "or four repairs of nodes and control planes in turn"
+        ),
     },
     values={"language": "en|zh", "form": "tasks|repairs"},
 )
@@ -84,7 +108,9 @@ def course(
     labs.require_one(break_, hint, check or exam, solution, undo, list)
     exams.require_valid(is_exam=exam, check=check, seed=seed, as_json=json, lab=lesson, form=form)
     if wait and (exam or not check):
-        raise InvalidSpec("--wait is for the checks of a lab", todo=["invoke course --check --wait"])
+        raise InvalidSpec(
+            "--wait is for the checks of a lab", todo=["invoke course --check --wait"]
+        )
     if exam and check:
         return exams.hand_in(console(), name, language, as_json=json)
     if exam and lesson:

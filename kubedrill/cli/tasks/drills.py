@@ -26,7 +26,10 @@ _REPEATED = ["url", "service", "within", "header"]
 _WATCHING = {
     "url": "sample this URL of yours, too, from your machine; repeatable",
     "service": "sample this Service of yours, too, from pods: shop/cart:8080/ready; repeatable",
-    "within": "what you accept: 'shop/db 5s' down, 'shop/db 1%', 'shop/db recovery 9s', 'shop/db p99 1s'; repeatable",
+    "within": (
+        "what you accept: 'shop/db 5s' down, 'shop/db 1%', 'shop/db recovery 9s', "
+        "'shop/db p99 1s'; repeatable"
+    ),
     "good": "status codes of --url and --service that count as good (default: 200-299)",
     "header": "header to send to them: 'NAME: VALUE'; repeatable",
     "host": "host name for TLS and for the Host header",
@@ -60,34 +63,67 @@ def _explain_event() -> str:
         "drill": "names of drills",
         "all": "run all drills; slow ones only with --slow",
         "list": "list the drills and what they need",
-        "name": "cluster to run on (default: $KUBEDRILL_NAME, else one that fits and may be reused, else a new one)",
+        "name": (
+            "cluster to run on (default: "
+            "$KUBEDRILL_NAME, else one that fits and may be reused, else a new one)"
+        ),
         "from_checkpoint": "restore the cluster of --name to this checkpoint before each drill",
         "fresh": "create a new cluster, even if an existing one fits",
         "keep": "keep the cluster that was created for the drills",
         "slow": "also run slow drills",
-        "setting": "cluster setting, as in a configuration file: kubernetes=1.36, proxyMode=nftables; repeatable",
-        "config": "create the cluster with the settings of this file, such as one of kubeadm, or of a saved twin",
+        "setting": (
+            "cluster setting, as in a configuration file: "
+            "kubernetes=1.36, proxyMode=nftables; repeatable"
+        ),
+        "config": (
+            "create the cluster with the settings of this file, such as one of kubeadm, "
+            "or of a saved twin"
+        ),
         "like": "create a twin of the cluster of this context, which is only read",
         "show_commands": "print every command run in a node",
-        "context": "run on this context of your kubeconfig: hello, drain and dns can run on any cluster",
+        "context": (
+            "run on this context of your kubeconfig: hello, drain and dns can run on any cluster"
+        ),
         "allow": "with --context: api (default), or nodes for node-failure and static-pods, too",
         "kubeconfig": "file with that context (default: $KUBECONFIG or ~/.kube/config)",
-        "image": "with --context: name of the image of the drill's pods, as the cluster's nodes pull it",
-        "pull_secret": "with --context: name of the Secret in the namespace kubedrill with which nodes pull the image",
+        "image": (
+            "with --context: name of the image of the drill's pods, as the cluster's nodes pull it"
+        ),
+        "pull_secret": (
+            "with --context: name of the Secret in the namespace kubedrill with which nodes "
+            "pull the image"
+        ),
         "stop_when": "with --context: undo the fault after this much downtime: 'service 10s'",
         "target": "break a worker of this zone, or with this label: zone-b, disk=fast",
-        "endpoint": "the API's load balancer: default, kubeadm, keepalived, kubespray, or a directory with your files",
-        "fault": "with endpoint-failover, play only this: power, api-stop, api-hang, proxy-down or cut-off",
-        "repeat": "run the drill so many times, and show medians and ranges (default with --compare: 5)",
-        "compare": "run variants in turn, and say which is better: endpoint=kubeadm,keepalived, or a key of --setting",
+        "endpoint": (
+            "the API's load balancer: "
+            "default, kubeadm, keepalived, kubespray, or a directory with your files"
+        ),
+        "fault": (
+            "with endpoint-failover, play only this: "
+            "power, api-stop, api-hang, proxy-down or cut-off"
+        ),
+        "repeat": (
+            "run the drill so many times, and show medians and ranges (default with --compare: 5)"
+        ),
+        "compare": (
+            "run variants in turn, and say which is better: "
+            "endpoint=kubeadm,keepalived, or a key of --setting"
+        ),
         "verbose": VERBOSE,
         **_WATCHING,
         "runbook": "with maintenance or etcd-disaster, run this playbook or script of yours",
-        "upgrade_to": "the runbook upgrades to this Kubernetes version; a new cluster starts one minor version lower",
+        "upgrade_to": (
+            "the runbook upgrades to this Kubernetes version; "
+            "a new cluster starts one minor version lower"
+        ),
         "answer": "type this text at each prompt of the runbook",
         "arguments": "for the runbook, as in a shell: --arguments='--tags reboot'",
         "variable": "extra variable of a playbook, or environment variable of a script; repeatable",
-        "group": "map a group or host: cp=control-planes, or =workers, =etcd, =all, =none, =worker-1; repeatable",
+        "group": (
+            "map a group or host: cp=control-planes, or =workers, =etcd, =all, =none, "
+            "=worker-1; repeatable"
+        ),
         "on_control_planes": "run the script on each control plane in turn",
         "report_output": "keep the runbook's output in the report",
         "delete_emptydir_data": "let drills evict pods that have files in an emptyDir",
@@ -118,7 +154,16 @@ def _explain_event() -> str:
     },
     sections={
         "Flags": ["list", "all", "slow"],
-        "Which cluster": ["name", "fresh", "keep", "provider", "setting", "like", "config", "from_checkpoint"],
+        "Which cluster": [
+            "name",
+            "fresh",
+            "keep",
+            "provider",
+            "setting",
+            "like",
+            "config",
+            "from_checkpoint",
+        ],
         "Output": ["json", "verbose", "show_commands"],
         "Your application": ["service", "url", "within", "good", "header", "host", "target"],
         "Your data": ["delete_emptydir_data"],
@@ -233,7 +278,13 @@ def scenario(
                 answer=answer,
             ),
             watching=Watching.of(
-                url or (), service or (), within or (), good=good, headers=header or (), host=host, target=target
+                url or (),
+                service or (),
+                within or (),
+                good=good,
+                headers=header or (),
+                host=host,
+                target=target,
             ),
             repeat=repeat,
             compare=compare,
@@ -251,7 +302,9 @@ def scenario(
 @task(
     group=HelpGroup.DRILLS,
     rank=1,
-    cluster=ByFlag(DefaultCluster.ONLY_ONE, context=DefaultCluster.NONE, kubeconfig=DefaultCluster.NONE),
+    cluster=ByFlag(
+        DefaultCluster.ONLY_ONE, context=DefaultCluster.NONE, kubeconfig=DefaultCluster.NONE
+    ),
     effect="start probe pods in {cluster}, measure, and write a report",
     iterable=_REPEATED,
     help={
@@ -301,7 +354,9 @@ def measure(
             seconds=for_,
             image=image,
             pull_secret=pull_secret,
-            watching=Watching.of(url or (), service or (), within or (), good=good, headers=header or (), host=host),
+            watching=Watching.of(
+                url or (), service or (), within or (), good=good, headers=header or (), host=host
+            ),
             ledger=ledger,
         )
 
@@ -312,25 +367,57 @@ def measure(
     cluster=DefaultCluster.OWN_CHOICE,
     effect=ByFlag(
         "create a cluster, break the application in it, and remove the cluster",
-        name="apply the application to {cluster}, drain and kill its workers, and remove the application",
+        name=(
+            "apply the application to {cluster}, drain and kill its workers, "
+            "and remove the application"
+        ),
     ),
     klass=Gating,
     iterable=[
-        *("filename", "image", "event", "service", "within", "header", "allow", "values", "needs", "slow", "from_"),
+        *(
+            "filename",
+            "image",
+            "event",
+            "service",
+            "within",
+            "header",
+            "allow",
+            "values",
+            "needs",
+            "slow",
+            "from_",
+        ),
         *("accept", "set"),
     ],
     help={
-        "filename": "file, directory or kustomization with your manifests; - for standard input; repeatable",
-        "image": "image or archive to load; those that the manifests name and Docker has are loaded anyway; repeatable",
+        "filename": (
+            "file, directory or kustomization with your manifests; - for standard input; repeatable"
+        ),
+        "image": (
+            "image or archive to load; "
+            "those that the manifests name and Docker has are loaded anyway; repeatable"
+        ),
         "event": _explain_event,
-        "service": "request to send: shop/web:80/cart, 'POST shop/web:80/cart BODY', shop/db:70:grpc; repeatable",
-        "within": "what you accept: 'shop/db 30s', 'drain shop/web 1%', 'all recovery 9s', 'all p99 200ms'; repeatable",
-        "verify": "your own check, before and after each event; its kubectl reaches the rehearsal's cluster",
+        "service": (
+            "request to send: shop/web:80/cart, 'POST shop/web:80/cart BODY', "
+            "shop/db:70:grpc; repeatable"
+        ),
+        "within": (
+            "what you accept: 'shop/db 30s', 'drain shop/web 1%', 'all recovery 9s', "
+            "'all p99 200ms'; repeatable"
+        ),
+        "verify": (
+            "your own check, before and after each event; "
+            "its kubectl reaches the rehearsal's cluster"
+        ),
         "with_fixes": "play everything again with the fixes of checkup, and show both tables",
         "baseline": "report.json of an earlier rehearsal: fail only on what got worse",
         "out": "new directory for the page, report.json, junit.xml, summary.md and the fixes",
         "config": "file with these flags as keys (default without --filename: rehearse.yaml)",
-        "name": "use this cluster of kubedrill's, and remove the application afterwards (default: a new cluster)",
+        "name": (
+            "use this cluster of kubedrill's, and remove the application afterwards (default: "
+            "a new cluster)"
+        ),
         "keep": "keep the new cluster, with the application",
         "namespace": "namespace of objects that name none",
         "workers": "workers of the new cluster, in three zones (default: 3)",
@@ -338,17 +425,33 @@ def measure(
         "good": "status codes that count as good (default: 200-399, and 200-299 for --service)",
         "header": "header to send to all Services: 'NAME: VALUE'; repeatable",
         "host": _WATCHING["host"],
-        "interval": "time between two requests of a probe; raise it to reduce the load (default: 100ms)",
+        "interval": (
+            "time between two requests of a probe; raise it to reduce the load (default: 100ms)"
+        ),
         "allow": "add a fix that is safe only for some programs: one-replica:shop/web; repeatable",
         "chart": "Helm chart with your application: a directory, or a .tgz file",
         "values": "file with values for the chart; repeatable",
         "set": "value for the chart, as Helm takes it: replicaCount=2; repeatable",
         "release_name": "name of the chart's release, as in production (default: the chart's name)",
-        "real_requests": "pass only if real requests have measured each Service and worker, not just health checks",
-        "needs": "manifests or chart to install first, untested, such as an operator or a Secret; repeatable",
-        "from_": "also rehearse the release from this old version: files, a chart, or a git revision; repeatable",
-        "slow": "request that takes up to 60 s, and must survive rollouts and drains: shop/web:80/export; repeatable",
-        "accept": "only warn if a worker's container is killed or crashes: killed:shop/mailer; repeatable",
+        "real_requests": (
+            "pass only if real requests have measured each Service and worker, "
+            "not just health checks"
+        ),
+        "needs": (
+            "manifests or chart to install first, untested, "
+            "such as an operator or a Secret; repeatable"
+        ),
+        "from_": (
+            "also rehearse the release from this old version: "
+            "files, a chart, or a git revision; repeatable"
+        ),
+        "slow": (
+            "request that takes up to 60 s, and must survive rollouts and drains: "
+            "shop/web:80/export; repeatable"
+        ),
+        "accept": (
+            "only warn if a worker's container is killed or crashes: killed:shop/mailer; repeatable"
+        ),
         "verbose": "also print phases, and every cause, limit and note of the result",
         "json": _JSON,
     },
@@ -408,8 +511,9 @@ def rehearse(
 ) -> int:
     """Play failures on your manifests, and measure each Service.
 
-    It creates a cluster with three zones, applies your files, and plays rollouts, drains, node and zone failures, and
-    failing dependencies. Exit status: 0 passed, 1 failed, 2 error, 3 inconclusive.
+    It creates a cluster with three zones, applies your files, and plays rollouts, drains, node and
+    zone failures, and failing dependencies. Exit status: 0 passed, 1 failed, 2 error, 3
+    inconclusive.
 
     Examples:
         invoke rehearse --filename k8s/ --image shop:dev
@@ -421,15 +525,42 @@ def rehearse(
     from kubedrill.cli.drill_runs import document
     from kubedrill.rehearsal.plan import settings
 
-    lists = {"filename": filename, "image": image, "event": event, "service": service, "within": within}
-    texts = {"verify": verify, "baseline": baseline, "namespace": namespace, "workers": workers, "timeout": timeout}
-    flags = {**lists, **texts, "with_fixes": with_fixes, "good": good, "header": header, "host": host}
-    flags |= {"interval": interval, "allow": allow, "chart": chart, "values": values, "needs": needs}
+    lists = {
+        "filename": filename,
+        "image": image,
+        "event": event,
+        "service": service,
+        "within": within,
+    }
+    texts = {
+        "verify": verify,
+        "baseline": baseline,
+        "namespace": namespace,
+        "workers": workers,
+        "timeout": timeout,
+    }
+    flags = {
+        **lists,
+        **texts,
+        "with_fixes": with_fixes,
+        "good": good,
+        "header": header,
+        "host": host,
+    }
+    flags |= {
+        "interval": interval,
+        "allow": allow,
+        "chart": chart,
+        "values": values,
+        "needs": needs,
+    }
     flags |= {"slow": slow, "from_": from_, "accept": accept, "set": set}
     flags |= {"release_name": release_name, "real_requests": real_requests}
     with document.reporting("rehearse", as_json=json) as ledger:
         wanted = settings.load(config, flags)
-        return command.rehearse(console(verbose=verbose), wanted, name=name, keep=keep, out=out, ledger=ledger)
+        return command.rehearse(
+            console(verbose=verbose), wanted, name=name, keep=keep, out=out, ledger=ledger
+        )
 
 
 @task(
@@ -448,7 +579,12 @@ def rehearse(
     values={"drill": "NAME"},
 )
 def report(
-    _: Context, drill: str = "", list: bool = False, again: bool = False, trends: bool = False, publish: bool = False
+    _: Context,
+    drill: str = "",
+    list: bool = False,
+    again: bool = False,
+    trends: bool = False,
+    publish: bool = False,
 ) -> None:
     """Open the report of the newest drill.
 
@@ -511,7 +647,10 @@ def heal(_: Context, name: str = "", drop: str | None = None) -> None:
         "run": "run the jobs here, one after another, and print a table of results",
         "shard": "only part K of N parts that take about equally long",
         "job": "name of the only job to show or run",
-        "plan": "with --run: run the jobs of this file, which --json printed, perhaps on another machine",
+        "plan": (
+            "with --run: run the jobs of this file, which --json printed, "
+            "perhaps on another machine"
+        ),
         "night": "only what night N runs, with all its runner hours; 'all' for everything at once",
     },
     values={"shard": "K/N", "job": "NAME", "plan": "FILE", "night": "N"},
@@ -541,4 +680,6 @@ def matrix(
         return command.show(console(), shard=shard, job=job, as_json=json, night=night or "")
     with document.reporting("matrix", as_json=json) as ledger:
         command.check_flags(plan=plan, night=night, runs=True)
-        return command.run(console(), shard=shard, job=job, plan=plan, night=night or "", ledger=ledger)
+        return command.run(
+            console(), shard=shard, job=job, plan=plan, night=night or "", ledger=ledger
+        )

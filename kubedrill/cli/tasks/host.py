@@ -43,12 +43,25 @@ def setup(_: Context, provider: str = "docker") -> None:
         "workers": "workers of the cluster that you want",
         "kubernetes": "minor version, such as 1.37",
         "json": "print the findings as JSON",
-        "context": "check the cluster of this context of your kubeconfig instead: which drills are possible there",
-        "kubeconfig": "file with the context (default: $KUBECONFIG); without --context, its current one",
+        "context": (
+            "check the cluster of this context of your kubeconfig instead: "
+            "which drills are possible there"
+        ),
+        "kubeconfig": (
+            "file with the context (default: $KUBECONFIG); without --context, its current one"
+        ),
         "allow": "with --context: api (default), or nodes for drills that also break nodes",
-        "rbac": "with --context: only print the permissions that these drills need, as YAML for kubectl apply -f -",
-        "provider": "kubernetes: check whether that cluster can run another cluster's nodes as pods",
-        "user": "with --rbac: who gets them: a user, system:serviceaccount:NAMESPACE:NAME or group:NAME (default: you)",
+        "rbac": (
+            "with --context: only print the permissions that these drills need, "
+            "as YAML for kubectl apply -f -"
+        ),
+        "provider": (
+            "kubernetes: check whether that cluster can run another cluster's nodes as pods"
+        ),
+        "user": (
+            "with --rbac: who gets them: "
+            "a user, system:serviceaccount:NAMESPACE:NAME or group:NAME (default: you)"
+        ),
     },
     values={
         "control_planes": "N",
@@ -86,7 +99,9 @@ def doctor(
         from kubedrill.cli.commands import remote_doctor
 
         if rbac or user:
-            remote_doctor.print_rbac(context, kubeconfig, allow=allow, user=user, hosting_labs=in_pods)
+            remote_doctor.print_rbac(
+                context, kubeconfig, allow=allow, user=user, hosting_labs=in_pods
+            )
             return 0
         if in_pods:
             size = {"control_planes": control_planes, "workers": workers}
@@ -109,15 +124,30 @@ def doctor(
     ),
     help={
         "kubernetes": "version, such as 1.36, 1.34.3 or latest (default: the newest prebuilt one)",
-        "source": "packages (official), conda-forge (prebuilt) or modules (compiled); default: auto",
+        "source": (
+            "packages (official), conda-forge (prebuilt) or modules (compiled); default: auto"
+        ),
         "box": "also build what VMs need: a Vagrant box, and a disk with the image store",
-        "pod_image": "only the image of nodes that are pods: write it to FILE.tar, or push it to REGISTRY/PATH:TAG",
-        "image": "only the image that `measure` needs elsewhere: write it to FILE.tar, or push it to REGISTRY/PATH:TAG",
+        "pod_image": (
+            "only the image of nodes that are pods: "
+            "write it to FILE.tar, or push it to REGISTRY/PATH:TAG"
+        ),
+        "image": (
+            "only the image that `measure` needs elsewhere: "
+            "write it to FILE.tar, or push it to REGISTRY/PATH:TAG"
+        ),
         "list": "only show which Kubernetes versions are available, and from where",
-        "save": "also save the build for other machines: to FILE.tar, or to oci://REGISTRY/PATH[:TAG]",
-        "load": "install a saved build instead of building: FILE or oci://REGISTRY/PATH[:TAG], then [@sha256:DIGEST]",
+        "save": (
+            "also save the build for other machines: to FILE.tar, or to oci://REGISTRY/PATH[:TAG]"
+        ),
+        "load": (
+            "install a saved build instead of building: "
+            "FILE or oci://REGISTRY/PATH[:TAG], then [@sha256:DIGEST]"
+        ),
         "overwrite": "with --save: replace the file or tag if it exists",
-        "extras": "also build what is otherwise built at first use, such as MetalLB and metrics-server",
+        "extras": (
+            "also build what is otherwise built at first use, such as MetalLB and metrics-server"
+        ),
     },
     values={
         "kubernetes": "VERSION",
@@ -152,7 +182,12 @@ def build(
 
     others = {"box": box, "image": image, "pod-image": pod_image, "list": list}
     if load is not None:
-        more = {"save": save is not None, "source": source != "auto", "overwrite": overwrite, "extras": extras}
+        more = {
+            "save": save is not None,
+            "source": source != "auto",
+            "overwrite": overwrite,
+            "extras": extras,
+        }
         saved_builds.require_without("load", others | more)
         saved_builds.load(console(), kubernetes, load)
     elif save is not None:
@@ -206,8 +241,13 @@ def prune(_: Context, dry_run: bool = False, all: bool = False) -> int:
         "all": "also slow tests",
         "vagrant": "only tests in VMs, which no other run includes",
         "keyword": "only tests that match, like pytest's -k",
-        "slice": "what CI runs: the main tests, and other ones for each number; CI uses the commit count",
-        "host": "only checks in an emulated Debian 13 host with a slowed clock: hours; --host arm64 for that processor",
+        "slice": (
+            "what CI runs: the main tests, and other ones for each number; CI uses the commit count"
+        ),
+        "host": (
+            "only checks in an emulated Debian 13 host with a slowed clock: hours; "
+            "--host arm64 for that processor"
+        ),
     },
     values={"slice": "N", "host": "[amd64|arm64]"},
 )
@@ -232,9 +272,23 @@ def test(
     from kubedrill.cli.commands import testing
 
     if host is not None:
-        others = {"unit": unit, "all": all, "vagrant": vagrant, "slice": slice is not None, "more": more}
+        others = {
+            "unit": unit,
+            "all": all,
+            "vagrant": vagrant,
+            "slice": slice is not None,
+            "more": more,
+        }
         return testing.in_emulated_host(host if isinstance(host, str) else "amd64", keyword, others)
-    return testing.test(console(), unit=unit, everything=all, vagrant=vagrant, keyword=keyword, turn=slice, more=more)
+    return testing.test(
+        console(),
+        unit=unit,
+        everything=all,
+        vagrant=vagrant,
+        keyword=keyword,
+        turn=slice,
+        more=more,
+    )
 
 
 @task(
@@ -245,16 +299,28 @@ def test(
     iterable=["compare"],
     help={
         "runs": "how often each figure is measured (default: 3)",
-        "only": "one group: tasks, single, small, large, ten, app, scale, nodes, restart, drill; or a long one, which "
+        "only": "one group: tasks, single, small, large, ten, app, scale, nodes, restart, drill; "
+        "or a long one, which "
         "only runs if you name it: many (1+20), hollow (1+1 with 100 and with 1000 hollow nodes), "
         "idle (3+2 at rest), images (four images into 1+3)",
-        "json": "also write the figures, and a description of this machine, to this file after each group",
-        "compare": "file of --json to compare with; given twice, the two files are compared and nothing is measured",
-        "peer": "create clusters with kind and kubedrill in turn, from the same binaries, and print ratios",
+        "json": (
+            "also write the figures, and a description of this machine, "
+            "to this file after each group"
+        ),
+        "compare": (
+            "file of --json to compare with; "
+            "given twice, the two files are compared and nothing is measured"
+        ),
+        "peer": (
+            "create clusters with kind and kubedrill in turn, from the same binaries, "
+            "and print ratios"
+        ),
     },
     values={"compare": "FILE", "runs": "N", "only": "GROUP", "json": "FILE", "peer": "kind"},
 )
-def bench(_: Context, compare: list[str], runs: int = 3, only: str = "", json: str = "", peer: str = "") -> int:
+def bench(
+    _: Context, compare: list[str], runs: int = 3, only: str = "", json: str = "", peer: str = ""
+) -> int:
     """Measure kubedrill's speed, memory and disk.
 
     Examples:
@@ -263,4 +329,6 @@ def bench(_: Context, compare: list[str], runs: int = 3, only: str = "", json: s
     """
     from kubedrill.cli.commands import bench as command
 
-    return command.bench(console(), runs=runs, only=only, json_file=json, against=compare, beside=peer)
+    return command.bench(
+        console(), runs=runs, only=only, json_file=json, against=compare, beside=peer
+    )

@@ -107,22 +107,44 @@ def components(
     iterable=["filename", "accept", "allow", "values", "from_", "set", "api_versions"],
     help={
         **ANY_CLUSTER,
-        "namespace": "examine only this namespace; in files or a chart, objects without one are in it",
-        "patch": "write the safe changes to this file, for kubectl apply; for files or a chart, to a directory",
-        "prove": "cordon one node, evict only this workload's pods from it, and measure the downtime",
-        "delete_emptydir_data": "with --prove: evict pods even if their data is lost with them, as in an emptyDir",
-        "filename": "examine this file, directory or kustomization, not a cluster; - for standard input; repeatable",
+        "namespace": (
+            "examine only this namespace; in files or a chart, objects without one are in it"
+        ),
+        "patch": (
+            "write the safe changes to this file, for kubectl apply; "
+            "for files or a chart, to a directory"
+        ),
+        "prove": (
+            "cordon one node, evict only this workload's pods from it, and measure the downtime"
+        ),
+        "delete_emptydir_data": (
+            "with --prove: evict pods even if their data is lost with them, as in an emptyDir"
+        ),
+        "filename": (
+            "examine this file, directory or kustomization, not a cluster; "
+            "- for standard input; repeatable"
+        ),
         "format": "how to print the findings",
-        "accept": "accept a finding: one-replica:shop/cart, or a rule alone for all workloads; repeatable",
+        "accept": (
+            "accept a finding: one-replica:shop/cart, or a rule alone for all workloads; repeatable"
+        ),
         "fail_on": "the mildest severity that gives exit status 1: error, warning, note or never",
-        "allow": "patch what is safe only for some programs, for one workload: one-replica:shop/web; repeatable",
+        "allow": (
+            "patch what is safe only for some programs, for one workload: "
+            "one-replica:shop/web; repeatable"
+        ),
         "chart": "examine this Helm chart instead of a cluster: a directory, or a .tgz file",
         "values": "file with values for the chart; repeatable",
-        "from_": "also check the release from this old version: files, a chart, or a git revision; repeatable",
+        "from_": (
+            "also check the release from this old version: "
+            "files, a chart, or a git revision; repeatable"
+        ),
         "only_new": "with --from: neither print nor fail on findings that the old version has, too",
         "set": "value for the chart, as Helm takes it: replicaCount=2; repeatable",
         "release_name": "name of the chart's release, as in production (default: the chart's name)",
-        "api_versions": "further API that the chart finds in the cluster: monitoring.coreos.com/v1; repeatable",
+        "api_versions": (
+            "further API that the chart finds in the cluster: monitoring.coreos.com/v1; repeatable"
+        ),
         "kubernetes": "version of Kubernetes to render the chart for (default: the newest)",
         "verbose": "with --prove: also print phases, every requirement, and all figures",
     },
@@ -189,16 +211,24 @@ def checkup(
     if only_new and not from_:
         raise InvalidSpec("--only-new needs an old version", todo=["add --from origin/main"])
     if from_ and not filename and not chart:
-        raise InvalidSpec("--from needs a new version", todo=["add --filename PATH, or --chart PATH"])
+        raise InvalidSpec(
+            "--from needs a new version", todo=["add --filename PATH, or --chart PATH"]
+        )
     if filename or chart or values or set or api_versions or kubernetes or release_name:
         from kubedrill.application.versions import Sources
         from kubedrill.cli.commands import checkup_files
 
         if context or kubeconfig or name or prove or image or pull_secret or delete_emptydir_data:
-            todo = ["leave out the flags for clusters", "to measure manifests: invoke rehearse --filename PATH"]
+            todo = [
+                "leave out the flags for clusters",
+                "to measure manifests: invoke rehearse --filename PATH",
+            ]
             if name:
                 todo.insert(0, "-n and --name choose a cluster; for a namespace, write --namespace")
-            raise InvalidSpec(f"{'--filename' if filename else '--chart'} examines files, and no cluster", todo=todo)
+            raise InvalidSpec(
+                f"{'--filename' if filename else '--chart'} examines files, and no cluster",
+                todo=todo,
+            )
         sources = Sources(
             filename=filename or (),
             namespace=namespace,

@@ -24,14 +24,18 @@ from kubedrill.cli.task import (
     effect="load the image {image} into {cluster}",
     klass=MustName,
     help={
-        "image": "name or ID of an image in Docker, an image archive, or the directory of an OCI layout",
+        "image": (
+            "name or ID of an image in Docker, an image archive, or the directory of an OCI layout"
+        ),
         "as_": "the image's name in the cluster (default: the one that it has)",
         "name": NAME,
         "registry": "push it to the cluster's registry instead; nodes pull it when they need it",
     },
     values={"as_": "NAME"},
 )
-def load(_: Context, image: str, name: str = UNNAMED, registry: bool = False, as_: str = "") -> None:
+def load(
+    _: Context, image: str, name: str = UNNAMED, registry: bool = False, as_: str = ""
+) -> None:
     """Load an image into every node.
 
     Examples:
@@ -166,7 +170,11 @@ def resume(_: Context, name: str = UNNAMED) -> None:
     values={"remove": "CHECKPOINT"},
 )
 def checkpoint(
-    _: Context, checkpoint: str | None = None, list: bool = False, remove: str = "", name: str = UNNAMED
+    _: Context,
+    checkpoint: str | None = None,
+    list: bool = False,
+    remove: str = "",
+    name: str = UNNAMED,
 ) -> None:
     """Save a whole cluster as a checkpoint.
 
@@ -187,7 +195,10 @@ def checkpoint(
     cluster=DefaultCluster.NAMED,
     effect="restore {cluster} to the checkpoint '{checkpoint}', and lose all later changes",
     klass=MustName,
-    help={"checkpoint": "name of a checkpoint, as `invoke checkpoint --list` shows it", "name": NO_GUESS},
+    help={
+        "checkpoint": "name of a checkpoint, as `invoke checkpoint --list` shows it",
+        "name": NO_GUESS,
+    },
 )
 def restore(_: Context, checkpoint: str, name: str = UNNAMED) -> None:
     """Restore a checkpoint, and lose all later changes.
@@ -206,7 +217,9 @@ def restore(_: Context, checkpoint: str, name: str = UNNAMED) -> None:
     cluster=DefaultCluster.ONLY_ONE,
     effect="add a node to {cluster}",
     help={
-        "control_plane": "add a control plane instead of a worker; the second one also adds a load balancer",
+        "control_plane": (
+            "add a control plane instead of a worker; the second one also adds a load balancer"
+        ),
         "name": NAME,
     },
 )
@@ -231,7 +244,9 @@ def add_node(_: Context, control_plane: bool = False, name: str = UNNAMED) -> No
     help={
         "node": "the last node of its role: lab-worker-2, or worker-2",
         "name": NO_GUESS,
-        "delete_data": "remove it even if pods have data on its disk: PersistentVolumes, hostPath, emptyDir",
+        "delete_data": (
+            "remove it even if pods have data on its disk: PersistentVolumes, hostPath, emptyDir"
+        ),
     },
 )
 def remove_node(_: Context, node: str, name: str = UNNAMED, delete_data: bool = False) -> None:
@@ -261,7 +276,9 @@ def remove_node(_: Context, node: str, name: str = UNNAMED, delete_data: bool = 
     },
     values={"to": "VERSION"},
 )
-def upgrade(_: Context, to: str, name: str = UNNAMED, show_commands: bool = False, delete_data: bool = False) -> None:
+def upgrade(
+    _: Context, to: str, name: str = UNNAMED, show_commands: bool = False, delete_data: bool = False
+) -> None:
     """Upgrade a cluster to the next Kubernetes version.
 
     It goes node by node. If it is interrupted, run it again.

@@ -13,9 +13,9 @@ NAME = "addon-manager"
 DIRECTORY = "/etc/kubernetes/addons"
 KUBECONFIG = "/etc/kubernetes/addon-manager.conf"
 STATIC_POD = f"/etc/kubernetes/manifests/{NAME}.yaml"
-# The manager has its own user and group. So the audit log and managedFields tell it from people, and deleting one
-# binding removes its rights: a certificate cannot be revoked, and the group in admin.conf is that of the
-# administrators.
+# The manager has its own user and group. So the audit log and managedFields tell it from people,
+# and deleting one binding removes its rights: a certificate cannot be revoked, and the group in
+# admin.conf is that of the administrators.
 USER = "kubedrill:addon-manager"
 GROUP = "kubedrill:addon-managers"
 HEALTHZ_PORT = 10270
@@ -23,7 +23,8 @@ PERIOD = 5
 
 MODE = "addonmanager.kubernetes.io/mode"
 LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
-# Objects that the manager takes over, by file: (kind, name) as for kubectl. Namespaced objects are in kube-system.
+# Objects that the manager takes over, by file: (kind, name) as for kubectl. Namespaced objects are
+# in kube-system.
 ADOPTED: Mapping[str, tuple[tuple[str, str], ...]] = {
     "coredns.yaml": (
         ("serviceaccount", "coredns"),
@@ -43,14 +44,25 @@ ADOPTED: Mapping[str, tuple[tuple[str, str], ...]] = {
     ),
 }
 
-_FROM_THE_SERVER = ("uid", "resourceVersion", "generation", "creationTimestamp", "managedFields", "selfLink")
-_FROM_CONTROLLERS = ("deployment.kubernetes.io/revision", "deprecated.daemonset.template.generation")
+_FROM_THE_SERVER = (
+    "uid",
+    "resourceVersion",
+    "generation",
+    "creationTimestamp",
+    "managedFields",
+    "selfLink",
+)
+_FROM_CONTROLLERS = (
+    "deployment.kubernetes.io/revision",
+    "deprecated.daemonset.template.generation",
+)
 
 
 def mode(kind: str) -> str:
     """Return how the manager keeps an object of a given kind: the value of its mode label.
 
-    As in Kubernetes' own add-ons, users decide about configuration, and the manifest about everything else.
+    As in Kubernetes' own add-ons, users decide about configuration, and the manifest about
+    everything else.
     """
     return "EnsureExists" if kind == "ConfigMap" else "Reconcile"
 
@@ -59,8 +71,9 @@ def as_found(item: Mapping[str, Any]) -> dict[str, Any]:
     """Return an object as it is without the add-on manager, ready to be created again.
 
     Args:
-        item: object from the API. The result lacks the fields that the server and controllers fill in. If the manager
-            keeps the object, the result also lacks the manager's label and the annotation of `kubectl apply`.
+        item: object from the API. The result lacks the fields that the server and controllers fill
+            in. If the manager keeps the object, the result also lacks the manager's label and the
+            annotation of `kubectl apply`.
     """
     found = copy.deepcopy(dict(item))
     found.pop("status", None)
@@ -105,7 +118,9 @@ def binding() -> dict[str, Any]:
 
 
 def static_pod(period: float = PERIOD) -> str:
-    """Return the manifest of the add-on manager's static pod. It is the same on every control plane.
+    """Return the manifest of the add-on manager's static pod.
+
+    It is the same on every control plane.
 
     Args:
         period: seconds between two checks.
@@ -123,7 +138,12 @@ def static_pod(period: float = PERIOD) -> str:
         ],
         "env": [{"name": "NODE_NAME", "valueFrom": {"fieldRef": {"fieldPath": "spec.nodeName"}}}],
         "livenessProbe": {
-            "httpGet": {"host": "127.0.0.1", "path": "/healthz", "port": HEALTHZ_PORT, "scheme": "HTTP"},
+            "httpGet": {
+                "host": "127.0.0.1",
+                "path": "/healthz",
+                "port": HEALTHZ_PORT,
+                "scheme": "HTTP",
+            },
             "initialDelaySeconds": 10,
             "timeoutSeconds": 15,
         },

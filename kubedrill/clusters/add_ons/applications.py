@@ -1,4 +1,6 @@
-"""Give clusters what applications expect: volumes, network policies and, if asked for, addresses for Services."""
+"""Give clusters what applications expect: volumes, network policies and, if asked for,
+addresses for Services.
+"""
 
 from __future__ import annotations
 
@@ -37,7 +39,9 @@ _HAVE_RUN = "/var/lib/kubedrill/applications-have-run"
 
 
 def provide(cluster: Cluster, docker: Docker, new: Sequence[Node], console: Reporter) -> None:
-    """Give a cluster volumes and network policies, unless it got them before. Their pods start later.
+    """Give a cluster volumes and network policies, unless it got them before.
+
+    Their pods start later.
 
     Network policies are left to the user's network plugin if there is no flannel.
 
@@ -46,7 +50,10 @@ def provide(cluster: Cluster, docker: Docker, new: Sequence[Node], console: Repo
     """
     nodes, joined = of_role(cluster.nodes, *KUBERNETES), of_role(new, *KUBERNETES)
     (first, *_) = of_role(nodes, "control-plane")
-    (volumes, *helper), policies = essentials.volumes_images(cluster.parts), essentials.policies_image()
+    (volumes, *helper), policies = (
+        essentials.volumes_images(cluster.parts),
+        essentials.policies_image(),
+    )
     manifests = {
         policies: policies_manifest(policies, ",".join(cluster.spec.pod_subnets())),
         volumes: volumes_manifest(volumes, *helper),
@@ -64,7 +71,10 @@ def provide(cluster: Cluster, docker: Docker, new: Sequence[Node], console: Repo
             deferred_manifests.start(first, ALWAYS)
         return
     if holder := _holder(cluster, BALANCER):
-        if not cluster.pulls or metallb.image_name() in holder.run(["cat", f"{BALANCER}/0.yaml"], show=False).stdout:
+        if (
+            not cluster.pulls
+            or metallb.image_name() in holder.run(["cat", f"{BALANCER}/0.yaml"], show=False).stdout
+        ):
             _send_metallb(joined, console)
         deferred_manifests.finish(holder, BALANCER, "MetalLB", console)
     if not manifests:
@@ -72,14 +82,17 @@ def provide(cluster: Cluster, docker: Docker, new: Sequence[Node], console: Repo
     # Nodes pull upstream's images if their store lacks them.
     compiled = [image for image in manifests if image in (policies, essentials.volumes_image())]
     if holder := _holder(cluster, ALWAYS):
-        # Nodes of a cluster that an older kubedrill equipped may run older images, which nobody can build any more.
+        # Nodes of a cluster that an older kubedrill equipped may run older images, which nobody can
+        # build any more.
         image = next(iter(manifests))
         sent = _send_essentials(docker, joined, compiled, console)
         if sent and image not in holder.run(["cat", f"{ALWAYS}/0.yaml"]).stdout:
             _send_essentials(docker, nodes, compiled, console)
             # If volumes were left to the user's storage class, their manifest is missing.
             had = [
-                text for number, text in enumerate(manifests.values()) if has_file(holder, f"{ALWAYS}/{number}.yaml")
+                text
+                for number, text in enumerate(manifests.values())
+                if has_file(holder, f"{ALWAYS}/{number}.yaml")
             ]
             deferred_manifests.apply(holder, ALWAYS, had)
         else:
@@ -95,7 +108,9 @@ def provide(cluster: Cluster, docker: Docker, new: Sequence[Node], console: Repo
 
 
 def await_running(cluster: Cluster, console: Reporter) -> None:
-    """Wait for the pods of `provide`, which the user's settings may forbid. Raise with the reason if they do.
+    """Wait for the pods of `provide`, which the user's settings may forbid.
+
+    Raise with the reason if they do.
 
     Once they have run, they are the user's, who may remove them.
     """
@@ -105,17 +120,28 @@ def await_running(cluster: Cluster, console: Reporter) -> None:
 
 
 def _await_pods(cluster: Cluster, console: Reporter) -> None:
-    api, nodes = Kube(cluster.admin_conf(), timeout=cluster.limit(5)), names(of_role(cluster.nodes, *KUBERNETES))
+    api, nodes = (
+        Kube(cluster.admin_conf(), timeout=cluster.limit(5)),
+        names(of_role(cluster.nodes, *KUBERNETES)),
+    )
     labels = {parts.VOLUMES: (storage.NAMESPACE, "app"), parts.POLICIES: ("kube-system", "k8s-app")}
 
     def is_ready(name: str, namespace: str, label: str) -> bool:
         return any(pod.ready for pod in api.pods(namespace, f"{label}={name}"))
 
     def list_missing() -> list[str]:
-        return [name for name in labels if parts.find(cluster.parts, name) and not is_ready(name, *labels[name])]
+        return [
+            name
+            for name in labels
+            if parts.find(cluster.parts, name) and not is_ready(name, *labels[name])
+        ]
 
     missing = MissingPods(
-        api, cluster.spec.name, nodes, [storage.NAMESPACE, "kube-system"], starting=cluster.limit(120)
+        api,
+        cluster.spec.name,
+        nodes,
+        [storage.NAMESPACE, "kube-system"],
+        starting=cluster.limit(120),
     )
 
     with console.step("volumes and network policies work"):
@@ -131,12 +157,19 @@ def _await_pods(cluster: Cluster, console: Reporter) -> None:
 
 
 def provide_addresses(cluster: Cluster, addresses: Addresses, console: Reporter) -> None:
-    """Install MetalLB, unless the cluster has it. Then Services of type LoadBalancer get an address."""
+    """Install MetalLB, unless the cluster has it.
+
+    Then Services of type LoadBalancer get an address.
+    """
     if _holder(cluster, BALANCER):
         return
     (first, *_) = of_role(cluster.nodes, "control-plane")
-    if found := first.run(["kubectl", "get", "deployments", "--namespace", NAMESPACE, "-o", "name"]).stdout.split():
-        console.say(f"addresses of Services are left to the MetalLB in {NAMESPACE}: {', '.join(found)}")
+    if found := first.run(
+        ["kubectl", "get", "deployments", "--namespace", NAMESPACE, "-o", "name"]
+    ).stdout.split():
+        console.say(
+            f"addresses of Services are left to the MetalLB in {NAMESPACE}: {', '.join(found)}"
+        )
         return
     pool = pool_manifest(addresses.subnet, ipv6=cluster.spec.ip_family != "ipv4")
     deferred_manifests.apply(first, BALANCER, [prepare_metallb(cluster, console), pool])
@@ -151,13 +184,17 @@ def prepare_metallb(cluster: Cluster, console: Reporter) -> str:
 
 
 def _holder(cluster: Cluster, directory: str) -> Node | None:
-    return next((plane for plane in of_role(cluster.nodes, "control-plane") if has_file(plane, directory)), None)
+    return next(
+        (plane for plane in of_role(cluster.nodes, "control-plane") if has_file(plane, directory)),
+        None,
+    )
 
 
 def _create_classes(cluster: Cluster, manifest: str) -> None:
     """Create the storage classes of a manifest at once.
 
-    A claim that is older than its class waits for the controller manager, which looks at all claims every 15 s.
+    A claim that is older than its class waits for the controller manager, which looks at all claims
+    every 15 s.
     """
     api = Kube(cluster.admin_conf(), timeout=cluster.limit(5))
     with contextlib.suppress(ApiUnavailable):  # the manifest creates them, too
@@ -168,7 +205,11 @@ def _create_classes(cluster: Cluster, manifest: str) -> None:
 
 def _lacking(nodes: Sequence[Node], *images: str) -> list[Node]:
     look = " && ".join(f"crictl inspecti --quiet {name}" for name in images)
-    return [node for node in nodes if look and node.run(["sh", "-c", look], check=False, show=False).status != 0]
+    return [
+        node
+        for node in nodes
+        if look and node.run(["sh", "-c", look], check=False, show=False).status != 0
+    ]
 
 
 def _send_metallb(nodes: Sequence[Node], console: Reporter) -> None:
@@ -177,15 +218,21 @@ def _send_metallb(nodes: Sequence[Node], console: Reporter) -> None:
             load.archive(archive, lacking)
 
 
-def _send_essentials(docker: Docker, nodes: Sequence[Node], images: Sequence[str], console: Reporter) -> bool:
-    """Import the images into nodes whose image store is older. Return whether some needed them and got them."""
+def _send_essentials(
+    docker: Docker, nodes: Sequence[Node], images: Sequence[str], console: Reporter
+) -> bool:
+    """Import the images into nodes whose image store is older.
+
+    Return whether some needed them and got them.
+    """
     lacking = _lacking(nodes, *images)
     if not lacking:
         return False
     compiler = build.compiler_or_none()
     if compiler is None:
         console.say(
-            f"{', '.join(names(lacking))} lack volumes and network policies: their binaries are compiled with Go"
+            f"{', '.join(names(lacking))} lack volumes and network policies: "
+            "their binaries are compiled with Go"
         )
         return False
     volumes, policies = (components.build(part, compiler, console.say) for part in essentials.PARTS)

@@ -1,7 +1,8 @@
 """Let systemd on a control plane apply manifests, so that `up` need not wait for them.
 
-The unit repeats until the API has taken all manifests, also after a reboot. Only then it writes the marker APPLIED.
-From then on the objects are the user's: if the user changes or removes them, they stay so.
+The unit repeats until the API has taken all manifests, also after a reboot. Only then it writes the
+marker APPLIED. From then on the objects are the user's: if the user changes or removes them, they
+stay so.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ _APPLY = f"{_KUBECTL} apply --validate=false -f {{}}"
 # Creates missing objects, and leaves existing ones as they are.
 _CREATE = (
     f"said=$({_KUBECTL} create --save-config --validate=false -f {{}} 2>&1) || "
-    """if echo "$said" | grep -v -e ' created$' -e '(AlreadyExists)' -e '^Warning'; then exit 1; fi"""
+    """if echo "$said" | grep -v -e ' created$' -e '(AlreadyExists)' -e '^Warning'; then exit 1; fi"""  # noqa: E501
 )
 # Several tries are usual: MetalLB's pool needs kinds that the file before it defines.
 _UNIT = """\
@@ -56,7 +57,10 @@ def store(node: Node, directory: str, manifests: Sequence[str]) -> None:
 
 def finish(node: Node, directory: str, what: str, console: Reporter) -> None:
     """Apply the manifests of a directory if that has never succeeded."""
-    texts = {PurePosixPath(path).name: text for path, text in logs.texts_of(node.read_tree(directory)).items()}
+    texts = {
+        PurePosixPath(path).name: text
+        for path, text in logs.texts_of(node.read_tree(directory)).items()
+    }
     manifests = sorted(name for name in texts if re.fullmatch(r"\d\.yaml", name))
     if APPLIED in texts or not manifests:
         return
@@ -70,12 +74,20 @@ def finish(node: Node, directory: str, what: str, console: Reporter) -> None:
 
 
 def _was_applied(node: Node, manifest: str) -> bool:
-    """Return whether the last object of a manifest exists, or existed and was removed by the user."""
+    """Return whether the last object of a manifest exists,
+    or existed and was removed by the user.
+    """
     # Storage classes say nothing: `up` creates them in advance.
     *_, last = (
-        document for document in yaml.safe_load_all(manifest) if document and document["kind"] != "StorageClass"
+        document
+        for document in yaml.safe_load_all(manifest)
+        if document and document["kind"] != "StorageClass"
     )
-    kind, name, namespace = last["kind"].lower(), last["metadata"]["name"], last["metadata"]["namespace"]
+    kind, name, namespace = (
+        last["kind"].lower(),
+        last["metadata"]["name"],
+        last["metadata"]["namespace"],
+    )
     printed = f"^{kind}[.a-z]*/{name} (created|configured|unchanged)$"
     looks = (
         ["kubectl", "--namespace", namespace, "get", kind, name],

@@ -19,15 +19,24 @@ from kubedrill.terminal.console import Reporter
 COMPONENT = "kwok"
 # Seconds. A limit, not an expectation: a thousand nodes took 55 s on two busy cores.
 _WITHIN = 600
-# Nodes in one call of kubectl, which sends a request for each. Several calls show that the work goes on.
+# Nodes in one call of kubectl, which sends a request for each. Several calls show that the work
+# goes on.
 _AT_ONCE = 500
 
 
-def add(spec: ClusterSpec, nodes: tuple[Node, ...], api: Kube, console: Reporter, kwok: Path | None = None) -> Taken:
-    """Create the hollow nodes that a spec asks for, and wait until they are Ready. Existing ones stay.
+def add(
+    spec: ClusterSpec,
+    nodes: tuple[Node, ...],
+    api: Kube,
+    console: Reporter,
+    kwok: Path | None = None,
+) -> Taken:
+    """Create the hollow nodes that a spec asks for, and wait until they are Ready.
 
-    kwok runs on the load balancer, or on the only control plane if there is none. There it runs as long as the API
-    does.
+    Existing ones stay.
+
+    kwok runs on the load balancer, or on the only control plane if there is none. There it runs as
+    long as the API does.
 
     Args:
         kwok: upstream's binary. None: it is compiled.
@@ -42,12 +51,16 @@ def add(spec: ClusterSpec, nodes: tuple[Node, ...], api: Kube, console: Reporter
     with console.step(f"kwok on {home.name}"):
         _install(spec, home, leader, program)
     there = set(api.hollow())
-    missing = [number for number in range(1, spec.hollow + 1) if hollow_parts.name(number) not in there]
+    missing = [
+        number for number in range(1, spec.hollow + 1) if hollow_parts.name(number) not in there
+    ]
     if missing:
         with console.step(f"{len(missing)} hollow nodes created"):
             for begin in range(0, len(missing), _AT_ONCE):
                 objects = hollow_parts.nodes(missing[begin : begin + _AT_ONCE])
-                leader.run(["kubectl", "create", "-f", "-"], stdin=objects, show=False, timeout=_WITHIN)
+                leader.run(
+                    ["kubectl", "create", "-f", "-"], stdin=objects, show=False, timeout=_WITHIN
+                )
     # Wait for existing hollow nodes too: they were not Ready while kwok was away.
     with console.step(f"{spec.hollow} hollow nodes Ready"):
         until(

@@ -1,8 +1,8 @@
 """Build the manifests of hollow nodes and the configuration of kwok. All functions are pure.
 
-A hollow node is a Node object without a machine. kwok (sigs.k8s.io/kwok) renews its lease, and reports the pods that
-are bound to it as running. API server, etcd, scheduler and controllers are as busy with a hollow node as with a real
-one, but nothing runs there.
+A hollow node is a Node object without a machine. kwok (sigs.k8s.io/kwok) renews its lease, and
+reports the pods that are bound to it as running. API server, etcd, scheduler and controllers are as
+busy with a hollow node as with a real one, but nothing runs there.
 """
 
 from __future__ import annotations
@@ -14,18 +14,20 @@ from kubedrill.kube.access import rbac
 from kubedrill.kube.client import HOLLOW as LABEL
 from kubedrill.kube.network import to_yaml
 
-# Label of the nodes whose kubelet kwok plays. Without it, a node falls silent like one whose machine died.
+# Label of the nodes whose kubelet kwok plays. Without it, a node falls silent like one whose
+# machine died.
 PLAYED = "kubedrill.io/hollow-kubelet"
-# Keeps pods away that are not meant for hollow nodes: they would be reported as running, but would not run.
+# Keeps pods away that are not meant for hollow nodes: they would be reported as running, but would
+# not run.
 TAINT = {"key": LABEL, "value": "true", "effect": "NoSchedule"}
 USER = "kubedrill-hollow"
 DIRECTORY = "/etc/kubedrill-hollow"
 UNIT = "kubedrill-hollow.service"
 UNIT_PATH = f"/etc/systemd/system/{UNIT}"
 _LEASES = "kube-node-lease"
-# A thousand nodes renew a hundred leases a second. With kwok's default of 4 renewals at once, kwok falls behind if an
-# answer takes 40 ms. The other values are kwok's defaults, which kwok forgets if any option is set
-# (pkg/apis/config/v1alpha1/zz_generated.defaults.go).
+# A thousand nodes renew a hundred leases a second. With kwok's default of 4 renewals at once, kwok
+# falls behind if an answer takes 40 ms. The other values are kwok's defaults, which kwok forgets if
+# any option is set (pkg/apis/config/v1alpha1/zz_generated.defaults.go).
 _OPTIONS = {
     "nodeLeaseParallelism": 16,
     "nodePlayStageParallelism": 4,
@@ -44,7 +46,8 @@ def name(number: int) -> str:
 def nodes(numbers: Iterable[int]) -> str:
     """Return Node objects for `kubectl create -f -`.
 
-    They have no label kubernetes.io/os. kube-proxy and flannel select nodes by this label, so they get no pods there.
+    They have no label kubernetes.io/os. kube-proxy and flannel select nodes by this label, so they
+    get no pods there.
     """
     items = [
         {
@@ -66,8 +69,8 @@ def stages(version: str) -> str:
 
     A node becomes Ready. A pod runs at once, and ends as soon as it is deleted.
 
-    If a node's lease was renewed late, the controller manager marks the node's pods as not Ready. A kubelet reports
-    them as Ready again, so kwok does that too.
+    If a node's lease was renewed late, the controller manager marks the node's pods as not Ready. A
+    kubelet reports them as Ready again, so kwok does that too.
 
     https://kwok.sigs.k8s.io/docs/user/stages-configuration/
     """
@@ -79,10 +82,24 @@ def stages(version: str) -> str:
     no_address = {**has_address, "operator": "DoesNotExist"}
     return to_yaml(
         [
-            {"apiVersion": "config.kwok.x-k8s.io/v1alpha1", "kind": "KwokConfiguration", "options": _OPTIONS},
-            _stage("node-ready", "Node", [not_ready], {"statusTemplate": _NODE.replace("VERSION", version)}),
+            {
+                "apiVersion": "config.kwok.x-k8s.io/v1alpha1",
+                "kind": "KwokConfiguration",
+                "options": _OPTIONS,
+            },
+            _stage(
+                "node-ready",
+                "Node",
+                [not_ready],
+                {"statusTemplate": _NODE.replace("VERSION", version)},
+            ),
             _stage("pod-runs", "Pod", [not_deleted, no_address], {"statusTemplate": _POD}),
-            _stage("pod-is-ready-again", "Pod", [not_deleted, has_address, not_ready], {"statusTemplate": _READY}),
+            _stage(
+                "pod-is-ready-again",
+                "Pod",
+                [not_deleted, has_address, not_ready],
+                {"statusTemplate": _READY},
+            ),
             _stage("pod-ends", "Pod", [deleted], {"finalizers": {"empty": True}, "delete": True}),
         ]
     )
@@ -94,11 +111,17 @@ def rights() -> str:
         rbac.rule("", "nodes", "get list watch"),
         rbac.rule("", "nodes/status pods/status", "patch update"),
         rbac.rule("", "pods", "get list watch patch update delete"),
-        {"apiGroups": ["", "events.k8s.io"], "resources": ["events"], "verbs": ["create", "patch", "update"]},
+        {
+            "apiGroups": ["", "events.k8s.io"],
+            "resources": ["events"],
+            "verbs": ["create", "patch", "update"],
+        },
     ]
     leases = [rbac.rule("coordination.k8s.io", "leases", "get list watch create patch update")]
     user = {"kind": "User", "name": USER, "apiGroup": rbac.GROUP}
-    return to_yaml([*rbac.grant(USER, rules, user), *rbac.grant(USER, leases, user, namespace=_LEASES)])
+    return to_yaml(
+        [*rbac.grant(USER, rules, user), *rbac.grant(USER, leases, user, namespace=_LEASES)]
+    )
 
 
 def unit(path: str) -> str:
@@ -122,7 +145,9 @@ WantedBy=multi-user.target
 """
 
 
-def _stage(name: str, kind: str, expressions: list[object], then: dict[str, object]) -> dict[str, object]:
+def _stage(
+    name: str, kind: str, expressions: list[object], then: dict[str, object]
+) -> dict[str, object]:
     return {
         "apiVersion": "kwok.x-k8s.io/v1alpha1",
         "kind": "Stage",
@@ -137,7 +162,7 @@ def _stage(name: str, kind: str, expressions: list[object], then: dict[str, obje
 
 def _conditions(found: Iterable[tuple[str, str, str]]) -> str:
     return "conditions:\n" + "".join(
-        f'- {{type: {kind}, status: "{status}", reason: {reason}, lastTransitionTime: {{{{ $now | Quote }}}}}}\n'
+        f'- {{type: {kind}, status: "{status}", reason: {reason}, lastTransitionTime: {{{{ $now | Quote }}}}}}\n'  # noqa: E501
         for kind, status, reason in found
     )
 
@@ -180,5 +205,5 @@ podIPs: [{ip: {{ . | Quote }}}]
 {{ end }}
 phase: Running
 startTime: {{ $now | Quote }}
-"""
+"""  # noqa: E501
 )

@@ -24,10 +24,22 @@ def objects() -> list[dict[str, Any]]:
         {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": _named()},
         _role("system:aggregated-metrics-reader", [read_metrics], readers),
         _role("system:metrics-server", [rbac.rule("", "nodes/metrics", "get"), read_objects]),
-        _binding("ClusterRoleBinding", "system:metrics-server", "ClusterRole", "system:metrics-server"),
+        _binding(
+            "ClusterRoleBinding", "system:metrics-server", "ClusterRole", "system:metrics-server"
+        ),
         # metrics-server asks the API server whether a client may read metrics.
-        _binding("ClusterRoleBinding", "metrics-server:system:auth-delegator", "ClusterRole", "system:auth-delegator"),
-        _binding("RoleBinding", "metrics-server-auth-reader", "Role", "extension-apiserver-authentication-reader"),
+        _binding(
+            "ClusterRoleBinding",
+            "metrics-server:system:auth-delegator",
+            "ClusterRole",
+            "system:auth-delegator",
+        ),
+        _binding(
+            "RoleBinding",
+            "metrics-server-auth-reader",
+            "Role",
+            "extension-apiserver-authentication-reader",
+        ),
         {
             "apiVersion": "v1",
             "kind": "Service",
@@ -57,7 +69,10 @@ def objects() -> list[dict[str, Any]]:
 
 def _deployment() -> dict[str, Any]:
     def probe(path: str, period: int) -> dict[str, Any]:
-        return {"httpGet": {"path": path, "port": "https", "scheme": "HTTPS"}, "periodSeconds": period}
+        return {
+            "httpGet": {"path": path, "port": "https", "scheme": "HTTPS"},
+            "periodSeconds": period,
+        }
 
     container = {
         "name": NAME,
@@ -67,11 +82,14 @@ def _deployment() -> dict[str, Any]:
             f"--secure-port={_PORT}",
             "--cert-dir=/tmp",
             "--kubelet-preferred-address-types=InternalIP",
-            # A kubelet signs its own serving certificate, unless serverTLSBootstrap is set and its request is approved.
-            # So an attacker in the nodes' network could pose as a kubelet. A laboratory has no attackers.
+            # A kubelet signs its own serving certificate, unless serverTLSBootstrap is set and its
+            # request is approved.
+            # So an attacker in the nodes' network could pose as a kubelet. A laboratory has no
+            # attackers.
             "--kubelet-insecure-tls",
             f"--metric-resolution={RESOLUTION}s",
-            # metrics-server refuses to start unless this timeout (default: 10 s) is less than the resolution.
+            # metrics-server refuses to start unless this timeout (default: 10 s) is less than the
+            # resolution.
             f"--kubelet-request-timeout={RESOLUTION // 2}s",
         ],
         "ports": [{"name": "https", "containerPort": _PORT, "protocol": "TCP"}],
@@ -112,9 +130,16 @@ def _named() -> dict[str, Any]:
     return {"name": NAME, "namespace": "kube-system", "labels": {"k8s-app": NAME}}
 
 
-def _role(name: str, rules: list[dict[str, Any]], labels: dict[str, str] | None = None) -> dict[str, Any]:
+def _role(
+    name: str, rules: list[dict[str, Any]], labels: dict[str, str] | None = None
+) -> dict[str, Any]:
     metadata = {"name": name, "labels": {"k8s-app": NAME, **(labels or {})}}
-    return {"apiVersion": f"{rbac.GROUP}/v1", "kind": "ClusterRole", "metadata": metadata, "rules": rules}
+    return {
+        "apiVersion": f"{rbac.GROUP}/v1",
+        "kind": "ClusterRole",
+        "metadata": metadata,
+        "rules": rules,
+    }
 
 
 def _binding(kind: str, name: str, role_kind: str, role: str) -> dict[str, Any]:

@@ -6,7 +6,8 @@ from pathlib import Path
 
 from kubedrill.providers.base import Node
 
-# Directory in a node. Each program is named after its build there, so another build gets another path.
+# Directory in a node. Each program is named after its build there, so another build gets another
+# path.
 PROGRAMS = "/usr/local/lib/kubedrill"
 
 

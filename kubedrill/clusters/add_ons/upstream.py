@@ -1,6 +1,8 @@
-"""Take optional parts from upstream's images, in clusters whose nodes pull: MetalLB, kwok and the registry.
+"""Take optional parts from upstream's images, in clusters whose nodes pull: MetalLB,
+kwok and the registry.
 
-If an image is not available, a line says why, and the caller compiles the part as for any other cluster.
+If an image is not available, a line says why, and the caller compiles the part as for any other
+cluster.
 """
 
 from __future__ import annotations
@@ -46,7 +48,10 @@ def image_of(component: str) -> tuple[str, str]:
 
 
 def binary(cluster: Cluster, component: str, say: Callable[[str], None]) -> Path | None:
-    """Return upstream's binary of 'kwok' or 'registry', which a node takes out of its image. None: compile it."""
+    """Return upstream's binary of 'kwok' or 'registry', which a node takes out of its image.
+
+    None: compile it.
+    """
     if not cluster.pulls or loaded.programs_of(component):
         return None
     image, path = image_of(component)
@@ -59,9 +64,16 @@ def binary(cluster: Cluster, component: str, say: Callable[[str], None]) -> Path
         node.run(["rm", copy], show=False)
         (directory / Path(copy).name).rename(directory / component)
 
-    target = paths.cache() / "packages" / f"official-{component}-{digest.content_address(image, *processor.mark())}"
+    target = (
+        paths.cache()
+        / "packages"
+        / f"official-{component}-{digest.content_address(image, *processor.mark())}"
+    )
     try:
-        return cache.ensure(target, take, cache.timed(say, f"pulling {image}", f"pulled {image}")) / component
+        return (
+            cache.ensure(target, take, cache.timed(say, f"pulling {image}", f"pulled {image}"))
+            / component
+        )
     except _FAILURES as error:
         say(_instead(component, error))
         return None
@@ -94,7 +106,9 @@ def _pull(node: Node, image: str) -> None:
 
 
 def _point_at_mirror(node: Node, image: str) -> None:
-    """Let a node ask KUBEDRILL_MIRROR for the registry of an image, as images/pull.sh does for those of the store."""
+    """Let a node ask KUBEDRILL_MIRROR for the registry of an image,
+    as images/pull.sh does for those of the store.
+    """
     registry = image.partition("/")[0]
     path = f"/etc/containerd/certs.d/{registry}/hosts.toml"
     if (mirror := official_downloads.mirror()) and not has_file(node, path):

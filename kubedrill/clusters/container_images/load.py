@@ -34,7 +34,10 @@ def platform() -> str:
 
 
 def load(
-    docker: Docker, image: str, nodes: Sequence[Node], into: Callable[[Sequence[Node], Path], object] | None = None
+    docker: Docker,
+    image: str,
+    nodes: Sequence[Node],
+    into: Callable[[Sequence[Node], Path], object] | None = None,
 ) -> None:
     """Import an image into the container runtime of nodes.
 
@@ -92,7 +95,10 @@ def found(docker: Docker, image: str, name: str = "") -> Iterator[Archive]:
             yield archive
         return
     if "/" in image and file.suffix in (".tar", ".oci", ".gz", ".tgz", ".zst"):
-        raise NotFound(f"there is no file {image}", todo=[f"create it with: docker save IMAGE --output {image}"])
+        raise NotFound(
+            f"there is no file {image}",
+            todo=[f"create it with: docker save IMAGE --output {image}"],
+        )
     if not docker.has_image(image):
         evidence = ["searched the directory for a file, and Docker for an image"]
         if file.is_dir():
@@ -105,7 +111,9 @@ def found(docker: Docker, image: str, name: str = "") -> Iterator[Archive]:
     pinned = list(filter(None, map(archives.full_name, docker.image_digests(image))))
     names = [*filter(None, map(archives.full_name, docker.image_names(image))), *pinned]
     if not name and not names:
-        raise InvalidSpec(f"the image {image} has no name", todo=[f"name it: invoke load {image} --as NAME"])
+        raise InvalidSpec(
+            f"the image {image} has no name", todo=[f"name it: invoke load {image} --as NAME"]
+        )
     # Whoever types an ID gets the image's first name.
     typed = archives.full_name(image)
     with cache.workplace(paths.cache()) as directory:
@@ -113,7 +121,9 @@ def found(docker: Docker, image: str, name: str = "") -> Iterator[Archive]:
         with saved.open("wb") as sink:
             for piece in docker.export_image(image):
                 sink.write(piece)
-        with _converted(saved, name or (typed if typed in names else names[0]), trusted=True) as archive:
+        with _converted(
+            saved, name or (typed if typed in names else names[0]), trusted=True
+        ) as archive:
             saved.unlink()  # before the kernel writes it to the disk, on which etcd waits
             (only,) = archive.names
             digests = [*archive.digests[only], *(other.partition("@")[2] for other in pinned)]
@@ -149,9 +159,12 @@ def require_one_name(archive: Archive) -> None:
 
 
 def distribute(
-    archive: Archive, nodes: Sequence[Node], into: Callable[[Sequence[Node], Path], object] | None = None
+    archive: Archive,
+    nodes: Sequence[Node],
+    into: Callable[[Sequence[Node], Path], object] | None = None,
 ) -> str:
-    """Import an archive into the container runtime of nodes, and wait until pods there find its images.
+    """Import an archive into the container runtime of nodes,
+    and wait until pods there find its images.
 
     Args:
         nodes: load balancers and nodes of an external etcd are skipped.
@@ -195,7 +208,10 @@ def distribute(
 
 
 def _try_links(node: Node, images: Sequence[shared_images.LayeredImage], named_by: str) -> str:
-    """Return why a node did not take unpacked images, or ''. A pull of the same layer may be in the way."""
+    """Return why a node did not take unpacked images, or ''.
+
+    A pull of the same layer may be in the way.
+    """
     try:
         for image in images:
             shared_images.link(node, image, platform(), f"{LABEL}={named_by}")
@@ -249,4 +265,6 @@ def _on_each(nodes: Sequence[Node], give: Callable[[Node], None], names: Sequenc
         problems = [problem for problem in pool.map(find_problem, nodes) if problem]
     if problems:
         have = len(nodes) - len(problems)
-        raise KubedrillError(f"{several(len(problems), 'node')} refused the image, {have} have it", evidence=problems)
+        raise KubedrillError(
+            f"{several(len(problems), 'node')} refused the image, {have} have it", evidence=problems
+        )

@@ -61,10 +61,13 @@ _Names = Mapping[str, _Name]
 
 
 def spread(cluster: str, nodes: Sequence[Node], new: Sequence[Node], console: Reporter) -> None:
-    """Copy loaded images to the nodes that lack them. If that fails, say how to load the image again.
+    """Copy loaded images to the nodes that lack them.
+
+    If that fails, say how to load the image again.
 
     Args:
-        new: the nodes that have just joined. Only these get an image whose name they have with other content.
+        new: the nodes that have just joined. Only these get an image whose name they have with
+            other content.
     """
     members = [*of_role(nodes, "control-plane"), *of_role(nodes, "worker")]
     have = dict(zip(names(members), _on_all(members, _list_names), strict=True))
@@ -151,7 +154,9 @@ def _list_names(node: Node) -> _Names:
     return found
 
 
-def _list_loaded(nodes: Sequence[Node], have: Mapping[str, _Names]) -> Iterator[tuple[Node, list[_Name]]]:
+def _list_loaded(
+    nodes: Sequence[Node], have: Mapping[str, _Names]
+) -> Iterator[tuple[Node, list[_Name]]]:
     """Yield the names of each loaded image, with the first of some nodes that has them."""
     seen: set[str] = set()
     for node in nodes:
@@ -168,7 +173,10 @@ def _list_loaded(nodes: Sequence[Node], have: Mapping[str, _Names]) -> Iterator[
 
 
 def _is_imported(name: _Name, all_names: _Names) -> bool:
-    """Return whether a tag came from no registry and no store. A pull also stores REPOSITORY@DIGEST."""
+    """Return whether a tag came from no registry and no store.
+
+    A pull also stores REPOSITORY@DIGEST.
+    """
     was_pulled = f"{name.text.rpartition(':')[0]}@{name.digest}" in all_names
     return name.is_tag and not was_pulled and not _OF_STORES.match(name.text)
 
@@ -194,9 +202,14 @@ def _give(image: Sequence[_Name], source: Node, targets: Sequence[Node]) -> None
 def _copy(image: Sequence[str], source: Node, targets: Sequence[Node], named_by: str) -> None:
     pieces = f"/var/lib/kubedrill/export-{uuid.uuid4().hex}"
     export = f'{" ".join(load.CTR_IMAGES)} export --local --platform {load.platform()} - "$@"'
-    script = f"set -eo pipefail; mkdir {pieces}; {export} | split --bytes={_PIECE} - {pieces}/; ls {pieces}"
+    script = (
+        f"set -eo pipefail; mkdir {pieces}; "
+        f"{export} | split --bytes={_PIECE} - {pieces}/; ls {pieces}"
+    )
     try:
-        listed = source.run(["bash", "-c", script, "bash", *image], show=False, timeout=600).stdout.split()
+        listed = source.run(
+            ["bash", "-c", script, "bash", *image], show=False, timeout=600
+        ).stdout.split()
         with cache.workplace(paths.cache()) as directory:
             archive = directory / "image.tar"
             with archive.open("wb") as sink:

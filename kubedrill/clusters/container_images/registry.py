@@ -1,8 +1,8 @@
 """Run registries inside the cluster: `invoke registry`.
 
-Each registry is a systemd unit on one node: the load balancer, or the first control plane if there is none. It only
-listens on that node's address in the cluster's network. containerd reads in /etc/containerd/certs.d which registry to
-ask (docs/hosts.md of containerd).
+Each registry is a systemd unit on one node: the load balancer, or the first control plane if there
+is none. It only listens on that node's address in the cluster's network. containerd reads in
+/etc/containerd/certs.d which registry to ask (docs/hosts.md of containerd).
 """
 
 from __future__ import annotations
@@ -28,7 +28,8 @@ FOLDER = "/etc/kubedrill/registry"
 DATA = "/var/lib/kubedrill/registry"
 UNIT = "/etc/systemd/system/kubedrill-registry@.service"
 CERTS = "/etc/containerd/certs.d"
-# The registry that users push images to. Caches have the name of their upstream registry, and the ports after this one.
+# The registry that users push images to. Caches have the name of their upstream registry, and the
+# ports after this one.
 LAB = "lab"
 PORT = 5000
 # Registries whose URL differs from the name that image names begin with.
@@ -42,7 +43,8 @@ class Registry:
 
     Args:
         name: also part of its unit's name; lower-case letters, digits, dots and dashes.
-        upstream: URL of the registry that this one caches; '' for the registry that users push images to.
+        upstream: URL of the registry that this one caches; '' for the registry that users push
+            images to.
     """
 
     name: str
@@ -52,10 +54,14 @@ class Registry:
 
     def __post_init__(self) -> None:
         if not _NAME.fullmatch(self.name):
-            raise InvalidSpec(f"'{self.name}' is not the name of a registry", todo=["write it as in images: docker.io"])
+            raise InvalidSpec(
+                f"'{self.name}' is not the name of a registry",
+                todo=["write it as in images: docker.io"],
+            )
         if self.upstream and not re.fullmatch(r"https?://[A-Za-z0-9.:-]+", self.upstream):
             raise InvalidSpec(
-                f"'{self.upstream}' is not the URL of a registry", todo=["write it like https://registry.k8s.io"]
+                f"'{self.upstream}' is not the URL of a registry",
+                todo=["write it like https://registry.k8s.io"],
             )
 
     @property
@@ -105,16 +111,20 @@ WantedBy=multi-user.target
 
 
 def hosts(source: str, lab: Registry | None, mirror: Registry | None) -> str:
-    """Return the hosts.toml that makes containerd ask registries in the cluster before the original one.
+    """Return the hosts.toml that makes containerd ask registries in the cluster before
+    the original one.
 
     Args:
         source: the original registry, as image names begin: 'docker.io'.
-        lab: the registry that users push images to. It stores them below the name of their original registry, so that
-            images of two registries are not mixed up.
+        lab: the registry that users push images to. It stores them below the name of their original
+            registry, so that images of two registries are not mixed up.
     """
     blocks = []
     if lab:
-        blocks.append(f'[host."{lab.url}/v2/{source}"]\n  capabilities = ["pull", "resolve"]\n  override_path = true\n')
+        blocks.append(
+            f'[host."{lab.url}/v2/{source}"]\n  capabilities = ["pull", "resolve"]\n'
+            "  override_path = true\n"
+        )
     if mirror:
         blocks.append(f'[host."{mirror.url}"]\n  capabilities = ["pull", "resolve"]\n')
     return "\n".join(blocks)
@@ -123,10 +133,12 @@ def hosts(source: str, lab: Registry | None, mirror: Registry | None) -> str:
 def host(nodes: Sequence[Node]) -> Node:
     """Return the node that runs the registries, or would run the first one.
 
-    Registries stay on their node if the cluster gets a load balancer later. The first one starts on the load balancer,
-    or on the first control plane if there is none.
+    Registries stay on their node if the cluster gets a load balancer later. The first one starts on
+    the load balancer, or on the first control plane if there is none.
     """
-    able = [node for role in ("load-balancer", "control-plane") for node in nodes if node.role == role]
+    able = [
+        node for role in ("load-balancer", "control-plane") for node in nodes if node.role == role
+    ]
     return next((node for node in able if registries_on(node)), able[0])
 
 
@@ -141,7 +153,9 @@ def registries_on(node: Node) -> tuple[Registry, ...]:
     return tuple(registries)
 
 
-def serve(node: Node, registry: Registry, say: Callable[[str], None], binary: Path | None = None) -> None:
+def serve(
+    node: Node, registry: Registry, say: Callable[[str], None], binary: Path | None = None
+) -> None:
     """Run a registry on a node, and wait until it answers. Repeating the call is harmless.
 
     Args:
@@ -154,25 +168,35 @@ def serve(node: Node, registry: Registry, say: Callable[[str], None], binary: Pa
     services.start(node, registry.unit)
     try:
         until(
-            lambda: node.run(["curl", "--silent", "--fail", f"{registry.url}/v2/"], check=False, show=False),
+            lambda: node.run(
+                ["curl", "--silent", "--fail", f"{registry.url}/v2/"], check=False, show=False
+            ),
             lambda said: (said.status == 0, f"curl ends with {said.status}"),
             within=30,
             every=0.2,
             what=f"the registry at {registry.url}",
         )
     except TimedOut as error:
-        said = node.run(["journalctl", "--unit", registry.unit, "--lines", "40", "--output", "cat"], check=False)
+        said = node.run(
+            ["journalctl", "--unit", registry.unit, "--lines", "40", "--output", "cat"], check=False
+        )
         why = [line for line in said.stdout.splitlines() if "panic" in line or "fatal" in line]
-        # Remove the failed registry, so that no node asks it and a later try starts from the beginning.
+        # Remove the failed registry, so that no node asks it and a later try starts from the
+        # beginning.
         node.run(["systemctl", "disable", "--now", registry.unit], check=False)
         node.run(["rm", "-f", f"{FOLDER}/{registry.name}.yml"])
         advice = (
-            f"a cache starts only if it reaches {registry.upstream}; try on {node.name}: curl {registry.upstream}/v2/"
+            f"a cache starts only if it reaches {registry.upstream}; try on {node.name}: "
+            f"curl {registry.upstream}/v2/"
         )
         raise KubedrillError(
             f"the registry {registry.name} on {node.name} does not respond",
             evidence=[*error.evidence, *why[-1:]],
-            todo=[advice if registry.upstream else f"journalctl --unit {registry.unit}     (on {node.name})"],
+            todo=[
+                advice
+                if registry.upstream
+                else f"journalctl --unit {registry.unit}     (on {node.name})"
+            ],
         ) from error
 
 
@@ -184,11 +208,18 @@ def require_valid_mirror(source: str, upstream: str) -> None:
 
 def _require_registry_name(source: str) -> None:
     if not push.is_registry(source):
-        raise InvalidSpec(f"'{source}' is not the name of a registry", todo=["write it as in images: docker.io"])
+        raise InvalidSpec(
+            f"'{source}' is not the name of a registry", todo=["write it as in images: docker.io"]
+        )
 
 
-def point(nodes: Sequence[Node], source: str, lab: Registry | None, mirror: Registry | None) -> None:
-    """Make nodes ask registries in the cluster for images first. containerd reads this setting at each pull."""
+def point(
+    nodes: Sequence[Node], source: str, lab: Registry | None, mirror: Registry | None
+) -> None:
+    """Make nodes ask registries in the cluster for images first.
+
+    containerd reads this setting at each pull.
+    """
     _require_registry_name(source)
     dry_run.stop_before_change(f"point the nodes at the cache of {source}")
     addresses = [registry.address for registry in (lab, mirror) if registry]
@@ -204,7 +235,10 @@ def _with_hosts(text: str, ours: str, addresses: Sequence[str]) -> str:
     The rest stays. It may be the user's, with mirrors, certificates and logins.
     """
     for address in addresses:
-        entry = rf'^\[host\."http://{re.escape(address)}:\d+(/v2/[^"]+)?"\]\n(  (capabilities|override_path) .*\n)+\n?'
+        entry = (
+            rf'^\[host\."http://{re.escape(address)}:\d+(/v2/[^"]+)?"\]\n'
+            r"(  (capabilities|override_path) .*\n)+\n?"
+        )
         text = re.sub(entry, "", text, flags=re.MULTILINE)
     # Keys without a table, such as `server`, must stay above the first table.
     head, *tables = re.split(r"^(?=[ \t]*\[[ \t]*host\b)", text, maxsplit=1, flags=re.MULTILINE)
@@ -213,7 +247,10 @@ def _with_hosts(text: str, ours: str, addresses: Sequence[str]) -> str:
 
 def point_like(node: Node, others: Sequence[Node]) -> None:
     """Copy the registry settings of a node to nodes that joined the cluster later."""
-    files = [File(f"{PurePosixPath(CERTS).parent}/{path}", text) for path, text in _texts(node, CERTS).items()]
+    files = [
+        File(f"{PurePosixPath(CERTS).parent}/{path}", text)
+        for path, text in _texts(node, CERTS).items()
+    ]
     for other in others:
         if files and other.role in KUBERNETES:
             other.write(files)
@@ -233,7 +270,9 @@ def forget(nodes: Sequence[Node], address: str) -> None:
             node.write(others)
 
 
-def lab_registry(nodes: Sequence[Node], say: Callable[[str], None], binary: Path | None = None) -> Registry:
+def lab_registry(
+    nodes: Sequence[Node], say: Callable[[str], None], binary: Path | None = None
+) -> Registry:
     """Return the registry that users push images to. Start it if it is missing."""
     node = host(nodes)
     registry = Registry(LAB, node.address, PORT)
@@ -243,9 +282,15 @@ def lab_registry(nodes: Sequence[Node], say: Callable[[str], None], binary: Path
 
 
 def mirror(
-    nodes: Sequence[Node], source: str, upstream: str, say: Callable[[str], None], binary: Path | None = None
+    nodes: Sequence[Node],
+    source: str,
+    upstream: str,
+    say: Callable[[str], None],
+    binary: Path | None = None,
 ) -> Registry:
-    """Return the pull-through cache of a registry, which all nodes ask first. Start the cache if it is missing.
+    """Return the pull-through cache of a registry, which all nodes ask first.
+
+    Start the cache if it is missing.
 
     Args:
         upstream: URL of the original registry; '' for the usual one.
@@ -262,7 +307,9 @@ def mirror(
     return registry
 
 
-def bring(nodes: Sequence[Node], file: Path, say: Callable[[str], None], proxy: str = "") -> push.Reference:
+def bring(
+    nodes: Sequence[Node], file: Path, say: Callable[[str], None], proxy: str = ""
+) -> push.Reference:
     """Push an image to the cluster's registry, and make all nodes look for the image there."""
     image = push.name_of(file)
     registry = lab_registry(nodes, say)
@@ -276,13 +323,21 @@ def _find(registries: Sequence[Registry], name: str) -> Registry | None:
 
 
 def _is_enabled(node: Node, registry: Registry) -> bool:
-    """Return whether a registry runs, now and after a boot. An interrupted `serve` leaves its files alone."""
-    look = f"systemctl --quiet is-enabled {registry.unit} && systemctl --quiet is-active {registry.unit}"
+    """Return whether a registry runs, now and after a boot.
+
+    An interrupted `serve` leaves its files alone.
+    """
+    look = (
+        f"systemctl --quiet is-enabled {registry.unit} && systemctl --quiet is-active "
+        f"{registry.unit}"
+    )
     return node.run(["sh", "-c", look], check=False, show=False).status == 0
 
 
 def _texts(node: Node, directory: str) -> dict[str, str]:
-    """Return the files in a directory of a node, running or not; none if the directory is missing."""
+    """Return the files in a directory of a node, running or not;
+    none if the directory is missing.
+    """
     try:
         return logs.texts_of(node.read_tree(directory))
     except NotFound:

@@ -270,7 +270,9 @@ def _list_unpacked(node: Node) -> set[str]:
     return set(node.run(["ls", _LAYERS], check=False, show=False).stdout.split())
 
 
-def _read_image(names: Sequence[str], digest: str, read: Callable[[str], bytes]) -> LayeredImage | None:
+def _read_image(
+    names: Sequence[str], digest: str, read: Callable[[str], bytes]
+) -> LayeredImage | None:
     manifest = read(digest)
     parts = json.loads(manifest)
     if "config" not in parts:  # an index of platforms

@@ -26,12 +26,15 @@ AGNHOST = "agnhost"
 
 
 def named(image: str, kubernetes: str, docker: Docker) -> str | None:
-    """Return the spare image that a user means; None if there is none, or if a file or an image has that name.
+    """Return the spare image that a user means; None if there is none,
+    or if a file or an image has that name.
 
     Args:
         docker: images in Docker take precedence.
     """
-    spare = next((item for item in (METRICS_SERVER, AGNHOST) if image == item or f"/{item}:" in image), None)
+    spare = next(
+        (item for item in (METRICS_SERVER, AGNHOST) if image == item or f"/{item}:" in image), None
+    )
     if spare is None or Path(image).exists() or docker.has_image(image):
         return None
     return spare if image == spare or image == full_name(spare, kubernetes) else None
@@ -56,13 +59,18 @@ def full_name(spare: str, kubernetes: str) -> str:
     dry_run.stop_before_change(change)
     argv, env = go_toolchain.go_command()
     directory = kubernetes_modules.ensure(kubernetes)
-    told = shell.run([*argv, "mod", "download", "-json", store.KUBERNETES], cwd=directory, env=env).stdout
+    told = shell.run(
+        [*argv, "mod", "download", "-json", store.KUBERNETES], cwd=directory, env=env
+    ).stdout
     version = (Path(json.loads(told)["Dir"]) / "test/images/agnhost/VERSION").read_text().strip()
     return f"registry.k8s.io/e2e-test-images/agnhost:{version}"
 
 
 def bring(cluster: Cluster, spare: str, say: Callable[[str], None]) -> None:
-    """Load a spare image into the nodes that lack it. Nodes from official packages pull it themselves."""
+    """Load a spare image into the nodes that lack it.
+
+    Nodes from official packages pull it themselves.
+    """
     if cluster.pulls and not loaded.programs_of(spare):
         return
     image = full_name(spare, cluster.spec.kubernetes)

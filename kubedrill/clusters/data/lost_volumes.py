@@ -1,7 +1,8 @@
-"""Volumes whose node lost its disk: copy them back if possible, else mark them, and name their claims.
+"""Volumes whose node lost its disk: copy them back if possible, else mark them,
+and name their claims.
 
-A missing node or a missing directory shows most losses. An annotation shows the others: on a new node of the same
-name, the kubelet creates an empty directory for a hostPath volume.
+A missing node or a missing directory shows most losses. An annotation shows the others: on a new
+node of the same name, the kubelet creates an empty directory for a hostPath volume.
 """
 
 from __future__ import annotations
@@ -34,7 +35,10 @@ _LOOK = 5
 
 @dataclass(frozen=True)
 class LostClaim:
-    """A PersistentVolumeClaim whose data is gone. `claim` is NAMESPACE/NAME, and `todo` has the steps to recover."""
+    """A PersistentVolumeClaim whose data is gone.
+
+    `claim` is NAMESPACE/NAME, and `todo` has the steps to recover.
+    """
 
     claim: str
     volume: str
@@ -52,7 +56,11 @@ class LostClaim:
 
 def lost_claims(cluster: Cluster, api: Kube) -> tuple[LostClaim, ...]:
     """Return the claims whose data is gone. A cluster without bound volumes costs one request."""
-    bound = [volume for volume in map(Volume, api.items("/api/v1/persistentvolumes")) if volume.phase == "Bound"]
+    bound = [
+        volume
+        for volume in map(Volume, api.items("/api/v1/persistentvolumes"))
+        if volume.phase == "Bound"
+    ]
     if not bound:
         return ()
     wanted = [node_name(cluster.spec, key) for key in cluster.spec.node_keys()]
@@ -61,15 +69,23 @@ def lost_claims(cluster: Cluster, api: Kube) -> tuple[LostClaim, ...]:
     contents: dict[str, str] = {}
     for node in cluster.nodes:
         its = [volume for volume in bound if volume.local and homes.get(volume.name) == [node.name]]
-        with contextlib.suppress(KubedrillError):  # a node that does not respond has lost nothing by that
+        # A node that does not respond has lost nothing by that.
+        with contextlib.suppress(KubedrillError):
             if its and node.state() == "running":
-                found = node_files.contents(node, [volume.path for volume in its], cluster.limit(_LOOK))
+                found = node_files.contents(
+                    node, [volume.path for volume in its], cluster.limit(_LOOK)
+                )
                 contents |= {volume.name: found[volume.path] for volume in its}
-    lost = (_lost(cluster, api, volume, homes.get(volume.name), contents.get(volume.name, "")) for volume in bound)
+    lost = (
+        _lost(cluster, api, volume, homes.get(volume.name), contents.get(volume.name, ""))
+        for volume in bound
+    )
     return tuple(sorted((volume for volume in lost if volume), key=lambda item: item.claim))
 
 
-def _lost(cluster: Cluster, api: Kube, volume: Volume, homes: Sequence[str] | None, content: str) -> LostClaim | None:
+def _lost(
+    cluster: Cluster, api: Kube, volume: Volume, homes: Sequence[str] | None, content: str
+) -> LostClaim | None:
     """Judge a bound volume.
 
     Args:
@@ -82,7 +98,9 @@ def _lost(cluster: Cluster, api: Kube, volume: Volume, homes: Sequence[str] | No
     if node:
         node = printable(node)
         why = f"the volume {volume.name} was on the former disk of {node}"
-    elif homes == [] and (named := re.search(rf"'({name}-(worker|control-plane)-\d+)'", str(volume.terms))):
+    elif homes == [] and (
+        named := re.search(rf"'({name}-(worker|control-plane)-\d+)'", str(volume.terms))
+    ):
         node = named[1]
         why = f"the volume {volume.name} was on {node}, which is no longer in the cluster"
     elif homes and content == node_files.MISSING:
@@ -91,11 +109,18 @@ def _lost(cluster: Cluster, api: Kube, volume: Volume, homes: Sequence[str] | No
     elif homes and not {*homes} & {node.name for node in cluster.nodes}:
         if node_data.on_host(cluster.spec, homes[0], volume.path):
             return None
-        again = f"replace the node, which restores the volume if Docker still has the disk: invoke up --name {name}"
-        return LostClaim(volume.claim, volume.name, homes[0], f"the node {homes[0]} is missing", (again,))
+        again = (
+            "replace the node, which restores the volume if Docker still has the disk: "
+            f"invoke up --name {name}"
+        )
+        return LostClaim(
+            volume.claim, volume.name, homes[0], f"the node {homes[0]} is missing", (again,)
+        )
     else:
         return None
-    return LostClaim(volume.claim, volume.name, node, why, _recovery(name, api, volume, stranded=homes == []))
+    return LostClaim(
+        volume.claim, volume.name, node, why, _recovery(name, api, volume, stranded=homes == [])
+    )
 
 
 def _recovery(cluster: str, api: Kube, volume: Volume, *, stranded: bool) -> tuple[str, ...]:
@@ -103,28 +128,45 @@ def _recovery(cluster: str, api: Kube, volume: Volume, *, stranded: bool) -> tup
     kubectl = f"kubectl --context {kubeconfig.PREFIX}{cluster}"
     # The pod of a hostPath volume runs on with an empty directory, and may have new data by now.
     if volume.path and not volume.local and not stranded:
-        return (f"once you have restored the data or given it up: {kubectl} annotate pv {volume.name} {LOST}-",)
-    pods = [pod["metadata"]["name"] for pod in api.items(f"/api/v1/namespaces/{namespace}/pods") if volume.used_by(pod)]
+        return (
+            "once you have restored the data or given it up: "
+            f"{kubectl} annotate pv {volume.name} {LOST}-",
+        )
+    pods = [
+        pod["metadata"]["name"]
+        for pod in api.items(f"/api/v1/namespaces/{namespace}/pods")
+        if volume.used_by(pod)
+    ]
     objects = " ".join([f"pvc/{claim}", *(f"pod/{pod}" for pod in pods)])
     return (
-        "to start with an empty volume (then create the PersistentVolumeClaim again, unless a StatefulSet does):",
+        "to start with an empty volume (then create the PersistentVolumeClaim again, "
+        "unless a StatefulSet does):",
         f"{kubectl} --namespace {namespace} delete --wait=false {objects}",
         f"{kubectl} delete --ignore-not-found --wait=false pv/{volume.name}",
     )
 
 
-def mark(plane: Node, spec: ClusterSpec, node: str, data: Iterable[Data], console: Reporter) -> bool:
-    """Annotate the PersistentVolumes of a node whose disk is gone. Return whether one has lost its data."""
+def mark(
+    plane: Node, spec: ClusterSpec, node: str, data: Iterable[Data], console: Reporter
+) -> bool:
+    """Annotate the PersistentVolumes of a node whose disk is gone.
+
+    Return whether one has lost its data.
+    """
     lost = False
     for volume in (item.volume for item in data if item.volume):
         kept = node_data.on_host(spec, node, volume.path)
         if kept:
-            console.say(f"the data of the volume {volume.name} stays on the host: {printable(kept)}")
+            console.say(
+                f"the data of the volume {volume.name} stays on the host: {printable(kept)}"
+            )
         lost = lost or not kept
         note = f"{KEPT}={kept}" if kept else f"{LOST}={node}"
         # The volume may have been deleted meanwhile.
         plane.run(
-            ["kubectl", "annotate", "--overwrite", "persistentvolume", volume.name, note], check=False, timeout=60
+            ["kubectl", "annotate", "--overwrite", "persistentvolume", volume.name, note],
+            check=False,
+            timeout=60,
         )
     return lost
 
@@ -137,7 +179,8 @@ def tell(cluster: Cluster, console: Reporter) -> None:
 
 
 def before_replacement(cluster: Cluster, joined: Mapping[str, Node]) -> Survey | None:
-    """Return the survey of a cluster that has lost nodes, while their pods still say what they used.
+    """Return the survey of a cluster that has lost nodes,
+    while their pods still say what they used.
 
     Returns:
         None if no node is missing, or if the API does not respond.
@@ -149,9 +192,14 @@ def before_replacement(cluster: Cluster, joined: Mapping[str, Node]) -> Survey |
 
 
 def after_replacement(
-    docker: Docker, cluster: Cluster, joined: Mapping[str, Node], before: Survey | None, console: Reporter
+    docker: Docker,
+    cluster: Cluster,
+    joined: Mapping[str, Node],
+    before: Survey | None,
+    console: Reporter,
 ) -> None:
-    """Give new nodes the volumes that kept disks of their predecessors have, and name the data that is lost.
+    """Give new nodes the volumes that kept disks of their predecessors have,
+    and name the data that is lost.
 
     Args:
         joined: the nodes that were not replaced.
@@ -164,7 +212,11 @@ def after_replacement(
     survey, lost = before or Survey.of(cluster.nodes, cluster.slow), False
     for node in cluster.nodes:
         name = node.name
-        data = [item for item in (*survey.volumes_on(name), *survey.host_paths(name)) if _was_on_disk(spec, name, item)]
+        data = [
+            item
+            for item in (*survey.volumes_on(name), *survey.host_paths(name))
+            if _was_on_disk(spec, name, item)
+        ]
         copied = _copy_back(docker, spec.name, node, kept[name], data) if name in kept else []
         for volume in copied:
             console.say(f"copied from the former disk of {name}: {volume}")
@@ -174,14 +226,22 @@ def after_replacement(
                 there = name in kept and volumes.is_below(item.path, "/var")
                 where = f"; look for it in the Docker volume {kept[name]}" if there else ""
                 console.say(f"the new {name} lacks the data of: {item}{where}")
-            lost = mark(of_role(cluster.nodes, "control-plane")[0], spec, name, gone, console) or lost
+            lost = (
+                mark(of_role(cluster.nodes, "control-plane")[0], spec, name, gone, console) or lost
+            )
     if lost:
         tell(cluster, console)
 
 
-def _copy_back(docker: Docker, cluster: str, node: Node, kept: str, data: Sequence[Data]) -> list[Data]:
+def _copy_back(
+    docker: Docker, cluster: str, node: Node, kept: str, data: Sequence[Data]
+) -> list[Data]:
     """Copy `local` volumes alone. No pod starts without their directories, so none has new data."""
-    able = [item for item in data if item.volume and item.volume.local and volumes.is_below(item.path, "/var")]
+    able = [
+        item
+        for item in data
+        if item.volume and item.volume.local and volumes.is_below(item.path, "/var")
+    ]
     contents = node_files.contents(node, [item.path for item in able])
     missing = [path for path, content in contents.items() if content == node_files.MISSING]
     copied = salvage.copy_back(docker, cluster, node.name, kept, missing) if missing else []
@@ -189,10 +249,15 @@ def _copy_back(docker: Docker, cluster: str, node: Node, kept: str, data: Sequen
 
 
 def _was_on_disk(spec: ClusterSpec, node: str, data: Data) -> bool:
-    return not node_data.on_host(spec, node, data.path) and not (data.volume and data.volume.annotation(LOST))
+    return not node_data.on_host(spec, node, data.path) and not (
+        data.volume and data.volume.annotation(LOST)
+    )
 
 
 def _replaced(cluster: Cluster, joined: Mapping[str, Node]) -> list[str]:
-    """Return the names of the nodes that `up` creates again. The node of an `add-node` had no predecessor."""
+    """Return the names of the nodes that `up` creates again.
+
+    The node of an `add-node` had no predecessor.
+    """
     keys = [key for key in cluster.spec.node_keys() if key != cluster.adding]
     return [name for key in keys if (name := node_name(cluster.spec, key)) not in joined]

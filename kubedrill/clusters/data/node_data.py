@@ -78,11 +78,16 @@ class Survey:
                 try:
                     said = plane.run(get, show=False, timeout=speed.limit(120, slow)).stdout
                 except CommandFailed as error:
-                    evidence = [f"{plane.name}: {line}" for line in error.output.strip().splitlines()[-1:]]
+                    evidence = [
+                        f"{plane.name}: {line}" for line in error.output.strip().splitlines()[-1:]
+                    ]
                 else:
-                    return cls(json.loads(said)["items"], [*names(of_role(nodes, *KUBERNETES)), *missing])
+                    return cls(
+                        json.loads(said)["items"], [*names(of_role(nodes, *KUBERNETES)), *missing]
+                    )
         raise NoSurvey(
-            "cannot tell which volumes are on the nodes, because the API does not respond; nothing was deleted",
+            "cannot tell which volumes are on the nodes, because the API does not respond; "
+            "nothing was deleted",
             evidence=evidence,
             todo=["see why: invoke status"],
         )
@@ -105,12 +110,19 @@ class Survey:
                 and not given_up
             ):
                 claim = f" of the PersistentVolumeClaim {volume.claim}" if volume.claim else ""
-                used = (pinned and volume.phase == "Bound") or any(volume.used_by(pod) for pod in pods)
+                used = (pinned and volume.phase == "Bound") or any(
+                    volume.used_by(pod) for pod in pods
+                )
                 what = f"PersistentVolume {volume.name}{claim} ({volume.phase}, {volume.policy})"
-                yield Data(what, volume.path, volume, in_use=used and not volume.annotation(volumes.LOST))
+                yield Data(
+                    what, volume.path, volume, in_use=used and not volume.annotation(volumes.LOST)
+                )
 
     def host_paths(self, name: str, but: Collection[str] = ()) -> Iterator[Data]:
-        """Yield the hostPath volumes of pods, also read-only ones. A pod elsewhere may have left data here."""
+        """Yield the hostPath volumes of pods, also read-only ones.
+
+        A pod elsewhere may have left data here.
+        """
         here, seen = self._pods(name), set()
         for item in (*here, *self._of("Pod", "Deployment", "StatefulSet", "CronJob")):
             if _is_system(item) or item["metadata"]["namespace"] in but:
@@ -132,13 +144,20 @@ class Survey:
     def lone_pods(self, name: str, but: Collection[str] = ()) -> list[Data]:
         """Return the pods of a node that no controller creates again, except in some namespaces."""
         lone = [pod for pod in self._evicted(name, but) if not _owners(pod)]
-        return [Data(f"{_named(pod)}, which no controller creates again", stops=False, pod=named(pod)) for pod in lone]
+        return [
+            Data(f"{_named(pod)}, which no controller creates again", stops=False, pod=named(pod))
+            for pod in lone
+        ]
 
     def _evicted(self, name: str, but: Collection[str]) -> list[Item]:
         return [
             pod
             for pod in self._pods(name)
-            if not (_is_system(pod) or _owners(pod) & {"DaemonSet", "Node"} or pod["metadata"]["namespace"] in but)
+            if not (
+                _is_system(pod)
+                or _owners(pod) & {"DaemonSet", "Node"}
+                or pod["metadata"]["namespace"] in but
+            )
             and not pod["metadata"].get("deletionTimestamp")
             and pod.get("status", {}).get("phase") not in ("Succeeded", "Failed")
         ]
@@ -155,18 +174,29 @@ class NoSurvey(KubedrillError):
 
 
 def existing(node: Node, candidates: Sequence[Data]) -> list[Data]:
-    """Return the candidates that really are on a node: directories with files, and bound volumes, even empty ones."""
+    """Return the candidates that really are on a node: directories with files, and bound volumes,
+    even empty ones.
+    """
     running = node.state() == "running"
-    unseen = [candidate for candidate in candidates if not candidate.path or (candidate.in_use and not running)]
+    unseen = [
+        candidate
+        for candidate in candidates
+        if not candidate.path or (candidate.in_use and not running)
+    ]
     found = node_files.contents(
-        node, list(dict.fromkeys(candidate.path for candidate in candidates if candidate not in unseen))
+        node,
+        list(dict.fromkeys(candidate.path for candidate in candidates if candidate not in unseen)),
     )
     return [
         candidate
         for candidate in candidates
         if (
             candidate in unseen
-            and (candidate.path or not candidate.volume or not candidate.volume.annotation(volumes.LOST))
+            and (
+                candidate.path
+                or not candidate.volume
+                or not candidate.volume.annotation(volumes.LOST)
+            )
         )
         or found.get(candidate.path) == FILES
         or (found.get(candidate.path) == EMPTY and candidate.volume and candidate.in_use)
@@ -174,7 +204,9 @@ def existing(node: Node, candidates: Sequence[Data]) -> list[Data]:
 
 
 def on_host(spec: ClusterSpec, node: str, path: str) -> str:
-    """Return the directory of the host that a node has mounted at a path; '' if the path is on the node's disk."""
+    """Return the directory of the host that a node has mounted at a path;
+    '' if the path is on the node's disk.
+    """
     mounts = spec.settings(node.removeprefix(f"{spec.name}-")).mounts
     above = [mount for mount in mounts if path and is_below(path, volumes.normal(mount.node_path))]
     if not above:
@@ -183,29 +215,55 @@ def on_host(spec: ClusterSpec, node: str, path: str) -> str:
     return volumes.normal(f"{mount.host_path}/{path.removeprefix(volumes.normal(mount.node_path))}")
 
 
-def on_disk(spec: ClusterSpec, node: Node, survey: Survey | None, but: Collection[str] = ()) -> list[Data]:
-    """Return what users lose with a node's disk. Directories that are mounted from the host survive.
+def on_disk(
+    spec: ClusterSpec, node: Node, survey: Survey | None, but: Collection[str] = ()
+) -> list[Data]:
+    """Return what users lose with a node's disk.
+
+    Directories that are mounted from the host survive.
 
     Args:
-        survey: None if the API does not respond. Then only the volumes of the default classes are found.
+        survey: None if the API does not respond. Then only the volumes of the default classes are
+            found.
         but: namespaces whose pods do not count.
     """
     if node.role not in KUBERNETES:
         return []
     name, mounted = node.name, on_host(spec, node.name, storage.FOLDER)
     if survey is None:
-        return [Data("volume", path) for path in ([] if mounted else node_files.filled(node, storage.FOLDER))]
-    candidates = [*survey.volumes_on(name), *survey.host_paths(name, but), *survey.empty_dirs(name, but)]
-    found = existing(node, [candidate for candidate in candidates if not on_host(spec, name, candidate.path)])
+        return [
+            Data("volume", path)
+            for path in ([] if mounted else node_files.filled(node, storage.FOLDER))
+        ]
+    candidates = [
+        *survey.volumes_on(name),
+        *survey.host_paths(name, but),
+        *survey.empty_dirs(name, but),
+    ]
+    found = existing(
+        node, [candidate for candidate in candidates if not on_host(spec, name, candidate.path)]
+    )
     known = {volume.path for volume in survey.volumes()}
     # Reading all volumes of a node that is not running would take long.
-    left = node_files.filled(node, storage.FOLDER) if node.state() == "running" and not mounted else []
-    orphans = [Data("files of a deleted PersistentVolume", path, stops=False) for path in left if path not in known]
+    left = (
+        node_files.filled(node, storage.FOLDER) if node.state() == "running" and not mounted else []
+    )
+    orphans = [
+        Data("files of a deleted PersistentVolume", path, stops=False)
+        for path in left
+        if path not in known
+    ]
     return [*found, *orphans, *survey.lone_pods(name, but)]
 
 
 def require_allowed(
-    data: Sequence[Data], doing: str, command: str, console: Reporter, *, allowed: bool, todo: Sequence[str] = ()
+    data: Sequence[Data],
+    doing: str,
+    command: str,
+    console: Reporter,
+    *,
+    allowed: bool,
+    todo: Sequence[str] = (),
 ) -> None:
     """Name the data that a command deletes, and raise unless the user has allowed that.
 
@@ -230,19 +288,35 @@ def require_allowed(
 def how_to_copy(cluster: str, node: Node) -> list[str]:
     """Return the commands that save a directory of a node."""
     start = [] if node.state() == "running" else [f"start the node: invoke start --name {cluster}"]
-    return [*start, f"to save a directory: invoke exec --name {cluster} {node.name} tar -cC DIRECTORY . >BACKUP.tar"]
+    return [
+        *start,
+        (
+            f"to save a directory: invoke exec --name {cluster} {node.name} tar -cC DIRECTORY "
+            ". >BACKUP.tar"
+        ),
+    ]
 
 
 def _is_system(item: Item) -> bool:
-    """Return whether a pod or a workload belongs to the cluster itself, and not to an application."""
+    """Return whether a pod or a workload belongs to the cluster itself,
+    and not to an application.
+    """
     metadata = item["metadata"]
-    own = bool(_owners(item) & {"DaemonSet", "Node"}) or metadata["name"].startswith("metrics-server")
+    own = bool(_owners(item) & {"DaemonSet", "Node"}) or metadata["name"].startswith(
+        "metrics-server"
+    )
     # The provisioner's helper pods mount the directory of all volumes.
-    return (metadata["namespace"] == "kube-system" and own) or metadata["namespace"] == storage.NAMESPACE
+    return (metadata["namespace"] == "kube-system" and own) or metadata[
+        "namespace"
+    ] == storage.NAMESPACE
 
 
 def _owners(item: Item) -> set[str]:
-    return {owner["kind"] for owner in item["metadata"].get("ownerReferences", []) if owner.get("controller")}
+    return {
+        owner["kind"]
+        for owner in item["metadata"].get("ownerReferences", [])
+        if owner.get("controller")
+    }
 
 
 def _named(item: Item) -> str:

@@ -1,4 +1,6 @@
-"""Name the data that a restart of the nodes loses, and the data that a checkpoint does not contain."""
+"""Name the data that a restart of the nodes loses,
+and the data that a checkpoint does not contain.
+"""
 
 from __future__ import annotations
 
@@ -22,8 +24,9 @@ _TMP = "/tmp"
 _ALWAYS = {_TMP: "files", "/dev/shm": "files"}
 # flannel writes its files again.
 _REWRITTEN = "/run/flannel"
-# Prints the number of each argument that has data which a boot removes: it is in memory, or below a /tmp that systemd
-# empties, as in nodes of released versions. A mount of the host may be in memory too, but is not the node's.
+# Prints the number of each argument that has data which a boot removes: it is in memory, or below a
+# /tmp that systemd empties, as in nodes of released versions. A mount of the host may be in memory
+# too, but is not the node's.
 LOOK = """
 number=0
 for path; do
@@ -34,7 +37,7 @@ for path; do
     [ -z "$lost" ] || [ -z "$(find "$real" -xdev -type f -size +0 -print -quit 2>/dev/null)" ] || echo $number
     number=$((number + 1))
 done
-"""
+"""  # noqa: E501
 _SECONDS = 20
 
 
@@ -50,11 +53,17 @@ def tell_losses(cluster: Cluster, say: Callable[[str], None]) -> None:
     for line in (line for lines in found for line in lines or ()):
         say(line)
     if (volumes is None and not cluster.installing) or None in found:
-        say("not examined, and lost when nodes stop: data in /run, in /dev/shm, and in emptyDir with medium Memory")
+        say(
+            "not examined, and lost when nodes stop: "
+            "data in /run, in /dev/shm, and in emptyDir with medium Memory"
+        )
 
 
 def outside(spec: ClusterSpec) -> list[str]:
-    """Return a line for each writable mount. A checkpoint does not contain it, and a restore does not change it."""
+    """Return a line for each writable mount.
+
+    A checkpoint does not contain it, and a restore does not change it.
+    """
     found: dict[str, list[str]] = {}
     for key in spec.node_keys():
         for mount in spec.settings(key).mounts:
@@ -67,8 +76,12 @@ def outside(spec: ClusterSpec) -> list[str]:
     ]
 
 
-def paths_of(node: str, pods: Sequence[Mapping[str, Any]], volumes: Sequence[Mapping[str, Any]]) -> dict[str, str]:
-    """Return the paths of a node at which pods may have stored data in memory, each with its owner in words."""
+def paths_of(
+    node: str, pods: Sequence[Mapping[str, Any]], volumes: Sequence[Mapping[str, Any]]
+) -> dict[str, str]:
+    """Return the paths of a node at which pods may have stored data in memory,
+    each with its owner in words.
+    """
     found = dict(_ALWAYS)
     for volume in volumes:
         if source := volume["spec"].get("hostPath") or volume["spec"].get("local"):
@@ -91,7 +104,9 @@ def _of_pod(pod: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
             yield pod_volumes.empty_dir_path(pod, volume), owner
 
 
-def _read(cluster: Cluster) -> tuple[Sequence[Mapping[str, Any]], Sequence[Mapping[str, Any]]] | None:
+def _read(
+    cluster: Cluster,
+) -> tuple[Sequence[Mapping[str, Any]], Sequence[Mapping[str, Any]]] | None:
     """Return all pods and PersistentVolumes; None if the API does not respond."""
     try:
         api = Kube(cluster.admin_conf(), timeout=cluster.limit(2))
@@ -101,24 +116,43 @@ def _read(cluster: Cluster) -> tuple[Sequence[Mapping[str, Any]], Sequence[Mappi
 
 
 def _lost(
-    cluster: Cluster, node: Node, pods: Sequence[Mapping[str, Any]], volumes: Sequence[Mapping[str, Any]]
+    cluster: Cluster,
+    node: Node,
+    pods: Sequence[Mapping[str, Any]],
+    volumes: Sequence[Mapping[str, Any]],
 ) -> list[str] | None:
-    """Return a line for each path of a node whose data a restart loses; None if the node does not respond."""
+    """Return a line for each path of a node whose data a restart loses;
+    None if the node does not respond.
+    """
     mounts = cluster.spec.settings(node.name.removeprefix(f"{cluster.spec.name}-")).mounts
     owners = paths_of(node.name, pods, volumes)
-    paths = [path for path in owners if not any(node_paths.is_within(path, mount.node_path) for mount in mounts)]
+    paths = [
+        path
+        for path in owners
+        if not any(node_paths.is_within(path, mount.node_path) for mount in mounts)
+    ]
     try:
-        said = node.run(["sh", "-c", LOOK, "sh", *paths], show=False, timeout=cluster.limit(_SECONDS)).stdout
+        said = node.run(
+            ["sh", "-c", LOOK, "sh", *paths], show=False, timeout=cluster.limit(_SECONDS)
+        ).stdout
     except KubedrillError:
         return None
     lost = [paths[int(number)] for number in said.split()]
     # A volume below /tmp says more than /tmp itself.
     named = [path for path in lost if owners[path] != _ALWAYS.get(path)]
-    lost = [path for path in lost if path in named or not any(node_paths.is_within(item, path) for item in named)]
+    lost = [
+        path
+        for path in lost
+        if path in named or not any(node_paths.is_within(item, path) for item in named)
+    ]
     return [f"lost when {node.name} stops: {owners[path]} ({_why(path)})" for path in lost]
 
 
 def _why(path: str) -> str:
     if "kubernetes.io~empty-dir" in path:
         return "an emptyDir in memory"
-    return f"{path}; this node keeps nothing in /tmp" if node_paths.is_within(path, _TMP) else f"{path} is in memory"
+    return (
+        f"{path}; this node keeps nothing in /tmp"
+        if node_paths.is_within(path, _TMP)
+        else f"{path} is in memory"
+    )

@@ -1,7 +1,8 @@
 """Find expired certificates of a cluster, and renew them.
 
-kubeadm's certificates are valid for a year. A kubelet renews its own while it runs, but nobody renews the certificates
-of a cluster that is off: https://kubernetes.io/docs/tasks/administer-cluster/kubeadm/kubeadm-certs/
+kubeadm's certificates are valid for a year. A kubelet renews its own while it runs, but nobody
+renews the certificates of a cluster that is off:
+https://kubernetes.io/docs/tasks/administer-cluster/kubeadm/kubeadm-certs/
 """
 
 from __future__ import annotations
@@ -27,8 +28,9 @@ if TYPE_CHECKING:
     from kubedrill.terminal.console import Steps
 
 _HOME = "/etc/kubernetes"
-# Prints the paths of a node's certificates and kubeconfigs, each with a colon, and then the last moment of each one. A
-# single openssl reads all of them, because a starting cluster has no core to spare.
+# Prints the paths of a node's certificates and kubeconfigs, each with a colon, and then the last
+# moment of each one. A single openssl reads all of them, because a starting cluster has no core to
+# spare.
 LOOK = f"""cd {_HOME}
 for f in pki/*.crt pki/etcd/*.crt {kubeadm_config.KUBELET_CERTIFICATE}; do [ -e "$f" ] && files="$files $f"; done
 for f in admin.conf super-admin.conf controller-manager.conf scheduler.conf; do [ -e $f ] && configs="$configs $f"; done
@@ -36,7 +38,7 @@ printf '%s:\\n' $files $configs
 {{
     sed -n '/BEGIN CERT/,/END CERT/p' $files
     for f in $configs; do sed -n 's/^ *client-certificate-data: //p' $f | base64 -d; done
-}} | openssl storeutl -certs -noout -text /dev/stdin | sed -n 's/^ *Not After : //p'"""
+}} | openssl storeutl -certs -noout -text /dev/stdin | sed -n 's/^ *Not After : //p'"""  # noqa: E501
 # A node for etcd has only some of these certificates.
 _RENEW_MEMBER = f"""set -e
 for c in {" ".join(external_etcd.CERTIFICATES)} apiserver-etcd-client; do
@@ -53,7 +55,10 @@ def expired(nodes: Sequence[Node]) -> dict[str, dict[str, str]]:
     running = [node for node in nodes if node.role != "load-balancer" and node.state() == "running"]
 
     def look(node: Node) -> dict[str, str]:
-        return ended(node.run(["sh", "-c", LOOK], check=False, show=False, timeout=_SECONDS).stdout, time.time())
+        return ended(
+            node.run(["sh", "-c", LOOK], check=False, show=False, timeout=_SECONDS).stdout,
+            time.time(),
+        )
 
     with ThreadPoolExecutor(max_workers=8) as pool:
         found = dict(zip([node.name for node in running], pool.map(look, running), strict=True))
@@ -82,7 +87,8 @@ def told(found: Mapping[str, Mapping[str, str]]) -> list[str]:
 
 
 def renew(cluster: Cluster, console: Steps) -> bool:
-    """Renew the certificates of all control planes and etcd nodes, and expired ones of kubelets, if any has expired.
+    """Renew the certificates of all control planes and etcd nodes, and expired ones of kubelets,
+    if any has expired.
 
     Their static pods and kubelets are restarted, and the user's kubeconfig is updated.
 
@@ -119,13 +125,18 @@ def renew(cluster: Cluster, console: Steps) -> bool:
             if kubeadm_config.KUBELET_CERTIFICATE in found.get(node.name, {}):
                 _renew_kubelet(cluster, planes[0], node)
         with ThreadPoolExecutor(max_workers=8) as pool:
-            list(pool.map(lambda node: node.run(["sh", "-c", _RESTART], timeout=_SECONDS), restarted))
+            list(
+                pool.map(lambda node: node.run(["sh", "-c", _RESTART], timeout=_SECONDS), restarted)
+            )
     publishing.republish(cluster, renewed=True)
     return True
 
 
 def _renew_kubelet(cluster: Cluster, plane: Node, node: Node) -> None:
-    """Give a kubelet a new client certificate, signed on a control plane. Without one, the kubelet does not start."""
+    """Give a kubelet a new client certificate, signed on a control plane.
+
+    Without one, the kubelet does not start.
+    """
     user = ["--client-name", f"system:node:{node.name}", "--org", "system:nodes"]
     made = plane.run(
         ["kubeadm", "kubeconfig", "user", "--config", "/dev/stdin", *user],
@@ -138,9 +149,17 @@ def _renew_kubelet(cluster: Cluster, plane: Node, node: Node) -> None:
 
 
 def _config(cluster: Cluster, node: Node) -> str:
-    """Return kubeadm's configuration for new certificates. Their names and addresses are those of the old ones."""
+    """Return kubeadm's configuration for new certificates.
+
+    Their names and addresses are those of the old ones.
+    """
     server, (certificate, key) = etcd_client("127.0.0.1"), kubeadm_config.ETCD_CLIENT
-    external = {"endpoints": [server], "caFile": kubeadm_config.ETCD_CA, "certFile": certificate, "keyFile": key}
+    external = {
+        "endpoints": [server],
+        "caFile": kubeadm_config.ETCD_CA,
+        "certFile": certificate,
+        "keyFile": key,
+    }
     settings = {
         "apiVersion": kubeadm_config.API,
         "kind": "ClusterConfiguration",

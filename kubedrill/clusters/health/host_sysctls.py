@@ -28,7 +28,10 @@ def describe_danger(spec: ClusterSpec, node: Node) -> list[str]:
         return []
     return [
         f"in {spec.name}, {_DANGER}, as Cilium does",
-        "its nodes are from an older kubedrill, or Linux is older than 5.8; run such pods in a new cluster",
+        (
+            "its nodes are from an older kubedrill, or Linux is older than 5.8; "
+            "run such pods in a new cluster"
+        ),
     ]
 
 
@@ -37,6 +40,11 @@ def require_protected(spec: ClusterSpec, node: Node) -> None:
     if describe_danger(spec, node):
         raise KubedrillError(
             f"the network plugin was not installed: {_DANGER}",
-            evidence=["the nodes are from a build of an older kubedrill, or Linux is older than 5.8"],
-            todo=["use a build of this kubedrill on a newer Linux", "or use VMs: --provider vagrant"],
+            evidence=[
+                "the nodes are from a build of an older kubedrill, or Linux is older than 5.8"
+            ],
+            todo=[
+                "use a build of this kubedrill on a newer Linux",
+                "or use VMs: --provider vagrant",
+            ],
         )

@@ -55,7 +55,11 @@ def collect(nodes: Sequence[Node], folder: Path) -> list[str]:
             todo=["choose another directory: invoke logs --out DIRECTORY"],
         ) from error
     with ThreadPoolExecutor(max_workers=4) as pool:
-        return [line for lines in pool.map(lambda node: _collect(node, folder / node.name), nodes) for line in lines]
+        return [
+            line
+            for lines in pool.map(lambda node: _collect(node, folder / node.name), nodes)
+            for line in lines
+        ]
 
 
 def _collect(node: Node, directory: Path) -> list[str]:
@@ -83,7 +87,9 @@ def _collect(node: Node, directory: Path) -> list[str]:
     try:
         if node.state() == "running":
             for name, argv in _STATES:
-                (directory / name).write_text(node.run(argv, check=False, show=False, timeout=20).output)
+                (directory / name).write_text(
+                    node.run(argv, check=False, show=False, timeout=20).output
+                )
     except KubedrillError as error:
         problems.append(f"{node.name}: {error.what}")
     return problems
@@ -103,7 +109,10 @@ def _pack_trees(node: Node) -> dict[str, bytes]:
 
 
 def unpack(tree: bytes, folder: Path) -> None:
-    """Unpack a tar into a directory, without links and devices. No file can end up outside the directory."""
+    """Unpack a tar into a directory, without links and devices.
+
+    No file can end up outside the directory.
+    """
     with tarfile.open(fileobj=io.BytesIO(tree)) as tar:
         files.extract(tar, folder)
 
@@ -112,7 +121,9 @@ def texts_of(tree: bytes) -> dict[str, str]:
     """Return the text of each file in a tar, by the file's name in the tar."""
     with tarfile.open(fileobj=io.BytesIO(tree)) as tar:
         opened = ((member.name, tar.extractfile(member)) for member in tar)
-        return {name: file.read().decode(errors="replace") for name, file in opened if file is not None}
+        return {
+            name: file.read().decode(errors="replace") for name, file in opened if file is not None
+        }
 
 
 def text_of(tree: bytes) -> str:

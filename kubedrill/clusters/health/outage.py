@@ -1,4 +1,6 @@
-"""Find out why the API of a cluster does not answer: etcd has no majority, or certificates have expired."""
+"""Find out why the API of a cluster does not answer: etcd has no majority,
+or certificates have expired.
+"""
 
 from __future__ import annotations
 
@@ -25,10 +27,11 @@ _API_MANIFESTS = (
 )
 # Seconds for one answer of the API.
 _ANSWER = 5
-# Seconds that a node may take for its static pods after its kubelet was started; several times as long if it is slow.
+# Seconds that a node may take for its static pods after its kubelet was started; several times as
+# long if it is slow.
 STARTING = 60
-# Prints how often systemd had to start a kubelet again, and for how many seconds it has been running: 0 if it has not
-# started yet.
+# Prints how often systemd had to start a kubelet again, and for how many seconds it has been
+# running: 0 if it has not started yet.
 _KUBELET = [
     "sh",
     "-c",
@@ -47,7 +50,9 @@ def answers(cluster: Cluster) -> bool:
 
 
 def require_api(cluster: Cluster) -> None:
-    """Raise if the API does not answer, and the reason is known. A command would otherwise wait for it in vain.
+    """Raise if the API does not answer, and the reason is known.
+
+    A command would otherwise wait for it in vain.
 
     Raises:
         Hopeless: etcd has no majority, or certificates have expired.
@@ -57,7 +62,9 @@ def require_api(cluster: Cluster) -> None:
 
 
 def has_api_manifest(cluster: Cluster) -> bool:
-    """Return whether any control plane has the static pod of an API server, or a checkpoint that starts one."""
+    """Return whether any control plane has the static pod of an API server,
+    or a checkpoint that starts one.
+    """
     planes = [node for node in cluster.nodes if node.role == "control-plane"]
     return any(has_file(node, path) for node in planes for path in _API_MANIFESTS)
 
@@ -72,7 +79,9 @@ def require_no_reset(cluster: Cluster) -> None:
 
 
 def why(cluster: Cluster) -> Hopeless | None:
-    """Return why the API does not answer; None if etcd has a majority and all certificates are valid."""
+    """Return why the API does not answer; None if etcd has a majority and all
+    certificates are valid.
+    """
     try:
         # While a control plane comes or goes, etcd may have a member less than the settings say.
         changing = "control-plane" in f"{cluster.adding} {cluster.removing}"
@@ -95,7 +104,8 @@ def expired(cluster: Cluster) -> Hopeless | None:
 
 
 def without_majority(cluster: Cluster) -> Hopeless | None:
-    """Return the error that names the members of etcd that do not run, if the others are no majority.
+    """Return the error that names the members of etcd that do not run,
+    if the others are no majority.
 
     A member that a kubelet is still starting counts as one that runs.
     """
@@ -108,7 +118,8 @@ def without_majority(cluster: Cluster) -> Hopeless | None:
     if running >= needed:
         return None
     return Hopeless(
-        f"etcd of {name} has no quorum: {running} of {count} members run{'s' * (running == 1)}, {needed} needed",
+        f"etcd of {name} has no quorum: "
+        f"{running} of {count} members run{'s' * (running == 1)}, {needed} needed",
         evidence=[f"{node}: {state}" for node, state in states.items()],
         todo=_ways(name, states, count),
     )
@@ -118,8 +129,14 @@ _RUNS, _STARTS = "its member runs", "its kubelet is starting"
 
 
 def is_starting(node: Node, slow: float) -> bool:
-    """Return whether a running node may still lack static pods, because its kubelet was started a moment ago."""
-    again, seconds = [*node.run(_KUBELET, check=False, show=False, timeout=30).stdout.split(), "", ""][:2]
+    """Return whether a running node may still lack static pods,
+    because its kubelet was started a moment ago.
+    """
+    again, seconds = [
+        *node.run(_KUBELET, check=False, show=False, timeout=30).stdout.split(),
+        "",
+        "",
+    ][:2]
     return again == "0" and seconds.isdigit() and int(seconds) < speed.limit(STARTING, slow)
 
 

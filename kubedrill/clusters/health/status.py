@@ -31,7 +31,8 @@ ANSWERS = "answers"
 
 @dataclass(frozen=True)
 class NodeStatus:
-    """State of one node: `state` is that of the container or VM, `kubernetes` that of the Node object.
+    """State of one node: `state` is that of the container or VM,
+    `kubernetes` that of the Node object.
 
     `cordoned` tells whether the node takes no new pods, as after a drain that failed.
     """
@@ -49,14 +50,15 @@ class NodeStatus:
 class ClusterStatus:
     """State of a cluster.
 
-    `api` is ANSWERS, or says why the API does not answer. `healthy` tells whether everything runs as the spec says.
-    `hollow` is the number of hollow nodes in the spec, and `hollow_ready` the number of hollow nodes that are Ready.
-    `waits` says what the user has yet to install before pods can run; '' if nothing is missing.
-    `lost_claims` are the PersistentVolumeClaims whose data is gone. They do not make the cluster itself unhealthy.
-    Nor do `left_faults`, which drills have not undone. `reset` names the nodes on which
-    `kubeadm reset` ran, and `without_etcd` the running nodes whose member of etcd does not run.
-    All three are empty while a lab is open.
-    `plugin` is the user's network plugin with its version, and `plugin_problem` says which of its pods are not ready.
+    `api` is ANSWERS, or says why the API does not answer. `healthy` tells whether everything runs
+    as the spec says. `hollow` is the number of hollow nodes in the spec, and `hollow_ready` the
+    number of hollow nodes that are Ready. `waits` says what the user has yet to install before pods
+    can run; '' if nothing is missing. `lost_claims` are the PersistentVolumeClaims whose data is
+    gone. They do not make the cluster itself unhealthy. Nor do `left_faults`, which drills have not
+    undone. `reset` names the nodes on which `kubeadm reset` ran, and `without_etcd` the running
+    nodes whose member of etcd does not run. All three are empty while a lab is open. `plugin` is
+    the user's network plugin with its version, and `plugin_problem` says which of its pods are not
+    ready.
     """
 
     name: str
@@ -80,12 +82,18 @@ class ClusterStatus:
         """One line that says how many hollow nodes are Ready, and what to do if some are not."""
         if self.api != ANSWERS:
             return f"hollow nodes: {self.hollow}, state unknown"
-        again = "; to restart kwok, run the same `invoke up` again" if self.hollow_ready < self.hollow else ""
+        again = (
+            "; to restart kwok, run the same `invoke up` again"
+            if self.hollow_ready < self.hollow
+            else ""
+        )
         return f"hollow nodes: {self.hollow_ready} of {self.hollow} are Ready{again}"
 
     @property
     def summary(self) -> str:
-        """One line about the nodes that are not Ready; else about the API, and about hollow nodes if there are any."""
+        """One line about the nodes that are not Ready; else about the API,
+        and about hollow nodes if there are any.
+        """
         if self.api == ANSWERS and not self.healthy and self._troubles():
             return ", ".join(self._troubles())
         return f"{self.api_in_words}; {self.of_hollow}" if self.hollow else self.api_in_words
@@ -112,16 +120,25 @@ class ClusterStatus:
 
 
 def plugin_missing(spec: ClusterSpec, nodes: Collection[NodeSnapshot]) -> str:
-    """Say what to install if a cluster has no pod network because its user chose `network: none`; '' if it has one."""
+    """Say what to install if a cluster has no pod network because its user chose `network: none`;
+    '' if it has one.
+    """
     wanted = [node_name(spec, key) for key in spec.node_keys()]
     if spec.network != "none" or not checks.without_plugin(nodes, wanted):
         return ""
     subnets = ",".join(spec.pod_subnets())
-    return f"nodes are NotReady until you install a network plugin; set its subnet for pods to {subnets}"
+    return (
+        "nodes are NotReady until you install a network plugin; "
+        f"set its subnet for pods to {subnets}"
+    )
 
 
-def cluster_status(cluster: Cluster, also: Callable[[Kube], object] = lambda _: None) -> ClusterStatus:
-    """Return the state of a cluster. If the API or a node does not respond, report that instead of raising.
+def cluster_status(
+    cluster: Cluster, also: Callable[[Kube], object] = lambda _: None
+) -> ClusterStatus:
+    """Return the state of a cluster.
+
+    If the API or a node does not respond, report that instead of raising.
 
     Args:
         also: reads more from the API, if that responds.
@@ -165,7 +182,11 @@ def _ask_api(
     lost: tuple[LostClaim, ...] = ()
     plugin = None
     try:
-        off = half_restored(cluster.spec.name, cluster.restoring) if cluster.restoring else _off(cluster, states)
+        off = (
+            half_restored(cluster.spec.name, cluster.restoring)
+            if cluster.restoring
+            else _off(cluster, states)
+        )
         if off:
             raise NotFound(off)
         api_of = Kube(cluster.admin_conf(), timeout=cluster.limit(_SECONDS))
@@ -183,7 +204,11 @@ def _ask_api(
     except client.ApiUnavailable as error:
         # Learners find the cause themselves.
         reason = None if fault_journals.has_lab(cluster.spec.name) else outage.why(cluster)
-        api = "; ".join([reason.what, *reason.todo]) if reason else f"{error.what}: {'; '.join(error.evidence)}"[:120]
+        api = (
+            "; ".join([reason.what, *reason.todo])
+            if reason
+            else f"{error.what}: {'; '.join(error.evidence)}"[:120]
+        )
     nodes = tuple(
         NodeStatus(
             node.name,
@@ -228,7 +253,9 @@ def _ask_api(
 
 
 def without_address(cluster: Cluster, api: Kube | None = None) -> list[str]:
-    """Return the Services of type LoadBalancer that never get an address, because the cluster lacks MetalLB."""
+    """Return the Services of type LoadBalancer that never get an address,
+    because the cluster lacks MetalLB.
+    """
     api = api or Kube(cluster.admin_conf(), timeout=cluster.limit(5))
     waiting = [
         f"{service['metadata']['namespace']}/{service['metadata']['name']}"

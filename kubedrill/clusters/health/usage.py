@@ -32,16 +32,22 @@ def disk(node: Node) -> float:
 
 
 def program(node: Node, name: str) -> float | None:
-    """Return the resident memory of a program's processes in a node, in MiB; None if no such process is running."""
+    """Return the resident memory of a program's processes in a node, in MiB;
+    None if no such process is running.
+    """
     told = node.run(["ps", "-C", name, "-o", "rss="], check=False, timeout=_WITHIN).stdout.split()
     return sum(map(int, told)) / 1024 if told else None
 
 
 def etcd_data(node: Node) -> float | None:
-    """Return the size of etcd's database on a control plane, in MiB; None if there is no database."""
+    """Return the size of etcd's database on a control plane, in MiB;
+    None if there is no database.
+    """
     try:
         data = DataDirectory.of(static_manifest.read(node, "etcd"))
     except static_manifest.SettingsClash:
         return None
-    told = node.run(["du", "-sm", f"{data.on_node}/member/snap/db"], check=False, timeout=_WITHIN).stdout.split()
+    told = node.run(
+        ["du", "-sm", f"{data.on_node}/member/snap/db"], check=False, timeout=_WITHIN
+    ).stdout.split()
     return float(told[0]) if told else None

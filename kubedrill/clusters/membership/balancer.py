@@ -1,4 +1,6 @@
-"""Create, configure and bypass the load balancer, which comes and goes with a cluster's second control plane."""
+"""Create, configure and bypass the load balancer,
+which comes and goes with a cluster's second control plane.
+"""
 
 from __future__ import annotations
 
@@ -28,27 +30,44 @@ _RELOAD_SECONDS = 10
 
 
 def create(platform: Platform, cluster: Cluster, new_spec: ClusterSpec, console: Reporter) -> None:
-    """Create a load balancer in front of the only control plane, and move the API endpoint there."""
+    """Create a load balancer in front of the only control plane,
+    and move the API endpoint there.
+    """
     provider, name = platform.provider, new_spec.name
     addresses = clusters.addresses(provider, name)
     old_record = record.load(provider, name)
     is_published = new_spec.kind.publishes_ports and not cluster.proxy
-    host, port = (LOCALHOST, facts.free_port()) if is_published else (addresses.endpoint(new_spec), 0)
+    host, port = (
+        (LOCALHOST, facts.free_port()) if is_published else (addresses.endpoint(new_spec), 0)
+    )
     new_record = replace(
         old_record,
         first_api=old_record.first_api or old_record.api,
-        balancer_port=old_record.balancer_port or port or old_record.api.port,  # the port of an interrupted run wins
+        # The port of an interrupted run wins.
+        balancer_port=old_record.balancer_port or port or old_record.api.port,
         unfinished={**old_record.unfinished, "add-node": "control-plane-2"},
     )
     record.save(provider, old_record, new_record)
     existing = {node.name: node for node in of_role(cluster.nodes, "load-balancer")}
-    future_cluster = Cluster(new_spec, cluster.nodes, new_record.balancer_port, host, proxy=cluster.proxy)
+    future_cluster = Cluster(
+        new_spec, cluster.nodes, new_record.balancer_port, host, proxy=cluster.proxy
+    )
     balancer = up.bring_up(
-        platform, future_cluster, up.ensure_node_images(platform, new_spec, console), console, existing
+        platform,
+        future_cluster,
+        up.ensure_node_images(platform, new_spec, console),
+        console,
+        existing,
     ).start_balancer()
     # The second control plane does not exist yet.
-    _reload(balancer, {kubeadm_config.node_name(new_spec, "control-plane-1"): addresses.node("control-plane-1")})
-    control_planes, workers = of_role(cluster.nodes, "control-plane"), of_role(cluster.nodes, "worker")
+    _reload(
+        balancer,
+        {kubeadm_config.node_name(new_spec, "control-plane-1"): addresses.node("control-plane-1")},
+    )
+    control_planes, workers = (
+        of_role(cluster.nodes, "control-plane"),
+        of_role(cluster.nodes, "worker"),
+    )
     old_address, new_address = addresses.endpoint(cluster.spec), addresses.endpoint(new_spec)
     endpoint.move(
         control_planes,
@@ -62,7 +81,9 @@ def create(platform: Platform, cluster: Cluster, new_spec: ClusterSpec, console:
     if not new_spec.has_flannel:
         console.say(f"if your network plugin names the API's address, it still uses {old_address}")
     record.save(
-        provider, new_record, replace(new_record, api=replace(new_record.api, port=new_record.balancer_port, host=host))
+        provider,
+        new_record,
+        replace(new_record, api=replace(new_record.api, port=new_record.balancer_port, host=host)),
     )
 
 
@@ -89,19 +110,31 @@ def require_no_registry(node: Node, name: str) -> None:
     """Raise if a registry is on the load balancer, which is about to be removed with its disk."""
     if registries := registry.registries_on(node):
         raise KubedrillError(
-            f"the load balancer of {name} has registries with images, and would be removed; nothing was changed",
+            f"the load balancer of {name} has registries with images, and would be removed; "
+            "nothing was changed",
             evidence=[f"registry: {entry.name}" for entry in registries],
             todo=[
                 "keep two control planes",
-                f"or delete these images: invoke remove-node control-plane-2 --name {name} --delete-data",
+                (
+                    f"or delete these images: invoke remove-node control-plane-2 --name {name} "
+                    "--delete-data"
+                ),
             ],
         )
 
 
-def bypass(provider: Provider, cluster: Cluster, staying_nodes: Sequence[Node], console: Reporter) -> None:
-    """Move the API endpoint to the control plane that stays. The load balancer serves until it is removed."""
+def bypass(
+    provider: Provider, cluster: Cluster, staying_nodes: Sequence[Node], console: Reporter
+) -> None:
+    """Move the API endpoint to the control plane that stays.
+
+    The load balancer serves until it is removed.
+    """
     addresses = clusters.addresses(provider, cluster.spec.name)
-    control_planes, workers = of_role(staying_nodes, "control-plane"), of_role(staying_nodes, "worker")
+    control_planes, workers = (
+        of_role(staying_nodes, "control-plane"),
+        of_role(staying_nodes, "worker"),
+    )
     single_spec = cluster.spec.model_copy(update={"control_planes": 1})
     old_address, new_address = addresses.endpoint(cluster.spec), addresses.endpoint(single_spec)
     endpoint.move(
@@ -116,23 +149,31 @@ def bypass(provider: Provider, cluster: Cluster, staying_nodes: Sequence[Node], 
 
 
 def configure(cluster: Cluster, spec: ClusterSpec, provider: Provider) -> None:
-    """Configure the load balancer for all control planes of a spec, including those that have not joined yet."""
+    """Configure the load balancer for all control planes of a spec,
+    including those that have not joined yet.
+    """
     addresses = clusters.addresses(provider, spec.name)
     keys = [key for key in spec.node_keys() if key.startswith("control-plane")]
     control_planes = {kubeadm_config.node_name(spec, key): addresses.node(key) for key in keys}
-    balancer, unjoined_names = cluster.node("load-balancer"), control_planes.keys() - find_joined(cluster.nodes).keys()
+    balancer, unjoined_names = (
+        cluster.node("load-balancer"),
+        control_planes.keys() - find_joined(cluster.nodes).keys(),
+    )
     old_process = loadbalancer.process(balancer.run(loadbalancer.ask()).stdout)
     _reload(balancer, control_planes, unjoined_names)
     for name in unjoined_names:
         _admit(balancer, name, old_process)
     if unjoined_names:  # for the next start of HAProxy
-        balancer.write([File(loadbalancer.CONFIG_PATH, loadbalancer.haproxy_config(control_planes))])
+        balancer.write(
+            [File(loadbalancer.CONFIG_PATH, loadbalancer.haproxy_config(control_planes))]
+        )
 
 
 def _admit(balancer: Node, name: str, old_process: str) -> None:
     """Let the load balancer use a control plane as soon as that is running.
 
-    The command must reach the HAProxy process that the reload starts, because the process before it ends.
+    The command must reach the HAProxy process that the reload starts, because the process before it
+    ends.
     """
     until(
         lambda: balancer.run(loadbalancer.admit(name)),
@@ -146,8 +187,20 @@ def _admit(balancer: Node, name: str, old_process: str) -> None:
     )
 
 
-def _reload(balancer: Node, control_planes: Mapping[str, str], closed_servers: Collection[str] = ()) -> None:
-    """Give HAProxy these servers, each a name and an address, and reload it. Closed servers get no requests yet."""
-    balancer.write([File(loadbalancer.CONFIG_PATH, loadbalancer.haproxy_config(control_planes, closed_servers))])
+def _reload(
+    balancer: Node, control_planes: Mapping[str, str], closed_servers: Collection[str] = ()
+) -> None:
+    """Give HAProxy these servers, each a name and an address, and reload it.
+
+    Closed servers get no requests yet.
+    """
+    balancer.write(
+        [
+            File(
+                loadbalancer.CONFIG_PATH,
+                loadbalancer.haproxy_config(control_planes, closed_servers),
+            )
+        ]
+    )
     # Open connections stay with the old process until they end.
     balancer.run(["systemctl", "reload-or-restart", "haproxy"], timeout=60)

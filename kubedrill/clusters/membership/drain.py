@@ -47,19 +47,32 @@ def list_budgets(leader: Node) -> list[Budget]:
 
 
 def require_new_pods(leader: Node, api: Kube, retry_command: str) -> None:
-    """Raise if the API server refuses new pods in kube-system until somebody changes a setting. Nothing is changed.
+    """Raise if the API server refuses new pods in kube-system until somebody changes a setting.
+
+    Nothing is changed.
 
     Args:
         retry_command: the command that the error tells the user to run after the fix.
     """
     image = "registry.k8s.io/pause"  # the name alone matters: no pod is created
-    command = ["kubectl", "run", "kubedrill-asks", f"--image={image}", "--namespace=kube-system", "--dry-run=server"]
+    command = [
+        "kubectl",
+        "run",
+        "kubedrill-asks",
+        f"--image={image}",
+        "--namespace=kube-system",
+        "--dry-run=server",
+    ]
     result = leader.run(command, check=False, show=False, timeout=60)
     if not result.status or "does not support dry run" in result.output:
         return
     if todo := refusals.todo(api, result.output, "kube-system"):
-        reason = re.sub(r"^Error from server( \(\w+\))?: ", "", result.output.strip().splitlines()[-1])
-        raise KubedrillError(f"the API refuses new pods: {reason}", todo=[*todo, f"then: {retry_command}"])
+        reason = re.sub(
+            r"^Error from server( \(\w+\))?: ", "", result.output.strip().splitlines()[-1]
+        )
+        raise KubedrillError(
+            f"the API refuses new pods: {reason}", todo=[*todo, f"then: {retry_command}"]
+        )
 
 
 def require_drainable(leader: Node, name: str, flags: Sequence[str], retry_command: str) -> None:
@@ -77,14 +90,17 @@ def require_drainable(leader: Node, name: str, flags: Sequence[str], retry_comma
         raise _build_budget_error(leader, name, blocked_pods, retry_command, is_hopeless=True)
 
 
-def drain(leader: Node, name: str, flags: Sequence[str], *, within: int, retry_command: str) -> None:
+def drain(
+    leader: Node, name: str, flags: Sequence[str], *, within: int, retry_command: str
+) -> None:
     """Cordon a node and evict its pods.
 
     Args:
         within: seconds to wait at least. Pods that need longer to stop or to start get that time.
 
     Raises:
-        KubedrillError: a disruption budget keeps pods on the node, or the API refuses to evict them.
+        KubedrillError: a disruption budget keeps pods on the node, or the API refuses to evict
+            them.
     """
     require_drainable(leader, name, flags, retry_command)
     dry_run.stop_before_change()
@@ -102,11 +118,13 @@ def drain(leader: Node, name: str, flags: Sequence[str], *, within: int, retry_c
 def protect_dns(leader: Node, name: str) -> None:
     """Keep one pod of CoreDNS running while nodes are drained.
 
-    Without a disruption budget, both pods go at once if they share a node. If the user has a budget for CoreDNS
-    already, none is added, because a pod with two budgets cannot be evicted.
+    Without a disruption budget, both pods go at once if they share a node. If the user has a budget
+    for CoreDNS already, none is added, because a pod with two budgets cannot be evicted.
     """
     pods = _get_items(leader, "pods", "--namespace=kube-system", f"--selector={_DNS}")
-    users_budgets = [budget for budget in list_budgets(leader) if str(budget) != f"kube-system/{name}"]
+    users_budgets = [
+        budget for budget in list_budgets(leader) if str(budget) != f"kube-system/{name}"
+    ]
     if any(budget.selects(pod) for budget in users_budgets for pod in pods):
         unprotect_dns(leader, name)
         return
@@ -125,7 +143,15 @@ def protect_dns(leader: Node, name: str) -> None:
 def unprotect_dns(leader: Node, name: str) -> None:
     """Remove the disruption budget of `protect_dns`, if there is one."""
     leader.run(
-        ["kubectl", "--namespace", "kube-system", "delete", "poddisruptionbudget", name, "--ignore-not-found"],
+        [
+            "kubectl",
+            "--namespace",
+            "kube-system",
+            "delete",
+            "poddisruptionbudget",
+            name,
+            "--ignore-not-found",
+        ],
         timeout=60,
     )
 
@@ -136,14 +162,17 @@ def select_blocked_pods(
     """Return the pods that disruption budgets keep from being evicted.
 
     Args:
-        hopeless: count only budgets that never allow an eviction, not those that only block one now.
+        hopeless: count only budgets that never allow an eviction, not those that only block one
+            now.
     """
     blocked_pods = {}
     for pod in pods:
         if pod["metadata"].get("deletionTimestamp") or pod["status"].get("phase") != "Running":
             continue
         pod_budgets = [budget for budget in all_budgets if budget.selects(pod)]
-        if len(pod_budgets) > 1 or any(budget.keeps(pod, hopeless=hopeless) for budget in pod_budgets):
+        if len(pod_budgets) > 1 or any(
+            budget.keeps(pod, hopeless=hopeless) for budget in pod_budgets
+        ):
             blocked_pods[named(pod)] = pod_budgets
     return blocked_pods
 
@@ -185,8 +214,12 @@ def _name_budgets(blocked_pods: Mapping[str, Sequence[Budget]]) -> list[str]:
     return sorted({str(budget) for pod_budgets in blocked_pods.values() for budget in pod_budgets})
 
 
-def _find_blocked_pods(leader: Node, name: str, flags: Sequence[str], *, hopeless: bool) -> dict[str, list[Budget]]:
-    """Return the pods that `kubectl drain` would evict if disruption budgets allowed it, each with its budgets."""
+def _find_blocked_pods(
+    leader: Node, name: str, flags: Sequence[str], *, hopeless: bool
+) -> dict[str, list[Budget]]:
+    """Return the pods that `kubectl drain` would evict if disruption budgets allowed it,
+    each with its budgets.
+    """
     evicted_names = name_evicted_pods(leader, name, flags)
     all_budgets = list_budgets(leader) if evicted_names else []
     if not all_budgets:
@@ -203,7 +236,10 @@ def _build_budget_error(
     *,
     is_hopeless: bool,
 ) -> DrainFailed:
-    """Return the error for a drain that disruption budgets block. It names them, and how to remove the first."""
+    """Return the error for a drain that disruption budgets block.
+
+    It names them, and how to remove the first.
+    """
     namespace, _, budget = _name_budgets(blocked_pods)[0].partition("/")
     todo = (
         "let it allow an eviction: add ready replicas, or remove the PodDisruptionBudget: "
@@ -219,20 +255,41 @@ def _build_budget_error(
     )
 
 
-def _build_kubectl_error(leader: Node, name: str, error: CommandFailed, retry_command: str) -> KubedrillError:
-    """Return the error for a drain that failed, with the reason of kubectl or the API server in its first line."""
+def _build_kubectl_error(
+    leader: Node, name: str, error: CommandFailed, retry_command: str
+) -> KubedrillError:
+    """Return the error for a drain that failed,
+    with the reason of kubectl or the API server in its first line.
+    """
     match = _REASONS.search(error.output)
-    reason, *other_reasons = match[1].strip().splitlines() if match else (error.what, *error.evidence)
-    return _build_error(leader, name, reason, other_reasons, refusals.todo(None, reason, ""), retry_command)
+    reason, *other_reasons = (
+        match[1].strip().splitlines() if match else (error.what, *error.evidence)
+    )
+    return _build_error(
+        leader, name, reason, other_reasons, refusals.todo(None, reason, ""), retry_command
+    )
 
 
 def _build_error(
-    leader: Node, name: str, reason: str, evidence: Sequence[str], todo: Sequence[str], retry_command: str
+    leader: Node,
+    name: str,
+    reason: str,
+    evidence: Sequence[str],
+    todo: Sequence[str],
+    retry_command: str,
 ) -> KubedrillError:
-    """Return the error for a node that cannot be drained. It says whether the node stays cordoned."""
-    is_cordoned = leader.run(["kubectl", "get", "node", name, "-o", "jsonpath={.spec.unschedulable}"]).stdout == "true"
+    """Return the error for a node that cannot be drained.
+
+    It says whether the node stays cordoned.
+    """
+    is_cordoned = (
+        leader.run(["kubectl", "get", "node", name, "-o", "jsonpath={.spec.unschedulable}"]).stdout
+        == "true"
+    )
     state = f"{name} stays cordoned" if is_cordoned else f"{name} was not cordoned"
-    uncordon_advice = [f"or let {name} take pods again: kubectl uncordon {name}"] if is_cordoned else []
+    uncordon_advice = (
+        [f"or let {name} take pods again: kubectl uncordon {name}"] if is_cordoned else []
+    )
     return KubedrillError(
         f"{name} cannot be drained: {reason}",
         evidence=[*evidence, state],
@@ -242,7 +299,10 @@ def _build_error(
 
 def _explain_block(pod: str, pod_budgets: Sequence[Budget]) -> str:
     if len(pod_budgets) > 1:
-        return f"{pod}: {len(pod_budgets)} PodDisruptionBudgets select this pod, so Kubernetes refuses to evict it"
+        return (
+            f"{pod}: {len(pod_budgets)} PodDisruptionBudgets select this pod, "
+            "so Kubernetes refuses to evict it"
+        )
     status = pod_budgets[0].item.get("status", {})
     return (
         f"{pod}: {pod_budgets[0]} needs {status.get('desiredHealthy', 0)} healthy pods, "
@@ -251,6 +311,8 @@ def _explain_block(pod: str, pod_budgets: Sequence[Budget]) -> str:
 
 
 def _get_items(leader: Node, kind: str, *flags: str) -> list[dict[str, Any]]:
-    output = leader.run(["kubectl", "get", kind, *flags, "-o", "json"], timeout=60, show=False).stdout
+    output = leader.run(
+        ["kubectl", "get", kind, *flags, "-o", "json"], timeout=60, show=False
+    ).stdout
     items: list[dict[str, Any]] = json.loads(output)["items"]
     return items

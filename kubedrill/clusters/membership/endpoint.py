@@ -1,8 +1,9 @@
 """Move the API endpoint from the only control plane to a load balancer, and back.
 
-kubeadm expects a controlPlaneEndpoint that never changes. A cluster that began with one control plane has to move it
-before a second one can join. The old address is in kubeadm's own configuration, the API server's certificate, the
-kubelets of workers, kubeconfigs, kube-proxy, cluster-info and flannel.
+kubeadm expects a controlPlaneEndpoint that never changes. A cluster that began with one control
+plane has to move it before a second one can join. The old address is in kubeadm's own
+configuration, the API server's certificate, the kubelets of workers, kubeconfigs, kube-proxy,
+cluster-info and flannel.
 
 Some flags depend on whether there is only one control plane. They change together with the endpoint
 (bootstrap/control_plane_flags.py).
@@ -23,7 +24,8 @@ from kubedrill.system.wait import until
 from kubedrill.terminal.console import Steps
 
 CONFIG = "/etc/kubernetes/kubeadm-entrance.yaml"
-# Seconds. The API server reloads its certificate as soon as the file changes; the rest is a margin for slow machines.
+# Seconds. The API server reloads its certificate as soon as the file changes; the rest is a margin
+# for slow machines.
 _SERVE_SECONDS = 90
 # Seconds. Nodes restart their pod one after another, each in a second or two.
 _ROLLOUT_SECONDS = 180
@@ -46,9 +48,10 @@ def move(
 ) -> None:
     """Move a cluster's API endpoint to another address. Repeating the move is harmless.
 
-    If the new address is a load balancer, the first control plane also gets the flags for several control planes,
-    before a second one copies its configuration. On the way back, `finish_move_back` changes the flags at the end,
-    because until then there are two control planes.
+    If the new address is a load balancer, the first control plane also gets the flags for several
+    control planes, before a second one copies its configuration. On the way back,
+    `finish_move_back` changes the flags at the end, because until then there are two control
+    planes.
 
     Args:
         old_address: the address until now, which must serve during the move.
@@ -70,12 +73,27 @@ def move(
     with console.step(f"API responding at {new_address}"):
         _await_api_at(leader, new_address, speed.limit(_SERVE_SECONDS, slow))
 
-    *clients, last_client = ["kubelets", "kubeconfigs", *_list_daemons(flannel=flannel, proxy=proxy)]
+    *clients, last_client = [
+        "kubelets",
+        "kubeconfigs",
+        *_list_daemons(flannel=flannel, proxy=proxy),
+    ]
     with console.step(f"moving {', '.join(clients)} and {last_client} to {new_address}"):
         _point_clients(control_planes, workers, old_address, new_address, proxy=proxy)
         if flannel:
             variable = f"KUBERNETES_SERVICE_HOST={new_address}"
-            leader.run(["kubectl", "--namespace", FLANNEL_NAMESPACE, "set", "env", "daemonset", _FLANNEL, variable])
+            leader.run(
+                [
+                    "kubectl",
+                    "--namespace",
+                    FLANNEL_NAMESPACE,
+                    "set",
+                    "env",
+                    "daemonset",
+                    _FLANNEL,
+                    variable,
+                ]
+            )
 
 
 def _list_daemons(*, flannel: bool, proxy: bool) -> dict[str, tuple[str, str]]:
@@ -93,14 +111,27 @@ def _renew_api_certificate(node: Node, configuration: str) -> None:
     node.write([File(CONFIG, phase_config(configuration, node.name, node.address), 0o600)])
     # kubeadm does not replace an existing certificate.
     remove_old = "cd /etc/kubernetes/pki && rm -f apiserver.crt apiserver.key"
-    node.run(["sh", "-c", f"{remove_old} && kubeadm init phase certs apiserver --config {CONFIG}"], timeout=60)
+    node.run(
+        ["sh", "-c", f"{remove_old} && kubeadm init phase certs apiserver --config {CONFIG}"],
+        timeout=60,
+    )
 
 
 def _await_api_at(leader: Node, address: str, within: float) -> None:
     """Wait until the API is ready at an address, with a certificate that names this address."""
-    curl = ["curl", "--silent", "--show-error", "--max-time", "5", "--cacert", "/etc/kubernetes/pki/ca.crt"]
+    curl = [
+        "curl",
+        "--silent",
+        "--show-error",
+        "--max-time",
+        "5",
+        "--cacert",
+        "/etc/kubernetes/pki/ca.crt",
+    ]
     until(
-        lambda: leader.run([*curl, f"https://{address}:{API_PORT}/readyz"], check=False, show=False),
+        lambda: leader.run(
+            [*curl, f"https://{address}:{API_PORT}/readyz"], check=False, show=False
+        ),
         lambda result: (result.stdout == "ok", result.output.strip()),
         within=within,
         every=0.5,
@@ -109,33 +140,62 @@ def _await_api_at(leader: Node, address: str, within: float) -> None:
 
 
 def _point_clients(
-    control_planes: Sequence[Node], workers: Sequence[Node], old_address: str, new_address: str, *, proxy: bool
+    control_planes: Sequence[Node],
+    workers: Sequence[Node],
+    old_address: str,
+    new_address: str,
+    *,
+    proxy: bool,
 ) -> None:
-    """Replace the API's address in the kubeconfigs of administrators, workers and kube-proxy, and in cluster-info."""
+    """Replace the API's address in the kubeconfigs of administrators, workers and kube-proxy,
+    and in cluster-info.
+    """
     edit = f"s#https://{old_address}:{API_PORT}#https://{new_address}:{API_PORT}#"
     for node in control_planes:
         # A control plane's kubelet talks to its own API server, so its kubeconfig stays as it is.
-        node.run(["sh", "-c", f"cd /etc/kubernetes && sed -i '{edit}' $(ls admin.conf super-admin.conf 2>/dev/null)"])
+        node.run(
+            [
+                "sh",
+                "-c",
+                (
+                    f"cd /etc/kubernetes && sed -i '{edit}' $(ls admin.conf super-admin.conf "
+                    "2>/dev/null)"
+                ),
+            ]
+        )
     for node in workers:
         node.run(["sh", "-c", f"sed -i '{edit}' {KUBELET_KUBECONFIG} && systemctl restart kubelet"])
     config_maps = [("kube-public", "cluster-info")]
     if proxy:
         config_maps.append(("kube-system", "kube-proxy"))
     for namespace, name in config_maps:
-        script = f"kubectl -n {namespace} get configmap {name} -o yaml | sed '{edit}' | kubectl replace -f -"
+        script = (
+            f"kubectl -n {namespace} get configmap {name} -o yaml | sed '{edit}' | kubectl "
+            "replace -f -"
+        )
         control_planes[0].run(["sh", "-c", script], timeout=60)
     if proxy:
         control_planes[0].run(
-            ["kubectl", "--namespace", "kube-system", "rollout", "restart", "daemonset", "kube-proxy"]
+            [
+                "kubectl",
+                "--namespace",
+                "kube-system",
+                "rollout",
+                "restart",
+                "daemonset",
+                "kube-proxy",
+            ]
         )
 
 
-def finish_move_back(leader: Node, console: Steps, *, flannel: bool = True, proxy: bool = True) -> None:
+def finish_move_back(
+    leader: Node, console: Steps, *, flannel: bool = True, proxy: bool = True
+) -> None:
     """Finish the move back to a single control plane, after the second one is gone.
 
-    Wait until kube-proxy and flannel have restarted on every node, so that none of them needs the old address. One that
-    still uses it hangs for minutes, and does nothing for a new Service. Then give the remaining control plane the flags
-    for a single one.
+    Wait until kube-proxy and flannel have restarted on every node, so that none of them needs the
+    old address. One that still uses it hangs for minutes, and does nothing for a new Service. Then
+    give the remaining control plane the flags for a single one.
 
     Args:
         flannel: False if the user installs the network plugin.
@@ -146,19 +206,30 @@ def finish_move_back(leader: Node, console: Steps, *, flannel: bool = True, prox
         with console.step(f"restarting {' and '.join(daemons)} on all nodes"):
             for namespace, name in daemons.values():
                 status = ["rollout", "status", "daemonset", name, f"--timeout={_ROLLOUT_SECONDS}s"]
-                leader.run(["kubectl", "--namespace", namespace, *status], timeout=_ROLLOUT_SECONDS + 30)
+                leader.run(
+                    ["kubectl", "--namespace", namespace, *status], timeout=_ROLLOUT_SECONDS + 30
+                )
     with console.step(f"{leader.name}: flags for a single control plane"):
         slow = control_plane_flags.slowness_of(leader)
-        configuration = control_plane_flags.replace_flags(leader.run(READ).stdout, slow, is_single=True)
-        leader.write([File(CONFIG, phase_config(configuration, leader.name, leader.address), 0o600)])
+        configuration = control_plane_flags.replace_flags(
+            leader.run(READ).stdout, slow, is_single=True
+        )
+        leader.write(
+            [File(CONFIG, phase_config(configuration, leader.name, leader.address), 0o600)]
+        )
         leader.run(_UPLOAD, timeout=60)
         control_plane_flags.apply(leader, configuration, slow)
 
 
 def with_endpoint(configuration: str, address: str) -> str:
-    """Return a ClusterConfiguration with another endpoint, whose address is also added to the certificate's names."""
+    """Return a ClusterConfiguration with another endpoint,
+    whose address is also added to the certificate's names.
+    """
     cluster = yaml.safe_load(configuration)
     server = cluster.setdefault("apiServer", None) or {}
     cluster["controlPlaneEndpoint"] = f"{address}:{API_PORT}"
-    cluster["apiServer"] = {**server, "certSANs": sorted({*(server.get("certSANs") or []), address})}
+    cluster["apiServer"] = {
+        **server,
+        "certSANs": sorted({*(server.get("certSANs") or []), address}),
+    }
     return to_yaml([cluster])

@@ -34,10 +34,18 @@ _API_SECONDS = 180
 
 
 class NodeRemoval:
-    """The removal of the node with a key, such as worker-2. `new_spec` is the cluster's spec without that node."""
+    """The removal of the node with a key, such as worker-2.
+
+    `new_spec` is the cluster's spec without that node.
+    """
 
     def __init__(
-        self, provider: Provider, cluster: Cluster, key: str, new_spec: ClusterSpec, console: Reporter
+        self,
+        provider: Provider,
+        cluster: Cluster,
+        key: str,
+        new_spec: ClusterSpec,
+        console: Reporter,
     ) -> None:
         self._provider, self._cluster, self._console = provider, cluster, console
         self._key, self._new_spec = key, new_spec
@@ -45,7 +53,8 @@ class NodeRemoval:
         self._record = record.load(provider, new_spec.name)
         self._is_control_plane = key.startswith("control-plane")
         self._has_etcd_member = self._is_control_plane and new_spec.etcd == "stacked"
-        # The load balancer goes with the second control plane. The API is then at this address again.
+        # The load balancer goes with the second control plane. The API is then at this address
+        # again.
         is_second = self._is_control_plane and new_spec.control_planes == 1
         self._direct_api = balancer.record_without(self._record).api if is_second else None
         self._balancer = next(iter(of_role(cluster.nodes, "load-balancer")), None)
@@ -54,7 +63,10 @@ class NodeRemoval:
         self._other_nodes = [node for node in cluster.nodes if node.name != self._name]
 
     def run(self, *, drained: bool, unbalanced: Callable[[], None], delete_data: bool) -> Cluster:
-        """Remove the node, and return the smaller cluster once it is healthy. `scaling.remove` has the arguments."""
+        """Remove the node, and return the smaller cluster once it is healthy.
+
+        `scaling.remove` has the arguments.
+        """
         name, console = self._name, self._console
         data = LeavingData(self._cluster, name, console, delete_data)
         self._require_preconditions(delete_data)
@@ -69,7 +81,9 @@ class NodeRemoval:
         volumes = data.find(self._provider)
         if running_node and drained and _has_node_object(leader, name):
             with console.step(f"{name}: drained"):
-                drain.drain(leader, name, _DRAIN_FLAGS, within=_DRAIN_SECONDS, retry_command=data.again)
+                drain.drain(
+                    leader, name, _DRAIN_FLAGS, within=_DRAIN_SECONDS, retry_command=data.again
+                )
         dry_run.stop_before_change(f"remove {name} with its disk, without a drain")
         if self._is_control_plane:
             self._leave_control_plane(leader, running_node)
@@ -90,7 +104,10 @@ class NodeRemoval:
         return smaller_cluster
 
     def _require_preconditions(self, delete_data: bool) -> None:
-        """Raise if the removal would lose a registry, or could not end. Nothing has been changed yet."""
+        """Raise if the removal would lose a registry, or could not end.
+
+        Nothing has been changed yet.
+        """
         cluster_name, api = self._new_spec.name, self._direct_api
         if api and self._balancer and not delete_data:
             balancer.require_no_registry(self._balancer, cluster_name)
@@ -107,20 +124,26 @@ class NodeRemoval:
     def _regain_quorum(self, leader: Node) -> None:
         """Make etcd and the API serve again when the second of two control planes is dead.
 
-        One of two members is no quorum: etcd allows no read and no write, and no member can be removed. If the dead
-        member was removed earlier, etcd serves, and this function does nothing.
+        One of two members is no quorum: etcd allows no read and no write, and no member can be
+        removed. If the dead member was removed earlier, etcd serves, and this function does
+        nothing.
         """
         try:
             etcd.wait_until_serving(leader, self._cluster.limit(_ELECTION_SECONDS))
         except TimedOut:
             dry_run.stop_before_change(details=["first etcd would form a new cluster without it"])
-            with self._console.step(f"{leader.name}: etcd forms a new cluster without {self._name}, with all its data"):
+            with self._console.step(
+                f"{leader.name}: etcd forms a new cluster without {self._name}, with all its data"
+            ):
                 etcd.form_new_cluster(leader, self._cluster.slow)
             with self._console.step(f"the API of {leader.name} responds"):
                 until_api_serves(leader, self._cluster.limit(_API_SECONDS))
 
     def _await_api(self, leader: Node) -> None:
-        """Raise if the API does not respond. After an interrupted removal, give it time to start."""
+        """Raise if the API does not respond.
+
+        After an interrupted removal, give it time to start.
+        """
         if not self._cluster.removing:
             outage.require_api(self._cluster)
             return
@@ -129,11 +152,15 @@ class NodeRemoval:
             until_api_serves(leader, self._cluster.limit(_API_SECONDS))
 
     def _leave_control_plane(self, leader: Node, running_node: Node | None) -> None:
-        """Take the node out of the load balancer, stop its API server, and remove its member of etcd."""
+        """Take the node out of the load balancer, stop its API server,
+        and remove its member of etcd.
+        """
         provider, console = self._provider, self._console
         if self._direct_api:
             unfinished = {**self._record.unfinished, "remove-node": self._key}
-            self._record = record.save(provider, self._record, replace(self._record, unfinished=unfinished))
+            self._record = record.save(
+                provider, self._record, replace(self._record, unfinished=unfinished)
+            )
             balancer.bypass(provider, self._cluster, self._other_nodes, console)
         if self._balancer:  # even if it is removed soon: users' kubeconfigs still name it
             balancer.configure(self._cluster, self._new_spec, provider)
@@ -141,20 +168,29 @@ class NodeRemoval:
             _stop_api_server(leader, running_node, console)
         if self._has_etcd_member:
             with console.step(f"{self._name}: removed from etcd"):
-                etcd.forget_member(leader, clusters.addresses(provider, self._new_spec.name).node(self._key))
+                etcd.forget_member(
+                    leader, clusters.addresses(provider, self._new_spec.name).node(self._key)
+                )
 
     def _remove_unused_balancer(self, leader: Node, before_removal: Callable[[], None]) -> None:
-        """If one control plane is left, remove the load balancer, and point the user's kubeconfig at that node."""
+        """If one control plane is left, remove the load balancer,
+        and point the user's kubeconfig at that node.
+        """
         if not (api := self._direct_api):
             return
         endpoint.finish_move_back(
-            leader, self._console, flannel=self._new_spec.has_flannel, proxy=self._new_spec.has_kube_proxy
+            leader,
+            self._console,
+            flannel=self._new_spec.has_flannel,
+            proxy=self._new_spec.has_kube_proxy,
         )
         before_removal()
         if self._balancer:
             registry.forget(self._other_nodes, self._balancer.address)
             self._balancer.remove()
-        publishing.republish(replace(self._cluster, nodes=(leader,), api_port=api.port, api_host=api.host))
+        publishing.republish(
+            replace(self._cluster, nodes=(leader,), api_port=api.port, api_host=api.host)
+        )
 
     def _save_record(self) -> None:
         """Store the smaller spec, and that no removal or addition of this node is unfinished."""
@@ -166,9 +202,14 @@ class NodeRemoval:
 
 
 def _require_other_control_planes(cluster: Cluster, new_spec: ClusterSpec) -> None:
-    """Raise if a control plane that is to stay is missing. Without it, etcd may have no quorum after the removal."""
+    """Raise if a control plane that is to stay is missing.
+
+    Without it, etcd may have no quorum after the removal.
+    """
     existing_names = {node.name for node in cluster.nodes}
-    staying_names = [node_name(new_spec, key) for key in new_spec.node_keys() if key.startswith("control-plane")]
+    staying_names = [
+        node_name(new_spec, key) for key in new_spec.node_keys() if key.startswith("control-plane")
+    ]
     if missing_names := [name for name in staying_names if name not in existing_names]:
         raise KubedrillError(
             f"other control planes of {new_spec.name} are missing; nothing was changed",
@@ -181,22 +222,31 @@ def _require_other_control_planes(cluster: Cluster, new_spec: ClusterSpec) -> No
 
 
 def _has_node_object(leader: Node, name: str) -> bool:
-    """Return whether the API knows a node. A node whose join was interrupted has nothing to drain."""
-    return bool(leader.run(["kubectl", "get", "node", name, "--ignore-not-found", "-o", "name"]).stdout.strip())
+    """Return whether the API knows a node.
+
+    A node whose join was interrupted has nothing to drain.
+    """
+    return bool(
+        leader.run(
+            ["kubectl", "get", "node", name, "--ignore-not-found", "-o", "name"]
+        ).stdout.strip()
+    )
 
 
 def _stop_api_server(leader: Node, node: Node, console: Reporter) -> None:
     """Shut down a control plane's API server, and wait until pods no longer use it.
 
-    An API server that shuts down first removes itself from the addresses of the Service `kubernetes`, which pods use.
-    If it just dies, pods learn of that 15 s later. This function does not wait for the end of the process, which takes
-    up to 30 s.
+    An API server that shuts down first removes itself from the addresses of the Service
+    `kubernetes`, which pods use. If it just dies, pods learn of that 15 s later. This function does
+    not wait for the end of the process, which takes up to 30 s.
     """
     get_slice = ["kubectl", "--namespace", "default", "get", "endpointslice", "kubernetes"]
     with console.step(f"{node.name}: API server stopped"):
         node.run(["rm", "-f", "/etc/kubernetes/manifests/kube-apiserver.yaml"])
         until(
-            lambda: leader.run([*get_slice, "-o", "jsonpath={.endpoints[*].addresses[*]}"]).stdout.split(),
+            lambda: leader.run(
+                [*get_slice, "-o", "jsonpath={.endpoints[*].addresses[*]}"]
+            ).stdout.split(),
             lambda addresses: (node.address not in addresses, " ".join(addresses)),
             within=_SHUTDOWN_SECONDS,
             every=0.5,
@@ -206,6 +256,9 @@ def _stop_api_server(leader: Node, node: Node, console: Reporter) -> None:
 
 
 def _delete_pods(leader: Node, name: str) -> None:
-    """Delete the pods of a removed node. Its kubelet cannot report their end, and the cluster would wait a minute."""
+    """Delete the pods of a removed node.
+
+    Its kubelet cannot report their end, and the cluster would wait a minute.
+    """
     on_node = ["--all-namespaces", f"--field-selector=spec.nodeName={name}"]
     leader.run(["kubectl", "delete", "pods", *on_node, "--force", "--grace-period=0"], timeout=60)

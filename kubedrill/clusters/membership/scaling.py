@@ -1,7 +1,7 @@
 """Add and remove nodes: `invoke add-node`, `invoke remove-node`.
 
-Nodes are numbered without gaps, so only the last node of a role can be removed. Each step can be repeated after a
-failure.
+Nodes are numbered without gaps, so only the last node of a role can be removed. Each step can be
+repeated after a failure.
 """
 
 from __future__ import annotations
@@ -31,19 +31,23 @@ MAX_CONTROL_PLANES = 5
 _COUNTS = {"control-plane": "control_planes", "worker": "workers"}
 
 
-def add(platform: Platform, cluster: Cluster, console: Reporter, *, control_plane: bool = False) -> Cluster:
+def add(
+    platform: Platform, cluster: Cluster, console: Reporter, *, control_plane: bool = False
+) -> Cluster:
     """Add a worker or a control plane, and wait until it is Ready.
 
-    The node joins with a token and a certificate key of its own. If nodes of an interrupted bring-up are missing, those
-    are created instead.
+    The node joins with a token and a certificate key of its own. If nodes of an interrupted
+    bring-up are missing, those are created instead.
 
     Args:
-        control_plane: add a control plane instead of a worker. The second control plane of a cluster brings a load
-            balancer, and the API endpoint inside the cluster moves there. Outside the cluster, the API gets another
-            port of 127.0.0.1, or another address if nodes are VMs.
+        control_plane: add a control plane instead of a worker. The second control plane of a
+            cluster brings a load balancer, and the API endpoint inside the cluster moves there.
+            Outside the cluster, the API gets another port of 127.0.0.1, or another address if nodes
+            are VMs.
 
     Raises:
-        InvalidSpec: the cluster has the maximum number of such nodes, or its settings leave no room for another one.
+        InvalidSpec: the cluster has the maximum number of such nodes, or its settings leave no room
+            for another one.
         KubedrillError: a step failed. Another call continues from there.
     """
     spec = cluster.spec
@@ -56,11 +60,16 @@ def add(platform: Platform, cluster: Cluster, console: Reporter, *, control_plan
     if cluster.adding or len(find_joined(cluster.nodes)) < spec.count_nodes():
         change = f"complete the nodes of {spec.name} that an interrupted command left"
         dry_run.stop_before_change(change)
-        console.say(f"completing nodes of {spec.name} that an interrupted command left, instead of adding one")
+        console.say(
+            f"completing nodes of {spec.name} that an interrupted command left, "
+            "instead of adding one"
+        )
         if cluster.adding in ("", *spec.node_keys()):
             if of_role(cluster.nodes, "load-balancer"):
                 balancer.configure(cluster, spec, platform.provider)
-            return up.up_while_locked(platform, spec, console, source="auto", keep=True, merge=False)
+            return up.up_while_locked(
+                platform, spec, console, source="auto", keep=True, merge=False
+            )
         control_plane = True  # of the second control plane, only the load balancer was begun
 
     new_spec = _add_to_spec(spec, "control-plane" if control_plane else "worker")
@@ -74,9 +83,13 @@ def add(platform: Platform, cluster: Cluster, console: Reporter, *, control_plan
         balancer.create(platform, cluster, new_spec, console)
 
     stored = record.load(platform.provider, spec.name)
-    record.save(platform.provider, stored, replace(stored, spec=new_spec, unfinished={"add-node": new_key}))
+    record.save(
+        platform.provider, stored, replace(stored, spec=new_spec, unfinished={"add-node": new_key})
+    )
     if new_spec.control_planes > 1:
-        balancer.configure(clusters.attach(platform.provider, spec.name), new_spec, platform.provider)
+        balancer.configure(
+            clusters.attach(platform.provider, spec.name), new_spec, platform.provider
+        )
     cluster = up.up_while_locked(platform, new_spec, console, source="auto", keep=True, merge=False)
     if control_plane and new_spec.control_planes == 2 and new_spec.etcd == "stacked":
         console.say("with two control planes, etcd tolerates no failure: add a third one")
@@ -107,22 +120,25 @@ def remove(
 
     Args:
         cluster: all nodes but the removed one must be running.
-        name: the last node of its role. A dead node is not drained. After an interrupted removal, the node may be
-            missing already. If it is the second of two control planes and dead, etcd has lost its majority: the
-            remaining member then forms a new cluster with its data.
-        unbalanced: called if the load balancer is removed too, when nobody needs it any more but it still exists.
+        name: the last node of its role. A dead node is not drained. After an interrupted removal,
+            the node may be missing already. If it is the second of two control planes and dead,
+            etcd has lost its majority: the remaining member then forms a new cluster with its data.
+        unbalanced: called if the load balancer is removed too, when nobody needs it any more but it
+            still exists.
         delete_data: remove the node even if volumes or registries are on its disk.
 
     Raises:
         DataInTheWay: users have data on the node, and nothing was deleted.
         NotFound: the cluster has no such node.
         InvalidSpec: the node is not the last of its role, or the cluster cannot do without it.
-        KubedrillError: other control planes are missing, and nothing was changed; or a step failed, and another call
-            continues from there.
+        KubedrillError: other control planes are missing, and nothing was changed; or a step failed,
+            and another call continues from there.
     """
     spec = cluster.spec
     key = name.removeprefix(f"{spec.name}-")
-    cluster.require_finished(ignore=["add-node", "remove-node" if key == cluster.removing else "add-node"])
+    cluster.require_finished(
+        ignore=["add-node", "remove-node" if key == cluster.removing else "add-node"]
+    )
     if key not in spec.node_keys():
         key = cluster.node(name).name.removeprefix(f"{spec.name}-")
     removal = NodeRemoval(provider, cluster, key, _remove_from_spec(spec, key), console)
@@ -134,7 +150,9 @@ def _remove_from_spec(spec: ClusterSpec, key: str) -> ClusterSpec:
     role, _, number = key.rpartition("-")
     count = getattr(spec, _COUNTS[role]) if role in _COUNTS else 0
     if role == "control-plane" and count == 1:
-        raise InvalidSpec(f"{key} is the only control plane", todo=[f"remove all: invoke down --name {spec.name}"])
+        raise InvalidSpec(
+            f"{key} is the only control plane", todo=[f"remove all: invoke down --name {spec.name}"]
+        )
     if role == "etcd":
         raise InvalidSpec(
             f"{key} belongs to the external etcd, which keeps its size",
@@ -164,7 +182,8 @@ def _add_to_spec(spec: ClusterSpec, role: str) -> ClusterSpec:
     count = getattr(spec, _COUNTS[role])
     if count >= (MAX_WORKERS if role == "worker" else MAX_CONTROL_PLANES):
         raise InvalidSpec(
-            f"{spec.name} has {count} {'workers' if role == 'worker' else 'control planes'}, the maximum",
+            f"{spec.name} has {count} {'workers' if role == 'worker' else 'control planes'}, the "
+            "maximum",
             todo=[f"remove some first: invoke remove-node NODE --name {spec.name}"],
         )
     try:
@@ -180,6 +199,7 @@ def _add_to_spec(spec: ClusterSpec, role: str) -> ClusterSpec:
 def _validate(spec: ClusterSpec) -> ClusterSpec:
     """Return a changed spec as later commands will read it from the cluster's metadata.
 
-    This check comes before the spec is stored, because no command works on a cluster whose spec is refused.
+    This check comes before the spec is stored, because no command works on a cluster whose spec is
+    refused.
     """
     return ClusterSpec.from_json(spec.to_json())

@@ -18,8 +18,12 @@ from kubedrill.kube.network import API_PORT, Addresses
 API_ENDPOINT, POD_SUBNET = "API_ENDPOINT", "POD_SUBNET"
 _PLACEHOLDER = re.compile(r"\$\{(API_ENDPOINT|CONTROL_PLANE_\d+|POD_SUBNET(?:_V6)?)\}")
 # These patterns are for the path of a value, such as 'k8s.apiServerURLs'.
-_API_HOST = re.compile(r"(^|\.)(k8sServiceHost|apiServerURLs|KUBERNETES_SERVICE_HOST|kubernetesServiceEndpoint\.host)$")
-_API_PORT = re.compile(r"(^|\.)(k8sServicePort|KUBERNETES_SERVICE_PORT|kubernetesServiceEndpoint\.port)$")
+_API_HOST = re.compile(
+    r"(^|\.)(k8sServiceHost|apiServerURLs|KUBERNETES_SERVICE_HOST|kubernetesServiceEndpoint\.host)$"
+)
+_API_PORT = re.compile(
+    r"(^|\.)(k8sServicePort|KUBERNETES_SERVICE_PORT|kubernetesServiceEndpoint\.port)$"
+)
 _POD_SUBNET = re.compile(
     r"(^|\.)(clusterPoolIPv4PodCIDRList|ipv4NativeRoutingCIDR|podCidr|CALICO_IPV4POOL_CIDR|ipPools\.cidr)$"
 )
@@ -85,7 +89,8 @@ class AddressTranslator:
             return self._translate_port(value, path)
         if not isinstance(value, str) or not value or _ONLY_TEXT.search(path):
             return value
-        return self._translate_text(self.fill(value), path)  # a chart's own values were not filled as a file
+        # A chart's own values were not filled as a file.
+        return self._translate_text(self.fill(value), path)
 
     def _translate_port(self, port: object, path: str) -> object:
         if not str(port).isdigit() or int(str(port)) == API_PORT:
@@ -125,7 +130,9 @@ class AddressTranslator:
         if placeholder not in self.own:
             self.problems.append(f"{path}: {host} is not in this cluster")
             return word
-        self.changes.append(f"set {path} to {_describe(placeholder)}, which it names in your cluster")
+        self.changes.append(
+            f"set {path} to {_describe(placeholder)}, which it names in your cluster"
+        )
         port = f":{API_PORT}" if parts["port"] and _API_HOST.search(path) else parts["port"]
         pieces = (parts["flag"], parts["scheme"], self.own[placeholder], port, parts["path"])
         return "".join(filter(None, pieces))
@@ -154,7 +161,10 @@ def list_overrides(values: Mapping[str, Any], translated: Mapping[str, Any]) -> 
 
 
 def _extend(path: str, fields: Mapping[str, Any], key: object) -> str:
-    """Return the path of a field. The value of a container's variable goes by the variable's name."""
+    """Return the path of a field.
+
+    The value of a container's variable goes by the variable's name.
+    """
     is_variable = key == "value" and isinstance(fields.get("name"), str)
     name = fields["name"] if is_variable else key
     return f"{path}.{name}" if path else str(name)

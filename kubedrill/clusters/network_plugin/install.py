@@ -44,13 +44,18 @@ class PluginInstaller:
     changes: Sequence[str] = ()
 
     def install(self, spec: ClusterSpec, nodes: Sequence[Node], kubeconfig: str) -> None:
-        """Install the plugin. If the cluster has it, give new nodes the images that were loaded for it."""
+        """Install the plugin.
+
+        If the cluster has it, give new nodes the images that were loaded for it.
+        """
         if self.source is None:
             new_nodes = [node for node in nodes if node.name not in self.existing]
             loaded_images.spread(spec.name, nodes, new_nodes, self.console)
             return
         host_sysctls.require_protected(spec, nodes[0])
-        with self.source.fitted(spec, clusters.addresses(self.platform.provider, spec.name)) as plugin:
+        with self.source.fitted(
+            spec, clusters.addresses(self.platform.provider, spec.name)
+        ) as plugin:
             self._load_local_images(plugin, nodes)
             if plugin.chart:
                 self._run_helm(plugin, nodes[0], kubeconfig)
@@ -67,8 +72,11 @@ class PluginInstaller:
                     with self.console.step(f"read {image} from Docker"):
                         archive = open_files.enter_context(load.found(docker, image))
                 except KubedrillError as error:
-                    # Docker may have an image without all its layers, or only for another processor.
-                    self.console.say(f"Docker could not export {image}, so the nodes will pull it: {error.what}")
+                    # Docker may have an image without all its layers, or only for another
+                    # processor.
+                    self.console.say(
+                        f"Docker could not export {image}, so the nodes will pull it: {error.what}"
+                    )
                     continue
                 with self.console.step(f"loaded {image}"):
                     load.distribute(archive, nodes)
@@ -82,24 +90,41 @@ class PluginInstaller:
         environment = dict.fromkeys(rendering.OVERRIDES, "")
         environment |= {"KUBECONFIG": str(kubeconfig_file), "KUBECACHEDIR": str(plugin.directory)}
 
-        flags = [f"--namespace={plugin.namespace}", f"--timeout={_HELM_SECONDS}s", "--create-namespace"]
+        flags = [
+            f"--namespace={plugin.namespace}",
+            f"--timeout={_HELM_SECONDS}s",
+            "--create-namespace",
+        ]
         arguments = ["install", *flags, *rendering.list_arguments(chart)]
         with self.console.step(f"helm install {chart.release}"):
             if self.existing:
-                # Helm refuses a release that an interrupted `up` has begun. Without its record, it adopts the objects.
-                record = ["secret", f"--namespace={plugin.namespace}", f"--selector=owner=helm,name={chart.release}"]
+                # Helm refuses a release that an interrupted `up` has begun. Without its record, it
+                # adopts the objects.
+                record = [
+                    "secret",
+                    f"--namespace={plugin.namespace}",
+                    f"--selector=owner=helm,name={chart.release}",
+                ]
                 control_plane.run(["kubectl", "delete", *record])
             rendering.run_helm(
-                arguments, "Helm cannot install the network plugin", environment, timeout=_HELM_SECONDS + 30
+                arguments,
+                "Helm cannot install the network plugin",
+                environment,
+                timeout=_HELM_SECONDS + 30,
             )
 
     def _apply(self, plugin: FittedPlugin, control_plane: Node) -> None:
-        # Without --server-side, kubectl copies each object into an annotation, for which CRDs are too large.
+        # Without --server-side, kubectl copies each object into an annotation, for which CRDs are
+        # too large.
         command = ["kubectl", "apply", "--server-side", "--force-conflicts", "--filename=-"]
         manifest = "\n".join(map(json.dumps, plugin.objects))
-        with self.console.step(f"applied the network plugin's {several(len(plugin.objects), 'object')}"):
+        with self.console.step(
+            f"applied the network plugin's {several(len(plugin.objects), 'object')}"
+        ):
             result = until(
-                lambda: control_plane.run(command, stdin=manifest, check=False, show=False, timeout=300),
+                lambda: control_plane.run(
+                    command, stdin=manifest, check=False, show=False, timeout=300
+                ),
                 lambda attempt: (_UNKNOWN_KIND not in attempt.stderr, attempt.stderr.strip()),
                 within=_CRD_SECONDS,
                 every=2,
@@ -108,7 +133,9 @@ class PluginInstaller:
             if result.status:
                 evidence = result.stderr.splitlines()[:10]
                 todo = ["correct the manifests, and create the cluster again"]
-                raise KubedrillError("the API refuses objects of the network plugin", evidence=evidence, todo=todo)
+                raise KubedrillError(
+                    "the API refuses objects of the network plugin", evidence=evidence, todo=todo
+                )
 
 
 def prepare(
@@ -119,7 +146,10 @@ def prepare(
     *,
     is_installed: bool,
 ) -> PluginInstaller:
-    """Return the installer of a cluster's plugin, and say what it will change. Raise if it cannot be used."""
+    """Return the installer of a cluster's plugin, and say what it will change.
+
+    Raise if it cannot be used.
+    """
     assert isinstance(spec.network, NetworkPlugin)
     if is_installed:
         return PluginInstaller(platform, console, None, existing)

@@ -14,7 +14,11 @@ from typing import Any
 from kubedrill.application import charts, files, objects, parsing, rendering
 from kubedrill.application.files import ManifestFile
 from kubedrill.application.rendering import HelmChart
-from kubedrill.clusters.network_plugin.addresses import API_ENDPOINT, AddressTranslator, list_overrides
+from kubedrill.clusters.network_plugin.addresses import (
+    API_ENDPOINT,
+    AddressTranslator,
+    list_overrides,
+)
 from kubedrill.config import config_file, patches
 from kubedrill.config.network_plugin import HOW_TO_INSTALL, NetworkPlugin
 from kubedrill.config.spec import ClusterSpec
@@ -32,7 +36,8 @@ _PREFIX = "kubedrill-network-"
 _UNEXAMINED_KINDS = ("CustomResourceDefinition", "Secret")
 _MOST_PROBLEMS = 10
 _USE_PLACEHOLDERS = (
-    "for the API, write ${API_ENDPOINT} if yours is a load balancer, or ${CONTROL_PLANE_1} if it is one node",
+    "for the API, write ${API_ENDPOINT} if yours is a load balancer, "
+    "or ${CONTROL_PLANE_1} if it is one node",
     "remove any other server; with a chart, a further file of values can override it",
 )
 
@@ -55,22 +60,33 @@ class FittedPlugin:
 
 
 class PluginSource:
-    """The user's plugin on this machine. A chart from a repository or a registry is downloaded once."""
+    """The user's plugin on this machine.
+
+    A chart from a repository or a registry is downloaded once.
+    """
 
     def __init__(self, plugin: NetworkPlugin) -> None:
         if not plugin.chart and not plugin.manifests:
-            raise InvalidSpec("network needs a chart or manifests", todo=[f"write: {HOW_TO_INSTALL}"])
+            raise InvalidSpec(
+                "network needs a chart or manifests", todo=[f"write: {HOW_TO_INSTALL}"]
+            )
         self._plugin = plugin
         is_remote = plugin.chart and not plugin.is_chart_local
         self._archive = _pull_chart(plugin) if is_remote else b""
 
     def check(self, spec: ClusterSpec) -> Sequence[str]:
-        """Raise if a new cluster could not get the plugin. Return the values that it would get otherwise."""
+        """Raise if a new cluster could not get the plugin.
+
+        Return the values that it would get otherwise.
+        """
         with self.fitted(spec, _STAND_IN) as plugin:
             if not any(map(plugins.is_sign_of_plugin, plugin.objects)):
                 raise InvalidSpec(
-                    "network: this is no network plugin, since no DaemonSet of it mounts /etc/cni/net.d",
-                    todo=["if it is one all the same, write `network: none`, and install it yourself"],
+                    "network: this is no network plugin, "
+                    "since no DaemonSet of it mounts /etc/cni/net.d",
+                    todo=[
+                        "if it is one all the same, write `network: none`, and install it yourself"
+                    ],
                 )
             return plugin.changes
 
@@ -91,19 +107,29 @@ class PluginSource:
             else:
                 chart = self._fit_chart(translator, spec, directory)
                 items = _render(chart, namespace, translator)
-            yield FittedPlugin(chart, namespace, items, list(dict.fromkeys(translator.changes)), directory)
+            yield FittedPlugin(
+                chart, namespace, items, list(dict.fromkeys(translator.changes)), directory
+            )
 
     def _fit_manifests(self, translator: AddressTranslator) -> Sequence[Object]:
         try:
             written = files.read(self._plugin.manifests, lambda _: None)
         except InvalidSpec as error:  # its advice names the flags of other commands
             todo = [f"correct the file; if it belongs to a chart, write: {HOW_TO_INSTALL}"]
-            raise InvalidSpec(f"network: {error.what}", evidence=error.evidence, todo=todo) from None
-        filled = [ManifestFile(manifest.name, translator.fill(manifest.text)) for manifest in written]
+            raise InvalidSpec(
+                f"network: {error.what}", evidence=error.evidence, todo=todo
+            ) from None
+        filled = [
+            ManifestFile(manifest.name, translator.fill(manifest.text)) for manifest in written
+        ]
         return _translate_objects(translator, objects.install(filled, "").objects)
 
-    def _fit_chart(self, translator: AddressTranslator, spec: ClusterSpec, directory: Path) -> HelmChart:
-        """Return the chart with the user's files of values, and with a last one that replaces addresses."""
+    def _fit_chart(
+        self, translator: AddressTranslator, spec: ClusterSpec, directory: Path
+    ) -> HelmChart:
+        """Return the chart with the user's files of values,
+        and with a last one that replaces addresses.
+        """
 
         def write(name: str, content: bytes) -> str:
             (directory / name).write_bytes(content)
@@ -111,7 +137,9 @@ class PluginSource:
 
         path = write("chart.tgz", self._archive) if self._archive else self._plugin.chart
         is_number = spec.kubernetes[:1].isdigit()
-        (chart,) = charts.of_flags(path, kubernetes=spec.kubernetes if is_number else "", release=self._plugin.release)
+        (chart,) = charts.of_flags(
+            path, kubernetes=spec.kubernetes if is_number else "", release=self._plugin.release
+        )
         chart = rendering.identify(chart)
         _require_version(self._plugin, chart)
 
@@ -129,8 +157,14 @@ class PluginSource:
 
 
 def _require_version(plugin: NetworkPlugin, chart: HelmChart) -> None:
-    """Raise if a chart on this machine is not the version that the user names. Helm would ignore that."""
-    wanted, found = plugin.version.removeprefix("v"), chart.versions[0].removeprefix("v") if chart.versions else ""
+    """Raise if a chart on this machine is not the version that the user names.
+
+    Helm would ignore that.
+    """
+    wanted, found = (
+        plugin.version.removeprefix("v"),
+        chart.versions[0].removeprefix("v") if chart.versions else "",
+    )
     if plugin.is_chart_local and wanted and wanted != found:
         what = f"network: the chart {plugin.chart} has the version {found}, and not {wanted}"
         raise InvalidSpec(what, todo=["leave out `version`"])
@@ -141,15 +175,23 @@ def _pull_chart(plugin: NetworkPlugin) -> bytes:
         flags = {"repo": plugin.repository, "version": plugin.version, "destination": directory}
         arguments = [f"--{name}={value}" for name, value in flags.items() if value]
         try:
-            rendering.run_helm(["pull", *arguments, "--", plugin.chart], f"Helm cannot get the chart {plugin.chart}")
+            rendering.run_helm(
+                ["pull", *arguments, "--", plugin.chart],
+                f"Helm cannot get the chart {plugin.chart}",
+            )
         except InvalidSpec as error:
-            todo = ["name a directory, an oci:// reference, or a chart with the URL of its `repository`"]
+            todo = [
+                "name a directory, an oci:// reference, or a chart with the URL of its `repository`"
+            ]
             raise InvalidSpec(error.what, evidence=error.evidence, todo=todo) from None
         return next(Path(directory).glob("*.tgz")).read_bytes()
 
 
 def _render(chart: HelmChart, namespace: str, translator: AddressTranslator) -> Sequence[Object]:
-    """Return the objects of a chart. Raise if its templates have addresses, which no value can replace."""
+    """Return the objects of a chart.
+
+    Raise if its templates have addresses, which no value can replace.
+    """
     cluster_info = _make_cluster_info(translator.own[API_ENDPOINT])
     text = rendering.render_chart(chart, namespace, [cluster_info])
     rendered = objects.objects(files.split_chart(chart, text))
@@ -161,7 +203,9 @@ def _read_text(name: str) -> str:
     try:
         return config_file.decoded(Path(name).read_bytes(), name)
     except OSError as error:
-        raise InvalidSpec(f"network: cannot read {name}: {error.strerror}", todo=[_CORRECT]) from error
+        raise InvalidSpec(
+            f"network: cannot read {name}: {error.strerror}", todo=[_CORRECT]
+        ) from error
 
 
 def _parse_values(name: str, text: str) -> Mapping[str, Any]:
@@ -169,7 +213,10 @@ def _parse_values(name: str, text: str) -> Mapping[str, Any]:
         documents = parsing.parse(text)
     except parsing.Unreadable as error:
         evidence = [f"line {error.line}: {error}"]
-        todo = ["if it is a template, save the result: helm get values RELEASE --namespace NAMESPACE --output yaml"]
+        todo = [
+            "if it is a template, save the result: "
+            "helm get values RELEASE --namespace NAMESPACE --output yaml"
+        ]
         raise InvalidSpec(f"network: {name} is not YAML", evidence=evidence, todo=todo) from None
     values: Any = {}
     for document in documents:
@@ -183,7 +230,9 @@ def _translate_objects(translator: AddressTranslator, items: Sequence[Object]) -
     translated = []
     for item in items:
         title = f"{item['kind']}/{item['metadata'].get('name', '')}"
-        translated.append(item if item["kind"] in _UNEXAMINED_KINDS else translator.translate(item, title))
+        translated.append(
+            item if item["kind"] in _UNEXAMINED_KINDS else translator.translate(item, title)
+        )
     _require_no_problems(translator)
     return translated
 
@@ -191,7 +240,8 @@ def _translate_objects(translator: AddressTranslator, items: Sequence[Object]) -
 def _require_no_problems(translator: AddressTranslator) -> None:
     if translator.problems:
         raise InvalidSpec(
-            "the network plugin names an address that the cluster does not have; nothing was created",
+            "the network plugin names an address that the cluster does not have; "
+            "nothing was created",
             evidence=list(dict.fromkeys(translator.problems))[:_MOST_PROBLEMS],
             todo=_USE_PLACEHOLDERS,
         )

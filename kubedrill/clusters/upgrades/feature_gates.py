@@ -1,6 +1,8 @@
-"""Find feature gates of a cluster that another Kubernetes version refuses, by asking that version's own programs.
+"""Find feature gates of a cluster that another Kubernetes version refuses,
+by asking that version's own programs.
 
-A program ends at its start if it gets a gate that it does not know, or one that is locked to another value.
+A program ends at its start if it gets a gate that it does not know, or one that is locked to
+another value.
 """
 
 from __future__ import annotations
@@ -30,16 +32,18 @@ _STATIC = {
     "controllerManager": "kube-controller-manager",
     "scheduler": "kube-scheduler",
 }
-# Programs by their name in the spec's extra_args. The gates of kube-proxy are a field of its configuration.
+# Programs by their name in the spec's extra_args. The gates of kube-proxy are a field of its
+# configuration.
 _OF_SPEC = {
     "apiserver": "kube-apiserver",
     "controllerManager": "kube-controller-manager",
     "scheduler": "kube-scheduler",
     "kubelet": "kubelet",
 }
-# Arguments: the directory of an image store, then 'PROGRAM GATE=VALUE' for each question. No program starts its real
-# work. Three print their version, which they do after they have set the gates. The kubelet sets the gates before it
-# notices that its configuration is missing. kube-proxy only writes its defaults, and kubeadm only lists images.
+# Arguments: the directory of an image store, then 'PROGRAM GATE=VALUE' for each question. No
+# program starts its real work. Three print their version, which they do after they have set the
+# gates. The kubelet sets the gates before it notices that its configuration is missing. kube-proxy
+# only writes its defaults, and kubeadm only lists images.
 ASK = r"""
 root=$1; shift
 for question in "$@"; do
@@ -55,7 +59,7 @@ for question in "$@"; do
     [ $? -lt 126 ] || { echo "$program does not run: $said"; exit 1; }
     echo "$question: $(echo "$said" | grep -oE '(unrecognized|cannot set) feature.gate[^"]*' | head -n 1)"
 done
-"""
+"""  # noqa: E501
 
 
 @dataclass(frozen=True)
@@ -83,11 +87,13 @@ class Setting:
 
 
 def require_known_gates(docker: Docker, built: Built, cluster: Cluster, again: str) -> ClusterSpec:
-    """Raise if another Kubernetes version would refuse feature gates of a cluster. Nothing is changed.
+    """Raise if another Kubernetes version would refuse feature gates of a cluster.
+
+    Nothing is changed.
 
     Returns:
-        The cluster's recorded settings without refused gates. A gate that the user removed from the cluster is still
-        recorded.
+        The cluster's recorded settings without refused gates. A gate that the user removed from the
+        cluster is still recorded.
 
     Raises:
         InvalidSpec: the other version refuses a gate. The error says how to remove it.
@@ -101,7 +107,8 @@ def require_known_gates(docker: Docker, built: Built, cluster: Cluster, again: s
         name = cluster.spec.name
         gates = ", ".join(sorted({each.gate for each in bad}))
         raise InvalidSpec(
-            f"Kubernetes {built.store.kubernetes} refuses feature gates that {name} sets: {gates}; nothing was changed",
+            f"Kubernetes {built.store.kubernetes} refuses feature gates that {name} sets: {gates}; "
+            "nothing was changed",
             evidence=[f"{each}: {refusals[each.question]}" for each in bad],
             todo=[*ways_out(bad, name), f"then: {again}"],
         )
@@ -113,13 +120,20 @@ def live(first: Node, nodes: Iterable[Node]) -> list[Setting]:
     get = ["kubectl", "--namespace", "kube-system", "get", "configmap", *CONFIG_MAPS]
     said = first.run([*get, "--ignore-not-found", "-o", "json"], timeout=60, show=False).stdout
     items = json.loads(said)["items"] if said.strip() else []
-    found = [each for item in items for each in of_config_map(item["metadata"]["name"], item.get("data") or {})]
+    found = [
+        each
+        for item in items
+        for each in of_config_map(item["metadata"]["name"], item.get("data") or {})
+    ]
     for node in nodes:
         flags = node.run(["cat", KUBELET_FLAGS], check=False, show=False).stdout
         for value in re.findall(rf"--{_FLAG}=([^\s\"']*)", flags):
             found += _flag("kubelet", value, KUBELET_FLAGS, node)
         if node.role == "etcd":  # on all other nodes, kubeadm writes this file again
-            config = yaml.safe_load(node.run(["cat", external_etcd.KUBELET_CONFIG], show=False).stdout) or {}
+            config = (
+                yaml.safe_load(node.run(["cat", external_etcd.KUBELET_CONFIG], show=False).stdout)
+                or {}
+            )
             found += _field("kubelet", config, external_etcd.KUBELET_CONFIG, node)
     return found
 
@@ -142,9 +156,15 @@ def of_config_map(name: str, data: Mapping[str, str]) -> list[Setting]:
 def recorded(spec: ClusterSpec) -> list[Setting]:
     """Return the feature gates in the recorded settings of a cluster."""
     values = {name: str(on).lower() for name, on in spec.feature_gates.items()}
-    found = [Setting(program, gate, value) for program in _OF_SPEC.values() for gate, value in values.items()]
+    found = [
+        Setting(program, gate, value)
+        for program in _OF_SPEC.values()
+        for gate, value in values.items()
+    ]
     for component, program in _OF_SPEC.items():
-        found += _flag(program, ",".join(as_list(spec.extra_args.get(component, {}).get(_FLAG, ""))))
+        found += _flag(
+            program, ",".join(as_list(spec.extra_args.get(component, {}).get(_FLAG, "")))
+        )
     return found
 
 
@@ -165,7 +185,8 @@ def refused(docker: Docker, built: Built, settings: Iterable[Setting]) -> dict[s
     )
     if said.status != 0:
         raise KubedrillError(
-            f"cannot read the feature gates of Kubernetes {built.store.kubernetes}; nothing was changed",
+            f"cannot read the feature gates of Kubernetes {built.store.kubernetes}; "
+            "nothing was changed",
             evidence=said.output.splitlines()[-5:],
             todo=["run the same command again"],
         )
@@ -174,17 +195,27 @@ def refused(docker: Docker, built: Built, settings: Iterable[Setting]) -> dict[s
 
 
 def ways_out(bad: Sequence[Setting], cluster: str) -> list[str]:
-    """Return commands that remove feature gates from a cluster's ConfigMaps and from files of its nodes."""
+    """Return commands that remove feature gates from a cluster's ConfigMaps and from
+    files of its nodes.
+    """
     # One expression for both YAML (GATE: true) and flags (GATE=true,).
-    edit = f"sed -E 's/\\b(kube:)?({'|'.join(sorted({each.gate for each in bad}))})(=|: )(true|false),?//g'"
+    edit = (
+        f"sed -E 's/\\b(kube:)?({'|'.join(sorted({each.gate for each in bad}))})(=|: "
+        ")(true|false),?//g'"
+    )
     todo = []
     maps = [name for name in CONFIG_MAPS if any(each.place == name for each in bad)]
     if maps:
         get = f"kubectl -n kube-system get configmap {' '.join(maps)} -o yaml"
-        line = f'invoke exec control-plane-1 "{get} | {edit} | kubectl replace -f -" --name {cluster}'
+        line = (
+            f'invoke exec control-plane-1 "{get} | {edit} | kubectl replace -f -" --name {cluster}'
+        )
         todo.append(f"remove them from the cluster's configuration: {line}")
     for node, place in sorted({(each.node.name, each.place) for each in bad if each.node}):
-        todo.append(f'remove them from {place} of {node}: invoke exec {node} "{edit} -i {place}" --name {cluster}')
+        todo.append(
+            f"remove them from {place} of {node}: "
+            f'invoke exec {node} "{edit} -i {place}" --name {cluster}'
+        )
     return todo
 
 
@@ -194,7 +225,9 @@ def without(spec: ClusterSpec, refusals: Mapping[str, str]) -> ClusterSpec:
     arguments = {component: dict(flags) for component, flags in spec.extra_args.items()}
     for flags in arguments.values():
         if _FLAG in flags:
-            kept = [each for each in _flag("", ",".join(as_list(flags[_FLAG]))) if each.gate not in bad]
+            kept = [
+                each for each in _flag("", ",".join(as_list(flags[_FLAG]))) if each.gate not in bad
+            ]
             flags[_FLAG] = ",".join(f"{each.gate}={each.value}" for each in kept)
     gates = {gate: on for gate, on in spec.feature_gates.items() if gate not in bad}
     return spec.model_copy(update={"feature_gates": gates, "extra_args": arguments})
@@ -202,7 +235,11 @@ def without(spec: ClusterSpec, refusals: Mapping[str, str]) -> ClusterSpec:
 
 def _flag(program: str, value: str, place: str = "", node: Node | None = None) -> list[Setting]:
     """Return the gates in the value of a flag: 'A=true,kube:B=false'."""
-    pairs = [pair.strip().removeprefix("kube:").partition("=") for pair in value.split(",") if "=" in pair]
+    pairs = [
+        pair.strip().removeprefix("kube:").partition("=")
+        for pair in value.split(",")
+        if "=" in pair
+    ]
     return [Setting(program, gate, on, place, node) for gate, _, on in pairs]
 
 

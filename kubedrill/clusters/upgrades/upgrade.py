@@ -1,12 +1,13 @@
 """Upgrade a running cluster to the next Kubernetes minor version: `invoke upgrade`.
 
-The order is that of https://kubernetes.io/docs/tasks/administer-cluster/kubeadm/kubeadm-upgrade/: control planes first,
-then workers. A control plane gets no new connections from the load balancer during its upgrade. On each node, kubeadm
-upgrades the files that it wrote; then the node is drained, gets its new kubelet, and takes pods again. Nodes of an
-external etcd come last, and only get a new kubelet.
+The order is that of https://kubernetes.io/docs/tasks/administer-cluster/kubeadm/kubeadm-upgrade/:
+control planes first, then workers. A control plane gets no new connections from the load balancer
+during its upgrade. On each node, kubeadm upgrades the files that it wrote; then the node is
+drained, gets its new kubelet, and takes pods again. Nodes of an external etcd come last, and only
+get a new kubelet.
 
-Each node shows how far its upgrade has come, so the same command continues an interrupted upgrade. If a kubeadm of the
-interrupted run is still running in a node, the upgrade first waits for its end.
+Each node shows how far its upgrade has come, so the same command continues an interrupted upgrade.
+If a kubeadm of the interrupted run is still running in a node, the upgrade first waits for its end.
 """
 
 from __future__ import annotations
@@ -53,7 +54,8 @@ from kubedrill.terminal.console import Reporter
 
 # Marker file in a node: kubeadm has finished its part for that version.
 DONE = "/var/lib/kubedrill/kubeadm-of-{version}"
-# Disruption budget that keeps one pod of CoreDNS during drains. Without it, both go at once if they share a node.
+# Disruption budget that keeps one pod of CoreDNS during drains. Without it, both go at once if they
+# share a node.
 BUDGET = "kubedrill-upgrade"
 # Seconds. Limits, not expectations: kubeadm gives each static pod five minutes.
 _KUBEADM = 1500
@@ -66,17 +68,22 @@ def target_version(there: str, to: str) -> str:
     """Return the Kubernetes version that a cluster is to be upgraded to.
 
     Returns:
-        '1.37', or '1.34.3' (see versions.parse_wanted). Its minor version may be that which the cluster has already.
+        '1.37', or '1.34.3' (see versions.parse_wanted). Its minor version may be that which the
+        cluster has already.
     """
     try:
         wanted = versions.parse_wanted(to)
     except ValueError as error:
-        raise InvalidSpec(f"{error}; nothing was changed", todo=["write: invoke upgrade --to 1.37"]) from None
+        raise InvalidSpec(
+            f"{error}; nothing was changed", todo=["write: invoke upgrade --to 1.37"]
+        ) from None
     now = versions.minor_of(there)
     if versions.number(wanted) < versions.number(there)[: len(versions.number(wanted))]:
         raise InvalidSpec(
             f"cannot downgrade from Kubernetes {there} to {to}",
-            evidence=["kubeadm upgrades to the same or the next minor version; nothing was changed"],
+            evidence=[
+                "kubeadm upgrades to the same or the next minor version; nothing was changed"
+            ],
             todo=["restore a checkpoint from before the upgrade: invoke restore NAME"],
         )
     if not any(versions.covers(version, wanted) for version in (now, versions.next_minor(now))):
@@ -101,14 +108,16 @@ def upgrade(
     """Upgrade a cluster to another Kubernetes version, or continue an interrupted upgrade.
 
     Args:
-        stay: labels of pods that no drain evicts, for kubectl's --pod-selector with '!=': 'app!=probe'.
+        stay: labels of pods that no drain evicts, for kubectl's --pod-selector with '!=':
+            'app!=probe'.
         delete_data: drain nodes even if pods have files in emptyDir volumes.
 
     Raises:
         DataInTheWay: pods have such files, and nothing was deleted.
-        InvalidSpec: the version is not the next one, or does not suit the cluster's etcd or feature gates.
-            Nothing was changed.
-        KubedrillError: the cluster is not ready for the upgrade, and nothing was changed; or a step failed.
+        InvalidSpec: the version is not the next one, or does not suit the cluster's etcd or feature
+            gates. Nothing was changed.
+        KubedrillError: the cluster is not ready for the upgrade, and nothing was changed; or a step
+            failed.
     """
     name = cluster.spec.name
     if not cluster.spec.kind.upgrades:
@@ -133,7 +142,9 @@ def upgrade(
     for warning in versions.warn_if_untested(wanted):
         console.say(warning)
     command = f"invoke upgrade --to {wanted} --name {name}"
-    steps = _Steps(cluster, console, stay, f"{command} {node_data.FLAG}" if delete_data else command)
+    steps = _Steps(
+        cluster, console, stay, f"{command} {node_data.FLAG}" if delete_data else command
+    )
     steps.need_ready()
     upgrade_parts.require_etcd_serves(cluster, wanted)
     upgrade_parts.require_etcd_in_place(cluster)
@@ -152,21 +163,33 @@ def upgrade(
     upgrade_parts.require_official(cluster, built, steps.command)
     spec = feature_gates.require_known_gates(platform.docker, built, cluster, steps.command)
     steps.need_drainable(bundle.version)
-    todo = ["to keep the files, copy them with `kubectl cp`, or give the pods a PersistentVolumeClaim"]
+    todo = [
+        "to keep the files, copy them with `kubectl cp`, or give the pods a PersistentVolumeClaim"
+    ]
     found = steps.evicted_data(bundle.version)
-    node_data.require_allowed(found, "draining the nodes", command, console, allowed=delete_data, todo=todo)
+    node_data.require_allowed(
+        found, "draining the nodes", command, console, allowed=delete_data, todo=todo
+    )
     change = f"upgrade {name} from Kubernetes {there} to {bundle.version}, node by node"
     dry_run.stop_before_change(change)
     upgrading = {**before.unfinished, "upgrade": versions.parse(bundle.version)}
     half = record.save(platform.provider, before, replace(before, unfinished=upgrading))
     if lagging := [key for key, settings in spec.nodes.items() if settings.kubernetes]:
-        console.say(f"{', '.join(lagging)} will have Kubernetes {bundle.version}, too, instead of its own version")
-        nodes = {key: settings.model_copy(update={"kubernetes": ""}) for key, settings in spec.nodes.items()}
+        console.say(
+            f"{', '.join(lagging)} will have Kubernetes {bundle.version}, too, "
+            "instead of its own version"
+        )
+        nodes = {
+            key: settings.model_copy(update={"kubernetes": ""})
+            for key, settings in spec.nodes.items()
+        }
         spec = spec.model_copy(update={"nodes": nodes})
     # The new version is the user's choice, and no substitute for that of a file.
     spec = spec.model_copy(update={"imported": spec.imported.model_copy(update={"kubernetes": ""})})
     steps.run(bundle, done)
-    whole = replace(half, spec=spec.with_version(bundle.version), parts=upgrade_parts.after(half.parts, built))
+    whole = replace(
+        half, spec=spec.with_version(bundle.version), parts=upgrade_parts.after(half.parts, built)
+    )
     record.save(platform.provider, half, whole.ended("upgrade"))
     upgraded = clusters.attach(platform.provider, name)
     lifecycle.wait_until_whole(upgraded, console, [], 0)
@@ -174,7 +197,10 @@ def upgrade(
 
 
 def _newest_official(minor: str, there: str) -> str:
-    """Return the newest patch version at the official sites. A build would take the one that is built."""
+    """Return the newest patch version at the official sites.
+
+    A build would take the one that is built.
+    """
     return (official_packages.newest_patch(minor) or there).removeprefix("v")
 
 
@@ -192,8 +218,14 @@ class _Steps:
         members = of_role(cluster.nodes, "etcd")
         self._etcd = EtcdNodes(cluster.spec.name, members, len(cluster.spec.etcd_keys()), console)
         self._api = Kube(cluster.admin_conf(), timeout=cluster.limit(5))
-        self._flags = ["--ignore-daemonsets", "--delete-emptydir-data", *([f"--pod-selector={stay}"] if stay else [])]
-        self._kubelets = Kubelets(self._api, self._first, console, self._flags, command, cluster.slow)
+        self._flags = [
+            "--ignore-daemonsets",
+            "--delete-emptydir-data",
+            *([f"--pod-selector={stay}"] if stay else []),
+        ]
+        self._kubelets = Kubelets(
+            self._api, self._first, console, self._flags, command, cluster.slow
+        )
         self._serves = cluster.limit(SERVES)
 
     def need_ready(self) -> None:
@@ -225,7 +257,11 @@ class _Steps:
         missing = len(wanted) != len(self._cluster.spec.node_keys())
         # A half-upgraded cluster takes no new nodes.
         plugin = status.plugin_missing(self._cluster.spec, seen.values())
-        way = "restore a checkpoint: invoke restore NAME" if self._cluster.upgrading else "create them: invoke up"
+        way = (
+            "restore a checkpoint: invoke restore NAME"
+            if self._cluster.upgrading
+            else "create them: invoke up"
+        )
         if unready or missing:
             raise KubedrillError(
                 f"{name} is not ready for an upgrade; nothing was changed",
@@ -238,8 +274,12 @@ class _Steps:
         self._etcd.need_healthy()
 
     def need_drainable(self, version: str) -> None:
-        """Raise if a node that needs the new version cannot be drained. Called before anything is changed."""
-        if self._cluster.upgrading:  # an interrupted run may have left it, and a pod with two cannot be evicted
+        """Raise if a node that needs the new version cannot be drained.
+
+        Called before anything is changed.
+        """
+        # An interrupted run may have left it, and a pod with two cannot be evicted.
+        if self._cluster.upgrading:
             dry_run.stop_before_change(f"continue the interrupted upgrade to Kubernetes {version}")
             drain.unprotect_dns(self._first, BUDGET)
         drain.require_new_pods(self._first, self._api, self.command)
@@ -249,11 +289,17 @@ class _Steps:
 
     def evicted_data(self, version: str) -> list[node_data.Data]:
         """Return the emptyDir volumes with files on the nodes that have yet to be drained."""
-        nodes = [node for node in self._to_drain if self._kubelets.node(node.name).version != version]
+        nodes = [
+            node for node in self._to_drain if self._kubelets.node(node.name).version != version
+        ]
         if not nodes:
             return []
         survey = node_data.Survey.of(self._cluster.nodes, self._cluster.slow)
-        return [data for node in nodes for data in node_data.existing(node, list(survey.empty_dirs(node.name)))]
+        return [
+            data
+            for node in nodes
+            for data in node_data.existing(node, list(survey.empty_dirs(node.name)))
+        ]
 
     def run(self, bundle: Bundle, done: Callable[[Node], None]) -> None:
         """Copy the new version to all nodes, then upgrade them one after another."""
@@ -263,7 +309,9 @@ class _Steps:
                 with self._console.step(f"{node.name}: kubeadm {bundle.version} and its images"):
                     carry_images(node, bundle, directory)
                     bundle.install(node, "kubeadm")
-        own_dns = kubeadm_config.has_own_dns(self._first.run(endpoint.READ, timeout=60, show=False).stdout)
+        own_dns = kubeadm_config.has_own_dns(
+            self._first.run(endpoint.READ, timeout=60, show=False).stdout
+        )
         if self._to_drain:
             drain.protect_dns(self._first, BUDGET)
         addon_manager.pause(self._cluster)
@@ -276,7 +324,9 @@ class _Steps:
                     node.write([File(mark, "")])
                 self._kubelets.upgrade(node, bundle, alone=not self._to_drain)
             done(node)
-        self._etcd.upgrade(bundle.version, lambda node: bundle.install(node, "kubeadm", "kubelet", "kubectl"))
+        self._etcd.upgrade(
+            bundle.version, lambda node: bundle.install(node, "kubeadm", "kubelet", "kubectl")
+        )
         addon_manager.resume(self._cluster, self._console.say)
         if self._to_drain:
             drain.unprotect_dns(self._first, BUDGET)
@@ -299,27 +349,44 @@ class _Steps:
                 self._console.say(f"  {line}")
             if own_dns:
                 self._console.say(
-                    "  but CoreDNS and etcd keep their versions; etcd is restarted, with renewed certificates"
+                    "  but CoreDNS and etcd keep their versions; "
+                    "etcd is restarted, with renewed certificates"
                 )
             with self._console.step(f"{node.name}: kubeadm upgrade apply {version}"):
                 self._run_kubeadm(node, "apply", "--yes")
         if plane:
             until_api_serves(node, self._serves)
         if node is self._planes[-1]:  # kubeadm upgrades add-ons with the last control plane
-            missing = MissingPods(self._api, self._cluster.spec.name, names(self._nodes), ["kube-system"])
+            missing = MissingPods(
+                self._api, self._cluster.spec.name, names(self._nodes), ["kube-system"]
+            )
             if self._cluster.spec.has_kube_proxy:
                 with self._console.step(f"kube-proxy {version} on every node"):
-                    missing.until_rolled_out(self._first, "daemonset", "kube-proxy", within=self._serves)
+                    missing.until_rolled_out(
+                        self._first, "daemonset", "kube-proxy", within=self._serves
+                    )
             missing.until_rolled_out(self._first, "deployment", "coredns", within=self._serves)
 
     def _run_kubeadm(self, node: Node, *words: str) -> Result:
-        argv = ["kubeadm", "upgrade", words[0], "--config", kubeadm_config.UPGRADE_CONFIG, *words[1:]]
+        argv = [
+            "kubeadm",
+            "upgrade",
+            words[0],
+            "--config",
+            kubeadm_config.UPGRADE_CONFIG,
+            *words[1:],
+        ]
         restarts = node.role == "control-plane" and words[0] != "plan"
         if restarts:
             node.run(etcd.FOLLOW)
         try:
             return run_kubeadm(
-                node, argv, self._console, timeout=_KUBEADM, part=f"-{words[0]}", then=f"then continue: {self.command}"
+                node,
+                argv,
+                self._console,
+                timeout=_KUBEADM,
+                part=f"-{words[0]}",
+                then=f"then continue: {self.command}",
             )
         finally:
             if restarts:
@@ -327,7 +394,10 @@ class _Steps:
 
     @contextlib.contextmanager
     def _out_of_balancer(self, node: Node) -> Iterator[None]:
-        """Keep new connections away from a control plane. Afterwards, its own /readyz decides again."""
+        """Keep new connections away from a control plane.
+
+        Afterwards, its own /readyz decides again.
+        """
         self._balance(node, "drain")
         try:
             yield
@@ -340,8 +410,13 @@ class _Steps:
 
 
 def carry_images(node: Node, bundle: Bundle, directory: Path) -> None:
-    """Copy the images that a node's role needs to the node. `directory` keeps their archives for the next node."""
-    listed = node.run(["ctr", "--namespace", "k8s.io", "images", "list", "--quiet"], timeout=60, show=False)
+    """Copy the images that a node's role needs to the node.
+
+    `directory` keeps their archives for the next node.
+    """
+    listed = node.run(
+        ["ctr", "--namespace", "k8s.io", "images", "list", "--quiet"], timeout=60, show=False
+    )
     there = set(listed.stdout.split())
     for name in bundle.names():
         if name in there or (node.role == "worker" and _of_control_plane(name)):
@@ -353,8 +428,14 @@ def carry_images(node: Node, bundle: Bundle, directory: Path) -> None:
 
 
 def planned(output: str) -> list[str]:
-    """Return the changes that `kubeadm upgrade plan` announces: its tables, without the lines around them."""
-    return [line.rstrip() for line in output.splitlines() if re.match(r"(COMPONENT|kube[a-z-]+|CoreDNS|etcd)  ", line)]
+    """Return the changes that `kubeadm upgrade plan` announces: its tables,
+    without the lines around them.
+    """
+    return [
+        line.rstrip()
+        for line in output.splitlines()
+        if re.match(r"(COMPONENT|kube[a-z-]+|CoreDNS|etcd)  ", line)
+    ]
 
 
 def _of_control_plane(image: str) -> bool:

@@ -1,8 +1,9 @@
-"""Upgrade the kubelets of an external etcd, one member after another, so that etcd keeps its quorum.
+"""Upgrade the kubelets of an external etcd, one member after another,
+so that etcd keeps its quorum.
 
-kubeadm does not know these hosts, and no API server gives orders to their kubelets. A kubelet of another version
-may restart its static pods (see upgrade.py), and with them the member of etcd, which is away for a moment. etcd itself
-keeps its version.
+kubeadm does not know these hosts, and no API server gives orders to their kubelets. A kubelet of
+another version may restart its static pods (see upgrade.py), and with them the member of etcd,
+which is away for a moment. etcd itself keeps its version.
 """
 
 from __future__ import annotations
@@ -29,7 +30,8 @@ LOOK = f"crictl ps --quiet --name etcd; {ETCDCTL} endpoint health --cluster --co
 _SERVES = 180
 # An interrupted upgrade may have left a member that is just starting.
 _HEALTHY = 30
-# A kubelet checks its static pods as soon as it has started; the rest is a margin for slow machines.
+# A kubelet checks its static pods as soon as it has started; the rest is a margin for slow
+# machines.
 _LOOKS = 10
 
 
@@ -47,7 +49,10 @@ class EtcdNodes:
     console: Reporter
 
     def need_healthy(self) -> None:
-        """Raise unless all members serve. The upgrade takes one member away at a time, so the others are needed."""
+        """Raise unless all members serve.
+
+        The upgrade takes one member away at a time, so the others are needed.
+        """
         if not self.members:
             return
         try:
@@ -65,12 +70,15 @@ class EtcdNodes:
         """Upgrade the nodes one after another. Skip those that have the version already.
 
         Raises:
-            TimedOut: a member does not serve after its upgrade. The nodes after it were not changed.
+            TimedOut: a member does not serve after its upgrade. The nodes after it were not
+                changed.
         """
         mark = DONE.format(version=version)
         for node in self.nodes:
             if not has_file(node, mark):
-                with self.console.step(f"{node.name}: kubelet {version}, and all members of etcd serve"):
+                with self.console.step(
+                    f"{node.name}: kubelet {version}, and all members of etcd serve"
+                ):
                     self._go_on(node, install, version)
                 node.write([File(mark, "")])
 
@@ -83,7 +91,10 @@ class EtcdNodes:
                 evidence=error.evidence,
                 todo=[
                     f"see: invoke components --name {self.cluster}",
-                    f"then continue: invoke upgrade --to {versions.minor_of(version)} --name {self.cluster}",
+                    (
+                        f"then continue: invoke upgrade --to {versions.minor_of(version)} --name "
+                        f"{self.cluster}"
+                    ),
                 ],
             ) from error
 
@@ -116,19 +127,27 @@ class EtcdNodes:
 
 
 def looked(said: Result) -> tuple[frozenset[str], int]:
-    """Read the output of LOOK: the containers of etcd on that host, and how many members of the cluster serve."""
-    containers = frozenset(line for line in said.stdout.splitlines() if re.fullmatch(r"[0-9a-f]+", line))
+    """Read the output of LOOK: the containers of etcd on that host,
+    and how many members of the cluster serve.
+    """
+    containers = frozenset(
+        line for line in said.stdout.splitlines() if re.fullmatch(r"[0-9a-f]+", line)
+    )
     return containers, said.output.count(" is healthy")
 
 
 def healthy(said: Result, members: int) -> CheckResult:
     """Check whether all members serve."""
     _, serving = looked(said)
-    return said.status == 0 and serving == members, f"{serving} of {members} members healthy; {said.output[-200:]}"
+    return (
+        said.status == 0 and serving == members,
+        f"{serving} of {members} members healthy; {said.output[-200:]}",
+    )
 
 
 def settled(said: Result, before: frozenset[str], members: int, passed: float) -> CheckResult:
-    """Check whether a new kubelet has dealt with its member of etcd: restarted it, or left it as it is.
+    """Check whether a new kubelet has dealt with its member of etcd: restarted it,
+    or left it as it is.
 
     Args:
         passed: seconds since the new kubelet started.

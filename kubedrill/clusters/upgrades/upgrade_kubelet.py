@@ -25,7 +25,8 @@ CORDONED = "/var/lib/kubedrill/cordoned-by-upgrade"
 # Seconds. Limits, not expectations.
 DRAIN = 300
 SERVES = 180
-# A kubelet checks its static pods as soon as it has started; the rest is a margin for slow machines.
+# A kubelet checks its static pods as soon as it has started; the rest is a margin for slow
+# machines.
 _LOOKS = 10
 
 
@@ -59,13 +60,20 @@ class Kubelets:
                     node.write([File(CORDONED, "")])
                 with self.console.step(f"{node.name}: drained"):
                     drain.drain(
-                        self.first, node.name, self.flags, within=round(self._limit(DRAIN)), retry_command=self.again
+                        self.first,
+                        node.name,
+                        self.flags,
+                        within=round(self._limit(DRAIN)),
+                        retry_command=self.again,
                     )
             with self.console.step(f"{node.name}: kubelet {bundle.version}"):
                 pods = self._until(lambda: self.api.pods("kube-system"))
                 before = {pod.name: _hash(pod) for pod in pods if pod.owner == f"Node/{node.name}"}
                 bundle.install(node, "kubelet", "kubectl")
-                node.run(["sh", "-c", "systemctl daemon-reload && systemctl restart kubelet"], timeout=120)
+                node.run(
+                    ["sh", "-c", "systemctl daemon-reload && systemctl restart kubelet"],
+                    timeout=120,
+                )
                 self._until(
                     self.api.nodes,
                     lambda nodes: _has_version(nodes, node.name, bundle.version),
@@ -75,7 +83,11 @@ class Kubelets:
         if has_file(node, CORDONED):
             with self.console.step(f"{node.name}: uncordoned"):
                 # The new kubelet may be restarting the only API server.
-                self._until(lambda: self.first.run(["kubectl", "uncordon", node.name], timeout=self._limit(30)))
+                self._until(
+                    lambda: self.first.run(
+                        ["kubectl", "uncordon", node.name], timeout=self._limit(30)
+                    )
+                )
                 node.run(["rm", "-f", CORDONED])
 
     def node(self, name: str) -> NodeSnapshot:
@@ -91,9 +103,10 @@ class Kubelets:
     def _settled(self, node: Node, before: Mapping[str, str]) -> None:
         """Wait until a new kubelet has dealt with the static pods of its node.
 
-        A kubelet of another version restarts all of them, because it computes other hashes ('Deleted mirror pod as it
-        didn't match the static Pod'). It starts new pods beside the old ones, and ends the old ones 2 s later. So the
-        API server of a control plane is away once more.
+        A kubelet of another version restarts all of them, because it computes other hashes
+        ('Deleted mirror pod as it didn't match the static Pod'). It starts new pods beside the old
+        ones, and ends the old ones 2 s later. So the API server of a control plane is away once
+        more.
         """
         if not before:
             return
@@ -106,22 +119,32 @@ class Kubelets:
         until_api_serves(node, self._limit(SERVES))
 
     def _until(
-        self, read: Callable[[], T], check: Callable[[T], CheckResult] = lambda _: (True, ""), what: str = "the API"
+        self,
+        read: Callable[[], T],
+        check: Callable[[T], CheckResult] = lambda _: (True, ""),
+        what: str = "the API",
     ) -> T:
         """Read from the API until a check passes, or just until it answers."""
         gone = (ApiUnavailable, CommandFailed)
         return until(read, check, within=self._limit(SERVES), every=0.5, what=what, transient=gone)
 
 
-def settled(pods: Sequence[PodSnapshot], node: str, before: Mapping[str, str], passed: float) -> CheckResult:
-    """Check whether a new kubelet has dealt with the static pods of its node: restarted all of them, or none.
+def settled(
+    pods: Sequence[PodSnapshot], node: str, before: Mapping[str, str], passed: float
+) -> CheckResult:
+    """Check whether a new kubelet has dealt with the static pods of its node:
+    restarted all of them, or none.
 
     Args:
         before: the hashes that the old kubelet gave: {pod: hash}.
         passed: seconds since the new kubelet started.
     """
     mirrors = {pod.name: pod for pod in pods if pod.owner == f"Node/{node}"}
-    away = [name for name in before if name not in mirrors or not mirrors[name].ready or mirrors[name].deleting]
+    away = [
+        name
+        for name in before
+        if name not in mirrors or not mirrors[name].ready or mirrors[name].deleting
+    ]
     if away:
         return False, f"not ready: {', '.join(away)}"
     same = [name for name, known in before.items() if _hash(mirrors[name]) == known]
@@ -138,4 +161,7 @@ def _has_version(nodes: tuple[NodeSnapshot, ...], name: str, version: str) -> Ch
     node = next((node for node in nodes if node.name == name), None)
     if node is None:
         return False, "not registered"
-    return node.ready and node.version == version, f"{'Ready' if node.ready else node.why}, {node.version}"
+    return (
+        node.ready and node.version == version,
+        f"{'Ready' if node.ready else node.why}, {node.version}",
+    )

@@ -11,9 +11,24 @@ from kubedrill.config.config_file import ConfigFile
 from kubedrill.errors import InvalidSpec
 
 # Keys that only a profile of minikube has, and those of `minikube config set`.
-_MINIKUBE = {"KubernetesConfig", "kubernetes-version", "container-runtime", "vm-driver", "cpus", "disk-size"}
-# More of the latter. They could be slips in a file of kubedrill, and count only if it has no other keys.
-_MINIKUBE_SETTINGS = _MINIKUBE | {"driver", "memory", "profile", "feature-gates", "insecure-registry", "rootless"}
+_MINIKUBE = {
+    "KubernetesConfig",
+    "kubernetes-version",
+    "container-runtime",
+    "vm-driver",
+    "cpus",
+    "disk-size",
+}
+# More of the latter. They could be slips in a file of kubedrill, and count only if it has no other
+# keys.
+_MINIKUBE_SETTINGS = _MINIKUBE | {
+    "driver",
+    "memory",
+    "profile",
+    "feature-gates",
+    "insecure-registry",
+    "rootless",
+}
 _K3D = re.compile(r"""^\W*apiVersion["']?\s*:\s*["']?k3d\.io/""", re.MULTILINE)
 _VARIABLE = re.compile(r"\$(?:\{(\w+)\}|([A-Za-z_]\w*))")
 
@@ -44,7 +59,9 @@ def translated(file: ConfigFile, say: Callable[[str], None]) -> ConfigFile:
     if not file.is_twins:
         say(f"{file.name} is a file of {tool}: creating the same cluster with kubedrill")
     translation = Translation(file, say)
-    {"kubeadm": kubeadm, "kind": kind, "k3d": k3d, "minikube": minikube}[tool].translate(translation)
+    {"kubeadm": kubeadm, "kind": kind, "k3d": k3d, "minikube": minikube}[tool].translate(
+        translation
+    )
     return translation.result()
 
 

@@ -31,7 +31,9 @@ _PROCEDURE = ("k3d", "kubeconfig")
 _FILTER = re.compile(
     r"(?P<group>all|server|agent)s?(?:[:\[](?:\*|(?P<first>[0-9]*)[-:](?P<last>[0-9]*)|(?P<list>[0-9,]+))\]?)?(?::.*)?"
 )
-_PORT = re.compile(r"(?:(?P<address>[0-9.]+):)?(?P<host>[0-9]+):(?P<node>[0-9]+)(?:/(?P<protocol>\w+))?")
+_PORT = re.compile(
+    r"(?:(?P<address>[0-9.]+):)?(?P<host>[0-9]+):(?P<node>[0-9]+)(?:/(?P<protocol>\w+))?"
+)
 
 
 def translate(to: Translation) -> None:
@@ -40,7 +42,9 @@ def translate(to: Translation) -> None:
     top.take("kind"), top.take("apiVersion"), top.take("token"), top.take("network")
     metadata = top.part("metadata")
     if name := metadata.text("name") or top.text("name"):
-        to.put(("name",), name, ("metadata", "name") if "metadata" in to.file.content else ("name",))
+        to.put(
+            ("name",), name, ("metadata", "name") if "metadata" in to.file.content else ("name",)
+        )
     servers, agents = top.text("servers", "1"), top.text("agents", "0")
     to.put(("controlPlanes",), servers, ("servers",))
     to.put(("workers",), agents, ("agents",))
@@ -65,7 +69,9 @@ def translate(to: Translation) -> None:
     if any("flannel-backend=none" in str(argument.left.get("arg")) for argument in arguments):
         # Without flannel, kubedrill leaves network policies to the user's network plugin, too.
         arguments = [
-            argument for argument in arguments if "disable-network-policy" not in str(argument.left.get("arg"))
+            argument
+            for argument in arguments
+            if "disable-network-policy" not in str(argument.left.get("arg"))
         ]
     written = [str(argument.left.get("arg")).lstrip("-").partition("=") for argument in arguments]
     storage = [value for name, _, value in written if name == "default-local-storage-path"]
@@ -86,7 +92,8 @@ def _selected(to: Translation, part: Part, nodes: Sequence[str]) -> list[str]:
     """Return the nodes that the filters choose; all without a filter."""
     filters = part.take("nodeFilters", ["all"])
     chosen = [
-        _FILTER.fullmatch(str(node_filter)) for node_filter in (filters if isinstance(filters, list) else [filters])
+        _FILTER.fullmatch(str(node_filter))
+        for node_filter in (filters if isinstance(filters, list) else [filters])
     ]
     found = [key for key in nodes if any(item and _chooses(item, key) for item in chosen)]
     if not found:
@@ -97,7 +104,10 @@ def _selected(to: Translation, part: Part, nodes: Sequence[str]) -> list[str]:
 def _chooses(chosen: re.Match[str], key: str) -> bool:
     role, _, number = key.rpartition("-")
     index = int(number) - 1
-    if chosen["group"] != "all" and role != {"server": "control-plane", "agent": "worker"}[chosen["group"]]:
+    if (
+        chosen["group"] != "all"
+        and role != {"server": "control-plane", "agent": "worker"}[chosen["group"]]
+    ):
         return False
     if chosen["list"]:
         return str(index) in chosen["list"].split(",")
@@ -109,12 +119,18 @@ def _volume(to: Translation, part: Part, nodes: Sequence[str], storage: Sequence
     target, _, mode = rest.partition(":")
     target = mounts.of_k3d(target)
     if not target or not host.startswith(("/", ".")):
-        why = f"{host} is not a path, and Docker's volumes cannot be mounted" if target else "write HOSTPATH:NODEPATH"
+        why = (
+            f"{host} is not a path, and Docker's volumes cannot be mounted"
+            if target
+            else "write HOSTPATH:NODEPATH"
+        )
         kept = mounts.holds_volumes(target or host, storage)
         to.leave_out(part.path, f"{why}; {mounts.KEEP_VOLUMES}" if kept else why)
         return
     for key in _selected(to, part, nodes):
-        mounts.translate(to, key, host, target, part.path, read_only="ro" in mode.split(","), storage=storage)
+        mounts.translate(
+            to, key, host, target, part.path, read_only="ro" in mode.split(","), storage=storage
+        )
 
 
 def _port(to: Translation, part: Part, nodes: Sequence[str]) -> None:
@@ -125,21 +141,34 @@ def _port(to: Translation, part: Part, nodes: Sequence[str]) -> None:
     if "loadbalancer" in str(part.left.get("nodeFilters", "loadbalancer")):
         # k3d's load balancer forwards to all nodes, and a Service has its NodePort on each of them.
         keys = ["control-plane-1"]
-        to.tell(part.path, f"control-plane-1 publishes port {found['host']}, since Services have no load balancer")
+        to.tell(
+            part.path,
+            f"control-plane-1 publishes port {found['host']}, since Services have no load balancer",
+        )
     else:
         # k3d's load balancer publishes the port once, and forwards it to all of them.
         keys = _selected(to, part, nodes)
         if len(keys) > 1:
-            to.tell(part.path, f"{keys[0]} alone publishes port {found['host']}, since there is no load balancer")
+            to.tell(
+                part.path,
+                f"{keys[0]} alone publishes port {found['host']}, since there is no load balancer",
+            )
     for key in keys[:1]:
-        mapping = {"nodePort": found["node"], "hostPort": found["host"], "protocol": found["protocol"] or "tcp"}
+        mapping = {
+            "nodePort": found["node"],
+            "hostPort": found["host"],
+            "protocol": found["protocol"] or "tcp",
+        }
         to.port(key, mapping, found["address"] or "", part.path)
 
 
 def _label(to: Translation, text: str, part: Part, nodes: Sequence[str]) -> None:
     name, _, value = text.partition("=")
     if not may_set(name):
-        to.leave_out(part.path, f"a kubelet may not set {name}; set it on the running node: kubectl label node")
+        to.leave_out(
+            part.path,
+            f"a kubelet may not set {name}; set it on the running node: kubectl label node",
+        )
         return
     for key in nodes:
         to.put(("nodes", key, "labels", name), value, part.path)
@@ -152,7 +181,11 @@ def _argument(to: Translation, part: Part, nodes: Sequence[str]) -> None:
     if name in _COMPONENTS:
         flag, equals, setting = value.lstrip("-").partition("=")
         to.add_flag(_COMPONENTS[name], flag, setting if equals else "true", part.path)
-        if any(key not in selected for key in nodes if name == "kubelet-arg" or key.startswith("control-plane")):
+        if any(
+            key not in selected
+            for key in nodes
+            if name == "kubelet-arg" or key.startswith("control-plane")
+        ):
             to.tell(part.path, f"{name} {flag} is for all nodes, whatever the nodeFilters say")
     elif name == "flannel-backend" and value == "none":
         to.put(("network",), value, part.path)

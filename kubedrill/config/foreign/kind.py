@@ -10,7 +10,15 @@ from typing import Any
 
 from kubedrill.config import versions
 from kubedrill.config.foreign import mounts
-from kubedrill.config.foreign.translation import IPV4_FIRST, Keys, Part, Translation, find_version, ipv4, joined
+from kubedrill.config.foreign.translation import (
+    IPV4_FIRST,
+    Keys,
+    Part,
+    Translation,
+    find_version,
+    ipv4,
+    joined,
+)
 from kubedrill.config.node_settings import CONTROL_PLANE_TAINT, SKEW
 
 _FIRST = "control-plane-1"
@@ -28,8 +36,13 @@ _REASONS = {
 # Flags of a kubelet, with the place where each comes from.
 Flags = dict[str, tuple[Any, Keys]]
 # Components in a ClusterConfiguration of kubeadm.
-COMPONENTS = {"apiServer": "apiserver", "controllerManager": "controllerManager", "scheduler": "scheduler"}
-# Fields of a KubeletConfiguration, and the kubelet's flags for them: cmd/kubelet/app/options/options.go.
+COMPONENTS = {
+    "apiServer": "apiserver",
+    "controllerManager": "controllerManager",
+    "scheduler": "scheduler",
+}
+# Fields of a KubeletConfiguration, and the kubelet's flags for them:
+# cmd/kubelet/app/options/options.go.
 _KUBELET = {
     "allowedUnsafeSysctls": "allowed-unsafe-sysctls",
     "containerLogMaxFiles": "container-log-max-files",
@@ -95,7 +108,10 @@ def _networking(to: Translation, part: Part) -> None:
 
 
 def _nodes(to: Translation, parts: list[Part]) -> dict[str, Part]:
-    """Set the number of nodes, and return the nodes by name. Without nodes, kind creates one control plane."""
+    """Set the number of nodes, and return the nodes by name.
+
+    Without nodes, kind creates one control plane.
+    """
     counts: Counter[str] = Counter()
     nodes = {}
     for part in parts or [to.top.part("nodes")]:
@@ -112,7 +128,9 @@ def _nodes(to: Translation, parts: list[Part]) -> dict[str, Part]:
         to.kubernetes(first, (*nodes[_FIRST].path, "image"))
     for key, image in images.items():
         if image not in ("", first):
-            _own_version(to, key, find_version(image), find_version(first), (*nodes[key].path, "image"))
+            _own_version(
+                to, key, find_version(image), find_version(first), (*nodes[key].path, "image")
+            )
     return nodes
 
 
@@ -132,10 +150,21 @@ def _node(to: Translation, key: str, node: Part) -> None:
         to.put(("nodes", key, "labels", name), value, (*node.path, "labels", name))
     for mount in node.parts("extraMounts"):
         read_only = mount.text("readOnly").lower() == "true"
-        mounts.translate(to, key, mount.text("hostPath"), mount.text("containerPath"), mount.path, read_only=read_only)
+        mounts.translate(
+            to,
+            key,
+            mount.text("hostPath"),
+            mount.text("containerPath"),
+            mount.path,
+            read_only=read_only,
+        )
         to.leave_out_rest(mount, _REASONS, _USUAL)
     for port in node.parts("extraPortMappings"):
-        target, host, protocol = port.text("containerPort"), port.text("hostPort"), port.text("protocol", "tcp")
+        target, host, protocol = (
+            port.text("containerPort"),
+            port.text("hostPort"),
+            port.text("protocol", "tcp"),
+        )
         address = port.text("listenAddress")
         if host in ("", "0", "-1"):
             to.leave_out(port.path, f"write a hostPort for port {target}")
@@ -150,8 +179,8 @@ def _node(to: Translation, key: str, node: Part) -> None:
 def _newest(patches: list[Part]) -> list[Part]:
     """Return patches without those for older versions of kubeadm's configuration.
 
-    kind applies a patch only to its own version, so files have the same patch for several. One without a version is for
-    all of them.
+    kind applies a patch only to its own version, so files have the same patch for several. One
+    without a version is for all of them.
     """
     newest: dict[str, str] = {}
     for patch in patches:
@@ -160,15 +189,16 @@ def _newest(patches: list[Part]) -> list[Part]:
     return [
         patch
         for patch in patches
-        if patch.left.get("apiVersion", newest[str(patch.left.get("kind"))]) == newest[str(patch.left.get("kind"))]
+        if patch.left.get("apiVersion", newest[str(patch.left.get("kind"))])
+        == newest[str(patch.left.get("kind"))]
     ]
 
 
 def _patch(to: Translation, patch: Part, nodes: Sequence[str], kubelet: dict[str, Flags]) -> None:
     """Translate a patch of kubeadm's configuration for these nodes.
 
-    kubeadm reads an InitConfiguration on the first control plane, and a JoinConfiguration on all others. The other
-    kinds are for the whole cluster, and the first control plane has them.
+    kubeadm reads an InitConfiguration on the first control plane, and a JoinConfiguration on all
+    others. The other kinds are for the whole cluster, and the first control plane has them.
     """
     kind = patch.text("kind")
     patch.take("apiVersion"), patch.take("metadata")
@@ -193,7 +223,9 @@ def _patch(to: Translation, patch: Part, nodes: Sequence[str], kubelet: dict[str
         for field in list(patch.left):
             value = json.dumps(patch.take(field))
             if field in _OF_THE_NODE or value.startswith('"/'):
-                to.leave_out((*patch.path, field), "kubedrill's nodes have their own cgroups and files")
+                to.leave_out(
+                    (*patch.path, field), "kubedrill's nodes have their own cgroups and files"
+                )
             else:
                 to.put(("extraArgs", "kubeletConfig", field), value, patch.path)
     elif kind == "KubeProxyConfiguration":
@@ -206,15 +238,19 @@ def _patch(to: Translation, patch: Part, nodes: Sequence[str], kubelet: dict[str
 
 
 def _component(to: Translation, part: Part, component: str) -> None:
-    # kubedrill mounts no directories into these pods, so flags with files in them would keep the component from
-    # starting.
+    # kubedrill mounts no directories into these pods, so flags with files in them would keep the
+    # component from starting.
     mounted = [volume.text("mountPath") for volume in part.parts("extraVolumes")]
     if mounted:
         to.leave_out((*part.path, "extraVolumes"), "kubedrill has no such setting")
     for flag, value in part.flags("extraArgs").items():
-        if any(directory and PurePosixPath(str(value)).is_relative_to(directory) for directory in mounted):
+        if any(
+            directory and PurePosixPath(str(value)).is_relative_to(directory)
+            for directory in mounted
+        ):
             to.leave_out(
-                (*part.path, "extraArgs", flag), "its file is in an extraVolume, which kubedrill does not mount"
+                (*part.path, "extraArgs", flag),
+                "its file is in an extraVolume, which kubedrill does not mount",
             )
             continue
         to.put(("extraArgs", component, flag), value, (*part.path, "extraArgs"))
@@ -224,26 +260,35 @@ def _component(to: Translation, part: Part, component: str) -> None:
 def register(to: Translation, part: Part, nodes: Sequence[str], kubelet: dict[str, Flags]) -> None:
     """Set labels and taints of nodes, and gather the other flags of their kubelets."""
     flags = part.flags("kubeletExtraArgs")
-    labels = [label.partition("=") for label in str(flags.pop("node-labels", "")).split(",") if label]
+    labels = [
+        label.partition("=") for label in str(flags.pop("node-labels", "")).split(",") if label
+    ]
     more = [taint for taint in str(flags.pop("register-with-taints", "")).split(",") if taint]
     listed, taints = part.has("taints"), []
     for taint in part.parts("taints"):
         value = taint.text("value")
-        taints.append(taint.text("key") + (f"={value}" if value else "") + ":" + taint.text("effect"))
+        taints.append(
+            taint.text("key") + (f"={value}" if value else "") + ":" + taint.text("effect")
+        )
     for key in nodes:
         for name, _, value in labels:
             to.put(("nodes", key, "labels", name.strip()), value.strip(), part.path)
-        if listed:  # such a list, even an empty one, replaces earlier ones and the control plane's own taint
+        # Such a list, even an empty one, replaces earlier ones and the control plane's own taint.
+        if listed:
             usual = [f"{CONTROL_PLANE_TAINT}-"] if key.startswith("control-plane") else []
             to.put(("nodes", key, "taints"), [*usual, *taints], part.path)
         for text in more:
             to.add(("nodes", key, "taints"), text, part.path)
-        kubelet[key] |= {flag: (value, (*part.path, "kubeletExtraArgs", flag)) for flag, value in flags.items()}
+        kubelet[key] |= {
+            flag: (value, (*part.path, "kubeletExtraArgs", flag)) for flag, value in flags.items()
+        }
 
 
 def _kubelet_flags(to: Translation, nodes: Sequence[Flags]) -> None:
     """Set the flags that all kubelets have. kubedrill has none for single nodes."""
-    for flag, (value, origin) in {name: found for node in nodes for name, found in node.items()}.items():
+    for flag, (value, origin) in {
+        name: found for node in nodes for name, found in node.items()
+    }.items():
         if all(flag in node and node[flag][0] == value for node in nodes):
             to.put(("extraArgs", "kubelet", flag), value, origin)
         else:

@@ -1,4 +1,6 @@
-"""Translate a profile of minikube (~/.minikube/profiles/NAME/config.json), or what `minikube config set` wrote."""
+"""Translate a profile of minikube (~/.minikube/profiles/NAME/config.json),
+or what `minikube config set` wrote.
+"""
 
 from __future__ import annotations
 
@@ -13,12 +15,15 @@ _COMPONENTS = {
     "etcd": "etcd",
     "kubelet": "kubelet",
 }
-# A profile has about a hundred keys, most of them about minikube's own machines. These would change the cluster.
+# A profile has about a hundred keys, most of them about minikube's own machines. These would change
+# the cluster.
 _REASONS = {
     "Addons": "add-ons of minikube are not installed",
     "ContainerRuntime": "nodes run containerd",
     "container-runtime": "nodes run containerd",
-    "CNI": "flannel is installed; for another network plugin, use --cni=false and install it yourself",
+    "CNI": (
+        "flannel is installed; for another network plugin, use --cni=false and install it yourself"
+    ),
     "InsecureRegistry": "set up registries with: invoke registry",
     "insecure-registry": "set up registries with: invoke registry",
     "RegistryMirror": "set up registries with: invoke registry",
@@ -54,7 +59,10 @@ def translate(to: Translation) -> None:
     if written := top.text(name):
         to.put(("name",), written, (name,))
     nodes = top.parts("Nodes")
-    planes = sum(node.text("ControlPlane", "true" if len(nodes) == 1 else "false").lower() == "true" for node in nodes)
+    planes = sum(
+        node.text("ControlPlane", "true" if len(nodes) == 1 else "false").lower() == "true"
+        for node in nodes
+    )
     to.put(("controlPlanes",), planes or 1, ("Nodes",))
     to.put(("workers",), max(len(nodes) - planes, 0), ("Nodes",))
     to.open_control_planes(("Nodes",))

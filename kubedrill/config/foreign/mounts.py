@@ -1,4 +1,7 @@
-"""Translate mounts. Some paths have a meaning in the other tool's node, and another meaning or none in kubedrill's."""
+"""Translate mounts.
+
+Some paths have a meaning in the other tool's node, and another meaning or none in kubedrill's.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +13,8 @@ from kubedrill.config.foreign.translation import Keys, Translation
 from kubedrill.config.node_paths import VOLUMES
 
 _K3S = "/var/lib/rancher/k3s"
-# Where kind, k3s, local-path-provisioner's own manifest and minikube keep the data of PersistentVolumes.
+# Where kind, k3s, local-path-provisioner's own manifest and minikube keep the data of
+# PersistentVolumes.
 _STORAGE = (
     "/var/local-path-provisioner",
     f"{_K3S}/storage",
@@ -18,14 +22,21 @@ _STORAGE = (
     "/tmp/hostpath-provisioner",
     "/var/hostpath-provisioner",
 )
-KEEP_VOLUMES = f"`invoke down` deletes the data of PersistentVolumes, unless a directory is mounted at {VOLUMES}"
+KEEP_VOLUMES = (
+    "`invoke down` deletes the data of PersistentVolumes, "
+    f"unless a directory is mounted at {VOLUMES}"
+)
 _REGISTRIES = "set up registries with: invoke registry"
 # Files and directories that k3s reads, and what replaces them.
 _READ_BY_K3S = {
-    f"{_K3S}/server/manifests": "nodes apply no manifests; when the cluster is up: kubectl apply -f {host}",
+    f"{_K3S}/server/manifests": (
+        "nodes apply no manifests; when the cluster is up: kubectl apply -f {host}"
+    ),
     f"{_K3S}/agent/images": "nodes import no images; load each archive with: invoke load FILE",
     f"{_K3S}/agent/etc/containerd": f"containerd has kubedrill's configuration; {_REGISTRIES}",
-    f"{_K3S}/agent/containerd": "containerd keeps images on the node's own disk; for a cache: invoke registry",
+    f"{_K3S}/agent/containerd": (
+        "containerd keeps images on the node's own disk; for a cache: invoke registry"
+    ),
     "/etc/rancher/k3s/registries.yaml": _REGISTRIES,
     "/etc/rancher/k3s/config.yaml": "nodes do not run k3s",
 }
@@ -54,12 +65,21 @@ def holds_volumes(target: str, storage: Collection[str] = ()) -> bool:
 
 
 def translate(
-    to: Translation, node: str, host: str, target: str, origin: Keys, *, read_only: bool, storage: Collection[str] = ()
+    to: Translation,
+    node: str,
+    host: str,
+    target: str,
+    origin: Keys,
+    *,
+    read_only: bool,
+    storage: Collection[str] = (),
 ) -> None:
-    """Mount a path of the host where it has the same effect as in the other tool, or report that it is left out.
+    """Mount a path of the host where it has the same effect as in the other tool,
+    or report that it is left out.
 
     Args:
-        storage: further directories in which the file tells the other tool to keep PersistentVolumes.
+        storage: further directories in which the file tells the other tool to keep
+            PersistentVolumes.
     """
     if not target.startswith("/"):  # a mistake, which the spec reports
         to.mount(node, host, target, origin, read_only=read_only)
@@ -67,16 +87,24 @@ def translate(
     if why := _why_not(host, target, flannel=to.has_flannel()):
         to.leave_out(origin, f"{why}; {KEEP_VOLUMES}" if holds_volumes(target, storage) else why)
         return
-    if to.is_mounted(node, node_paths.normal(target), host):  # by the translation of an earlier mount
+    # By the translation of an earlier mount.
+    if to.is_mounted(node, node_paths.normal(target), host):
         return
     # The path stays, too: a PersistentVolume or a hostPath in the user's manifests may name it.
     to.mount(node, host, target, origin, read_only=read_only)
     if node_paths.normal(target) in map(node_paths.normal, (*_STORAGE, *storage)):
         if to.is_mounted(node, VOLUMES):
-            to.tell(origin, f"PersistentVolumes go to the directory that is mounted at {VOLUMES}, not at {target}")
+            to.tell(
+                origin,
+                f"PersistentVolumes go to the directory that is mounted at {VOLUMES}, "
+                f"not at {target}",
+            )
         else:
             to.mount(node, host, VOLUMES, origin, read_only=read_only)
-            to.tell(origin, f"{host} is also mounted at {VOLUMES}, where kubedrill keeps PersistentVolumes")
+            to.tell(
+                origin,
+                f"{host} is also mounted at {VOLUMES}, where kubedrill keeps PersistentVolumes",
+            )
     elif holds_volumes(target, storage) and node_paths.normal(target) != "/tmp":
         to.tell(origin, f"{target} is mounted, but kubedrill keeps nothing there; {KEEP_VOLUMES}")
     elif any(node_paths.is_within(target, prefix) for prefix in _UNKNOWN_HERE):

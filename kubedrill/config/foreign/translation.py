@@ -45,7 +45,10 @@ class Part:
     def pairs(self, key: str) -> dict[str, Any]:
         """Take keys that the user chose, such as labels. Some may have no value."""
         path = (*self.path, key)
-        return {name: "" if value is None else value for name, value in self._keys(self.take(key, {}), path).items()}
+        return {
+            name: "" if value is None else value
+            for name, value in self._keys(self.take(key, {}), path).items()
+        }
 
     def flags(self, key: str) -> dict[str, Any]:
         """Take the flags of a component, in either form that kubeadm has had."""
@@ -63,7 +66,9 @@ class Part:
         """Take a list whose items have keys."""
         items = self.take(key, [])
         items = items if isinstance(items, list) else [items]
-        return [Part(self._file, item, (*self.path, key, number)) for number, item in enumerate(items)]
+        return [
+            Part(self._file, item, (*self.path, key, number)) for number, item in enumerate(items)
+        ]
 
     def documents(self, key: str) -> list[Part]:
         """Take a list of texts that are YAML themselves."""
@@ -72,7 +77,11 @@ class Part:
         for number, text in enumerate(items if isinstance(items, list) else [items]):
             path = (*self.path, key, number)
             try:
-                found += [Part(self._file, document, path) for document in yaml.safe_load_all(str(text)) if document]
+                found += [
+                    Part(self._file, document, path)
+                    for document in yaml.safe_load_all(str(text))
+                    if document
+                ]
             except yaml.YAMLError as error:
                 raise self._invalid(path, "; ".join(str(error).splitlines())) from error
         return found
@@ -80,7 +89,9 @@ class Part:
     def _keys(self, given: object, path: Keys) -> dict[str, Any]:
         if not isinstance(given, Mapping):
             raise self._invalid(
-                path, f"write keys and values below it, not {'a list' if isinstance(given, list) else repr(given)}"
+                path,
+                "write keys and values below it, "
+                f"not {'a list' if isinstance(given, list) else repr(given)}",
             )
         return {str(key): value for key, value in given.items()}
 
@@ -109,7 +120,9 @@ class Translation:
             place = place.setdefault(key, {})
         earlier = self._origins.get(tuple(path))
         if earlier and place[path[-1]] != value and path[0] != "nodes":
-            self.tell(earlier, f"{dotted(tuple(path))} is replaced by line {self.file.line(origin)}")
+            self.tell(
+                earlier, f"{dotted(tuple(path))} is replaced by line {self.file.line(origin)}"
+            )
         place[path[-1]] = value
         self._origins[tuple(path)] = origin
 
@@ -145,14 +158,25 @@ class Translation:
         self._origins[(*path, len(place[path[-1]]) - 1)] = origin
 
     def mount(self, node: str, host: str, target: str, origin: Keys, *, read_only: bool) -> None:
-        """Mount a directory of this host into a node. A relative path begins at the current directory."""
-        mount = {"hostPath": str(Path(host).absolute()) if host else "", "nodePath": target, "readOnly": read_only}
+        """Mount a directory of this host into a node.
+
+        A relative path begins at the current directory.
+        """
+        mount = {
+            "hostPath": str(Path(host).absolute()) if host else "",
+            "nodePath": target,
+            "readOnly": read_only,
+        }
         self.add(("nodes", node, "mounts"), mount, origin)
 
     def is_mounted(self, node: str, target: str, host: str = "") -> bool:
-        """Return whether a node has a mount at a path already: any, or that of a given host path."""
+        """Return whether a node has a mount at a path already: any,
+        or that of a given host path.
+        """
         mounts = self._settings.get("nodes", {}).get(node, {}).get("mounts", ())
-        there = [mount["hostPath"] for mount in mounts if node_paths.normal(mount["nodePath"]) == target]
+        there = [
+            mount["hostPath"] for mount in mounts if node_paths.normal(mount["nodePath"]) == target
+        ]
         return str(Path(host).absolute()) in there if host else bool(there)
 
     def get(self, key: str) -> Any:
@@ -168,7 +192,10 @@ class Translation:
         return self._settings.get("ipFamily") == "ipv6"
 
     def size(self, role: str, key: str, written: str, origin: Keys) -> None:
-        """Set `cpus` or `memory` of a role. Both tools write 0, 'max' or 'no-limit' for the size of the host."""
+        """Set `cpus` or `memory` of a role.
+
+        Both tools write 0, 'max' or 'no-limit' for the size of the host.
+        """
         if written.lower() in ("", "0", "max", "no-limit"):
             return
         memory, cpus = SMALLEST[role]
@@ -178,7 +205,9 @@ class Translation:
             self.leave_out(origin, str(error))
             return
         if small:
-            self.leave_out(origin, f"a {role} needs at least {memory}Mi of memory and {cpus:g} cpus")
+            self.leave_out(
+                origin, f"a {role} needs at least {memory}Mi of memory and {cpus:g} cpus"
+            )
         else:
             self.put(("nodes", role, key), written, origin)
 
@@ -191,18 +220,27 @@ class Translation:
         self.put(("kubernetes",), f"{ABOUT}{found}", origin)
 
     def leave_out(self, origin: Keys, why: str) -> None:
-        """Report a setting that has no counterpart. The same one of several nodes is reported once."""
-        key = dotted(origin) if self.file.is_kubeadms else origin[-1]
-        self._differences.setdefault(f"{key} {why}", self._at(origin, f"left out {dotted(origin)}: {why}"))
+        """Report a setting that has no counterpart.
 
-    def leave_out_rest(self, part: Part, reasons: Mapping[str, str], usual: Mapping[str, str]) -> None:
+        The same one of several nodes is reported once.
+        """
+        key = dotted(origin) if self.file.is_kubeadms else origin[-1]
+        self._differences.setdefault(
+            f"{key} {why}", self._at(origin, f"left out {dotted(origin)}: {why}")
+        )
+
+    def leave_out_rest(
+        self, part: Part, reasons: Mapping[str, str], usual: Mapping[str, str]
+    ) -> None:
         """Report all keys that nobody took, but for those with their usual value."""
         for key, value in part.left.items():
             if str(as_text(value)).lower() not in ("", "false", usual.get(key)):
                 self.leave_out((*part.path, key), reasons.get(key, "kubedrill has no such setting"))
 
     def result(self) -> ConfigFile:
-        """Say how the cluster differs from the file, and return the settings as a file of kubedrill."""
+        """Say how the cluster differs from the file,
+        and return the settings as a file of kubedrill.
+        """
         differences = [difference for _, difference in sorted(self._differences.values())]
         if self.file.is_kubeadms:  # `load` says them, with those that concern flags and files
             self._settings.setdefault("imported", {}).update(kubeadm=True, changes=differences)
@@ -215,16 +253,25 @@ class Translation:
         self._differences.setdefault(what, self._at(origin, what))
 
     def published(self, address: str, origin: Keys) -> None:
-        """Report that other hosts do not reach a port, unless the file has it on this host alone, too.
+        """Report that other hosts do not reach a port, unless the file has it on this host alone,
+        too.
 
         Args:
-            address: the address in the file; '' if it has none. The other tools then take all addresses.
+            address: the address in the file; '' if it has none. The other tools then take all
+                addresses.
         """
         if address not in _LOOPBACK:
-            self.tell(origin, "if Docker runs on this machine, other hosts do not reach published ports (127.0.0.1)")
+            self.tell(
+                origin,
+                "if Docker runs on this machine, "
+                "other hosts do not reach published ports (127.0.0.1)",
+            )
 
     def port(self, node: str, mapping: Mapping[str, str], address: str, origin: Keys) -> None:
-        """Publish a port of a node. If the file keeps it on the loopback address, it stays there on any host."""
+        """Publish a port of a node.
+
+        If the file keeps it on the loopback address, it stays there on any host.
+        """
         if self.has_ipv6_alone():
             self.leave_out(origin, "Docker forwards published ports over IPv4; use ipFamily: dual")
             return
@@ -259,7 +306,11 @@ def joined(value: object) -> str:
     """Return a value as a flag has it: 'a=1,b=2' for keys and values, 'a,b' for a list."""
     if isinstance(value, Mapping):
         return ",".join(f"{key}={as_text(item)}" for key, item in value.items())
-    return ",".join(str(as_text(item)) for item in value) if isinstance(value, list) else str(as_text(value))
+    return (
+        ",".join(str(as_text(item)) for item in value)
+        if isinstance(value, list)
+        else str(as_text(value))
+    )
 
 
 def ipv4(subnets: str) -> str:

@@ -32,8 +32,9 @@ _KINDS = (
 class ManageAddOns:
     """The add-on manager on all control planes, with its directory of manifests.
 
-    The undo stops the manager everywhere, and removes what the manager created. Then the undo restores every object
-    that the manager took over, and keeps a copy of those that were edited. Missing objects are created again.
+    The undo stops the manager everywhere, and removes what the manager created. Then the undo
+    restores every object that the manager took over, and keeps a copy of those that were edited.
+    Missing objects are created again.
 
     Args:
         control_planes: all control planes.
@@ -59,16 +60,25 @@ class ManageAddOns:
         return join_names(*self.control_planes)
 
     def __str__(self) -> str:
-        how = "run the add-on manager on" if self.managed else "apply add-ons once, without a manager, from"
+        how = (
+            "run the add-on manager on"
+            if self.managed
+            else "apply add-ons once, without a manager, from"
+        )
         return f"{how} {self.subject}"
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         nodes = [node_name(cluster, node) for node in self.control_planes]
         free = (
-            f"test ! -e {manifests.DIRECTORY} && found=$({KUBECTL} get deployment --namespace kube-system "
+            f"test ! -e {manifests.DIRECTORY} && found=$({KUBECTL} get deployment --namespace "
+            "kube-system "
             f'{metrics_server.NAME} --ignore-not-found --output name) && test -z "$found"'
         )
-        files = [_write(node, f"{manifests.DIRECTORY}/{name}", text) for node in nodes for name, text in self.files]
+        files = [
+            _write(node, f"{manifests.DIRECTORY}/{name}", text)
+            for node in nodes
+            for name, text in self.files
+        ]
         if self.managed:
             start = [_write(node, manifests.STATIC_POD, manifests.static_pod()) for node in nodes]
         else:
@@ -87,15 +97,21 @@ class ManageAddOns:
                     *_each(nodes, f"rm -f {manifests.STATIC_POD}"),
                     # A manager that still runs could create again what the next actions remove.
                     *_each(nodes, f"! pgrep -x {manifests.NAME}"),
-                    # The APIService goes first: without its Service, it blocks the deletion of namespaces.
+                    # The APIService goes first: without its Service, it blocks the deletion of
+                    # namespaces.
                     _kubectl(f"{delete} apiservice {metrics_server.API_SERVICE}"),
-                    _kubectl(f"{delete} -f -", to_yaml([*metrics_server.objects(), manifests.binding()])),
+                    _kubectl(
+                        f"{delete} -f -", to_yaml([*metrics_server.objects(), manifests.binding()])
+                    ),
                     KeepObjects(ANY_CONTROL_PLANE, self.found),
                     Command.shell(ANY_CONTROL_PLANE, _RESTORE, stdin=self.found),
                     *_each(nodes, f"rm -rf {manifests.DIRECTORY} {manifests.KUBECONFIG}"),
                 ),
                 healed=(
-                    *_each(nodes, f"test ! -e {manifests.STATIC_POD} && test ! -e {manifests.DIRECTORY}"),
+                    *_each(
+                        nodes,
+                        f"test ! -e {manifests.STATIC_POD} && test ! -e {manifests.DIRECTORY}",
+                    ),
                     Command.shell(ANY_CONTROL_PLANE, _NO_LABEL),
                     Command.shell(ANY_CONTROL_PLANE, _SERVES, timeout=100),
                 ),
@@ -103,12 +119,16 @@ class ManageAddOns:
         )
 
 
-# Creates missing objects and replaces existing ones. Both are in one action, because an undo repeats whole actions.
+# Creates missing objects and replaces existing ones. Both are in one action, because an undo
+# repeats whole actions.
 _RESTORE = (
     f"found=$(cat); printf '%s\\n' \"$found\" | {KUBECTL} create -f - >/dev/null 2>&1; "
     f"printf '%s\\n' \"$found\" | {KUBECTL} replace -f -"
 )
-_NO_LABEL = f'left=$({KUBECTL} get {_KINDS} -A -l {manifests.MODE} --output name) && echo "$left" && test -z "$left"'
+_NO_LABEL = (
+    f'left=$({KUBECTL} get {_KINDS} -A -l {manifests.MODE} --output name) && echo "$left" && '
+    'test -z "$left"'
+)
 _SERVES = (
     "kubectl --namespace kube-system rollout status --timeout=90s deployment/coredns && "
     "kubectl --namespace kube-system rollout status --timeout=90s daemonset/kube-proxy"

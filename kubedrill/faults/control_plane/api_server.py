@@ -5,7 +5,17 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from kubedrill.faults.control_plane.config import as_written
-from kubedrill.faults.model import Action, ClusterView, Command, OnNodes, Plan, StateIs, Text, Together, join_names
+from kubedrill.faults.model import (
+    Action,
+    ClusterView,
+    Command,
+    OnNodes,
+    Plan,
+    StateIs,
+    Text,
+    Together,
+    join_names,
+)
 from kubedrill.faults.undo.steps import KeepEdits
 from kubedrill.kube.components import static_manifest
 from kubedrill.kube.components.static_manifest import Manifest, SettingsClash
@@ -15,11 +25,12 @@ _API = "kube-apiserver"
 _MANIFEST = static_manifest.path_of(_API)
 # The API server merges the keys of these flags if they occur twice.
 _MAPS = ("feature-gates", "runtime-config")
-# With open watches, an API server takes its whole grace period to end, and accepts no request meanwhile.
+# With open watches, an API server takes its whole grace period to end, and accepts no request
+# meanwhile.
 _FIND_OLD = "old=$(crictl ps --quiet --name '^kube-apiserver$')"
 _END_OLD = "for id in $old; do crictl stop --timeout 0 $id || true; done"
-# Without the API, the controller manager and the scheduler may exit. The kubelet waits twice as long after each exit,
-# up to five minutes, and forgets that only when it restarts itself.
+# Without the API, the controller manager and the scheduler may exit. The kubelet waits twice as
+# long after each exit, up to five minutes, and forgets that only when it restarts itself.
 _FORGET_EXITS = ("systemctl", "restart", "kubelet")
 
 
@@ -49,7 +60,9 @@ class ApiServerFlags(OnNodes):
     exclusive: str = ""
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
-        manifests = [static_manifest.read(cluster.node(join_names(node)), _API) for node in self.nodes]
+        manifests = [
+            static_manifest.read(cluster.node(join_names(node)), _API) for node in self.nodes
+        ]
         for manifest in manifests:
             self._require_no_clash(manifest)
         nodes = [manifest.node for manifest in manifests]
@@ -111,7 +124,10 @@ mv {saved}.new {saved}
 
 def _disagree(theirs: str, ours: str) -> bool:
     """Return whether two lists such as 'A=true,B=false' give a key different values."""
-    first, second = (dict(pair.strip().partition("=")[::2] for pair in text.split(",")) for text in (theirs, ours))
+    first, second = (
+        dict(pair.strip().partition("=")[::2] for pair in text.split(","))
+        for text in (theirs, ours)
+    )
     return any(first[key] != second[key] for key in first.keys() & second.keys())
 
 

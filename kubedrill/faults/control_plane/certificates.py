@@ -10,7 +10,16 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from kubedrill.faults.control_plane.config import at_balancer
-from kubedrill.faults.model import ANY_CONTROL_PLANE, ClusterView, Command, OnNode, Plan, StateIs, Text, node_name
+from kubedrill.faults.model import (
+    ANY_CONTROL_PLANE,
+    ClusterView,
+    Command,
+    OnNode,
+    Plan,
+    StateIs,
+    Text,
+    node_name,
+)
 from kubedrill.faults.pods import REMOVED
 from kubedrill.kube.components import loadbalancer
 from kubedrill.kube.components.static_pods import STATIC_PODS as STATIC_PODS
@@ -38,7 +47,8 @@ _LONG = f"""long() {{
     done
 }}"""
 
-# Takes from the archive $1 each certificate that expires soon, after its key. All other files may be newer on purpose.
+# Takes from the archive $1 each certificate that expires soon, after its key. All other files may
+# be newer on purpose.
 _RESTORE_SHORT = f"""restore_short() {{
     for f in $(tar -tf "$1" | grep -E '[.](crt|conf)$'); do
         key=${{f%.crt}}.key
@@ -58,14 +68,15 @@ _RESTORE_SHORT = f"""restore_short() {{
 class RenewCertificates(OnNode):
     """The certificates of a control plane, all renewed by kubeadm with a given configuration.
 
-    If all certificates are valid for more than a day, the undo keeps them, because they are as good as the old ones.
-    For each certificate that expires sooner, the undo restores the saved one. Then it restarts the static pods.
+    If all certificates are valid for more than a day, the undo keeps them, because they are as good
+    as the old ones. For each certificate that expires sooner, the undo restores the saved one. Then
+    it restarts the static pods.
 
     Args:
         config: YAML with kubeadm's InitConfiguration of that node and the ClusterConfiguration.
-        load_balancer: its name, or '' if there is none. It sends no new connections to this control plane
-            meanwhile. The drill admits the control plane again once it serves (loadbalancer.set_state); the undo does
-            so in any case.
+        load_balancer: its name, or '' if there is none. It sends no new connections to this control
+            plane meanwhile. The drill admits the control plane again once it serves
+            (loadbalancer.set_state); the undo does so in any case.
     """
 
     needs_consent = True
@@ -81,8 +92,8 @@ class RenewCertificates(OnNode):
             f"umask 077; mkdir -p {REMOVED} && cd {_HOME} && "
             f"tar -cpf {saved}.new pki $(ls {_CONFIGS} 2>/dev/null) && mv {saved}.new {saved}"
         )
-        # If an undo was interrupted while it restored files, the next one continues, whatever the files look like by
-        # then.
+        # If an undo was interrupted while it restored files, the next one continues, whatever the
+        # files look like by then.
         undo = (
             f"{_LONG}\n{_RESTORE_SHORT}\nset -e\n"
             f"if [ -e {saved} ] && {{ [ -e {back} ] || ! long; }}; then\n"
@@ -96,16 +107,20 @@ class RenewCertificates(OnNode):
             Plan(
                 before=(StateIs(node, "running"), long),
                 inject=(
-                    *at_balancer(cluster, self.load_balancer, loadbalancer.set_state(node, "drain")),
+                    *at_balancer(
+                        cluster, self.load_balancer, loadbalancer.set_state(node, "drain")
+                    ),
                     Command.shell(node, save),
                     Command(node, renew, stdin=self.config),
                 ),
                 undo=(
                     Command.shell(node, undo, timeout=120),
-                    # This check is an action, because the undo repeats actions until they work. So the load balancer
-                    # sends no connections to an API server that does not serve.
+                    # This check is an action, because the undo repeats actions until they work. So
+                    # the load balancer sends no connections to an API server that does not serve.
                     *([serves] if self.load_balancer else []),
-                    *at_balancer(cluster, self.load_balancer, loadbalancer.set_state(node, "ready")),
+                    *at_balancer(
+                        cluster, self.load_balancer, loadbalancer.set_state(node, "ready")
+                    ),
                 ),
                 healed=(Command(node, ("test", "!", "-e", saved)), long, serves),
             ),
@@ -116,13 +131,16 @@ class RenewCertificates(OnNode):
 class ShortKubeletCertificate(OnNode):
     """A kubelet whose client certificate a drill may replace with one that expires soon.
 
-    The drill writes the new certificate to SHORT, links CURRENT to it, and restarts the kubelet. The fault does not do
-    this itself, because the private key does not belong in a journal. If the kubelet has got another certificate by
-    itself since, the undo keeps that one. Otherwise the undo restores the old one.
+    The drill writes the new certificate to SHORT, links CURRENT to it, and restarts the kubelet.
+    The fault does not do this itself, because the private key does not belong in a journal. If the
+    kubelet has got another certificate by itself since, the undo keeps that one. Otherwise the undo
+    restores the old one.
     """
 
     name = "short kubelet certificate"
-    sentence = Text("replace the client certificate of the kubelet of {self.node} with one that expires soon")
+    sentence = Text(
+        "replace the client certificate of the kubelet of {self.node} with one that expires soon"
+    )
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         node = node_name(cluster, self.node)
@@ -147,9 +165,12 @@ class ShortKubeletCertificate(OnNode):
 
 @dataclass(frozen=True)
 class JoinToken(OnNode):
-    """A token with which a node can join for ten minutes. It is found by its description, and never printed.
+    """A token with which a node can join for ten minutes.
 
-    The undo deletes the token, and the file that the drill wrote with it on the joining node (JOIN).
+    It is found by its description, and never printed.
+
+    The undo deletes the token, and the file that the drill wrote with it on the joining node
+    (JOIN).
     """
 
     name = "join token"
@@ -158,7 +179,10 @@ class JoinToken(OnNode):
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         node = node_name(cluster, self.node)
         found = f"set -e; names=$({tokens_of(f'kubedrill-{mark}', '.metadata.name')})"
-        delete = f"{found}; for n in $names; do kubectl --namespace kube-system delete secret $n --timeout=30s; done"
+        delete = (
+            f"{found}; for n in $names; "
+            "do kubectl --namespace kube-system delete secret $n --timeout=30s; done"
+        )
         create = f"kubeadm token create --ttl 10m --description kubedrill-{mark} >/dev/null"
         return (
             Plan(
@@ -174,7 +198,8 @@ class JoinToken(OnNode):
 
 
 def tokens_of(description: str, wanted: str) -> str:
-    """Return the command, for a control plane, that prints a field of all join tokens whose description starts so.
+    """Return the command, for a control plane,
+    that prints a field of all join tokens whose description starts so.
 
     Args:
         wanted: field of each token's Secret, in the syntax of jq: '.metadata.name'.
@@ -187,5 +212,10 @@ def tokens_of(description: str, wanted: str) -> str:
 
 
 def serving(address: str) -> str:
-    """Return the command, for a control plane, that succeeds if its API server is ready and has a valid certificate."""
-    return f"curl --silent --show-error --fail --max-time 3 --cacert {_HOME}/pki/ca.crt https://{address}:6443/readyz"
+    """Return the command, for a control plane,
+    that succeeds if its API server is ready and has a valid certificate.
+    """
+    return (
+        f"curl --silent --show-error --fail --max-time 3 --cacert {_HOME}/pki/ca.crt "
+        f"https://{address}:6443/readyz"
+    )

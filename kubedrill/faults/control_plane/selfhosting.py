@@ -18,7 +18,16 @@ from kubedrill.faults.control_plane.selfhosting_manifests import (
     replace_static,
     require_movable,
 )
-from kubedrill.faults.model import ANY_CONTROL_PLANE, Action, ClusterView, Command, OnNodes, Plan, Text, node_name
+from kubedrill.faults.model import (
+    ANY_CONTROL_PLANE,
+    Action,
+    ClusterView,
+    Command,
+    OnNodes,
+    Plan,
+    Text,
+    node_name,
+)
 from kubedrill.faults.undo.steps import KeepEdits
 from kubedrill.kube.components import loadbalancer, static_manifest
 from kubedrill.providers import text_files
@@ -27,7 +36,8 @@ _AGENT = "/usr/local/sbin/kubedrill-selfhosted"
 _ALL = " ".join(COMPONENTS)
 _CHECKPOINT = "kubedrill.local/checkpoint"
 _KUBELET_WRITTEN = f"{HOME}/as-found/kubelet.written"
-# Saves the manifests as they are. Beside each lies a copy with the flags that let a second process share the port.
+# Saves the manifests as they are. Beside each lies a copy with the flags that let a second process
+# share the port.
 _SAVE = f"""set -e
 cp -p {KUBELET_KUBECONFIG} {HOME}/.new/
 cp -p {KUBELET_KUBECONFIG} {HOME}/.new/kubelet.written
@@ -47,8 +57,8 @@ for c in {_ALL}; do
     cmp -s {HOME}/as-found/$c.shared {MANIFESTS}/$c.yaml && continue
     cp {HOME}/as-found/$c.shared {HOME}/.put && mv {HOME}/.put {MANIFESTS}/$c.yaml
 done"""
-# Checks the API server first, because it is the last to serve. Each check starts a dozen processes, and the API server
-# needs the CPU time.
+# Checks the API server first, because it is the last to serve. Each check starts a dozen processes,
+# and the API server needs the CPU time.
 _LATEST_FIRST = " ".join(reversed(COMPONENTS))
 _SERVES = f"""[ -d {HOME}/as-found ] || exit 0
 for c in {_LATEST_FIRST}; do {_AGENT} static-serves $c || exit 1; done"""
@@ -56,9 +66,10 @@ _DELETE = f"""kubectl --namespace kube-system delete daemonset --selector {LABEL
 for _ in 1 2 3 4 5 6 7 8 9 10; do
     kubectl --namespace kube-system wait --for=delete pod --selector {LABEL} --timeout=5s && gone=yes && break
 done
-[ "$gone" ] && kubectl label nodes --all {" ".join(f"{node_label(component)}-" for component in COMPONENTS)}"""
-# Restores the manifests without the flags, on one control plane after the other: its API server is unavailable until
-# the new one serves. The kubelet's kubeconfig comes last, because until then the kubelet needs the one in use.
+[ "$gone" ] && kubectl label nodes --all {" ".join(f"{node_label(component)}-" for component in COMPONENTS)}"""  # noqa: E501
+# Restores the manifests without the flags, on one control plane after the other: its API server is
+# unavailable until the new one serves. The kubelet's kubeconfig comes last, because until then the
+# kubelet needs the one in use.
 _AS_FOUND = f"""set -e
 [ -d {HOME}/as-found ] || {{ rm -rf {HOME}; exit 0; }}
 {replace_static(COMPONENTS, "yaml")}
@@ -78,13 +89,14 @@ rm -rf {HOME}"""
 class SelfHosted(OnNodes):
     """A control plane that a drill may move from static pods to DaemonSets.
 
-    The fault only saves the manifests before the move; the drill itself does the move. The undo restores the static
-    pods, wherever the drill ended.
+    The fault only saves the manifests before the move; the drill itself does the move. The undo
+    restores the static pods, wherever the drill ended.
 
     Args:
         nodes: all control planes.
-        load_balancer: the node through which kubelets reach the API meanwhile, or '' for each node's own
-            API server. A kubelet that must first start its own API server has to reach another one.
+        load_balancer: the node through which kubelets reach the API meanwhile, or '' for each
+            node's own API server. A kubelet that must first start its own API server has to reach
+            another one.
     """
 
     needs_consent = True
@@ -104,12 +116,14 @@ class SelfHosted(OnNodes):
             inject += [Command.shell(name, script) for name in names]
 
         def unbalanced(name: str, *scripts: str) -> tuple[Command, ...]:
-            """Run scripts while the load balancer sends a node no new connections: its API server answers badly."""
+            """Run scripts while the load balancer sends a node no new connections:
+            its API server answers badly.
+            """
             return (
                 *at_balancer(cluster, self.load_balancer, loadbalancer.set_state(name, "drain")),
                 *(Command.shell(name, script) for script in scripts),
-                # The service that told the load balancer this node's weight ended with the timer. So the weight must be
-                # set, too.
+                # The service that told the load balancer this node's weight ended with the timer.
+                # So the weight must be set, too.
                 *at_balancer(cluster, self.load_balancer, loadbalancer.take_in(name)),
             )
 
@@ -121,10 +135,16 @@ class SelfHosted(OnNodes):
             Command.shell(ANY_CONTROL_PLANE, _DELETE, timeout=130),
             *(action for name in names for action in unbalanced(name, _AS_FOUND)),
         )
-        static = f"set -e; test -x {_AGENT}; test ! -e {HOME}; for c in {_ALL}; do test -e {MANIFESTS}/$c.yaml; done"
+        static = (
+            f"set -e; test -x {_AGENT}; test ! -e {HOME}; for c in {_ALL}; "
+            f"do test -e {MANIFESTS}/$c.yaml; done"
+        )
         there = tuple(Command.shell(name, static) for name in names)
         left = [f"kubectl --namespace kube-system get daemonset --selector {LABEL} -o name"]
-        left += [f"kubectl get nodes --selector {node_label(component)} -o name" for component in COMPONENTS]
+        left += [
+            f"kubectl get nodes --selector {node_label(component)} -o name"
+            for component in COMPONENTS
+        ]
         none = "set -e; " + "; ".join(f'found=$({pod}); test -z "$found"' for pod in left)
         return (
             Plan(
@@ -156,5 +176,7 @@ def _keep_edits(node: str, mark: str) -> list[KeepEdits]:
     steps = [KeepEdits(node, KUBELET_KUBECONFIG, f"{found}/kubelet.conf", _KUBELET_WRITTEN, mark)]
     for component in COMPONENTS:
         path, saved = static_manifest.path_of(component), f"{found}/{component}"
-        steps.append(KeepEdits(node, path, f"{saved}.yaml", f"{saved}.shared", mark, own_mark=_CHECKPOINT))
+        steps.append(
+            KeepEdits(node, path, f"{saved}.yaml", f"{saved}.shared", mark, own_mark=_CHECKPOINT)
+        )
     return steps

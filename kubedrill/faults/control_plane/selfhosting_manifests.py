@@ -1,8 +1,9 @@
 """Build DaemonSets for the control plane from its static pods. Pure functions.
 
-While one process of a component takes over from another, both share their port (--permit-port-sharing, SO_REUSEPORT).
-So the API stays available: when a DaemonSet replaces the static pods, at each rollout, and when a checkpoint steps
-aside. images/files/usr/local/sbin/kubedrill-selfhosted explains the checkpoint.
+While one process of a component takes over from another, both share their port
+(--permit-port-sharing, SO_REUSEPORT). So the API stays available: when a DaemonSet replaces the
+static pods, at each rollout, and when a checkpoint steps aside.
+images/files/usr/local/sbin/kubedrill-selfhosted explains the checkpoint.
 """
 
 from __future__ import annotations
@@ -16,28 +17,39 @@ import yaml
 from kubedrill.kube.components.static_manifest import MANIFESTS as MANIFESTS
 from kubedrill.kube.components.static_manifest import Manifest, SettingsClash
 
-# etcd stays a static pod, as in kubeadm's own self-hosting: the store of the cluster's state cannot be part of that
-# state.
-PORTS: Mapping[str, int] = {"kube-scheduler": 10259, "kube-controller-manager": 10257, "kube-apiserver": 6443}
+# etcd stays a static pod, as in kubeadm's own self-hosting: the store of the cluster's state cannot
+# be part of that state.
+PORTS: Mapping[str, int] = {
+    "kube-scheduler": 10259,
+    "kube-controller-manager": 10257,
+    "kube-apiserver": 6443,
+}
 # The API server comes last: while it is a static pod, kubectl can repair a mistake with the others.
 COMPONENTS: Sequence[str] = tuple(PORTS)
 LABEL = "kubedrill.local/selfhosted"
 GATE = "kubedrill.local/serves"
 SHARE = "--permit-port-sharing=true"
-# An API server that is told to end waits up to 60 s for clients that watch, but its pod is killed after 30 s. With this
-# flag the API server ends the watches, and is gone in about a second (both measured with v1.37.2).
-EXTRA: Mapping[str, Sequence[str]] = {"kube-apiserver": ("--shutdown-watch-termination-grace-period=3s",)}
+# An API server that is told to end waits up to 60 s for clients that watch, but its pod is killed
+# after 30 s. With this flag the API server ends the watches, and is gone in about a second (both
+# measured with v1.37.2).
+EXTRA: Mapping[str, Sequence[str]] = {
+    "kube-apiserver": ("--shutdown-watch-termination-grace-period=3s",)
+}
 HOME = "/etc/kubernetes/selfhosted"
 TIMER = "kubedrill-selfhosted.timer"
 
 
 def flags(component: str) -> tuple[str, ...]:
-    """Return the flags that a component's manifest gets before a DaemonSet replaces the static pod."""
+    """Return the flags that a component's manifest gets before a DaemonSet replaces
+    the static pod.
+    """
     return (SHARE, *EXTRA.get(component, ()))
 
 
 def require_movable(manifests: Sequence[Manifest]) -> None:
-    """Raise SettingsClash unless one DaemonSet can replace a component's static pods on all control planes."""
+    """Raise SettingsClash unless one DaemonSet can replace a component's static pods on all
+    control planes.
+    """
     first = manifests[0]
     for manifest in manifests:
         component = manifest.component
@@ -49,27 +61,41 @@ def require_movable(manifests: Sequence[Manifest]) -> None:
         manifest.require_flag("secure-port", port, f"the drill's checkpoint expects {port}")
         if manifest.flag("bind-address", "0.0.0.0") not in ("127.0.0.1", "0.0.0.0", "::"):
             raise manifest.clash("bind-address", "the drill's checkpoint expects it on 127.0.0.1")
-        if manifest.pod["spec"]["containers"] != [manifest.container] or manifest.words[0] != component:
-            raise SettingsClash(f"the pod of {manifest} must have one container, whose command is {component}")
+        if (
+            manifest.pod["spec"]["containers"] != [manifest.container]
+            or manifest.words[0] != component
+        ):
+            raise SettingsClash(
+                f"the pod of {manifest} must have one container, whose command is {component}"
+            )
         theirs, firsts = _list_shared_settings(manifest), _list_shared_settings(first)
         for setting in sorted(theirs ^ firsts):
             has, lacks = (manifest, first) if setting in theirs else (first, manifest)
-            raise SettingsClash(f"{has} has {setting} and {lacks.node} has not, but a DaemonSet is the same everywhere")
+            raise SettingsClash(
+                f"{has} has {setting} and {lacks.node} has not, "
+                "but a DaemonSet is the same everywhere"
+            )
 
 
 def _list_shared_settings(manifest: Manifest) -> set[str]:
     volumes = manifest.pod["spec"].get("volumes") or []
     return {
         *(f"--{name}={value}" for name, value in manifest.flags if name != "advertise-address"),
-        *(f"the hostPath {volume['hostPath']['path']}" for volume in volumes if volume.get("hostPath")),
+        *(
+            f"the hostPath {volume['hostPath']['path']}"
+            for volume in volumes
+            if volume.get("hostPath")
+        ),
     }
 
 
 def replace_static(components: Sequence[str], suffix: str) -> str:
-    """Return a script that replaces static pods by their saved manifests, as-found/COMPONENT.SUFFIX, if these differ.
+    """Return a script that replaces static pods by their saved manifests,
+    as-found/COMPONENT.SUFFIX, if these differ.
 
-    Left to itself, the kubelet would give an old API server 30 s to end its watches, and would notice the end of an old
-    pod up to 15 s late (allowPodStart in pkg/kubelet/pod_workers.go). A new kubelet starts the new pods at once.
+    Left to itself, the kubelet would give an old API server 30 s to end its watches, and would
+    notice the end of an old pod up to 15 s late (allowPodStart in pkg/kubelet/pod_workers.go). A
+    new kubelet starts the new pods at once.
     """
     return f"""set -e
 old=
@@ -90,12 +116,16 @@ def daemon_set_name(component: str) -> str:
 
 
 def node_label(component: str) -> str:
-    """Return the label of the nodes on which a component's DaemonSet runs. The nodes get it one after the other."""
+    """Return the label of the nodes on which a component's DaemonSet runs.
+
+    The nodes get it one after the other.
+    """
     return f"{LABEL}-{component}"
 
 
 def daemon_set(manifest: str) -> dict[str, Any]:
-    """Build a DaemonSet from a static pod's manifest, for the control planes that have the component's node label.
+    """Build a DaemonSet from a static pod's manifest,
+    for the control planes that have the component's node label.
 
     Raises:
         ValueError: the manifest lacks that flag, so a second process could not start.
@@ -121,23 +151,31 @@ def daemon_set(manifest: str) -> dict[str, Any]:
     spec.pop("priority", None)
     spec["nodeSelector"] = {"node-role.kubernetes.io/control-plane": "", node_label(component): ""}
     spec["tolerations"] = [{"operator": "Exists"}]
-    # An API server ends its watches within 3 s (EXTRA). Any other open connection would keep it for 30 s.
+    # An API server ends its watches within 3 s (EXTRA). Any other open connection would keep it for
+    # 30 s.
     spec["terminationGracePeriodSeconds"] = 5
-    # The components use certificates and kubeconfigs of the node. To get a token, they would need the API that they
-    # themselves provide.
+    # The components use certificates and kubeconfigs of the node. To get a token, they would need
+    # the API that they themselves provide.
     spec["automountServiceAccountToken"] = False
-    # Either process may answer a probe on a shared port. The checkpoint's script tells which one answered, and sets
-    # this gate.
+    # Either process may answer a probe on a shared port. The checkpoint's script tells which one
+    # answered, and sets this gate.
     spec["readinessGates"] = [{"conditionType": GATE}]
     labels = {LABEL: component, "tier": "control-plane"}
     return {
         "apiVersion": "apps/v1",
         "kind": "DaemonSet",
-        "metadata": {"name": daemon_set_name(component), "namespace": "kube-system", "labels": labels},
+        "metadata": {
+            "name": daemon_set_name(component),
+            "namespace": "kube-system",
+            "labels": labels,
+        },
         "spec": {
             "selector": {"matchLabels": {LABEL: component}},
             # The new pod serves before the old one ends, even on a single control plane.
-            "updateStrategy": {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}},
+            "updateStrategy": {
+                "type": "RollingUpdate",
+                "rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0},
+            },
             "template": {"metadata": {"labels": labels}, "spec": spec},
         },
     }
@@ -148,9 +186,13 @@ def _probe(kind: str, probe: Mapping[str, Any], component: str) -> dict[str, Any
     if component == "kube-apiserver":
         # Without a host, the kubelet probes the pod's own address, which is the node's.
         request.pop("host", None)
-    # kubeadm's probe starts after 10 s. A probe every second notices a running component earlier, and waits as long for
-    # a slow one.
-    eager = {"initialDelaySeconds": 0, "periodSeconds": 1, "failureThreshold": 240} if kind == "startupProbe" else {}
+    # kubeadm's probe starts after 10 s. A probe every second notices a running component earlier,
+    # and waits as long for a slow one.
+    eager = (
+        {"initialDelaySeconds": 0, "periodSeconds": 1, "failureThreshold": 240}
+        if kind == "startupProbe"
+        else {}
+    )
     return {**probe, **eager, "httpGet": request}
 
 

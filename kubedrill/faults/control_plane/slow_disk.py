@@ -12,7 +12,8 @@ _LONGEST = 10_000
 # By its pod: a user's own etcd may run on the same node.
 _FIND_ETCD = (
     "container=$(crictl ps --quiet --name '^etcd$' --label io.kubernetes.pod.namespace=kube-system)"
-    " && pid=$(crictl inspect --output go-template --template '{{.info.pid}}' ${container:?no etcd})"
+    " && pid=$(crictl inspect --output go-template --template '{{.info.pid}}' "
+    "${container:?no etcd})"
 )
 _IS_UNTRACED = "grep -qs '^TracerPid:.0$' /proc/$pid/task/*/status"
 

@@ -6,11 +6,13 @@ from dataclasses import dataclass
 
 from kubedrill.faults.model import ClusterView, Command, OnNode, Plan, StateIs, Text, node_name
 
-# MiB that stay available. The kubelet evicts below 100; with much less, the kernel would kill before the kubelet looks.
+# MiB that stay available. The kubelet evicts below 100; with much less, the kernel would kill
+# before the kubelet looks.
 LEFT = 60
 # MiB that the host must still have available when the node is full.
 _HOST_KEEPS = 512
-# Sets `available` as the kubelet computes it, in MiB: capacity less the working set of the root cgroup
+# Sets `available` as the kubelet computes it, in MiB: capacity less the working set of the root
+# cgroup
 # (https://kubernetes.io/docs/concepts/scheduling-eviction/node-pressure-eviction/#memory-signals).
 _AVAILABLE = """\
 look() {
@@ -23,7 +25,8 @@ look() {
         print int(of["MemTotal:"] / 1024 - (used - idle) / 1048576) }' memory.stat /proc/meminfo)
 }
 """
-# Each dd holds its buffer, since nobody reads more than the first byte, which shows that the buffer is full.
+# Each dd holds its buffer, since nobody reads more than the first byte, which shows that the buffer
+# is full.
 _FILL = f"""{_AVAILABLE}\
 trap : USR1
 while sleep 0.5; do
@@ -37,24 +40,27 @@ while sleep 0.5; do
     fi
 done
 """
-# A container's own /proc/meminfo shows its limit, and a new /proc the host's memory. `needs` refuses one without a
-# limit.
+# A container's own /proc/meminfo shows its limit, and a new /proc the host's memory. `needs`
+# refuses one without a limit.
 _HOST_HAS_ROOM = f"""{_AVAILABLE}\
 [ -e /run/kubedrill-meminfo ] || exit 0
 look
 host=$(unshare --mount-proc awk '/^MemAvailable:/ {{ print int($2 / 1024) }}' /proc/meminfo)
 echo "the node takes $available MiB more, and the host has $host MiB available; {_HOST_KEEPS} MiB must be left"
 [ $((host - available)) -ge {_HOST_KEEPS} ]
-"""
+"""  # noqa: E501
 
 
 @dataclass(frozen=True)
 class FillMemory(OnNode):
-    """A process outside of Kubernetes that takes a node's memory, and whatever evictions free. The undo ends it.
+    """A process outside of Kubernetes that takes a node's memory, and whatever evictions free.
 
-    In the end the kubelet has evicted all pods but critical ones. The fault is refused if the node has no `memory`, or
-    if the host could not spare what the node may take. If memory runs out all the same, the kernel kills this process
-    first. The undo also restarts the kubelet, which would keep pods off the node for five more minutes.
+    The undo ends it.
+
+    In the end the kubelet has evicted all pods but critical ones. The fault is refused if the node
+    has no `memory`, or if the host could not spare what the node may take. If memory runs out all
+    the same, the kernel kills this process first. The undo also restarts the kubelet, which would
+    keep pods off the node for five more minutes.
     """
 
     name = "fill memory"
@@ -63,8 +69,14 @@ class FillMemory(OnNode):
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         node, unit = node_name(cluster, self.node), f"kubedrill-fill-{mark}"
         script, active = f"/run/{unit}.sh", f"systemctl --quiet is-active {unit}"
-        start = f"cat >{script} && systemd-run --quiet --collect --unit {unit} -p OOMScoreAdjust=1000 sh {script}"
-        stop = f"! {active} || systemctl stop {unit} && systemctl try-restart kubelet && rm -f {script}"
+        start = (
+            f"cat >{script} && systemd-run --quiet --collect --unit {unit} -p "
+            f"OOMScoreAdjust=1000 sh {script}"
+        )
+        stop = (
+            f"! {active} || systemctl stop {unit} && systemctl try-restart kubelet && "
+            f"rm -f {script}"
+        )
         return (
             Plan(
                 needs=((node, "memory_size"),),

@@ -23,8 +23,10 @@ from kubedrill.faults.model import (
 from kubedrill.faults.needs import OWN_MACHINE
 from kubedrill.faults.network import isolation
 
-# The signal that stops a container bypasses logind, and so the kubelet's graceful shutdown. A VM needs no help.
-# A container that ends by itself is started again, so the extra unit holds the shutdown until the provider stops it.
+# The signal that stops a container bypasses logind, and so the kubelet's graceful shutdown. A VM
+# needs no help.
+# A container that ends by itself is started again, so the extra unit holds the shutdown until the
+# provider stops it.
 _THROUGH_LOGIND = """set -e
 systemctl --quiet is-active systemd-logind && systemd-detect-virt --quiet --container || exit 0
 systemd-run --quiet --remain-after-exit --property='ExecStop=/bin/sleep 3' true
@@ -39,7 +41,8 @@ _LONGEST_SHUTDOWN = 900
 class KillNode(OnNode):
     """A power cut at one node: all its processes end at once. The undo starts the node.
 
-    Peers are not told: their connections stay open. The disk stays, with everything that was synced to it.
+    Peers are not told: their connections stay open. The disk stays, with everything that was synced
+    to it.
     """
 
     name = "kill node"
@@ -66,7 +69,10 @@ class StopNode(OnNode):
 
 @dataclass(frozen=True)
 class PauseNode(OnNode):
-    """A node that hangs: no process runs and no packet passes, but its connections stay open. The undo resumes it."""
+    """A node that hangs: no process runs and no packet passes, but its connections stay open.
+
+    The undo resumes it.
+    """
 
     name = "pause node"
     sentence = Text("pause the node {self.node}")
@@ -75,11 +81,16 @@ class PauseNode(OnNode):
         return outage([node], [Power(node, "pause")], [Power(node, "resume")])
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
-        """Return a plan for VMs, and one for containers, whose kernel would go on responding and forwarding."""
+        """Return a plan for VMs, and one for containers,
+        whose kernel would go on responding and forwarding.
+        """
         node = node_name(cluster, self.node)
         pause, cut = self.plan(node), isolation(node, mark)
         silent = replace(
-            cut, inject=cut.inject + pause.inject, undo=pause.undo + cut.undo, healed=pause.healed + cut.healed
+            cut,
+            inject=cut.inject + pause.inject,
+            undo=pause.undo + cut.undo,
+            healed=pause.healed + cut.healed,
         )
         return replace(pause, needs=((node, OWN_MACHINE),)), silent
 
@@ -89,7 +100,8 @@ class PowerOff:
     """Several nodes that are switched off. The undo starts them in reverse order.
 
     Args:
-        groups: the nodes of a group are switched off at the same time, and the groups one after the other.
+        groups: the nodes of a group are switched off at the same time, and the groups one after the
+            other.
         orderly: the services of a node stop one by one. False cuts the power instead.
     """
 
@@ -121,9 +133,9 @@ class PowerOff:
 class StopDocker(OnNodes):
     """A stopped Docker daemon, which ends all nodes that it runs.
 
-    The drill stops Docker and starts it again, because no node can do that. The journal says only that the nodes
-    must run. When Docker starts, it also starts the nodes that ran before. So the undo starts only the nodes that
-    did not come back.
+    The drill stops Docker and starts it again, because no node can do that. The journal says only
+    that the nodes must run. When Docker starts, it also starts the nodes that ran before. So the
+    undo starts only the nodes that did not come back.
 
     While Docker is off, no undo works: run `invoke setup` first, then `invoke heal`.
     """
@@ -136,7 +148,9 @@ class StopDocker(OnNodes):
         return (outage(nodes, [], [Power(name, "start") for name in nodes]),)
 
 
-def outage(nodes: Sequence[str], inject: Sequence[Command | Power | Together], undo: Sequence[Power]) -> Plan:
+def outage(
+    nodes: Sequence[str], inject: Sequence[Command | Power | Together], undo: Sequence[Power]
+) -> Plan:
     """Return the plan of a fault after which all nodes must run and answer again."""
     running = tuple(StateIs(node, "running") for node in nodes)
     answer = tuple(Command(node, ("true",)) for node in nodes)

@@ -12,8 +12,8 @@ from kubedrill.faults.model import Command, OnNode, Plan, StateIs, Text
 class StopUnit(OnNode):
     """A stopped systemd unit: kubelet or containerd. The undo starts the unit.
 
-    Killing the unit's process has no lasting effect, because systemd starts the process again (Restart=always). Pods
-    keep running when either unit is down (KillMode=process).
+    Killing the unit's process has no lasting effect, because systemd starts the process again
+    (Restart=always). Pods keep running when either unit is down (KillMode=process).
 
     Args:
         unit: name without '.service'.
@@ -38,12 +38,12 @@ class StopUnit(OnNode):
 class KillProcess(OnNode):
     """A process that is killed once (SIGKILL), with all others of the same name.
 
-    There is nothing to undo: the kubelet or systemd must notice, and start the process again. The fault is over when a
-    process of that name runs again.
+    There is nothing to undo: the kubelet or systemd must notice, and start the process again. The
+    fault is over when a process of that name runs again.
 
     Args:
-        program: start of the command line, with or without the directory: 'etcd', 'kube-apiserver'. Only the start
-            counts, because the command line of kube-apiserver contains 'etcd', too.
+        program: start of the command line, with or without the directory: 'etcd', 'kube-apiserver'.
+            Only the start counts, because the command line of kube-apiserver contains 'etcd', too.
     """
 
     name = Text("kill {self.program}")
@@ -64,7 +64,10 @@ class KillProcess(OnNode):
 
 @dataclass(frozen=True)
 class FreezeProcess(OnNode):
-    """A process that stands still (SIGSTOP), with all others of the same name. The undo lets them go on."""
+    """A process that stands still (SIGSTOP), with all others of the same name.
+
+    The undo lets them go on.
+    """
 
     name = Text("freeze {self.program}")
     sentence = Text("freeze the process {self.program} on {self.node}")
@@ -73,9 +76,15 @@ class FreezeProcess(OnNode):
 
     def plan(self, node: str) -> Plan:
         pattern = _match_program(self.program)
-        none_is_frozen = Command.shell(node, f"! pgrep --runstates T -f '{pattern}'", until_boot=True)
+        none_is_frozen = Command.shell(
+            node, f"! pgrep --runstates T -f '{pattern}'", until_boot=True
+        )
         return Plan(
-            before=(StateIs(node, "running"), Command(node, ("pgrep", "-f", pattern)), none_is_frozen),
+            before=(
+                StateIs(node, "running"),
+                Command(node, ("pgrep", "-f", pattern)),
+                none_is_frozen,
+            ),
             inject=(Command(node, ("pkill", "-STOP", "-f", pattern)),),
             undo=(Command.shell(node, f"pkill -CONT -f '{pattern}' || true", until_boot=True),),
             healed=(none_is_frozen,),
@@ -88,7 +97,9 @@ def _match_program(program: str) -> str:
 
 @dataclass(frozen=True)
 class DisableUnit(OnNode):
-    """A systemd unit that runs now, but does not start at the next boot. The undo enables and starts the unit.
+    """A systemd unit that runs now, but does not start at the next boot.
+
+    The undo enables and starts the unit.
 
     Args:
         unit: name without '.service'.

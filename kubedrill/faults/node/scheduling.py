@@ -17,7 +17,9 @@ from kubedrill.faults.model import (
 from kubedrill.kube.namespaces import PROBE_LABEL
 
 _KUBECTL = ("kubectl", "--request-timeout=10s")
-_TAINT = re.compile(r"[a-z0-9][a-z0-9./-]*(=[A-Za-z0-9._-]*)?:(NoSchedule|PreferNoSchedule|NoExecute)")
+_TAINT = re.compile(
+    r"[a-z0-9][a-z0-9./-]*(=[A-Za-z0-9._-]*)?:(NoSchedule|PreferNoSchedule|NoExecute)"
+)
 
 
 @dataclass(frozen=True)
@@ -64,7 +66,9 @@ class Taint(OnNode):
         )
         free = Command.shell(ANY_CONTROL_PLANE, gone)
         # kubectl fails if the taint is missing, but then there is nothing left to undo.
-        remove = f"if ! {{ {gone}; }}; then {' '.join(_KUBECTL)} taint node {node} {key}:{effect}-; fi"
+        remove = (
+            f"if ! {{ {gone}; }}; then {' '.join(_KUBECTL)} taint node {node} {key}:{effect}-; fi"
+        )
         return Plan(
             before=(free,),
             inject=(Command(ANY_CONTROL_PLANE, (*_KUBECTL, "taint", "node", node, self.taint)),),
@@ -84,9 +88,10 @@ class Drain(OnNode):
     Args:
         limit: seconds that the evictions may take. By default, the pods get their grace periods
             and time for their replacements, up to 15 minutes.
-        only: label selector of the pods to evict, as KEY=VALUE; '' for all. Other pods stay, and nothing is forced.
-        delete_data: also evict pods outside the drill that have files in an emptyDir, or no controller. Otherwise
-            such a pod makes the fault be refused.
+        only: label selector of the pods to evict, as KEY=VALUE; '' for all. Other pods stay, and
+            nothing is forced.
+        delete_data: also evict pods outside the drill that have files in an emptyDir, or no
+            controller. Otherwise such a pod makes the fault be refused.
     """
 
     name = "drain"
@@ -99,18 +104,28 @@ class Drain(OnNode):
         everything = ("--delete-emptydir-data", "--force", f"--pod-selector=app!={PROBE_LABEL}")
         which = (f"--pod-selector={self.only}",) if self.only else everything
         plan = _unschedulable(node, Evictions(node, ("--ignore-daemonsets", *which), self.limit))
-        # In a node the command outlives its caller. A drain of certain pods may run on the user's host instead,
-        # where it ends with its caller, and where other drains are the user's own.
+        # In a node the command outlives its caller. A drain of certain pods may run on the user's
+        # host instead, where it ends with its caller, and where other drains are the user's own.
         end = Command.shell(CONTROL_PLANES, f"pkill -f '^kubectl drain {node} ' || true")
         evicts = "" if self.only or self.delete_data else node
-        return replace(plan, undo=plan.undo if self.only else (end, *plan.undo), interruptible=True, evicts=evicts)
+        return replace(
+            plan,
+            undo=plan.undo if self.only else (end, *plan.undo),
+            interruptible=True,
+            evicts=evicts,
+        )
 
 
 def _unschedulable(node: str, inject: Command | Evictions) -> Plan:
     """Return the plan of a fault that cordons a node."""
-    # The assignment is a command of its own. So if kubectl fails, the node does not count as uncordoned.
-    script = f'found=$({" ".join(_KUBECTL)} get node {node} -o jsonpath={{.spec.unschedulable}}) && test -z "$found"'
+    # The assignment is a command of its own. So if kubectl fails, the node does not count as
+    # uncordoned.
+    script = (
+        f"found=$({' '.join(_KUBECTL)} get node {node} -o jsonpath={{.spec.unschedulable}}) && "
+        'test -z "$found"'
+    )
     open_ = Command.shell(ANY_CONTROL_PLANE, script)
-    # `kubectl uncordon` ends with status 0 even if its write has failed. With the check, the undo is repeated then.
+    # `kubectl uncordon` ends with status 0 even if its write has failed. With the check, the undo
+    # is repeated then.
     uncordon = Command.shell(ANY_CONTROL_PLANE, f"{' '.join(_KUBECTL)} uncordon {node} && {script}")
     return Plan(before=(open_,), inject=(inject,), undo=(uncordon,), healed=(open_,))

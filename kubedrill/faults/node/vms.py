@@ -4,26 +4,41 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from kubedrill.faults.model import ClusterView, Command, OnNode, Plan, Power, StateIs, Text, node_name
+from kubedrill.faults.model import (
+    ClusterView,
+    Command,
+    OnNode,
+    Plan,
+    Power,
+    StateIs,
+    Text,
+    node_name,
+)
 from kubedrill.faults.needs import OWN_MACHINE as OWN
 from kubedrill.faults.node.nodes import outage
 
 # The hardware clock. The hypervisor keeps it right, whatever the VM's own clock says.
 _RTC = "/sys/class/rtc/rtc0/since_epoch"
-RIGHT = f'off=$(($(date +%s) - $(cat {_RTC}))); echo "off by $off s"; [ "$off" -ge -5 ] && [ "$off" -le 5 ]'
+RIGHT = (
+    f'off=$(($(date +%s) - $(cat {_RTC}))); echo "off by $off s"; '
+    '[ "$off" -ge -5 ] && [ "$off" -le 5 ]'
+)
 SET_RIGHT = f'date --utc --set "@$(cat {_RTC})"'
-# Takes all free space, in ever smaller pieces. This includes the space that only root may use, because etcd runs as
-# root.
+# Takes all free space, in ever smaller pieces. This includes the space that only root may use,
+# because etcd runs as root.
 _FILL = (
     "at=0; for step in 1073741824 67108864 1048576 4096; do "
-    'while fallocate --offset "$at" --length "$step" {file} 2>/dev/null; do at=$((at + step)); done; done; '
+    'while fallocate --offset "$at" --length "$step" {file} 2>/dev/null; do at=$((at + step)); '
+    "done; done; "
     '[ "$at" -gt 0 ]'
 )
 
 
 @dataclass(frozen=True)
 class SkewClock(OnNode):
-    """A wrong clock: it jumps once, and then goes on. The undo sets it to the hardware clock, and so does a boot.
+    """A wrong clock: it jumps once, and then goes on.
+
+    The undo sets it to the hardware clock, and so does a boot.
 
     Args:
         seconds: how far the clock jumps ahead; a negative number sets it back.
@@ -61,12 +76,17 @@ class FillDisk(OnNode):
     folder: str = "/var/lib"
 
     def __post_init__(self) -> None:
-        if not self.folder.startswith("/") or not self.folder.replace("/", "").replace("-", "").isalnum():
+        if (
+            not self.folder.startswith("/")
+            or not self.folder.replace("/", "").replace("-", "").isalnum()
+        ):
             raise ValueError(f"{self.folder!r} is not a directory whose disk can be filled")
 
     def plans(self, cluster: ClusterView, mark: str) -> tuple[Plan, ...]:
         node, file = node_name(cluster, self.node), f"{self.folder}/kubedrill-filled-{mark}"
-        room = Command.shell(node, f'[ "$(stat --file-system --format %f {self.folder})" -gt 1000 ]')
+        room = Command.shell(
+            node, f'[ "$(stat --file-system --format %f {self.folder})" -gt 1000 ]'
+        )
         return (
             Plan(
                 needs=((node, OWN),),
@@ -95,7 +115,10 @@ class PowerCut(OnNode):
 
 @dataclass(frozen=True)
 class KernelPanic(OnNode):
-    """A kernel that panics and hangs: the VM is on, but does nothing any more. The undo resets the VM."""
+    """A kernel that panics and hangs: the VM is on, but does nothing any more.
+
+    The undo resets the VM.
+    """
 
     name = "kernel panic"
     sentence = Text("let the kernel of {self.node} panic")

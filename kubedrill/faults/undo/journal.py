@@ -16,7 +16,15 @@ from typing import Any
 
 from kubedrill.clusters import fault_journals
 from kubedrill.errors import Busy
-from kubedrill.faults.model import Action, Check, ClusterUndo, parse_actions, parse_checks, parse_cluster_undo, to_data
+from kubedrill.faults.model import (
+    Action,
+    Check,
+    ClusterUndo,
+    parse_actions,
+    parse_checks,
+    parse_cluster_undo,
+    to_data,
+)
 from kubedrill.system.locks import Owner
 
 _SUFFIX = ".json"
@@ -50,16 +58,24 @@ class Entry:
 
     def to_json(self) -> str:
         """Return the text of the entry's file."""
-        undo, healed = [to_data(action) for action in self.undo], [to_data(condition) for condition in self.healed]
+        undo, healed = (
+            [to_data(action) for action in self.undo],
+            [to_data(condition) for condition in self.healed],
+        )
         whole = None if self.whole is None else to_data(self.whole)
-        return json.dumps({**asdict(self), "undo": undo, "healed": healed, "whole": whole}, indent=1) + "\n"
+        return (
+            json.dumps({**asdict(self), "undo": undo, "healed": healed, "whole": whole}, indent=1)
+            + "\n"
+        )
 
     @classmethod
     def from_json(cls, text: str) -> Entry:
         """Read an entry from the text of its file."""
         data: Any = json.loads(text)
         try:
-            owner = Owner(int(data["owner"]["pid"]), int(data["owner"]["started"]), str(data["owner"]["boot"]))
+            owner = Owner(
+                int(data["owner"]["pid"]), int(data["owner"]["started"]), str(data["owner"]["boot"])
+            )
             return cls(
                 int(data["number"]),
                 str(data["mark"]),
@@ -84,7 +100,9 @@ class Journal:
 
     @classmethod
     def of(cls, cluster: str) -> Journal:
-        """Return the journal of one of this user's clusters, with this process as the owner of new entries."""
+        """Return the journal of one of this user's clusters,
+        with this process as the owner of new entries.
+        """
         return cls(fault_journals.journal_folder(cluster), Owner.me())
 
     def entry(
@@ -96,7 +114,10 @@ class Journal:
         healed: tuple[Check, ...],
         whole: ClusterUndo | None = None,
     ) -> Entry:
-        """Create an entry of this process, without writing it. Its number follows the highest one in the journal."""
+        """Create an entry of this process, without writing it.
+
+        Its number follows the highest one in the journal.
+        """
         number = 1 + max((_number(path) for path in self._files()), default=0)
         return Entry(number, mark, fault, means, undo, healed, self.owner, time.time(), whole)
 
@@ -112,8 +133,8 @@ class Journal:
             unfinished.rename(self.folder / f"{entry.id}{_SUFFIX}")
         finally:
             unfinished.unlink(missing_ok=True)
-        # A directory stores the names of its files, and its parent directory stores the directory's name. Both must
-        # reach the disk.
+        # A directory stores the names of its files, and its parent directory stores the directory's
+        # name. Both must reach the disk.
         for directory in (self.folder, self.folder.parent):
             _sync(directory)
 
@@ -139,7 +160,9 @@ class Journal:
                 _sync(self.folder)
 
     def read(self) -> tuple[tuple[Entry, ...], tuple[str, ...]]:
-        """Return all entries, the oldest first, and a sentence for each file that cannot be read."""
+        """Return all entries, the oldest first,
+        and a sentence for each file that cannot be read.
+        """
         entries, broken = [], []
         for path in self._files():
             try:
@@ -164,7 +187,8 @@ class Journal:
         for entry in entries:
             if entry.owner != self.owner and entry.owner.is_alive():
                 raise Busy(
-                    f"another kubedrill process has injected a fault into this cluster: {entry.fault}",
+                    "another kubedrill process has injected a fault into this cluster: "
+                    f"{entry.fault}",
                     evidence=[f"process {entry.owner.pid}, {self.folder / entry.id}{_SUFFIX}"],
                     todo=["wait until that process ends: it undoes its own faults"],
                 )

@@ -55,10 +55,16 @@ def _has_sound_volumes(pod: Any) -> bool:
         names = [volume["name"] for volume in volumes]
         for container in [*pod["spec"]["containers"], *(pod["spec"].get("initContainers") or [])]:
             mounts = container.get("volumeMounts") or []
-            if len({mount["mountPath"] for mount in mounts if mount["name"] in names}) != len(mounts):
+            if len({mount["mountPath"] for mount in mounts if mount["name"] in names}) != len(
+                mounts
+            ):
                 return False
         has_paths = all(volume["hostPath"]["path"] for volume in volumes if "hostPath" in volume)
-        return has_paths and len(set(names)) == len(names) and all(len(volume) <= 2 for volume in volumes)
+        return (
+            has_paths
+            and len(set(names)) == len(names)
+            and all(len(volume) <= 2 for volume in volumes)
+        )
     except (KeyError, TypeError, AttributeError):
         return False
 
@@ -145,4 +151,8 @@ def _merge_lines(before: str, written: str, current: str) -> str:
 def _find_hunks(lines: list[str], text: str) -> list[_Hunk]:
     other = text.splitlines(keepends=True)
     opcodes = SequenceMatcher(None, lines, other, autojunk=False).get_opcodes()
-    return [(start, end, tuple(other[first:last])) for kind, start, end, first, last in opcodes if kind != "equal"]
+    return [
+        (start, end, tuple(other[first:last]))
+        for kind, start, end, first, last in opcodes
+        if kind != "equal"
+    ]

@@ -14,7 +14,9 @@ from kubedrill.kube.components import static_manifest
 # Read the flags of a manifest by its lines, and never holds if a flag has quotes.
 _READS_LINES = re.compile(r"wanted=\$\(sed -n .*? /etc/kubernetes/manifests/([a-z-]+)\.yaml \|")
 # Puts a saved manifest back, whatever has become of the manifest since.
-_PUTS_BACK = re.compile(r"if test -e (\S+); then .*?mv \1 /etc/kubernetes/manifests/([a-z-]+)\.yaml")
+_PUTS_BACK = re.compile(
+    r"if test -e (\S+); then .*?mv \1 /etc/kubernetes/manifests/([a-z-]+)\.yaml"
+)
 _Item = TypeVar("_Item", Action, Check)
 
 

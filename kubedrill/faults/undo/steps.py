@@ -115,7 +115,9 @@ class KeepEdits(FaultStep):
             return f"your new {self.path} on {node.name} stays; the old one is in {self._kept}"
         return f"{self.path} on {node.name} is as before; your edited version is in {self._kept}"
 
-    def _carry_over(self, node: Runs, before: bytes | None, written: bytes | None, current: bytes) -> bool:
+    def _carry_over(
+        self, node: Runs, before: bytes | None, written: bytes | None, current: bytes
+    ) -> bool:
         """Return whether a version had to be kept apart."""
         show = self.read or f"cat {shlex.quote(self.path)}"
         saved = shlex.quote(self.saved)
@@ -135,7 +137,9 @@ class KeepEdits(FaultStep):
     def _keep(self, node: Runs, show: str) -> None:
         kept = shlex.quote(self._kept)
         # A version that an earlier try has kept gets a number.
-        move = f"cmp -s {kept}.new {kept} && rm {kept}.new || mv --backup=numbered {kept}.new {kept}"
+        move = (
+            f"cmp -s {kept}.new {kept} && rm {kept}.new || mv --backup=numbered {kept}.new {kept}"
+        )
         self._run(node, f"umask 077; mkdir -p {KEPT}; {show} >{kept}.new; {move}")
 
     def _run(self, node: Runs, script: str) -> str:
@@ -250,7 +254,13 @@ class StartMember(FaultStep):
         raise NotYet(f"no other member knows of a new one on {node.name}")
 
 
-STEPS: tuple[type[FaultStep], ...] = (RunsAsWritten, KeepEdits, TakeBackKey, KeepObjects, StartMember)
+STEPS: tuple[type[FaultStep], ...] = (
+    RunsAsWritten,
+    KeepEdits,
+    TakeBackKey,
+    KeepObjects,
+    StartMember,
+)
 
 
 def _content_of(item: dict[str, Any]) -> dict[str, Any]:

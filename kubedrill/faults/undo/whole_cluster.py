@@ -1,8 +1,8 @@
 """Undo a fault by restoring a checkpoint, or by removing nodes.
 
-Most faults are undone by actions on nodes (kubedrill.faults.injection). These undos need the whole platform. A drill
-runs its undo itself; if the drill was killed, `invoke heal` runs the undo from the journal. Each undo may run twice,
-and continues wherever it was interrupted.
+Most faults are undone by actions on nodes (kubedrill.faults.injection). These undos need the whole
+platform. A drill runs its undo itself; if the drill was killed, `invoke heal` runs the undo from
+the journal. Each undo may run twice, and continues wherever it was interrupted.
 """
 
 from __future__ import annotations
@@ -35,7 +35,9 @@ def cluster_undo(name: str, console: Reporter) -> Callable[[ClusterUndo], None]:
 
 
 def _require_nothing_newer(provider: Provider, name: str, checkpoint: str) -> None:
-    """Raise if users have data in a cluster. They may have worked with it for days since a drill was killed.
+    """Raise if users have data in a cluster.
+
+    They may have worked with it for days since a drill was killed.
 
     Raises:
         DataInTheWay: the checkpoint would replace such data.
@@ -47,7 +49,8 @@ def _require_nothing_newer(provider: Provider, name: str, checkpoint: str) -> No
         return
     if found := user_data.stored(there):
         raise DataInTheWay(
-            f"restoring the checkpoint {checkpoint} would roll back data of pods; nothing was changed",
+            f"restoring the checkpoint {checkpoint} would roll back data of pods; "
+            "nothing was changed",
             evidence=found,
             todo=[f"save what you need, then: invoke restore {checkpoint} --name {name}"],
         )
@@ -57,8 +60,8 @@ def put_back(provider: Provider, name: str, checkpoint: str, console: Reporter) 
     """Restore a checkpoint of a cluster, then remove the checkpoint. The journal stays as it is.
 
     Args:
-        checkpoint: name of the checkpoint. If it is missing, it was not saved yet or is removed already. Then the
-            cluster is only started.
+        checkpoint: name of the checkpoint. If it is missing, it was not saved yet or is removed
+            already. Then the cluster is only started.
 
     Raises:
         KubedrillError: a step failed. Another call starts from the beginning.
@@ -73,7 +76,9 @@ def put_back(provider: Provider, name: str, checkpoint: str, console: Reporter) 
     keeper.forget(name, checkpoint)
 
 
-def shrink(platform: Platform, name: str, control_planes: int, workers: int, console: Reporter) -> None:
+def shrink(
+    platform: Platform, name: str, control_planes: int, workers: int, console: Reporter
+) -> None:
     """Remove nodes until a cluster has its old size.
 
     Raises:
@@ -81,17 +86,20 @@ def shrink(platform: Platform, name: str, control_planes: int, workers: int, con
     """
     there = cluster.attach(platform.provider, name)
     if there.spec.control_planes == 1 and any(node.role == "load-balancer" for node in there.nodes):
-        # An interrupted run added the load balancer, but not the second control plane. The load balancer can only be
-        # removed together with that control plane, so this adds the control plane first.
+        # An interrupted run added the load balancer, but not the second control plane. The load
+        # balancer can only be removed together with that control plane, so this adds the control
+        # plane first.
         there = scaling.add(platform, there, console, control_plane=True)
     while key := surplus(there.spec, control_planes, workers):
         there = scaling.remove(platform.provider, there, key, console)
 
 
 def surplus(spec: ClusterSpec, control_planes: int, workers: int) -> str:
-    """Return the next node to remove on the way to a size, without the cluster's name; '' if there is none.
+    """Return the next node to remove on the way to a size, without the cluster's name;
+    '' if there is none.
 
-    The recorded size decides: if the creation of a node was interrupted, the record may be all that exists of the node.
+    The recorded size decides: if the creation of a node was interrupted, the record may be all that
+    exists of the node.
     """
     if spec.workers > workers:
         return f"worker-{spec.workers}"

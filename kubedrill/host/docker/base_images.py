@@ -1,4 +1,6 @@
-"""Find out which distribution's image Docker can get, and whether that distribution's archive responds."""
+"""Find out which distribution's image Docker can get,
+and whether that distribution's archive responds.
+"""
 
 from __future__ import annotations
 
@@ -18,8 +20,11 @@ from kubedrill.system import shell
 # Seconds. Behind a firewall that drops packets, Docker itself would wait for a minute.
 _REGISTRY_TIMEOUT = 10
 _ARCHIVE_TIMEOUT = 5
-# Settings of apt that describe the network. Others may name files and programs that only this host has.
-_PORTABLE = re.compile(r'Acquire::(https?::Proxy(::\S+)?|Check-Date|Check-Valid-Until|ForceIPv[46]) "(.+)";', re.I)
+# Settings of apt that describe the network. Others may name files and programs that only this host
+# has.
+_PORTABLE = re.compile(
+    r'Acquire::(https?::Proxy(::\S+)?|Check-Date|Check-Valid-Until|ForceIPv[46]) "(.+)";', re.I
+)
 
 
 @dataclass(frozen=True)
@@ -27,7 +32,8 @@ class Base:
     """Official image of a distribution.
 
     Args:
-        archive: the URL in the image's own apt sources on amd64. Empty if only apt in the image is asked.
+        archive: the URL in the image's own apt sources on amd64. Empty if only apt in the image is
+            asked.
         ports: the same on other processors.
     """
 
@@ -40,14 +46,20 @@ class Base:
 
 # 24.04 is Ubuntu's last long-term release whose systemd (255) accepts cgroup v1.
 UBUNTU = Base(
-    "ubuntu", "noble", "ubuntu:24.04", "http://archive.ubuntu.com/ubuntu", "http://ports.ubuntu.com/ubuntu-ports"
+    "ubuntu",
+    "noble",
+    "ubuntu:24.04",
+    "http://archive.ubuntu.com/ubuntu",
+    "http://ports.ubuntu.com/ubuntu-ports",
 )
 DEBIAN = Base("debian", "bookworm", "debian:bookworm")
 BASES = (UBUNTU, DEBIAN)
 
 
 def usable() -> Base | None:
-    """Return the first base whose image is available, unless its archive is known and does not respond."""
+    """Return the first base whose image is available,
+    unless its archive is known and does not respond.
+    """
     available = (base for base in BASES if is_available(base.image))
     return next((base for base in available if not base.archive or archive_responds(base)), None)
 
@@ -58,7 +70,10 @@ def is_available(image: str) -> bool:
 
 
 def inspect(image: str) -> Mapping[str, Any]:
-    """Return what Docker knows of one of its images. Empty if the image is missing, or Docker does not respond."""
+    """Return what Docker knows of one of its images.
+
+    Empty if the image is missing, or Docker does not respond.
+    """
     return _get(f"/images/{image}/json")
 
 
@@ -69,7 +84,9 @@ def fits(details: Mapping[str, Any]) -> bool:
 
 @functools.cache  # the choice of a base must not change in the middle of a build
 def published(image: str) -> str:
-    """Return the digest of an image in its registry. Empty if Docker gets none, or none for its processor.
+    """Return the digest of an image in its registry.
+
+    Empty if Docker gets none, or none for its processor.
 
     Docker sends the request, so its proxy and mirrors count. Nothing is pulled.
     """
@@ -80,16 +97,23 @@ def published(image: str) -> str:
 
 @functools.cache
 def archive_responds(base: Base) -> bool:
-    """Return whether the archive of a base has its release. The request goes through apt's proxy, if there is one."""
+    """Return whether the archive of a base has its release.
+
+    The request goes through apt's proxy, if there is one.
+    """
     import requests
 
     archive = base.archive if processor.of_nodes() == "amd64" else base.ports
     settings = {name.lower(): value for name, value in apt_settings().items()}
-    through = settings.get(f"acquire::http::proxy::{urlsplit(archive).hostname}", settings.get("acquire::http::proxy"))
+    through = settings.get(
+        f"acquire::http::proxy::{urlsplit(archive).hostname}", settings.get("acquire::http::proxy")
+    )
     proxies = {"http": through if "://" in through else ""} if through else None
     url = f"{archive}/dists/{base.codename}/InRelease"
     try:
-        with tls.session().get(url, proxies=proxies, timeout=_ARCHIVE_TIMEOUT, stream=True) as response:
+        with tls.session().get(
+            url, proxies=proxies, timeout=_ARCHIVE_TIMEOUT, stream=True
+        ) as response:
             return response.ok
     except requests.RequestException:
         return False
@@ -100,17 +124,27 @@ def apt_settings() -> dict[str, str]:
     if not shutil.which("apt-config"):
         return {}
     lines = shell.run(["apt-config", "dump", "Acquire"], check=False).stdout.splitlines()
-    return {line.partition(" ")[0]: found[3] for line in lines if (found := _PORTABLE.fullmatch(line))}
+    return {
+        line.partition(" ")[0]: found[3] for line in lines if (found := _PORTABLE.fullmatch(line))
+    }
 
 
 def on_loopback(settings: Mapping[str, str]) -> list[str]:
-    """Return the names of the apt settings with a proxy that only this host's own network reaches."""
-    return [name for name, value in settings.items() if "://" in value and proxy.is_loopback({"http": value})]
+    """Return the names of the apt settings with a proxy that only this host's own
+    network reaches.
+    """
+    return [
+        name
+        for name, value in settings.items()
+        if "://" in value and proxy.is_loopback({"http": value})
+    ]
 
 
 def _get(request: str) -> Mapping[str, Any]:
     try:
-        status, told = docker_socket.call(docker_socket.local_socket(), "GET", request, timeout=_REGISTRY_TIMEOUT)
+        status, told = docker_socket.call(
+            docker_socket.local_socket(), "GET", request, timeout=_REGISTRY_TIMEOUT
+        )
     except (OSError, DaemonUnavailable):
         return {}
     return told if status == 200 else {}

@@ -59,14 +59,18 @@ NAMES = (
 def kernel_capabilities(*, proc: Path = PROC) -> tuple[str, ...]:
     """Return the names of all capabilities of this kernel, in the order of their numbers."""
     last = int((proc / "sys/kernel/cap_last_cap").read_text())
-    return tuple(NAMES[number] if number < len(NAMES) else f"CAP_{number}" for number in range(last + 1))
+    return tuple(
+        NAMES[number] if number < len(NAMES) else f"CAP_{number}" for number in range(last + 1)
+    )
 
 
 def missing_capabilities(pid: int, *, proc: Path = PROC) -> tuple[str, ...] | None:
-    """Return the capabilities of this kernel that are not in the bounding set of a process (CapBnd, capabilities(7)).
+    """Return the capabilities of this kernel that are not in the bounding set of a process
+    (CapBnd, capabilities(7)).
 
     Returns:
-        Names as Docker's --cap-drop takes them, such as 'SYS_RESOURCE'. None if they cannot be read.
+        Names as Docker's --cap-drop takes them, such as 'SYS_RESOURCE'. None if they cannot be
+        read.
     """
     try:
         status = (proc / str(pid) / "status").read_text()
@@ -90,12 +94,13 @@ def missing_docker_capabilities(
     """Return the capabilities that Docker lacks. No container can have them.
 
     Returns:
-        Names as in `missing_capabilities`. None if they are unknown: Docker is remote, does not answer, or its
-        process is not visible.
+        Names as in `missing_capabilities`. None if they are unknown: Docker is remote, does not
+        answer, or its process is not visible.
     """
     path = socket or docker_socket.socket_path()
     pid = peer(path) if path is not None else None
-    # Under socket activation systemd listens on the socket, and only the pid file names Docker's process.
+    # Under socket activation systemd listens on the socket, and only the pid file names Docker's
+    # process.
     if pid is not None and process_name(pid, proc=proc) in ("systemd", "init"):
         pid = pid_from(pid_file)
         if pid is not None and process_name(pid, proc=proc) != "dockerd":
@@ -104,7 +109,10 @@ def missing_docker_capabilities(
 
 
 def process_name(pid: int, *, proc: Path = PROC) -> str | None:
-    """Return the name of a process. None if the process is missing, or is dead and not yet reaped."""
+    """Return the name of a process.
+
+    None if the process is missing, or is dead and not yet reaped.
+    """
     try:
         status = proc / str(pid) / "status"
         if status.exists() and re.search(r"^State:\s*[ZX]", status.read_text(), flags=re.MULTILINE):

@@ -1,4 +1,6 @@
-"""Find out whether a Docker daemon that answers can run a cluster, and how this process reaches containers."""
+"""Find out whether a Docker daemon that answers can run a cluster,
+and how this process reaches containers.
+"""
 
 from __future__ import annotations
 
@@ -37,9 +39,11 @@ class DockerLocation:
 
     Args:
         why: why this process does not reach containers at their own addresses. Empty if it does.
-        host: where this process reaches ports that Docker publishes. Empty if it does not reach them.
+        host: where this process reaches ports that Docker publishes. Empty if it does not reach
+            them.
         publish: the address of Docker's host on which these ports are published.
-        ssh: the ssh:// address through which these ports must be forwarded to this machine. Empty if there is none.
+        ssh: the ssh:// address through which these ports must be forwarded to this machine. Empty
+            if there is none.
     """
 
     why: str = ""
@@ -49,7 +53,9 @@ class DockerLocation:
 
 
 def remedies() -> tuple[str, ...]:
-    """Return what helps if no Docker daemon answers: `invoke setup` starts only a Docker daemon of this Linux host."""
+    """Return what helps if no Docker daemon answers:
+    `invoke setup` starts only a Docker daemon of this Linux host.
+    """
     if docker_socket.remote_host():
         return (ELSEWHERE,) if os.environ.get("DOCKER_HOST") else CONTEXT
     return ("run: invoke setup",) if facts.is_linux() else (START,)
@@ -81,7 +87,8 @@ def locate(
         host: the host in Docker's address; '' for a unix socket. None: find out.
         router: returns the address of this process's default router; '' if there is none.
         contained: returns whether this process runs in a container.
-        served_here: returns whether a process of this host is Docker. Its host name may be an old one.
+        served_here: returns whether a process of this host is Docker. Its host name may be an old
+            one.
     """
     host = docker_socket.real_host() if host is None else host
     if host and not mine(host):
@@ -95,14 +102,18 @@ def locate(
             return DockerLocation()
         why = "this process is in a container or network of its own"
         if "Docker Desktop" in str(info.get("OperatingSystem")):
-            # Docker Desktop publishes ports outside its VM, where the bridges' gateways do not exist.
+            # Docker Desktop publishes ports outside its VM, where the bridges' gateways do not
+            # exist.
             return DockerLocation(why, "host.docker.internal")
         via = (router or _router)()  # Docker's host
         return DockerLocation(why, via, via or _LOOPBACK)
     if same and "Docker Desktop" not in str(info.get("OperatingSystem")):
-        # Most Docker daemons have the same first gateway, so that alone does not tell a VM's daemon from this
-        # host's.
-        is_own = info.get("Name", platform.node()) == platform.node() or (served_here or _is_served_here)()
+        # Most Docker daemons have the same first gateway, so that alone does not tell a VM's daemon
+        # from this host's.
+        is_own = (
+            info.get("Name", platform.node()) == platform.node()
+            or (served_here or _is_served_here)()
+        )
         if not known or (is_own and any(map(mine, known))):
             return DockerLocation()
     # Docker Desktop, colima and others forward Docker's ports to this host.
@@ -127,24 +138,34 @@ def _router() -> str:
 
 
 def unsuitable(info: Mapping[str, Any]) -> str:
-    """Return why Docker cannot run nodes, although it answers. Empty if nothing speaks against it."""
+    """Return why Docker cannot run nodes, although it answers.
+
+    Empty if nothing speaks against it.
+    """
     options = [str(option) for option in info.get("SecurityOptions") or ()]
     if any("userns" in option for option in options):
-        # Each file of a node would belong to another user than root, so that `mount` refuses to work.
+        # Each file of a node would belong to another user than root, so that `mount` refuses to
+        # work.
         return "its user namespaces map root to another user: userns-remap in daemon.json"
     if info.get("OSType", "linux") != "linux":
         return f"it runs containers of {info['OSType']}"
     return ""
 
 
-def require_usable(info: Mapping[str, Any], gateways: Iterable[str], found: DockerLocation | None = None) -> None:
+def require_usable(
+    info: Mapping[str, Any], gateways: Iterable[str], found: DockerLocation | None = None
+) -> None:
     """Raise if Docker answers, but cannot run a cluster that this process can reach.
 
     Args:
         found: the result of `locate`, if it is known.
     """
     if why := unsuitable(info):
-        raise MissingPrerequisite("this Docker daemon cannot run nodes", evidence=[why], todo=SETTINGS)
+        raise MissingPrerequisite(
+            "this Docker daemon cannot run nodes", evidence=[why], todo=SETTINGS
+        )
     found = found or locate(info, gateways)
     if not found.host:
-        raise MissingPrerequisite("the cluster's API could not be reached from here", evidence=[found.why], todo=HERE)
+        raise MissingPrerequisite(
+            "the cluster's API could not be reached from here", evidence=[found.why], todo=HERE
+        )

@@ -13,7 +13,8 @@ from kubedrill.host.docker import capabilities
 
 # File among the copies with the free MiB of Docker's disk.
 FREE = "free-disk"
-# File among the copies with the seconds of processor time that a fixed piece of work took (providers/speed.py).
+# File among the copies with the seconds of processor time that a fixed piece of work took
+# (providers/speed.py).
 SPEED = "speed"
 
 
@@ -22,7 +23,8 @@ class DockerHost:
     """A Linux host, as far as its nodes depend on it.
 
     Args:
-        files: the directory with its /proc, /sys, /etc, /dev and /lib: '/' for this host, or copies.
+        files: the directory with its /proc, /sys, /etc, /dev and /lib: '/' for this host, or
+            copies.
         about: the system and version of a host that is not this one, in words.
     """
 
@@ -50,7 +52,10 @@ class DockerHost:
         return len(re.findall(r"^cpu\d", (self.proc / "stat").read_text(), flags=re.MULTILINE))
 
     def free_disk(self) -> Callable[[Path], int]:
-        """Return a function that returns the free MiB at a path. Copies know Docker's disk alone."""
+        """Return a function that returns the free MiB at a path.
+
+        Copies know Docker's disk alone.
+        """
         if self.is_this_one:
             return facts.free_disk
         return lambda _: int((self.files / FREE).read_text())
@@ -74,7 +79,9 @@ class DockerHost:
 
     def lacking(self) -> frozenset[str]:
         """Return the capabilities that containers cannot have there, if it is not this host."""
-        return frozenset(() if self.is_this_one else capabilities.missing_capabilities(1, proc=self.proc) or ())
+        return frozenset(
+            () if self.is_this_one else capabilities.missing_capabilities(1, proc=self.proc) or ()
+        )
 
     def kernel_features(self) -> tuple[kernel.Feature, ...]:
         """Return which features its kernel has."""
@@ -88,7 +95,10 @@ class DockerHost:
         """Describe it in one line, for reports."""
         if self.is_this_one:
             return facts.machine()
-        return f"{self.cores()} cores, {self.memory().total} MiB, {self.about}, cgroup v{self.cgroup_version()}"
+        return (
+            f"{self.cores()} cores, {self.memory().total} MiB, {self.about}, "
+            f"cgroup v{self.cgroup_version()}"
+        )
 
     def _copies(self, **directories: Path) -> dict[str, Path]:
         """Return where to read another way than by default."""

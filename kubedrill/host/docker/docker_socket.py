@@ -29,16 +29,21 @@ Answer = Literal["answers", "forbidden", "silent"]
 
 
 def socket_path(environ: Mapping[str, str] | None = None) -> Path | None:
-    """Return the unix socket of the Docker daemon that `address` names. None if Docker has another kind of address."""
+    """Return the unix socket of the Docker daemon that `address` names.
+
+    None if Docker has another kind of address.
+    """
     where = address(environ)
     return Path(where.removeprefix(_UNIX)) if where.startswith(_UNIX) else None
 
 
 def address(environ: Mapping[str, str] | None = None) -> str:
-    """Return the address of the Docker daemon: unix:///var/run/docker.sock, tcp://HOST:PORT or ssh://USER@HOST.
+    """Return the address of the Docker daemon: unix:///var/run/docker.sock,
+    tcp://HOST:PORT or ssh://USER@HOST.
 
-    DOCKER_HOST counts first. On Linux, the Docker daemon of this host comes next, then the one of the docker command's
-    context. Elsewhere the context comes first: programs such as Docker Desktop and colima create one for their VM.
+    DOCKER_HOST counts first. On Linux, the Docker daemon of this host comes next, then the one of
+    the docker command's context. Elsewhere the context comes first: programs such as Docker Desktop
+    and colima create one for their VM.
     """
     known = os.environ if environ is None else environ
     if where := known.get("DOCKER_HOST", ""):
@@ -49,7 +54,9 @@ def address(environ: Mapping[str, str] | None = None) -> str:
 
 @functools.cache  # a run stays with one Docker daemon, even if that is silent for a while
 def _unless_here(address: str) -> str:
-    """Return the address of a context's Docker daemon, or that of this Linux host's own Docker daemon if it has one."""
+    """Return the address of a context's Docker daemon,
+    or that of this Linux host's own Docker daemon if it has one.
+    """
     is_here = sys.platform == "linux" and ask(DEFAULT_SOCKET) != "silent"
     return f"{_UNIX}{DEFAULT_SOCKET}" if is_here else address
 
@@ -68,7 +75,9 @@ def local_socket() -> Path:
 
 
 def failure() -> tuple[str, ...]:
-    """Return why the latest connection to a Docker daemon on another host failed, such as an error of TLS."""
+    """Return why the latest connection to a Docker daemon on another host failed,
+    such as an error of TLS.
+    """
     if socket_path():
         return ()
     from kubedrill.host.docker import relay
@@ -83,7 +92,9 @@ def _skips_verification() -> bool:
 
 
 def certificates(environ: Mapping[str, str] | None = None) -> Path | None:
-    """Return the directory with ca.pem, cert.pem and key.pem for a Docker daemon behind TLS. None if there is no TLS.
+    """Return the directory with ca.pem, cert.pem and key.pem for a Docker daemon behind TLS.
+
+    None if there is no TLS.
 
     https://docs.docker.com/engine/security/protect-access/
     """
@@ -116,7 +127,9 @@ def real_host() -> str:
 
 
 def context(environ: Mapping[str, str] | None = None) -> tuple[str, str] | None:
-    """Return the context that the docker command uses, with its Docker daemon's address. None if it is the default one.
+    """Return the context that the docker command uses, with its Docker daemon's address.
+
+    None if it is the default one.
 
     https://docs.docker.com/engine/manage-resources/contexts/
     """
@@ -127,13 +140,16 @@ def context(environ: Mapping[str, str] | None = None) -> tuple[str, str] | None:
 def _endpoint(known: Mapping[str, str]) -> tuple[str, Mapping[str, Any]] | None:
     try:
         directory = _settings(known)
-        name = known.get("DOCKER_CONTEXT") or json.loads((directory / "config.json").read_text()).get("currentContext")
+        name = known.get("DOCKER_CONTEXT") or json.loads(
+            (directory / "config.json").read_text()
+        ).get("currentContext")
         if not name or name == "default" or known.get("DOCKER_HOST"):
             return None
         meta = directory / "contexts" / "meta" / _key(name) / "meta.json"
         endpoint = json.loads(meta.read_text())["Endpoints"]["docker"]
         return (name, endpoint) if endpoint["Host"] else None
-    except (OSError, ValueError, KeyError, AttributeError, TypeError, RuntimeError):  # RuntimeError: no home directory
+    except (OSError, ValueError, KeyError, AttributeError, TypeError, RuntimeError):
+        # RuntimeError: no home directory.
         return None
 
 
@@ -146,7 +162,9 @@ def _key(name: str) -> str:
 
 
 def ask(path: Path) -> Answer:
-    """Return whether a Docker daemon answers `GET /_ping` on a unix socket, is silent, or is forbidden to this user."""
+    """Return whether a Docker daemon answers `GET /_ping` on a unix socket, is silent,
+    or is forbidden to this user.
+    """
     try:
         with socket.socket(socket.AF_UNIX) as client:
             client.settimeout(_TIMEOUT)
@@ -188,7 +206,9 @@ def call(
 
 
 def take_over(path: Path, request: str, body: str, timeout: float) -> socket.socket | None:
-    """Send a POST request that turns the connection into a stream in both directions. None if Docker refuses.
+    """Send a POST request that turns the connection into a stream in both directions.
+
+    None if Docker refuses.
 
     https://docs.docker.com/reference/api/engine/version/v1.41/#tag/Exec/operation/ExecStart
     """
@@ -196,7 +216,11 @@ def take_over(path: Path, request: str, body: str, timeout: float) -> socket.soc
     try:
         client.settimeout(timeout)
         client.connect(str(path))
-        client.sendall(_http_request(f"POST {request} HTTP/1.1", body.encode(), "Connection: Upgrade", "Upgrade: tcp"))
+        client.sendall(
+            _http_request(
+                f"POST {request} HTTP/1.1", body.encode(), "Connection: Upgrade", "Upgrade: tcp"
+            )
+        )
         answer = b""
         # Read byte by byte up to the end of the headers. The bytes after them belong to the stream.
         while not answer.endswith(b"\r\n\r\n") and (byte := client.recv(1)):
@@ -211,7 +235,13 @@ def take_over(path: Path, request: str, body: str, timeout: float) -> socket.soc
 
 
 def _http_request(first_line: str, body: bytes, *headers: str) -> bytes:
-    head = [first_line, "Host: docker", "Content-Type: application/json", *headers, f"Content-Length: {len(body)}"]
+    head = [
+        first_line,
+        "Host: docker",
+        "Content-Type: application/json",
+        *headers,
+        f"Content-Length: {len(body)}",
+    ]
     return "\r\n".join(head).encode() + b"\r\n\r\n" + body
 
 
@@ -224,14 +254,19 @@ def docker_responds() -> bool:
 
 
 def peer(path: Path) -> int | None:
-    """Return the id of the process that listens on a unix socket (SO_PEERCRED, unix(7)). None if it is not visible."""
+    """Return the id of the process that listens on a unix socket (SO_PEERCRED, unix(7)).
+
+    None if it is not visible.
+    """
     if sys.platform != "linux":
         return None
     try:
         with socket.socket(socket.AF_UNIX) as client:
             client.settimeout(_TIMEOUT)
             client.connect(str(path))
-            pid = struct.unpack("3i", client.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))[0]
+            pid = struct.unpack("3i", client.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))[
+                0
+            ]
     except OSError:
         return None
     return int(pid) or None  # 0 is a process outside this PID namespace

@@ -17,9 +17,9 @@ from kubedrill.system import paths, shell
 from kubedrill.system.wait import Clock, until
 
 SECONDS = 60.0
-# dockerd refuses to start while its pid file names a live process. If containerd's pid file names a live process that
-# is not containerd, dockerd waits for it forever. After a crash or a restored snapshot, any process may have that
-# number.
+# dockerd refuses to start while its pid file names a live process. If containerd's pid file names a
+# live process that is not containerd, dockerd waits for it forever. After a crash or a restored
+# snapshot, any process may have that number.
 PID_FILES = {
     Path("/var/run/docker.pid"): "dockerd",
     Path("/var/run/docker/containerd/containerd.pid"): "containerd",
@@ -43,8 +43,8 @@ def ensure_docker(
     """Start Docker if it does not answer, and wait until it does. Return what was done.
 
     Raises:
-        DaemonUnavailable: Docker does not answer in time, it ended, or DOCKER_HOST names a remote Docker daemon, which
-            kubedrill cannot start.
+        DaemonUnavailable: Docker does not answer in time, it ended, or DOCKER_HOST names a remote
+            Docker daemon, which kubedrill cannot start.
         MissingPrerequisite: this process is not root, or dockerd is not installed.
     """
     if answers():
@@ -86,7 +86,9 @@ def ensure_docker(
     return f"started dockerd{after}; its log is {log}"
 
 
-def stop_docker(*, within: float = SECONDS, pid_file: Path | None = None, systemd: bool | None = None) -> None:
+def stop_docker(
+    *, within: float = SECONDS, pid_file: Path | None = None, systemd: bool | None = None
+) -> None:
     """Stop a dockerd that `ensure_docker` started, and with it all containers.
 
     dockerd remembers which containers were running.
@@ -102,19 +104,30 @@ def stop_docker(*, within: float = SECONDS, pid_file: Path | None = None, system
 
 
 def find_own_docker(*, pid_file: Path | None = None, systemd: bool | None = None) -> int:
-    """Return the process id of a dockerd that kubedrill may stop, because `ensure_docker` would start it the same way.
+    """Return the process id of a dockerd that kubedrill may stop,
+    because `ensure_docker` would start it the same way.
 
     Raises:
-        MissingPrerequisite: kubedrill may not stop Docker: systemd started it, it is remote, or it is not running.
+        MissingPrerequisite: kubedrill may not stop Docker: systemd started it, it is remote, or it
+            is not running.
     """
     file = pid_file or next(path for path, program in PID_FILES.items() if program == "dockerd")
     pid = capabilities.pid_from(file)
-    ours = not (facts.systemd_runs() if systemd is None else systemd) and docker_socket.socket_path() is not None
+    ours = (
+        not (facts.systemd_runs() if systemd is None else systemd)
+        and docker_socket.socket_path() is not None
+    )
     if not ours or pid is None or capabilities.process_name(pid) != "dockerd":
         raise MissingPrerequisite(
             "`invoke setup` did not start Docker, so kubedrill does not stop it",
-            evidence=[f"{file}: {pid or 'no process'}", f"DOCKER_HOST={os.environ.get('DOCKER_HOST', '')}"],
-            todo=["if this machine has no systemd: stop that daemon, unset DOCKER_HOST, and run: invoke setup"],
+            evidence=[
+                f"{file}: {pid or 'no process'}",
+                f"DOCKER_HOST={os.environ.get('DOCKER_HOST', '')}",
+            ],
+            todo=[
+                "if this machine has no systemd: stop that daemon, unset DOCKER_HOST, and run: "
+                "invoke setup"
+            ],
         )
     if not facts.is_root():
         raise MissingPrerequisite("only root may stop Docker", todo=["run the command as root"])
@@ -154,4 +167,8 @@ def _not_ours(path: Path, systemd: bool) -> MissingPrerequisite:
 
 def start_command(systemd: bool) -> str:
     """Return the command that starts Docker. Only root can run it."""
-    return "systemctl start docker" if systemd else "sh -c 'setsid dockerd >/var/log/dockerd.log 2>&1 &'"
+    return (
+        "systemctl start docker"
+        if systemd
+        else "sh -c 'setsid dockerd >/var/log/dockerd.log 2>&1 &'"
+    )

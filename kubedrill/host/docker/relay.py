@@ -30,18 +30,28 @@ from kubedrill.system import connection_errors, shell
 _PIECE, _PILE = 1 << 16, 1 << 20
 _LATER = (ssl.SSLWantReadError, ssl.SSLWantWriteError)
 _CONNECT = 10.0
-# A connection ends after a minute without a sign of life. Otherwise a command would wait for ever for a host that
-# was switched off. macOS calls the first limit TCP_KEEPALIVE. The last one is in milliseconds.
-_GONE = {"TCP_KEEPIDLE": 15, "TCP_KEEPALIVE": 15, "TCP_KEEPINTVL": 15, "TCP_KEEPCNT": 3, "TCP_USER_TIMEOUT": 60_000}
+# A connection ends after a minute without a sign of life. Otherwise a command would wait for ever
+# for a host that was switched off. macOS calls the first limit TCP_KEEPALIVE. The last one is in
+# milliseconds.
+_GONE = {
+    "TCP_KEEPIDLE": 15,
+    "TCP_KEEPALIVE": 15,
+    "TCP_KEEPINTVL": 15,
+    "TCP_KEEPCNT": 3,
+    "TCP_USER_TIMEOUT": 60_000,
+}
 _PORT = 2375
 _DOCKER = "/var/run/docker.sock"
-# Why the latest connection to a Docker daemon failed, if it did. A relay's client sees only that its own connection
-# ends.
+# Why the latest connection to a Docker daemon failed, if it did. A relay's client sees only that
+# its own connection ends.
 _failure: deque[str] = deque(maxlen=1)
 
 
 def failure() -> tuple[str, ...]:
-    """Return why the latest connection to a Docker daemon on another host failed. Empty if it did not."""
+    """Return why the latest connection to a Docker daemon on another host failed.
+
+    Empty if it did not.
+    """
     return tuple(_failure)
 
 
@@ -50,12 +60,14 @@ def opened(address: str, certificates: Path | None = None, verify: bool = True) 
     """Return a unix socket that leads to a Docker daemon as long as this process runs.
 
     Args:
-        address: tcp://HOST:PORT or ssh://USER@HOST:PORT, which may end with the path of Docker's socket there.
+        address: tcp://HOST:PORT or ssh://USER@HOST:PORT, which may end with the path of Docker's
+            socket there.
         certificates: the directory with ca.pem, cert.pem and key.pem, if Docker is behind TLS.
         verify: False to use TLS without checking Docker's certificate.
 
     Raises:
-        DaemonUnavailable: the address is of another kind, a certificate is unusable, or ssh does not reach the host.
+        DaemonUnavailable: the address is of another kind, a certificate is unusable, or ssh does
+            not reach the host.
     """
     try:
         where = urlsplit(address)
@@ -73,7 +85,11 @@ def opened(address: str, certificates: Path | None = None, verify: bool = True) 
         _forward_by_ssh(where, path, remote)
     elif where.scheme in ("tcp", "http", "https") and where.hostname:
         target = (where.hostname, port or _PORT)
-        tls = _tls(certificates, verify) if certificates or where.scheme == "https" or not verify else None
+        tls = (
+            _tls(certificates, verify)
+            if certificates or where.scheme == "https" or not verify
+            else None
+        )
         serve(path, lambda: _connected(target, tls))
     else:
         raise _unavailable(f"{address} is no unix://, tcp:// or ssh:// address")
@@ -81,7 +97,9 @@ def opened(address: str, certificates: Path | None = None, verify: bool = True) 
 
 
 def serve(path: Path, connect: Callable[[], socket.socket]) -> None:
-    """Listen on a unix socket, and copy each connection to and from a new one that `connect` opens."""
+    """Listen on a unix socket, and copy each connection to and from a new one that
+    `connect` opens.
+    """
     server = socket.socket(socket.AF_UNIX)
     server.bind(str(path))
     server.listen(64)
@@ -96,7 +114,8 @@ def serve(path: Path, connect: Callable[[], socket.socket]) -> None:
 
 def join(client: socket.socket, connect: Callable[[], socket.socket]) -> None:
     """Copy a connection to and from a new one, until both have ended."""
-    with client, contextlib.suppress(OSError), connect() as docker:  # the client notices that nobody answers
+    # The client notices that nobody answers.
+    with client, contextlib.suppress(OSError), connect() as docker:
         _copy(client, docker)
 
 
@@ -110,7 +129,9 @@ def _copy(one: socket.socket, another: socket.socket) -> None:
         # What one side does not take yet must not pile up.
         listened = [each for each in talking if len(unsent[other[each]]) < _PILE]
         # Decrypted data may wait inside a TLS connection, where select does not see it.
-        decrypted = [each for each in listened if isinstance(each, ssl.SSLSocket) and each.pending()]
+        decrypted = [
+            each for each in listened if isinstance(each, ssl.SSLSocket) and each.pending()
+        ]
         waiting = [each for each in unsent if unsent[each]]
         readable, writable, _ = select.select(listened, waiting, [], 0 if decrypted else None)
         for each in {*readable, *decrypted}:
@@ -129,13 +150,16 @@ def _copy(one: socket.socket, another: socket.socket) -> None:
 
 
 def _received(source: socket.socket) -> bytes | None:
-    """Return what a connection has sent; nothing at its end, and None if no whole record has arrived yet."""
+    """Return what a connection has sent; nothing at its end,
+    and None if no whole record has arrived yet.
+    """
     try:
         return source.recv(_PIECE)
     except (BlockingIOError, *_LATER):
         return None
     except OSError as error:  # it was cut off
-        if isinstance(error, ssl.SSLError):  # with TLS 1.3, a refusal of our certificate comes after the handshake
+        # With TLS 1.3, a refusal of our certificate comes after the handshake.
+        if isinstance(error, ssl.SSLError):
             _failure.append(connection_errors.plain(error))
         return b""
 
@@ -158,7 +182,10 @@ def _connected(target: tuple[str, int], tls: ssl.SSLContext | None) -> socket.so
 
 
 def _tls(certificates: Path | None, verify: bool) -> ssl.SSLContext:
-    """Return the TLS settings. A context of the docker command may lack the CA, or the client's certificate."""
+    """Return the TLS settings.
+
+    A context of the docker command may lack the CA, or the client's certificate.
+    """
     try:
         files = {file.name: str(file) for file in certificates.iterdir()} if certificates else {}
         tls = host_tls.client(files.get("ca.pem"), verify=verify)
@@ -171,7 +198,12 @@ def _tls(certificates: Path | None, verify: bool) -> ssl.SSLContext:
 
 def _forward_by_ssh(where: SplitResult, path: Path, remote: str) -> None:
     """Let ssh forward the socket. Its settings for the host count, as for the docker command."""
-    settings = ("BatchMode=yes", "ExitOnForwardFailure=yes", "ControlPath=none", "ServerAliveInterval=15")
+    settings = (
+        "BatchMode=yes",
+        "ExitOnForwardFailure=yes",
+        "ControlPath=none",
+        "ServerAliveInterval=15",
+    )
     options = ssh_ports.login_options(where, settings)
     log = path.with_name("ssh.log")
     # `cat` ends with its input, and so with this process, even if that is killed.

@@ -1,7 +1,9 @@
-"""Forward ports of this machine's 127.0.0.1 to the same ports of a Docker host that is reached by ssh://.
+"""Forward ports of this machine's 127.0.0.1 to the same ports of a Docker host that is
+reached by ssh://.
 
-So a cluster's ports stay on that host's loopback address. One ssh process for each cluster outlives the command that
-starts it, because kubectl needs the ports later. It is found, and ended, by its control socket.
+So a cluster's ports stay on that host's loopback address. One ssh process for each cluster outlives
+the command that starts it, because kubectl needs the ports later. It is found, and ended, by its
+control socket.
 """
 
 from __future__ import annotations
@@ -18,7 +20,8 @@ from kubedrill.system.wait import until
 
 _SETTINGS = (
     *("BatchMode=yes", "ExitOnForwardFailure=yes", "ServerAliveInterval=15"),
-    # The user's settings might send ssh into the background, where the end of the process would mean nothing.
+    # The user's settings might send ssh into the background, where the end of the process would
+    # mean nothing.
     "ControlPersist=no",
 )
 # Seconds until ssh has logged in.
@@ -43,17 +46,34 @@ def ensure(address: str, cluster: str, ports: Collection[int]) -> None:
         for stale in (control, log):
             stale.unlink(missing_ok=True)
         where = urlsplit(address)
-        forwards = [word for port in sorted(ports) for word in ("-L", f"127.0.0.1:{port}:127.0.0.1:{port}")]
+        forwards = [
+            word for port in sorted(ports) for word in ("-L", f"127.0.0.1:{port}:127.0.0.1:{port}")
+        ]
         options = login_options(where, _SETTINGS)
-        command = ["ssh", "-N", "-M", "-S", control.name, *options, *forwards, "--", where.hostname or ""]
+        command = [
+            "ssh",
+            "-N",
+            "-M",
+            "-S",
+            control.name,
+            *options,
+            *forwards,
+            "--",
+            where.hostname or "",
+        ]
         # A socket's path may have about 100 bytes, so ssh gets a relative one.
-        process = shell.start_daemon(["sh", "-c", 'cd "$0" && exec "$@"', str(control.parent), *command], log)
+        process = shell.start_daemon(
+            ["sh", "-c", 'cd "$0" && exec "$@"', str(control.parent), *command], log
+        )
         await_login(lambda: process.poll() is not None or _ask(control, "check"))
         if not _ask(control, "check"):
             raise KubedrillError(
                 f"ssh cannot forward the ports of {cluster} from {where.hostname}",
                 evidence=log.read_text(errors="replace").splitlines()[-3:],
-                todo=[f"these ports of this machine must be free: {', '.join(map(str, sorted(ports)))}"],
+                todo=[
+                    "these ports of this machine must be free: "
+                    f"{', '.join(map(str, sorted(ports)))}"
+                ],
             )
 
 
@@ -65,7 +85,9 @@ def end(address: str, cluster: str) -> None:
 
 
 def login_options(where: SplitResult, settings: Sequence[str]) -> list[str]:
-    """Return ssh's options for some settings, and for the user and the port of an ssh:// address."""
+    """Return ssh's options for some settings,
+    and for the user and the port of an ssh:// address.
+    """
     user = ["-l", where.username] if where.username else []
     port = ["-p", str(where.port)] if where.port else []
     return [*(word for setting in settings for word in ("-o", setting)), *user, *port]
@@ -74,7 +96,9 @@ def login_options(where: SplitResult, settings: Sequence[str]) -> list[str]:
 def await_login(is_done: Callable[[], bool]) -> None:
     """Wait until ssh has logged in or ended. If that takes too long, return without an error."""
     with contextlib.suppress(TimedOut):
-        until(is_done, lambda done: (done, "it is logging in"), within=_LOGIN, every=0.05, what="ssh")
+        until(
+            is_done, lambda done: (done, "it is logging in"), within=_LOGIN, every=0.05, what="ssh"
+        )
 
 
 def _control(address: str, cluster: str) -> Path:
@@ -82,6 +106,11 @@ def _control(address: str, cluster: str) -> Path:
 
 
 def _ask(control: Path, request: str) -> bool:
-    """Send a request to the ssh process of a control socket, and return whether there is such a process."""
+    """Send a request to the ssh process of a control socket,
+    and return whether there is such a process.
+    """
     command = ["ssh", "-S", control.name, "-O", request, "kubedrill"]
-    return control.exists() and shell.run(command, cwd=control.parent, check=False, timeout=10).status == 0
+    return (
+        control.exists()
+        and shell.run(command, cwd=control.parent, check=False, timeout=10).status == 0
+    )

@@ -1,4 +1,7 @@
-"""Get a Go toolchain from conda-forge, for hosts without one. It fetches the release that builds need itself."""
+"""Get a Go toolchain from conda-forge, for hosts without one.
+
+It fetches the release that builds need itself.
+"""
 
 from __future__ import annotations
 
@@ -31,8 +34,14 @@ def ensure(say: Callable[[str], None]) -> Path:
     if (name := _platform()) is None:
         todo = ["install Go 1.21 or newer: https://go.dev/doc/install"]
         raise MissingPrerequisite("there is no Go toolchain for your machine", todo=todo)
-    report = cache.timed(say, f"fetching Go from {_CHANNEL}: it compiles the nodes' binaries", "fetched Go")
-    return cache.ensure(_directory(name), lambda directory: _fetch(name, directory), report) / "bin" / "go"
+    report = cache.timed(
+        say, f"fetching Go from {_CHANNEL}: it compiles the nodes' binaries", "fetched Go"
+    )
+    return (
+        cache.ensure(_directory(name), lambda directory: _fetch(name, directory), report)
+        / "bin"
+        / "go"
+    )
 
 
 def is_cached() -> bool:
@@ -51,21 +60,32 @@ def _platform() -> str | None:
 
 
 def _directory(name: str) -> Path:
-    return paths.cache() / "go" / f"{name}-{hashlib.sha256(f'{_CHANNEL} {name}'.encode()).hexdigest()[:16]}"
+    return (
+        paths.cache()
+        / "go"
+        / f"{name}-{hashlib.sha256(f'{_CHANNEL} {name}'.encode()).hexdigest()[:16]}"
+    )
 
 
 def _fetch(name: str, target: Path) -> None:
     client = [sys.executable, "-m", "kubedrill.images.prebuilt.conda_client"]
     try:
-        listed = json.loads(shell.run([*client, "list", _CHANNEL, name, "go"], timeout=_INDEX).stdout)
-        newest = max(listed, key=lambda item: [int(number) for number in re.findall(r"\d+", item["version"])])
+        listed = json.loads(
+            shell.run([*client, "list", _CHANNEL, name, "go"], timeout=_INDEX).stdout
+        )
+        newest = max(
+            listed, key=lambda item: [int(number) for number in re.findall(r"\d+", item["version"])]
+        )
         package = [newest["url"], newest["sha256"]]
         shell.run([*client, "fetch", str(target.parent), *package], timeout=_PACKAGE)
     except (CommandFailed, ValueError) as error:  # ValueError: the channel has no such package
         raise BuildFailed(
             f"Go could not be fetched from {_CHANNEL}",
             evidence=str(error).splitlines()[-3:],
-            todo=["run the command again", "or install Go 1.21 or newer: https://go.dev/doc/install"],
+            todo=[
+                "run the command again",
+                "or install Go 1.21 or newer: https://go.dev/doc/install",
+            ],
         ) from error
     # Packages that were cross-compiled have the commands in a directory such as bin/darwin_arm64.
     for command in list(target.parent.glob("go/bin/*_*/go*")):

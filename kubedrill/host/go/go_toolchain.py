@@ -19,10 +19,11 @@ from kubedrill.host import facts, prerequisites
 from kubedrill.host.go import go_release
 from kubedrill.system import shell
 
-# Since Go 1.21 a go command can fetch another toolchain as a Go module (https://go.dev/doc/toolchain).
+# Since Go 1.21 a go command can fetch another toolchain as a Go module
+# (https://go.dev/doc/toolchain).
 FETCHES_OTHERS = (1, 21, 0)
-# Since Go 1.13 any go command can fetch any module and verify it with the checksum database, and toolchains are such
-# modules. The newest Go in Debian 12 is 1.19.
+# Since Go 1.13 any go command can fetch any module and verify it with the checksum database, and
+# toolchains are such modules. The newest Go in Debian 12 is 1.19.
 FETCHES_MODULES = (1, 13, 0)
 USUAL_PLACES = ("/usr/local/go/bin/go", "/usr/lib/go-*/bin/go", "/usr/lib/go/bin/go")
 
@@ -47,8 +48,9 @@ class Choice:
     """Decision where Go comes from.
 
     Args:
-        kind: 'enough' (the toolchain is new enough), 'fetches' (the toolchain fetches the required release), 'package'
-            (a package must be installed), or 'nothing' (none of these is possible).
+        kind: 'enough' (the toolchain is new enough), 'fetches' (the toolchain fetches the required
+            release), 'package' (a package must be installed), or 'nothing' (none of these is
+            possible).
         found: the installed toolchain to use. If none is usable, the newest one.
     """
 
@@ -65,7 +67,8 @@ def required_version(components: Path | None = None) -> Version:
 
 
 def parse(text: str) -> Version:
-    """Return the first Go release in a text: 'go version go1.26.8 linux/amd64' and '2:1.26.8-1' give (1, 26, 8).
+    """Return the first Go release in a text:
+    'go version go1.26.8 linux/amd64' and '2:1.26.8-1' give (1, 26, 8).
 
     A release candidate counts as older than its release. A text without a release gives (0, 0, 0).
     """
@@ -86,7 +89,9 @@ def installed(places: Sequence[str] = USUAL_PLACES) -> tuple[Toolchain, ...]:
     on_path = shutil.which("go")
     paths = [on_path] if on_path else []
     for place in places:
-        paths += sorted(str(path) for path in Path("/").glob(place.lstrip("/")) if os.access(path, os.X_OK))
+        paths += sorted(
+            str(path) for path in Path("/").glob(place.lstrip("/")) if os.access(path, os.X_OK)
+        )
     found: dict[str, Toolchain] = {}
     for path in dict.fromkeys(paths):
         version = _ask(path)
@@ -106,14 +111,19 @@ def parse_policy(text: str) -> dict[str, Version]:
 
 
 def choose(
-    required: Version, found: Sequence[Toolchain], offered: Mapping[str, Version], *, may_install: bool
+    required: Version,
+    found: Sequence[Toolchain],
+    offered: Mapping[str, Version],
+    *,
+    may_install: bool,
 ) -> Choice:
-    """Decide where Go comes from: an installed toolchain, a package, or a toolchain that fetches the required release.
+    """Decide where Go comes from: an installed toolchain, a package,
+    or a toolchain that fetches the required release.
 
     Args:
         found: the installed toolchains, the preferred one first.
-        may_install: whether packages can be installed. If not, a toolchain that fetches the required release is
-            preferred.
+        may_install: whether packages can be installed. If not, a toolchain that fetches the
+            required release is preferred.
     """
     newest = max(found, key=lambda toolchain: toolchain.version, default=None)
     enough = next((toolchain for toolchain in found if toolchain.version >= required), None)
@@ -136,10 +146,10 @@ def choose(
 def command_for(choice: Choice, required: Version) -> tuple[list[str], dict[str, str]]:
     """Return the go command of a choice, and the environment variables for it.
 
-    A toolchain that is new enough may not switch to another release, so that `go version` names the release that
-    builds. An older toolchain is told which release to fetch, and needs GOPROXY and GOSUMDB for it. A toolchain before
-    Go 1.21 does not understand that setting: this function lets it fetch the release as an ordinary module, unless the
-    release is in Go's cache.
+    A toolchain that is new enough may not switch to another release, so that `go version` names the
+    release that builds. An older toolchain is told which release to fetch, and needs GOPROXY and
+    GOSUMDB for it. A toolchain before Go 1.21 does not understand that setting: this function lets
+    it fetch the release as an ordinary module, unless the release is in Go's cache.
     """
     if choice.kind == "enough" and choice.found:
         return [choice.found.path], {"GOTOOLCHAIN": _LOCAL}
@@ -152,15 +162,19 @@ def command_for(choice: Choice, required: Version) -> tuple[list[str], dict[str,
 
 @functools.cache
 def fetched(path: str, release: str) -> str:
-    """Fetch another Go release with a toolchain that is older than Go 1.21, and return the path of its go command.
+    """Fetch another Go release with a toolchain that is older than Go 1.21,
+    and return the path of its go command.
 
     The release goes to Go's module cache, where a newer go command would put it too.
     """
     here = f"{platform.system().lower()}-{facts.architecture()}"
     argv = [path, "mod", "download", "-json", f"golang.org/toolchain@v0.0.1-{release}.{here}"]
-    told = shell.run(argv, env={"GOFLAGS": "", "GOWORK": "off"}, cwd=Path("/"), timeout=_FETCH).stdout
+    told = shell.run(
+        argv, env={"GOFLAGS": "", "GOWORK": "off"}, cwd=Path("/"), timeout=_FETCH
+    ).stdout
     directory = Path(json.loads(told)["Dir"])
-    # Files of a module are not executable. A newer go command sets the same modes after fetching a toolchain.
+    # Files of a module are not executable. A newer go command sets the same modes after fetching a
+    # toolchain.
     for program in [*directory.glob("bin/*"), *directory.glob("pkg/tool/**/*")]:
         if program.is_file() and not os.access(program, os.X_OK):
             program.chmod(0o755)
@@ -169,20 +183,28 @@ def fetched(path: str, release: str) -> str:
 
 def missing(choice: Choice, required: Version) -> MissingPrerequisite:
     """Return the error for a host without a usable Go toolchain."""
-    seen = f"{name(choice.found.version)} at {choice.found.path}" if choice.found else "no go command"
-    install = [f"apt-get install {choice.package}, which `invoke setup` does"] if choice.package else []
+    seen = (
+        f"{name(choice.found.version)} at {choice.found.path}" if choice.found else "no go command"
+    )
+    install = (
+        [f"apt-get install {choice.package}, which `invoke setup` does"] if choice.package else []
+    )
     return MissingPrerequisite(
         f"Go {name(required).removeprefix('go')} or newer is needed to build the nodes' binaries",
         evidence=[f"found: {seen}", "looked on PATH and in " + ", ".join(USUAL_PLACES)],
         todo=[
             *install,
-            f"install Go 1.13 or newer (go.dev/doc/install) in /usr/local/go; it fetches {name(required)} itself",
+            (
+                "install Go 1.13 or newer (go.dev/doc/install) in /usr/local/go; "
+                f"it fetches {name(required)} itself"
+            ),
         ],
     )
 
 
 def go_command(say: Callable[[str], None] = lambda _: None) -> tuple[list[str], dict[str, str]]:
-    """Return the go command that builds components: the beginning of its argv, and the environment variables for it.
+    """Return the go command that builds components: the beginning of its argv,
+    and the environment variables for it.
 
     A host without a usable Go toolchain gets one in kubedrill's cache.
     """
@@ -217,16 +239,24 @@ def _ask(path: str) -> Version | None:
 
 
 def answer(path: str, toolchain: str = _LOCAL) -> str:
-    """Return the output of `go version`, such as 'go version go1.26.8 linux/amd64'. Cached until the file changes."""
+    """Return the output of `go version`, such as 'go version go1.26.8 linux/amd64'.
+
+    Cached until the file changes.
+    """
     try:
         there = Path(path).stat()
     except OSError as error:
-        raise MissingPrerequisite(f"there is no go command at {path}", todo=["run: invoke setup"]) from error
+        raise MissingPrerequisite(
+            f"there is no go command at {path}", todo=["run: invoke setup"]
+        ) from error
     return _answer(path, toolchain, there.st_ino, there.st_mtime_ns)
 
 
 @functools.cache
 def _answer(path: str, toolchain: str, *_of_file: int) -> str:
-    # Run in '/': in another directory, a go.mod nearby could make the go command name or fetch another release.
+    # Run in '/': in another directory, a go.mod nearby could make the go command name or fetch
+    # another release.
     limit = 30 if toolchain == _LOCAL else _FETCH
-    return shell.run([path, "version"], env={"GOTOOLCHAIN": toolchain}, cwd=Path("/"), timeout=limit).stdout.strip()
+    return shell.run(
+        [path, "version"], env={"GOTOOLCHAIN": toolchain}, cwd=Path("/"), timeout=limit
+    ).stdout.strip()

@@ -1,11 +1,13 @@
 """Test KVM by running two tiny programs in a VM.
 
-/dev/kvm alone proves little. On a host without svm or vmx the file can exist, KVM can create a virtual processor,
-and real mode works, because KVM interprets each instruction in software. A stock kernel does not boot there. So this
-module runs one program in real mode, and one in 64-bit mode that adds with SSE2. Every x86-64 processor has SSE2, but
-KVM's interpreter does not know it: only hardware can run the second program.
+/dev/kvm alone proves little. On a host without svm or vmx the file can exist, KVM can create a
+virtual processor, and real mode works, because KVM interprets each instruction in software. A stock
+kernel does not boot there. So this module runs one program in real mode, and one in 64-bit mode
+that adds with SSE2. Every x86-64 processor has SSE2, but KVM's interpreter does not know it: only
+hardware can run the second program.
 
-Numbers and layouts come from the kernel's Documentation/virt/kvm/api.rst and arch/x86/include/uapi/asm/kvm.h.
+Numbers and layouts come from the kernel's Documentation/virt/kvm/api.rst and
+arch/x86/include/uapi/asm/kvm.h.
 """
 
 from __future__ import annotations
@@ -37,7 +39,8 @@ _HLT = 5
 
 _MEMORY = 0x10000
 _CODE = 0x1000
-_TABLES = (0x2000, 0x3000, 0x4000)  # one page table for each level; the last one maps a page of 2 MiB
+# One page table for each level; the last one maps a page of 2 MiB.
+_TABLES = (0x2000, 0x3000, 0x4000)
 _ANSWER = 42
 _REAL_MODE = bytes.fromhex("b82a00 f4")  # mov ax,42; hlt
 # mov eax,21; movd xmm0,eax; paddd xmm0,xmm0; movd eax,xmm0; hlt
@@ -68,7 +71,8 @@ def probe(device: Path = DEVICE) -> tuple[bool, str]:
             if ending != _HLT or answer != _ANSWER:
                 name = _EXITS.get(ending, str(ending))
                 return False, (
-                    f"{device} exists, but a test in {mode} ended with KVM_EXIT_{name} instead of its response: "
+                    f"{device} exists, but a test in {mode} ended with KVM_EXIT_{name} instead of "
+                    "its response: "
                     "the processor's virtualization does not work here"
                 )
     except OSError as error:
@@ -79,7 +83,10 @@ def probe(device: Path = DEVICE) -> tuple[bool, str]:
 
 
 def _run(kvm: int, code: bytes, *, long_mode: bool) -> tuple[int, int]:
-    """Run code on a new virtual processor until it exits. Return the exit reason and the register rax."""
+    """Run code on a new virtual processor until it exits.
+
+    Return the exit reason and the register rax.
+    """
     vm = fcntl.ioctl(kvm, _CREATE_VM, 0)
     vcpu = -1
     try:
@@ -94,7 +101,8 @@ def _run(kvm: int, code: bytes, *, long_mode: bool) -> tuple[int, int]:
         if long_mode:
             _enter_long_mode(memory, special)
         else:
-            struct.pack_into("<QIH", special, 0, 0, 0xFFFF, 0)  # the code segment starts at address 0, not at the BIOS
+            # The code segment starts at address 0, not at the BIOS.
+            struct.pack_into("<QIH", special, 0, 0, 0xFFFF, 0)
         fcntl.ioctl(vcpu, _SET_SREGS, bytes(special))
         # rsp is the seventh register, rip the seventeenth; bit 1 of rflags is always set.
         fcntl.ioctl(vcpu, _SET_REGS, struct.pack("18Q", *[0] * 6, 0x8000, *[0] * 9, _CODE, 2))
@@ -109,17 +117,22 @@ def _run(kvm: int, code: bytes, *, long_mode: bool) -> tuple[int, int]:
 
 
 def _enter_long_mode(memory: mmap.mmap, special: bytearray) -> None:
-    """Write page tables for the first 2 MiB, and set the registers that switch on paging and 64-bit code."""
+    """Write page tables for the first 2 MiB,
+    and set the registers that switch on paging and 64-bit code.
+    """
     top, middle, bottom = _TABLES
     for table, entry in ((top, middle | 3), (middle, bottom | 3), (bottom, 0x83)):
         memory[table : table + 8] = struct.pack("<Q", entry)
-    # struct kvm_segment: base, limit, selector, type, present, dpl, db, s, l, g, avl, unusable, padding
+    # struct kvm_segment: base, limit, selector, type, present, dpl, db, s, l, g, avl, unusable,
+    # padding
     layout = "<QIH10B"
     struct.pack_into(layout, special, 0, 0, 0xFFFFFFFF, 8, 11, 1, 0, 0, 1, 1, 1, 0, 0, 0)
     for segment in range(1, 6):
-        struct.pack_into(layout, special, 24 * segment, 0, 0xFFFFFFFF, 16, 3, 1, 0, 1, 1, 0, 1, 0, 0, 0)
-    # The registers follow after 8 segments and 2 tables: cr0 (PG, WP, NE, ET, MP, PE), cr2, cr3, cr4 (PAE, OSFXSR,
-    # OSXMMEXCPT), cr8, and efer (LME, LMA).
+        struct.pack_into(
+            layout, special, 24 * segment, 0, 0xFFFFFFFF, 16, 3, 1, 0, 1, 1, 0, 1, 0, 0, 0
+        )
+    # The registers follow after 8 segments and 2 tables: cr0 (PG, WP, NE, ET, MP, PE), cr2, cr3,
+    # cr4 (PAE, OSFXSR, OSXMMEXCPT), cr8, and efer (LME, LMA).
     struct.pack_into("<6Q", special, 8 * 24 + 2 * 16, 0x80010033, 0, top, 0x620, 0, 0x500)
 
 

@@ -16,8 +16,8 @@ POOL = "default"
 IMAGES = Path("/var/lib/libvirt/images")
 _SECONDS = 30
 _BEGIN, _END = "# kubedrill: begin", "# kubedrill: end"
-# Without systemd there is usually no logind and no D-Bus either, and no right to use cgroups for VMs. These settings
-# let libvirtd do without them, and let QEMU run as root, like libvirtd itself.
+# Without systemd there is usually no logind and no D-Bus either, and no right to use cgroups for
+# VMs. These settings let libvirtd do without them, and let QEMU run as root, like libvirtd itself.
 _BY_HAND = f"""{_BEGIN} (no systemd on this machine)
 user = "root"
 group = "root"
@@ -45,7 +45,9 @@ def check(run: Run = shell.run) -> None:
     """Raise DaemonUnavailable if libvirt does not answer."""
     if not answers(run):
         raise DaemonUnavailable(
-            "libvirt does not respond", evidence=[f"tried {URI}"], todo=["run: invoke setup --provider vagrant"]
+            "libvirt does not respond",
+            evidence=[f"tried {URI}"],
+            todo=["run: invoke setup --provider vagrant"],
         )
 
 
@@ -57,7 +59,10 @@ def ensure(
     root: bool | None = None,
     conf: Path = QEMU_CONF,
 ) -> str:
-    """Start libvirt if it does not answer, and create its storage pool if that is missing. Return what was done."""
+    """Start libvirt if it does not answer, and create its storage pool if that is missing.
+
+    Return what was done.
+    """
     said = "libvirt responds"
     if not answers(run):
         systemd = facts.systemd_runs() if systemd is None else systemd
@@ -81,7 +86,12 @@ def with_settings(text: str) -> str:
     return f"{before.rstrip()}\n{_BY_HAND}{after}".lstrip("\n")
 
 
-def _started(run: Run, start: Callable[[list[str], Path], Callable[[], int | None]], systemd: bool, conf: Path) -> str:
+def _started(
+    run: Run,
+    start: Callable[[list[str], Path], Callable[[], int | None]],
+    systemd: bool,
+    conf: Path,
+) -> str:
     wait = partial(daemon.wait_for, "libvirt", "libvirtd", lambda: answers(run), within=_SECONDS)
     if systemd:
         run(["systemctl", "start", "libvirtd"])

@@ -6,21 +6,40 @@ from collections.abc import Callable
 
 from kubedrill.errors import MissingPrerequisite
 from kubedrill.host import facts, prerequisites
-from kubedrill.host.prerequisites import APT, INSTALL, VAGRANT_HOME, Prerequisite, apt, path_exists, program_path
+from kubedrill.host.prerequisites import (
+    APT,
+    INSTALL,
+    VAGRANT_HOME,
+    Prerequisite,
+    apt,
+    path_exists,
+    program_path,
+)
 from kubedrill.host.prerequisites import FOR_VMS as PREREQUISITES
 from kubedrill.host.vms import libvirtd, vm_drivers
 from kubedrill.host.vms.vm_drivers import VIRTUALBOX
 from kubedrill.system import dry_run, shell
 
-__all__ = ["OF_ITS_MAKER", "PREREQUISITES", "VAGRANT_HOME", "drivers", "lacking", "setup", "unavailable"]
+__all__ = [
+    "OF_ITS_MAKER",
+    "PREREQUISITES",
+    "VAGRANT_HOME",
+    "drivers",
+    "lacking",
+    "setup",
+    "unavailable",
+]
 
-# Hints for distributions without packages of Vagrant. kubedrill works with any Vagrant that is installed.
+# Hints for distributions without packages of Vagrant. kubedrill works with any Vagrant that is
+# installed.
 OF_ITS_MAKER = (
     "install Vagrant from upstream: https://developer.hashicorp.com/vagrant/install",
-    "then its plugin: apt-get install -y libvirt-dev build-essential && vagrant plugin install vagrant-libvirt",
+    "then its plugin: apt-get install -y libvirt-dev build-essential && vagrant plugin install "
+    "vagrant-libvirt",
     "or, in place of the plugin, install VirtualBox: vm.driver auto then takes it",
     "then run again: invoke setup --provider vagrant",
-    "or use Debian 12, which has packages of both; or use containers, which need neither: invoke up",
+    "or use Debian 12, which has packages of both; "
+    "or use containers, which need neither: invoke up",
 )
 _FOR_VIRTUALBOX_HINTS = (OF_ITS_MAKER[0], "then run again: invoke setup --provider vagrant")
 
@@ -58,11 +77,12 @@ def unavailable(
     run: Callable[..., shell.Result] = shell.run,
     has_apt: bool | None = None,
 ) -> str:
-    """Return why this host can have no VMs: its distribution lacks a package, as Ubuntu 24.04 lacks Vagrant.
+    """Return why this host can have no VMs: its distribution lacks a package,
+    as Ubuntu 24.04 lacks Vagrant.
 
     Returns:
-        The reason. Empty if nothing is missing, if apt can install everything, or if apt knows none of the packages:
-        then its package lists were not fetched yet.
+        The reason. Empty if nothing is missing, if apt can install everything, or if apt knows none
+        of the packages: then its package lists were not fetched yet.
     """
     names = [item.package for item in missing()]
     if not names or not (facts.distribution().has_apt if has_apt is None else has_apt):
@@ -80,7 +100,10 @@ def setup(
     root: bool | None = None,
     has_apt: bool | None = None,
 ) -> list[str]:
-    """Install and start what VMs need. Return a line for each thing that was done or was right already."""
+    """Install and start what VMs need.
+
+    Return a line for each thing that was done or was right already.
+    """
     uses_virtualbox = _driver_to_set_up() == VIRTUALBOX
     wanted = missing()
     lines = ["packages for VMs: nothing is missing"]
@@ -99,7 +122,11 @@ def setup(
             raise MissingPrerequisite(
                 "`invoke setup` may not add what is missing for VMs on this machine",
                 evidence=[f"{item.package}: {item.why}" for item in wanted],
-                todo=[f"sudo {command}" if has_apt else f"install these packages (Debian's names): {' '.join(names)}"],
+                todo=[
+                    f"sudo {command}"
+                    if has_apt
+                    else f"install these packages (Debian's names): {' '.join(names)}"
+                ],
             )
         apt((*INSTALL, *names), run)
         lines = [f"installed {', '.join(names)}"]

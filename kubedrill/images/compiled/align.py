@@ -1,9 +1,11 @@
 """Give the components the library versions of Kubernetes, so that Go compiles each library once.
 
-Run `python -m kubedrill.images.compiled.align [COMPONENT...]` after a go.mod of images/components changed: a test says
-when it is due. A component keeps its own version of what `own-versions` in its build.toml names.
+Run `python -m kubedrill.images.compiled.align [COMPONENT...]` after a go.mod of images/components
+changed: a test says when it is due. A component keeps its own version of what `own-versions` in its
+build.toml names.
 
-Newer versions are excluded, not replaced: Go compiles a library again where its version came by a `replace`.
+Newer versions are excluded, not replaced: Go compiles a library again where its version came by a
+`replace`.
 """
 
 from __future__ import annotations
@@ -30,7 +32,8 @@ def main(*names: str) -> None:
 def built_of(folder: Path) -> dict[str, str]:
     """The modules that a component is built of, with their versions."""
     packages = tomllib.loads((folder / "build.toml").read_text()).get("packages", ["tool"])
-    # Kubernetes requires v0.0.0 of its own libraries, and says by a `replace` which version that is.
+    # Kubernetes requires v0.0.0 of its own libraries, and says by a `replace` which version that
+    # is.
     version = "{{with .Replace}}{{.Version}}{{else}}{{.Version}}{{end}}"
     form = f"{{{{with .Module}}}}{{{{if not .Main}}}}{{{{.Path}}}} {version}{{{{end}}}}{{{{end}}}}"
     lines = set(go(folder, "list", "-deps", "-f", form, *packages).splitlines())

@@ -16,10 +16,11 @@ from kubedrill.system import shell
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Passing
 
-# Template for `go list`. It prints each package that is not compiled yet, and the number of its dependencies.
+# Template for `go list`. It prints each package that is not compiled yet, and the number of its
+# dependencies.
 FORM = "{{if .Stale}}{{.ImportPath}} {{len .Deps}}{{end}}"
-# Work that every package takes at least, in dependencies. Packages with many dependencies take longer, because the
-# compiler reads them all.
+# Work that every package takes at least, in dependencies. Packages with many dependencies take
+# longer, because the compiler reads them all.
 _LEAST = 600
 # Up to this number of cores, there are enough packages to compile at any time.
 _FEW_CORES = 4
@@ -30,16 +31,20 @@ _FOR_OTHER_STEPS = 512
 
 
 def with_changes(
-    folder: Path, changed: Mapping[str, Sequence[str]], place: Path, go: Sequence[str], environment: Mapping[str, str]
+    folder: Path,
+    changed: Mapping[str, Sequence[str]],
+    place: Path,
+    go: Sequence[str],
+    environment: Mapping[str, str],
 ) -> Path:
     """Copy a component and the modules that it changes. Return the directory to compile in.
 
-    Files in the component's directory `changed` are added to the copies. Go's option -overlay would do the same without
-    copies, but it refuses files of the module cache.
+    Files in the component's directory `changed` are added to the copies. Go's option -overlay would
+    do the same without copies, but it refuses files of the module cache.
 
     Args:
-        changed: the modules to change, each with the files and directories to leave out. Without any, nothing is
-            copied.
+        changed: the modules to change, each with the files and directories to leave out. Without
+            any, nothing is copied.
         place: an empty directory for the copies.
 
     Raises:
@@ -49,7 +54,9 @@ def with_changes(
         return folder
     component = shutil.copytree(folder, place / "component")
     for module, without in changed.items():
-        told = shell.run([*go, "mod", "download", "-json", module], cwd=folder, env=environment).stdout
+        told = shell.run(
+            [*go, "mod", "download", "-json", module], cwd=folder, env=environment
+        ).stdout
         copy = place / module
         copy.parent.mkdir(parents=True, exist_ok=True)
         # Files and directories of the module cache are read-only.
@@ -86,7 +93,9 @@ def progress(what: str, work: Mapping[str, int], begun: Collection[str], seconds
 
 
 @contextlib.contextmanager
-def shown(what: str, work: Mapping[str, int], log: Path, say: Callable[[str], None]) -> Iterator[None]:
+def shown(
+    what: str, work: Mapping[str, int], log: Path, say: Callable[[str], None]
+) -> Iterator[None]:
     """Report the progress of a build while the build runs.
 
     Args:
@@ -126,7 +135,8 @@ def shown(what: str, work: Mapping[str, int], log: Path, say: Callable[[str], No
 def memory_for_speed() -> dict[str, str]:
     """Return variables that let Go's compilers use free memory instead of collecting garbage.
 
-    Each compiler process ends soon. Without garbage collection, the same packages take a fifth less CPU time.
+    Each compiler process ends soon. Without garbage collection, the same packages take a fifth less
+    CPU time.
     """
     if not facts.is_linux():
         return {}

@@ -38,12 +38,28 @@ class GoComponent:
     changed: Mapping[str, Sequence[str]] = field(default_factory=dict)
 
     def command(self, go: list[str], target: Path) -> list[str]:
-        """Return the command that builds the component. It must run in the component's directory."""
+        """Return the command that builds the component.
+
+        It must run in the component's directory.
+        """
         linker = f"-s -w {self.ldflags}" + (" -extldflags -static" if self.cgo else "")
-        return [*go, "build", "-v", *self._compiled(), "-ldflags", linker.strip(), "-o", f"{target}/", *self.packages]
+        return [
+            *go,
+            "build",
+            "-v",
+            *self._compiled(),
+            "-ldflags",
+            linker.strip(),
+            "-o",
+            f"{target}/",
+            *self.packages,
+        ]
 
     def listing(self, go: list[str]) -> list[str]:
-        """Return the command that lists the packages to compile. `compiling.parts` reads its output."""
+        """Return the command that lists the packages to compile.
+
+        `compiling.parts` reads its output.
+        """
         return [*go, "list", "-deps", *self._compiled(), "-f", compiling.FORM, *self.packages]
 
     def title(self) -> str:
@@ -63,8 +79,8 @@ def load(name: str) -> GoComponent:
     """Read a component's directory.
 
     Args:
-        name: the directory's name. 'DIRECTORY+PART' names a program in the directory that few need, and that is built
-            separately.
+        name: the directory's name. 'DIRECTORY+PART' names a program in the directory that few need,
+            and that is built separately.
     """
     of_directory, _, part = name.partition("+")
     directory = versions.components_dir() / of_directory
@@ -75,7 +91,9 @@ def load(name: str) -> GoComponent:
     if "version-of" in settings:
         version = versions.required_version(directory / "go.mod", settings["version-of"])
     major, _, rest = version.removeprefix("v").partition(".")
-    ldflags = settings.get("ldflags", "").format(version=version, major=major, minor=rest.partition(".")[0])
+    ldflags = settings.get("ldflags", "").format(
+        version=version, major=major, minor=rest.partition(".")[0]
+    )
     return GoComponent(
         name=name,
         folder=directory,
@@ -91,7 +109,10 @@ def load(name: str) -> GoComponent:
 
 
 def _kubernetes(name: str) -> str:
-    """Return the Kubernetes version in a component's name: 'kubernetes-1.37+agnhost' gives '1.37'. Others have none."""
+    """Return the Kubernetes version in a component's name: 'kubernetes-1.37+agnhost' gives '1.37'.
+
+    Others have none.
+    """
     directory = name.partition("+")[0]
     return directory.removeprefix(PREFIX) if directory.startswith(PREFIX) else ""
 
@@ -102,7 +123,9 @@ def key(component: GoComponent, go_version: str) -> str:
 
 
 def go_version() -> str:
-    """Return the `go version` of the toolchain that builds for nodes, such as 'go version go1.26.8 linux/amd64'."""
+    """Return the `go version` of the toolchain that builds for nodes,
+    such as 'go version go1.26.8 linux/amd64'.
+    """
     return f"{go_version_here().rpartition(' ')[0]} linux/{processor.of_nodes()}"
 
 
@@ -112,7 +135,10 @@ def go_version_here() -> str:
 
 
 def cached(name: str, compiler: str) -> Path:
-    """Return the directory that a component's programs have in the cache. It is missing until they are built."""
+    """Return the directory that a component's programs have in the cache.
+
+    It is missing until they are built.
+    """
     return paths.cache() / "components" / f"{name}-{key(load(name), compiler)}"
 
 
@@ -125,7 +151,8 @@ def build(name: str, compiler: str, say: Say) -> Path:
     """Return the directory with a component's programs. Build them if the cache lacks them.
 
     Args:
-        compiler: the result of `go_version`, whose end names the platform that the programs are for.
+        compiler: the result of `go_version`, whose end names the platform that the programs are
+            for.
     """
     if kubernetes := _kubernetes(name):
         kubernetes_modules.ensure(kubernetes)
@@ -133,7 +160,9 @@ def build(name: str, compiler: str, say: Say) -> Path:
     target = cached(name, compiler)
     title = component.title()
     report = cache.timed(say, f"building {title} {component.version}".rstrip(), f"built {title}")
-    return cache.ensure(target, lambda directory: _compile(component, compiler, directory, say), report)
+    return cache.ensure(
+        target, lambda directory: _compile(component, compiler, directory, say), report
+    )
 
 
 def _compile(component: GoComponent, compiler: str, target: Path, say: Say) -> None:
@@ -141,7 +170,12 @@ def _compile(component: GoComponent, compiler: str, target: Path, say: Say) -> N
     argv, env = go_toolchain.go_command(say)
     log = paths.state() / f"build-{component.name}.log"
     command = component.command(argv, target)
-    environment = {**env, "CGO_ENABLED": "1" if component.cgo else "0", "GOFLAGS": "", "GOWORK": "off"}
+    environment = {
+        **env,
+        "CGO_ENABLED": "1" if component.cgo else "0",
+        "GOFLAGS": "",
+        "GOWORK": "off",
+    }
     system, _, architecture = compiler.rpartition(" ")[2].partition("/")
     if architecture:
         environment |= {"GOOS": system, "GOARCH": architecture}
@@ -149,18 +183,25 @@ def _compile(component: GoComponent, compiler: str, target: Path, say: Say) -> N
     say(Passing(f"fetching the modules of {component.title()}"))
     try:
         with tempfile.TemporaryDirectory(dir=target.parent) as copies:
-            directory = compiling.with_changes(component.folder, component.changed, Path(copies), argv, environment)
+            directory = compiling.with_changes(
+                component.folder, component.changed, Path(copies), argv, environment
+            )
             # If this command fails, the build fails too, and its error gives the reason.
             listed = shell.run(component.listing(argv), cwd=directory, env=environment, check=False)
             with compiling.shown(component.title(), compiling.parts(listed.stdout), log, say):
-                shell.run(command, cwd=directory, env=environment | compiling.one_thread_each(), log=log)
+                shell.run(
+                    command, cwd=directory, env=environment | compiling.one_thread_each(), log=log
+                )
     except CommandFailed as error:
         raise BuildFailed(
             f"{component.title()} {component.version} could not be built".replace("  ", " "),
             evidence=error.evidence,
             todo=[
                 f"see Go's whole output: {log}",
-                "if a module could not be fetched: check that `go env GOPROXY` is reachable, then build again",
+                (
+                    "if a module could not be fetched: "
+                    "check that `go env GOPROXY` is reachable, then build again"
+                ),
             ],
         ) from error
     for old, new in component.rename:

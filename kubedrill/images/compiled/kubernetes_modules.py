@@ -1,4 +1,6 @@
-"""Write the go.mod of Kubernetes versions that images/components lacks, so that they can be compiled, too."""
+"""Write the go.mod of Kubernetes versions that images/components lacks,
+so that they can be compiled, too.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +30,10 @@ def releases() -> tuple[str, ...]:
         return ()
     argv, env = go_toolchain.go_command()
     listed = shell.run(
-        [*argv, "list", "-m", "-versions", MODULE], env={**env, "GOFLAGS": ""}, check=False, cwd=paths.cache()
+        [*argv, "list", "-m", "-versions", MODULE],
+        env={**env, "GOFLAGS": ""},
+        check=False,
+        cwd=paths.cache(),
     )
     found = [word.removeprefix("v") for word in listed.stdout.split()[1:]]
     able = [
@@ -40,7 +45,10 @@ def releases() -> tuple[str, ...]:
 
 
 def folder(kubernetes: str) -> Path:
-    """Return the directory with the go.mod of a Kubernetes version. It may not exist yet: see `ensure`."""
+    """Return the directory with the go.mod of a Kubernetes version.
+
+    It may not exist yet: see `ensure`.
+    """
     if kubernetes in versions.kubernetes_minors():
         return versions.components_dir() / f"{versions.PREFIX}{kubernetes}"
     return paths.cache() / "modules" / f"{versions.PREFIX}{kubernetes}-{key(kubernetes)}"
@@ -67,14 +75,16 @@ def key(kubernetes: str) -> str:
     if kubernetes in versions.kubernetes_minors():
         return digest.of_tree(folder(kubernetes))
     template = _template()
-    return digest.content_address(kubernetes, (template / "build.toml").read_bytes(), digest.of_tree(template / "cmd"))
+    return digest.content_address(
+        kubernetes, (template / "build.toml").read_bytes(), digest.of_tree(template / "cmd")
+    )
 
 
 def _write(target: Path, version: str) -> None:
     """Write a directory like those in images/components.
 
-    Kubernetes' own go.mod replaces its libraries by directories that its module lacks. They are modules of their own,
-    too.
+    Kubernetes' own go.mod replaces its libraries by directories that its module lacks. They are
+    modules of their own, too.
     """
     argv, env = go_toolchain.go_command()
     settings = {**env, "CGO_ENABLED": "0", "GOFLAGS": "", "GOWORK": "off"}
@@ -82,14 +92,21 @@ def _write(target: Path, version: str) -> None:
     target.mkdir()
     shutil.copy(template / "build.toml", target)
     shutil.copytree(template / "cmd", target / "cmd")
-    told = shell.run([*argv, "mod", "download", "-json", f"{MODULE}@{version}"], cwd=target, env=settings).stdout
+    told = shell.run(
+        [*argv, "mod", "download", "-json", f"{MODULE}@{version}"], cwd=target, env=settings
+    ).stdout
     theirs = Path(json.loads(told)["GoMod"]).read_text()
-    libraries = re.findall(r"^\s*(?:replace )?(k8s\.io/\S+) => \./staging/", theirs, flags=re.MULTILINE)
+    libraries = re.findall(
+        r"^\s*(?:replace )?(k8s\.io/\S+) => \./staging/", theirs, flags=re.MULTILINE
+    )
     (go,) = re.findall(r"^go \S+$", theirs, flags=re.MULTILINE)
-    (tools,) = re.findall(r"^tool \(.*?^\)$", (template / "go.mod").read_text(), flags=re.MULTILINE | re.DOTALL)
+    (tools,) = re.findall(
+        r"^tool \(.*?^\)$", (template / "go.mod").read_text(), flags=re.MULTILINE | re.DOTALL
+    )
     staging = re.sub(r"^v1\.", "v0.", version)
     replaced = "".join(f"replace {library} => {library} {staging}\n" for library in libraries)
     (target / "go.mod").write_text(
-        f"module kubedrill/components/kubernetes\n\n{go}\n\n{tools}\n\nrequire {MODULE} {version}\n\n{replaced}"
+        f"module kubedrill/components/kubernetes\n\n{go}\n\n{tools}\n\nrequire {MODULE} {version}\n"
+        f"\n{replaced}"
     )
     shell.run([*argv, "mod", "tidy"], cwd=target, env=settings)

@@ -1,7 +1,9 @@
-"""Read images as docker, podman, buildah, skopeo and ko write them, and write them as nodes and registries take them.
+"""Read images as docker, podman, buildah, skopeo and ko write them,
+and write them as nodes and registries take them.
 
-There are two formats, and some archives are in both. `docker save` names files in manifest.json. OCI names blobs in
-index.json (https://github.com/opencontainers/image-spec, image-layout.md), and may have several platforms.
+There are two formats, and some archives are in both. `docker save` names files in manifest.json.
+OCI names blobs in index.json (https://github.com/opencontainers/image-spec, image-layout.md), and
+may have several platforms.
 """
 
 from __future__ import annotations
@@ -70,13 +72,16 @@ class _Image:
 def convert_with_digests(
     source: Path, target: Path, platform: str, name: str = "", *, trusted: bool = False
 ) -> dict[str, tuple[str, ...]]:
-    """Write the images of an archive or OCI layout to an OCI archive in which all have their full names.
+    """Write the images of an archive or OCI layout to an OCI archive in which all have
+    their full names.
 
     Args:
-        source: an archive of `docker save` or OCI, perhaps compressed, or the directory of an OCI layout.
+        source: an archive of `docker save` or OCI, perhaps compressed, or the directory of an OCI
+            layout.
         platform: of several platforms, only this one is taken: 'linux/amd64'.
         name: replaces the name of the only image; '' keeps all names.
-        trusted: whether Docker has just written the source, and so has checked its layers. They are not hashed again.
+        trusted: whether Docker has just written the source, and so has checked its layers. They are
+            not hashed again.
 
     Returns:
         The full names, each with the digests by which a pod may name that image.
@@ -87,7 +92,13 @@ def convert_with_digests(
             images = _images(source, read, platform, trusted=trusted)
             named = _named(source, images, wanted)
             with tarfile.TarFile(target, "w", copybufsize=1 << 20) as tar:
-                oci.begin(tar, [(full, oci.descriptor(image.kind, image.manifest)) for full, image in named.items()])
+                oci.begin(
+                    tar,
+                    [
+                        (full, oci.descriptor(image.kind, image.manifest))
+                        for full, image in named.items()
+                    ],
+                )
                 _copy(tar, read, images)
     except _BROKEN as error:
         if isinstance(error, OSError) and error.errno == errno.ENOSPC:
@@ -102,7 +113,10 @@ def convert_with_digests(
 
 @contextlib.contextmanager
 def _opened(source: Path, directory: Path) -> Iterator[_Open]:
-    """Open a tar or a directory. A compressed tar is unpacked first, since its files are not read in their order."""
+    """Open a tar or a directory.
+
+    A compressed tar is unpacked first, since its files are not read in their order.
+    """
     if source.is_dir():
         yield lambda name: (source / name).open("rb")
         return
@@ -133,9 +147,14 @@ def _images(source: Path, read: _Open, platform: str, *, trusted: bool) -> list[
     if docker is None and index is None:
         raise _no_archive(source, "it contains neither index.json (OCI) nor manifest.json (Docker)")
     found = [_of_docker(read, entry, trusted=trusted) for entry in docker or ()]
-    # Docker 25.0 writes both files, but to the OCI part neither all layers nor images without a name.
+    # Docker 25.0 writes both files, but to the OCI part neither all layers nor images without a
+    # name.
     if not any(image.platform == platform for image in found):
-        found += [image for entry in (index or {}).get("manifests") or () for image in _of_oci(read, entry, platform)]
+        found += [
+            image
+            for entry in (index or {}).get("manifests") or ()
+            for image in _of_oci(read, entry, platform)
+        ]
         _verify(read, [image for image in found if image.platform == platform])
     else:
         found = [_with_digests(image, read, index, platform) for image in found]
@@ -151,7 +170,9 @@ def _images(source: Path, read: _Open, platform: str, *, trusted: bool) -> list[
 
 
 def _with_digests(image: _Image, read: _Open, index: Any, platform: str) -> _Image:
-    """Return an image of manifest.json with the digests that index.json has for its configuration."""
+    """Return an image of manifest.json with the digests that index.json has for its
+    configuration.
+    """
     config = next(iter(image.files))
     with contextlib.suppress(*_BROKEN):  # the image is whole without that part
         for entry in (index or {}).get("manifests") or ():
@@ -162,8 +183,13 @@ def _with_digests(image: _Image, read: _Open, index: Any, platform: str) -> _Ima
 
 
 def _verify(read: _Open, images: Sequence[_Image]) -> None:
-    """Raise ValueError if a blob differs from its digest. Nodes unpack layers without that check."""
-    for digest, name in {digest: name for image in images for digest, name in image.files.items()}.items():
+    """Raise ValueError if a blob differs from its digest.
+
+    Nodes unpack layers without that check.
+    """
+    for digest, name in {
+        digest: name for image in images for digest, name in image.files.items()
+    }.items():
         algorithm, _, wanted = digest.partition(":")
         with read(name) as blob:
             if hashlib.file_digest(blob, algorithm).hexdigest() != wanted:  # type: ignore[call-overload]
@@ -171,19 +197,30 @@ def _verify(read: _Open, images: Sequence[_Image]) -> None:
 
 
 def _of_docker(read: _Open, entry: Mapping[str, Any], *, trusted: bool) -> _Image:
-    """Return an image that manifest.json lists. Its layers may be compressed, whatever they are called."""
+    """Return an image that manifest.json lists.
+
+    Its layers may be compressed, whatever they are called.
+    """
     config = read(entry["Config"]).read()
     files, layers = {oci.digest(config): entry["Config"]}, []
     for number, name in enumerate(entry["Layers"]):
         with read(name) as layer:
             magic = layer.read(4)
             layer.seek(0)
-            kind = next((kind for begin, kind in _COMPRESSIONS.items() if magic.startswith(begin)), "")
+            kind = next(
+                (kind for begin, kind in _COMPRESSIONS.items() if magic.startswith(begin)), ""
+            )
             if trusted and not kind:  # the configuration has the digests of the uncompressed layers
                 digest = json.loads(config)["rootfs"]["diff_ids"][number]
             else:
                 digest = f"sha256:{hashlib.file_digest(layer, 'sha256').hexdigest()}"  # type: ignore[call-overload]
-            layers.append({"mediaType": oci.LAYER + kind, "digest": digest, "size": layer.seek(0, io.SEEK_END)})
+            layers.append(
+                {
+                    "mediaType": oci.LAYER + kind,
+                    "digest": digest,
+                    "size": layer.seek(0, io.SEEK_END),
+                }
+            )
             files[digest] = name
     manifest = {
         "schemaVersion": 2,
@@ -201,7 +238,9 @@ def _of_docker(read: _Open, entry: Mapping[str, Any], *, trusted: bool) -> _Imag
 
 
 def _of_oci(read: _Open, entry: Mapping[str, Any], platform: str) -> list[_Image]:
-    """Return the images behind an entry of an index: only the first one for the platform, if there is any."""
+    """Return the images behind an entry of an index: only the first one for the platform,
+    if there is any.
+    """
     notes = entry.get("annotations") or {}
     tag = notes.get(oci.REF_NAME) or ""
     # The specification allows a tag alone, such as `latest`.
@@ -211,7 +250,9 @@ def _of_oci(read: _Open, entry: Mapping[str, Any], platform: str) -> list[_Image
         blob = read(_path(entry["digest"])).read()
         manifest = json.loads(blob)
         if "manifests" in manifest:
-            inner = [image for item in manifest["manifests"] for image in _of_oci(read, item, platform)]
+            inner = [
+                image for item in manifest["manifests"] for image in _of_oci(read, item, platform)
+            ]
             fitting = [image for image in inner if image.platform == platform]
             if not fitting:
                 return inner
@@ -219,8 +260,11 @@ def _of_oci(read: _Open, entry: Mapping[str, Any], platform: str) -> list[_Image
             return [replace(fitting[0], names=names or fitting[0].names, digests=digests)]
         config = json.loads(read(_path(manifest["config"]["digest"])).read())
     except (LookupError, OSError):
-        # A Docker daemon that stores images in containerd saves the index of all platforms, but the blobs of only one.
-        return [_Image((), f"{_platform(entry.get('platform') or {})} without its files", "", b"", {})]
+        # A Docker daemon that stores images in containerd saves the index of all platforms, but the
+        # blobs of only one.
+        return [
+            _Image((), f"{_platform(entry.get('platform') or {})} without its files", "", b"", {})
+        ]
     parts = [manifest["config"], *manifest.get("layers", ())]
     files = {part["digest"]: _path(part["digest"]) for part in parts}
     kind = entry.get("mediaType") or oci.MANIFEST
@@ -234,12 +278,15 @@ def _named(source: Path, images: Sequence[_Image], wanted: str) -> dict[str, _Im
         if different == 1:
             return {wanted: images[0]}
         raise InvalidSpec(
-            f"{source} contains {different} images, and --as names one", todo=["save each image to a file of its own"]
+            f"{source} contains {different} images, and --as names one",
+            todo=["save each image to a file of its own"],
         )
     named = {full: image for image in images for name in image.names if (full := full_name(name))}
     unnamed = {image.manifest for image in images} - {image.manifest for image in named.values()}
     if unnamed and different == 1:
-        raise InvalidSpec(f"the image in {source} has no name", todo=[f"name it: invoke load {source} --as NAME"])
+        raise InvalidSpec(
+            f"the image in {source} has no name", todo=[f"name it: invoke load {source} --as NAME"]
+        )
     if unnamed:
         raise InvalidSpec(
             f"{len(unnamed)} of {different} images in {source} have no name",
@@ -250,7 +297,9 @@ def _named(source: Path, images: Sequence[_Image], wanted: str) -> dict[str, _Im
 
 
 def full_name(name: str) -> str:
-    """Return the full name of an image, as pods find it. '' if the text is no name, such as an ID."""
+    """Return the full name of an image, as pods find it. '' if the text is no name,
+    such as an ID.
+    """
     try:
         return _full_name(name)
     except InvalidSpec:
@@ -276,7 +325,9 @@ def _copy(tar: tarfile.TarFile, read: _Open, images: Sequence[_Image]) -> None:
     """Write the blobs of images, each once."""
     for manifest in {image.manifest for image in images}:
         oci.add(tar, oci.blob_path(oci.digest(manifest)), manifest)
-    for digest, name in {digest: name for image in images for digest, name in image.files.items()}.items():
+    for digest, name in {
+        digest: name for image in images for digest, name in image.files.items()
+    }.items():
         with read(name) as blob:
             entry = tarfile.TarInfo(oci.blob_path(digest))
             entry.size = blob.seek(0, io.SEEK_END)
@@ -306,7 +357,8 @@ def _json(read: _Open, name: str) -> Any:
 def _no_archive(source: Path, why: str) -> InvalidSpec:
     with contextlib.suppress(OSError), source.open("rb") as file:
         start = file.read(100)
-        if start.startswith(f"{saved_build.DIRECTORY}/".encode()):  # a tar begins with the name of its first entry
+        # A tar begins with the name of its first entry.
+        if start.startswith(f"{saved_build.DIRECTORY}/".encode()):
             return InvalidSpec(
                 f"{source} is a saved build, not an image",
                 todo=[f"install it: invoke build --load {shlex.quote(str(source))}"],

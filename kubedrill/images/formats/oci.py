@@ -1,4 +1,6 @@
-"""Write container images as OCI archives (https://github.com/opencontainers/image-spec, image-layout.md)."""
+"""Write container images as OCI archives (https://github.com/opencontainers/image-spec,
+image-layout.md).
+"""
 
 from __future__ import annotations
 
@@ -18,7 +20,8 @@ _PATH = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 MANIFEST = "application/vnd.oci.image.manifest.v1+json"
 CONFIG = "application/vnd.oci.image.config.v1+json"
 LAYER = "application/vnd.oci.image.layer.v1.tar"
-# Annotations that name an image: containerd's, and the one of the specification, which may also be only a tag.
+# Annotations that name an image: containerd's, and the one of the specification, which may also be
+# only a tag.
 NAME = "io.containerd.image.name"
 REF_NAME = "org.opencontainers.image.ref.name"
 # Content in pieces. Binaries are mapped: to copy all of a store into memory takes seconds.
@@ -99,7 +102,10 @@ def begin(tar: tarfile.TarFile, images: Sequence[tuple[str, Mapping[str, object]
 
 
 def add(tar: tarfile.TarFile, name: str, data: bytes, mode: int = 0o644) -> None:
-    """Add a file to a tar. The same files give the same tar: times are left out, and root is the owner."""
+    """Add a file to a tar.
+
+    The same files give the same tar: times are left out, and root is the owner.
+    """
     entry = tarfile.TarInfo(name)
     entry.size, entry.mode = len(data), mode
     tar.addfile(entry, io.BytesIO(data))

@@ -114,10 +114,16 @@ def _is_usual(entry: tarfile.TarInfo) -> bool:
 
 
 def _is_like(link: tarfile.TarInfo, target: tarfile.TarInfo | None) -> bool:
-    """containerd gives a file the owner, mode and attributes of its last hard link. tar does not."""
+    """containerd gives a file the owner, mode and attributes of its last hard link.
+
+    tar does not.
+    """
     if target is None or not target.isreg() or ".." in link.linkname.split("/"):
         return False
-    first, second = ((entry.uid, entry.gid, entry.mode, entry.mtime, _attributes(entry)) for entry in (link, target))
+    first, second = (
+        (entry.uid, entry.gid, entry.mode, entry.mtime, _attributes(entry))
+        for entry in (link, target)
+    )
     return first == second
 
 

@@ -23,8 +23,11 @@ COMPONENT = "registry"
 # This one runs on this host, and the other one in nodes.
 CRANE = "crane"
 _TIMEOUT = 300
-# Grammar of image names (https://pkg.go.dev/github.com/distribution/reference): the path, the registry and the tag.
-_PATH = re.compile(r"[a-z0-9]+(?:(?:\.|_|__|-+)[a-z0-9]+)*(?:/[a-z0-9]+(?:(?:\.|_|__|-+)[a-z0-9]+)*)*")
+# Grammar of image names (https://pkg.go.dev/github.com/distribution/reference): the path, the
+# registry and the tag.
+_PATH = re.compile(
+    r"[a-z0-9]+(?:(?:\.|_|__|-+)[a-z0-9]+)*(?:/[a-z0-9]+(?:(?:\.|_|__|-+)[a-z0-9]+)*)*"
+)
 _HOST = re.compile(r"[a-z0-9][a-z0-9.-]*(?::[0-9]+)?")
 _TAG = re.compile(r"[A-Za-z0-9_][A-Za-z0-9._-]{0,127}")
 
@@ -51,12 +54,16 @@ class Reference:
             path = f"library/{path}"
         tag = tag if colon else "latest"
         if not (is_registry(host) and _PATH.fullmatch(path) and _TAG.fullmatch(tag)):
-            raise InvalidSpec(f"'{name}' is not the name of an image", todo=["write REGISTRY/PATH:TAG"])
+            raise InvalidSpec(
+                f"'{name}' is not the name of an image", todo=["write REGISTRY/PATH:TAG"]
+            )
         return cls(host, path, tag)
 
 
 def is_registry(name: str) -> bool:
-    """Return whether a text can be the registry in an image's name, such as 'docker.io' or 'localhost:5000'."""
+    """Return whether a text can be the registry in an image's name,
+    such as 'docker.io' or 'localhost:5000'.
+    """
     return _HOST.fullmatch(name) is not None
 
 
@@ -70,8 +77,18 @@ def name_of(archive: Path) -> Reference:
                 index = _read(tar, "index.json") or {"manifests": []}
                 notes = [manifest.get("annotations") or {} for manifest in index["manifests"]]
                 kinds = ("io.containerd.image.name", "org.opencontainers.image.ref.name")
-                names = [next((note[kind] for kind in kinds if note.get(kind)), "") for note in notes]
-    except (tarfile.TarError, OSError, EOFError, ValueError, LookupError, TypeError, AttributeError) as error:
+                names = [
+                    next((note[kind] for kind in kinds if note.get(kind)), "") for note in notes
+                ]
+    except (
+        tarfile.TarError,
+        OSError,
+        EOFError,
+        ValueError,
+        LookupError,
+        TypeError,
+        AttributeError,
+    ) as error:
         raise InvalidSpec(
             f"{archive} is not an image archive",
             evidence=[f"{type(error).__name__}: {error}"],
@@ -86,12 +103,15 @@ def name_of(archive: Path) -> Reference:
     return Reference.of(names[0])
 
 
-def push(archive: Path, url: str, path: str, tag: str, say: Callable[[str], None], proxy: str = "") -> None:
+def push(
+    archive: Path, url: str, path: str, tag: str, say: Callable[[str], None], proxy: str = ""
+) -> None:
     """Push an image to a registry. Content that the registry has already is not sent again.
 
     Args:
         archive: an OCI archive, or one that `docker save` wrote, with one image.
-        url: the registry, as http://ADDRESS:PORT, or https:// for one whose certificate must be right.
+        url: the registry, as http://ADDRESS:PORT, or https:// for one whose certificate must be
+            right.
         path: the image's path in the registry, without the tag.
         proxy: URL of the HTTP proxy on the way; '' for the one that this host uses.
     """
@@ -99,11 +119,17 @@ def push(archive: Path, url: str, path: str, tag: str, say: Callable[[str], None
         scheme, _, host = url.partition("://")
         insecure = ["--insecure"] if scheme == "http" else []
         # Without a limit: the image of nodes that are pods may take an hour on a slow line.
-        _crane(say, "push", str(source), f"{host}/{path}:{tag}", *insecure, proxy=proxy, timeout=None)
+        _crane(
+            say, "push", str(source), f"{host}/{path}:{tag}", *insecure, proxy=proxy, timeout=None
+        )
 
 
-def deliver(target: str, write: Callable[[Path], None], say: Callable[[str], None]) -> Reference | None:
-    """Write an image to an archive, or push it to a registry and return its name there. Replace what exists.
+def deliver(
+    target: str, write: Callable[[Path], None], say: Callable[[str], None]
+) -> Reference | None:
+    """Write an image to an archive, or push it to a registry and return its name there.
+
+    Replace what exists.
 
     Args:
         target: a file that ends with .tar, or the name that the image gets in a registry.
@@ -129,7 +155,9 @@ def deliver(target: str, write: Callable[[Path], None], say: Callable[[str], Non
 
 def catalog(url: str, say: Callable[[str], None], proxy: str = "") -> list[str]:
     """Return the paths of all images in a registry. `proxy` as for `push`."""
-    return sorted(_crane(say, "catalog", url.removeprefix("http://"), "--insecure", proxy=proxy).split())
+    return sorted(
+        _crane(say, "catalog", url.removeprefix("http://"), "--insecure", proxy=proxy).split()
+    )
 
 
 def program(name: str, say: Callable[[str], None]) -> Path:
@@ -137,14 +165,18 @@ def program(name: str, say: Callable[[str], None]) -> Path:
     return loaded.program(COMPONENT, say, here=name == CRANE) / name
 
 
-def _crane(say: Callable[[str], None], *words: str, proxy: str, timeout: float | None = _TIMEOUT) -> str:
+def _crane(
+    say: Callable[[str], None], *words: str, proxy: str, timeout: float | None = _TIMEOUT
+) -> str:
     environment = {"HTTP_PROXY": proxy, "NO_PROXY": "", "no_proxy": ""} if proxy else None
     return shell.run([str(program(CRANE, say)), *words], env=environment, timeout=timeout).stdout
 
 
 @contextlib.contextmanager
 def _as_crane_reads(archive: Path) -> Iterator[Path]:
-    """Yield the image in the form that crane reads: the archive of `docker save`, or the unpacked OCI archive."""
+    """Yield the image in the form that crane reads: the archive of `docker save`,
+    or the unpacked OCI archive.
+    """
     with tarfile.open(archive) as tar:
         if "manifest.json" in {name.removeprefix("./") for name in tar.getnames()}:
             yield archive

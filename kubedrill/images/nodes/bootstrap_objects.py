@@ -1,9 +1,10 @@
 """List the roles and priority classes that an API server creates when it starts.
 
-An API server waits a second after it starts to serve. Then it creates some 140 objects one after another
-(pkg/registry/rbac/rest/storage_rbac.go). Objects that exist already are compared and left as they are. Until all of
-them exist, controllers, scheduler and kubelets are refused. So during `kubeadm init` the node creates all objects at
-once (images/files/usr/local/sbin/kubedrill-bootstrap-objects).
+An API server waits a second after it starts to serve. Then it creates some 140 objects one after
+another (pkg/registry/rbac/rest/storage_rbac.go). Objects that exist already are compared and left
+as they are. Until all of them exist, controllers, scheduler and kubelets are refused. So during
+`kubeadm init` the node creates all objects at once
+(images/files/usr/local/sbin/kubedrill-bootstrap-objects).
 """
 
 from __future__ import annotations
@@ -14,7 +15,8 @@ from pathlib import Path
 from kubedrill.images import workshop
 
 PROGRAM = "bootstrap-objects"
-# File in a node with the certificate and key from its super-admin.conf. It exists only while the objects are created.
+# File in a node with the certificate and key from its super-admin.conf. It exists only while the
+# objects are created.
 RIGHTS = "/run/kubedrill-rights.pem"
 # Request that creates one object, in curl's configuration format.
 REQUEST = f"""\
@@ -36,7 +38,9 @@ def print_objects(programs: Path) -> str:
 def requests(lines: str) -> str:
     """Return a configuration for curl that creates objects."""
     found = [json.loads(line) for line in lines.splitlines()]
-    # Encode as JSON twice, because curl reads a quoted string. curl's escapes are the same as those that occur in JSON
-    # without line breaks.
+    # Encode as JSON twice, because curl reads a quoted string. curl's escapes are the same as those
+    # that occur in JSON without line breaks.
     data = [json.dumps(json.dumps(item["object"], separators=(",", ":"))) for item in found]
-    return "next\n".join(REQUEST.format(path=item["path"], data=text) for item, text in zip(found, data, strict=True))
+    return "next\n".join(
+        REQUEST.format(path=item["path"], data=text) for item, text in zip(found, data, strict=True)
+    )

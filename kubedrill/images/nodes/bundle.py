@@ -1,7 +1,7 @@
 """Programs and images that running nodes get in an upgrade.
 
-A node mounts its image store when the node is created. So a running node gets the new version as files of its own, as
-an operator would install them with a package manager and an image archive.
+A node mounts its image store when the node is created. So a running node gets the new version as
+files of its own, as an operator would install them with a package manager and an image archive.
 """
 
 from __future__ import annotations
@@ -35,14 +35,19 @@ class Bundle:
         return (*self.images, *self.pulled)
 
     def install(self, node: Node, *programs: str) -> None:
-        """Replace programs in a node as a package manager does: each file is the old or the new one at any moment."""
+        """Replace programs in a node as a package manager does:
+        each file is the old or the new one at any moment.
+        """
         for program in programs:
             new = f"/usr/bin/.{program}-{self.version}"
             node.send(self.programs[program], new)
             node.run(["sh", "-c", f"chmod 755 {new} && mv -f {new} /usr/bin/{program}"], timeout=60)
 
     def archive(self, name: str, folder: Path) -> Path:
-        """Return an image from `images` as an OCI archive in a directory. Write the archive if it is missing."""
+        """Return an image from `images` as an OCI archive in a directory.
+
+        Write the archive if it is missing.
+        """
         target = folder / f"{list(self.images).index(name)}.tar"
         if not target.exists():
             oci.archive(self.images[name], processor.of_nodes(), target)

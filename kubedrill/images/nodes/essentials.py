@@ -10,8 +10,10 @@ from kubedrill.images.formats import oci
 
 VOLUMES, POLICIES = "local-path-provisioner", "network-policies"
 PARTS = (VOLUMES, POLICIES)
-# Upstream's provisioner, and the image in which it runs its scripts: deploy/local-path-storage.yaml of its project.
-# Not the usual busybox: an image that shares its layer with one in the store cannot run with `hostUsers: false`.
+# Upstream's provisioner, and the image in which it runs its scripts: deploy/local-path-storage.yaml
+# of its project.
+# Not the usual busybox: an image that shares its layer with one in the store cannot run with
+# `hostUsers: false`.
 _OFFICIAL, HELPER = f"docker.io/rancher/{VOLUMES}", "docker.io/library/busybox:1.37.0-musl"
 
 
@@ -21,9 +23,15 @@ def volumes_image() -> str:
 
 
 def volumes_images(listed: parts.Parts) -> tuple[str, ...]:
-    """Return the images for volumes in nodes of these parts: the compiled one, or upstream's and its helper."""
+    """Return the images for volumes in nodes of these parts: the compiled one,
+    or upstream's and its helper.
+    """
     part = parts.find(listed, VOLUMES)
-    return (f"{_OFFICIAL}:v{part.version}", HELPER) if part and part.origin == parts.OFFICIAL else (volumes_image(),)
+    return (
+        (f"{_OFFICIAL}:v{part.version}", HELPER)
+        if part and part.origin == parts.OFFICIAL
+        else (volumes_image(),)
+    )
 
 
 def policies_image() -> str:
@@ -50,4 +58,6 @@ def of_volumes(volumes: Path) -> oci.Image:
 
 def of_policies(policies: Path, firewall: bytes) -> oci.Image:
     """Return the image that enforces network policies."""
-    return oci.Image(policies_image(), {f"/{POLICIES}": policies / POLICIES}, [f"/{POLICIES}"], firewall)
+    return oci.Image(
+        policies_image(), {f"/{POLICIES}": policies / POLICIES}, [f"/{POLICIES}"], firewall
+    )

@@ -1,4 +1,6 @@
-"""MetalLB for clusters that ask for it: an image with its programs, and the manifest that its project publishes."""
+"""MetalLB for clusters that ask for it: an image with its programs,
+and the manifest that its project publishes.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +35,9 @@ def built(say: Callable[[str], None]) -> Iterator[Path]:
         The archive, for `load.archive`.
     """
     directory = loaded.program(COMPONENT, say)
-    image = oci.Image(image_name(), {f"/{name}": directory / name for name in ("controller", "speaker")})
+    image = oci.Image(
+        image_name(), {f"/{name}": directory / name for name in ("controller", "speaker")}
+    )
     with tempfile.TemporaryDirectory(dir=paths.cache(), prefix=f".{COMPONENT}-") as place:
         archive = Path(place) / "image.tar"
         oci.archive(image, processor.of_nodes(), archive)
@@ -41,10 +45,15 @@ def built(say: Callable[[str], None]) -> Iterator[Path]:
 
 
 def published_manifest() -> str:
-    """Return the manifest for `kube.metallb.metallb_manifest`. It is in the module that the image is built from."""
+    """Return the manifest for `kube.metallb.metallb_manifest`.
+
+    It is in the module that the image is built from.
+    """
     if brought := loaded.programs_of(COMPONENT):
         return (brought / MANIFEST).read_text()
     argv, env = go_toolchain.go_command()
     directory = components.load(COMPONENT).folder
-    told = shell.run([*argv, "mod", "download", "-json", "go.universe.tf/metallb"], cwd=directory, env=env).stdout
+    told = shell.run(
+        [*argv, "mod", "download", "-json", "go.universe.tf/metallb"], cwd=directory, env=env
+    ).stdout
     return (Path(json.loads(told)["Dir"]) / "config/manifests/metallb-native.yaml").read_text()

@@ -16,7 +16,8 @@ from kubedrill.system import paths
 # Components whose programs go to /usr/local/bin (RUNTIME) and /opt/cni/bin (CNI) in every node.
 RUNTIME = ("containerd", "cri-tools")
 CNI = "cni-plugins"
-# The proxy through which a host that does not reach the nodes' network gets there. It runs from the same image.
+# The proxy through which a host that does not reach the nodes' network gets there. It runs from the
+# same image.
 ENTRANCE = "entrance"
 # Components whose programs go to /usr/local/bin in a container.
 PROGRAMS = (*RUNTIME, ENTRANCE)
@@ -47,25 +48,39 @@ def name(suite: rootfs.Suite, compiler: str) -> str:
 
 
 def name_of(suite: rootfs.Suite, listed: Sequence[parts.NodePart]) -> str:
-    """Return the name of the node image for a list of parts. One image serves all Kubernetes versions."""
-    return name_with(suite, [parts.to_json(part for part in listed if part.name in (*BINARIES, CNI))])
+    """Return the name of the node image for a list of parts.
+
+    One image serves all Kubernetes versions.
+    """
+    return name_with(
+        suite, [parts.to_json(part for part in listed if part.name in (*BINARIES, CNI))]
+    )
 
 
 def name_with(suite: rootfs.Suite, programs: Sequence[str]) -> str:
-    """Return the name of the node image with programs of any source, given their content addresses."""
+    """Return the name of the node image with programs of any source,
+    given their content addresses.
+    """
     images = paths.repository() / "images"
     dockerfile, files = (images / "Dockerfile").read_text(), digest.of_tree(images / "files")
-    return f"kubedrill/node:{digest.content_address(rootfs.key(suite), *programs, dockerfile, files)}"
+    return (
+        f"kubedrill/node:{digest.content_address(rootfs.key(suite), *programs, dockerfile, files)}"
+    )
 
 
 def assemble(
-    docker: Docker, tag: str, base: str, programs: Sequence[Path], plugins: Path, say: Callable[[str], None]
+    docker: Docker,
+    tag: str,
+    base: str,
+    programs: Sequence[Path],
+    plugins: Path,
+    say: Callable[[str], None],
 ) -> None:
     """Build the node image from a rootfs and programs of any source.
 
     Args:
-        programs: directories with the programs for /usr/local/bin: containerd, its shim, ctr, crictl. runc goes to
-            /usr/local/sbin.
+        programs: directories with the programs for /usr/local/bin: containerd, its shim, ctr,
+            crictl. runc goes to /usr/local/sbin.
         plugins: the directory with the plugins for /opt/cni/bin.
     """
     say("building the node image")
@@ -89,6 +104,7 @@ def _context(programs: Sequence[Path], plugins: Path) -> bytes:
 def _owned_by_root(entry: tarfile.TarInfo) -> tarfile.TarInfo:
     entry.uid = entry.gid = 0
     entry.uname = entry.gname = "root"
-    if not entry.issym():  # directories in the node get these modes, which must not depend on the umask of the checkout
+    # Directories in the node get these modes, which must not depend on the umask of the checkout.
+    if not entry.issym():
         entry.mode = 0o755 if entry.isdir() or entry.mode & 0o100 else 0o644
     return entry

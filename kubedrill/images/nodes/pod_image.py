@@ -1,7 +1,7 @@
 """Build the image of nodes that are pods: the node image with an image store in it.
 
-Containers mount the store from a volume of their Docker daemon. Hosts of pods have no such volume, but each keeps one
-copy of an image, however many pods run from it.
+Containers mount the store from a volume of their Docker daemon. Hosts of pods have no such volume,
+but each keeps one copy of an image, however many pods run from it.
 """
 
 from __future__ import annotations
@@ -40,7 +40,10 @@ def name(node_image: str, store: str, compiler: str) -> str:
 def names(suite: rootfs.Suite, compiler: str) -> list[str]:
     """Return the names of the images that this checkout makes or would make from Go modules."""
     node = node_image.name(suite, compiler)
-    return [name(node, store.name(minor, suite, compiler), compiler) for minor in versions.kubernetes_minors()]
+    return [
+        name(node, store.name(minor, suite, compiler), compiler)
+        for minor in versions.kubernetes_minors()
+    ]
 
 
 def ensure(docker: Docker, built: Built, compiler: str, say: Callable[[str], None]) -> str:
@@ -62,6 +65,9 @@ def ensure(docker: Docker, built: Built, compiler: str, say: Callable[[str], Non
         raise BuildFailed(
             "the image of pods could not be built",
             evidence=result.output.splitlines()[-5:],
-            todo=["check that there is free disk space: docker system df", "or build from modules: --source modules"],
+            todo=[
+                "check that there is free disk space: docker system df",
+                "or build from modules: --source modules",
+            ],
         )
     return tag

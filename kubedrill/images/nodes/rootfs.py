@@ -1,4 +1,6 @@
-"""Build the root file system of a node, with systemd: from a distribution's image, or by mmdebstrap."""
+"""Build the root file system of a node, with systemd: from a distribution's image,
+or by mmdebstrap.
+"""
 
 from __future__ import annotations
 
@@ -21,11 +23,12 @@ UBUNTU_ARCHIVE = "archive.ubuntu.com"
 # The archive for all processors but x86-64 and x86.
 _UBUNTU_PORTS = "ports.ubuntu.com"
 UBUNTU_KEYRINGS = ("/usr/share/keyrings/ubuntu-archive-keyring.gpg",)
-# Parts of an archive with packages of the list. Ubuntu has nmap in universe, often on lines of its own.
+# Parts of an archive with packages of the list. Ubuntu has nmap in universe, often on lines of its
+# own.
 _COMPONENTS = {"main", "universe"}
 
-# Removes the manuals, and makes dpkg leave out others. With --dpkgopt=path-exclude=... the result is the same, but
-# mmdebstrap runs a Python program for each essential package.
+# Removes the manuals, and makes dpkg leave out others. With --dpkgopt=path-exclude=... the result
+# is the same, but mmdebstrap runs a Python program for each essential package.
 NO_MANUALS = """\
 set -e
 for one in doc man locale; do
@@ -46,7 +49,8 @@ class Suite:
 
     Args:
         sources: for mmdebstrap. Without any, it takes those that it knows.
-        image: the distribution's image, in which apt installs the packages. Empty if mmdebstrap builds the rootfs.
+        image: the distribution's image, in which apt installs the packages. Empty if mmdebstrap
+            builds the rootfs.
     """
 
     distribution: str
@@ -78,11 +82,12 @@ def choose(
 ) -> Suite:
     """Choose what nodes are made from: Ubuntu's image, else Debian's image, else mmdebstrap.
 
-    A rootfs that was built already stays the choice, whatever registries and archives do now. Debian's image is pulled
-    only to decide between it and mmdebstrap.
+    A rootfs that was built already stays the choice, whatever registries and archives do now.
+    Debian's image is pulled only to decide between it and mmdebstrap.
 
     Args:
-        extra: returns the packages of a VM in addition to the list, as for `build`. Only mmdebstrap builds for VMs.
+        extra: returns the packages of a VM in addition to the list, as for `build`. Only mmdebstrap
+            builds for VMs.
     """
     if extra is not _no_extra:
         return of_mmdebstrap(etc=etc, ubuntu_answers=ubuntu_answers, extra=extra)
@@ -90,12 +95,15 @@ def choose(
     if earlier := built(etc):
         return earlier[0]
     base = base_images.usable()
-    if base and (base.archive or not workshop.has_mmdebstrap() or workshop.reaches_archive(base.image)):
+    if base and (
+        base.archive or not workshop.has_mmdebstrap() or workshop.reaches_archive(base.image)
+    ):
         return of_image(base, "the default" if base == bases[0] else _obstacle(bases[0]))
     if workshop.has_mmdebstrap():
         found = of_mmdebstrap(etc=etc, ubuntu_answers=ubuntu_answers)
         return replace(found, why=f"no base image is usable; {found.why}")
-    # Docker may have a login or a proxy that the checks lack. If not, the build says what is missing.
+    # Docker may have a login or a proxy that the checks lack. If not, the build says what is
+    # missing.
     base = next((base for base in bases if base_images.is_available(base.image)), bases[-1])
     return of_image(base, f"{_obstacle(bases[0])}, and mmdebstrap is missing")
 
@@ -138,38 +146,54 @@ def of_mmdebstrap(
     ubuntu_answers: Callable[[], bool] | None = None,
     extra: Callable[[Suite], Sequence[str]] = _no_extra,
 ) -> Suite:
-    """Choose the distribution for mmdebstrap: Ubuntu if its archive responds and can be verified, else this host's.
+    """Choose the distribution for mmdebstrap: Ubuntu if its archive responds and can be verified,
+    else this host's.
 
-    If this host has neither Debian nor Ubuntu, or another processor than the nodes, Debian's own archive is used. A
-    rootfs that was built already stays the choice.
+    If this host has neither Debian nor Ubuntu, or another processor than the nodes, Debian's own
+    archive is used. A rootfs that was built already stays the choice.
     """
     own, codename = _own_release(etc)
     # This host's own sources have no packages for other processors.
     if own == "ubuntu" and codename and processor.is_the_same():
-        return Suite("ubuntu", codename, own_sources(etc, codename), "this machine's own apt sources")
+        return Suite(
+            "ubuntu", codename, own_sources(etc, codename), "this machine's own apt sources"
+        )
     keyring = next((path for path in UBUNTU_KEYRINGS if Path(path).exists()), None)
     answers = ubuntu_answers or _ubuntu_answers
 
     def has(distribution: str, codename: str) -> bool:
         suite = Suite(distribution, codename, "", "")
-        return bool(codename) and distribution in ("debian", "ubuntu") and _is_built(suite, extra(suite))
+        return (
+            bool(codename)
+            and distribution in ("debian", "ubuntu")
+            and _is_built(suite, extra(suite))
+        )
 
     if keyring and (has("ubuntu", UBUNTU_SUITE) or (not has(own, codename) and answers())):
         host = _ubuntu_host()
         directory = "ubuntu-ports" if host == _UBUNTU_PORTS else "ubuntu"
         source = f"deb [signed-by={keyring}] http://{host}/{directory} {{}} main universe"
         lines = [
-            source.format(suite) for suite in (UBUNTU_SUITE, f"{UBUNTU_SUITE}-updates", f"{UBUNTU_SUITE}-security")
+            source.format(suite)
+            for suite in (UBUNTU_SUITE, f"{UBUNTU_SUITE}-updates", f"{UBUNTU_SUITE}-security")
         ]
         return Suite("ubuntu", UBUNTU_SUITE, "\n".join(lines) + "\n", "Ubuntu's archive responds")
     if own == "debian" and codename and processor.is_the_same():
-        why = "Ubuntu's archive does not respond" if keyring else "there is no keyring to verify Ubuntu's archive"
-        return Suite("debian", codename, own_sources(etc, codename), f"this machine's own apt sources; {why}")
+        why = (
+            "Ubuntu's archive does not respond"
+            if keyring
+            else "there is no keyring to verify Ubuntu's archive"
+        )
+        return Suite(
+            "debian", codename, own_sources(etc, codename), f"this machine's own apt sources; {why}"
+        )
     return Suite("debian", DEBIAN_SUITE, "", "Debian's archive")
 
 
 def _file(suite: Suite, extra: Sequence[str] = ()) -> Path:
-    return paths.cache() / "rootfs" / f"{suite.distribution}-{suite.codename}-{key(suite, extra)}.tar"
+    return (
+        paths.cache() / "rootfs" / f"{suite.distribution}-{suite.codename}-{key(suite, extra)}.tar"
+    )
 
 
 def own_sources(etc: Path, codename: str) -> str:
@@ -196,7 +220,12 @@ def own_sources(etc: Path, codename: str) -> str:
     for file in [etc / "apt" / "sources.list", *sorted(directory.glob("*.list"))]:
         for line in file.read_text().splitlines() if file.exists() else []:
             words = re.sub(r"\[.*?\]", "", line).split()
-            if len(words) > 2 and words[0] == "deb" and words[2] in suites and _COMPONENTS & set(words[3:]):
+            if (
+                len(words) > 2
+                and words[0] == "deb"
+                and words[2] in suites
+                and _COMPONENTS & set(words[3:])
+            ):
                 lines.append(line)
     if not lines:
         raise MissingPrerequisite(
@@ -210,21 +239,32 @@ def own_sources(etc: Path, codename: str) -> str:
 def _official(sources: Sequence[str]) -> Sequence[str]:
     """Return the sources that are signed with the distribution's own key, or all if none is.
 
-    PPAs and vendors' archives name the distribution's suites and a component 'main', too, but have other keys.
+    PPAs and vendors' archives name the distribution's suites and a component 'main', too, but have
+    other keys.
     """
 
     def official(source: str) -> bool:
         signed = re.search(r"signed-by[:=]\s*([^\s\]]*)", source, flags=re.IGNORECASE)
-        return signed is None or re.search(r"/(debian|ubuntu)-archive-", signed.group(1)) is not None
+        return (
+            signed is None or re.search(r"/(debian|ubuntu)-archive-", signed.group(1)) is not None
+        )
 
     return [source for source in sources if official(source)] or sources
 
 
 def key(suite: Suite, extra: Sequence[str] = ()) -> str:
-    """Return the content address of a rootfs. It covers the requested packages, not their versions in the archive."""
+    """Return the content address of a rootfs.
+
+    It covers the requested packages, not their versions in the archive.
+    """
     script = [suite.image, _script().read_text()] if suite.image else []
     return digest.content_address(
-        suite.distribution, suite.codename, *packages(recipe().read_text()), *extra, *processor.mark(), *script
+        suite.distribution,
+        suite.codename,
+        *packages(recipe().read_text()),
+        *extra,
+        *processor.mark(),
+        *script,
     )
 
 
@@ -232,7 +272,13 @@ def _script() -> Path:
     return paths.repository() / "images" / "base.sh"
 
 
-def build(suite: Suite, say: Callable[[str], None], *, extra: Sequence[str] = (), hooks: Sequence[str] = ()) -> Path:
+def build(
+    suite: Suite,
+    say: Callable[[str], None],
+    *,
+    extra: Sequence[str] = (),
+    hooks: Sequence[str] = (),
+) -> Path:
     """Return a tar with the files of the rootfs. Build it if the cache lacks it.
 
     Args:
@@ -240,8 +286,14 @@ def build(suite: Suite, say: Callable[[str], None], *, extra: Sequence[str] = ()
         hooks: further arguments for mmdebstrap.
     """
     wanted = [*packages(recipe().read_text()), *extra]
-    origin = f"the image {suite.image}" if suite.image else f"{suite.distribution} {suite.codename} by mmdebstrap"
-    report = cache.timed(say, f"building the rootfs from {origin} ({suite.why})", "built the rootfs")
+    origin = (
+        f"the image {suite.image}"
+        if suite.image
+        else f"{suite.distribution} {suite.codename} by mmdebstrap"
+    )
+    report = cache.timed(
+        say, f"building the rootfs from {origin} ({suite.why})", "built the rootfs"
+    )
 
     def make(target: Path) -> None:
         if suite.image:
@@ -260,8 +312,18 @@ def _install(suite: Suite, target: Path, wanted: Sequence[str], say: Callable[[s
         raise BaseFailed(error.what, evidence=error.evidence, todo=error.todo) from error
     details = base_images.inspect(image)
     # An image that was loaded from a file has only an ID.
-    pinned = image if "@" in image else next(iter(details.get("RepoDigests") or ()), details.get("Id", ""))
-    command = ["sh", "/build/base.sh", suite.codename, f"{suite.image}@{pinned.rpartition('@')[2]}", *wanted]
+    pinned = (
+        image
+        if "@" in image
+        else next(iter(details.get("RepoDigests") or ()), details.get("Id", ""))
+    )
+    command = [
+        "sh",
+        "/build/base.sh",
+        suite.codename,
+        f"{suite.image}@{pinned.rpartition('@')[2]}",
+        *wanted,
+    ]
     files = {"/build/base.sh": _script().read_bytes()}
     try:
         workshop.run(command, files, say, fetch="/build/rootfs.tar", into=target, base=image)
@@ -271,7 +333,10 @@ def _install(suite: Suite, target: Path, wanted: Sequence[str], say: Callable[[s
             evidence=error.evidence,
             todo=[
                 f"check that containers reach the archive: docker run --rm {image} apt-get update",
-                "behind a proxy, set HTTP_PROXY; in a closed network, install mmdebstrap and uidmap",
+                (
+                    "behind a proxy, set HTTP_PROXY; "
+                    "in a closed network, install mmdebstrap and uidmap"
+                ),
                 "then build again: invoke build",
             ],
         ) from error

@@ -1,4 +1,6 @@
-"""Build the image store: one volume for each Kubernetes version, with unpacked images and programs."""
+"""Build the image store: one volume for each Kubernetes version,
+with unpacked images and programs.
+"""
 
 from __future__ import annotations
 
@@ -30,8 +32,8 @@ from kubedrill.providers.files import tar_of
 from kubedrill.system import paths
 
 LABEL = "kubedrill.store"
-# File in a finished store with a copy of its record. The record is in the cache of the user who filled the store, and
-# other users of Docker read this copy.
+# File in a finished store with a copy of its record. The record is in the cache of the user who
+# filled the store, and other users of Docker read this copy.
 FINISHED = "finished.json"
 FLANNEL = "ghcr.io/flannel-io/flannel"
 KUBERNETES = "k8s.io/kubernetes"
@@ -54,12 +56,25 @@ FIREWALL = (
     "/usr/lib/*/xtables",
 )
 # Programs that drills call inside a pod, and a shell to run them.
-DIAGNOSIS = ("sh", "nping", "curl", "dig", "ip", "ping", "openssl", "cat", "sleep", "grep", "/etc/ssl/certs")
-# Empty files in hello's image. runc cannot create them for a pod with `hostUsers: false`: containerd maps the owners
-# of layers by a mount, which the links into the store leave.
+DIAGNOSIS = (
+    "sh",
+    "nping",
+    "curl",
+    "dig",
+    "ip",
+    "ping",
+    "openssl",
+    "cat",
+    "sleep",
+    "grep",
+    "/etc/ssl/certs",
+)
+# Empty files in hello's image. runc cannot create them for a pod with `hostUsers: false`:
+# containerd maps the owners of layers by a mount, which the links into the store leave.
 _MOUNT_POINTS = ("/etc/hostname", "/etc/hosts", "/etc/resolv.conf")
 NODE_BINARIES = ("kubeadm", "kubelet", "kubectl")
-# Binary of nodes that delays packets. It is built with the network policies, whose packet queue it shares.
+# Binary of nodes that delays packets. It is built with the network policies, whose packet queue it
+# shares.
 DELAY = "kubedrill-delay"
 
 
@@ -114,15 +129,34 @@ def name(kubernetes: str, suite: rootfs.Suite, compiler: str) -> str:
 
 
 def name_of(kubernetes: str, listed: Sequence[NodePart]) -> str:
-    """Return the name of the volume for a list of parts. The name ends with their content address."""
-    scripts = [(paths.repository() / "images" / script).read_text() for script in ("store.sh", "pull.sh", "collect.sh")]
-    lists = json.dumps([FIREWALL, DIAGNOSIS, _MOUNT_POINTS, HELLO, FLANNEL, ADDON_MANAGER, bootstrap_objects.REQUEST])
+    """Return the name of the volume for a list of parts.
+
+    The name ends with their content address.
+    """
+    scripts = [
+        (paths.repository() / "images" / script).read_text()
+        for script in ("store.sh", "pull.sh", "collect.sh")
+    ]
+    lists = json.dumps(
+        [
+            FIREWALL,
+            DIAGNOSIS,
+            _MOUNT_POINTS,
+            HELLO,
+            FLANNEL,
+            ADDON_MANAGER,
+            bootstrap_objects.REQUEST,
+        ]
+    )
     inputs = digest.content_address(node_parts.to_json(listed), *scripts, lists)
     return f"kubedrill-store-{versions.kubernetes_version(kubernetes)}-{inputs}"
 
 
 def find(docker: Docker, volume: str) -> Store | None:
-    """Return the finished store in a volume. None if the cache has no record of it, or if the volume was replaced."""
+    """Return the finished store in a volume.
+
+    None if the cache has no record of it, or if the volume was replaced.
+    """
     try:
         return _recorded(docker, volume, _record(volume).read_text())
     except FileNotFoundError:
@@ -130,12 +164,17 @@ def find(docker: Docker, volume: str) -> Store | None:
 
 
 def _recorded(docker: Docker, volume: str, text: str) -> Store | None:
-    """Return the store that a record describes. None if the volume was replaced, or if the record was cut off."""
+    """Return the store that a record describes.
+
+    None if the volume was replaced, or if the record was cut off.
+    """
     try:
         saved = json.loads(text)
     except ValueError:
         return None
-    there = [found for found in docker.volumes(f"{LABEL}={saved['build']}") if found["Name"] == volume]
+    there = [
+        found for found in docker.volumes(f"{LABEL}={saved['build']}") if found["Name"] == volume
+    ]
     if not there:
         return None
     fields = saved["store"]
@@ -144,7 +183,9 @@ def _recorded(docker: Docker, volume: str, text: str) -> Store | None:
 
 
 def is_finished(docker: Docker, volume: str, node_image: str) -> bool:
-    """Return whether this user or another one of this Docker daemon has finished the store and the node image."""
+    """Return whether this user or another one of this Docker daemon has finished the store and
+    the node image.
+    """
     return docker.has_image(node_image) and (
         find(docker, volume) is not None or adopt(docker, volume, node_image) is not None
     )
@@ -152,14 +193,18 @@ def is_finished(docker: Docker, volume: str, node_image: str) -> bool:
 
 @dataclass(frozen=True)
 class Built:
-    """Node image and image store for the nodes of a cluster, and the source that they were made from."""
+    """Node image and image store for the nodes of a cluster,
+    and the source that they were made from.
+    """
 
     node_image: str
     store: Store
     source: str = sources.MODULES
 
 
-def find_or_fill(docker: Docker, volume: str, node_image: Callable[[], str], new: Callable[[str], Store]) -> Store:
+def find_or_fill(
+    docker: Docker, volume: str, node_image: Callable[[], str], new: Callable[[str], Store]
+) -> Store:
     """Return the store in a volume.
 
     If no user of this Docker daemon has finished one, fill it with the node image's help.
@@ -207,7 +252,11 @@ def fill(
         }
         _pack(load, images, binaries, texts, directory)
         online = isolation.ONLINE if pull else {}
-        host = {**daemon_host.rights(docker, missing), **online, "binds": [f"{store.volume}:/store"]}
+        host = {
+            **daemon_host.rights(docker, missing),
+            **online,
+            "binds": [f"{store.volume}:/store"],
+        }
         with load.open("rb") as opened:
             result, _ = docker.run_once(
                 node_image,
@@ -221,7 +270,10 @@ def fill(
         raise BuildFailed(
             f"the image store of Kubernetes {store.kubernetes} could not be filled",
             evidence=result.output.splitlines()[-15:],
-            todo=["check that there is free disk space: docker system df", "see images/store.sh and images/pull.sh"],
+            todo=[
+                "check that there is free disk space: docker system df",
+                "see images/store.sh and images/pull.sh",
+            ],
         )
     text = json.dumps({"build": build, "store": asdict(store)}, indent=1)
     docker.run_once(
@@ -237,7 +289,9 @@ def fill(
 
 
 def adopt(docker: Docker, volume: str, node_image: str) -> Store | None:
-    """Return a store that another user of this Docker daemon has finished. None if there is no such store.
+    """Return a store that another user of this Docker daemon has finished.
+
+    None if there is no such store.
 
     The store is recorded in the cache, so that `find` finds it from now on.
     """
@@ -273,8 +327,13 @@ def addon_manager(program: Path, kubectl: Path, base: bytes | None = None) -> oc
     return oci.Image(ADDON_MANAGER, files, ["addon-manager"], base)
 
 
-def own_images(own: Path, kubectl: Path, bases: Mapping[str, bytes], library: bytes | None = None) -> list[oci.Image]:
-    """Return the images of hello and of the add-on manager. `library` is a tar with the C library for kubectl."""
+def own_images(
+    own: Path, kubectl: Path, bases: Mapping[str, bytes], library: bytes | None = None
+) -> list[oci.Image]:
+    """Return the images of hello and of the add-on manager.
+
+    `library` is a tar with the C library for kubectl.
+    """
     hello = {f"/usr/local/bin/{name}": own / name for name in ("hello", "probe")}
     hello |= dict.fromkeys(_MOUNT_POINTS, Path("/dev/null"))
     return [
@@ -300,7 +359,9 @@ def sandbox_among(images: Sequence[str]) -> str:
     raise BuildFailed("kubeadm lists no sandbox image", evidence=images)
 
 
-def plan(volume: str, version: str, programs: Programs, bases: Mapping[str, bytes]) -> tuple[Store, list[oci.Image]]:
+def plan(
+    volume: str, version: str, programs: Programs, bases: Mapping[str, bytes]
+) -> tuple[Store, list[oci.Image]]:
     """Return a store and its images, made from programs of any source.
 
     Args:
@@ -316,14 +377,37 @@ def plan(volume: str, version: str, programs: Programs, bases: Mapping[str, byte
     library = None if programs.is_static else firewall
 
     def program(image: str, directory: Path, *names: str, base: bytes | None = None) -> oci.Image:
-        return oci.Image(image, {f"/usr/local/bin/{name}": directory / name for name in names}, [names[0]], base)
+        return oci.Image(
+            image, {f"/usr/local/bin/{name}": directory / name for name in names}, [names[0]], base
+        )
 
     images = [
-        *(program(f"{registry}/{name}:{version}", programs.kubernetes, name, base=library) for name in CONTROL_PLANE),
-        program(f"{registry}/kube-proxy:{version}", programs.kubernetes, "kube-proxy", base=firewall),
-        program(f"{registry}/etcd:{programs.etcd_tag}", programs.etcd, "etcd", "etcdctl", "etcdutl", base=library),
-        oci.Image(f"{registry}/coredns/coredns:{dns_tag}", {"/coredns": programs.coredns / "coredns"}, ["/coredns"]),
-        oci.Image(flannel, {"/opt/bin/flanneld": programs.flannel / "flanneld"}, ["/opt/bin/flanneld"], firewall),
+        *(
+            program(f"{registry}/{name}:{version}", programs.kubernetes, name, base=library)
+            for name in CONTROL_PLANE
+        ),
+        program(
+            f"{registry}/kube-proxy:{version}", programs.kubernetes, "kube-proxy", base=firewall
+        ),
+        program(
+            f"{registry}/etcd:{programs.etcd_tag}",
+            programs.etcd,
+            "etcd",
+            "etcdctl",
+            "etcdutl",
+            base=library,
+        ),
+        oci.Image(
+            f"{registry}/coredns/coredns:{dns_tag}",
+            {"/coredns": programs.coredns / "coredns"},
+            ["/coredns"],
+        ),
+        oci.Image(
+            flannel,
+            {"/opt/bin/flanneld": programs.flannel / "flanneld"},
+            ["/opt/bin/flanneld"],
+            firewall,
+        ),
         oci.Image(sandbox, {"/pause": programs.own / "pause"}, ["/pause"]),
         *own_images(programs.own, programs.kubernetes / "kubectl", bases, library),
         *essentials.images(programs.volumes, programs.policies, firewall),
@@ -341,7 +425,8 @@ def collect_bases(docker: Docker, rootfs_image: str) -> Mapping[str, bytes]:
 
 
 def collect(docker: Docker, image: str, wanted: Sequence[str]) -> bytes:
-    """Return a base layer for images: a tar of programs from another image, with all files that they need to run.
+    """Return a base layer for images: a tar of programs from another image,
+    with all files that they need to run.
 
     Args:
         wanted: names of programs, and patterns of directories.

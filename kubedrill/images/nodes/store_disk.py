@@ -22,12 +22,17 @@ _MIB = 2**20
 
 
 def path(store: Store) -> Path:
-    """Return the path of a store's disk in libvirt's pool. The name contains the store's content address."""
+    """Return the path of a store's disk in libvirt's pool.
+
+    The name contains the store's content address.
+    """
     return libvirtd.IMAGES / f"{store.volume}.img"
 
 
 def _of_virtualbox(store: Store) -> Path:
-    """Return the path of a store's disk for VirtualBox, which runs as the user and must be able to write to it."""
+    """Return the path of a store's disk for VirtualBox,
+    which runs as the user and must be able to write to it.
+    """
     earlier = path(store)  # where released versions put it
     is_usable = os.access(earlier.with_suffix(".vdi"), os.R_OK | os.W_OK)
     return earlier if is_usable else paths.cache() / "boxes" / earlier.name
@@ -53,7 +58,9 @@ def ensure(
             raise MissingPrerequisite(
                 "only root can create the image store's disk",
                 evidence=["it is copied out of Docker's volume"],
-                todo=[f"run: {paths.as_root(f'invoke build --box --kubernetes {store.kubernetes}')}"],
+                todo=[
+                    f"run: {paths.as_root(f'invoke build --box --kubernetes {store.kubernetes}')}"
+                ],
             )
         source = volume(store.volume)
         if not source.is_dir():
@@ -66,23 +73,44 @@ def ensure(
         began = time.monotonic()
         used = facts.mebibytes(source)
         unfinished = target.with_suffix(".new")
-        # The disk needs no journal, because nobody writes to it. By the label a VM knows where to mount it.
-        make = ["mke2fs", "-q", "-F", "-t", "ext4", "-L", store.kubernetes, "-O", "^has_journal", "-m", "0"]
+        # The disk needs no journal, because nobody writes to it. By the label a VM knows where to
+        # mount it.
+        make = [
+            "mke2fs",
+            "-q",
+            "-F",
+            "-t",
+            "ext4",
+            "-L",
+            store.kubernetes,
+            "-O",
+            "^has_journal",
+            "-m",
+            "0",
+        ]
         target.parent.mkdir(parents=True, exist_ok=True)
         unfinished.unlink(missing_ok=True)
         size = f"{round(used * _MORE) + _ROOM_MIB}M"
-        shell.run([*make, "-d", str(source), str(unfinished), size], env=prerequisites.with_system_path())
-        # vagrant-libvirt attaches the disk without <readonly/>. So QEMU, which may run as a user of its own, opens it
-        # for writing. VMs mount it read-only.
+        shell.run(
+            [*make, "-d", str(source), str(unfinished), size], env=prerequisites.with_system_path()
+        )
+        # vagrant-libvirt attaches the disk without <readonly/>. So QEMU, which may run as a user of
+        # its own, opens it for writing. VMs mount it read-only.
         unfinished.chmod(0o644)
         unfinished.rename(target)
         refresh()
-        say(f"created the image store's disk ({target.stat().st_size // _MIB} MiB) in {time.monotonic() - began:.0f} s")
+        say(
+            f"created the image store's disk ({target.stat().st_size // _MIB} MiB) in "
+            f"{time.monotonic() - began:.0f} s"
+        )
     return target
 
 
 def for_virtualbox(disk: Path) -> None:
-    """Write a copy of the disk in VirtualBox's format beside it, if missing. This project's CI never runs this."""
+    """Write a copy of the disk in VirtualBox's format beside it, if missing.
+
+    This project's CI never runs this.
+    """
     target = disk.with_suffix(".vdi")
     if not target.exists():
         dry_run.stop_before_change(f"create the disk {target}")

@@ -22,33 +22,39 @@ from kubedrill.images.compiled import components
 from kubedrill.images.nodes import box_kernel, node_image, rootfs
 from kubedrill.system import dry_run, paths, shell
 
-# Size that the disk of a VM can grow to. The file system has this size from the start, so that nothing must grow at
-# boot.
+# Size that the disk of a VM can grow to. The file system has this size from the start, so that
+# nothing must grow at boot.
 DISK_GIB = 20
 LABEL = "kubedrill"
-# Ubuntu's 'virtual' is the kernel of its cloud images: 'generic' without the firmware and drivers of real hardware.
+# Ubuntu's 'virtual' is the kernel of its cloud images: 'generic' without the firmware and drivers
+# of real hardware.
 KERNELS = {"debian": "linux-image-{architecture}", "ubuntu": "linux-image-virtual"}
 _ARCHITECTURES = {"x86_64": "amd64"}
 GRUB = Path("/usr/lib/grub/i386-pc")
-# The boot loader is between the partition table and the first partition. `grub_script` is its only configuration.
+# The boot loader is between the partition table and the first partition. `grub_script` is its only
+# configuration.
 _FIRST_SECTOR = 2048
 _SECTOR = 512
 # mitigations: only the user runs programs here, and under emulation mitigations cost a lot.
-# tsc: an emulated processor does not promise that its counter is constant. So Linux would read the time from an
-# emulated device, and Go programs ask for the time constantly. In one case the system used half of the processor's
-# time.
-# norandmaps: the emulator translates code for the address that the code is at. With random addresses, it translates a
-# program again at each start. 50 starts of a shell take 3.3 to 5.4 s and 788,000 translated blocks with random
-# addresses, 0.8 to 0.9 s and 97,000 blocks without.
-# no_timer_check: Linux panics at boot if too few timer interrupts come within some processor cycles, as on a busy host.
+# tsc: an emulated processor does not promise that its counter is constant. So Linux would read the
+# time from an emulated device, and Go programs ask for the time constantly. In one case the system
+# used half of the processor's time.
+# norandmaps: the emulator translates code for the address that the code is at. With random
+# addresses, it translates a program again at each start. 50 starts of a shell take 3.3 to 5.4 s and
+# 788,000 translated blocks with random addresses, 0.8 to 0.9 s and 97,000 blocks without.
+# no_timer_check: Linux panics at boot if too few timer interrupts come within some processor
+# cycles, as on a busy host.
 # psi: the kernel would do accounting at each change of process.
 COMMAND_LINE = (
-    f"root=LABEL={LABEL} ro net.ifnames=0 console=tty0 console=ttyS0 loglevel=4 systemd.show_status=no "
-    "systemd.unified_cgroup_hierarchy=1 tsc=reliable norandmaps mitigations=off apparmor=0 selinux=0 audit=0 "
+    f"root=LABEL={LABEL} ro net.ifnames=0 console=tty0 console=ttyS0 loglevel=4 "
+    "systemd.show_status=no "
+    "systemd.unified_cgroup_hierarchy=1 tsc=reliable norandmaps mitigations=off apparmor=0 "
+    "selinux=0 audit=0 "
     "nowatchdog no_timer_check psi=0"
 )
 _MODULES = ("biosdisk", "part_msdos", "ext2", "linux", "boot", "serial", "terminal")
-# A kernel that does not depend on initramfs-tools may be set up before that package, and then gets no initramfs.
+# A kernel that does not depend on initramfs-tools may be set up before that package, and then gets
+# no initramfs.
 _CREATE_INITRAMFS = """\
 for kernel in "$1"/boot/vmlinuz-*; do
     version=${kernel##*/vmlinuz-}
@@ -88,22 +94,37 @@ def packages(suite: rootfs.Suite, machine: str) -> tuple[str, ...]:
 
 
 def _for_vms(suite: rootfs.Suite, machine: str) -> rootfs.Suite:
-    """Return the suite itself, or one for mmdebstrap in place of an image: a box needs mmdebstrap's hooks."""
-    return rootfs.of_mmdebstrap(extra=lambda base: packages(base, machine)) if suite.image else suite
+    """Return the suite itself, or one for mmdebstrap in place of an image:
+    a box needs mmdebstrap's hooks.
+    """
+    return (
+        rootfs.of_mmdebstrap(extra=lambda base: packages(base, machine)) if suite.image else suite
+    )
 
 
 def key(suite: rootfs.Suite, compiler: str, machine: str, kind: Kind = "libvirt") -> str:
     """Return the content address of the box for these inputs."""
     suite, images = _for_vms(suite, machine), paths.repository() / "images"
-    programs = [components.key(components.load(part), compiler) for part in (*node_image.RUNTIME, node_image.CNI)]
-    scripts = [(images / name).read_text() for name in ("box.sh", "box-initramfs.conf", "box-initramfs.modules")]
+    programs = [
+        components.key(components.load(part), compiler)
+        for part in (*node_image.RUNTIME, node_image.CNI)
+    ]
+    scripts = [
+        (images / name).read_text()
+        for name in ("box.sh", "box-initramfs.conf", "box-initramfs.modules")
+    ]
     trees = [digest.of_tree(images / "files"), digest.of_tree(images / "box")]
     settings = [grub_script(), *_MODULES, str(DISK_GIB), *([] if kind == "libvirt" else [kind])]
-    return digest.content_address(rootfs.key(suite, packages(suite, machine)), *programs, *scripts, *trees, *settings)
+    return digest.content_address(
+        rootfs.key(suite, packages(suite, machine)), *programs, *scripts, *trees, *settings
+    )
 
 
 def names(suite: rootfs.Suite, compiler: str) -> list[str]:
-    """Return the content addresses of the boxes and their rootfs. Empty if this architecture can have no boxes."""
+    """Return the content addresses of the boxes and their rootfs.
+
+    Empty if this architecture can have no boxes.
+    """
     machine = platform.machine()
     if machine not in _ARCHITECTURES:
         return []
@@ -112,7 +133,9 @@ def names(suite: rootfs.Suite, compiler: str) -> list[str]:
     return [*boxes, rootfs.key(suite, packages(suite, machine))]
 
 
-def find(suite: rootfs.Suite, compiler: str, machine: str | None = None, kind: Kind = "libvirt") -> Box | None:
+def find(
+    suite: rootfs.Suite, compiler: str, machine: str | None = None, kind: Kind = "libvirt"
+) -> Box | None:
     """Return the box for these inputs. None if it is not built."""
     name = f"kubedrill-{key(suite, compiler, machine or platform.machine(), kind)}"
     directory = paths.cache() / "boxes"
@@ -139,12 +162,17 @@ def ensure(suite: rootfs.Suite, compiler: str, say: Say, kind: Kind = "libvirt")
                 kernel = _unpack(base, place / "root")
                 programs = [components.build(part, compiler, say) for part in node_image.RUNTIME]
                 plugins = components.build(node_image.CNI, compiler, say)
-                say(f"building the box: {suite.distribution} {suite.codename} with Linux {kernel.version}")
+                say(
+                    f"building the box: {suite.distribution} {suite.codename} with Linux "
+                    f"{kernel.version}"
+                )
                 began = time.monotonic()
                 _build(place, kernel, programs, plugins, kind)
             except CommandFailed as error:
                 raise BuildFailed(
-                    "the box could not be built", evidence=error.evidence, todo=["see images/box.sh and images/box/"]
+                    "the box could not be built",
+                    evidence=error.evidence,
+                    todo=["see images/box.sh and images/box/"],
                 ) from error
             (place / "key").rename(directory / f"{name}.key")
             (place / "box").rename(directory / f"{name}.box")
@@ -154,23 +182,31 @@ def ensure(suite: rootfs.Suite, compiler: str, say: Say, kind: Kind = "libvirt")
 
 
 def boot_sectors(boot: bytes, core: bytes) -> bytes:
-    """Return the start of a disk: GRUB's first sector with an empty partition table, followed by GRUB's core.
+    """Return the start of a disk: GRUB's first sector with an empty partition table,
+    followed by GRUB's core.
 
-    By default GRUB's boot.img expects the core in the next sector, and the core contains its own length. So neither
-    needs changes (GRUB manual, 'BIOS installation').
+    By default GRUB's boot.img expects the core in the next sector, and the core contains its own
+    length. So neither needs changes (GRUB manual, 'BIOS installation').
 
     Raises:
         BuildFailed: the core does not fit before the first partition.
     """
     if len(core) > (_FIRST_SECTOR - 1) * _SECTOR:
-        raise BuildFailed("the boot loader does not fit before the first partition", evidence=[f"{len(core)} bytes"])
+        raise BuildFailed(
+            "the boot loader does not fit before the first partition",
+            evidence=[f"{len(core)} bytes"],
+        )
     return boot[:440] + bytes(_SECTOR - 440) + core
 
 
 def grub_script(kernel: str = "/vmlinuz", initramfs: str = "/initrd.img") -> str:
-    """Return the boot loader's configuration: one kernel, no menu, and messages on the serial console."""
+    """Return the boot loader's configuration: one kernel, no menu,
+    and messages on the serial console.
+    """
     console = "serial --unit=0 --speed=115200\nterminal_output serial\n"
-    return f"{console}set root=(hd0,msdos1)\nlinux {kernel} {COMMAND_LINE}\ninitrd {initramfs}\nboot\n"
+    return (
+        f"{console}set root=(hd0,msdos1)\nlinux {kernel} {COMMAND_LINE}\ninitrd {initramfs}\nboot\n"
+    )
 
 
 def metadata(kind: Kind = "libvirt") -> str:
@@ -185,7 +221,10 @@ def _check(kind: Kind) -> None:
         raise MissingPrerequisite(
             "VirtualBox is not installed",
             evidence=["there is no VBoxManage"],
-            todo=["install it: https://www.virtualbox.org/wiki/Linux_Downloads", "or use libvirt: vm: {driver: auto}"],
+            todo=[
+                "install it: https://www.virtualbox.org/wiki/Linux_Downloads",
+                "or use libvirt: vm: {driver: auto}",
+            ],
         )
     if not facts.is_root():
         raise MissingPrerequisite(
@@ -208,9 +247,18 @@ def _check(kind: Kind) -> None:
 def _initramfs_hooks() -> list[str]:
     images = paths.repository() / "images"
     return [
-        '--essential-hook=mkdir -p "$1/etc/initramfs-tools/conf.d" "$1/usr/share/initramfs-tools/modules.d"',
-        f"--essential-hook=upload {images / 'box-initramfs.conf'} /etc/initramfs-tools/conf.d/kubedrill",
-        f"--essential-hook=upload {images / 'box-initramfs.modules'} /usr/share/initramfs-tools/modules.d/kubedrill",
+        (
+            '--essential-hook=mkdir -p "$1/etc/initramfs-tools/conf.d" '
+            '"$1/usr/share/initramfs-tools/modules.d"'
+        ),
+        (
+            f"--essential-hook=upload {images / 'box-initramfs.conf'} "
+            "/etc/initramfs-tools/conf.d/kubedrill"
+        ),
+        (
+            f"--essential-hook=upload {images / 'box-initramfs.modules'} "
+            "/usr/share/initramfs-tools/modules.d/kubedrill"
+        ),
         f"--customize-hook={_CREATE_INITRAMFS}",
     ]
 
@@ -219,7 +267,8 @@ def _unpack(base: Path, root: Path) -> box_kernel.Kernel:
     """Unpack the rootfs, and return its kernel.
 
     Raises:
-        BuildFailed: a VM would not boot. The rootfs is removed from the cache, so that the next build makes a new one.
+        BuildFailed: a VM would not boot. The rootfs is removed from the cache, so that the next
+            build makes a new one.
     """
     root.mkdir()
     unpack = ["tar", "--extract", "--file", str(base), "--directory", str(root), "--numeric-owner"]
@@ -245,12 +294,17 @@ def _unpack(base: Path, root: Path) -> box_kernel.Kernel:
 
 
 def _run_in(root: Path, argv: list[str], stdin: str | None = None) -> str:
-    """Run a program of the box, and return its output. This host's TMPDIR may be missing in the box."""
+    """Run a program of the box, and return its output.
+
+    This host's TMPDIR may be missing in the box.
+    """
     env = {**prerequisites.with_system_path(), "TMPDIR": "/tmp", "LC_ALL": "C"}
     return shell.run(["chroot", str(root), *argv], stdin=stdin, env=env).stdout
 
 
-def _build(place: Path, kernel: box_kernel.Kernel, programs: list[Path], plugins: Path, kind: Kind) -> None:
+def _build(
+    place: Path, kernel: box_kernel.Kernel, programs: list[Path], plugins: Path, kind: Kind
+) -> None:
     images, root, disk = paths.repository() / "images", place / "root", place / "disk.raw"
     for source, target in (
         (images / "files", ""),
@@ -259,13 +313,36 @@ def _build(place: Path, kernel: box_kernel.Kernel, programs: list[Path], plugins
         (plugins, "opt/cni/bin"),
     ):
         (root / target).mkdir(parents=True, exist_ok=True)
-        shell.run(["cp", "--recursive", "--preserve=mode", "--no-target-directory", str(source), str(root / target)])
-    shell.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", "kubedrill box", "-f", str(place / "key")])
+        shell.run(
+            [
+                "cp",
+                "--recursive",
+                "--preserve=mode",
+                "--no-target-directory",
+                str(source),
+                str(root / target),
+            ]
+        )
+    shell.run(
+        [
+            "ssh-keygen",
+            "-q",
+            "-t",
+            "ed25519",
+            "-N",
+            "",
+            "-C",
+            "kubedrill box",
+            "-f",
+            str(place / "key"),
+        ]
+    )
     shutil.copy(images / "box.sh", root / "box.sh")
     _run_in(root, ["/bin/sh", "/box.sh"], stdin=(place / "key.pub").read_text())
     (root / "box.sh").unlink()
     _write_disk(root, disk, kernel)
-    # GRUB has its own driver for ext4, which may not know a feature that this host's mke2fs turns on.
+    # GRUB has its own driver for ext4, which may not know a feature that this host's mke2fs turns
+    # on.
     for file in (kernel.image, kernel.initramfs):
         shell.run(["grub-fstest", str(disk), "cmp", f"(loop0,msdos1){file}", f"{root}{file}"])
     _pack(place, disk, kind)
@@ -283,7 +360,17 @@ def _pack(place: Path, disk: Path, kind: Kind) -> None:
 
 def _image(place: Path, disk: Path) -> list[str]:
     """Convert the disk to libvirt's format."""
-    convert = ["qemu-img", "convert", "-c", "-f", "raw", "-O", "qcow2", "-o", "compression_type=zstd"]
+    convert = [
+        "qemu-img",
+        "convert",
+        "-c",
+        "-f",
+        "raw",
+        "-O",
+        "qcow2",
+        "-o",
+        "compression_type=zstd",
+    ]
     shell.run([*convert, str(disk), str(place / "box.img")])
     return ["box.img"]
 
@@ -296,11 +383,29 @@ def _appliance(place: Path, disk: Path) -> list[str]:
         shell.run(["VBoxManage", *words])
 
     manage("convertfromraw", str(disk), str(place / "box.vdi"), "--format", "VDI")
-    manage("createvm", "--name", name, "--ostype", "Debian_64", "--register", "--basefolder", str(place))
+    manage(
+        "createvm",
+        "--name",
+        name,
+        "--ostype",
+        "Debian_64",
+        "--register",
+        "--basefolder",
+        str(place),
+    )
     try:
         manage("modifyvm", name, "--memory", "1024", "--rtcuseutc", "on", "--nic1", "nat")
         manage("storagectl", name, "--name", "SATA Controller", "--add", "sata", "--portcount", "4")
-        attach = ["storageattach", name, "--storagectl", "SATA Controller", "--port", "0", "--device", "0"]
+        attach = [
+            "storageattach",
+            name,
+            "--storagectl",
+            "SATA Controller",
+            "--port",
+            "0",
+            "--device",
+            "0",
+        ]
         manage(*attach, "--type", "hdd", "--medium", str(place / "box.vdi"))
         manage("export", name, "--output", str(place / "box.ovf"))
     finally:
@@ -309,7 +414,10 @@ def _appliance(place: Path, disk: Path) -> list[str]:
 
 
 def _write_disk(root: Path, disk: Path, kernel: box_kernel.Kernel) -> None:
-    """Write a disk with one partition. mke2fs copies the files into the file system, so nothing must be mounted."""
+    """Write a disk with one partition.
+
+    mke2fs copies the files into the file system, so nothing must be mounted.
+    """
     with disk.open("wb") as opened:
         opened.truncate(DISK_GIB << 30)
     env = prerequisites.with_system_path()
@@ -317,11 +425,35 @@ def _write_disk(root: Path, disk: Path, kernel: box_kernel.Kernel) -> None:
     shell.run(["sfdisk", "--quiet", str(disk)], stdin=table, env=env)
     size = (DISK_GIB << 20) - _FIRST_SECTOR * _SECTOR // 1024
     options = f"offset={_FIRST_SECTOR * _SECTOR},lazy_itable_init=1,lazy_journal_init=1"
-    make = ["mke2fs", "-q", "-F", "-t", "ext4", "-L", LABEL, "-i", "65536", "-m", "1", "-d", str(root), "-E", options]
+    make = [
+        "mke2fs",
+        "-q",
+        "-F",
+        "-t",
+        "ext4",
+        "-L",
+        LABEL,
+        "-i",
+        "65536",
+        "-m",
+        "1",
+        "-d",
+        str(root),
+        "-E",
+        options,
+    ]
     shell.run([*make, str(disk), f"{size}k"], env=env)
     script, core = root.parent / "grub.cfg", root.parent / "core.img"
     script.write_text(grub_script(kernel.image, kernel.initramfs))
-    image = ["grub-mkimage", "--directory", str(GRUB), "--format", "i386-pc", "--prefix", "(hd0,msdos1)/boot/grub"]
+    image = [
+        "grub-mkimage",
+        "--directory",
+        str(GRUB),
+        "--format",
+        "i386-pc",
+        "--prefix",
+        "(hd0,msdos1)/boot/grub",
+    ]
     shell.run([*image, "--config", str(script), "--output", str(core), *_MODULES])
     begin = boot_sectors((GRUB / "boot.img").read_bytes(), core.read_bytes())
     with disk.open("r+b") as opened:

@@ -1,7 +1,9 @@
-"""Ask a conda channel for packages, and fetch them. `conda_forge` runs this module as a program of its own.
+"""Ask a conda channel for packages, and fetch them.
 
-The library's threads may still run when Python ends, which can crash that process. So this program ends without waiting
-for them, and nothing else runs in it.
+`conda_forge` runs this module as a program of its own.
+
+The library's threads may still run when Python ends, which can crash that process. So this program
+ends without waiting for them, and nothing else runs in it.
 
     python -m kubedrill.images.prebuilt.conda_client list CHANNEL PLATFORM PACKAGE...
     python -m kubedrill.images.prebuilt.conda_client fetch DIRECTORY URL SHA256 [URL SHA256]...
@@ -24,13 +26,20 @@ from rattler.package_streaming import download_to_path, extract
 
 
 async def packages(channel: str, platform: str, *names: str) -> str:
-    """Return the packages of these names as a list in JSON, the oldest build of each version first."""
+    """Return the packages of these names as a list in JSON,
+    the oldest build of each version first.
+    """
     with tempfile.TemporaryDirectory(prefix="kubedrill-index-") as directory:
         gateway = Gateway(cache_dir=Path(directory))
         found = await gateway.query([channel], [Subdir(platform)], names, recursive=False)
     return json.dumps(
         [
-            {"name": item.name.normalized, "version": str(item.version), "url": item.url, "sha256": item.sha256.hex()}
+            {
+                "name": item.name.normalized,
+                "version": str(item.version),
+                "url": item.url,
+                "sha256": item.sha256.hex(),
+            }
             for records in found
             for item in sorted(records, key=lambda record: record.build_number)
             if item.sha256
@@ -61,7 +70,9 @@ async def fetch(folder: str, *wanted: str) -> str:
 def main(command: str, *arguments: str) -> int:
     """Run a command, print its result, and return the exit status."""
     try:
-        sys.stdout.write(asyncio.run(packages(*arguments) if command == "list" else fetch(*arguments)))
+        sys.stdout.write(
+            asyncio.run(packages(*arguments) if command == "list" else fetch(*arguments))
+        )
     except (GatewayError, OSError, RuntimeError, ValueError) as error:
         sys.stderr.write(f"{error}\n")
         return 1

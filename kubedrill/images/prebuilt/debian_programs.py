@@ -1,4 +1,6 @@
-"""Get containerd, etcd and the CNI plugins prebuilt from Debian's archive, as images/pinned.toml pins them."""
+"""Get containerd, etcd and the CNI plugins prebuilt from Debian's archive,
+as images/pinned.toml pins them.
+"""
 
 from __future__ import annotations
 
@@ -21,22 +23,31 @@ RELEASE = "forky"
 PROGRAMS = {
     "containerd": ("usr/bin/containerd", "usr/bin/containerd-shim-runc-v2", "usr/bin/ctr"),
     "cni-plugins": tuple(
-        f"usr/lib/cni/{name}" for name in ("bandwidth", "bridge", "host-local", "loopback", "portmap", "ptp")
+        f"usr/lib/cni/{name}"
+        for name in ("bandwidth", "bridge", "host-local", "loopback", "portmap", "ptp")
     ),
     "etcd": ("usr/bin/etcd", "usr/bin/etcdctl", "usr/bin/etcdutl"),
 }
 
 
 def sources(etc: Path = Path("/etc")) -> str:
-    """Return this host's apt source of its distribution, but for RELEASE. Empty if this is not Debian."""
+    """Return this host's apt source of its distribution, but for RELEASE.
+
+    Empty if this is not Debian.
+    """
     system = facts.distribution(os_release=etc / "os-release")
     if system.id != "debian" or not system.codename or not processor.is_the_same():
         return ""
     # The first source that has the distribution itself: security updates are elsewhere.
     for source in re.split(r"\n\s*\n|\n(?=deb )", rootfs.own_sources(etc, system.codename)):
         if re.search(rf"(^Suites:.*| ){system.codename}( |$)", source, flags=re.MULTILINE):
-            renamed = re.sub(r"^Suites:.*$", f"Suites: {RELEASE}", source.strip(), flags=re.MULTILINE)
-            return re.sub(rf"^(deb .*? ){system.codename} .*$", rf"\g<1>{RELEASE} main", renamed) + "\n"
+            renamed = re.sub(
+                r"^Suites:.*$", f"Suites: {RELEASE}", source.strip(), flags=re.MULTILINE
+            )
+            return (
+                re.sub(rf"^(deb .*? ){system.codename} .*$", rf"\g<1>{RELEASE} main", renamed)
+                + "\n"
+            )
     return ""
 
 
@@ -44,12 +55,19 @@ def key(part: str = "") -> str:
     """Return the content address of the binaries of a part, or of all parts."""
     pins = pinned.of(parts.DEBIAN)
     return digest.content_address(
-        *(f"{pins[program].digest()} {PROGRAMS[program]}" for program in PROGRAMS if part in ("", program))
+        *(
+            f"{pins[program].digest()} {PROGRAMS[program]}"
+            for program in PROGRAMS
+            if part in ("", program)
+        )
     )
 
 
 def binaries(part: str, say: Callable[[str], None]) -> Path:
-    """Return the directory with the binaries of a part. Fetch its packages if the cache lacks them."""
+    """Return the directory with the binaries of a part.
+
+    Fetch its packages if the cache lacks them.
+    """
     pin = pinned.of(parts.DEBIAN)[part]
     what = f"{part} {pin.version}"
     target = paths.cache() / "packages" / f"debian-{part}-{pin.version}-{key(part)}"
@@ -60,7 +78,10 @@ def binaries(part: str, say: Callable[[str], None]) -> Path:
         raise BuildFailed(
             f"{what} could not be fetched from Debian's archive",
             evidence=error.evidence,
-            todo=["check that `apt-get update` works", "if the archive has replaced it: see images/pinned.toml"],
+            todo=[
+                "check that `apt-get update` works",
+                "if the archive has replaced it: see images/pinned.toml",
+            ],
         ) from error
 
 

@@ -1,9 +1,9 @@
 """Fetch parts from the official sites, or from a mirror of them.
 
-tests/cluster/builds/test_official_packages.py runs this module against a fake of the sites, with the files and names
-that these pages describe:
-https://kubernetes.io/docs/setup/production-environment/tools/kubeadm/install-kubeadm/ ("Without a package manager")
-https://github.com/containerd/containerd/blob/main/docs/getting-started.md
+tests/cluster/builds/test_official_packages.py runs this module against a fake of the sites, with
+the files and names that these pages describe:
+https://kubernetes.io/docs/setup/production-environment/tools/kubeadm/install-kubeadm/ ("Without a
+package manager") https://github.com/containerd/containerd/blob/main/docs/getting-started.md
 """
 
 from __future__ import annotations
@@ -28,8 +28,9 @@ from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.files import tar_of, unpack
 from kubedrill.system import connection_errors, paths
 
-# Environment variable with the URL of a mirror that replaces all official sites. With https://mirror.example/sites,
-# files of https://dl.k8s.io/release come from https://mirror.example/sites/dl.k8s.io/release.
+# Environment variable with the URL of a mirror that replaces all official sites. With
+# https://mirror.example/sites, files of https://dl.k8s.io/release come from
+# https://mirror.example/sites/dl.k8s.io/release.
 MIRROR = "KUBEDRILL_MIRROR"
 # Parts that images/fetch.sh fetches. The other official parts are images.
 BINARIES = (parts.KUBERNETES, parts.CONTAINERD, parts.RUNC, parts.CRI_TOOLS, parts.CNI)
@@ -37,10 +38,16 @@ _URL = re.compile(r"https?://[A-Za-z0-9.-]+(:[0-9]+)?(/[A-Za-z0-9._~-]+)*")
 
 
 def mirror() -> str:
-    """Return the URL of the mirror, which has a directory for each official site. Empty if no mirror is set."""
+    """Return the URL of the mirror, which has a directory for each official site.
+
+    Empty if no mirror is set.
+    """
     url = os.environ.get(MIRROR, "").rstrip("/")
     if url and not _URL.fullmatch(url):
-        raise InvalidSpec(f"{MIRROR} is not the URL of a mirror", todo=["set it like https://mirror.example/sites"])
+        raise InvalidSpec(
+            f"{MIRROR} is not the URL of a mirror",
+            todo=["set it like https://mirror.example/sites"],
+        )
     return url
 
 
@@ -56,9 +63,12 @@ def key(name: str, version: str) -> str:
 
 
 def binaries(docker: Docker, base: str, part: NodePart, say: Callable[[str], None]) -> Path:
-    """Return the directory with the binaries of a part. Fetch them in a container of `base` if the cache lacks them.
+    """Return the directory with the binaries of a part.
 
-    Beside the directory of Kubernetes lies the file `images`, with the names of the images that its kubeadm uses.
+    Fetch them in a container of `base` if the cache lacks them.
+
+    Beside the directory of Kubernetes lies the file `images`, with the names of the images that its
+    kubeadm uses.
     """
     what = f"{part.name} {part.version}"
 
@@ -76,16 +86,22 @@ def binaries(docker: Docker, base: str, part: NodePart, say: Callable[[str], Non
                 f"{what} could not be fetched",
                 evidence=result.output.splitlines()[-15:],
                 todo=[
-                    f"check that containers reach {', '.join(sites())}; for a proxy, set HTTPS_PROXY; "
+                    f"check that containers reach {', '.join(sites())}; "
+                    "for a proxy, set HTTPS_PROXY; "
                     f"for a mirror, {MIRROR}",
-                    "if curl refuses a certificate: containers do not trust a CA that only your machine has",
+                    (
+                        "if curl refuses a certificate: "
+                        "containers do not trust a CA that only your machine has"
+                    ),
                     "or use another source: invoke build --source conda-forge",
                 ],
             )
         unpack(fetched, directory)
 
     target = paths.cache() / "packages" / f"official-{part.name}-{part.version}-{part.digest}"
-    return cache.ensure(target, fetch, cache.timed(say, f"fetching {what}", f"fetched {what}")) / "bin"
+    return (
+        cache.ensure(target, fetch, cache.timed(say, f"fetching {what}", f"fetched {what}")) / "bin"
+    )
 
 
 def pinned_text(name: str) -> str:
@@ -95,9 +111,13 @@ def pinned_text(name: str) -> str:
     try:
         answer = tls.session().get(url, timeout=30)
     except requests.RequestException as error:
-        raise BuildFailed(f"{url} could not be fetched", evidence=[connection_errors.plain(error)]) from error
+        raise BuildFailed(
+            f"{url} could not be fetched", evidence=[connection_errors.plain(error)]
+        ) from error
     if hashlib.sha256(answer.content).hexdigest() != sha256:
-        raise BuildFailed(f"{url} is not the pinned file", evidence=[f"HTTP status {answer.status_code}"])
+        raise BuildFailed(
+            f"{url} is not the pinned file", evidence=[f"HTTP status {answer.status_code}"]
+        )
     return answer.content.decode()
 
 

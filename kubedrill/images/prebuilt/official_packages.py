@@ -13,7 +13,8 @@ from kubedrill.images.prebuilt.official_downloads import sites as sites
 
 # Seconds until a site counts as unreachable.
 _PATIENCE = 3
-# Seconds for a file of a site that has responded. dl.k8s.io has taken 30 (kubernetes/k8s.io issue 9052).
+# Seconds for a file of a site that has responded. dl.k8s.io has taken 30 (kubernetes/k8s.io issue
+# 9052).
 _SLOW_FILE = 35
 # Answers of a proxy or a mirror that does not reach the site behind it.
 _GATEWAY_ERRORS = (502, 503, 504)
@@ -25,7 +26,10 @@ def reachable() -> bool:
 
 
 def unreachable() -> tuple[str, ...]:
-    """Return the `sites` that do not answer. All are asked at the same time, because a blocked one takes 3 s."""
+    """Return the `sites` that do not answer.
+
+    All are asked at the same time, because a blocked one takes 3 s.
+    """
     asked = sites()
     with ThreadPoolExecutor(max_workers=len(asked)) as pool:
         answers = list(pool.map(_answers, asked))

@@ -15,13 +15,18 @@ from kubedrill.system import paths
 
 @dataclass(frozen=True)
 class Pin:
-    """Version of a part, and its packages for the nodes' architecture: {path at the origin: SHA-256}."""
+    """Version of a part, and its packages for the nodes' architecture: {path at the origin:
+    SHA-256}.
+    """
 
     version: str
     files: Mapping[str, str]
 
     def digest(self) -> str:
-        """Return the checksum of the only package, or that of all checksums. Empty without packages."""
+        """Return the checksum of the only package, or that of all checksums.
+
+        Empty without packages.
+        """
         sums = sorted(self.files.values())
         if len(sums) > 1:
             sums = [hashlib.sha256(" ".join(sums).encode()).hexdigest()]
@@ -34,7 +39,9 @@ _parse = functools.cache(tomllib.loads)
 
 def of(origin: str) -> dict[str, Pin]:
     """Return the pins of an origin, by name."""
-    table: dict[str, Any] = _parse((paths.repository() / "images" / "pinned.toml").read_text())[origin]
+    table: dict[str, Any] = _parse((paths.repository() / "images" / "pinned.toml").read_text())[
+        origin
+    ]
     return {
         name: Pin(entry["version"], entry.get(processor.of_nodes(), entry.get("all", {})))
         for name, entry in table.items()

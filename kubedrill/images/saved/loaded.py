@@ -1,7 +1,9 @@
-"""Find the builds that `invoke build --load` has installed. Nothing here needs Go, apt or a network.
+"""Find the builds that `invoke build --load` has installed.
 
-Docker holds the node image and the store. A directory in the cache holds the description and the programs. It appears
-last, so a load that was interrupted is never found.
+Nothing here needs Go, apt or a network.
+
+Docker holds the node image and the store. A directory in the cache holds the description and the
+programs. It appears last, so a load that was interrupted is never found.
 """
 
 from __future__ import annotations
@@ -46,7 +48,9 @@ def built_of(description: Description) -> Built:
 
 
 def builds() -> list[Loaded]:
-    """Return the loaded builds that fit this checkout and Docker's architecture: of each version, the last loaded."""
+    """Return the loaded builds that fit this checkout and Docker's architecture: of each version,
+    the last loaded.
+    """
     last = {build.description.kubernetes: build for build in _recorded() if _is_current(build)}
     return [last[version] for version in sorted(last, key=versions.number, reverse=True)]
 
@@ -61,20 +65,34 @@ def _recorded() -> list[Loaded]:
     """Return the loaded builds for Docker's architecture, in the order of their loading."""
     found: list[tuple[float, Loaded]] = []
     for file in (paths.cache() / DIRECTORY).glob(f"v*/{saved_build.DESCRIPTION}"):
-        with contextlib.suppress(OSError, ValueError):  # another version of kubedrill wrote it, or `prune` is at work
-            found.append((file.stat().st_mtime, Loaded(file.parent, Description.model_validate_json(file.read_text()))))
+        # Another version of kubedrill wrote it, or `prune` is at work.
+        with contextlib.suppress(OSError, ValueError):
+            found.append(
+                (
+                    file.stat().st_mtime,
+                    Loaded(file.parent, Description.model_validate_json(file.read_text())),
+                )
+            )
     ordered = (build for _, build in sorted(found, key=lambda pair: pair[0]))
     return [build for build in ordered if build.description.architecture == processor.of_nodes()]
 
 
 def _is_current(loaded: Loaded) -> bool:
-    return (loaded.description.format, loaded.description.recipes) == (saved_build.FORMAT, saved_build.recipes())
+    return (loaded.description.format, loaded.description.recipes) == (
+        saved_build.FORMAT,
+        saved_build.recipes(),
+    )
 
 
 def find(docker: Docker, wanted: str, source: str = "auto") -> Built | None:
-    """Return the loaded build of a Kubernetes version. None if there is none, or if Docker no longer has it."""
+    """Return the loaded build of a Kubernetes version.
+
+    None if there is none, or if Docker no longer has it.
+    """
     for build in builds():
-        if source in ("auto", build.description.source) and is_wanted(wanted, build.description.kubernetes):
+        if source in ("auto", build.description.source) and is_wanted(
+            wanted, build.description.kubernetes
+        ):
             built = build.built()
             if store.is_finished(docker, built.store.volume, built.node_image):
                 return built
@@ -87,12 +105,24 @@ def is_wanted(wanted: str, version: str) -> bool:
 
 
 def programs_of(component: str) -> Path | None:
-    """Return the directory with a component's programs for nodes. None if no loaded build brought them."""
-    return next((build.directory / component for build in builds() if component in build.description.programs), None)
+    """Return the directory with a component's programs for nodes.
+
+    None if no loaded build brought them.
+    """
+    return next(
+        (
+            build.directory / component
+            for build in builds()
+            if component in build.description.programs
+        ),
+        None,
+    )
 
 
 def program(component: str, say: Callable[[str], None], *, here: bool = False) -> Path:
-    """Return the directory with a component's programs. Compile them unless a loaded build brought them.
+    """Return the directory with a component's programs.
+
+    Compile them unless a loaded build brought them.
 
     Args:
         here: the programs run on this machine, not in nodes.
@@ -101,7 +131,9 @@ def program(component: str, say: Callable[[str], None], *, here: bool = False) -
         return found
     if dry_run.is_on() and not is_available(component, here=here):
         dry_run.stop_before_change(f"compile {component}")
-    return components.build(component, components.go_version_here() if here else components.go_version(), say)
+    return components.build(
+        component, components.go_version_here() if here else components.go_version(), say
+    )
 
 
 def is_available(component: str, *, here: bool = False) -> bool:
@@ -116,12 +148,21 @@ def is_available(component: str, *, here: bool = False) -> bool:
 
 
 def needed_by(in_use: Collection[str]) -> list[str]:
-    """Return the directories of the loaded builds whose stores have one of these content addresses."""
-    return [build.directory.name for build in builds() if build.built().store.volume.rpartition("-")[2] in in_use]
+    """Return the directories of the loaded builds whose stores have one of these
+    content addresses.
+    """
+    return [
+        build.directory.name
+        for build in builds()
+        if build.built().store.volume.rpartition("-")[2] in in_use
+    ]
 
 
 def names() -> list[str]:
-    """Return the names of everything that belongs to the loaded builds. Each name contains a content address."""
+    """Return the names of everything that belongs to the loaded builds.
+
+    Each name contains a content address.
+    """
     return [
         name
         for build in builds()

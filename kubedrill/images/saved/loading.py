@@ -1,7 +1,8 @@
 """Install a saved build: `invoke build --load`.
 
-The names of the image and the volume are made from the checksums of their contents, never taken from the file. So a
-load cannot replace anything else, and loading the same build again changes nothing.
+The names of the image and the volume are made from the checksums of their contents, never taken
+from the file. So a load cannot replace anything else, and loading the same build again changes
+nothing.
 """
 
 from __future__ import annotations
@@ -33,21 +34,25 @@ from kubedrill.providers.docker.docker_client import BUILDER, Docker
 from kubedrill.system import dry_run, paths
 
 _PATH = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-# tar only warns if the file system refuses an attribute, so any message is a failure. The record comes last.
+# tar only warns if the file system refuses an attribute, so any message is a failure. The record
+# comes last.
 _UNPACK = f"""
 set -eu
 told=$({saving.TAR} --extract --gzip --warning=no-timestamp --directory /store --file /{STORE} \\
     --anchored --exclude ./{store.FINISHED} 2>&1) && [ -z "$told" ] || {{ echo "$told" >&2; exit 1; }}
 sync --file-system /store
 printf %s "$1" >/store/{store.FINISHED}
-"""
+"""  # noqa: E501
 
 
-def load(docker: Docker, origin: BuildFile | InRegistry, wanted: str, say: Callable[[str], None]) -> Description:
+def load(
+    docker: Docker, origin: BuildFile | InRegistry, wanted: str, say: Callable[[str], None]
+) -> Description:
     """Check a saved build, and install it for this user.
 
     Args:
-        wanted: the Kubernetes version that the build must have. With DEFAULT, any version is loaded.
+        wanted: the Kubernetes version that the build must have. With DEFAULT, any version is
+            loaded.
 
     Raises:
         KubedrillError: the build is missing, damaged, or does not fit. Nothing was changed.
@@ -55,16 +60,21 @@ def load(docker: Docker, origin: BuildFile | InRegistry, wanted: str, say: Calla
     """
     with cache.workplace(paths.cache()) as directory:
         file = (
-            origin if isinstance(origin, BuildFile) else BuildFile(_pull(docker, origin, directory / "pulled.tar", say))
+            origin
+            if isinstance(origin, BuildFile)
+            else BuildFile(_pull(docker, origin, directory / "pulled.tar", say))
         )
         description, sums = _read(file, directory, str(origin))
         if wanted != versions.DEFAULT and not loaded.is_wanted(wanted, description.kubernetes):
             raise InvalidSpec(
-                f"{origin} holds Kubernetes {description.kubernetes}, not {wanted}; nothing was changed",
+                f"{origin} holds Kubernetes {description.kubernetes}, not {wanted}; "
+                "nothing was changed",
                 todo=["to load it anyway, leave out --kubernetes"],
             )
         built = _named_here(description, sums, str(origin))
-        description = description.model_copy(update={"built": TypeAdapter(Built).dump_python(built, mode="json")})
+        description = description.model_copy(
+            update={"built": TypeAdapter(Built).dump_python(built, mode="json")}
+        )
         change = f"load Kubernetes {description.kubernetes} from {origin} into Docker"
         dry_run.stop_before_change(change)
         with FileLock(paths.cache() / f"{built.store.volume}.lock"):
@@ -76,26 +86,44 @@ def load(docker: Docker, origin: BuildFile | InRegistry, wanted: str, say: Calla
                 _unpack_store(docker, built, directory / STORE)
         name = f"{description.kubernetes}-{digest.content_address(*sums.values())}"
         place = cache.ensure(
-            paths.cache() / loaded.DIRECTORY / name, functools.partial(_record, docker, description, directory)
+            paths.cache() / loaded.DIRECTORY / name,
+            functools.partial(_record, docker, description, directory),
         )
-        (place / saved_build.DESCRIPTION).touch()  # of two builds of one version, the last loaded counts
+        # Of two builds of one version, the last loaded counts.
+        (place / saved_build.DESCRIPTION).touch()
     return description
 
 
 def configuration() -> dict[str, Any]:
-    """Return the node image's configuration, from images/Dockerfile. A saved build holds only the image's files."""
-    lines = [line.partition(" ") for line in (paths.repository() / "images" / "Dockerfile").read_text().splitlines()]
+    """Return the node image's configuration, from images/Dockerfile.
+
+    A saved build holds only the image's files.
+    """
+    lines = [
+        line.partition(" ")
+        for line in (paths.repository() / "images" / "Dockerfile").read_text().splitlines()
+    ]
     last = {word: rest for word, _, rest in lines}
-    variables = [variable for word, _, rest in lines if word == "ENV" for variable in shlex.split(rest)]
-    return {"Env": [_PATH, *variables], "StopSignal": last["STOPSIGNAL"], "Entrypoint": json.loads(last["ENTRYPOINT"])}
+    variables = [
+        variable for word, _, rest in lines if word == "ENV" for variable in shlex.split(rest)
+    ]
+    return {
+        "Env": [_PATH, *variables],
+        "StopSignal": last["STOPSIGNAL"],
+        "Entrypoint": json.loads(last["ENTRYPOINT"]),
+    }
 
 
 def _node_archive(description: Description, tag: str, layer: Path) -> Iterator[bytes]:
-    """Yield an archive for `docker load`. `docker import` of Docker 20.10 cannot set an image's stop signal."""
+    """Yield an archive for `docker load`.
+
+    `docker import` of Docker 20.10 cannot set an image's stop signal.
+    """
     config = {
         "architecture": description.architecture,
         "os": "linux",
-        # A fixed date gives each import the same ID. Otherwise a repeated import leaves the first image nameless.
+        # A fixed date gives each import the same ID. Otherwise a repeated import leaves the first
+        # image nameless.
         "created": "1970-01-01T00:00:00Z",
         "config": configuration(),
         "rootfs": {"type": "layers", "diff_ids": [f"sha256:{description.node_layer}"]},
@@ -111,7 +139,8 @@ def _node_archive(description: Description, tag: str, layer: Path) -> Iterator[b
 
 def _pull(docker: Docker, origin: InRegistry, file: Path, say: Callable[[str], None]) -> Path:
     exact = origin.digest or docker.digest_in_registry(origin.image())
-    image = f"{origin.repository}@{exact}"  # a pull by tag would move that tag away from the user's own image
+    # A pull by tag would move that tag away from the user's own image.
+    image = f"{origin.repository}@{exact}"
     dry_run.stop_before_change(details=[f"first it would pull {image}"])
     say(f"pulling {image}")
     with docker.pulled(image), file.open("wb") as sink:
@@ -128,7 +157,10 @@ def _read(file: BuildFile, directory: Path, name: str) -> tuple[Description, Map
             raise KubedrillError(
                 f"{name} does not have the digest that you gave; nothing was changed",
                 evidence=[f"expected {file.digest}", f"found    {found}"],
-                todo=["check that the digest is that of this file", "if it is, download or copy the file again"],
+                todo=[
+                    "check that the digest is that of this file",
+                    "if it is, download or copy the file again",
+                ],
             )
         opened.seek(0)
         return saved_build.read(opened, directory, name)
@@ -142,24 +174,38 @@ def _named_here(description: Description, sums: Mapping[str, str], name: str) ->
         raise saved_build.foreign(name) from error
     if (built.store.kubernetes, built.source) != (description.kubernetes, description.source):
         raise saved_build.foreign(name)
-    volume = f"kubedrill-store-{description.kubernetes}-{digest.content_address(STORE, sums[STORE])}"
-    image = f"kubedrill/node:{digest.content_address(description.node_layer, json.dumps(configuration()))}"
+    volume = (
+        f"kubedrill-store-{description.kubernetes}-{digest.content_address(STORE, sums[STORE])}"
+    )
+    image = f"kubedrill/node:{digest.content_address(description.node_layer, json.dumps(configuration()))}"  # noqa: E501
     return replace(built, node_image=image, store=replace(built.store, volume=volume))
 
 
 def _unpack_store(docker: Docker, built: Built, packed: Path) -> None:
     volume, build = built.store.volume, uuid.uuid4().hex
-    if any(item["Name"] == volume and store.LABEL not in (item["Labels"] or {}) for item in docker.volumes()):
+    if any(
+        item["Name"] == volume and store.LABEL not in (item["Labels"] or {})
+        for item in docker.volumes()
+    ):
         raise KubedrillError(
             f"Docker has a volume {volume} that is not an image store",
-            todo=[f"see it: docker volume inspect {volume}", "remove it if you do not need it, and load again"],
+            todo=[
+                f"see it: docker volume inspect {volume}",
+                "remove it if you do not need it, and load again",
+            ],
         )
     docker.remove_builders(volume)
     docker.remove_volume(volume)  # an interrupted load left it; Docker refuses if a node uses it
     docker.create_volume(volume, {store.LABEL: build})
     result, _ = docker.run_once(
         built.node_image,
-        ["bash", "-c", _UNPACK, "bash", json.dumps({"build": build, "store": asdict(built.store)}, indent=1)],
+        [
+            "bash",
+            "-c",
+            _UNPACK,
+            "bash",
+            json.dumps({"build": build, "store": asdict(built.store)}, indent=1),
+        ],
         host={**saving.TRUSTED_ATTRIBUTES, "binds": [f"{volume}:/store"]},
         labels={BUILDER: "load"},
         archives=[("/", files.tar_stream(packed, STORE))],
@@ -174,7 +220,9 @@ def _unpack_store(docker: Docker, built: Built, packed: Path) -> None:
 
 
 def _record(docker: Docker, description: Description, directory: Path, target: Path) -> None:
-    """Fill the directory of a loaded build: its programs, kubectl for this machine, and its description."""
+    """Fill the directory of a loaded build: its programs, kubectl for this machine,
+    and its description.
+    """
     target.mkdir()
     with tarfile.open(directory / PROGRAMS, "r:gz") as tar:
         files.extract(tar, target)

@@ -14,26 +14,33 @@ from kubedrill.errors import InvalidSpec
 def exists(what: object) -> InvalidSpec:
     """Return the error for a file or a tag that would be overwritten."""
     return InvalidSpec(
-        f"{what} already exists; nothing was changed", todo=["give another name", "or replace it: add --overwrite"]
+        f"{what} already exists; nothing was changed",
+        todo=["give another name", "or replace it: add --overwrite"],
     )
 
 
 def require_free(file: Path, *, overwrite: bool) -> None:
     """Raise if a file cannot be written, or if it exists and must not be replaced."""
     if file.exists() and not file.is_file():
-        raise InvalidSpec(f"{file} is not a regular file; nothing was changed", todo=["give another name"])
+        raise InvalidSpec(
+            f"{file} is not a regular file; nothing was changed", todo=["give another name"]
+        )
     if os.path.lexists(file) and not overwrite:
         raise exists(file)
     if not (file.parent.is_dir() and os.access(file.parent, os.W_OK | os.X_OK)):
         raise InvalidSpec(
-            f"cannot write {file}: {file.parent} is missing, or is not a directory that you can write to",
+            f"cannot write {file}: {file.parent} is missing, "
+            "or is not a directory that you can write to",
             todo=["give another name"],
         )
 
 
 @contextlib.contextmanager
 def written(file: Path, *, overwrite: bool) -> Iterator[Path]:
-    """Yield a hidden path to write to. The result gets the file's name when the `with` block succeeds."""
+    """Yield a hidden path to write to.
+
+    The result gets the file's name when the `with` block succeeds.
+    """
     require_free(file, overwrite=overwrite)
     unfinished = file.with_name(f".unfinished-{secrets.token_hex(4)}")
     try:
@@ -42,7 +49,8 @@ def written(file: Path, *, overwrite: bool) -> Iterator[Path]:
             os.fsync(opened.fileno())
         if not overwrite:
             try:
-                os.link(unfinished, file)  # unlike a rename, this fails if another process was quicker
+                # Unlike a rename, this fails if another process was quicker.
+                os.link(unfinished, file)
                 return
             except OSError:  # the file system of a USB stick has no hard links
                 require_free(file, overwrite=False)

@@ -1,7 +1,8 @@
 """Format of a saved build: the file that `invoke build --save` writes and `--load` reads.
 
-The file is a plain tar with one directory. In a registry, the same tar is the only layer of an image. The store stays
-packed inside, because an image's layer cannot hold the whiteouts and extended attributes of its snapshots.
+The file is a plain tar with one directory. In a registry, the same tar is the only layer of an
+image. The store stays packed inside, because an image's layer cannot hold the whiteouts and
+extended attributes of its snapshots.
 """
 
 from __future__ import annotations
@@ -65,7 +66,9 @@ def sha256(opened: Any) -> str:
 def write(description: Description, directory: Path, sink: IO[bytes]) -> None:
     """Write a saved build from a directory that holds NODE, STORE and PROGRAMS."""
     (directory / DESCRIPTION).write_text(description.model_dump_json(indent=1) + "\n")
-    (directory / SUMS).write_text("".join(f"{_sum_of(directory / name)}  {name}\n" for name in _CONTENTS))
+    (directory / SUMS).write_text(
+        "".join(f"{_sum_of(directory / name)}  {name}\n" for name in _CONTENTS)
+    )
     with tarfile.open(fileobj=sink, mode="w") as tar:
         entry = tarfile.TarInfo(DIRECTORY)
         entry.type, entry.mode = tarfile.DIRTYPE, 0o755
@@ -84,7 +87,8 @@ def read(source: IO[bytes], directory: Path, name: str) -> tuple[Description, Ma
         The description, and the SHA-256 of each file.
 
     Raises:
-        KubedrillError: this is no saved build, it is damaged, or it does not fit this kubedrill or this Docker.
+        KubedrillError: this is no saved build, it is damaged, or it does not fit this kubedrill or
+            this Docker.
     """
     try:
         with tarfile.open(fileobj=source, mode="r:") as tar:
@@ -109,9 +113,14 @@ def foreign(name: str) -> KubedrillError:
     )
 
 
-def _checked(tar: tarfile.TarFile, directory: Path, name: str) -> tuple[Description, Mapping[str, str]]:
+def _checked(
+    tar: tarfile.TarFile, directory: Path, name: str
+) -> tuple[Description, Mapping[str, str]]:
     listed = _member(tar, SUMS).read(_LONGEST_TEXT).decode(errors="replace")
-    sums = {file: value for value, file in re.findall(r"^([0-9a-f]{64})  (\S+)$", listed, flags=re.MULTILINE)}
+    sums = {
+        file: value
+        for value, file in re.findall(r"^([0-9a-f]{64})  (\S+)$", listed, flags=re.MULTILINE)
+    }
 
     def copy(file: str) -> Path:
         with (directory / file).open("wb") as sink:
@@ -139,7 +148,9 @@ def _described(file: Path, name: str) -> Description:
         with file.open("rb") as opened:
             fields = json.loads(opened.read(_LONGEST_TEXT))
         if (number := int(fields["format"])) != FORMAT:
-            raise _other_version(name, f"it has format {number}, and this kubedrill reads format {FORMAT}")
+            raise _other_version(
+                name, f"it has format {number}, and this kubedrill reads format {FORMAT}"
+            )
         return Description.model_validate(fields)
     except (ValueError, ValidationError, KeyError, TypeError) as error:
         raise _damaged(name, f"{DESCRIPTION} is invalid") from error
@@ -148,11 +159,17 @@ def _described(file: Path, name: str) -> Description:
 def _require_fit(description: Description, name: str) -> None:
     if description.architecture != processor.of_nodes():
         raise KubedrillError(
-            f"{name} is for {description.architecture}, but Docker runs on {processor.of_nodes()}; nothing was changed",
-            todo=[f"load a build that was saved on {processor.of_nodes()}", "or build here: invoke build"],
+            f"{name} is for {description.architecture}, but Docker runs on {processor.of_nodes()}; "
+            "nothing was changed",
+            todo=[
+                f"load a build that was saved on {processor.of_nodes()}",
+                "or build here: invoke build",
+            ],
         )
     if description.recipes != recipes():
-        raise _other_version(name, f"its images/ had the digest {description.recipes}; yours has {recipes()}")
+        raise _other_version(
+            name, f"its images/ had the digest {description.recipes}; yours has {recipes()}"
+        )
 
 
 def _other_version(name: str, why: str) -> KubedrillError:
@@ -160,14 +177,21 @@ def _other_version(name: str, why: str) -> KubedrillError:
         f"{name} was saved by another version of kubedrill; nothing was changed",
         evidence=[why],
         todo=[
-            "use the same version of kubedrill as whoever saved it, with no changed or added files in images/",
+            (
+                "use the same version of kubedrill as whoever saved it, "
+                "with no changed or added files in images/"
+            ),
             "or build here: invoke build",
         ],
     )
 
 
 def _damaged(name: str, why: str) -> KubedrillError:
-    return KubedrillError(f"{name} is damaged; nothing was changed", evidence=[why], todo=["download or copy it again"])
+    return KubedrillError(
+        f"{name} is damaged; nothing was changed",
+        evidence=[why],
+        todo=["download or copy it again"],
+    )
 
 
 def _sum_of(file: Path) -> str:

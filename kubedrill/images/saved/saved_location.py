@@ -1,4 +1,7 @@
-"""Parse the location of a saved build: a file, or an image in a registry. Only `oci://` means a registry."""
+"""Parse the location of a saved build: a file, or an image in a registry.
+
+Only `oci://` means a registry.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +34,10 @@ class BuildFile:
 
 @dataclass(frozen=True)
 class InRegistry:
-    """Saved build in a registry. `digest` is 'sha256:...' of the image's manifest, or '' if the user gave none."""
+    """Saved build in a registry.
+
+    `digest` is 'sha256:...' of the image's manifest, or '' if the user gave none.
+    """
 
     repository: str
     tag: str
@@ -39,7 +45,9 @@ class InRegistry:
 
     def image(self) -> str:
         """Return the name of the image, as Docker writes it."""
-        return f"{self.repository}@{self.digest}" if self.digest else f"{self.repository}:{self.tag}"
+        return (
+            f"{self.repository}@{self.digest}" if self.digest else f"{self.repository}:{self.tag}"
+        )
 
     def __str__(self) -> str:
         return f"{SCHEME}{self.image()}"
@@ -51,7 +59,9 @@ def to_save(text: str, kubernetes: str) -> BuildFile | InRegistry:
     if found.digest:
         raise InvalidSpec("--save takes no digest: it prints one", todo=["leave out @sha256:..."])
     if isinstance(found, BuildFile) and not text.endswith(".tar"):
-        raise InvalidSpec(f"'{text}' does not end with .tar", todo=["for a file, write FILE.tar", _REGISTRY])
+        raise InvalidSpec(
+            f"'{text}' does not end with .tar", todo=["for a file, write FILE.tar", _REGISTRY]
+        )
     return found
 
 
@@ -61,15 +71,24 @@ def to_load(text: str, kubernetes: str) -> BuildFile | InRegistry:
     if isinstance(found, BuildFile) and not found.path.is_file():
         name, _, digits = text.rpartition("@")
         if name and re.fullmatch(_DIGITS, digits):
-            raise InvalidSpec("the digest lacks its 'sha256:'", todo=[f"write: {name}@sha256:{digits}"])
+            raise InvalidSpec(
+                "the digest lacks its 'sha256:'", todo=[f"write: {name}@sha256:{digits}"]
+            )
         if text and found.path.is_dir():
-            raise InvalidSpec(f"'{text}' is a directory", todo=["name the file that `invoke build --save` wrote"])
-        raise InvalidSpec(f"there is no file '{found if text else ''}'", todo=["check the name", _REGISTRY])
+            raise InvalidSpec(
+                f"'{text}' is a directory", todo=["name the file that `invoke build --save` wrote"]
+            )
+        raise InvalidSpec(
+            f"there is no file '{found if text else ''}'", todo=["check the name", _REGISTRY]
+        )
     return found
 
 
 def usual_tag(kubernetes: str) -> str:
-    """Return the tag for an address without one. Each checkout and architecture finds the build that fits it."""
+    """Return the tag for an address without one.
+
+    Each checkout and architecture finds the build that fits it.
+    """
     version = [] if kubernetes == versions.DEFAULT else [kubernetes.removeprefix(versions.ABOUT)]
     return "-".join([*version, saved_build.recipes(), processor.of_nodes()])
 
@@ -78,7 +97,8 @@ def _parse(text: str, kubernetes: str) -> BuildFile | InRegistry:
     name, marker, digits = text.partition("@sha256:")
     if marker and not re.fullmatch(_DIGITS, digits):
         raise InvalidSpec(
-            f"'sha256:{digits}' is not a digest", todo=["copy all 64 digits that `invoke build --save` printed"]
+            f"'sha256:{digits}' is not a digest",
+            todo=["copy all 64 digits that `invoke build --save` printed"],
         )
     digest = f"sha256:{digits.lower()}" if marker else ""
     if not name.startswith(SCHEME):
@@ -90,7 +110,10 @@ def _parse(text: str, kubernetes: str) -> BuildFile | InRegistry:
         return BuildFile(Path(name).expanduser() if name.startswith("~/") else Path(name), digest)
     address = name.removeprefix(SCHEME)
     if "@" in address:  # do not repeat what may be a password
-        raise InvalidSpec("an address has no @ other than that of @sha256:", todo=["to log in: docker login REGISTRY"])
+        raise InvalidSpec(
+            "an address has no @ other than that of @sha256:",
+            todo=["to log in: docker login REGISTRY"],
+        )
     # Owners and repositories on GitHub may have capitals, but their names in a registry must not.
     host, _, rest = address.partition("/")
     path, colon, tag = rest.partition(":")
@@ -98,6 +121,9 @@ def _parse(text: str, kubernetes: str) -> BuildFile | InRegistry:
         found = push.Reference.of(f"{host.lower()}/{path.lower()}{colon}{tag}")
     except InvalidSpec:
         found = None
-    if found is None or found.host != host.lower():  # a name without a registry would mean Docker Hub
-        raise InvalidSpec(f"'{name}' is not the address of an image in a registry", todo=[_REGISTRY])
+    # A name without a registry would mean Docker Hub.
+    if found is None or found.host != host.lower():
+        raise InvalidSpec(
+            f"'{name}' is not the address of an image in a registry", todo=[_REGISTRY]
+        )
     return InRegistry(f"{found.host}/{found.path}", tag or usual_tag(kubernetes), digest)

@@ -26,7 +26,8 @@ from kubedrill.system import paths
 AT_FIRST_USE = ("kwok", "metallb", "metrics-server", "porcupine", "registry")
 # Label of the image that Docker pushes. Only a killed push leaves such an image.
 LABEL = "kubedrill.saved-build"
-# A snapshot marks replaced directories with trusted.* attributes, and only this capability reads or writes them.
+# A snapshot marks replaced directories with trusted.* attributes, and only this capability reads or
+# writes them.
 TRUSTED_ATTRIBUTES: Mapping[str, Any] = {"cap_add": ["SYS_ADMIN"]}
 # SELinux labels belong to one machine.
 TAR = (
@@ -34,8 +35,9 @@ TAR = (
     "--xattrs-include=security.capability"
 )
 _LOGIN_IN_URL = r'://[^/@" ]+@'
-# The node's files are taken from a container, so that the image's history and environment stay behind: they may name
-# a proxy with its password. Docker mounts the three files in /etc, with this machine's names in them.
+# The node's files are taken from a container, so that the image's history and environment stay
+# behind: they may name a proxy with its password. Docker mounts the three files in /etc, with this
+# machine's names in them.
 # images/base.sh says why /proc and /sys are left out whole.
 _PACK_NODE = f"""
 set -euo pipefail
@@ -47,7 +49,7 @@ mkdir /packed
 {TAR} --create --directory / --one-file-system --anchored --exclude ./packed --exclude ./.dockerenv \\
     --exclude ./etc/hosts --exclude ./etc/hostname --exclude ./etc/resolv.conf --exclude './*sbin/docker-init' \\
     --exclude './dev/*' --exclude ./proc --exclude ./sys . | gzip -3 >/packed/tar
-"""
+"""  # noqa: E501
 _PACK_STORE = f"""
 set -euo pipefail
 if grep -rlE '{_LOGIN_IN_URL}' /store/certs.d 2>/dev/null; then
@@ -66,7 +68,8 @@ def require_free(docker: Docker, target: BuildFile | InRegistry, *, overwrite: b
         return
     if docker.has_image(target.image()) and LABEL not in docker.image_labels(target.image()):
         raise KubedrillError(
-            f"Docker has another image named {target.image()}; nothing was changed", todo=["give another tag"]
+            f"Docker has another image named {target.image()}; nothing was changed",
+            todo=["give another tag"],
         )
     try:
         docker.digest_in_registry(target.image())
@@ -77,7 +80,12 @@ def require_free(docker: Docker, target: BuildFile | InRegistry, *, overwrite: b
 
 
 def save(
-    docker: Docker, built: build.Built, target: BuildFile | InRegistry, say: Callable[[str], None], *, overwrite: bool
+    docker: Docker,
+    built: build.Built,
+    target: BuildFile | InRegistry,
+    say: Callable[[str], None],
+    *,
+    overwrite: bool,
 ) -> tuple[str, saved_build.Description]:
     """Save a build with the programs that are compiled already.
 
@@ -87,7 +95,10 @@ def save(
     with cache.workplace(paths.cache()) as directory:
         description = _pack(docker, built, directory)
         if isinstance(target, BuildFile):
-            with new_file.written(target.path, overwrite=overwrite) as file, file.open("w+b") as sink:
+            with (
+                new_file.written(target.path, overwrite=overwrite) as file,
+                file.open("w+b") as sink,
+            ):
                 saved_build.write(description, directory, sink)
                 sink.seek(0)
                 digest = saved_build.sha256(sink)
@@ -113,7 +124,9 @@ def _pack(docker: Docker, built: build.Built, directory: Path) -> saved_build.De
             todo=["build from a mirror whose address contains no login"],
         )
     mounted = {**TRUSTED_ATTRIBUTES, "binds": [f"{built.store.volume}:/store:ro"]}
-    _pack_in_container(docker, built.node_image, _PACK_STORE, mounted, directory / saved_build.STORE)
+    _pack_in_container(
+        docker, built.node_image, _PACK_STORE, mounted, directory / saved_build.STORE
+    )
     _pack_in_container(docker, built.node_image, _PACK_NODE, {}, directory / saved_build.NODE)
     _pack_programs(programs, directory)
     with gzip.open(directory / saved_build.NODE) as layer:
@@ -128,9 +141,16 @@ def _pack(docker: Docker, built: build.Built, directory: Path) -> saved_build.De
         )
 
 
-def _pack_in_container(docker: Docker, image: str, script: str, host: Mapping[str, Any], into: Path) -> None:
+def _pack_in_container(
+    docker: Docker, image: str, script: str, host: Mapping[str, Any], into: Path
+) -> None:
     result, _ = docker.run_once(
-        image, ["bash", "-c", script], host=host, labels={BUILDER: "save"}, fetch="/packed/tar", into=into
+        image,
+        ["bash", "-c", script],
+        host=host,
+        labels={BUILDER: "save"},
+        fetch="/packed/tar",
+        into=into,
     )
     if result.status != 0:
         raise BuildFailed(
@@ -153,7 +173,11 @@ def _compiled() -> dict[str, Path]:
 
 
 def _pack_programs(programs: Mapping[str, Path], directory: Path) -> None:
-    files = {f"{name}/{file.name}": file for name, place in programs.items() for file in sorted(place.iterdir())}
+    files = {
+        f"{name}/{file.name}": file
+        for name, place in programs.items()
+        for file in sorted(place.iterdir())
+    }
     if metallb.COMPONENT in programs:
         (directory / metallb.MANIFEST).write_text(metallb.published_manifest())
         files[f"{metallb.COMPONENT}/{metallb.MANIFEST}"] = directory / metallb.MANIFEST

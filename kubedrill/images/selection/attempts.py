@@ -30,7 +30,10 @@ _T = TypeVar("_T")
 
 
 def compiling_minutes() -> int:
-    """Return about how long it takes to compile a Kubernetes version. The speed of the cores is not known."""
+    """Return about how long it takes to compile a Kubernetes version.
+
+    The speed of the cores is not known.
+    """
     return max(1, round(_COMPILING / facts.cores()))
 
 
@@ -78,7 +81,9 @@ class Attempts:
         )
 
     def _builders(self, choice: SourceChoice) -> Iterator[Builder]:
-        """Yield the builders of a choice that may still succeed: a finished one, then base by base."""
+        """Yield the builders of a choice that may still succeed: a finished one,
+        then base by base.
+        """
         finished = self._sources.finished(choice)
         if finished and self._may_succeed(finished):
             yield finished
@@ -107,10 +112,14 @@ class Attempts:
         self._last = builder, error
         self._failed.update(builder.failed)
         if not builder.failed:  # the parts do not work together, and any of them may be the cause
-            self._tried.update(other.parts for other in self._sources.builders(choice, builder.suite))
+            self._tried.update(
+                other.parts for other in self._sources.builders(choice, builder.suite)
+            )
 
     def _announce(self, choice: SourceChoice, builder: Builder) -> None:
-        """Say what nodes are made from and why, and how they differ from the usual ones of that source."""
+        """Say what nodes are made from and why,
+        and how they differ from the usual ones of that source.
+        """
         usual = sources.usual(choice.name, choice.kubernetes, builder.suite)
         what = _described(choice, builder, usual)
         if self._last:
@@ -124,15 +133,24 @@ class Attempts:
             self._say(line)
         if choice.name == sources.MODULES and choice.why != BUILT and builder.parts == usual:
             minutes = compiling_minutes()
-            self._say(f"the first time, compiling Kubernetes {choice.kubernetes} takes about {minutes} min")
+            self._say(
+                f"the first time, compiling Kubernetes {choice.kubernetes} takes about "
+                f"{minutes} min"
+            )
 
     def _reason(self, choice: SourceChoice) -> str:
-        """Return why a source is the first choice. If a suspect was passed over, say how to take it."""
+        """Return why a source is the first choice.
+
+        If a suspect was passed over, say how to take it.
+        """
         if choice.why in (BUILT, "as requested") or self._sources.is_suspect(choice):
             return choice.why
         for name in sources.NAMES[: sources.NAMES.index(choice.name)]:
             if any(suspect == name for suspect, _ in self._sources.suspects.sources):
-                return f"the first cluster from {name} did not come up; to try it again, add --source {name}"
+                return (
+                    f"the first cluster from {name} did not come up; "
+                    f"to try it again, add --source {name}"
+                )
         return choice.why
 
 

@@ -1,4 +1,6 @@
-"""List the operating systems that nodes can be made from, in the order in which a build tries them."""
+"""List the operating systems that nodes can be made from,
+in the order in which a build tries them.
+"""
 
 from __future__ import annotations
 

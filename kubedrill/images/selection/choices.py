@@ -49,7 +49,9 @@ def require_known_source(source: str) -> None:
         )
 
 
-def choose(source: str, reachable: bool, built: Collection[str], *, ready_made: bool = False) -> SourceChoice:
+def choose(
+    source: str, reachable: bool, built: Collection[str], *, ready_made: bool = False
+) -> SourceChoice:
     """Choose the source that nodes are made from.
 
     Args:
@@ -83,7 +85,10 @@ class AvailableSources:
     suspects: Suspects = field(default_factory=Suspects)
 
     def choices(self, wanted: str, source: str, prefer: str = "") -> Iterator[SourceChoice]:
-        """Yield the sources that have a version, the quickest first. Each is asked when its turn comes."""
+        """Yield the sources that have a version, the quickest first.
+
+        Each is asked when its turn comes.
+        """
         postponed = []
         for choice in self._choices(wanted, source, prefer):
             if choice.why != BUILT and self.is_suspect(choice):
@@ -103,7 +108,9 @@ class AvailableSources:
         names = [name for name in sources.NAMES if source in (AUTO, name)]
         candidates = []
         for name in names:
-            candidates += [SourceChoice(name, BUILT, versions.parse(version)) for version in fitting]
+            candidates += [
+                SourceChoice(name, BUILT, versions.parse(version)) for version in fitting
+            ]
         # These two follow the source, so that compiling another version does not change them.
         if wanted not in (DEFAULT, PREVIOUS):
             candidates.sort(key=lambda choice: versions.number(choice.version()), reverse=True)
@@ -143,7 +150,9 @@ class AvailableSources:
             yield from self._choices(versions.minor_of(wanted), source)
             if versions.is_untested(wanted):
                 nearest = versions.newest_minor()
-                self.say(f"{versions.minor_of(wanted)} is not available here: {nearest} replaces it")
+                self.say(
+                    f"{versions.minor_of(wanted)} is not available here: {nearest} replaces it"
+                )
                 yield from self._choices(nearest, source)
             return
         if source == AUTO and prefer in sources.NAMES:
@@ -170,7 +179,9 @@ class AvailableSources:
                 yield replace(choice, why="as the cluster's nodes")
 
     def _is_outdated(self, wanted: str, found: SourceChoice) -> bool:
-        """Return whether an official build is out of support, and the sites have a better one for that word."""
+        """Return whether an official build is out of support,
+        and the sites have a better one for that word.
+        """
         if wanted not in (DEFAULT, PREVIOUS) or found.name != PACKAGES:
             return False
         if not versions.support_ended(found.version()):
@@ -187,7 +198,10 @@ def _with_versions(choice: SourceChoice, found: Collection[str | None]) -> Itera
 
 
 def _is_ready(builder: Builder) -> bool:
-    """Return whether a list is built. One without the compiled parts counts only while Go is missing."""
+    """Return whether a list is built.
+
+    One without the compiled parts counts only while Go is missing.
+    """
     if not builder.ready():
         return False
     return sources.is_complete(builder.parts) or not go_toolchain.is_at_hand()

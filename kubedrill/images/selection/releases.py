@@ -1,7 +1,7 @@
 """Find out which Kubernetes versions a source has. choices.py decides which source is asked.
 
-`wanted` is a version in any form that versions.py names. Functions return '1.34.3', or '1.37' if images/components
-names its patch version. They return None if the source lacks the version.
+`wanted` is a version in any form that versions.py names. Functions return '1.34.3', or '1.37' if
+images/components names its patch version. They return None if the source lacks the version.
 """
 
 from __future__ import annotations
@@ -27,7 +27,8 @@ def of_packages(wanted: str) -> str | None:
 
 
 def default_of_packages() -> str | None:
-    """Return the newest release that the official sites have of the minor versions in images/components.
+    """Return the newest release that the official sites have of the minor versions in
+    images/components.
 
     A mirror may have only some of them, or none.
     """
@@ -46,7 +47,10 @@ def previous_of_packages() -> str | None:
 
 
 def of_conda_forge(wanted: str, *, ask: bool = True) -> str | None:
-    """Return the version that conda-forge has. `ask` as for `ready_made`; a pinned version needs no request."""
+    """Return the version that conda-forge has.
+
+    `ask` as for `ready_made`; a pinned version needs no request.
+    """
     if wanted == DEFAULT:
         return _last(version for version in ready_made(ask=ask) if versions.fits(DEFAULT, version))
     if wanted == PREVIOUS:
@@ -54,7 +58,9 @@ def of_conda_forge(wanted: str, *, ask: bool = True) -> str | None:
         before = set(map(versions.minor_before, listed))
         usable = [version for version in listed if versions.minor_of(version) in before]
         return _last(version for version in usable if versions.fits(PREVIOUS, version))
-    return wanted if wanted in conda_forge.pinned_releases() else newest(wanted, ready_made(ask=ask))
+    return (
+        wanted if wanted in conda_forge.pinned_releases() else newest(wanted, ready_made(ask=ask))
+    )
 
 
 def all_of_conda_forge(wanted: str) -> list[str]:
@@ -75,7 +81,10 @@ def ready_made(*, ask: bool = True) -> list[str]:
 
 
 def of_modules(wanted: str) -> str | None:
-    """Return the version that can be compiled from Go modules. An exact version may turn out to be missing."""
+    """Return the version that can be compiled from Go modules.
+
+    An exact version may turn out to be missing.
+    """
     if wanted == DEFAULT:
         return versions.newest_minor()
     if wanted == PREVIOUS:
@@ -94,7 +103,10 @@ def can_compile(wanted: str) -> bool:
 
 
 def has_next(kubernetes: str) -> bool:
-    """Return whether a source is known to have the next minor version. Nothing outside this host is asked."""
+    """Return whether a source is known to have the next minor version.
+
+    Nothing outside this host is asked.
+    """
     following = versions.next_minor(versions.minor_of(f"{kubernetes}.0"))
     exact = (versions.FIXED[DEFAULT], *ready_made(ask=False))
     return following in (*versions.kubernetes_minors(), *map(versions.minor_of, exact))

@@ -16,11 +16,13 @@ from kubedrill.images.prebuilt import conda_forge, official_downloads, pinned
 
 PACKAGES, CONDA_FORGE, MODULES = "packages", "conda-forge", "modules"
 _CONDA = parts.CONDA_FORGE
-# Stands for COMPILED from this component, which every kubeadm before 1.36 can start, as it can Debian's.
+# Stands for COMPILED from this component, which every kubeadm before 1.36 can start, as it can
+# Debian's.
 _OLD_ETCD = "etcd-3.5"
 # The order in which `auto` tries the sources, and that of the columns below.
 NAMES = (PACKAGES, CONDA_FORGE, MODULES)
-# If a part is not available from its first origin, the next one replaces it. Parts are compiled in this order.
+# If a part is not available from its first origin, the next one replaces it. Parts are compiled in
+# this order.
 _TABLE: Mapping[str, tuple[tuple[str, ...], ...]] = {
     parts.BASE: ((DISTRIBUTION,), (DISTRIBUTION,), (DISTRIBUTION,)),
     parts.KUBERNETES: ((OFFICIAL,), (_CONDA,), (COMPILED,)),
@@ -48,13 +50,18 @@ _LOSSES = {
 
 
 def lists(source: str, kubernetes: str, suite: rootfs.Suite) -> Iterator[Parts]:
-    """Yield the lists of parts that a source can give, the best first. Needs neither Go nor the network.
+    """Yield the lists of parts that a source can give, the best first.
+
+    Needs neither Go nor the network.
 
     The official sites alone give a cluster, too: their last lists lack all that is compiled.
     """
     version = versions.kubernetes_version(kubernetes).removeprefix("v")
     column = NAMES.index(source)
-    options = [[_part(name, origin, version, suite) for origin in row[column]] for name, row in _TABLE.items()]
+    options = [
+        [_part(name, origin, version, suite) for origin in row[column]]
+        for name, row in _TABLE.items()
+    ]
     for listed in itertools.product(*options):
         etcd = parts.find(listed, parts.ETCD)
         if etcd and (not etcd.version or versions.etcd_serves(etcd.version, version)):
@@ -77,19 +84,24 @@ def is_complete(listed: Parts) -> bool:
 def losses(listed: Parts) -> list[str]:
     """Return a line for each thing that a cluster of these parts cannot do."""
     return [
-        f"nodes lack {name}: {loss}" if not origin else f"nodes have the {name} of their distribution: {loss}"
+        f"nodes lack {name}: {loss}"
+        if not origin
+        else f"nodes have the {name} of their distribution: {loss}"
         for name, loss in _LOSSES.items()
         if (origin := parts.origin(listed, name)) in ("", DISTRIBUTION)
     ]
 
 
 def in_box(listed: Parts, suite: rootfs.Suite) -> Parts:
-    """Return the parts of VMs: those of the image store, with the base and the container runtime of the Vagrant box."""
+    """Return the parts of VMs: those of the image store,
+    with the base and the container runtime of the Vagrant box.
+    """
     origins = {parts.BASE: DISTRIBUTION, parts.RUNC: DISTRIBUTION}
     origins |= dict.fromkeys((parts.CONTAINERD, parts.CRI_TOOLS, parts.CNI), COMPILED)
     kept = (part for part in listed if part.name != parts.PROXY)
     return tuple(
-        _part(origin.name, origins[origin.name], "", suite) if origin.name in origins else origin for origin in kept
+        _part(origin.name, origins[origin.name], "", suite) if origin.name in origins else origin
+        for origin in kept
     )
 
 
@@ -97,7 +109,11 @@ def component(part: NodePart) -> str:
     """Return the name by which `components` compiles a part."""
     if part.name == parts.ETCD and part.version.startswith("3.5."):
         return _OLD_ETCD
-    return f"{versions.PREFIX}{versions.parse(part.version)}" if part.name == parts.KUBERNETES else part.name
+    return (
+        f"{versions.PREFIX}{versions.parse(part.version)}"
+        if part.name == parts.KUBERNETES
+        else part.name
+    )
 
 
 def _part(name: str, origin: str, kubernetes: str, suite: rootfs.Suite) -> NodePart:
@@ -118,13 +134,20 @@ def _part(name: str, origin: str, kubernetes: str, suite: rootfs.Suite) -> NodeP
 
 
 def _compiled(name: str, kubernetes: str) -> NodePart:
-    """Return a compiled part. Its digest covers the sources and not Go's release, so a build is found without Go."""
+    """Return a compiled part.
+
+    Its digest covers the sources and not Go's release, so a build is found without Go.
+    """
     if name == parts.KUBERNETES:
         inputs = kubernetes_modules.key(versions.parse(kubernetes))
-        return NodePart(name, kubernetes, COMPILED, digest.content_address(inputs, *processor.mark()))
+        return NodePart(
+            name, kubernetes, COMPILED, digest.content_address(inputs, *processor.mark())
+        )
     found = components.load(name)
     address = digest.content_address(digest.of_tree(found.folder), *processor.mark())
-    return NodePart(name, found.version.removeprefix("v"), COMPILED, address, tuple(sorted(found.changed)))
+    return NodePart(
+        name, found.version.removeprefix("v"), COMPILED, address, tuple(sorted(found.changed))
+    )
 
 
 def _official(name: str, kubernetes: str) -> NodePart:

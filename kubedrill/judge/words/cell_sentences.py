@@ -21,7 +21,12 @@ VERIFY, COMPLETES = "--verify", "the event ends"
 # What the kinds of rows saw that send no real request.
 SHALLOW = {"health": "a health check", "connection": "a connection", "pods": "its pods"}
 _LIMITS = LIMITS | {DOWNTIME: "no outage over {:g} s", LATENCY: "p99 of at most {:g} ms"}
-_BRIEF = {DOWNTIME: "{:g} s", FAILURES: "{:g} %", LATENCY: "p99 of {:g} ms", RECOVERY_TIME: "recovery in {:g} s"}
+_BRIEF = {
+    DOWNTIME: "{:g} s",
+    FAILURES: "{:g} %",
+    LATENCY: "p99 of {:g} ms",
+    RECOVERY_TIME: "recovery in {:g} s",
+}
 
 
 def verdict(run: Run) -> str:
@@ -31,7 +36,9 @@ def verdict(run: Run) -> str:
     if run.verdict == "inconclusive":
         return _undecided(run.cells)
     left_out = f"left out: {', '.join(run.left_out)}" if run.left_out else ""
-    rows = dict.fromkeys(f"{cell.service} (only {SHALLOW[cell.kind]})" for cell in run.cells if cell.kind in SHALLOW)
+    rows = dict.fromkeys(
+        f"{cell.service} (only {SHALLOW[cell.kind]})" for cell in run.cells if cell.kind in SHALLOW
+    )
     shallow = f"not tested with real requests: {', '.join(rows)}" if rows else ""
     return "; ".join(filter(None, [_passed(run.cells), shallow, left_out]))
 
@@ -127,12 +134,20 @@ def _harm(cell: Cell) -> str:
     if cell.missed == (CONTROLLER,):
         return f"{during}, {cell.notes[0]}"
     if cell.kind == CHECK:
-        what = f"after {cell.event}," if cell.service == VERIFY else f"the {cell.event} did not complete:"
+        what = (
+            f"after {cell.event},"
+            if cell.service == VERIFY
+            else f"the {cell.event} did not complete:"
+        )
         if cell.problem == "harmed":
             what = f"after the {cell.event},"
         return f"{what} {cell.notes[0].splitlines()[0] if cell.notes else cell.service}"
     if cell.missed == (CONTAINERS,):
-        how = "was killed at the end of its grace period" if failures.KILLED in cell.failures else "crashed"
+        how = (
+            "was killed at the end of its grace period"
+            if failures.KILLED in cell.failures
+            else "crashed"
+        )
         return f"a container of {cell.service} {how} {during}"
     if cell.missed == (LATENCY,):
         p99 = "unknown" if cell.p99 is None else f"{cell.p99 * 1000:.0f} ms"
@@ -140,10 +155,13 @@ def _harm(cell: Cell) -> str:
     if cell.missed == (RECOVERY,):
         return f"{cell.service} went on losing requests {during}"
     unrecovered = "" if cell.has_recovered else ", and did not recover"
-    if unrecovered and cell.state == "no limit":  # a drill undoes its faults, and the figure ends there
+    # A drill undoes its faults, and the figure ends there.
+    if unrecovered and cell.state == "no limit":
         unrecovered += " before the undo"
     if main_limit(cell) == RECOVERY_TIME:
-        return f"{cell.service} kept failing for {seconds(cell.recovery or 0)} {during}{unrecovered}"
+        return (
+            f"{cell.service} kept failing for {seconds(cell.recovery or 0)} {during}{unrecovered}"
+        )
     if outage(cell):
         return f"{cell.service} was down for {seconds(cell.downtime)} {during}{unrecovered}"
     return f"{cell.service} lost {cell.failed} of {cell.requests} requests {during}"
@@ -174,7 +192,11 @@ def describe_briefly(kind: str, limit: float) -> str:
     """Return a limit on requests in few words: '5 s'."""
     if kind == RECOVERY:
         return f"until {limit:g} s after the node is NotReady"
-    return "0 s" if kind == FAILURES and not limit else _BRIEF[kind].format(1000 * limit if kind == LATENCY else limit)
+    return (
+        "0 s"
+        if kind == FAILURES and not limit
+        else _BRIEF[kind].format(1000 * limit if kind == LATENCY else limit)
+    )
 
 
 def describe_limits(limits: Mapping[str, float]) -> str:
@@ -183,5 +205,9 @@ def describe_limits(limits: Mapping[str, float]) -> str:
     for kind, limit in limits.items():
         text = "no container is killed or crashes" if kind == CONTAINERS else _LIMITS[kind]
         is_strict = kind in (DOWNTIME, FAILURES) and not limit
-        words.append("no failed request" if is_strict else text.format(1000 * limit if kind == LATENCY else limit))
+        words.append(
+            "no failed request"
+            if is_strict
+            else text.format(1000 * limit if kind == LATENCY else limit)
+        )
     return ", and ".join(words)

@@ -32,7 +32,9 @@ _REOPEN = "open a watch again after every end or error"
 _FOR_ANY_CLIENT = {
     Symptom.SILENT: f"give each request a timeout in the client or HTTP/2 pings, and {_REOPEN}",
     Symptom.GAVE_UP: f"{_REOPEN}, without a limit on the tries",
-    Symptom.LOOPS: "list again after 410 Gone: its new watches end at once, as their revision is old",
+    Symptom.LOOPS: (
+        "list again after 410 Gone: its new watches end at once, as their revision is old"
+    ),
     Symptom.NO_POLL: "give each request a timeout in the client, and go on after every error",
     Symptom.NO_SUCCESSOR: "run two pods, and let the new leader open all watches",
 }
@@ -40,10 +42,13 @@ _KOPF = "set settings.watching.client_timeout = 60 and settings.networking.reque
 # By a pattern of the user agent.
 _FOR_LIBRARIES = {
     Symptom.SILENT: {
-        r"kopf/(0\.|1\.([0-9]|[1-3][0-9]|4[0-3])\.)": f"upgrade kopf to 1.44.0 or later, or {_KOPF}",
+        r"kopf/(0\.|1\.([0-9]|[1-3][0-9]|4[0-3])\.)": (
+            f"upgrade kopf to 1.44.0 or later, or {_KOPF}"
+        ),
         r"kopf/": _KOPF,
         r"OpenAPI-Generator/.*/python": (
-            "pass _request_timeout=60 to Watch.stream and to every other call, and open the watch again in a loop"
+            "pass _request_timeout=60 to Watch.stream and to every other call, "
+            "and open the watch again in a loop"
         ),
         r"fabric8-kubernetes-client": (
             "add the dependency io.fabric8:kubernetes-httpclient-okhttp, which checks its pings"

@@ -6,7 +6,16 @@ import math
 from collections.abc import Mapping
 from typing import Any
 
-from kubedrill.judge.limits import DOWNTIME, FAILURES, LATENCY, NEVER, RECOVERY, RECOVERY_TIME, Doubt, LimitResult
+from kubedrill.judge.limits import (
+    DOWNTIME,
+    FAILURES,
+    LATENCY,
+    NEVER,
+    RECOVERY,
+    RECOVERY_TIME,
+    Doubt,
+    LimitResult,
+)
 from kubedrill.judge.measurement import to_stored
 from kubedrill.results.run import ProbeInfo, Requirement
 
@@ -31,8 +40,13 @@ DOUBTS = {
 }
 
 
-def as_requirement(result: LimitResult, probe: ProbeInfo, when: str, more: Mapping[str, Any]) -> Requirement:
-    """Return the result of a limit as a report lists it. `when` names its window, and `more` extends its rule."""
+def as_requirement(
+    result: LimitResult, probe: ProbeInfo, when: str, more: Mapping[str, Any]
+) -> Requirement:
+    """Return the result of a limit as a report lists it.
+
+    `when` names its window, and `more` extends its rule.
+    """
     limit = result.limit
     if limit.window and not when:
         when = f"from {limit.window[0]:.0f} s to {limit.window[1]:.0f} s of the run"
@@ -56,9 +70,13 @@ def as_requirement(result: LimitResult, probe: ProbeInfo, when: str, more: Mappi
         found["explanation"] = result.explanation
     if result.excuse and result.excuse.overload:
         found["overload"] = result.excuse.overload
-    text = f"{probe.title}: {_describe_limit(limit.kind, limit.at_most)}{f' ({when})' if when else ''}"
+    text = (
+        f"{probe.title}: {_describe_limit(limit.kind, limit.at_most)}{f' ({when})' if when else ''}"
+    )
     is_met, excuse = result.state == "met", _explain_doubt(result)
-    return Requirement(text, _describe_figure(result), is_met, rule, result.cause, excuse, found=found)
+    return Requirement(
+        text, _describe_figure(result), is_met, rule, result.cause, excuse, found=found
+    )
 
 
 def milliseconds(seconds: float) -> str:
@@ -79,12 +97,19 @@ def _describe_figure(result: LimitResult) -> str:
     if kind == FAILURES:
         return f"{result.failed} of {result.sent} ({measured:.1f} %)"
     if kind == LATENCY:
-        p99 = f"unknown, since {result.failed} failed," if measured == math.inf else milliseconds(measured)
+        p99 = (
+            f"unknown, since {result.failed} failed,"
+            if measured == math.inf
+            else milliseconds(measured)
+        )
         return f"p99 {p99} of {result.sent} requests"
     if result.doubt is Doubt.FEW:
         return "unknown"
     if kind == DOWNTIME:
-        return f"longest outage {measured:.2f} s{_describe_bound(result) if result.limit.at_most else ''}"
+        return (
+            f"longest outage {measured:.2f} "
+            f"s{_describe_bound(result) if result.limit.at_most else ''}"
+        )
     if kind == RECOVERY:
         return "requests went on failing" if measured else "requests succeeded again"
     failed = f"{result.failed} of {result.sent} requests failed"
@@ -107,5 +132,8 @@ def _explain_doubt(result: LimitResult) -> str:
     if result.doubt is Doubt.CLOSE and result.limit.kind not in (FAILURES, LATENCY):
         what = "outage" if result.limit.kind == DOWNTIME else "recovery"
         late = f", since requests were {result.unseen:.2f} s late" if result.unseen else ""
-        return f"the {what} may have lasted from {result.figure.at_least:.2f} to {result.figure.at_most:.2f} s{late}"
+        return (
+            f"the {what} may have lasted from {result.figure.at_least:.2f} to "
+            f"{result.figure.at_most:.2f} s{late}"
+        )
     return DOUBTS[result.doubt].format(result.unseen) if result.doubt else ""

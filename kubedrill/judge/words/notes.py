@@ -31,9 +31,13 @@ def add_notes(run: Run, more: Sequence[str]) -> Run:
 
 
 def noted(run: Run) -> Run:
-    """Return a run, whose reason must be bare, with its notes and with a new one on failed requests."""
+    """Return a run, whose reason must be bare,
+    with its notes and with a new one on failed requests.
+    """
     note = _describe_failed_requests(run)
-    return _compose(replace(run, failed_requests=note), run.reason, [*_other_notes(run), *filter(None, [note])])
+    return _compose(
+        replace(run, failed_requests=note), run.reason, [*_other_notes(run), *filter(None, [note])]
+    )
 
 
 def drop_failed_requests(run: Run) -> Run:
@@ -46,11 +50,18 @@ def _other_notes(run: Run) -> list[str]:
 
 
 def _compose(run: Run, reason: str, notes: Sequence[str]) -> Run:
-    return replace(run, reason="; ".join([reason, *notes]), bare_reason=reason if notes else "", notes=tuple(notes))
+    return replace(
+        run,
+        reason="; ".join([reason, *notes]),
+        bare_reason=reason if notes else "",
+        notes=tuple(notes),
+    )
 
 
 def _describe_failed_requests(run: Run) -> str:
-    """Name the user's services and the probes with a limit, if they failed and the reason omits them."""
+    """Name the user's services and the probes with a limit,
+    if they failed and the reason omits them.
+    """
     titles = {probe.name: probe.title for probe in run.lanes if probe.name.startswith(OWN)}
     limited = {requirement.rule.get("lane") for requirement in run.requirements}
     parts = []

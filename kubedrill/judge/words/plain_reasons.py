@@ -1,4 +1,7 @@
-"""Reword why a run broke off, so that a state that was only awaited does not read as a fact. Pure."""
+"""Reword why a run broke off, so that a state that was only awaited does not read as a fact.
+
+Pure.
+"""
 
 from __future__ import annotations
 

@@ -17,11 +17,23 @@ from kubedrill.results.old_requirements import read_doubt, read_found
 from kubedrill.results.run import OWN, Gap, ProbeFigures, Recovery, Requirement, Run
 from kubedrill.terminal.console import several
 
-_PLURAL = ("api-read", "api-read-kept", "api-write", "watch", "pod-api", "pod-watch", "pod-watch-plain")
+_PLURAL = (
+    "api-read",
+    "api-read-kept",
+    "api-write",
+    "watch",
+    "pod-api",
+    "pod-watch",
+    "pod-watch-plain",
+)
 # Parts of a run whose names can follow a verb as they are.
 _ADVERBIAL = ("while ", "from ", "before ", "after ", "once ", "during ", "until ", "when ")
 _PAST = {"is": "was", "are": "were", "has": "had"}
-_ALLOWED = {"failures": "{:g} % failed", "latency": "p99 of {:g} ms", RECOVERY_TIME: "recovery {:g} s"}
+_ALLOWED = {
+    "failures": "{:g} % failed",
+    "latency": "p99 of {:g} ms",
+    RECOVERY_TIME: "recovery {:g} s",
+}
 # Failures went on for much longer than the longest outage beyond this factor, plus these seconds.
 _FACTOR, _MARGIN = 2, 3
 # A few failed requests are no lasting failure, however far apart they are.
@@ -45,7 +57,10 @@ def subject(run: Run, probe: str) -> str:
 
 
 def shorten_nodes(run: Run, text: str) -> str:
-    """Return a text in which nodes lack the name of their cluster. A command at its end stays as it is."""
+    """Return a text in which nodes lack the name of their cluster.
+
+    A command at its end stays as it is.
+    """
     cluster = run.cluster.get("name")
     if not isinstance(cluster, str):
         return text
@@ -98,7 +113,11 @@ def find_figures(run: Run, item: Requirement) -> ProbeFigures | None:
 def list_outages(run: Run, item: Requirement) -> list[Gap]:
     """Return the outages in the part of a run for which a requirement holds."""
     figures = find_figures(run, item)
-    return [gap for gap in outages.counted(figures, item.rule.get("between")) if gap.bad] if figures else []
+    return (
+        [gap for gap in outages.counted(figures, item.rule.get("between")) if gap.bad]
+        if figures
+        else []
+    )
 
 
 def outage(run: Run, item: Requirement) -> float:
@@ -120,14 +139,19 @@ def in_past(text: str) -> str:
 def allowed(item: Requirement) -> str:
     """Return the limit of a requirement on a probe: '3 s'."""
     limit = item.rule.get("at_most", 0)
-    return _ALLOWED.get(item.kind, "{:g} s").format(1000 * limit if item.kind == "latency" else limit)
+    return _ALLOWED.get(item.kind, "{:g} s").format(
+        1000 * limit if item.kind == "latency" else limit
+    )
 
 
 def _downtime(run: Run, item: Requirement, figures: ProbeFigures) -> tuple[str, str]:
     """Return a sentence on the longest outage, and the failed requests that can follow it."""
     found, between = list_outages(run, item), item.rule.get("between")
     if not found:
-        return f"{_who_was(run, figures.lane)} never down{when(item)}", "" if between else f"; {_failed(figures)}"
+        return (
+            f"{_who_was(run, figures.lane)} never down{when(item)}",
+            "" if between else f"; {_failed(figures)}",
+        )
     longest = max(found, key=lambda gap: gap.measured)
     length = _length(figures, longest.start, longest.end, item.rule.get("at_most"))
     down = f"{_who_was(run, figures.lane)} {length}{when(item)} (allowed: {allowed(item)})"
@@ -156,7 +180,10 @@ def _recovery(run: Run, item: Requirement) -> tuple[str, str]:
         lone = ", apart from one lone timeout" if found["failed"] else ""
         return f"{who} needed no recovery{when(item)}{lone}", count
     failing = seconds(found["measured"], item.rule["at_most"])
-    return f"{who} {'recovered in' if item.ok else 'kept failing for'} {failing}{when(item)} {limit}", count
+    return (
+        f"{who} {'recovered in' if item.ok else 'kept failing for'} {failing}{when(item)} {limit}",
+        count,
+    )
 
 
 def _describe_open_end(run: Run, item: Requirement) -> str:
@@ -170,7 +197,11 @@ def _describe_open_end(run: Run, item: Requirement) -> str:
 def recoveries_in(figures: ProbeFigures, between: Sequence[float] | None) -> list[Recovery]:
     """Return the recoveries of a probe from the faults in a part of the run; None is all of it."""
     start, end = between or (-math.inf, math.inf)
-    return [recovery for recovery in figures.recoveries if recovery.after != "undo" and start <= recovery.start < end]
+    return [
+        recovery
+        for recovery in figures.recoveries
+        if recovery.after != "undo" and start <= recovery.start < end
+    ]
 
 
 def describe_recovery(figures: ProbeFigures, between: Sequence[float] | None = None) -> str:
@@ -180,17 +211,30 @@ def describe_recovery(figures: ProbeFigures, between: Sequence[float] | None = N
     if worst is None:
         return "" if figures.bad else "0 s"
     if worst.seconds is None:
-        later = [recovery for recovery in figures.recoveries if recovery.start >= worst.end and recovery.samples]
+        later = [
+            recovery
+            for recovery in figures.recoveries
+            if recovery.start >= worst.end and recovery.samples
+        ]
         # A few failures just before the end do not take a recovery back.
-        is_back = later and (later[0].seconds is not None or later[0].good_in_a_row >= recoveries.CALM)
+        is_back = later and (
+            later[0].seconds is not None or later[0].good_in_a_row >= recoveries.CALM
+        )
         if is_back:
             return _AFTER_UNDO
         return _describe_missing(later[0] if later else worst)
     words = seconds(worst.seconds) if worst.seconds else "0 s"
-    undo = recoveries.find_longest(recovery for recovery in figures.recoveries if recovery.after == "undo")
+    undo = recoveries.find_longest(
+        recovery for recovery in figures.recoveries if recovery.after == "undo"
+    )
     if not (worst.seconds or between) and undo and undo.seconds != 0:
-        words = f"undo: {_describe_missing(undo) if undo.seconds is None else seconds(undo.seconds)}"
-    if any(recoveries.as_measurement(recovery).at_most > worst.seconds + _IMPRECISE for recovery in found):
+        words = (
+            f"undo: {_describe_missing(undo) if undo.seconds is None else seconds(undo.seconds)}"
+        )
+    if any(
+        recoveries.as_measurement(recovery).at_most > worst.seconds + _IMPRECISE
+        for recovery in found
+    ):
         words += " or more"
     lone = sum(recovery.stray for recovery in found)
     return f"{words} + {several(lone, 'lone timeout')}" if lone else words
@@ -202,13 +246,20 @@ def _describe_missing(recovery: Recovery) -> str:
 
 
 def is_lasting(failed: int, failing: float, longest_outage: float) -> bool:
-    """Return whether requests failed for much longer than their longest outage. Times are seconds."""
+    """Return whether requests failed for much longer than their longest outage.
+
+    Times are seconds.
+    """
     return failed >= _MANY and failing > _FACTOR * longest_outage + _MARGIN
 
 
 def describe_lasting(found: Sequence[Recovery], longest_outage: float) -> str:
     """Return a clause on failures that went on for much longer than the longest outage, or ''."""
-    lasting = [item for item in found if is_lasting(item.failed - item.stray, item.lasted - item.first, longest_outage)]
+    lasting = [
+        item
+        for item in found
+        if is_lasting(item.failed - item.stray, item.lasted - item.first, longest_outage)
+    ]
     worst = recoveries.find_longest(lasting)
     if worst is None:
         return ""
@@ -225,7 +276,9 @@ def without_limit(run: Run, figures: ProbeFigures) -> str:
 
 
 def describe_longest(run: Run, figures: ProbeFigures, remark: str = "") -> str:
-    """Return the longest outage of a probe, a remark on it, and whether its failures went on for longer."""
+    """Return the longest outage of a probe, a remark on it,
+    and whether its failures went on for longer.
+    """
     start, end = max(figures.windows, key=lambda window: window[1] - window[0], default=(0, 0))
     lasting = describe_lasting(recoveries_in(figures, None), figures.longest)
     return f"{_who_was(run, figures.lane)} {_length(figures, start, end)}{remark}{lasting}"
@@ -266,16 +319,27 @@ def _of_values(run: Run, item: Requirement, found: Mapping[str, Any]) -> str:
         took = f"it took {seconds(found['measured'], found['limit'])} until {in_past(what)}"
         return f"{occasion}{colon}{took} (allowed: {found['limit']:g} s)"
     if item.kind == "writes" and found["lost"]:
-        return f"etcd lost {found['lost']:.0f} of {found['acknowledged']:.0f} acknowledged writes (allowed: 0)"
+        return (
+            f"etcd lost {found['lost']:.0f} of {found['acknowledged']:.0f} acknowledged writes "
+            "(allowed: 0)"
+        )
     if item.kind == SETTINGS and found["lost"]:
-        return f"the upgrade lost {several(len(found['lost']), 'setting')}: {'; '.join(found['lost'])}"
+        return (
+            f"the upgrade lost {several(len(found['lost']), 'setting')}: {'; '.join(found['lost'])}"
+        )
     if item.kind == flaws.FLAWS:
         return "; ".join(found["problems"])
     if item.kind == lost_agents.AGENTS and found["lost"]:
         return lost_agents.describe(found)
     if item.kind == "together" and item.proven:
-        together = f"{' and '.join(found['lanes'])} were down together for {found['measured']:.2f} s"
+        together = (
+            f"{' and '.join(found['lanes'])} were down together for {found['measured']:.2f} s"
+        )
         return f"{together} (allowed: one at a time)"
     if item.kind == "awake":
         return f"your machine {'; it '.join(found['sleeps'])}"
-    return f"no request ever succeeded for: {', '.join(found['titles'])}" if item.kind == "answered" else ""
+    return (
+        f"no request ever succeeded for: {', '.join(found['titles'])}"
+        if item.kind == "answered"
+        else ""
+    )

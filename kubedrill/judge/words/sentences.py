@@ -30,7 +30,9 @@ def verdict(run: Run) -> str:
 
 
 def _name_substitute(run: Run) -> str:
-    """Return the end of the verdict if the cluster had another version or plugin than the user's file or twin."""
+    """Return the end of the verdict if the cluster had another version or plugin than the
+    user's file or twin.
+    """
     imported = run.cluster.get("imported") or {}
     substitutes = []
     wanted = imported.get("kubernetes")
@@ -43,7 +45,9 @@ def _name_substitute(run: Run) -> str:
 
 
 def details(run: Run) -> list[str]:
-    """Return what the verdict's sentence leaves out: other missed requirements, evidence, advice."""
+    """Return what the verdict's sentence leaves out: other missed requirements, evidence,
+    advice.
+    """
     return _lines(run)[1:]
 
 
@@ -53,7 +57,10 @@ def list_unmet(run: Run) -> list[Requirement]:
 
 
 def _lines(run: Run) -> list[str]:
-    """Return the verdict's lines. If no limit on requests decides a failure, begin with what clients saw."""
+    """Return the verdict's lines.
+
+    If no limit on requests decides a failure, begin with what clients saw.
+    """
     first, *others = _list_reasons(run)
     if run.verdict != "failed" or run.cells or any(item.proven for item in list_unmet(run)):
         return [first, *others]
@@ -83,7 +90,9 @@ def _list_reasons(run: Run) -> list[str]:
         return _describe_missed(run, missed)
     reason = notes.bare(run)
     # The reason names what the run itself lacks.
-    others = [f"also: {requirement(run, item)}" for item in missed if item.kind not in (AWAKE, ANSWERED)]
+    others = [
+        f"also: {requirement(run, item)}" for item in missed if item.kind not in (AWAKE, ANSWERED)
+    ]
     if run.verdict == "inconclusive" and any(step.text == reason for step in run.steps):
         return [f"this precondition does not hold: {reason}", *others]  # of `Lab.assume_true`
     return [*plain_reasons.reworded(reason).splitlines(), *others] or ["no reason was recorded"]
@@ -99,7 +108,10 @@ def _describe_later_controllers(run: Run) -> list[str]:
 
 
 def _describe_missed(run: Run, missed: list[Requirement]) -> list[str]:
-    """Return a line for each requirement. A failover gets one for all its probes, and its causes."""
+    """Return a line for each requirement.
+
+    A failover gets one for all its probes, and its causes.
+    """
     lines: list[str] = []
     told = []
     for item in missed:
@@ -122,7 +134,10 @@ def _rank(run: Run, item: Requirement) -> tuple[bool, ...]:
 
 
 def _passed(run: Run) -> str:
-    """Name the user's Service, and give the drill's own answer. Else name the longest limited outage."""
+    """Name the user's Service, and give the drill's own answer.
+
+    Else name the longest limited outage.
+    """
     limits = [item for item in run.requirements if "lane" in item.rule]
     own = _describe_own(run, limits)
     if run.summary or own:
@@ -131,7 +146,11 @@ def _passed(run: Run) -> str:
         return _all_met(run)
     worst = _worst(run, limits)
     if not words.outage(run, worst) and len(run.requirements) > 1:
-        unharmed = f", and {subject(run, worst.rule['lane'])} lost no request" if worst.kind == "no-failure" else ""
+        unharmed = (
+            f", and {subject(run, worst.rule['lane'])} lost no request"
+            if worst.kind == "no-failure"
+            else ""
+        )
         return f"{_all_met(run)}{unharmed}"
     sentence = requirement(run, worst)
     if any(item.kind == "writes" and "restored" not in item.rule for item in run.requirements):

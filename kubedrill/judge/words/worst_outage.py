@@ -1,4 +1,7 @@
-"""Say the worst that clients saw in a drill that ended before it could judge their requests. Pure."""
+"""Say the worst that clients saw in a drill that ended before it could judge their requests.
+
+Pure.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +13,9 @@ _OF_CLIENTS = ("pod-service", "address", "pod-dns", "api-write", "api-read", "po
 
 
 def describe(run: Run) -> str:
-    """Return a clause on the longest failures, those of the user's Services first; '' if there were none."""
+    """Return a clause on the longest failures, those of the user's Services first;
+    '' if there were none.
+    """
     harmed = [figures for figures in run.figures if figures.windows]
     of_users = [figures for figures in harmed if words.is_users(run, figures.lane)]
     of_drill = [figures for figures in harmed if figures.lane in _OF_CLIENTS]

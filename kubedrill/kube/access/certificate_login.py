@@ -1,6 +1,7 @@
 """Log in with a client certificate alone, as on kubedrill's own clusters.
 
-`Credentials` can do that, too, but its library takes a fifth of the processor time of `invoke status` to import.
+`Credentials` can do that, too, but its library takes a fifth of the processor time of `invoke
+status` to import.
 """
 
 from __future__ import annotations
@@ -17,7 +18,10 @@ import yaml
 
 from kubedrill.host import tls as host_tls
 
-_CLUSTER, _USER = {"server", "certificate-authority-data"}, {"client-certificate-data", "client-key-data"}
+_CLUSTER, _USER = (
+    {"server", "certificate-authority-data"},
+    {"client-certificate-data", "client-key-data"},
+)
 # Connections that stay open: a bring-up has that many threads.
 _KEPT = 16
 
@@ -32,23 +36,33 @@ class CertificateLogin:
 
     @classmethod
     def of(cls, kubeconfig: str) -> CertificateLogin | None:
-        """Return None if the kubeconfig has anything else, or anything wrong: `Credentials` then says what."""
+        """Return None if the kubeconfig has anything else, or anything wrong:
+        `Credentials` then says what.
+        """
         try:
             config = yaml.load(kubeconfig, getattr(yaml, "CSafeLoader", yaml.SafeLoader))
-            (cluster,), (user,), (context,) = config["clusters"], config["users"], config["contexts"]
+            (cluster,), (user,), (context,) = (
+                config["clusters"],
+                config["users"],
+                config["contexts"],
+            )
             named = {"cluster": cluster["name"], "user": user["name"]}
             if (context["name"], context["context"]) != (config["current-context"], named):
                 return None
             cluster, user = cluster["cluster"], user["user"]
             name = cluster.pop("tls-server-name", None)
-            if (set(cluster), set(user)) != (_CLUSTER, _USER) or not cluster["server"].startswith("https://"):
+            if (set(cluster), set(user)) != (_CLUSTER, _USER) or not cluster["server"].startswith(
+                "https://"
+            ):
                 return None
             with tempfile.TemporaryDirectory() as private:  # ssl reads keys from files only
                 files = {key: Path(private, key) for key in (*_USER, "certificate-authority-data")}
                 for key, file in files.items():
                     file.write_bytes(base64.b64decode({**cluster, **user}[key]))
                 tls = host_tls.client(str(files["certificate-authority-data"]))
-                tls.load_cert_chain(files["client-certificate-data"], files["client-key-data"], password="")
+                tls.load_cert_chain(
+                    files["client-certificate-data"], files["client-key-data"], password=""
+                )
         except (yaml.YAMLError, OSError, LookupError, TypeError, ValueError, AttributeError):
             return None
         return cls(cluster["server"].rstrip("/"), tls, name)
@@ -65,4 +79,6 @@ class CertificateLogin:
         """Return connections to the API."""
         import urllib3
 
-        return urllib3.PoolManager(ssl_context=self.tls, server_hostname=self.server_name, maxsize=_KEPT)
+        return urllib3.PoolManager(
+            ssl_context=self.tls, server_hostname=self.server_name, maxsize=_KEPT
+        )

@@ -1,6 +1,7 @@
 """Log in to an API by every way that a kubeconfig can name. Only this module imports `kubernetes`.
 
-That library reads certificates, files, tokens and passwords, and runs login plugins. This module renews what ends.
+That library reads certificates, files, tokens and passwords, and runs login plugins. This module
+renews what ends.
 """
 
 from __future__ import annotations
@@ -28,7 +29,8 @@ from kubedrill.host import tls as host_tls
 _AHEAD = 60.0
 # A file with a token is read again after this many seconds, as client-go does.
 _FILE = 60.0
-# Seconds between two logins at least. An API that refuses every login must not start a plugin for each request.
+# Seconds between two logins at least. An API that refuses every login must not start a plugin for
+# each request.
 _PAUSE = 10.0
 _SEE = ["see whether kubectl can use it: kubectl auth whoami"]
 
@@ -44,8 +46,8 @@ class Credentials:
         kubeconfig: the text, not a path; its current context is used.
 
     Raises:
-        BrokenKubeconfig: an entry is missing or unusable. The message does not quote the kubeconfig, because that holds
-            keys.
+        BrokenKubeconfig: an entry is missing or unusable. The message does not quote the
+            kubeconfig, because that holds keys.
         KubedrillError: the login plugin failed.
     """
 
@@ -77,7 +79,9 @@ class Credentials:
             if self._headers is not refused:
                 return True
             if not self._term.renewable and time.time() >= self._term.ends:
-                raise LoginEnded("the token in the kubeconfig has ended", todo=["log in again, as for kubectl"])
+                raise LoginEnded(
+                    "the token in the kubeconfig has ended", todo=["log in again, as for kubectl"]
+                )
             if not self._term.renewable or time.time() < self._loaded + _PAUSE:
                 return False
             self._load()
@@ -90,8 +94,8 @@ class Credentials:
         made = client.ApiClient(self._settings)
         pools = made.rest_client.pool_manager
         pools.headers = dict(self._headers)
-        # The library's own TLS settings refuse some clusters since Python 3.13. If ours cannot be made, its settings
-        # fail for the same reason, at the first request.
+        # The library's own TLS settings refuse some clusters since Python 3.13. If ours cannot be
+        # made, its settings fail for the same reason, at the first request.
         with contextlib.suppress(BrokenKubeconfig):
             files = dict.fromkeys(("ca_certs", "cert_file", "key_file"))  # ours have loaded them
             pools.connection_pool_kw.update(ssl_context=self._new_tls(), **files)
@@ -118,7 +122,8 @@ class Credentials:
 
     @cached_property
     def tls(self) -> ssl.SSLContext | None:
-        """The TLS settings, which stay the same object when the login is renewed; None for plain http.
+        """The TLS settings, which stay the same object when the login is renewed;
+        None for plain http.
 
         Raises:
             BrokenKubeconfig: a certificate or key cannot be used.
@@ -133,7 +138,9 @@ class Credentials:
             self._present_certificate(tls)
         except (OSError, ValueError) as error:  # ssl.SSLError is an OSError
             raise BrokenKubeconfig(
-                "a certificate or key in the kubeconfig cannot be used", evidence=[type(error).__name__], todo=_SEE
+                "a certificate or key in the kubeconfig cannot be used",
+                evidence=[type(error).__name__],
+                todo=_SEE,
             ) from None
         return tls
 
@@ -142,7 +149,10 @@ class Credentials:
             tls.load_cert_chain(self._settings.cert_file, self._settings.key_file)
 
     def _renew_ahead(self) -> None:
-        """Renew the login in a thread of its own, which holds the turn. If that fails, the API's 401 will tell."""
+        """Renew the login in a thread of its own, which holds the turn.
+
+        If that fails, the API's 401 will tell.
+        """
         try:
             with contextlib.suppress(KubedrillError):
                 self._due = time.time() + _PAUSE
@@ -163,11 +173,16 @@ class Credentials:
             self._term = _log_in(config)
             self._settings = _settings(config)
         except ConfigException as error:  # names a missing key or file
-            raise BrokenKubeconfig("the kubeconfig cannot be used", evidence=[str(error)], todo=_SEE) from None
+            raise BrokenKubeconfig(
+                "the kubeconfig cannot be used", evidence=[str(error)], todo=_SEE
+            ) from None
         except (yaml.YAMLError, OSError, KeyError, TypeError, ValueError, StopIteration) as error:
             raise BrokenKubeconfig(
                 "the kubeconfig cannot be used",
-                evidence=[f"its server, CA, client certificate or token cannot be read ({type(error).__name__})"],
+                evidence=[
+                    "its server, CA, client certificate or token cannot be read "
+                    f"({type(error).__name__})"
+                ],
                 todo=_SEE,
             ) from None
         self._loaded, self._due = time.time(), self._term.due
@@ -200,10 +215,16 @@ def _impersonation(user: dict[str, Any]) -> dict[str, str]:
         "Impersonate-Group": next(iter(groups), None),
     }
     headers = {name: str(value) for name, value in found.items() if value}
-    if len(groups) > 1 or user.get("as-user-extra") or not all(map(str.isprintable, headers.values())):
+    if (
+        len(groups) > 1
+        or user.get("as-user-extra")
+        or not all(map(str.isprintable, headers.values()))
+    ):
         raise BrokenKubeconfig(
             "kubedrill can act as another user only with a plain name and at most one group",
-            evidence=["the kubeconfig's user has several as-groups, as-user-extra, or odd characters"],
+            evidence=[
+                "the kubeconfig's user has several as-groups, as-user-extra, or odd characters"
+            ],
             todo=["name a context without them: --context CTX"],
         )
     return headers
@@ -219,7 +240,8 @@ def _settings(config: dict[str, Any]) -> Any:
     # The connection pool reads this setting only once, when it is created.
     settings.retries = False
     library.load_kube_config_from_dict(config, client_configuration=settings)
-    # The library would use HTTPS_PROXY even for 127.0.0.1. kubedrill/remote/login.py follows kubectl's rules.
+    # The library would use HTTPS_PROXY even for 127.0.0.1. kubedrill/remote/login.py follows
+    # kubectl's rules.
     settings.proxy, settings.no_proxy = cluster.get("proxy-url"), ""
     # Nor does it read the login in a proxy's URL.
     settings.proxy_headers = proxy.login(settings.proxy or "")
@@ -227,7 +249,9 @@ def _settings(config: dict[str, Any]) -> Any:
 
 
 def _log_in(config: dict[str, Any]) -> _Term:
-    """Replace the login plugin or token file of a kubeconfig's user by the token or certificate that it gives."""
+    """Replace the login plugin or token file of a kubeconfig's user by the token or certificate
+    that it gives.
+    """
     user = _entry(config, "user")
     if user.get("tokenFile"):
         user["token"] = Path(user.pop("tokenFile")).read_text().strip()
@@ -235,7 +259,8 @@ def _log_in(config: dict[str, Any]) -> _Term:
     if (plugin := user.pop("exec", None)) and not _is_static(user):
         return _run_plugin(plugin, user, _entry(config, "cluster"))
     if (user.get("auth-provider") or {}).get("name") == "oidc":
-        # kubectl writes each renewed login into the kubeconfig. If this process renewed it, kubectl's would be void.
+        # kubectl writes each renewed login into the kubeconfig. If this process renewed it,
+        # kubectl's would be void.
         user["token"] = user.pop("auth-provider")["config"]["id-token"]
     return _Term(ends=_end_of(user.get("token") or ""))
 
@@ -246,7 +271,11 @@ def _is_static(user: dict[str, Any]) -> bool:
     def has(key: str) -> bool:
         return bool(user.get(key) or user.get(f"{key}-data"))
 
-    return bool(user.get("token") or user.get("username") or (has("client-certificate") and has("client-key")))
+    return bool(
+        user.get("token")
+        or user.get("username")
+        or (has("client-certificate") and has("client-key"))
+    )
 
 
 def _run_plugin(plugin: dict[str, Any], user: dict[str, Any], cluster: dict[str, Any]) -> _Term:
@@ -256,23 +285,33 @@ def _run_plugin(plugin: dict[str, Any], user: dict[str, Any], cluster: dict[str,
     from kubernetes.config.kube_config import ConfigNode
 
     told = dict(cluster)
-    # Plugins know no files of the kubeconfig, only their content (ConfigToExecCluster in client-go).
-    if (file := told.pop("certificate-authority", None)) and not told.get("certificate-authority-data"):
+    # Plugins know no files of the kubeconfig, only their content (ConfigToExecCluster in
+    # client-go).
+    if (file := told.pop("certificate-authority", None)) and not told.get(
+        "certificate-authority-data"
+    ):
         told["certificate-authority-data"] = base64.b64encode(Path(file).read_bytes()).decode()
     try:
         given = ExecProvider(ConfigNode("exec", plugin), "", ConfigNode("cluster", told)).run()
     except (ConfigException, OSError, AttributeError) as error:
-        # On a terminal, the plugin has already written its message there. The library stumbles over the missing text.
+        # On a terminal, the plugin has already written its message there. The library stumbles over
+        # the missing text.
         said = "see its message above" if isinstance(error, AttributeError) else str(error)[:500]
         hint = plugin.get("installHint")
         raise KubedrillError(
             f"the login plugin '{plugin.get('command')}' of the kubeconfig failed",
             evidence=[said],
-            todo=[*([hint.strip()] if hint else []), "see whether kubectl can log in: kubectl auth whoami"],
+            todo=[
+                *([hint.strip()] if hint else []),
+                "see whether kubectl can log in: kubectl auth whoami",
+            ],
         ) from error
     if given.get("token"):
         user["token"] = given["token"]
-    for key, name in (("client-certificate-data", "clientCertificateData"), ("client-key-data", "clientKeyData")):
+    for key, name in (
+        ("client-certificate-data", "clientCertificateData"),
+        ("client-key-data", "clientKeyData"),
+    ):
         if given.get(name):
             user[key] = base64.b64encode(given[name].encode()).decode()
     if not given.get("expirationTimestamp"):
@@ -282,16 +321,23 @@ def _run_plugin(plugin: dict[str, Any], user: dict[str, Any], cluster: dict[str,
 
 
 def _end_of(token: str) -> float:
-    """Return when a token ends, in seconds since 1970. Infinite if that cannot be read: only a JWT tells."""
+    """Return when a token ends, in seconds since 1970.
+
+    Infinite if that cannot be read: only a JWT tells.
+    """
     try:
         content = token.split(".")[1]
-        return float(json.loads(base64.urlsafe_b64decode(content + "=" * (-len(content) % 4)))["exp"])
+        return float(
+            json.loads(base64.urlsafe_b64decode(content + "=" * (-len(content) % 4)))["exp"]
+        )
     except (ValueError, LookupError, TypeError):
         return math.inf
 
 
 def _entry(config: dict[str, Any], kind: str) -> dict[str, Any]:
-    """Return the cluster or the user of a kubeconfig's current context; empty if the context names no user."""
+    """Return the cluster or the user of a kubeconfig's current context;
+    empty if the context names no user.
+    """
     context = _named(config, "contexts", "context", config["current-context"])
     if kind == "user" and not context.get("user"):
         return {}
@@ -303,5 +349,8 @@ def _named(config: dict[str, Any], key: str, kind: str, name: str) -> dict[str, 
 
 
 def preload() -> None:
-    """Import the kubernetes library before it is needed. The import takes a fifth of a second of a core."""
+    """Import the kubernetes library before it is needed.
+
+    The import takes a fifth of a second of a core.
+    """
     import kubernetes  # noqa: F401

@@ -15,8 +15,8 @@ from kubedrill.errors import BrokenKubeconfig, KubedrillError
 from kubedrill.kube.access import kubeconfig_files, kubeconfig_yaml
 
 PREFIX = "kubedrill-"
-# Name of the extension of a context that lists the contexts that were current before it, the newest first. kubectl
-# keeps extensions when it writes the file.
+# Name of the extension of a context that lists the contexts that were current before it, the newest
+# first. kubectl keeps extensions when it writes the file.
 _EXTENSION = "kubedrill"
 
 
@@ -25,18 +25,26 @@ def path() -> Path:
     return kubeconfig_files.default()
 
 
-def merge(existing: str, cluster: str, admin: str, server: str, current: str | None = None, proxy: str = "") -> str:
-    """Add the cluster, user and context `kubedrill-CLUSTER` to a kubeconfig, and make the context the current one.
+def merge(
+    existing: str,
+    cluster: str,
+    admin: str,
+    server: str,
+    current: str | None = None,
+    proxy: str = "",
+) -> str:
+    """Add the cluster, user and context `kubedrill-CLUSTER` to a kubeconfig,
+    and make the context the current one.
 
-    The context remembers which ones were current before it, for `without`. If it exists, it keeps its namespace, which
-    users set with `kubectl config set-context`.
+    The context remembers which ones were current before it, for `without`. If it exists, it keeps
+    its namespace, which users set with `kubectl config set-context`.
 
     Args:
         cluster: the name of the cluster, without the prefix.
         admin: the text of the admin.conf that kubeadm wrote.
         server: the URL of the API as seen from this machine. It replaces the URL in `admin`.
-        current: the user's current context if it is to stay, or if another file names it. None: it is the one of this
-            text, and changes.
+        current: the user's current context if it is to stay, or if another file names it. None: it
+            is the one of this text, and changes.
         proxy: URL of the HTTP proxy through which this machine reaches the API; '' for none.
 
     Raises:
@@ -46,10 +54,16 @@ def merge(existing: str, cluster: str, admin: str, server: str, current: str | N
     root = kubeconfig_yaml.parse(existing)
     name = PREFIX + cluster
     earlier = _earlier(root, name, _current(root) if current is None else current)
-    namespace = kubeconfig_yaml.scalar(kubeconfig_yaml.get(entry(root, "contexts", name), "namespace")) or ""
+    namespace = (
+        kubeconfig_yaml.scalar(kubeconfig_yaml.get(entry(root, "contexts", name), "namespace"))
+        or ""
+    )
     for key, new in _entries_from(admin, cluster, server, proxy, earlier, namespace).items():
         before = kubeconfig_yaml.items(root, key)
-        first = next((index for index, item in enumerate(before) if kubeconfig_yaml.name_of(item) == name), len(before))
+        first = next(
+            (index for index, item in enumerate(before) if kubeconfig_yaml.name_of(item) == name),
+            len(before),
+        )
         after = [item for item in before[first:] if kubeconfig_yaml.name_of(item) != name]
         kubeconfig_yaml.put(root, key, kubeconfig_yaml.sequence([*before[:first], new, *after]))
     if current is None:
@@ -58,10 +72,12 @@ def merge(existing: str, cluster: str, admin: str, server: str, current: str | N
 
 
 def without(existing: str, cluster: str, current: str | None = None) -> str:
-    """Remove the entries that `merge` added to a kubeconfig. Without such entries, the text stays exactly the same.
+    """Remove the entries that `merge` added to a kubeconfig.
 
-    If the removed context is the current one, the one that was current before it becomes current again, if it still
-    exists. Another choice of the user is kept.
+    Without such entries, the text stays exactly the same.
+
+    If the removed context is the current one, the one that was current before it becomes current
+    again, if it still exists. Another choice of the user is kept.
 
     Args:
         current: the context that becomes current instead, if other files decide that; '' for none.
@@ -106,7 +122,9 @@ def authority(cluster: str, text: str) -> str:
     return certificate
 
 
-def merge_into(path: Path, cluster: str, admin: str, server: str, current: str | None = None, proxy: str = "") -> None:
+def merge_into(
+    path: Path, cluster: str, admin: str, server: str, current: str | None = None, proxy: str = ""
+) -> None:
     """Apply `merge` to a file. The file is created if it is missing, and its mode becomes 0600.
 
     Raises:
@@ -171,11 +189,17 @@ def server(path: Path, cluster: str) -> str:
         BrokenKubeconfig: the file is no kubeconfig.
     """
     root = kubeconfig_files.load(path)
-    return kubeconfig_yaml.scalar(kubeconfig_yaml.get(entry(root, "clusters", PREFIX + cluster), "server")) or ""
+    return (
+        kubeconfig_yaml.scalar(
+            kubeconfig_yaml.get(entry(root, "clusters", PREFIX + cluster), "server")
+        )
+        or ""
+    )
 
 
 def current_context(paths: Sequence[Path]) -> str:
-    """Return the current context of several files, of which the first one that names any wins; '' if none does.
+    """Return the current context of several files, of which the first one that names any wins;
+    '' if none does.
 
     Raises:
         BrokenKubeconfig: a file is no kubeconfig.
@@ -184,7 +208,8 @@ def current_context(paths: Sequence[Path]) -> str:
 
 
 def context_before(paths: Sequence[Path], cluster: str) -> str:
-    """Return the context that was current before a cluster's own one, if one of several files still has it; else ''.
+    """Return the context that was current before a cluster's own one,
+    if one of several files still has it; else ''.
 
     Raises:
         BrokenKubeconfig: a file is no kubeconfig.
@@ -193,7 +218,8 @@ def context_before(paths: Sequence[Path], cluster: str) -> str:
 
 
 def entry(root: MappingNode, key: str, name: str | None) -> MappingNode | None:
-    """Return the content of an entry, such as the server and CA of a cluster; None if there is no such entry.
+    """Return the content of an entry, such as the server and CA of a cluster;
+    None if there is no such entry.
 
     Args:
         key: the list with the entry, one of kubeconfig_yaml.LISTS.
@@ -207,7 +233,9 @@ def entry(root: MappingNode, key: str, name: str | None) -> MappingNode | None:
 
 def _clusters(root: MappingNode) -> list[str]:
     names = [name for key in kubeconfig_yaml.LISTS for name in _names(root, key)]
-    return list(dict.fromkeys(name.removeprefix(PREFIX) for name in names if name.startswith(PREFIX)))
+    return list(
+        dict.fromkeys(name.removeprefix(PREFIX) for name in names if name.startswith(PREFIX))
+    )
 
 
 def _names(root: MappingNode, key: str) -> list[str]:
@@ -220,17 +248,24 @@ def _current(root: MappingNode) -> str:
 
 def _context_before(roots: Sequence[MappingNode], name: str) -> str:
     known = {context for root in roots for context in _names(root, "contexts")} - {name}
-    return next((context for root in roots for context in _remembered(root, name) if context in known), "")
+    return next(
+        (context for root in roots for context in _remembered(root, name) if context in known), ""
+    )
 
 
 def _earlier(root: MappingNode, name: str, current: str) -> list[str]:
     """Return the contexts that a context has to remember, the newest first.
 
-    The current one may be that of a cluster that is removed earlier, so those that it remembers follow.
+    The current one may be that of a cluster that is removed earlier, so those that it remembers
+    follow.
     """
     known = _names(root, "contexts")
     found = dict.fromkeys([current, *_remembered(root, current), *_remembered(root, name)])
-    return [entry for entry in found if entry not in ("", name) and (entry in known or not entry.startswith(PREFIX))]
+    return [
+        entry
+        for entry in found
+        if entry not in ("", name) and (entry in known or not entry.startswith(PREFIX))
+    ]
 
 
 def _remembered(root: MappingNode, name: str) -> list[str]:
@@ -238,14 +273,19 @@ def _remembered(root: MappingNode, name: str) -> list[str]:
     for item in kubeconfig_yaml.items(entry(root, "contexts", name), "extensions"):
         if kubeconfig_yaml.name_of(item) == _EXTENSION:
             content = kubeconfig_yaml.get(item, "extension")
-            return [kubeconfig_yaml.scalar(entry) or "" for entry in kubeconfig_yaml.items(content, "previous")]
+            return [
+                kubeconfig_yaml.scalar(entry) or ""
+                for entry in kubeconfig_yaml.items(content, "previous")
+            ]
     return []
 
 
 def _entries_from(
     admin: str, cluster_name: str, server: str, proxy: str, earlier: Sequence[str], namespace: str
 ) -> dict[str, Node]:
-    """Return an admin.conf's cluster, context and user under a new name, by the keys of kubeconfig_yaml.LISTS."""
+    """Return an admin.conf's cluster, context and user under a new name,
+    by the keys of kubeconfig_yaml.LISTS.
+    """
     name = PREFIX + cluster_name
     try:
         root = kubeconfig_yaml.parse(admin)
@@ -253,23 +293,29 @@ def _entries_from(
         raise _bad_admin(cluster_name, error.evidence[0]) from None
     current = kubeconfig_yaml.scalar(kubeconfig_yaml.get(root, "current-context"))
     context = entry(root, "contexts", current)
-    cluster = entry(root, "clusters", kubeconfig_yaml.scalar(kubeconfig_yaml.get(context, "cluster")))
+    cluster = entry(
+        root, "clusters", kubeconfig_yaml.scalar(kubeconfig_yaml.get(context, "cluster"))
+    )
     user = entry(root, "users", kubeconfig_yaml.scalar(kubeconfig_yaml.get(context, "user")))
     if cluster is None or user is None:
         why = f"the cluster or the user of its current context '{current}' is missing"
         raise _bad_admin(cluster_name, why)
     kubeconfig_yaml.put(cluster, "server", kubeconfig_yaml.text(server))
-    # kubeadm certifies this name for every API server, but 127.0.0.1 only if its configuration says so.
+    # kubeadm certifies this name for every API server, but 127.0.0.1 only if its configuration says
+    # so.
     kubeconfig_yaml.put(cluster, "tls-server-name", kubeconfig_yaml.text("kubernetes"))
     if proxy:
         kubeconfig_yaml.put(cluster, "proxy-url", kubeconfig_yaml.text(proxy))
-    ours = kubeconfig_yaml.mapping(cluster=kubeconfig_yaml.text(name), user=kubeconfig_yaml.text(name))
+    ours = kubeconfig_yaml.mapping(
+        cluster=kubeconfig_yaml.text(name), user=kubeconfig_yaml.text(name)
+    )
     if namespace:
         kubeconfig_yaml.put(ours, "namespace", kubeconfig_yaml.text(namespace))
     if earlier:
         previous = kubeconfig_yaml.sequence([kubeconfig_yaml.text(entry) for entry in earlier])
         extension = kubeconfig_yaml.mapping(
-            extension=kubeconfig_yaml.mapping(previous=previous), name=kubeconfig_yaml.text(_EXTENSION)
+            extension=kubeconfig_yaml.mapping(previous=previous),
+            name=kubeconfig_yaml.text(_EXTENSION),
         )
         kubeconfig_yaml.put(ours, "extensions", kubeconfig_yaml.sequence([extension]))
     return {
@@ -283,16 +329,21 @@ def _bad_admin(name: str, why: str) -> KubedrillError:
     return KubedrillError(
         f"the admin.conf for {name} cannot be used",
         evidence=[why],
-        todo=[f"see the file: invoke exec control-plane-1 'cat /etc/kubernetes/admin.conf' --name {name}"],
+        todo=[
+            "see the file: invoke exec control-plane-1 'cat /etc/kubernetes/admin.conf' "
+            f"--name {name}"
+        ],
     )
 
 
 def script(user: str, *, group: str = "", kubectl: str = "kubectl") -> str:
-    """Return the shell command that prints a kubeconfig for a user, with a certificate of the cluster's CA.
+    """Return the shell command that prints a kubeconfig for a user,
+    with a certificate of the cluster's CA.
 
-    kubeadm reads the cluster's own configuration, so the kubeconfig's server is the API endpoint. With several control
-    planes this is the load balancer, and the user still reaches the API if the API server on the same node fails.
-    Without the configuration, kubeadm would name this node alone.
+    kubeadm reads the cluster's own configuration, so the kubeconfig's server is the API endpoint.
+    With several control planes this is the load balancer, and the user still reaches the API if the
+    API server on the same node fails. Without the configuration, kubeadm would name this node
+    alone.
     """
     return (
         f"settings=$({kubectl} --namespace kube-system get configmap kubeadm-config "
@@ -303,6 +354,11 @@ def script(user: str, *, group: str = "", kubectl: str = "kubectl") -> str:
 
 
 def pem_of(kubeconfig: str) -> str:
-    """Return the certificate and the key in a kubeconfig, one after the other, as a kubelet stores them."""
+    """Return the certificate and the key in a kubeconfig, one after the other,
+    as a kubelet stores them.
+    """
     user: dict[str, Any] = yaml.safe_load(kubeconfig)["users"][0]["user"]
-    return "".join(base64.b64decode(user[key]).decode() for key in ("client-certificate-data", "client-key-data"))
+    return "".join(
+        base64.b64decode(user[key]).decode()
+        for key in ("client-certificate-data", "client-key-data")
+    )

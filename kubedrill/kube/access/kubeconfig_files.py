@@ -21,35 +21,43 @@ from kubedrill.kube.access import kubeconfig_yaml
 from kubedrill.kube.access.kubeconfig_lock import held, temporary_prefix
 from kubedrill.system import dry_run, paths, writable
 
-# A temporary file older than this many seconds was left by a killed process: writing one takes milliseconds.
+# A temporary file older than this many seconds was left by a killed process: writing one takes
+# milliseconds.
 _LEFT_OVER = 60.0
 _CHOOSE = "choose another file: export KUBECONFIG=/path/of/a/file"
 
 
 def listed() -> list[Path]:
-    """Return the files that $KUBECONFIG lists, or ~/.kube/config. Of two entries with one name, the first file's wins.
+    """Return the files that $KUBECONFIG lists, or ~/.kube/config.
 
-    Empty items of the list are ignored. A `~` that no shell expanded is the user's home. kubectl takes it as a
-    directory of that name, so such a directory wins if the file exists there.
+    Of two entries with one name, the first file's wins.
+
+    Empty items of the list are ignored. A `~` that no shell expanded is the user's home. kubectl
+    takes it as a directory of that name, so such a directory wins if the file exists there.
     """
-    items = dict.fromkeys(item for item in os.environ.get("KUBECONFIG", "").split(os.pathsep) if item)
+    items = dict.fromkeys(
+        item for item in os.environ.get("KUBECONFIG", "").split(os.pathsep) if item
+    )
     return [
-        paths.home() / item[2:] if item.startswith("~/") and not _exists(Path(item)) else Path(item) for item in items
+        paths.home() / item[2:] if item.startswith("~/") and not _exists(Path(item)) else Path(item)
+        for item in items
     ] or [paths.home() / ".kube" / "config"]
 
 
 def default() -> Path:
     """Return the file into which kubectl writes new entries and the current context.
 
-    This is the first listed file that exists, or the last one if none exists (client-go, tools/clientcmd/config.go,
-    PathOptions.GetDefaultFilename).
+    This is the first listed file that exists, or the last one if none exists (client-go,
+    tools/clientcmd/config.go, PathOptions.GetDefaultFilename).
     """
     files = listed()
     return next((file for file in files if _exists(file)), files[-1])
 
 
 def export() -> str:
-    """Return the command that names the same files to kubectl, which expands no `~`; '' if $KUBECONFIG does already."""
+    """Return the command that names the same files to kubectl, which expands no `~`;
+    '' if $KUBECONFIG does already.
+    """
     named = os.environ.get("KUBECONFIG", "")
     files = [str(file) for file in listed()]
     if "~" not in named or set(files) <= set(named.split(os.pathsep)):
@@ -60,7 +68,8 @@ def export() -> str:
 def load(path: Path) -> MappingNode:
     """Return the content of a kubeconfig. A missing file, a device and a pipe have no entries.
 
-    The file is not locked: kubedrill replaces it in one step, and a reader must not make kubectl fail.
+    The file is not locked: kubedrill replaces it in one step, and a reader must not make kubectl
+    fail.
 
     Raises:
         BrokenKubeconfig: the file cannot be read, or is no kubeconfig.
@@ -70,7 +79,9 @@ def load(path: Path) -> MappingNode:
 
 
 def rewrite(path: Path, change: Callable[[str], str | None]) -> None:
-    """Replace the text of a kubeconfig while no other program writes it. The file's mode becomes 0600.
+    """Replace the text of a kubeconfig while no other program writes it.
+
+    The file's mode becomes 0600.
 
     Args:
         path: is created if it is missing.
@@ -79,7 +90,8 @@ def rewrite(path: Path, change: Callable[[str], str | None]) -> None:
     Raises:
         BrokenKubeconfig: the file cannot be read, or is no kubeconfig.
         Busy: another program kept the file locked.
-        KubedrillError: the file is read-only, belongs to another user, is no regular file, or cannot be written.
+        KubedrillError: the file is read-only, belongs to another user, is no regular file, or
+            cannot be written.
     """
     real = Path(os.path.realpath(path))  # a linked kubeconfig stays a link
     try:
@@ -99,7 +111,9 @@ def rewrite(path: Path, change: Callable[[str], str | None]) -> None:
             for file in {path, real}:
                 _sweep(file)
     except OSError as error:
-        raise KubedrillError(f"cannot write the kubeconfig {path}", evidence=[str(error)], todo=[_CHOOSE]) from error
+        raise KubedrillError(
+            f"cannot write the kubeconfig {path}", evidence=[str(error)], todo=[_CHOOSE]
+        ) from error
 
 
 def _exists(path: Path) -> bool:
@@ -108,7 +122,9 @@ def _exists(path: Path) -> bool:
 
 
 def _require_changeable(path: Path) -> None:
-    """Raise if kubectl could not write a file, or if a new file in its place would differ in more than its text."""
+    """Raise if kubectl could not write a file,
+    or if a new file in its place would differ in more than its text.
+    """
     try:
         found = path.stat()
     except FileNotFoundError:
@@ -116,12 +132,18 @@ def _require_changeable(path: Path) -> None:
     if stat.S_ISDIR(found.st_mode):
         return  # `_read` refuses a directory
     if not stat.S_ISREG(found.st_mode):
-        raise KubedrillError(f"the kubeconfig {path} is not a regular file; it was not changed", todo=[_CHOOSE])
-    if not os.access(path, os.W_OK):
-        raise KubedrillError(f"the kubeconfig {path} is read-only; it was not changed", todo=[_CHOOSE, *_allow(path)])
-    if os.geteuid() not in (0, found.st_uid):  # only root can give a new file to the owner of the old one
         raise KubedrillError(
-            f"the kubeconfig {path} belongs to another user; it was not changed", todo=[_CHOOSE, *_allow(path)]
+            f"the kubeconfig {path} is not a regular file; it was not changed", todo=[_CHOOSE]
+        )
+    if not os.access(path, os.W_OK):
+        raise KubedrillError(
+            f"the kubeconfig {path} is read-only; it was not changed", todo=[_CHOOSE, *_allow(path)]
+        )
+    # Only root can give a new file to the owner of the old one.
+    if os.geteuid() not in (0, found.st_uid):
+        raise KubedrillError(
+            f"the kubeconfig {path} belongs to another user; it was not changed",
+            todo=[_CHOOSE, *_allow(path)],
         )
 
 
@@ -137,18 +159,22 @@ def _allow(path: Path) -> list[str]:
 
 @dry_run.forbidden
 def _replace(real: Path, text: str) -> None:
-    """Replace a file in one step, or write into it if another name of the file would keep the old text."""
+    """Replace a file in one step, or write into it if another name of the file would
+    keep the old text.
+    """
     if real.exists() and real.stat().st_nlink > 1:
         _overwrite(real, text)
         return
-    descriptor, name = tempfile.mkstemp(prefix=temporary_prefix(real), dir=real.parent)  # its mode is 0600
+    # Its mode is 0600.
+    descriptor, name = tempfile.mkstemp(prefix=temporary_prefix(real), dir=real.parent)
     try:
         with os.fdopen(descriptor, "w", encoding="utf-8", newline="") as sink:
             if real.exists():
                 owner = real.stat()
                 if owner.st_uid != os.geteuid():
                     os.fchown(descriptor, owner.st_uid, -1)
-                with contextlib.suppress(PermissionError):  # a user who left the file's group cannot keep it
+                # A user who left the file's group cannot keep it.
+                with contextlib.suppress(PermissionError):
                     os.fchown(descriptor, -1, owner.st_gid)
             sink.write(text)
             sink.flush()
@@ -174,7 +200,8 @@ def _overwrite(real: Path, text: str) -> None:
         os.fchmod(sink.fileno(), 0o600)
         size = sink.seek(0, os.SEEK_END)
         try:
-            # If the disk is full, this fails before the old text is lost. macOS has no posix_fallocate.
+            # If the disk is full, this fails before the old text is lost. macOS has no
+            # posix_fallocate.
             _write_all(sink, b"\n" * (len(data) - size))
             os.fsync(sink.fileno())
         except OSError:
@@ -213,12 +240,16 @@ def _read(path: Path) -> str:
         return ""
     except UnicodeDecodeError as error:
         raise BrokenKubeconfig(
-            "the kubeconfig is not a text file; it was not changed", evidence=[str(error)], todo=[_CHOOSE]
+            "the kubeconfig is not a text file; it was not changed",
+            evidence=[str(error)],
+            todo=[_CHOOSE],
         ) from error
     except OSError as error:
         allow = _allow(path) if isinstance(error, PermissionError) else []
         raise BrokenKubeconfig(
-            "the kubeconfig cannot be read; it was not changed", evidence=[str(error)], todo=[_CHOOSE, *allow]
+            "the kubeconfig cannot be read; it was not changed",
+            evidence=[str(error)],
+            todo=[_CHOOSE, *allow],
         ) from error
 
 
@@ -228,4 +259,6 @@ def _named(path: Path) -> Iterator[None]:
     try:
         yield
     except BrokenKubeconfig as error:
-        raise BrokenKubeconfig(f"{path}: {error.what}", evidence=error.evidence, todo=error.todo) from error
+        raise BrokenKubeconfig(
+            f"{path}: {error.what}", evidence=error.evidence, todo=error.todo
+        ) from error

@@ -26,7 +26,8 @@ def temporary_prefix(path: Path) -> str:
 
 
 def lock_of(path: Path) -> Path:
-    """Return the path of a kubeconfig's lock: `<file>.lock` (client-go, tools/clientcmd/loader.go, lockFile).
+    """Return the path of a kubeconfig's lock: `<file>.lock` (client-go, tools/clientcmd/loader.go,
+    lockFile).
 
     Links in the directory's path are resolved, so that two paths to the same lock are equal.
     """
@@ -35,9 +36,12 @@ def lock_of(path: Path) -> Path:
 
 @contextlib.contextmanager
 def held(path: Path) -> Iterator[None]:
-    """Hold the lock of a kubeconfig, so that no other program writes the file. Its directory must exist.
+    """Hold the lock of a kubeconfig, so that no other program writes the file.
 
-    A SoftFileLock is a file as kubectl's lock is, and names its process, so the lock of a killed process is taken over.
+    Its directory must exist.
+
+    A SoftFileLock is a file as kubectl's lock is, and names its process, so the lock of a killed
+    process is taken over.
 
     Raises:
         Busy: another program still held the lock after PATIENCE seconds.
@@ -58,9 +62,12 @@ def held(path: Path) -> Iterator[None]:
             except filelock.Timeout:
                 return lock
             except PermissionError:
-                # kubectl's lock has no permissions at all, so only root can read whose it is. It may be gone by now.
+                # kubectl's lock has no permissions at all, so only root can read whose it is. It
+                # may be gone by now.
                 directory = Path(lock.lock_file).parent
-                if not os.path.lexists(lock.lock_file) and not os.access(directory, os.W_OK | os.X_OK):
+                if not os.path.lexists(lock.lock_file) and not os.access(
+                    directory, os.W_OK | os.X_OK
+                ):
                     raise
                 return lock
         return None
@@ -87,7 +94,11 @@ def _busy(path: Path, lock: filelock.SoftFileLock) -> Busy:
         age = f"it is {max(0.0, time.time() - Path(lock.lock_file).lstat().st_mtime):.0f} s old"
     except FileNotFoundError:
         age = "it was removed just now"
-    owner = f"process {lock.pid} holds it" if lock.pid else "it names no process, like all locks of kubectl"
+    owner = (
+        f"process {lock.pid} holds it"
+        if lock.pid
+        else "it names no process, like all locks of kubectl"
+    )
     remove = f"rm -f {shlex.quote(str(lock.lock_file))}"
     return Busy(
         f"{path} is locked by another process",

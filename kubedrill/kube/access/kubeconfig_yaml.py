@@ -1,7 +1,8 @@
 """Change a kubeconfig without touching other entries.
 
-The functions work on YAML nodes, not Python values, so that unchanged entries keep their spelling: `on`, `1.10`, dates,
-quotes, tags, anchors. Comments and blank lines are lost, as they are when kubectl writes the file.
+The functions work on YAML nodes, not Python values, so that unchanged entries keep their spelling:
+`on`, `1.10`, dates, quotes, tags, anchors. Comments and blank lines are lost, as they are when
+kubectl writes the file.
 """
 
 from __future__ import annotations
@@ -17,14 +18,17 @@ from kubedrill.config.config_file import only_document
 from kubedrill.errors import BrokenKubeconfig
 from kubedrill.kube.go_yaml import NEEDS_QUOTES
 
-# The lists of a kubeconfig, with the key of an entry that holds its content (client-go, clientcmd/api/v1/types.go).
+# The lists of a kubeconfig, with the key of an entry that holds its content (client-go,
+# clientcmd/api/v1/types.go).
 LISTS = {"clusters": "cluster", "contexts": "context", "users": "user"}
-_EMPTY = "apiVersion: v1\nkind: Config\nclusters: []\ncontexts: []\ncurrent-context: ''\nusers: []\n"
+_EMPTY = (
+    "apiVersion: v1\nkind: Config\nclusters: []\ncontexts: []\ncurrent-context: ''\nusers: []\n"
+)
 _NULL = "tag:yaml.org,2002:null"
 # A width at which no line is folded, so that the base64 text of a key stays on one line.
 _WIDTH = 2**31
-# Quoted text, which is kept; else tabs at places where YAML allows them but PyYAML does not: after a key, before a
-# comment, and at the end of a line.
+# Quoted text, which is kept; else tabs at places where YAML allows them but PyYAML does not: after
+# a key, before a comment, and at the end of a line.
 _TABS = re.compile(r"""("(?:\\.|[^"\\\n])*"|'[^'\n]*')|(?<=[-:,{\[])[ \t]+|[ \t]+(?=[#\r\n]|\Z)""")
 
 
@@ -32,12 +36,14 @@ def parse(text: str) -> MappingNode:
     """Parse a kubeconfig into YAML nodes. An empty text gives a kubeconfig without entries.
 
     Raises:
-        BrokenKubeconfig: the text is not YAML or not a mapping, repeats a key, or has another type in place of a list.
+        BrokenKubeconfig: the text is not YAML or not a mapping, repeats a key, or has another type
+            in place of a list.
     """
     if "\t" in text:
         with contextlib.suppress(ValueError):
             json.loads(text)
-            text = text.replace("\t", " ")  # PyYAML refuses JSON with tabs; in strings of JSON they are written as \\t
+            # PyYAML refuses JSON with tabs; in strings of JSON they are written as \\t.
+            text = text.replace("\t", " ")
     try:
         try:
             root = _compose(text)
@@ -79,7 +85,11 @@ def get(node: Node | None, key: str) -> Node | None:
     if not isinstance(node, MappingNode):
         return None
     merged = [value for name, value in node.value if scalar(name) == "<<"]
-    below = [each for mapping in merged for each in (mapping.value if isinstance(mapping, SequenceNode) else [mapping])]
+    below = [
+        each
+        for mapping in merged
+        for each in (mapping.value if isinstance(mapping, SequenceNode) else [mapping])
+    ]
     own = (value for name, value in node.value if scalar(name) == key)
     return next(own, next(filter(None, (get(each, key) for each in below)), None))
 
@@ -94,7 +104,10 @@ def put(node: MappingNode, key: str, value: Node) -> None:
 
 
 def items(root: Node | None, key: str) -> list[Node]:
-    """Return the entries of a list, such as one of LISTS. `clusters: null`, which kubectl writes, has no entries."""
+    """Return the entries of a list, such as one of LISTS.
+
+    `clusters: null`, which kubectl writes, has no entries.
+    """
     value = get(root, key)
     return list(value.value) if isinstance(value, SequenceNode) else []
 
@@ -111,12 +124,16 @@ def scalar(node: Node | None) -> str | None:
 
 def text(value: str) -> ScalarNode:
     """Return a string node. `write` quotes the string if it would be read as another type."""
-    return ScalarNode("tag:yaml.org,2002:str", value, style="'" if NEEDS_QUOTES.fullmatch(value) else None)
+    return ScalarNode(
+        "tag:yaml.org,2002:str", value, style="'" if NEEDS_QUOTES.fullmatch(value) else None
+    )
 
 
 def mapping(**pairs: Node) -> MappingNode:
     """Return a mapping node with its keys in the given order."""
-    return MappingNode("tag:yaml.org,2002:map", [(text(key), value) for key, value in pairs.items()])
+    return MappingNode(
+        "tag:yaml.org,2002:map", [(text(key), value) for key, value in pairs.items()]
+    )
 
 
 def sequence(entries: list[Node]) -> SequenceNode:
@@ -125,7 +142,13 @@ def sequence(entries: list[Node]) -> SequenceNode:
 
 
 def _kind(node: Node | None) -> str:
-    return "list" if isinstance(node, SequenceNode) else "mapping" if isinstance(node, MappingNode) else "scalar"
+    return (
+        "list"
+        if isinstance(node, SequenceNode)
+        else "mapping"
+        if isinstance(node, MappingNode)
+        else "scalar"
+    )
 
 
 def _broken(why: str) -> BrokenKubeconfig:

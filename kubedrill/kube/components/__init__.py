@@ -1,1 +1,3 @@
-"""What runs in a cluster besides the API: etcd, static pods, load balancers, storage and network policies."""
+"""What runs in a cluster besides the API: etcd, static pods, load balancers,
+storage and network policies.
+"""

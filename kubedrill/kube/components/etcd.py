@@ -25,32 +25,45 @@ ETCDCTL = (
     "--cacert /etc/kubernetes/pki/etcd/ca.crt "
     "--cert /etc/kubernetes/pki/etcd/peer.crt --key /etc/kubernetes/pki/etcd/peer.key"
 )
-# Runs etcdutl of the node, or of the etcd container if the node has none. Nodes from official packages have their own,
-# because the official etcd image lacks it. `DataDirectory.for_etcdutl` gives a path to either.
+# Runs etcdutl of the node, or of the etcd container if the node has none. Nodes from official
+# packages have their own, because the official etcd image lacks it. `DataDirectory.for_etcdutl`
+# gives a path to either.
 ETCDUTL = "$(command -v etcdutl || echo crictl exec $(crictl ps --quiet --name '^etcd$') etcdutl)"
 
-# Prints the log lines that show how far the new etcd member of a control plane has come. `*` stands for the pod's UID.
+# Prints the log lines that show how far the new etcd member of a control plane has come. `*` stands
+# for the pod's UID.
 LOG = """grep -h '"promote member"' /var/log/pods/kube-system_etcd-*/etcd/*.log"""
 # Lists the members that the member on the same node knows.
 LIST = f"{ETCDCTL} member list"
-# Stops the API server of a node, which would take a minute to end by itself after it has lost its etcd.
-END_API_SERVER = "for i in $(crictl ps --quiet --name '^kube-apiserver$'); do crictl stop --timeout 2 $i; done"
+# Stops the API server of a node, which would take a minute to end by itself after it has lost its
+# etcd.
+END_API_SERVER = (
+    "for i in $(crictl ps --quiet --name '^kube-apiserver$'); do crictl stop --timeout 2 $i; done"
+)
 _FOLLOWS = "kubedrill-follows-etcd"
 # systemd replaces $$ by $, and other names by variables of its own.
-_SCRIPT = f"tail --pid=$(pidof -s etcd) -f /dev/null && {END_API_SERVER}".replace("'", '"').replace("$", "$$")
+_SCRIPT = f"tail --pid=$(pidof -s etcd) -f /dev/null && {END_API_SERVER}".replace("'", '"').replace(
+    "$", "$$"
+)
 # Ends the wait of FOLLOW.
 UNFOLLOW = ("sh", "-c", f"systemctl stop {_FOLLOWS} 2>/dev/null || true")
-# Waits in the background until etcd ends on a node, and stops the API server then. Without etcd, the API server answers
-# nothing for a minute, and the kubelet waits for its answer before it starts the next etcd.
-FOLLOW = ("sh", "-c", f"{UNFOLLOW[2]}; systemd-run --quiet --collect --unit={_FOLLOWS} sh -c '{_SCRIPT}'")
+# Waits in the background until etcd ends on a node, and stops the API server then. Without etcd,
+# the API server answers nothing for a minute, and the kubelet waits for its answer before it starts
+# the next etcd.
+FOLLOW = (
+    "sh",
+    "-c",
+    f"{UNFOLLOW[2]}; systemd-run --quiet --collect --unit={_FOLLOWS} sh -c '{_SCRIPT}'",
+)
 _FORCED = "--force-new-cluster"
 # Succeeds if a member serves and was not started to form a new cluster.
 _SERVES = (
     f"if pgrep -ax etcd | grep -q -- {_FORCED}; "
-    f"then echo 'started with {_FORCED}'; exit 1; fi; {ETCDCTL} endpoint health --command-timeout=3s"
+    f"then echo 'started with {_FORCED}'; exit 1; fi; "
+    f"{ETCDCTL} endpoint health --command-timeout=3s"
 )
-# Asks a peer with the certificate of this node, as another member of etcd does. The peer's port supports HTTP/2 only
-# for gRPC.
+# Asks a peer with the certificate of this node, as another member of etcd does. The peer's port
+# supports HTTP/2 only for gRPC.
 _PKI = "/etc/kubernetes/pki/etcd"
 ASK_PEER = (
     *("curl", "--silent", "--show-error", "--fail", "--http1.1", "--max-time", "5"),
@@ -110,7 +123,9 @@ def started(members: str, name: str) -> bool:
 
 
 def etcd_nodes(nodes: Sequence[Node]) -> list[Node]:
-    """Return the nodes that have a member of etcd: the nodes for etcd alone, or else the control planes."""
+    """Return the nodes that have a member of etcd: the nodes for etcd alone,
+    or else the control planes.
+    """
     own = [node for node in nodes if node.role == "etcd"]
     return own or [node for node in nodes if node.role == "control-plane"]
 
@@ -123,8 +138,8 @@ def alone(name: str) -> bool:
 def forget_member(leader: Node, address: str) -> None:
     """Remove the etcd member at an address, if there is one.
 
-    The address identifies the member, because a member that never started has no name yet. If etcd is still starting or
-    electing a leader, the call waits.
+    The address identifies the member, because a member that never started has no name yet. If etcd
+    is still starting or electing a leader, the call waits.
 
     Raises:
         TimedOut: etcd does not answer, or has no quorum.
@@ -160,14 +175,15 @@ def wait_until_serving(node: Node, within: float) -> None:
 
 
 def form_new_cluster(node: Node, patience: float = 1.0) -> None:
-    """Turn the last member of etcd into a new cluster with all its data, after the majority is lost for good.
+    """Turn the last member of etcd into a new cluster with all its data,
+    after the majority is lost for good.
 
-    etcd is started once with --force-new-cluster, and then the API server on the same node is restarted. The node
-    itself removes the flag from the manifest, even if this process is killed. After a power cut in between, another
-    call removes the flag.
+    etcd is started once with --force-new-cluster, and then the API server on the same node is
+    restarted. The node itself removes the flag from the manifest, even if this process is killed.
+    After a power cut in between, another call removes the flag.
 
-    A lost member may have acknowledged a write in its last tenth of a second that the last member does not count as
-    committed yet. Such a write is lost.
+    A lost member may have acknowledged a write in its last tenth of a second that the last member
+    does not count as committed yet. Such a write is lost.
 
     Args:
         patience: factor for all limits, for slow nodes.
@@ -187,7 +203,7 @@ timeout {limit} sh -c 'until {ETCDCTL} endpoint health --command-timeout=3s; do 
 change normal
 # The API server ended again and again, or hangs: the kubelet that runs now might wait for minutes with the next start.
 {END_API_SERVER}
-systemctl restart kubelet"""
+systemctl restart kubelet"""  # noqa: E501
     node.run(["sh", "-c", script], timeout=limit + 30)
     wait_until_serving(node, limit)
 
@@ -200,7 +216,9 @@ def healthy(cluster: ClusterNodes) -> list[str]:
     """
     node = next((node for node in etcd_nodes(cluster.nodes) if node.state() == "running"), None)
     if node is None:
-        raise NotFound("no node with an etcd member is running", todo=["see the nodes: invoke status"])
+        raise NotFound(
+            "no node with an etcd member is running", todo=["see the nodes: invoke status"]
+        )
     # etcdctl exits with 1 as soon as one member is unhealthy; its output tells which.
     script = f"{ETCDCTL} endpoint health --cluster --command-timeout=2s -w json"
     answer = node.run(["sh", "-c", script], check=False, timeout=20, show=False)
@@ -212,12 +230,16 @@ def healthy(cluster: ClusterNodes) -> list[str]:
 
 
 def leads(node: Node) -> bool:
-    """Return whether the etcd member on a node says that it leads; False if the member cannot be asked.
+    """Return whether the etcd member on a node says that it leads;
+    False if the member cannot be asked.
 
     No other member is asked.
     """
     answer = node.run(
-        ["sh", "-c", f"{ETCDCTL} endpoint status --command-timeout=2s -w json"], check=False, timeout=20, show=False
+        ["sh", "-c", f"{ETCDCTL} endpoint status --command-timeout=2s -w json"],
+        check=False,
+        timeout=20,
+        show=False,
     )
     try:
         status = json.loads(answer.stdout)[0]["Status"]
@@ -239,10 +261,14 @@ def move_leader(cluster: ClusterNodes, leader: str, to: str) -> None:
 
 
 def add(addresses: Mapping[str, str]) -> str:
-    """Return the command that adds members to etcd before they join. They have no vote until they are promoted.
+    """Return the command that adds members to etcd before they join.
+
+    They have no vote until they are promoted.
 
     Args:
         addresses: {host name: address} of the members' nodes.
     """
-    added = [f"member add {name} --learner --peer-urls={etcd_peer(at)}" for name, at in addresses.items()]
+    added = [
+        f"member add {name} --learner --peer-urls={etcd_peer(at)}" for name, at in addresses.items()
+    ]
     return f'etcdctl() {{ {ETCDCTL} "$@"; }}; ' + " && ".join(f"etcdctl {each}" for each in added)

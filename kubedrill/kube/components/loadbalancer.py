@@ -11,39 +11,46 @@ from kubedrill.kube.network import API_PORT
 CONFIG_PATH = "/etc/haproxy/haproxy.cfg"
 SOCKET = "/run/haproxy.sock"
 State = Literal["drain", "ready"]
-# The port at which a self-hosted control plane tells HAProxy its weight (images/files/usr/local/sbin/kubedrill-weight).
+# The port at which a self-hosted control plane tells HAProxy its weight
+# (images/files/usr/local/sbin/kubedrill-weight).
 WEIGHT_PORT = 6444
 # Suffix of a control plane's second entry, which HAProxy uses when all first entries have weight 0.
 ANYWAY = ":anyway"
 
 
 def haproxy_config(control_planes: Mapping[str, str], closed: Collection[str] = ()) -> str:
-    """Return HAProxy's configuration. TLS passes through, and the API server's /readyz decides about health.
+    """Return HAProxy's configuration.
+
+    TLS passes through, and the API server's /readyz decides about health.
 
     Args:
         control_planes: {node name: address}, including control planes that are not running yet.
-        closed: names of control planes that get no connections before `admit` opens them. HAProxy treats a new server
-            as healthy until its checks have failed. A control plane that is not running yet would get every other
-            connection for a second, and HAProxy would close these when it finds the server down.
+        closed: names of control planes that get no connections before `admit` opens them. HAProxy
+            treats a new server as healthy until its checks have failed. A control plane that is not
+            running yet would get every other connection for a second, and HAProxy would close these
+            when it finds the server down.
     """
     settings = f"check check-ssl verify none agent-check agent-port {WEIGHT_PORT}"
     entries = {
         f"{name} {address}:{API_PORT}": f"{settings} disabled" if name in closed else settings
         for name, address in control_planes.items()
     }
-    # A control plane with weight 0 is better than none: these backup entries step in, with the state of the first ones.
+    # A control plane with weight 0 is better than none: these backup entries step in, with the
+    # state of the first ones.
     entries |= {
         f"{name}{ANYWAY} {address}:{API_PORT}": f"track control-planes/{name} backup"
         for name, address in control_planes.items()
     }
     servers = "\n".join(f"    server {entry} {words}" for entry, words in entries.items())
-    # HAProxy removes a dead control plane after a failed connection and a failed check (1 s) and closes its other
-    # connections at once, so that their clients notice the failure too. While connections succeed, a check every 2 s is
-    # enough: each one costs the API server a TLS handshake and a read from etcd. The check's TLS is not verified: the
-    # load balancer exists before the CA, and the traffic that passes through is verified end to end.
-    # Two API servers that share a port also share the checks: the ready one answers for the other. While one replaces
-    # the other, the control plane therefore reports weight 0. If nothing listens on the port for weights, as on all
-    # control planes that are not self-hosted, HAProxy relies on its checks.
+    # HAProxy removes a dead control plane after a failed connection and a failed check (1 s) and
+    # closes its other connections at once, so that their clients notice the failure too. While
+    # connections succeed, a check every 2 s is enough: each one costs the API server a TLS
+    # handshake and a read from etcd. The check's TLS is not verified: the load balancer exists
+    # before the CA, and the traffic that passes through is verified end to end.
+    # Two API servers that share a port also share the checks: the ready one answers for the other.
+    # While one replaces the other, the control plane therefore reports weight 0. If nothing listens
+    # on the port for weights, as on all control planes that are not self-hosted, HAProxy relies on
+    # its checks.
     # https://docs.haproxy.org/2.6/configuration.html#5.2-agent-check
     return f"""\
 global
@@ -87,7 +94,7 @@ backend control-planes
 {servers}
 
 {_last_resort(control_planes)}
-"""
+"""  # noqa: E501
 
 
 def _last_resort(control_planes: Mapping[str, str]) -> str:
@@ -118,7 +125,8 @@ def _last_resort(control_planes: Mapping[str, str]) -> str:
 
 
 def set_state(name: str, state: State) -> tuple[str, ...]:
-    """Return the load balancer's command that takes a control plane out of service, or returns it to service.
+    """Return the load balancer's command that takes a control plane out of service,
+    or returns it to service.
 
     With 'drain', the control plane gets no new connections, and existing ones continue.
     https://docs.haproxy.org/2.6/management.html#9.3 (set server)
@@ -127,17 +135,21 @@ def set_state(name: str, state: State) -> tuple[str, ...]:
 
 
 def trust(name: str) -> tuple[str, ...]:
-    """Return the load balancer's command that stops the checks of a control plane and treats it as healthy.
+    """Return the load balancer's command that stops the checks of a control plane and treats
+    it as healthy.
 
-    An API server serves clients that do not depend on its built-in roles two seconds before it reports ready. The first
-    control plane of a cluster needs the API most in these seconds, and has no other API server to use.
-    https://docs.haproxy.org/2.6/management.html#9.3
+    An API server serves clients that do not depend on its built-in roles two seconds before it
+    reports ready. The first control plane of a cluster needs the API most in these seconds, and has
+    no other API server to use. https://docs.haproxy.org/2.6/management.html#9.3
     """
-    return _order(f"disable health control-planes/{name}; set server control-planes/{name} health up")
+    return _order(
+        f"disable health control-planes/{name}; set server control-planes/{name} health up"
+    )
 
 
 def admit(name: str) -> tuple[str, ...]:
-    """Return the load balancer's command that opens a control plane, which gets connections once a check succeeds.
+    """Return the load balancer's command that opens a control plane,
+    which gets connections once a check succeeds.
 
     `process` finds in the command's output which HAProxy process ran it.
     https://docs.haproxy.org/2.6/management.html#9.3 (set server, show info)
@@ -147,18 +159,24 @@ def admit(name: str) -> tuple[str, ...]:
 
 
 def ask() -> tuple[str, ...]:
-    """Return the load balancer's command whose output tells `process` which HAProxy process is running."""
+    """Return the load balancer's command whose output tells `process` which HAProxy
+    process is running.
+    """
     return _order("show info")
 
 
 def process(said: str) -> str:
-    """Return the PID of the HAProxy process that answered; '' if the load balancer has no socket."""
+    """Return the PID of the HAProxy process that answered;
+    '' if the load balancer has no socket.
+    """
     found = re.search(r"^Pid: (\d+)", said, re.MULTILINE)
     return found[1] if found else ""
 
 
 def check(name: str) -> tuple[str, ...]:
-    """Return the load balancer's command that resumes the checks of a control plane after `trust`."""
+    """Return the load balancer's command that resumes the checks of a control plane
+    after `trust`.
+    """
     return _order(f"enable health control-planes/{name}")
 
 
@@ -168,12 +186,20 @@ def all_ready(count: int) -> str:
     https://docs.haproxy.org/2.6/management.html#9.1 (the fields pxname, svname and status)
     """
     ready = f'$1 == "control-planes" && $2 !~ /{ANYWAY}|BACKEND/ && $18 ~ /^UP/'
-    return f"echo 'show stat' | socat -t 5 - {SOCKET} | awk -F , '{ready}' | grep -c . | grep -qx {count}"
+    return (
+        f"echo 'show stat' | socat -t 5 - {SOCKET} | awk -F , '{ready}' | grep -c . "
+        f"| grep -qx {count}"
+    )
 
 
 def take_in(name: str) -> tuple[str, ...]:
-    """Return the load balancer's command that returns a control plane to service that no longer reports its weight."""
-    return _order(f"set server control-planes/{name} state ready; set server control-planes/{name} weight 100%")
+    """Return the load balancer's command that returns a control plane to service that no longer
+    reports its weight.
+    """
+    return _order(
+        f"set server control-planes/{name} state ready; "
+        f"set server control-planes/{name} weight 100%"
+    )
 
 
 def _order(words: str) -> tuple[str, ...]:

@@ -7,7 +7,8 @@ from kubedrill.kube.network import to_yaml
 
 NAMESPACE = "kube-system"
 NAME = "network-policies"
-# Port on 127.0.0.1 of each node that is open while policies are enforced. Kubernetes' own programs use 10248 to 10260.
+# Port on 127.0.0.1 of each node that is open while policies are enforced. Kubernetes' own programs
+# use 10248 to 10260.
 HEALTH_PORT = 10266
 
 
@@ -17,7 +18,11 @@ def policies_manifest(image: str, pod_subnet: str) -> str:
         "name": NAME,
         "image": image,
         "imagePullPolicy": "IfNotPresent",
-        "args": ["--node=$(NODE_NAME)", f"--pod-subnet={pod_subnet}", f"--health=127.0.0.1:{HEALTH_PORT}"],
+        "args": [
+            "--node=$(NODE_NAME)",
+            f"--pod-subnet={pod_subnet}",
+            f"--health=127.0.0.1:{HEALTH_PORT}",
+        ],
         "env": [
             {"name": "NODE_NAME", "valueFrom": {"fieldRef": {"fieldPath": "spec.nodeName"}}},
         ],
@@ -43,7 +48,10 @@ def policies_manifest(image: str, pod_subnet: str) -> str:
         "volumes": [
             # containerd tells here which address a new pod has, before the API knows it.
             {"name": "nri", "hostPath": {"path": "/var/run/nri", "type": "DirectoryOrCreate"}},
-            {"name": "xtables-lock", "hostPath": {"path": "/run/xtables.lock", "type": "FileOrCreate"}},
+            {
+                "name": "xtables-lock",
+                "hostPath": {"path": "/run/xtables.lock", "type": "FileOrCreate"},
+            },
         ],
     }
     rules = [

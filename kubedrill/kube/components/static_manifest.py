@@ -37,7 +37,9 @@ _SECONDS = 120
 class SettingsClash(KubedrillError):
     """Setting of the user's with which kubedrill cannot go on. Nothing was changed for it."""
 
-    def __init__(self, what: str, *, evidence: Sequence[str] = (), todo: Sequence[str] = (FRESH,)) -> None:
+    def __init__(
+        self, what: str, *, evidence: Sequence[str] = (), todo: Sequence[str] = (FRESH,)
+    ) -> None:
         super().__init__(what, evidence=evidence, todo=todo)
 
 
@@ -132,7 +134,9 @@ class Manifest:
         return f"https://{host}:{self.flag('secure-port', port)}/{path}"
 
     def with_flags(self, flags: Sequence[str], *, without: Collection[str] = ()) -> Manifest:
-        """Return the manifest with further flags, such as '--v=2', after those of `without` went."""
+        """Return the manifest with further flags, such as '--v=2',
+        after those of `without` went.
+        """
         pod = copy.deepcopy(self.pod)
         container = self._find_container(pod)
         lists = [container[key] for key in ("command", "args") if container.get(key)]

@@ -7,11 +7,17 @@ STATIC_PODS = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-schedu
 
 
 def restart() -> str:
-    """Return the command that stops the containers of a control plane's static pods. The kubelet starts them again."""
+    """Return the command that stops the containers of a control plane's static pods.
+
+    The kubelet starts them again.
+    """
     ends = f'for i in $(crictl ps --quiet --name "^$c\\$"); do {stop("$i")}; done'
     return f"for c in {' '.join(STATIC_PODS)}; do {ends}; done"
 
 
 def stop(container: str) -> str:
-    """Return the command that stops a container. If the container does not end within 5 s, it is killed."""
+    """Return the command that stops a container.
+
+    If the container does not end within 5 s, it is killed.
+    """
     return f"crictl stop --timeout 5 {container}"

@@ -19,16 +19,22 @@ FOLDER = "/var/local-path"
 _NAME = "local-path-provisioner"
 _CONFIG = "local-path-config"
 # What the helper pod runs with /bin/sh. Applications run as any user.
-_SCRIPTS = {"setup": 'mkdir -p "$VOL_DIR" && chmod 777 "$VOL_DIR"\n', "teardown": 'rm -rf "$VOL_DIR"\n'}
+_SCRIPTS = {
+    "setup": 'mkdir -p "$VOL_DIR" && chmod 777 "$VOL_DIR"\n',
+    "teardown": 'rm -rf "$VOL_DIR"\n',
+}
 
 
 def volumes_manifest(image: str, helper_image: str = "") -> str:
     """Return the manifest of local-path-provisioner and its storage classes.
 
     Args:
-        helper_image: an image with a shell, if `image` is upstream's. kubedrill's own image has the binary /volume.
+        helper_image: an image with a shell, if `image` is upstream's. kubedrill's own image has the
+            binary /volume.
     """
-    config: dict[str, object] = {"nodePathMap": [{"node": "DEFAULT_PATH_FOR_NON_LISTED_NODES", "paths": [FOLDER]}]}
+    config: dict[str, object] = {
+        "nodePathMap": [{"node": "DEFAULT_PATH_FOR_NON_LISTED_NODES", "paths": [FOLDER]}]
+    }
     if not helper_image:
         config |= {"setupCommand": "/volume", "teardownCommand": "/volume"}
     helper = {
@@ -39,7 +45,13 @@ def volumes_manifest(image: str, helper_image: str = "") -> str:
             "priorityClassName": "system-node-critical",
             "tolerations": [{"operator": "Exists"}],
             # The provisioner reads the logs of a container with this name.
-            "containers": [{"name": "helper-pod", "image": helper_image or image, "imagePullPolicy": "IfNotPresent"}],
+            "containers": [
+                {
+                    "name": "helper-pod",
+                    "image": helper_image or image,
+                    "imagePullPolicy": "IfNotPresent",
+                }
+            ],
         },
     }
     rules = [
@@ -52,14 +64,21 @@ def volumes_manifest(image: str, helper_image: str = "") -> str:
     return to_yaml(
         [
             # The helper pod mounts a directory of its node.
-            {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE, "labels": PRIVILEGED}},
+            {
+                "apiVersion": "v1",
+                "kind": "Namespace",
+                "metadata": {"name": NAMESPACE, "labels": PRIVILEGED},
+            },
             *identity(_NAME, NAMESPACE, rules),
             *grant(_NAME, [rule("", "pods", "create delete")], account, namespace=NAMESPACE),
             {
                 "apiVersion": "v1",
                 "kind": "ConfigMap",
                 "metadata": {"name": _CONFIG, "namespace": NAMESPACE},
-                "data": {"config.json": json.dumps(config, indent=2) + "\n", "helperPod.yaml": to_yaml([helper])}
+                "data": {
+                    "config.json": json.dumps(config, indent=2) + "\n",
+                    "helperPod.yaml": to_yaml([helper]),
+                }
                 | (_SCRIPTS if helper_image else {}),
             },
             _deployment(image, upstream=bool(helper_image)),
@@ -78,15 +97,18 @@ def storage_class(name: str, *, default: bool) -> dict[str, object]:
             "name": name,
             "annotations": {
                 "storageclass.kubernetes.io/is-default-class": str(default).lower(),
-                # If a node lost its disk, a volume of the type hostPath would be a new, empty directory.
-                # The pod of a local volume does not start, and its events name the missing directory.
+                # If a node lost its disk, a volume of the type hostPath would be a new, empty
+                # directory.
+                # The pod of a local volume does not start, and its events name the missing
+                # directory.
                 "defaultVolumeType": "local",
             },
         },
         "provisioner": PROVISIONER,
         "volumeBindingMode": "WaitForFirstConsumer",
         "reclaimPolicy": "Delete",
-        # A directory has no size, so nothing needs to grow. Without this, the API would refuse a larger claim.
+        # A directory has no size, so nothing needs to grow. Without this, the API would refuse a
+        # larger claim.
         "allowVolumeExpansion": True,
     }
 
@@ -116,7 +138,11 @@ def _deployment(image: str, *, upstream: bool) -> dict[str, object]:
         "serviceAccountName": _NAME,
         "priorityClassName": "system-cluster-critical",
         "tolerations": [
-            {"key": "node-role.kubernetes.io/control-plane", "operator": "Exists", "effect": "NoSchedule"},
+            {
+                "key": "node-role.kubernetes.io/control-plane",
+                "operator": "Exists",
+                "effect": "NoSchedule",
+            },
             # New claims wait until the pod has moved. The default is 300 s.
             {"key": "node.kubernetes.io/not-ready", **lost},
             {"key": "node.kubernetes.io/unreachable", **lost},

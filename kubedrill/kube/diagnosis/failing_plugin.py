@@ -37,7 +37,11 @@ class FailingPlugin:
             for workload in plugin.workloads if plugin else ():
                 if workload.ready < workload.desired:
                     pods = self.api.items(f"/api/v1/namespaces/{workload.namespace}/pods")
-                    own_pods = [pod for pod in pods if pod["metadata"]["name"].startswith(f"{workload.name}-")]
+                    own_pods = [
+                        pod
+                        for pod in pods
+                        if pod["metadata"]["name"].startswith(f"{workload.name}-")
+                    ]
                     reasons += filter(None, map(self._examine, own_pods))
         return max(reasons, key=lambda reason: isinstance(reason, Hopeless), default=None)
 
@@ -57,12 +61,16 @@ class FailingPlugin:
                 return self._describe_crash(subject, pod, container)
         return None
 
-    def _describe_crash(self, subject: str, pod: Object, container: Object) -> KubedrillError | None:
+    def _describe_crash(
+        self, subject: str, pod: Object, container: Object
+    ) -> KubedrillError | None:
         # After a node's reboot, a container that is starting has restarts, too.
         state = container.get("state") or {}
         if "running" in state:
             return None
-        ending = state.get("terminated") or (container.get("lastState") or {}).get("terminated") or {}
+        ending = (
+            state.get("terminated") or (container.get("lastState") or {}).get("terminated") or {}
+        )
         if ending.get("reason") == "Unknown":
             return None
         restarts = container["restartCount"]
@@ -78,6 +86,8 @@ class FailingPlugin:
 
     def _read_log(self, pod: Object, container: str) -> str:
         try:
-            return self.api.log(pod["metadata"]["namespace"], pod["metadata"]["name"], container, _QUOTED_LINES)
+            return self.api.log(
+                pod["metadata"]["namespace"], pod["metadata"]["name"], container, _QUOTED_LINES
+            )
         except ApiUnavailable:
             return ""

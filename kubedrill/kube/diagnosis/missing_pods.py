@@ -1,4 +1,7 @@
-"""Find out why pods are missing, in the words of Kubernetes. Every wait for pods uses this as its `because`."""
+"""Find out why pods are missing, in the words of Kubernetes.
+
+Every wait for pods uses this as its `because`.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +24,8 @@ _LOOK = 5
 _REFUSED = "FailedCreate"
 # Reasons of Events by which the cluster autoscaler and Karpenter announce a node for a pod.
 _NEW_NODE = ("TriggeredScaleUp", "Nominated")
-# Reasons of Events by which a kubelet tells why it creates no container. The pod's status has no reason then.
+# Reasons of Events by which a kubelet tells why it creates no container. The pod's status has no
+# reason then.
 _NO_CONTAINER = ("FailedCreatePodSandBox", "FailedMount", "NetworkNotReady")
 # What controllers write before the API server's own words.
 _BEGINNING = re.compile(
@@ -40,9 +44,10 @@ class MissingPods:
 
     Args:
         since: refusals from before this moment do not count, in seconds since 1970.
-        starting: seconds from then on for which a pod without a node may still get one, because the scheduler starts.
-        foreign: whether kubedrill did not create the cluster. Nobody is about to load an image there, and the user may
-            lack the permission to list nodes.
+        starting: seconds from then on for which a pod without a node may still get one, because the
+            scheduler starts.
+        foreign: whether kubedrill did not create the cluster. Nobody is about to load an image
+            there, and the user may lack the permission to list nodes.
     """
 
     api: Kube
@@ -54,10 +59,15 @@ class MissingPods:
     foreign: bool = False
 
     def why(self, workloads: Collection[str] = ()) -> KubedrillError | None:
-        """Return the reason: Hopeless if only a change of the cluster helps, None if Kubernetes gives no reason."""
-        with contextlib.suppress(ApiUnavailable):  # the wait itself reports an API that does not answer
+        """Return the reason: Hopeless if only a change of the cluster helps,
+        None if Kubernetes gives no reason.
+        """
+        # The wait itself reports an API that does not answer.
+        with contextlib.suppress(ApiUnavailable):
             for namespace in self.namespaces:
-                if found := self._refused(namespace, workloads) or self._waiting(namespace, workloads):
+                if found := self._refused(namespace, workloads) or self._waiting(
+                    namespace, workloads
+                ):
                     return found
         return None
 
@@ -68,7 +78,16 @@ class MissingPods:
             node: a control plane.
             within: seconds to wait at most.
         """
-        ask = ["kubectl", "--namespace", self.namespaces[0], "rollout", "status", kind, name, f"--timeout={_LOOK}s"]
+        ask = [
+            "kubectl",
+            "--namespace",
+            self.namespaces[0],
+            "rollout",
+            "status",
+            kind,
+            name,
+            f"--timeout={_LOOK}s",
+        ]
         until(
             lambda: node.run(ask, check=False, timeout=_LOOK + 30),
             lambda said: (said.status == 0, said.output[-300:]),
@@ -88,12 +107,18 @@ class MissingPods:
             if event.reason == _REFUSED and _is_of(event.subject.partition(" ")[2], workloads):
                 said, what = _BEGINNING.sub("", event.message), f"pods of {event.subject}"
                 todo = refusals.todo(self.api, said, namespace)
-                return (Hopeless if todo else KubedrillError)(f"the API refuses {what}: {said}", todo=todo)
+                return (Hopeless if todo else KubedrillError)(
+                    f"the API refuses {what}: {said}", todo=todo
+                )
         return None
 
     def _waiting(self, namespace: str, workloads: Collection[str]) -> KubedrillError | None:
         """Return why a pod has no node, or why its containers do not start."""
-        pods = [pod for pod in self.api.pods(namespace) if not pod.deleting and _is_of(pod.name, workloads)]
+        pods = [
+            pod
+            for pod in self.api.pods(namespace)
+            if not pod.deleting and _is_of(pod.name, workloads)
+        ]
         pods = [pod for pod in map(self._explained, pods) if pod.why]
         if not pods:
             return None
@@ -106,15 +131,22 @@ class MissingPods:
             return kind(f"the pod {pod.name} does not start: {pod.why}", todo=todo)
         why = f"no node takes the pod {pod.name}: {_END.sub('', pod.why)}"
         if self.foreign:
-            # Some pod is always about to end in a large cluster. That helps only a pod that lacks room.
-            waits = self._said(pod, _NEW_NODE) or ("Insufficient" in pod.why and self._room_is_coming())
+            # Some pod is always about to end in a large cluster. That helps only a pod that lacks
+            # room.
+            waits = self._said(pod, _NEW_NODE) or (
+                "Insufficient" in pod.why and self._room_is_coming()
+            )
             return (Hopeless if late and not waits else KubedrillError)(why + self._taints(pod))
         nodes = self.api.nodes()
         settled = late and checks.nodes_ready(nodes, self.nodes)[0] and not self._room_is_coming()
-        return (Hopeless if settled else KubedrillError)(why, todo=[*_openings(nodes), *self._room(pod)])
+        return (Hopeless if settled else KubedrillError)(
+            why, todo=[*_openings(nodes), *self._room(pod)]
+        )
 
     def _explained(self, pod: PodSnapshot) -> PodSnapshot:
-        """Return a pod with the reason from its Events, if it has a node, waits, and its status has no reason."""
+        """Return a pod with the reason from its Events, if it has a node, waits,
+        and its status has no reason.
+        """
         if pod.why or not pod.node or pod.phase != "Pending" or not self.foreign:
             return pod
         return replace(pod, why=self._said(pod, _NO_CONTAINER))
@@ -131,15 +163,22 @@ class MissingPods:
     def _events(self, namespace: str) -> list[EventSnapshot]:
         """Return the Events of a namespace in order; none if the user may not list them."""
         try:
-            return sorted(self.api.events(namespace), key=lambda event: (event.at, event.reason == _REFUSED))
+            return sorted(
+                self.api.events(namespace), key=lambda event: (event.at, event.reason == _REFUSED)
+            )
         except ApiUnavailable:
             return []
 
     def _taints(self, pod: PodSnapshot) -> str:
-        """Return the taints that may keep a pod away, if the user may see them. The scheduler does not name them."""
+        """Return the taints that may keep a pod away, if the user may see them.
+
+        The scheduler does not name them.
+        """
         with contextlib.suppress(ApiUnavailable):
             nodes = self.api.nodes() if "taint" in pod.why else ()
-            if taints := sorted({taint for node in nodes for taint in node.taints if not taint.startswith(_USUAL)}):
+            if taints := sorted(
+                {taint for node in nodes for taint in node.taints if not taint.startswith(_USUAL)}
+            ):
                 return f" (taints: {', '.join(taints)})"
         return ""
 
@@ -152,11 +191,16 @@ class MissingPods:
     def _room(self, pod: PodSnapshot) -> list[str]:
         if "Insufficient" not in pod.why:
             return []
-        return [f"remove pods that request the room, or add a node: invoke add-node --name {self.cluster}"]
+        return [
+            "remove pods that request the room, or add a node: "
+            f"invoke add-node --name {self.cluster}"
+        ]
 
 
 def _is_of(name: str, workloads: Collection[str]) -> bool:
-    """Return whether an object belongs to one of the workloads: its name begins with the workload's."""
+    """Return whether an object belongs to one of the workloads:
+    its name begins with the workload's.
+    """
     return not workloads or any(name == each or name.startswith(f"{each}-") for each in workloads)
 
 
@@ -164,7 +208,12 @@ def _openings(nodes: Sequence[NodeSnapshot]) -> Iterator[str]:
     """Return the commands that let nodes take pods again."""
     for node in nodes:
         if node.unschedulable:
-            yield f"{node.name} is cordoned; to let it take pods again: kubectl uncordon {node.name}"
+            yield (
+                f"{node.name} is cordoned; to let it take pods again: kubectl uncordon {node.name}"
+            )
         for taint in node.taints:
             if not taint.startswith(_USUAL):
-                yield f"{node.name} has a taint; to remove it: kubectl taint node {node.name} {taint}-"
+                yield (
+                    f"{node.name} has a taint; to remove it: "
+                    f"kubectl taint node {node.name} {taint}-"
+                )

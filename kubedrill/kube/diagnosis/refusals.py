@@ -1,6 +1,7 @@
 """Recognize why the API server refuses an object, and say what helps.
 
-Admission decides after authorization: https://kubernetes.io/docs/reference/access-authn-authz/admission-controllers/
+Admission decides after authorization:
+https://kubernetes.io/docs/reference/access-authn-authz/admission-controllers/
 """
 
 from __future__ import annotations
@@ -12,9 +13,11 @@ from kubedrill.kube.client import ApiUnavailable, Kube
 # A Service asks for the node port of another one.
 PORT_TAKEN = "provided port is already allocated"
 _WEBHOOK = re.compile(r'webhook "(?P<name>[^"]+)"')
-# What the API server writes if a webhook does not answer: the URL has the names of the Service and its namespace.
+# What the API server writes if a webhook does not answer: the URL has the names of the Service and
+# its namespace.
 _SERVICE = re.compile(r'"https://(?P<name>[^./"]+)\.(?P<namespace>[^./":]+)\.svc[:/]')
-# Reasons that stay until somebody changes a setting of the cluster, each with the change that helps.
+# Reasons that stay until somebody changes a setting of the cluster, each with the change that
+# helps.
 _SETTINGS = (
     (
         r"failed quota: (?P<name>[^\s,:]+): must specify",
@@ -23,16 +26,19 @@ _SETTINGS = (
     ),
     (
         r"(?:exceeded|failed) quota: (?P<name>[^\s,:]+)",
-        "raise this quota, or remove it: kubectl --namespace {namespace} delete resourcequota {name}",
+        "raise this quota, or remove it: "
+        "kubectl --namespace {namespace} delete resourcequota {name}",
     ),
     (
         r"ValidatingAdmissionPolicy '[^']+' with binding '(?P<name>[^']+)' denied",
-        "change this policy, or remove its binding: kubectl delete validatingadmissionpolicybinding {name}",
+        "change this policy, or remove its binding: "
+        "kubectl delete validatingadmissionpolicybinding {name}",
     ),
     (
         r"violates PodSecurity",
         "allow such pods: "
-        "kubectl label --overwrite namespace {namespace} pod-security.kubernetes.io/enforce=privileged",
+        "kubectl label --overwrite namespace {namespace} "
+        "pod-security.kubernetes.io/enforce=privileged",
     ),
 )
 _LIMIT_RANGE = re.compile(
@@ -68,12 +74,15 @@ def todo(api: Kube | None, said: str, namespace: str) -> list[str]:
 
 
 def _may_start(api: Kube, said: str) -> bool:
-    """Return whether the server of a webhook that does not answer has pods, which may be starting."""
+    """Return whether the server of a webhook that does not answer has pods,
+    which may be starting.
+    """
     if not (service := _SERVICE.search(said)):
         return False
     try:
         found = api.items(
-            f"/api/v1/namespaces/{service['namespace']}/services", fieldSelector=f"metadata.name={service['name']}"
+            f"/api/v1/namespaces/{service['namespace']}/services",
+            fieldSelector=f"metadata.name={service['name']}",
         )
         labels = (found[0]["spec"].get("selector") or {}) if found else {}
         selector = ",".join(f"{key}={value}" for key, value in labels.items())
@@ -83,7 +92,10 @@ def _may_start(api: Kube, said: str) -> bool:
 
 
 def _removal(api: Kube | None, webhook: str) -> str:
-    """Return how to remove a webhook. The API server's message names only the webhook, not its object."""
+    """Return how to remove a webhook.
+
+    The API server's message names only the webhook, not its object.
+    """
     for kind in _CONFIGURATIONS:
         try:
             found = api.items(f"/apis/admissionregistration.k8s.io/v1/{kind}") if api else []
@@ -91,5 +103,8 @@ def _removal(api: Kube | None, webhook: str) -> str:
             continue
         for item in found:
             if any(each["name"] == webhook for each in item.get("webhooks") or []):
-                return f"or remove it: kubectl delete {kind.removesuffix('s')} {item['metadata']['name']}"
+                return (
+                    f"or remove it: kubectl delete {kind.removesuffix('s')} "
+                    f"{item['metadata']['name']}"
+                )
     return f"or find it, and remove it: kubectl get {','.join(_CONFIGURATIONS)}"

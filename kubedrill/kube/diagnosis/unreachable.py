@@ -28,7 +28,9 @@ class Client:
 
 def serving(pods: Sequence[Object]) -> list[Object]:
     """Return the pods that get new connections."""
-    return [pod for pod in pods if objects.is_ready(pod) and "deletionTimestamp" not in pod["metadata"]]
+    return [
+        pod for pod in pods if objects.is_ready(pod) and "deletionTimestamp" not in pod["metadata"]
+    ]
 
 
 def no_ready_pod(service: Object, pods: Sequence[Object]) -> str:
@@ -47,36 +49,53 @@ def no_ready_pod(service: Object, pods: Sequence[Object]) -> str:
 
 
 def target(port: Object, pod: Object) -> int | None:
-    """Return the number of a pod's port to which a port of a Service leads; None if the pod has none of that name."""
+    """Return the number of a pod's port to which a port of a Service leads;
+    None if the pod has none of that name.
+    """
     wanted = port.get("targetPort", port["port"])
     if isinstance(wanted, int):
         return wanted
-    return next((int(port["containerPort"]) for port in _ports(pod) if port.get("name") == wanted), None)
+    return next(
+        (int(port["containerPort"]) for port in _ports(pod) if port.get("name") == wanted), None
+    )
 
 
 def wrong_port(port: Object, pod: Object, *, refused: bool) -> str:
     """Return why a port of a Service does not lead to a ready pod; '' if nothing suggests that.
 
     Args:
-        refused: whether connections are refused. A process may listen on a port that its pod does not declare.
+        refused: whether connections are refused. A process may listen on a port that its pod does
+            not declare.
     """
     number, declared = target(port, pod), [int(port["containerPort"]) for port in _ports(pod)]
     if (protocol := port.get("protocol", "TCP")) != "TCP":
         return f"its port {port['port']} is for {protocol}, and probes use TCP"
     if number is None:
-        return f"it has no endpoints: its targetPort is '{port['targetPort']}', and its pods have no port of that name"
+        return (
+            f"it has no endpoints: its targetPort is '{port['targetPort']}', "
+            "and its pods have no port of that name"
+        )
     if not refused:
         return ""
     if declared and number not in declared:
-        return f"its targetPort is {number}, but its pods declare the port {', '.join(map(str, declared))}"
-    return f"its pods refuse connections to its targetPort {number}: they listen on another port, or only on localhost"
+        return (
+            f"its targetPort is {number}, "
+            f"but its pods declare the port {', '.join(map(str, declared))}"
+        )
+    return (
+        f"its pods refuse connections to its targetPort {number}: "
+        "they listen on another port, or only on localhost"
+    )
 
 
-def denying_ingress(policies: Sequence[Object], client: Client, pod: Object, port: int) -> list[Object]:
+def denying_ingress(
+    policies: Sequence[Object], client: Client, pod: Object, port: int
+) -> list[Object]:
     """Return the policies that select a pod, unless one of them admits the client to the port."""
     selecting = _selecting(policies, "Ingress", pod["metadata"].get("labels") or {})
     admitted = any(
-        _has_port(rule, pod, port) and _has_peer(rule.get("from"), client, pod["metadata"]["namespace"])
+        _has_port(rule, pod, port)
+        and _has_peer(rule.get("from"), client, pod["metadata"]["namespace"])
         for policy in selecting
         for rule in policy["spec"].get("ingress") or ()
     )
@@ -84,7 +103,9 @@ def denying_ingress(policies: Sequence[Object], client: Client, pod: Object, por
 
 
 def limiting_egress(policies: Sequence[Object], client: Client) -> list[Object]:
-    """Return the policies of the client's namespace that select it, unless one of them allows all connections."""
+    """Return the policies of the client's namespace that select it,
+    unless one of them allows all connections.
+    """
     selecting = _selecting(policies, "Egress", client.labels)
     rules = [rule for policy in selecting for rule in policy["spec"].get("egress") or ()]
     return [] if any(not rule.get("to") and not rule.get("ports") for rule in rules) else selecting
@@ -93,7 +114,8 @@ def limiting_egress(policies: Sequence[Object], client: Client) -> list[Object]:
 def admission(denying: Object, service: Object, client: Client, port: int) -> Object:
     """Return a policy that admits the client to one port of a Service's pods.
 
-    It selects only pods that `denying` selects, too. Any other pod would lose all its other clients by it.
+    It selects only pods that `denying` selects, too. Any other pod would lose all its other clients
+    by it.
     """
     selector = dict(denying["spec"].get("podSelector") or {})
     selector["matchLabels"] = {**(selector.get("matchLabels") or {}), **service["spec"]["selector"]}
@@ -102,7 +124,10 @@ def admission(denying: Object, service: Object, client: Client, port: int) -> Ob
     return {
         "apiVersion": "networking.k8s.io/v1",
         "kind": "NetworkPolicy",
-        "metadata": {"name": f"kubedrill-to-{about['name']}-{port}", "namespace": about["namespace"]},
+        "metadata": {
+            "name": f"kubedrill-to-{about['name']}-{port}",
+            "namespace": about["namespace"],
+        },
         "spec": {"podSelector": selector, "ingress": [{"from": [peer], "ports": [{"port": port}]}]},
     }
 
@@ -121,7 +146,11 @@ def free_egress(client: Client) -> Object:
         "apiVersion": "networking.k8s.io/v1",
         "kind": "NetworkPolicy",
         "metadata": {"name": "kubedrill-probes", "namespace": client.namespace},
-        "spec": {"podSelector": {"matchLabels": dict(client.labels)}, "policyTypes": ["Egress"], "egress": [{}]},
+        "spec": {
+            "podSelector": {"matchLabels": dict(client.labels)},
+            "policyTypes": ["Egress"],
+            "egress": [{}],
+        },
     }
 
 
@@ -136,7 +165,9 @@ def _ports(pod: Object) -> list[Object]:
     return [port for container in containers for port in container.get("ports") or ()]
 
 
-def _selecting(policies: Sequence[Object], direction: str, labels: Mapping[str, str]) -> list[Object]:
+def _selecting(
+    policies: Sequence[Object], direction: str, labels: Mapping[str, str]
+) -> list[Object]:
     directed = [policy for policy in policies if direction in policy["spec"].get("policyTypes", ())]
     return [policy for policy in directed if _selects_pods(policy["spec"], labels)]
 
@@ -148,13 +179,20 @@ def _selects_pods(holder: Object, labels: Mapping[str, str]) -> bool:
 def _has_port(rule: Object, pod: Object, port: int) -> bool:
     def covers(one: Object) -> bool:
         first = target(one, pod) if "port" in one else port
-        return one.get("protocol", "TCP") == "TCP" and first is not None and first <= port <= one.get("endPort", first)
+        return (
+            one.get("protocol", "TCP") == "TCP"
+            and first is not None
+            and first <= port <= one.get("endPort", first)
+        )
 
     return not rule.get("ports") or any(map(covers, rule["ports"]))
 
 
 def _has_peer(peers: Sequence[Object] | None, client: Client, namespace: str) -> bool:
-    """Return whether the peers of a rule include the client. Address blocks are for clients outside of the cluster."""
+    """Return whether the peers of a rule include the client.
+
+    Address blocks are for clients outside of the cluster.
+    """
 
     def includes(peer: Object) -> bool:
         spaces = peer.get("namespaceSelector")

@@ -1,4 +1,7 @@
-"""Run a command in a container on this process's standard streams, as `docker exec` does. Needs no program `docker`."""
+"""Run a command in a container on this process's standard streams, as `docker exec` does.
+
+Needs no program `docker`.
+"""
 
 from __future__ import annotations
 
@@ -31,15 +34,16 @@ _TIMEOUT = 60.0
 _STATUS = 10
 # Seconds that a command has to end after SIGTERM, or after the terminal was closed.
 _PATIENCE = 10.0
-# Docker has no call that sends a signal to a command. This variable marks the processes of one command.
+# Docker has no call that sends a signal to a command. This variable marks the processes of one
+# command.
 _MARK = "KUBEDRILL_COMMAND"
 _SIGNAL = """
 grep --files-with-matches --null-data --no-messages --line-regexp "$1" /proc/[0-9]*/environ |
     cut --delimiter=/ --fields=3 | xargs --no-run-if-empty kill -s "$2"
 """
 _SIZED = 'stty rows "$1" cols "$2" 2>/dev/null; shift 2; exec "$@"'
-# Docker takes a sequence of keys for the wish to detach: Ctrl-P Ctrl-Q, unless it is told another. It holds the
-# first key back until the next one. Hardly anybody types this one.
+# Docker takes a sequence of keys for the wish to detach: Ctrl-P Ctrl-Q, unless it is told another.
+# It holds the first key back until the next one. Hardly anybody types this one.
 _DETACH = ",".join(["ctrl-@"] * 8)
 
 
@@ -52,11 +56,17 @@ class Relay:
 
     Args:
         sinks: file descriptors for the command's STDOUT and STDERR; None for what nobody wants.
-        framed: whether the output comes in Docker's frames. On a terminal it does not, and all is STDOUT.
+        framed: whether the output comes in Docker's frames. On a terminal it does not, and all is
+            STDOUT.
     """
 
     def __init__(
-        self, stream: socket.socket, source: int | None, sinks: Mapping[int, int | None], *, framed: bool
+        self,
+        stream: socket.socket,
+        source: int | None,
+        sinks: Mapping[int, int | None],
+        *,
+        framed: bool,
     ) -> None:
         self._stream, self._source, self._sinks, self._framed = stream, source, sinks, framed
         self._unsent, self._left = b"", b""
@@ -82,8 +92,11 @@ class Relay:
             reads = [self._stream.fileno()]
             if self._source is not None and not self._unsent and may_read(self._source):
                 reads.append(self._source)
-            # A signal handler may have called `end_within`, or this process may have come to the foreground.
-            readable, writable, _ = select.select(reads, [self._stream] if self._unsent else [], [], 1.0)
+            # A signal handler may have called `end_within`, or this process may have come to the
+            # foreground.
+            readable, writable, _ = select.select(
+                reads, [self._stream] if self._unsent else [], [], 1.0
+            )
             if self._stream.fileno() in readable and not self._receive():
                 return True
             if self._source in readable:
@@ -130,10 +143,18 @@ class Relay:
             self._stream.shutdown(socket.SHUT_WR)
 
 
-def run(docker: Path, container: str, argv: Sequence[str], environment: Mapping[str, str], *, terminal: bool) -> int:
+def run(
+    docker: Path,
+    container: str,
+    argv: Sequence[str],
+    environment: Mapping[str, str],
+    *,
+    terminal: bool,
+) -> int:
     """Run a command, and return its exit status.
 
-    Signals to this process reach the command. If nobody reads the output any more, the command is hung up.
+    Signals to this process reach the command. If nobody reads the output any more, the command is
+    hung up.
 
     Raises:
         KubedrillError: Docker refuses, or the output cannot be written.
@@ -144,12 +165,22 @@ def run(docker: Path, container: str, argv: Sequence[str], environment: Mapping[
         columns, lines = os.get_terminal_size(0)
         argv = ["sh", "-c", _SIZED, "sh", str(lines), str(columns), *argv]
     made = _made(
-        docker, container, {"Cmd": list(argv), "AttachStdin": True, "Tty": terminal, "DetachKeys": _DETACH, **settings}
+        docker,
+        container,
+        {
+            "Cmd": list(argv),
+            "AttachStdin": True,
+            "Tty": terminal,
+            "DetachKeys": _DETACH,
+            **settings,
+        },
     )
     start = f'{{"Detach": false, "Tty": {str(terminal).lower()}}}'
     stream = docker_socket.take_over(docker, f"/exec/{made}/start", start, _TIMEOUT)
     if stream is None:
-        raise KubedrillError(f"Docker did not start the command in {container}", todo=["see: invoke status"])
+        raise KubedrillError(
+            f"Docker did not start the command in {container}", todo=["see: invoke status"]
+        )
 
     def tell(name: str) -> None:
         with contextlib.suppress(KubedrillError, OSError):
@@ -164,7 +195,11 @@ def run(docker: Path, container: str, argv: Sequence[str], environment: Mapping[
     sinks = {STDOUT: _number(sys.stdout, 1), STDERR: _number(sys.stderr, 2)}
     relay = Relay(stream, _number(sys.stdin, 0), sinks, framed=not terminal)
     try:
-        with stream, _signals(relay, tell, resize if terminal else None), _raw() if terminal else _as_it_is():
+        with (
+            stream,
+            _signals(relay, tell, resize if terminal else None),
+            _raw() if terminal else _as_it_is(),
+        ):
             ended = relay.run()
     except OutputLost as error:
         tell("HUP")
@@ -182,10 +217,14 @@ def _made(docker: Path, container: str, settings: Mapping[str, Any]) -> str:
         status, answer = docker_socket.call(docker, "POST", f"/containers/{container}/exec", asked)
     except OSError as error:
         raise DaemonUnavailable(
-            "Docker does not respond", evidence=[connection_errors.plain(error)], todo=docker_check.remedies()
+            "Docker does not respond",
+            evidence=[connection_errors.plain(error)],
+            todo=docker_check.remedies(),
         ) from error
     if status != 201:
-        raise KubedrillError("Docker refused the request", evidence=[str(answer.get("message", status))])
+        raise KubedrillError(
+            "Docker refused the request", evidence=[str(answer.get("message", status))]
+        )
     return str(answer["Id"])
 
 
@@ -208,7 +247,8 @@ def _number(stream: TextIO | None, usual: int) -> int | None:
     """Return the file descriptor of a standard stream. None if the stream is closed (`<&-`)."""
     try:
         return None if stream is None else stream.fileno()
-    except (OSError, ValueError):  # a program that uses this one has replaced the stream by an object
+    except (OSError, ValueError):
+        # A program that uses this one has replaced the stream by an object.
         return usual
 
 
@@ -224,8 +264,13 @@ def _write(sink: int | None, text: bytes) -> None:
 
 
 @contextlib.contextmanager
-def _signals(relay: Relay, tell: Callable[[str], None], resize: Callable[[], None] | None) -> Iterator[None]:
-    """Pass signals on to the command, and the size of the terminal. A second Ctrl-C stops waiting for the command."""
+def _signals(
+    relay: Relay, tell: Callable[[str], None], resize: Callable[[], None] | None
+) -> Iterator[None]:
+    """Pass signals on to the command, and the size of the terminal.
+
+    A second Ctrl-C stops waiting for the command.
+    """
     pressed = False
 
     def told(number: int, frame: FrameType | None) -> None:

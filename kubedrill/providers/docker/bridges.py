@@ -21,15 +21,19 @@ def gateways(bridges: Sequence[Mapping[str, Any]]) -> list[str]:
 
 
 def free_range(subnet: str) -> str:
-    """Return the part of a cluster's /24 from which the user's own containers get addresses: .64 to .95.
+    """Return the part of a cluster's /24 from which the user's own containers get addresses:
+    .64 to .95.
 
-    Nodes have addresses below .32 and from .101 (kube/network.py), and Services from .200 (kube/components/metallb.py).
+    Nodes have addresses below .32 and from .101 (kube/network.py), and Services from .200
+    (kube/components/metallb.py).
     """
     return f"{IPv4Network(subnet, strict=False)[64]}/27"
 
 
 def options(bridges: Sequence[Mapping[str, Any]], mtu: int) -> dict[str, str]:
-    """Return the options of a new network. Its packets must not be larger than those that leave this machine.
+    """Return the options of a new network.
+
+    Its packets must not be larger than those that leave this machine.
 
     Docker applies the `mtu` of its daemon.json to its default bridge alone.
 

@@ -15,7 +15,8 @@ from kubedrill.providers.docker import logins
 from kubedrill.providers.docker.docker_errors import translated, unavailable
 from kubedrill.system import dry_run
 
-# Seconds. Long enough for the slowest call (importing an image of 300 MB), short enough to notice a dead Docker daemon.
+# Seconds. Long enough for the slowest call (importing an image of 300 MB), short enough to notice a
+# dead Docker daemon.
 CALL_TIMEOUT = 300
 _EXEC = re.compile(r"/containers/[^/]+/exec$|/exec/[^/]+/start$")
 
@@ -29,11 +30,13 @@ class Connection:
     @property
     def _client(self) -> docker.DockerClient:
         if self._connected is None:
-            # The library needs another one for ssh:// addresses, and does not know the docker command's contexts.
+            # The library needs another one for ssh:// addresses, and does not know the docker
+            # command's contexts.
             where = {"DOCKER_HOST": f"unix://{docker_socket.local_socket()}"}
             try:
                 client = docker.from_env(timeout=CALL_TIMEOUT, max_pool_size=64, environment=where)
-                # No proxy applies to a socket, and the search for one takes a third of each call's processor time.
+                # No proxy applies to a socket, and the search for one takes a third of each call's
+                # processor time.
                 client.api.trust_env = False
                 client.ping()
             except (docker.errors.InvalidConfigFile, ValueError) as error:

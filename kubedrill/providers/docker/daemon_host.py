@@ -19,11 +19,16 @@ from kubedrill.providers.docker.docker_client import BUILDER, Docker
 # Images of kubedrill with a shell, the smallest first.
 _IMAGES = ("kubedrill/workshop:", "kubedrill/rootfs:", "kubedrill/node:")
 _COPIES = "/copies"
-# Docker Desktop lets containers mount only some paths of its VM. kind mounts this one, too. Unlike an entry of `binds`,
-# this form makes Docker refuse a missing directory instead of creating it.
-_MODULES = {"Type": "bind", "Source": "/lib/modules", "Target": "/host/lib/modules", "ReadOnly": True}
-# Most files of /proc say that they are empty, so they are read here. dockerd's status takes the place of that of
-# process 1, because it says which capabilities containers can have.
+# Docker Desktop lets containers mount only some paths of its VM. kind mounts this one, too. Unlike
+# an entry of `binds`, this form makes Docker refuse a missing directory instead of creating it.
+_MODULES = {
+    "Type": "bind",
+    "Source": "/lib/modules",
+    "Target": "/host/lib/modules",
+    "ReadOnly": True,
+}
+# Most files of /proc say that they are empty, so they are read here. dockerd's status takes the
+# place of that of process 1, because it says which capabilities containers can have.
 _LOOK = f"""
 set -eu
 copy() {{ mkdir -p "{_COPIES}${{2%/*}}"; cat "$1" >"{_COPIES}$2"; }}
@@ -40,7 +45,7 @@ for path in /lib/modules /dev/mapper /dev/kmsg; do
 done
 df --output=avail --block-size=1M / | tail -n 1 >{_COPIES}/{docker_host.FREE}
 {{ {speed.TIMED}; }} 2>{_COPIES}/{docker_host.SPEED}
-"""
+"""  # noqa: E501
 
 
 @functools.cache
@@ -61,7 +66,9 @@ def has_image(docker: Docker) -> bool:
 
 @functools.cache
 def of(docker: Docker) -> DockerHost:
-    """Return the host on which Docker runs. If it is not this one, a container copies its files, in a second.
+    """Return the host on which Docker runs.
+
+    If it is not this one, a container copies its files, in a second.
 
     Raises:
         KubedrillError: Docker has none of kubedrill's images yet, or refuses the container.
@@ -69,12 +76,17 @@ def of(docker: Docker) -> DockerHost:
     if not is_away(docker):
         return DockerHost()
     if (image := _image(docker)) is None:
-        raise KubedrillError("Docker has no image to inspect its host with", todo=["run: invoke build"])
+        raise KubedrillError(
+            "Docker has no image to inspect its host with", todo=["run: invoke build"]
+        )
     told = docker.info()
-    # kind mounts nothing of /dev in Docker Desktop. Its nodes are privileged there, and so have the devices anyway.
+    # kind mounts nothing of /dev in Docker Desktop. Its nodes are privileged there, and so have the
+    # devices anyway.
     devices = [] if "Docker Desktop" in str(told.get("OperatingSystem")) else ["/dev:/host/dev:ro"]
     host = {"network_mode": "host", "pid_mode": "host", "binds": devices}
-    look = functools.partial(docker.run_once, image, ["bash", "-c", _LOOK], labels={BUILDER: "look"}, fetch=_COPIES)
+    look = functools.partial(
+        docker.run_once, image, ["bash", "-c", _LOOK], labels={BUILDER: "look"}, fetch=_COPIES
+    )
     try:
         result, copies = look(host={**host, "mounts": [_MODULES]})
     except KubedrillError as error:
@@ -82,12 +94,15 @@ def of(docker: Docker) -> DockerHost:
             raise
         result, copies = look(host=host)
     if result.status != 0:
-        raise KubedrillError("Docker's host could not be looked at", evidence=result.output.splitlines()[-5:])
+        raise KubedrillError(
+            "Docker's host could not be looked at", evidence=result.output.splitlines()[-5:]
+        )
     directory = Path(tempfile.mkdtemp(prefix="kubedrill-"))
     atexit.register(shutil.rmtree, directory, ignore_errors=True)
     files.unpack(copies, directory)
     return DockerHost(
-        directory, f"{told.get('OperatingSystem', 'Linux')}, Linux {told.get('KernelVersion', '')}".strip()
+        directory,
+        f"{told.get('OperatingSystem', 'Linux')}, Linux {told.get('KernelVersion', '')}".strip(),
     )
 
 

@@ -1,7 +1,7 @@
 """Find the disks of containers that were removed outside kubedrill.
 
-`docker system prune` removes containers that are not running, and leaves their volumes. The volume at /var holds a
-node's data, including those of etcd.
+`docker system prune` removes containers that are not running, and leaves their volumes. The volume
+at /var holds a node's data, including those of etcd.
 """
 
 from __future__ import annotations
@@ -31,24 +31,34 @@ class DockerDisks:
         self._docker, self._copy = docker, copy
 
     def lost(self, cluster: str) -> Mapping[str, str]:
-        """Return the volumes of nodes that had joined and whose containers are missing, by host name."""
-        containers = {found["Names"][0].lstrip("/") for found in self._docker.containers(f"{CLUSTER}={cluster}")}
+        """Return the volumes of nodes that had joined and whose containers are missing,
+        by host name.
+        """
+        containers = {
+            found["Names"][0].lstrip("/")
+            for found in self._docker.containers(f"{CLUSTER}={cluster}")
+        }
         volumes = docker_labels.disks(self._docker, cluster)
         nodes = {name.removeprefix("kubedrill-").removesuffix("-var"): name for name in volumes}
         orphans = {node: name for node, name in sorted(nodes.items()) if node not in containers}
         return {node: name for node, name in orphans.items() if self._held_a_node(cluster, name)}
 
     def set_aside(self, cluster: str, node: str) -> str:
-        """Copy the volume of a lost node to a volume with another name, then remove the first one."""
+        """Copy the volume of a lost node to a volume with another name,
+        then remove the first one.
+        """
         there = {volume["Name"] for volume in self._docker.volumes(f"{CLUSTER}={cluster}")}
         if disk(node) not in there:
             raise NotFound(f"{node} has left no disk")
         image = self._image(cluster)
         if image is None:
-            raise KubedrillError("copying a disk needs a node image, and there is none", todo=["run: invoke build"])
+            raise KubedrillError(
+                "copying a disk needs a node image, and there is none", todo=["run: invoke build"]
+            )
         # The names of nodes have no dots, so this volume cannot be mistaken for the disk of a node.
         numbered = (
-            f"kubedrill-{cluster}.lost-{node.removeprefix(f'{cluster}-')}-{number}" for number in range(1, 1000)
+            f"kubedrill-{cluster}.lost-{node.removeprefix(f'{cluster}-')}-{number}"
+            for number in range(1, 1000)
         )
         aside = next(name for name in numbered if name not in there)
         self._docker.create_volume(aside, {CLUSTER: cluster, LOST: node})
@@ -61,13 +71,21 @@ class DockerDisks:
         return f"the volume {aside}"
 
     def _held_a_node(self, cluster: str, volume: str) -> bool:
-        """Return whether a node with this disk had joined. Assume so if no image is left to look with."""
+        """Return whether a node with this disk had joined.
+
+        Assume so if no image is left to look with.
+        """
         image = self._image(cluster)
         if image is None:
             return True
         labels = {BUILDER: "look", HELPS: cluster}
         look = ["test", "-e", f"/disk/{_JOINED}"]
-        return self._docker.run_once(image, look, host={"binds": [f"{volume}:/disk:ro"]}, labels=labels)[0].status == 0
+        return (
+            self._docker.run_once(
+                image, look, host={"binds": [f"{volume}:/disk:ro"]}, labels=labels
+            )[0].status
+            == 0
+        )
 
     def _image(self, cluster: str) -> str | None:
         """Return the image of one of the cluster's nodes, or else any node image."""

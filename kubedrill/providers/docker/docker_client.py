@@ -34,15 +34,21 @@ class Docker(ImageCalls):
     """Connection to Docker, which the first call opens."""
 
     def _host_config(self, host: Mapping[str, Any]) -> Any:
-        # The library has no arguments for some of Docker's own keys. These begin with a capital: MaskedPaths.
-        known = {**self._overrides, **{key: value for key, value in host.items() if not key[0].isupper()}}
+        # The library has no arguments for some of Docker's own keys. These begin with a capital:
+        # MaskedPaths.
+        known = {
+            **self._overrides,
+            **{key: value for key, value in host.items() if not key[0].isupper()},
+        }
         config = self._api.create_host_config(**known)
         config.update({key: value for key, value in host.items() if key[0].isupper()})
         return config
 
     @cached_property
     def _overrides(self) -> Mapping[str, Any]:
-        """Arguments of Docker's HostConfig that replace unsuitable defaults of Docker's daemon.json."""
+        """Arguments of Docker's HostConfig that replace unsuitable defaults of
+        Docker's daemon.json.
+        """
         return isolation.overrides(self.info())
 
     def networks(self, label: str) -> Sequence[Mapping[str, Any]]:
@@ -59,7 +65,9 @@ class Docker(ImageCalls):
         """Return the IPv4 subnets of all Docker's networks."""
         with translated():
             networks = self._api.networks()
-        pools = [pool for network in networks for pool in network.get("IPAM", {}).get("Config") or []]
+        pools = [
+            pool for network in networks for pool in network.get("IPAM", {}).get("Config") or []
+        ]
         return [pool["Subnet"] for pool in pools if ":" not in pool.get("Subnet", ":")]
 
     def bridges(self) -> Sequence[Mapping[str, Any]]:
@@ -76,8 +84,15 @@ class Docker(ImageCalls):
         options: Mapping[str, str] | None = None,
         subnet6: str = "",
     ) -> None:
-        """Create a bridge network with a subnet of its own. Containers without a fixed address get no node's."""
-        pools = [docker.types.IPAMPool(subnet=subnet, gateway=gateway, iprange=bridges.free_range(subnet))]
+        """Create a bridge network with a subnet of its own.
+
+        Containers without a fixed address get no node's.
+        """
+        pools = [
+            docker.types.IPAMPool(
+                subnet=subnet, gateway=gateway, iprange=bridges.free_range(subnet)
+            )
+        ]
         pools += [docker.types.IPAMPool(subnet=subnet6)] if subnet6 else []
         with translated():
             self._api.create_network(
@@ -98,7 +113,9 @@ class Docker(ImageCalls):
     def volumes(self, label: str = "") -> Sequence[Mapping[str, Any]]:
         """Return the volumes with a label ('key' or 'key=value'); all volumes without one."""
         with translated():
-            return list(self._api.volumes(filters={"label": label} if label else None)["Volumes"] or [])
+            return list(
+                self._api.volumes(filters={"label": label} if label else None)["Volumes"] or []
+            )
 
     def create_volume(self, name: str, labels: Mapping[str, str]) -> None:
         """Create a volume."""
@@ -123,10 +140,14 @@ class Docker(ImageCalls):
         """Return the size of each volume in MiB. Docker reads all volumes for it."""
         with translated():
             volumes = self._api.df()["Volumes"] or []
-        return {str(volume["Name"]): int(volume["UsageData"]["Size"]) // 2**20 for volume in volumes}
+        return {
+            str(volume["Name"]): int(volume["UsageData"]["Size"]) // 2**20 for volume in volumes
+        }
 
     def containers(self, label: str = "") -> Sequence[Mapping[str, Any]]:
-        """Return the containers with a label ('key' or 'key=value'), running or not; all containers without one."""
+        """Return the containers with a label ('key' or 'key=value'), running or not;
+        all containers without one.
+        """
         with translated():
             return list(self._api.containers(all=True, filters={"label": label} if label else None))
 
@@ -142,7 +163,9 @@ class Docker(ImageCalls):
         **settings: Any,
     ) -> None:
         """Create a container with static addresses. The container does not start yet."""
-        endpoint = self._api.create_endpoint_config(ipv4_address=address, ipv6_address=address6 or None)
+        endpoint = self._api.create_endpoint_config(
+            ipv4_address=address, ipv6_address=address6 or None
+        )
         with translated():
             self._api.create_container(
                 image,
@@ -151,7 +174,8 @@ class Docker(ImageCalls):
                 tty=True,
                 host_config=self._host_config(host),
                 networking_config=self._api.create_networking_config({network: endpoint}),
-                # If ~/.docker/config.json has a proxy for containers, the proxy would get the traffic between nodes.
+                # If ~/.docker/config.json has a proxy for containers, the proxy would get the
+                # traffic between nodes.
                 use_config_proxy=False,
                 **settings,
             )
@@ -172,14 +196,17 @@ class Docker(ImageCalls):
 
         Args:
             argv: replaces the entrypoint of the image.
-            host: arguments of Docker's HostConfig. Without a network_mode, the container has no network.
-            archives: tars to unpack in the container before it starts: (directory, tar or open file).
+            host: arguments of Docker's HostConfig. Without a network_mode, the container has no
+                network.
+            archives: tars to unpack in the container before it starts: (directory, tar or open
+                file).
             into: a file of this host that receives the file at `fetch`, which may be large.
 
         Returns:
             The exit status and output, and a tar of the path in `fetch`, unless there is an `into`.
         """
-        if host.get("network_mode") == "bridge" and not self.has_network("bridge"):  # daemon.json: "bridge": "none"
+        # daemon.json: "bridge": "none".
+        if host.get("network_mode") == "bridge" and not self.has_network("bridge"):
             host = {**host, **isolation.OF_HOST}
         host, environment = isolation.network(host, self.info)
         if keep or any(not bind.endswith(":ro") for bind in host.get("binds", ())):
@@ -198,7 +225,8 @@ class Docker(ImageCalls):
                 for directory, data in archives:
                     self._api.put_archive(made, directory, data)
                 self._api.start(made)
-                # No limit: a download may take an hour on a slow line. The programs notice stalled downloads.
+                # No limit: a download may take an hour on a slow line. The programs notice stalled
+                # downloads.
                 with background.stoppable(lambda: self._kill_if_running(made)):
                     status = self._api.wait(made, timeout=None)["StatusCode"]
                 out = self._api.logs(made, stdout=True, stderr=False).decode(errors="replace")
@@ -218,7 +246,9 @@ class Docker(ImageCalls):
             self.act("kill", name)
 
     def remove_builders(self, volume: str = "") -> None:
-        """Remove the containers that killed builds left: all of them, or those that use a volume."""
+        """Remove the containers that killed builds left: all of them,
+        or those that use a volume.
+        """
         for container in self.containers(BUILDER):
             if not volume or volume in [mount.get("Name") for mount in container["Mounts"]]:
                 self.remove_container(container["Id"])
@@ -234,44 +264,62 @@ class Docker(ImageCalls):
             getattr(self._api, action)(name, **arguments)
 
     def remove_container(self, name: str) -> None:
-        """Stop and remove a container with its anonymous volumes. A missing container is no error."""
+        """Stop and remove a container with its anonymous volumes.
+
+        A missing container is no error.
+        """
         with translated(), contextlib.suppress(docker.errors.NotFound):
             self._api.remove_container(name, force=True, v=True)
 
-    def execute(self, name: str, argv: Sequence[str], environment: Mapping[str, str] | None = None) -> Result:
+    def execute(
+        self, name: str, argv: Sequence[str], environment: Mapping[str, str] | None = None
+    ) -> Result:
         """Run a command in a running container and wait until it ends.
 
         Raises:
             NotFound: the container is missing or not running.
         """
         with stopped_is_not_found(), translated():
-            made = self._api.exec_create(name, list(argv), environment=dict(environment or {}))["Id"]
-            # The library's exec_start loses data that arrives with the answer's header. A plain request does not.
+            made = self._api.exec_create(name, list(argv), environment=dict(environment or {}))[
+                "Id"
+            ]
+            # The library's exec_start loses data that arrives with the answer's header. A plain
+            # request does not.
             url = f"{self._api.base_url}/v{self._api.api_version}/exec/{made}/start"
             answer = self._api.post(url, json={"Detach": False, "Tty": False})
             if not answer.ok:
-                docker.errors.create_api_error_from_http_exception(requests.exceptions.HTTPError(response=answer))
+                docker.errors.create_api_error_from_http_exception(
+                    requests.exceptions.HTTPError(response=answer)
+                )
             out, err = docker_stream.split(answer.content)
             status = self._api.exec_inspect(made)["ExitCode"]
         code = docker_stream.KILLED if status is None else int(status)
         return Result(code, out.decode(errors="replace"), err.decode(errors="replace"))
 
-    def open_stream(self, name: str, argv: Sequence[str], environment: Mapping[str, str]) -> socket.socket | None:
+    def open_stream(
+        self, name: str, argv: Sequence[str], environment: Mapping[str, str]
+    ) -> socket.socket | None:
         """Start a command in a running container, and return the connection to it.
 
-        Data that is sent goes to the command's standard input. The command's output comes in frames (stream.py).
+        Data that is sent goes to the command's standard input. The command's output comes in frames
+        (stream.py).
 
         Returns:
             The connection. None if Docker refuses.
         """
         try:
             with translated():
-                made = self._api.exec_create(name, list(argv), stdin=True, environment=dict(environment))["Id"]
+                made = self._api.exec_create(
+                    name, list(argv), stdin=True, environment=dict(environment)
+                )["Id"]
         except KubedrillError:
             return None
         body = json.dumps({"Detach": False, "Tty": False})
         return docker_socket.take_over(
-            docker_socket.local_socket(), f"/v{self._api.api_version}/exec/{made}/start", body, CALL_TIMEOUT
+            docker_socket.local_socket(),
+            f"/v{self._api.api_version}/exec/{made}/start",
+            body,
+            CALL_TIMEOUT,
         )
 
     def put_archive(self, name: str, folder: str, data: bytes | Iterator[bytes]) -> None:

@@ -34,7 +34,9 @@ def translated() -> Iterator[None]:
     except docker.errors.NotFound as error:
         raise NotFound(_explanation(error)) from error
     except docker.errors.APIError as error:
-        raise KubedrillError("Docker refused the request", evidence=[_explanation(error)]) from error
+        raise KubedrillError(
+            "Docker refused the request", evidence=[_explanation(error)]
+        ) from error
     except (requests.exceptions.RequestException, docker.errors.DockerException) as error:
         raise unavailable(error) from error
 
@@ -52,11 +54,16 @@ def unavailable(error: Exception) -> DaemonUnavailable:
         return DaemonUnavailable(
             "Docker belongs to another user",
             evidence=[text],
-            todo=["join its group (sudo usermod -aG docker $USER, then log in again), or become root"],
+            todo=[
+                "join its group (sudo usermod -aG docker $USER, then log in again), or become root"
+            ],
         )
     where = os.environ.get("DOCKER_HOST", "")
     return DaemonUnavailable(
         "Docker does not respond",
-        evidence=[*(docker_socket.failure() or [text]), *([f"DOCKER_HOST={where}"] if where else [])],
+        evidence=[
+            *(docker_socket.failure() or [text]),
+            *([f"DOCKER_HOST={where}"] if where else []),
+        ],
         todo=docker_check.remedies(),
     )

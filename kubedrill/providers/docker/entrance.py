@@ -22,16 +22,22 @@ from kubedrill.system import dry_run
 LABEL = docker_labels.ENTRANCE
 _PROGRAM = "entrance"
 _PORT = 3128
-# The entrance's number in the cluster's subnet. The gateway is 1, the load balancer 2, and nodes begin at 11.
+# The entrance's number in the cluster's subnet. The gateway is 1, the load balancer 2, and nodes
+# begin at 11.
 _NUMBER = 3
 
 
 def url(location: DockerLocation) -> str:
-    """Return the URL of a new entrance. It has a password, because others may reach its port, too."""
+    """Return the URL of a new entrance.
+
+    It has a password, because others may reach its port, too.
+    """
     return f"http://lab:{secrets.token_hex(16)}@{location.host}:{facts.free_port()}"
 
 
-def ensure(docker: Docker, cluster: str, subnet: str, proxy: str, image: str, location: DockerLocation) -> None:
+def ensure(
+    docker: Docker, cluster: str, subnet: str, proxy: str, image: str, location: DockerLocation
+) -> None:
     """Start the entrance of a cluster unless there is one, and wait until this host reaches it.
 
     Args:
@@ -68,13 +74,18 @@ def ensure(docker: Docker, cluster: str, subnet: str, proxy: str, image: str, lo
     way.require_open(
         proxy,
         KubedrillError(
-            "your machine does not reach a port that Docker publishes", evidence=[location.why], todo=[forward]
+            "your machine does not reach a port that Docker publishes",
+            evidence=[location.why],
+            todo=[forward],
         ),
     )
 
 
 def reopen(docker: Docker, cluster: str) -> bool:
-    """Start the entrance of a cluster again if somebody has stopped it. Return whether there is one."""
+    """Start the entrance of a cluster again if somebody has stopped it.
+
+    Return whether there is one.
+    """
     there = docker.containers(f"{LABEL}={cluster}")
     for container in there:
         if container["State"] != "running":

@@ -19,7 +19,9 @@ from kubedrill.providers.docker.connection import Connection
 from kubedrill.providers.docker.docker_errors import translated
 
 # A registry does not tell a missing repository from one that the user must not read.
-ABSENT = re.compile(r"(manifest|name)[ _]unknown|not found|denied|unauthorized|forbidden", flags=re.IGNORECASE)
+ABSENT = re.compile(
+    r"(manifest|name)[ _]unknown|not found|denied|unauthorized|forbidden", flags=re.IGNORECASE
+)
 
 _PROGRESS = re.compile(r" ---> |Removing intermediate container")
 
@@ -40,12 +42,18 @@ class ImageCalls(Connection):
             return list(self._api.inspect_image(tag).get("RepoTags") or ())
 
     def image_digests(self, tag: str) -> Sequence[str]:
-        """Return the names REPOSITORY@DIGEST that an image has in registries. `tag` may be an ID."""
+        """Return the names REPOSITORY@DIGEST that an image has in registries.
+
+        `tag` may be an ID.
+        """
         with translated():
             return list(self._api.inspect_image(tag).get("RepoDigests") or ())
 
     def pull(self, tag: str) -> None:
-        """Pull an image by its tag or digest. The user's login is looked up only if the pull fails without it."""
+        """Pull an image by its tag or digest.
+
+        The user's login is looked up only if the pull fails without it.
+        """
         try:
             self._transfer("pull", tag, logins.RegistryLogin())
         except DaemonUnavailable:
@@ -57,7 +65,10 @@ class ImageCalls(Connection):
             self._transfer("pull", tag, login)
 
     def push(self, tag: str) -> str:
-        """Push an image to the registry in its name, with the user's login if there is one. Return its digest."""
+        """Push an image to the registry in its name, with the user's login if there is one.
+
+        Return its digest.
+        """
         login = logins.find(tag)
         try:
             return self._transfer("push", tag, login)
@@ -69,17 +80,25 @@ class ImageCalls(Connection):
         login = logins.find(tag)
         try:
             with translated():
-                return str(self._api.inspect_distribution(tag, dict(login.credentials))["Descriptor"]["digest"])
+                return str(
+                    self._api.inspect_distribution(tag, dict(login.credentials))["Descriptor"][
+                        "digest"
+                    ]
+                )
         except DaemonUnavailable:
             raise
         except KubedrillError as error:
             evidence = list(error.evidence) or [error.what]
             if isinstance(error, NotFound) or ABSENT.search(" ".join(evidence)):
                 todo = ["check the name", *logins.advice(tag)]
-                absent = NotFound(f"the registry has no {tag} that you can read", evidence=evidence, todo=todo)
+                absent = NotFound(
+                    f"the registry has no {tag} that you can read", evidence=evidence, todo=todo
+                )
                 raise login.added_to(absent) from error
             todo = ["check the address, and Docker's proxy and insecure registries: docker info"]
-            raise KubedrillError(f"Docker cannot reach the registry of {tag}", evidence=evidence, todo=todo) from error
+            raise KubedrillError(
+                f"Docker cannot reach the registry of {tag}", evidence=evidence, todo=todo
+            ) from error
 
     @contextlib.contextmanager
     def pulled(self, tag: str) -> Iterator[None]:
@@ -95,14 +114,20 @@ class ImageCalls(Connection):
             with contextlib.suppress(KubedrillError), translated():
                 self._api.remove_image(tag)
 
-    def copy_from_image(self, tag: str, path: str, sink: IO[bytes], labels: Mapping[str, str]) -> None:
-        """Write a tar of a path in an image, through a container with these labels. The container never starts.
+    def copy_from_image(
+        self, tag: str, path: str, sink: IO[bytes], labels: Mapping[str, str]
+    ) -> None:
+        """Write a tar of a path in an image, through a container with these labels.
+
+        The container never starts.
 
         Raises:
             NotFound: the image lacks the path.
         """
         with translated():
-            made = self._api.create_container(tag, entrypoint=["/none"], labels=dict(labels), use_config_proxy=False)
+            made = self._api.create_container(
+                tag, entrypoint=["/none"], labels=dict(labels), use_config_proxy=False
+            )
             try:
                 with contextlib.closing(self._api.get_archive(made, path)[0]) as pieces:
                     sink.writelines(pieces)
@@ -113,7 +138,9 @@ class ImageCalls(Connection):
         """Create an image from a tar of files, and lines of a Dockerfile such as 'LABEL a=b'."""
         repository, _, version = tag.rpartition(":")
         with translated():
-            told = self._api.import_image(src=str(tar), repository=repository, tag=version, changes=list(changes))
+            told = self._api.import_image(
+                src=str(tar), repository=repository, tag=version, changes=list(changes)
+            )
         if not self.has_image(tag):  # the failure is one of the messages
             raise KubedrillError(
                 f"Docker could not import {tag}",
@@ -122,27 +149,41 @@ class ImageCalls(Connection):
             )
 
     def load_image(self, archive: Iterator[bytes]) -> None:
-        """Create the images of an archive, with the names that it gives them, as `docker load` does."""
+        """Create the images of an archive, with the names that it gives them,
+        as `docker load` does.
+        """
         with translated():
             for message in self._api.load_image(archive):
                 if error := _error(message):
                     todo = ["check that there is free disk space: docker system df"]
-                    raise KubedrillError("Docker could not load an image", evidence=[error], todo=todo)
+                    raise KubedrillError(
+                        "Docker could not load an image", evidence=[error], todo=todo
+                    )
 
     def _transfer(self, action: str, tag: str, login: logins.RegistryLogin) -> str:
-        """Pull or push an image. Return the last digest that Docker reported; '' if it reported none."""
+        """Pull or push an image.
+
+        Return the last digest that Docker reported; '' if it reported none.
+        """
         repository, version = docker.utils.parse_repository_tag(tag)
         digest = ""
         with translated():
             call = getattr(self._api, action)
             messages = call(
-                repository, tag=version or "latest", auth_config=dict(login.credentials), stream=True, decode=True
+                repository,
+                tag=version or "latest",
+                auth_config=dict(login.credentials),
+                stream=True,
+                decode=True,
             )
-            # Once the transfer has begun, the response has the status 200, and a failure is one of its messages.
+            # Once the transfer has begun, the response has the status 200, and a failure is one of
+            # its messages.
             for message in messages:
                 if error := _error(message):
                     raise KubedrillError(f"Docker could not {action} {tag}", evidence=[error])
-                if found := re.search(r"[Dd]igest: (sha256:[0-9a-f]{64})", str(message.get("status", ""))):
+                if found := re.search(
+                    r"[Dd]igest: (sha256:[0-9a-f]{64})", str(message.get("status", ""))
+                ):
                     digest = found[1]
         return digest
 
@@ -151,8 +192,12 @@ class ImageCalls(Connection):
         with translated():
             self._api.import_image(src=str(tar), repository=tag)
 
-    def build_image(self, context: bytes | IO[bytes], tag: str, arguments: Mapping[str, str]) -> None:
-        """Build an image from a context: a tar with a Dockerfile, or an open file with such a tar."""
+    def build_image(
+        self, context: bytes | IO[bytes], tag: str, arguments: Mapping[str, str]
+    ) -> None:
+        """Build an image from a context: a tar with a Dockerfile,
+        or an open file with such a tar.
+        """
         lines: list[str] = []
         with translated():
             stream = self._api.build(
@@ -199,7 +244,9 @@ class ImageCalls(Connection):
             return list(self._api.images(filters={"label": label} if label else None))
 
     def commit(self, name: str, tag: str, labels: Mapping[str, str]) -> None:
-        """Create an image from a container, with all files that the container has changed, but without volumes."""
+        """Create an image from a container, with all files that the container has changed,
+        but without volumes.
+        """
         repository, _, version = tag.rpartition(":")
         changes = [f"LABEL {key}={json.dumps(value)}" for key, value in labels.items()]
         with translated():

@@ -10,9 +10,11 @@ from typing import Any
 from kubedrill.host import facts, proxy
 from kubedrill.host.docker.capabilities import PROC, kernel_capabilities
 
-# Capabilities since Linux 5.8, which SYS_ADMIN includes (capabilities(7)). Docker 20.10 does not know their names.
+# Capabilities since Linux 5.8, which SYS_ADMIN includes (capabilities(7)). Docker 20.10 does not
+# know their names.
 _IN_SYS_ADMIN = ("PERFMON", "BPF", "CHECKPOINT_RESTORE")
-# Additional argument for a build container that downloads something. Other build containers have no network.
+# Additional argument for a build container that downloads something. Other build containers have no
+# network.
 ONLINE: Mapping[str, Any] = {"network_mode": "bridge"}
 # The same in the network of Docker's machine.
 OF_HOST: Mapping[str, Any] = {"network_mode": "host", "userns_mode": "host"}
@@ -23,13 +25,16 @@ _RUNTIMES = ("runc", "crun", "io.containerd.runc.v2")
 
 
 def overrides(info: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Return arguments of Docker's HostConfig that replace unsuitable defaults of Docker's daemon.json.
+    """Return arguments of Docker's HostConfig that replace unsuitable defaults of
+    Docker's daemon.json.
 
-    kubedrill reads the logs of containers, which the log drivers 'none', 'syslog' and others do not allow. Runtimes
-    such as gVisor's cannot run systemd.
+    kubedrill reads the logs of containers, which the log drivers 'none', 'syslog' and others do not
+    allow. Runtimes such as gVisor's cannot run systemd.
     """
     replaced: dict[str, Any] = {"log_config": {"type": "json-file", "config": {}}}
-    if info.get("DefaultRuntime", "runc") not in _RUNTIMES and "runc" in (info.get("Runtimes") or ()):
+    if info.get("DefaultRuntime", "runc") not in _RUNTIMES and "runc" in (
+        info.get("Runtimes") or ()
+    ):
         replaced["runtime"] = "runc"
     return replaced
 
@@ -40,7 +45,8 @@ def network(
     """Choose the network of a build container, and its environment: this host's HTTP proxy.
 
     Args:
-        host: arguments of Docker's HostConfig. Without a network_mode, the container gets no network and no proxy.
+        host: arguments of Docker's HostConfig. Without a network_mode, the container gets no
+            network and no proxy.
         docker_info: returns what `docker info` shows.
 
     Returns:
@@ -52,39 +58,51 @@ def network(
         return host, proxy.variables()
     info = docker_info()
     same_kernel = info.get("KernelVersion", platform.release()) == platform.release()
-    if facts.is_linux() and same_kernel and "Docker Desktop" not in str(info.get("OperatingSystem")):
+    if (
+        facts.is_linux()
+        and same_kernel
+        and "Docker Desktop" not in str(info.get("OperatingSystem"))
+    ):
         # Only the host's own network has the loopback address of the proxy.
         return {**host, **OF_HOST}, proxy.variables()
-    # Docker is in a VM or on another host. colima gives dockerd the address under which the VM reaches the proxy.
+    # Docker is in a VM or on another host. colima gives dockerd the address under which the VM
+    # reaches the proxy.
     # Docker Desktop passes containers' traffic to the proxy by itself.
     its_own = proxy.of_docker(info)
-    return ({**host, **OF_HOST} if proxy.is_loopback(its_own) else host), proxy.as_variables(its_own)
+    return ({**host, **OF_HOST} if proxy.is_loopback(its_own) else host), proxy.as_variables(
+        its_own
+    )
 
 
 def isolation(missing: frozenset[str], proc: Path = PROC) -> dict[str, Any]:
     """Return the arguments of Docker's HostConfig that let a container act as a node.
 
-    If Docker lacks no capabilities, this is --privileged. Otherwise it is exactly what a node needs instead: every
-    available capability, no system-call filter, unmasked /proc, all devices.
+    If Docker lacks no capabilities, this is --privileged. Otherwise it is exactly what a node needs
+    instead: every available capability, no system-call filter, unmasked /proc, all devices.
 
     Args:
-        missing: capabilities that Docker itself lacks, and so cannot give to a container. Names without CAP_, such
-            as 'SYS_RESOURCE'.
+        missing: capabilities that Docker itself lacks, and so cannot give to a container. Names
+            without CAP_, such as 'SYS_RESOURCE'.
         proc: /proc of Docker's host.
     """
-    # A Docker daemon that maps its users to others (userns-remap) could otherwise give neither privileges nor devices
-    # of the host.
+    # A Docker daemon that maps its users to others (userns-remap) could otherwise give neither
+    # privileges nor devices of the host.
     common: dict[str, Any] = {"cgroupns": "private", "userns_mode": "host"}
-    # daemon.json may forbid new privileges, which pods with setuid programs or file capabilities need.
+    # daemon.json may forbid new privileges, which pods with setuid programs or file capabilities
+    # need.
     allowed = "no-new-privileges=false"
     if not missing:
         return {**common, "privileged": True, "security_opt": [allowed]}
     return {
         **common,
-        # 'ALL' without the missing ones would not do: Docker 28 refuses to drop what it cannot give, and Docker 20.10
-        # tries to give what it lacks.
+        # 'ALL' without the missing ones would not do: Docker 28 refuses to drop what it cannot
+        # give, and Docker 20.10 tries to give what it lacks.
         "cap_drop": ["ALL"],
-        "cap_add": [name for name in kernel_capabilities(proc=proc) if name not in {*missing, *_IN_SYS_ADMIN}],
+        "cap_add": [
+            name
+            for name in kernel_capabilities(proc=proc)
+            if name not in {*missing, *_IN_SYS_ADMIN}
+        ],
         "security_opt": ["seccomp=unconfined", "apparmor=unconfined", allowed],
         # The docker command calls this systempaths=unconfined.
         "MaskedPaths": [],

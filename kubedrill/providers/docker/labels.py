@@ -1,7 +1,8 @@
 """Store a cluster's metadata as labels of its network and volumes.
 
-Labels cannot be changed. Each change creates a new, empty volume that carries all metadata as labels. The volume with
-the highest number counts, so an interrupted change has either happened or not.
+Labels cannot be changed. Each change creates a new, empty volume that carries all metadata as
+labels. The volume with the highest number counts, so an interrupted change has either happened or
+not.
 """
 
 from __future__ import annotations
@@ -29,7 +30,8 @@ CHECKPOINT = "kubedrill.checkpoint"
 LOST = "kubedrill.lost"
 # Label of the volume with the layers of a cluster's loaded images.
 IMAGES = "kubedrill.images"
-# Label of a helper container, which works on a cluster's disks for a moment and is not a node: the cluster's name.
+# Label of a helper container, which works on a cluster's disks for a moment and is not a node: the
+# cluster's name.
 HELPS = "kubedrill.helps"
 # Label of the container with a cluster's proxy: the cluster's name.
 ENTRANCE = "kubedrill.entrance"
@@ -40,10 +42,17 @@ def read(docker: Docker, cluster: str) -> NetworkSpec | None:
     for found in docker.networks(f"{CLUSTER}={cluster}"):
         changes = _changes(docker, cluster)
         labels = changes[max(changes)] if changes else found["Labels"]
-        metadata = {key.removeprefix(META): value for key, value in labels.items() if key.startswith(META)}
+        metadata = {
+            key.removeprefix(META): value for key, value in labels.items() if key.startswith(META)
+        }
         # Docker lists the subnets of a network with IPv6 in any order.
         return NetworkSpec(
-            next(config["Subnet"] for config in found["IPAM"]["Config"] if ":" not in config["Subnet"]), metadata
+            next(
+                config["Subnet"]
+                for config in found["IPAM"]["Config"]
+                if ":" not in config["Subnet"]
+            ),
+            metadata,
         )
     return None
 
@@ -65,7 +74,11 @@ def change(docker: Docker, cluster: str, metadata: Mapping[str, str]) -> None:
 
 def _changes(docker: Docker, cluster: str) -> dict[int, Mapping[str, str]]:
     volumes = docker.volumes(f"{CLUSTER}={cluster}")
-    return {int(volume["Labels"][CHANGE]): volume["Labels"] for volume in volumes if CHANGE in (volume["Labels"] or {})}
+    return {
+        int(volume["Labels"][CHANGE]): volume["Labels"]
+        for volume in volumes
+        if CHANGE in (volume["Labels"] or {})
+    }
 
 
 def _name(cluster: str, number: int) -> str:
@@ -80,7 +93,11 @@ def is_node(container: Mapping[str, Any]) -> bool:
     """
     if "Mounts" not in container:
         return True
-    names = [mount.get("Name") or "" for mount in container["Mounts"] or () if mount["Destination"] == "/var"]
+    names = [
+        mount.get("Name") or ""
+        for mount in container["Mounts"] or ()
+        if mount["Destination"] == "/var"
+    ]
     return any(name.startswith("kubedrill-") for name in names)
 
 

@@ -1,7 +1,8 @@
-"""Read the user's logins to registries, from Docker's config.json and the credential helpers that it names.
+"""Read the user's logins to registries, from Docker's config.json and the credential helpers
+that it names.
 
-Helpers often fail: gcloud's login has expired, or Docker Desktop is gone and its `credsStore` is not. So only the
-helper of the one registry in question runs, and its failure counts as no login.
+Helpers often fail: gcloud's login has expired, or Docker Desktop is gone and its `credsStore` is
+not. So only the helper of the one registry in question runs, and its failure counts as no login.
 """
 
 from __future__ import annotations
@@ -43,11 +44,17 @@ def find(image: str) -> RegistryLogin:
         helper = logins.get_credential_store(registry)
         if helper and not shutil.which(f"docker-credential-{helper}"):
             return RegistryLogin(
-                problem=f"no login was used: {_file()} names docker-credential-{helper}, which is missing"
+                problem=(
+                    f"no login was used: {_file()} names docker-credential-{helper}, "
+                    "which is missing"
+                )
             )
         return RegistryLogin(logins.resolve_authconfig(registry) or {})
-    except (docker.errors.DockerException, ValueError, KeyError) as error:  # the last two: a helper printed nonsense
-        return RegistryLogin(problem=f"no login was used: a credential helper in {_file()} failed: {error}")
+    except (docker.errors.DockerException, ValueError, KeyError) as error:
+        # The last two: a helper printed nonsense.
+        return RegistryLogin(
+            problem=f"no login was used: a credential helper in {_file()} failed: {error}"
+        )
 
 
 def advice(image: str) -> list[str]:
@@ -62,7 +69,10 @@ def advice(image: str) -> list[str]:
 
 
 def withhold(api: Any) -> None:
-    """Keep the library from reading logins by itself. For each build it would run all helpers, and fail with any."""
+    """Keep the library from reading logins by itself.
+
+    For each build it would run all helpers, and fail with any.
+    """
     # The library reads config.json again if it has no login at all, hence the empty one.
     api._auth_configs = docker.auth.AuthConfig({"auths": {"registry.invalid": {}}})
 

@@ -1,4 +1,7 @@
-"""Give nodes the user's mounts, and check their host paths first. Docker would create a missing one, as root."""
+"""Give nodes the user's mounts, and check their host paths first.
+
+Docker would create a missing one, as root.
+"""
 
 from __future__ import annotations
 
@@ -17,13 +20,16 @@ from kubedrill.providers.docker.docker_client import Docker
 
 # Host path, node path, read-only.
 Mount = tuple[str, str, bool]
-# Directories of the host that every node gets, if the host has them. The kubelet looks up the device that holds its
-# files by a name in /dev/mapper, which is missing in a container's own /dev.
+# Directories of the host that every node gets, if the host has them. The kubelet looks up the
+# device that holds its files by a name in /dev/mapper, which is missing in a container's own /dev.
 OF_EVERY_NODE = ("/lib/modules", "/dev/mapper")
 
 
 def for_docker(mounts: Iterable[Mount]) -> list[dict[str, Any]]:
-    """Return the Mounts of Docker's HostConfig. Unlike its Binds, they create nothing, and paths may have colons."""
+    """Return the Mounts of Docker's HostConfig.
+
+    Unlike its Binds, they create nothing, and paths may have colons.
+    """
     return [
         {"Type": "bind", "Source": host, "Target": node_paths.normal(node), "ReadOnly": read_only}
         for host, node, read_only in mounts
@@ -31,16 +37,23 @@ def for_docker(mounts: Iterable[Mount]) -> list[dict[str, Any]]:
 
 
 def of_container(host_config: Mapping[str, Any]) -> list[Mount]:
-    """Return the user's mounts in the HostConfig of a node. Released versions wrote them as Binds."""
+    """Return the user's mounts in the HostConfig of a node.
+
+    Released versions wrote them as Binds.
+    """
     binds = [bind.split(":") for bind in host_config.get("Binds") or () if bind.startswith("/")]
     return [
         *((host, node, mode == ["ro"]) for host, node, *mode in binds if host not in OF_EVERY_NODE),
-        *((mount["Source"], mount["Target"], bool(mount.get("ReadOnly"))) for mount in host_config.get("Mounts") or ()),
+        *(
+            (mount["Source"], mount["Target"], bool(mount.get("ReadOnly")))
+            for mount in host_config.get("Mounts") or ()
+        ),
     ]
 
 
 def require_usable(docker: Docker, mounts: Mapping[str, Sequence[Mount]], outcome: str) -> None:
-    """Raise if the host path of a mount is missing on Docker's host, or cannot be mounted at its node path.
+    """Raise if the host path of a mount is missing on Docker's host,
+    or cannot be mounted at its node path.
 
     Args:
         mounts: by node.
@@ -53,7 +66,11 @@ def require_usable(docker: Docker, mounts: Mapping[str, Sequence[Mount]], outcom
             host = mount[0]
             if host not in missing:
                 missing[host] = _missing(docker, host)
-            if why := missing[host] or _wrong_kind(docker, mount) or _without_mount_point(docker, mount, its):
+            if (
+                why := missing[host]
+                or _wrong_kind(docker, mount)
+                or _without_mount_point(docker, mount, its)
+            ):
                 nodes.setdefault(why, []).append(node)
     if not nodes:
         return
@@ -63,8 +80,15 @@ def require_usable(docker: Docker, mounts: Mapping[str, Sequence[Mount]], outcom
         f"a mount cannot be used; {outcome}",
         evidence=[f"{', '.join(names)}: {why}" for why, names in nodes.items()],
         todo=[
-            "correct the hostPath (for an existing node: bring that path back), then run the command again",
-            *([f"or, for a new and empty directory{where}: mkdir -p {' '.join(create)}"] if create else []),
+            (
+                "correct the hostPath (for an existing node: "
+                "bring that path back), then run the command again"
+            ),
+            *(
+                [f"or, for a new and empty directory{where}: mkdir -p {' '.join(create)}"]
+                if create
+                else []
+            ),
         ],
     )
 
@@ -75,7 +99,9 @@ def nearest(path: Path) -> Path | None:
     with contextlib.suppress(OSError):
         for part in path.parts[1:]:
             if not (found / part).exists():
-                names = {child.name.lower(): child.name for child in found.iterdir() if child.exists()}
+                names = {
+                    child.name.lower(): child.name for child in found.iterdir() if child.exists()
+                }
                 close = difflib.get_close_matches(part.lower(), names, n=1, cutoff=0.7)
                 if not close:
                     return None
@@ -96,26 +122,44 @@ def _missing(docker: Docker, host: str) -> str:
     if not (said := trial.mount_refusal(docker, for_docker([(host, "/mount", True)]))):
         return ""
     but = ", only on this machine" if is_here else ""
-    return f"{host} is not available on Docker's host{but} ({daemon_host.locate(docker).why}): {said}{hint}"
+    return (
+        f"{host} is not available on Docker's host{but} ({daemon_host.locate(docker).why}): "
+        f"{said}{hint}"
+    )
 
 
 def _wrong_kind(docker: Docker, mount: Mount) -> str:
     host, node, _ = mount
     kind = "unknown" if daemon_host.is_away(docker) else _kind(host)
-    other = node_paths.mismatch(node, directory=kind == "directory") if kind in ("file", "directory") else ""
+    other = (
+        node_paths.mismatch(node, directory=kind == "directory")
+        if kind in ("file", "directory")
+        else ""
+    )
     return f"{host} is a {kind}, but {node} is a {other} in the node" if other else ""
 
 
 def _without_mount_point(docker: Docker, mount: Mount, mounts: Sequence[Mount]) -> str:
-    """Return a sentence if a mount lies in another one that lacks the path. Docker would create it on the host."""
+    """Return a sentence if a mount lies in another one that lacks the path.
+
+    Docker would create it on the host.
+    """
     inner = node_paths.normal(mount[1])
-    outer = {node_paths.normal(node): host for host, node, _ in mounts if node_paths.is_within(inner, node)}
+    outer = {
+        node_paths.normal(node): host
+        for host, node, _ in mounts
+        if node_paths.is_within(inner, node)
+    }
     del outer[inner]
     if not outer:
         return ""
     closest = max(outer, key=len)
     point = str(outer[closest] / PurePosixPath(inner).relative_to(closest))
-    return f"{inner} is inside the mount at {closest}, so {point} must exist" if _missing(docker, point) else ""
+    return (
+        f"{inner} is inside the mount at {closest}, so {point} must exist"
+        if _missing(docker, point)
+        else ""
+    )
 
 
 def _kind(path: str) -> str:

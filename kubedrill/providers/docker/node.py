@@ -26,8 +26,9 @@ from kubedrill.system.shell import Result, pasteable
 
 # Seconds. A busy node needs a while to shut down in order. After this time Docker kills it.
 _STOP_SECONDS = 40
-# The kernel closes the sockets of killed processes, and would tell their peers. If kubedrill itself is killed before
-# the node is, the node must not stay without a network: signal 39 (SIGRTMIN+5) makes systemd reboot it.
+# The kernel closes the sockets of killed processes, and would tell their peers. If kubedrill itself
+# is killed before the node is, the node must not stay without a network: signal 39 (SIGRTMIN+5)
+# makes systemd reboot it.
 _UNPLUG = (
     "setsid --fork sh -c 'sleep 20; kill -39 1' </dev/null >/dev/null 2>&1; "
     'cd /sys/class/net && for link in eth*; do ip link set "$link" down || exit; done'
@@ -37,7 +38,15 @@ _UNPLUG = (
 class DockerNode(NamedNode):
     """Node that is a container."""
 
-    def __init__(self, docker: Docker, shells: Shells, name: str, role: Role, address: str, observer: Observer) -> None:
+    def __init__(
+        self,
+        docker: Docker,
+        shells: Shells,
+        name: str,
+        role: Role,
+        address: str,
+        observer: Observer,
+    ) -> None:
         self._docker, self._shells = docker, shells
         super().__init__(name, role, address, observer)
 
@@ -73,7 +82,9 @@ class DockerNode(NamedNode):
 
     def _run_in_open_shell(self, command: Sequence[str], stdin: bytes | None) -> Result | None:
         """Run a command in a shell that stays open in the node; None if there is no such shell."""
-        result = self._shells.run(self._name, command, self._environment(), stdin, self._require_running)
+        result = self._shells.run(
+            self._name, command, self._environment(), stdin, self._require_running
+        )
         if result is not None and result.status == KILLED:
             self.state()  # raises an error of its own if Docker has ended
         return result
@@ -83,7 +94,8 @@ class DockerNode(NamedNode):
 
         Raises:
             NotFound: the node is stopped. Its disk could still be written to.
-            KubedrillError: the node is paused. A command that has begun continues when the node is resumed.
+            KubedrillError: the node is paused. A command that has begun continues when the node is
+                resumed.
         """
         if (state := self.state()) != "running":
             raise self._build_state_error(state)
@@ -116,7 +128,8 @@ class DockerNode(NamedNode):
         unpack = ["tar", "--extract", "--file", "-", "--directory", "/"]
         result = self._run_in_open_shell(unpack, archive)
         if result is None:
-            # Files in /run cannot be written this way: Docker unpacks under the tmpfs that covers it.
+            # Files in /run cannot be written this way: Docker unpacks under the tmpfs that covers
+            # it.
             self._docker.put_archive(self._name, "/", archive)
         elif result.status != 0:
             raise CommandFailed(self._pasteable(unpack), result.status, result.output, self._name)
@@ -132,11 +145,15 @@ class DockerNode(NamedNode):
         return mounts.of_container(self._docker.inspect_container(self._name)["HostConfig"])
 
     def _may_write(self, path: str, *, is_needed: bool) -> bool:
-        """Return whether a path is outside the user's mounts. If it is not, and the file is needed, raise."""
+        """Return whether a path is outside the user's mounts.
+
+        If it is not, and the file is needed, raise.
+        """
         for host_path, node_path, _ in self._mounts:
             if node_paths.is_within(path, node_path) and is_needed:
                 raise KubedrillError(
-                    f"kubedrill needs {path} on {self._name}, and never writes into a mount of yours",
+                    f"kubedrill needs {path} on {self._name}, "
+                    "and never writes into a mount of yours",
                     evidence=[f"{host_path} is mounted at {node_path}, and was not changed"],
                     todo=["choose another nodePath for that mount"],
                 )
@@ -144,14 +161,21 @@ class DockerNode(NamedNode):
 
     def journal(self) -> str:
         """Return the journal of the node's services as text. Works on a stopped node too."""
-        command = ["journalctl", "--no-pager", "--output=short-precise", "--directory=/var/log/journal"]
+        command = [
+            "journalctl",
+            "--no-pager",
+            "--output=short-precise",
+            "--directory=/var/log/journal",
+        ]
         if self.state() == "running":
             return self.run(command, show=False, check=False, timeout=120).stdout
         # A stopped node cannot read its own disk, so another container does.
         container = self._docker.inspect_container(self._name)
         host = {"binds": [f"{docker_labels.disk(self._name)}:/var:ro"]}
         labels = {BUILDER: "journal", docker_labels.HELPS: container["Config"]["Labels"][CLUSTER]}
-        return self._docker.run_once(container["Image"], command, host=host, labels=labels)[0].stdout
+        return self._docker.run_once(container["Image"], command, host=host, labels=labels)[
+            0
+        ].stdout
 
     def console(self) -> str:
         """Return what the node's first process printed."""
@@ -183,12 +207,17 @@ class DockerNode(NamedNode):
         except (NotFound, DaemonUnavailable):
             raise
         except KubedrillError as error:
-            cluster, what = container["Config"]["Labels"][CLUSTER], f"the node {self._name} could not be started"
+            cluster, what = (
+                container["Config"]["Labels"][CLUSTER],
+                f"the node {self._name} could not be started",
+            )
             raise refusals.explained(self._docker, cluster, self._address, what, error) from error
 
     @dry_run.forbidden
     def kill(self) -> None:
-        """Stop the node at once, as a power cut would: it sends no more packets, not even to close a connection."""
+        """Stop the node at once, as a power cut would: it sends no more packets,
+        not even to close a connection.
+        """
         if self.state() == "paused":
             self.resume()
         with contextlib.suppress(NotFound):  # a node that is between two boots has no network
@@ -215,14 +244,24 @@ class DockerNode(NamedNode):
         self._docker.remove_volume(docker_labels.disk(self._name))
 
     def shell_argv(self, command: Sequence[str]) -> Sequence[str]:
-        """Return the command for this machine that opens a terminal in the node and runs `command` there."""
+        """Return the command for this machine that opens a terminal in the node and runs
+        `command` there.
+        """
         settings = [f"--env={key}={value}" for key, value in self._environment().items()]
         return ["docker", "exec", "--interactive", "--tty", *settings, self._name, *command]
 
     @dry_run.forbidden
     def attach(self, command: Sequence[str], *, terminal: bool) -> int:
-        """Run a command in the node on this process's standard streams, and return its exit status."""
-        return attached.run(docker_socket.local_socket(), self._name, command, self._environment(), terminal=terminal)
+        """Run a command in the node on this process's standard streams,
+        and return its exit status.
+        """
+        return attached.run(
+            docker_socket.local_socket(),
+            self._name,
+            command,
+            self._environment(),
+            terminal=terminal,
+        )
 
     def _build_stopped_error(self, error: KubedrillError) -> NotFound:
         console_lines: list[str] = []
@@ -235,7 +274,9 @@ class DockerNode(NamedNode):
         )
 
     def _environment(self) -> Mapping[str, str]:
-        kubeconfig = {"KUBECONFIG": "/etc/kubernetes/admin.conf"} if self._role == "control-plane" else {}
+        kubeconfig = (
+            {"KUBECONFIG": "/etc/kubernetes/admin.conf"} if self._role == "control-plane" else {}
+        )
         return {"HOME": "/root", **kubeconfig}
 
     def _pasteable(self, argv: Sequence[str]) -> str:

@@ -1,4 +1,6 @@
-"""Decide on which address of Docker's host a cluster's ports are published, and lead this machine there."""
+"""Decide on which address of Docker's host a cluster's ports are published,
+and lead this machine there.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +13,8 @@ from kubedrill.host.docker import ssh_ports
 from kubedrill.host.docker.docker_check import DockerLocation
 from kubedrill.providers.record import LOCALHOST, PROXY, SPEC
 
-# Metadata key: host ports that the user wants on the loopback address alone, such as '8080/tcp 53/udp'.
+# Metadata key: host ports that the user wants on the loopback address alone, such as '8080/tcp
+# 53/udp'.
 LOOPBACK = "loopback-ports"
 
 
@@ -27,9 +30,16 @@ def settings(spec: ClusterSpec, location: DockerLocation) -> dict[str, str]:
 
 
 def locate_cluster(location: DockerLocation, metadata: Mapping[str, str]) -> DockerLocation:
-    """Return how a cluster is reached. With ssh://, released versions published ports on all addresses."""
+    """Return how a cluster is reached.
+
+    With ssh://, released versions published ports on all addresses.
+    """
     host = urlsplit(metadata.get(PROXY, "")).hostname or LOCALHOST
-    return DockerLocation(location.why, host, "0.0.0.0") if location.ssh and host != LOCALHOST else location
+    return (
+        DockerLocation(location.why, host, "0.0.0.0")
+        if location.ssh and host != LOCALHOST
+        else location
+    )
 
 
 def address(location: DockerLocation, metadata: Mapping[str, str], port: int, protocol: str) -> str:
@@ -39,7 +49,9 @@ def address(location: DockerLocation, metadata: Mapping[str, str], port: int, pr
 
 
 def forward(location: DockerLocation, cluster: str, metadata: Mapping[str, str]) -> None:
-    """Forward the proxy's port and the user's TCP ports to this machine, if Docker is reached by ssh://."""
+    """Forward the proxy's port and the user's TCP ports to this machine,
+    if Docker is reached by ssh://.
+    """
     if locate_cluster(location, metadata).ssh:
         published = of(ClusterSpec.of_metadata(metadata)) if SPEC in metadata else []
         wanted = {
@@ -64,7 +76,8 @@ def told(location: DockerLocation, metadata: Mapping[str, str], spec: ClusterSpe
         lines.append(f"node port {port.node_port}/{port.protocol} is published at {where}")
     if location.publish != LOCALHOST and PROXY in metadata:
         lines.append(
-            f"the proxy to the nodes is at {location.host}:{urlsplit(metadata[PROXY]).port}, open to "
+            "the proxy to the nodes is at "
+            f"{location.host}:{urlsplit(metadata[PROXY]).port}, open to "
             f"{_whom(location.publish)}; it has a password, which is sent unencrypted"
         )
     return lines

@@ -14,12 +14,21 @@ _AGAIN = "then run the command again"
 # Words of Docker and runc, and the advice for them.
 _ADVICE = {
     r"port is already allocated|bind: address already in use|ports are not available": (
-        f"another process or container has this port of the host: stop it, or choose another hostPort; {_AGAIN}"
+        "another process or container has this port of the host: "
+        f"stop it, or choose another hostPort; {_AGAIN}"
     ),
-    r"already in use by container": f"another container has this name: rename it (docker rename), {_AGAIN}",
-    r"not a directory|directory onto a file": "mount a directory on a directory, and a file on a file: see `mounts`",
-    r"mounts denied|not shared from the host": f"share the mount's hostPath with Docker's VM, {_AGAIN}",
-    r"invalid mount|mount point|error mounting|bind source path": "check hostPath and nodePath of the node's `mounts`",
+    r"already in use by container": (
+        f"another container has this name: rename it (docker rename), {_AGAIN}"
+    ),
+    r"not a directory|directory onto a file": (
+        "mount a directory on a directory, and a file on a file: see `mounts`"
+    ),
+    r"mounts denied|not shared from the host": (
+        f"share the mount's hostPath with Docker's VM, {_AGAIN}"
+    ),
+    r"invalid mount|mount point|error mounting|bind source path": (
+        "check hostPath and nodePath of the node's `mounts`"
+    ),
     r"no space left": f"make room on Docker's disk (docker system df, invoke prune), {_AGAIN}",
     r"no such image": "run: invoke build",
 }
@@ -29,7 +38,9 @@ class Refused(KubedrillError):
     """Container that Docker does not create or start."""
 
 
-def explained(docker: Docker, cluster: str, address: str, what: str, error: KubedrillError) -> KubedrillError:
+def explained(
+    docker: Docker, cluster: str, address: str, what: str, error: KubedrillError
+) -> KubedrillError:
     """Return an error with Docker's words, and the advice that fits them.
 
     Args:
@@ -43,11 +54,20 @@ def explained(docker: Docker, cluster: str, address: str, what: str, error: Kube
     if "address already in use" in text and (name := guests.holder(docker, cluster, address)):
         network = docker_labels.network(cluster)
         free = IPv4Network(bridges.free_range(f"{address}/24"))
-        spare = next((str(subnet) for subnet in free if not guests.holder(docker, cluster, str(subnet))), "ADDRESS")
-        move = f"docker network disconnect {network} {name} && docker network connect --ip {spare} {network} {name}"
+        spare = next(
+            (str(subnet) for subnet in free if not guests.holder(docker, cluster, str(subnet))),
+            "ADDRESS",
+        )
+        move = (
+            f"docker network disconnect {network} {name} && docker network connect --ip {spare} "
+            f"{network} {name}"
+        )
         return Refused(
             f"{what}: your container {name} has its address, {address}",
             todo=[f"give {name} an address that no node needs: {move}", _AGAIN],
         )
-    advice = next((advice for words, advice in _ADVICE.items() if re.search(words, text)), "run: invoke doctor")
+    advice = next(
+        (advice for words, advice in _ADVICE.items() if re.search(words, text)),
+        "run: invoke doctor",
+    )
     return Refused(what, evidence=said, todo=[advice])

@@ -8,8 +8,8 @@ from kubedrill.errors import KubedrillError
 from kubedrill.providers.docker.docker_client import BUILDER, Docker
 from kubedrill.providers.docker.labels import CLUSTER, HELPS, LOST, disk
 
-# The kubelet must never see half a directory. The original is renamed, so that it is not taken for current data after
-# a later loss.
+# The kubelet must never see half a directory. The original is renamed, so that it is not taken for
+# current data after a later loss.
 _COPY = """set -e
 for path; do
     old=/old${path#/var} new=/new${path#/var}
@@ -25,16 +25,25 @@ done"""
 
 
 def kept_disks(docker: Docker, cluster: str) -> dict[str, str]:
-    """Return the Docker volume that was last set aside for each lost node of a cluster, by host name."""
-    kept = [volume for volume in docker.volumes(f"{CLUSTER}={cluster}") if LOST in (volume["Labels"] or {})]
+    """Return the Docker volume that was last set aside for each lost node of a cluster,
+    by host name.
+    """
+    kept = [
+        volume
+        for volume in docker.volumes(f"{CLUSTER}={cluster}")
+        if LOST in (volume["Labels"] or {})
+    ]
     return {
         volume["Labels"][LOST]: volume["Name"]
         for volume in sorted(kept, key=lambda item: (len(item["Name"]), item["Name"]))
     }
 
 
-def copy_back(docker: Docker, cluster: str, node: str, kept: str, paths: Sequence[str]) -> list[str]:
-    """Copy directories below /var from a kept disk to a node that lacks them, and return those that were copied.
+def copy_back(
+    docker: Docker, cluster: str, node: str, kept: str, paths: Sequence[str]
+) -> list[str]:
+    """Copy directories below /var from a kept disk to a node that lacks them,
+    and return those that were copied.
 
     Raises:
         KubedrillError: the copy failed. The kept disk still has the data.

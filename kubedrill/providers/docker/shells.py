@@ -1,8 +1,9 @@
 """Run commands in shells that stay open in containers: cheaper than `docker exec`.
 
-For each `docker exec` Docker starts four processes, before and beside the command's own. `true` took 44 ms of a
-core that way, and 2 to 3 ms through an open shell; a file of one letter took 60 and 8 ms (40 and 200 runs in an idle
-node, by /proc/stat). If all cores are busy, a command begins that much later.
+For each `docker exec` Docker starts four processes, before and beside the command's own. `true`
+took 44 ms of a core that way, and 2 to 3 ms through an open shell; a file of one letter took 60 and
+8 ms (40 and 200 runs in an idle node, by /proc/stat). If all cores are busy, a command begins that
+much later.
 """
 
 from __future__ import annotations
@@ -37,7 +38,9 @@ class Shell:
         self._is_usable = True
 
     def idle(self) -> bool:
-        """Return whether the shell can take a command: it is still open, and has no output left to read."""
+        """Return whether the shell can take a command: it is still open,
+        and has no output left to read.
+        """
         if not self._is_usable or self._unparsed:
             return False
         try:
@@ -57,17 +60,18 @@ class Shell:
     ) -> Result | None:
         """Run a command and wait until it ends.
 
-        The command runs in the shell's process group. If an earlier command left a process behind, what that process
-        prints meanwhile counts as output of this command.
+        The command runs in the shell's process group. If an earlier command left a process behind,
+        what that process prints meanwhile counts as output of this command.
 
         Args:
-            stdin: standard input, empty without it. The shell receives all of it before the command begins, because the
-                command need not read it.
-            look: called after each minute without output. An exception from this function ends the wait.
+            stdin: standard input, empty without it. The shell receives all of it before the command
+                begins, because the command need not read it.
+            look: called after each minute without output. An exception from this function ends the
+                wait.
 
         Returns:
-            The exit status and output. The status is KILLED if the shell ended during the command. None if the shell
-            ended before the command began.
+            The exit status and output. The status is KILLED if the shell ended during the command.
+            None if the shell ended before the command began.
         """
         mark = secrets.token_hex(16)
         try:
@@ -95,9 +99,12 @@ class Shell:
                 texts[stream] += chunk
                 if mark + b">" in texts[stream][-len(chunk) - len(mark) - 1 :]:
                     ended_streams.add(stream)
-            if len(ended_streams) == len(texts) and all(ends := [pattern.search(text) for text in texts.values()]):
+            if len(ended_streams) == len(texts) and all(
+                ends := [pattern.search(text) for text in texts.values()]
+            ):
                 (out, status, more_out), (err, _, more_err) = (end.groups() for end in ends if end)
-                # This output is from a process that the command left behind. The process may print more.
+                # This output is from a process that the command left behind. The process may print
+                # more.
                 self._is_usable = not (more_out or more_err)
                 return _decode_result(int(status), out, err)
         self._is_usable = False
@@ -105,7 +112,9 @@ class Shell:
         if not any(middle for _, middle, _ in parts):
             return None
         out, err = (text.partition(mark + b">")[0] for _, _, text in parts)
-        return _decode_result(KILLED, out, err.rstrip(b"\n") + b"\nthe connection to its shell was lost\n")
+        return _decode_result(
+            KILLED, out, err.rstrip(b"\n") + b"\nthe connection to its shell was lost\n"
+        )
 
     def _receive(self, look: Callable[[], object]) -> bytes:
         while True:
@@ -121,7 +130,8 @@ class Shells:
     """Open shells in all nodes.
 
     Args:
-        opened: opens a shell in a container, with these environment variables. Returns None if that is impossible.
+        opened: opens a shell in a container, with these environment variables. Returns None if that
+            is impossible.
     """
 
     def __init__(self, opened: Callable[[str, Mapping[str, str]], socket.socket | None]) -> None:
@@ -148,14 +158,17 @@ class Shells:
     def has_booted(self, name: str) -> None:
         """Allow shells in a container, because a command has succeeded there.
 
-        A shell that exists while systemd creates its cgroups could be in a cgroup that may hold no processes.
+        A shell that exists while systemd creates its cgroups could be in a cgroup that may hold no
+        processes.
         """
         with self._lock:
             if self._active_with_blocks:
                 self._booted.add(name)
 
     def forget(self, name: str) -> None:
-        """Close the idle shells of a container that is about to stop, and open none until it has booted again."""
+        """Close the idle shells of a container that is about to stop,
+        and open none until it has booted again.
+        """
         with self._lock:
             self._booted.discard(name)
             idle = self._idle.pop(name, [])
@@ -173,8 +186,8 @@ class Shells:
         """Run a command in a container, in a shell of its own.
 
         Returns:
-            The exit status and output. None if the command did not begin, because shells are not kept open or cannot be
-            opened.
+            The exit status and output. None if the command did not begin, because shells are not
+            kept open or cannot be opened.
         """
         shell = self._take_shell(name, environment)
         if shell is None:
@@ -194,7 +207,9 @@ class Shells:
         return result
 
     def _take_shell(self, name: str, environment: Mapping[str, str]) -> Shell | None:
-        """Return an idle shell of a container, or else a new one; None before the container has booted."""
+        """Return an idle shell of a container, or else a new one;
+        None before the container has booted.
+        """
         with self._lock:
             if name not in self._booted:
                 return None
@@ -212,20 +227,24 @@ def _build_script(argv: Sequence[str], stdin: bytes | None, mark: str) -> bytes:
 
     Braces enclose them, so that the shell does nothing if only a part arrives.
     """
-    # `exec` always runs a program, even if the shell has a builtin of the same name. If a command is killed, the shell
-    # prints a message of its own, which does not belong to the command's output.
+    # `exec` always runs a program, even if the shell has a builtin of the same name. If a command
+    # is killed, the shell prints a message of its own, which does not belong to the command's
+    # output.
     run = f"exec {shlex.join(argv)}"
     end = f"printf '%s>%d;' {mark} $status; printf '%s>0;' {mark} >&2"
     if stdin is None:
         body = f"{{ ({run}) 2>&3 3>&- </dev/null; status=$?; }} 3>&2 2>/dev/null; {end}"
     else:
-        # `tee` reads all of the input even if /run is full. The shell would take unread input for commands, but for the
-        # `exit`. After complete input there is nothing left for `read` to find; if the input was cut off, `read` finds
-        # its end.
+        # `tee` reads all of the input even if /run is full. The shell would take unread input for
+        # commands, but for the `exit`. After complete input there is nothing left for `read` to
+        # find; if the input was cut off, `read` finds its end.
         body = (
-            f"if (set -o pipefail; umask 077; head --bytes {len(stdin)} | tee {_STDIN} >/dev/null) && ! read -t 0; "
-            f"then {{ (rm {_STDIN}; {run}) 2>&3 3>&- <{_STDIN}; status=$?; }} 3>&2 2>/dev/null; {end}; "
-            f"else status=1; rm -f {_STDIN}; echo 'the input was cut off, or did not fit into /run' >&2; {end}; exit; "
+            "if (set -o pipefail; umask 077; "
+            f"head --bytes {len(stdin)} | tee {_STDIN} >/dev/null) && ! read -t 0; "
+            f"then {{ (rm {_STDIN}; {run}) 2>&3 3>&- <{_STDIN}; status=$?; }} 3>&2 "
+            f"2>/dev/null; {end}; "
+            f"else status=1; rm -f {_STDIN}; "
+            f"echo 'the input was cut off, or did not fit into /run' >&2; {end}; exit; "
             "fi"
         )
     return f"{{ printf '%s<' {mark}; printf '%s<' {mark} >&2; {body}; }}\n".encode()

@@ -17,16 +17,20 @@ def split(data: bytes) -> tuple[bytes, bytes]:
     found, left = frames(data)
     if left:
         raise KubedrillError(
-            "the output of a command in a node was cut off", evidence=[f"{len(left)} bytes of an incomplete frame"]
+            "the output of a command in a node was cut off",
+            evidence=[f"{len(left)} bytes of an incomplete frame"],
         )
-    out, err = (b"".join(text for stream, text in found if stream == wanted) for wanted in (STDOUT, STDERR))
+    out, err = (
+        b"".join(text for stream, text in found if stream == wanted) for wanted in (STDOUT, STDERR)
+    )
     return out, err
 
 
 def frames(data: bytes) -> tuple[list[tuple[int, bytes]], bytes]:
     """Return the complete frames at the beginning of a multiplexed stream, and the remaining bytes.
 
-    Each frame has a header of 8 bytes: the stream, three zeros, and the length (big-endian) of the content.
+    Each frame has a header of 8 bytes: the stream, three zeros, and the length (big-endian) of the
+    content.
     https://docs.docker.com/reference/api/engine/version/v1.41/#tag/Container/operation/ContainerAttach
     """
     found: list[tuple[int, bytes]] = []
@@ -37,7 +41,9 @@ def frames(data: bytes) -> tuple[list[tuple[int, bytes]], bytes]:
         if stream not in (STDOUT, STDERR):
             raise KubedrillError(
                 "the output of a command in a node was cut off",
-                evidence=[f"stream {stream}, {length} bytes announced, {len(data) - begin} received"],
+                evidence=[
+                    f"stream {stream}, {length} bytes announced, {len(data) - begin} received"
+                ],
             )
         if end > len(data):
             break

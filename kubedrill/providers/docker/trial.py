@@ -1,4 +1,7 @@
-"""Try whether Docker starts a container with the rights of a node. A Docker daemon that answers may still refuse it."""
+"""Try whether Docker starts a container with the rights of a node.
+
+A Docker daemon that answers may still refuse it.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +24,8 @@ _PROGRAM = "/kubedrill-trial"
 def refusal(docker: Docker, missing: frozenset[str]) -> str:
     """Return why Docker does not start containers with the rights of a node. Empty if it does.
 
-    Policies of a company, and programs that pass on only some requests to Docker's socket, can be the reason.
+    Policies of a company, and programs that pass on only some requests to Docker's socket, can be
+    the reason.
     """
     try:
         return _refusal(docker, daemon_host.rights(docker, missing))
@@ -32,7 +36,10 @@ def refusal(docker: Docker, missing: frozenset[str]) -> str:
 
 
 def mount_refusal(docker: Docker, mounts: Sequence[Mapping[str, Any]]) -> str:
-    """Return why Docker refuses the Mounts of a HostConfig. Empty if it accepts them, or refuses something else."""
+    """Return why Docker refuses the Mounts of a HostConfig.
+
+    Empty if it accepts them, or refuses something else.
+    """
     said = _refusal(docker, {"Mounts": list(mounts)})
     return said if any(mount["Source"] in said for mount in mounts) else ""
 

@@ -18,14 +18,16 @@ from kubedrill.providers import way
 from kubedrill.system import shell
 from kubedrill.system.shell import Result
 
-# Port of every kubelet. A node that answers there, or refuses, can probably be reached at its node ports, too.
+# Port of every kubelet. A node that answers there, or refuses, can probably be reached at its node
+# ports, too.
 _KUBELET = 10250
 _SECONDS = 2.0
 # Seconds until a namespace is gone.
 _REMOVED = 120
 # For pods on hosts that are lost: nobody confirms their end.
 _FORCE = ("--force", "--grace-period=0")
-# The ports that Kubernetes gives to Services on all nodes, unless an administrator has changed them.
+# The ports that Kubernetes gives to Services on all nodes, unless an administrator has changed
+# them.
 _NODE_PORTS = range(30000, 32768)
 
 
@@ -43,7 +45,13 @@ class HostCluster:
 
     def to_json(self) -> str:
         """Return a text that `from_json` can read. It holds no secret."""
-        return json.dumps({"context": self.context, "files": [str(file) for file in self.files], "image": self.image})
+        return json.dumps(
+            {
+                "context": self.context,
+                "files": [str(file) for file in self.files],
+                "image": self.image,
+            }
+        )
 
     @classmethod
     def from_json(cls, text: str) -> HostCluster:
@@ -60,10 +68,16 @@ class HostCluster:
         return kubectl.environment(self.files)
 
     def kubectl(
-        self, *arguments: str, stdin: str | None = None, check: bool = True, timeout: float | None = 90
+        self,
+        *arguments: str,
+        stdin: str | None = None,
+        check: bool = True,
+        timeout: float | None = 90,
     ) -> Result:
         """Run kubectl."""
-        return shell.run(self.argv(*arguments), env=self.environment(), stdin=stdin, check=check, timeout=timeout)
+        return shell.run(
+            self.argv(*arguments), env=self.environment(), stdin=stdin, check=check, timeout=timeout
+        )
 
     def get(self, *arguments: str) -> list[dict[str, Any]]:
         """Return objects that `kubectl get` finds. Missing ones are no error."""
@@ -77,15 +91,17 @@ class HostCluster:
         """Choose where this host will reach the entrance of a new lab.
 
         Returns:
-            The URL of a port that is probably free, at a node that answers if any does. It has a password, because
-            the port is open on every host.
+            The URL of a port that is probably free, at a node that answers if any does. It has a
+            password, because the port is open on every host.
 
         Raises:
             KubedrillError: no node is Ready.
         """
         addresses = addresses_of(self.get("nodes"))
         if not addresses:
-            raise KubedrillError(f"no node of {self.context} is Ready", todo=["see: kubectl get nodes"])
+            raise KubedrillError(
+                f"no node of {self.context} is Ready", todo=["see: kubectl get nodes"]
+            )
         host = (reachable(addresses) or addresses)[0]
         return f"http://lab:{secrets.token_hex(16)}@{host}:{random.choice(_NODE_PORTS)}"
 
@@ -96,12 +112,15 @@ def addresses_of(nodes: Iterable[Mapping[str, Any]]) -> list[str]:
     for node in nodes:
         status = node["status"]
         ready = any(
-            condition["type"] == "Ready" and condition["status"] == "True" for condition in status.get("conditions", [])
+            condition["type"] == "Ready" and condition["status"] == "True"
+            for condition in status.get("conditions", [])
         )
         found += [
             address["address"]
             for address in status.get("addresses", [])
-            if ready and address["type"] in ("InternalIP", "ExternalIP") and ":" not in address["address"]
+            if ready
+            and address["type"] in ("InternalIP", "ExternalIP")
+            and ":" not in address["address"]
         ]
     return found
 
@@ -120,7 +139,9 @@ def reachable(addresses: Iterable[str]) -> list[str]:
 
     listed = list(addresses)
     with ThreadPoolExecutor(max_workers=32) as pool:
-        return [address for address, yes in zip(listed, pool.map(answers, listed), strict=True) if yes]
+        return [
+            address for address, yes in zip(listed, pool.map(answers, listed), strict=True) if yes
+        ]
 
 
 @dataclass(frozen=True)
@@ -137,10 +158,16 @@ class ClusterLocation:
     slow: float = 0.0
 
     def kubectl(
-        self, *arguments: str, stdin: str | None = None, check: bool = True, timeout: float | None = 90
+        self,
+        *arguments: str,
+        stdin: str | None = None,
+        check: bool = True,
+        timeout: float | None = 90,
     ) -> Result:
         """Run kubectl in the lab's namespace. See `HostCluster.kubectl`."""
-        return self.host.kubectl(f"--namespace={self.namespace}", *arguments, stdin=stdin, check=check, timeout=timeout)
+        return self.host.kubectl(
+            f"--namespace={self.namespace}", *arguments, stdin=stdin, check=check, timeout=timeout
+        )
 
     def get(self, *arguments: str) -> list[dict[str, Any]]:
         """Return objects in the lab's namespace. See `HostCluster.get`."""
@@ -154,7 +181,13 @@ class ClusterLocation:
 
     def remove(self) -> None:
         """Delete the namespace with everything in it."""
-        delete = ("delete", "namespace", self.namespace, "--ignore-not-found", f"--timeout={_REMOVED}s")
+        delete = (
+            "delete",
+            "namespace",
+            self.namespace,
+            "--ignore-not-found",
+            f"--timeout={_REMOVED}s",
+        )
         if self.host.kubectl(*delete, check=False, timeout=_REMOVED + 30).status != 0:
             self.kubectl("delete", "pods", "--all", *_FORCE)
             self.host.kubectl(*delete, timeout=_REMOVED + 30)
@@ -162,7 +195,8 @@ class ClusterLocation:
     def save(self, file: Path) -> None:
         """Write the file."""
         file.parent.mkdir(parents=True, exist_ok=True)
-        new = file.with_suffix(f".{secrets.token_hex(4)}")  # several nodes may measure their speed at once
+        # Several nodes may measure their speed at once.
+        new = file.with_suffix(f".{secrets.token_hex(4)}")
         kept = {"namespace": self.namespace, "subnet": self.subnet, "slow": self.slow}
         new.write_text(json.dumps({"host": self.host.to_json(), **kept}))
         new.replace(file)
@@ -174,7 +208,9 @@ def load(file: Path) -> ClusterLocation:
         kept = json.loads(file.read_text())
     except FileNotFoundError:
         raise NotFound(f"there is no network of {file.stem}") from None
-    return ClusterLocation(HostCluster.from_json(kept["host"]), kept["namespace"], kept["subnet"], kept["slow"])
+    return ClusterLocation(
+        HostCluster.from_json(kept["host"]), kept["namespace"], kept["subnet"], kept["slow"]
+    )
 
 
 def require_way(proxy: str) -> None:
@@ -183,6 +219,8 @@ def require_way(proxy: str) -> None:
         proxy,
         KubedrillError(
             "your machine does not reach node ports of the host cluster",
-            todo=["open them (30000 to 32767), or run kubedrill on a machine in the hosts' network"],
+            todo=[
+                "open them (30000 to 32767), or run kubedrill on a machine in the hosts' network"
+            ],
         ),
     )

@@ -21,13 +21,19 @@ from kubedrill.system.shell import Result, pasteable
 # Exit status of computer.sh if the host is in another state than the command needs.
 _WRONG_STATE = 213
 _MACHINE = ("sh", f"/{SCRIPT}/{SCRIPT}.sh")
-# The host's network namespace outlives it, and its kernel would close connections and refuse new ones. Each boot
-# makes a new card. This is not in computer.sh, since a cluster keeps the script with which it was created.
+# The host's network namespace outlives it, and its kernel would close connections and refuse new
+# ones. Each boot makes a new card. This is not in computer.sh, since a cluster keeps the script
+# with which it was created.
 _UNPLUG = "{ [ ! -e /sys/class/net/card ] || ip link set card down; }"
 # Seconds. A busy node needs a while to shut down in order; computer.sh then kills it.
 _ACTION = 120
 # What kubectl says of a pod that is gone, and of one whose container does not run.
-_GONE = ('pods "{}" not found', "namespaces ", "cannot exec into a deleted pod", "does not have a host assigned")
+_GONE = (
+    'pods "{}" not found',
+    "namespaces ",
+    "cannot exec into a deleted pod",
+    "does not have a host assigned",
+)
 _DOWN = ("container not found", "completed pod", "is not running")
 # The line that kubectl adds if the command failed, and not kubectl itself.
 _ENDED = "command terminated with exit code {}\n"
@@ -36,12 +42,17 @@ _ENDED = "command terminated with exit code {}\n"
 class PodNode(NamedNode):
     """Node that is a pod."""
 
-    def __init__(self, lab: ClusterLocation, name: str, role: Role, address: str, observer: Observer) -> None:
+    def __init__(
+        self, lab: ClusterLocation, name: str, role: Role, address: str, observer: Observer
+    ) -> None:
         self._lab = lab
         super().__init__(name, role, address, observer)
 
     def state(self) -> State:
-        """Return whether the node is running, paused or stopped. A node whose pod does not run is stopped."""
+        """Return whether the node is running, paused or stopped.
+
+        A node whose pod does not run is stopped.
+        """
         try:
             return cast(State, self._exec([*_MACHINE, "state"]).stdout.strip())
         except NoAnswer:
@@ -79,12 +90,24 @@ class PodNode(NamedNode):
     @dry_run.forbidden
     def send(self, source: Path, path: str) -> None:
         """Copy a file of any size from this machine into the node."""
-        take = ["sh", "-c", 'mkdir -p "$1" && cat >"$2"', "sh", str(PurePosixPath(path).parent), path]
+        take = [
+            "sh",
+            "-c",
+            'mkdir -p "$1" && cat >"$2"',
+            "sh",
+            str(PurePosixPath(path).parent),
+            path,
+        ]
         self._pipe(self._inside(take), source=source)
 
     def journal(self) -> str:
         """Return the journal of the node's services as text. Works on a stopped node too."""
-        read = ["journalctl", "--no-pager", "--output=short-precise", "--directory=/var/log/journal"]
+        read = [
+            "journalctl",
+            "--no-pager",
+            "--output=short-precise",
+            "--directory=/var/log/journal",
+        ]
         return self._exec(read, check=False).stdout
 
     def console(self) -> str:
@@ -127,7 +150,9 @@ class PodNode(NamedNode):
 
     @dry_run.forbidden
     def kill(self) -> None:
-        """Stop the node at once, as a power cut would: it sends no more packets, not even to close a connection."""
+        """Stop the node at once, as a power cut would: it sends no more packets,
+        not even to close a connection.
+        """
         self._act("kill", f'{_UNPLUG} && "$@"')
 
     @dry_run.forbidden
@@ -146,12 +171,16 @@ class PodNode(NamedNode):
         self._lab.delete_pod(self._name)
 
     def shell_argv(self, command: Sequence[str]) -> Sequence[str]:
-        """Return the command for this machine that opens a terminal in the node and runs `command` there."""
+        """Return the command for this machine that opens a terminal in the node and runs
+        `command` there.
+        """
         return self._kubectl_exec(["--stdin", "--tty"], self._inside(command))
 
     @dry_run.forbidden
     def attach(self, command: Sequence[str], *, terminal: bool) -> int:
-        """Run a command in the node on this process's standard streams, and return its exit status."""
+        """Run a command in the node on this process's standard streams,
+        and return its exit status.
+        """
         if terminal:
             return shell.attached(self.shell_argv(command))
         return shell.attached(self._kubectl_exec(["--stdin"], self._inside(command)), added=_ENDED)
@@ -161,7 +190,11 @@ class PodNode(NamedNode):
         return ["env", *settings, *self._argv("exec", *flags, self._name, "--", *command)]
 
     def _inside(self, command: Sequence[str]) -> list[str]:
-        kubeconfig = ["env", "KUBECONFIG=/etc/kubernetes/admin.conf"] if self._role == "control-plane" else []
+        kubeconfig = (
+            ["env", "KUBECONFIG=/etc/kubernetes/admin.conf"]
+            if self._role == "control-plane"
+            else []
+        )
         return [*_MACHINE, "run", *kubeconfig, *command]
 
     def _act(self, action: str, script: str = "") -> None:
@@ -172,18 +205,27 @@ class PodNode(NamedNode):
             raise self._build_state_error(result.stderr.split()[-1])
         if result.status != 0:
             raise KubedrillError(
-                f"{self._name} did not {action}", evidence=result.output.splitlines()[-5:], todo=["see: invoke status"]
+                f"{self._name} did not {action}",
+                evidence=result.output.splitlines()[-5:],
+                todo=["see: invoke status"],
             )
 
     def _argv(self, *arguments: str) -> list[str]:
         return self._lab.host.argv(f"--namespace={self._lab.namespace}", *arguments)
 
     def _exec(
-        self, command: Sequence[str], *, stdin: str | None = None, check: bool = True, timeout: float | None = None
+        self,
+        command: Sequence[str],
+        *,
+        stdin: str | None = None,
+        check: bool = True,
+        timeout: float | None = None,
     ) -> Result:
         """Run a command in the node's pod."""
         told = ["--stdin"] if stdin is not None else []
-        result = self._lab.kubectl("exec", *told, self._name, "--", *command, stdin=stdin, check=False, timeout=timeout)
+        result = self._lab.kubectl(
+            "exec", *told, self._name, "--", *command, stdin=stdin, check=False, timeout=timeout
+        )
         ending = _ENDED.format(result.status)
         if result.status != 0 and not result.stderr.endswith(ending):
             raise self._failed(result)
@@ -192,7 +234,9 @@ class PodNode(NamedNode):
             raise CommandFailed(pasteable(command), result.status, result.output, self._name)
         return result
 
-    def _pipe(self, command: Sequence[str], *, source: Path | None = None, sink: Path | None = None) -> None:
+    def _pipe(
+        self, command: Sequence[str], *, source: Path | None = None, sink: Path | None = None
+    ) -> None:
         told = ["--stdin"] if source else []
         result = shell.pipe(self._kubectl_exec(told, command), source=source, sink=sink)
         if result.stderr.endswith(_ENDED.format(result.status)):
@@ -205,7 +249,11 @@ class PodNode(NamedNode):
             return NotFound(f"the node {self._name} is gone", todo=["see: invoke status"])
         evidence = result.output.splitlines()[-5:]
         if any(words in result.stderr for words in _DOWN):
-            return NoAnswer(f"the pod of {self._name} does not run", evidence=evidence, todo=["see: invoke status"])
+            return NoAnswer(
+                f"the pod of {self._name} does not run",
+                evidence=evidence,
+                todo=["see: invoke status"],
+            )
         return KubedrillError(
             f"the pod of {self._name} cannot be reached",
             evidence=evidence,

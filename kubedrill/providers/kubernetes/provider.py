@@ -36,11 +36,13 @@ _STARTED = 900
 # Seconds for which a registry may fail, and in which a host cluster may get a new node.
 _PULLED = 120
 _ROOM = 300
-# Seconds for which the host cluster may refuse pods, since it completes a new namespace step by step.
+# Seconds for which the host cluster may refuse pods, since it completes a new namespace step by
+# step.
 _REFUSED = 60
 _NO_POD = "the pod is not there yet"
 _SEE = "see what the host cluster must allow: invoke doctor --provider kubernetes --context CTX"
-# What the API says if the next try may succeed: the controller manager gives a new namespace its ServiceAccount.
+# What the API says if the next try may succeed: the controller manager gives a new namespace its
+# ServiceAccount.
 _AGAIN = 'serviceaccount "default" not found'
 
 
@@ -79,7 +81,9 @@ class KubernetesProvider:
 
     def settings(self, spec: ClusterSpec, image: str) -> Mapping[str, str]:
         """Return the host cluster, and the URL at which this host will reach the lab."""
-        host = HostCluster(spec.host_cluster.context, tuple(file.absolute() for file in self._files()), image)
+        host = HostCluster(
+            spec.host_cluster.context, tuple(file.absolute() for file in self._files()), image
+        )
         return {HOST: host.to_json(), PROXY: host.entrance()}
 
     def stores(self, cluster: str) -> Mapping[str, str]:
@@ -93,16 +97,27 @@ class KubernetesProvider:
 
     def create_network(self, cluster: str, network: NetworkSpec) -> None:
         """Create the lab's namespace, its entrance, and all that its nodes will need."""
-        host = HostCluster.from_json(network.metadata[HOST]) if HOST in network.metadata else self._host
+        host = (
+            HostCluster.from_json(network.metadata[HOST])
+            if HOST in network.metadata
+            else self._host
+        )
         if host is None:
-            raise KubedrillError(f"no host cluster is named for {cluster}", todo=["name it: --context CTX"])
+            raise KubedrillError(
+                f"no host cluster is named for {cluster}", todo=["name it: --context CTX"]
+            )
         if cluster in self.clusters():
             raise KubedrillError(f"the network of {cluster} already exists")
         wanted = IPv4Network(network.subnet)
-        if taken := [subnet for subnet in self.used_subnets() if wanted.overlaps(IPv4Network(subnet))]:
-            raise KubedrillError(f"the network {network.subnet} overlaps {taken[0]}, which another cluster uses")
+        if taken := [
+            subnet for subnet in self.used_subnets() if wanted.overlaps(IPv4Network(subnet))
+        ]:
+            raise KubedrillError(
+                f"the network {network.subnet} overlaps {taken[0]}, which another cluster uses"
+            )
         lab = ClusterLocation(host, f"kubedrill-{cluster}-{secrets.token_hex(3)}", network.subnet)
-        lab.save(self._file(cluster))  # first, so that `remove_cluster` finds what a killed run leaves
+        # First, so that `remove_cluster` finds what a killed run leaves.
+        lab.save(self._file(cluster))
         port = urlsplit(network.metadata.get(PROXY, "")).port
         script = (paths.repository() / "images" / "pod" / "computer.sh").read_text()
         try:
@@ -134,11 +149,17 @@ class KubernetesProvider:
         if found is None:
             raise NotFound(f"there is no cluster {cluster}", todo=["see: invoke status"])
         new = objects.network_map(NetworkSpec(found.subnet, metadata))
-        host_cluster.load(self._file(cluster)).kubectl("replace", "--filename=-", stdin=json.dumps(new))
+        host_cluster.load(self._file(cluster)).kubectl(
+            "replace", "--filename=-", stdin=json.dumps(new)
+        )
 
     def slowness(self, cluster: str) -> float:
-        """Return how many times slower than real hardware the nodes are, as measured on the first node."""
-        return (host_cluster.load(self._file(cluster)).slow if cluster in self.clusters() else 0) or 1.0
+        """Return how many times slower than real hardware the nodes are,
+        as measured on the first node.
+        """
+        return (
+            host_cluster.load(self._file(cluster)).slow if cluster in self.clusters() else 0
+        ) or 1.0
 
     def used_subnets(self) -> Sequence[str]:
         """Return the subnets of all labs."""
@@ -171,9 +192,13 @@ class KubernetesProvider:
             if taken := [node.name for node in self.nodes(cluster) if node.address == spec.address]:
                 raise KubedrillError(f"{taken[0]} already has the address {spec.address}")
             there = host_cluster.load(self._file(cluster))
-            if any(objects.is_lost(pod) for pod in there.get("pods", f"--field-selector=metadata.name={spec.name}")):
+            if any(
+                objects.is_lost(pod)
+                for pod in there.get("pods", f"--field-selector=metadata.name={spec.name}")
+            ):
                 there.delete_pod(spec.name)
-            same = replace(spec, image=there.host.image or spec.image)  # that of a newer kubedrill lacks images
+            # That of a newer kubedrill lacks images.
+            same = replace(spec, image=there.host.image or spec.image)
             _create(there, objects.node_pod(there.namespace, network.subnet, same))
             lab = there
             _wait_for(lab, f"--field-selector=metadata.name={spec.name}", self._given_up)
@@ -189,7 +214,9 @@ class KubernetesProvider:
                 with contextlib.suppress(KubedrillError):  # the first error tells more
                     lab.delete_pod(spec.name)
             raise KubedrillError(
-                f"the node {spec.name} could not be created", evidence=str(error).splitlines(), todo=error.todo
+                f"the node {spec.name} could not be created",
+                evidence=str(error).splitlines(),
+                todo=error.todo,
             ) from error
         return node
 
@@ -218,7 +245,10 @@ class KubernetesProvider:
             raise KubedrillError(
                 f"{lab.host.context} does not let go of {cluster}",
                 evidence=error.evidence,
-                todo=["run the command again", f"or, if that cluster is gone for good: rm {shlex.quote(str(file))}"],
+                todo=[
+                    "run the command again",
+                    f"or, if that cluster is gone for good: rm {shlex.quote(str(file))}",
+                ],
             ) from error
         file.unlink(missing_ok=True)
         return [*removed, f"network {lab.namespace} in {lab.host.context}"]
@@ -232,7 +262,9 @@ def _create(lab: ClusterLocation, each: Object) -> None:
     what = [] if each["kind"] == "Namespace" else [f"--namespace={lab.namespace}"]
 
     def create() -> Result:
-        return lab.host.kubectl(*what, "create", "--filename=-", stdin=json.dumps(each), check=False)
+        return lab.host.kubectl(
+            *what, "create", "--filename=-", stdin=json.dumps(each), check=False
+        )
 
     made = until(
         create,
@@ -281,7 +313,9 @@ def _wait_for(lab: ClusterLocation, which: str, given_up: threading.Event) -> No
             return None
         if lacks == "leave":
             kind = Hopeless if stood >= _REFUSED else KubedrillError
-            return kind(f"{lab.host.context} refuses pods of the cluster", evidence=[refusal], todo=[_SEE])
+            return kind(
+                f"{lab.host.context} refuses pods of the cluster", evidence=[refusal], todo=[_SEE]
+            )
         if lacks == "room":
             kind = Hopeless if stood >= _ROOM else KubedrillError
             return kind(
@@ -291,16 +325,29 @@ def _wait_for(lab: ClusterLocation, which: str, given_up: threading.Event) -> No
             )
         todo = [f"push it: invoke build --pod-image {lab.host.image}"]
         if own := objects.is_local(lab.host.image):
-            todo = ["invoke build --pod-image node.tar", "then load this file into each host: docs/nodes-as-pods.md"]
+            todo = [
+                "invoke build --pod-image node.tar",
+                "then load this file into each host: docs/nodes-as-pods.md",
+            ]
         # A registry may fail now and then.
         kind = Hopeless if own or stood >= _PULLED else KubedrillError
         return kind(f"{lab.host.context} lacks the image of nodes", evidence=[last], todo=todo)
 
-    until(read, runs, within=_STARTED, every=0.3, what="a pod of the cluster", transient=(CommandFailed,), because=why)
+    until(
+        read,
+        runs,
+        within=_STARTED,
+        every=0.3,
+        what="a pod of the cluster",
+        transient=(CommandFailed,),
+        because=why,
+    )
 
 
 def _refusal(lab: ClusterLocation) -> str:
-    """Return why a controller could create no pod; '' if nobody says so, or the user may not ask."""
+    """Return why a controller could create no pod; '' if nobody says so,
+    or the user may not ask.
+    """
     with contextlib.suppress(CommandFailed):
         for event in lab.get("events", "--field-selector=reason=FailedCreate"):
             return str(event.get("message", ""))
@@ -310,8 +357,12 @@ def _refusal(lab: ClusterLocation) -> str:
 def _refuse(spec: NodeSpec) -> None:
     reasons = []
     if spec.publish:
-        reasons.append("ports: your machine reaches all ports of all nodes through the cluster's proxy")
+        reasons.append(
+            "ports: your machine reaches all ports of all nodes through the cluster's proxy"
+        )
     if spec.mounts:
         reasons.append("mounts: a pod has no directories of your machine; send files into the node")
     if reasons:
-        raise KubedrillError("nodes in pods have no published ports and no mounts", evidence=reasons)
+        raise KubedrillError(
+            "nodes in pods have no published ports and no mounts", evidence=reasons
+        )

@@ -1,7 +1,8 @@
 """Store the checkpoints of a cluster of VMs in the cluster's directory.
 
-A checkpoint is a directory with a copy of each VM's disk, and an index that says how the VMs were created. The index is
-written last: without it, the checkpoint does not exist. A hypervisor's own snapshots would be lost with their VM.
+A checkpoint is a directory with a copy of each VM's disk, and an index that says how the VMs were
+created. The index is written last: without it, the checkpoint does not exist. A hypervisor's own
+snapshots would be lost with their VM.
 """
 
 from __future__ import annotations
@@ -64,7 +65,10 @@ class Stored:
         if self.index.exists():
             raise KubedrillError(
                 f"{cluster.name} already has a checkpoint '{self.name}'; nothing was changed",
-                todo=[f"choose another name, or: invoke checkpoint --remove {self.name} --name {cluster.name}"],
+                todo=[
+                    "choose another name, or: "
+                    f"invoke checkpoint --remove {self.name} --name {cluster.name}"
+                ],
             )
         if running := [vm.name for vm in cluster.vms if hypervisor.state(vm.domain) != "stopped"]:
             raise KubedrillError(
@@ -78,7 +82,11 @@ class Stored:
             for vm in cluster.vms:
                 hypervisor.save_disk(vm.domain, self.disk(vm))
                 _copy_host_key(vm, self.cluster_directory, self.directory)
-            index = {"kept": asdict(cluster), "taken": time.time(), "mebibytes": facts.mebibytes(self.directory)}
+            index = {
+                "kept": asdict(cluster),
+                "taken": time.time(),
+                "mebibytes": facts.mebibytes(self.directory),
+            }
             (self.directory / "index").write_text(json.dumps(index))
             (self.directory / "index").replace(self.index)
         except BaseException:
@@ -87,7 +95,10 @@ class Stored:
         return self.summary()
 
     def require_restorable(self) -> None:
-        """Raise if the checkpoint is missing, or a file that its VMs need. A restore would destroy the nodes."""
+        """Raise if the checkpoint is missing, or a file that its VMs need.
+
+        A restore would destroy the nodes.
+        """
         cluster = self.cluster_directory.name
         if not self.index.exists():
             names = [checkpoint.name for checkpoint in all_of(self.cluster_directory)]
@@ -121,7 +132,10 @@ class Stored:
         (self.cluster_directory / f"{vm.name}.offline").unlink(missing_ok=True)
 
     def remove(self) -> bool:
-        """Remove the checkpoint, or what is left of an incomplete one. Return whether there was anything."""
+        """Remove the checkpoint, or what is left of an incomplete one.
+
+        Return whether there was anything.
+        """
         found = self.index.exists() or self.directory.exists()
         self.index.unlink(missing_ok=True)
         shutil.rmtree(self.directory, ignore_errors=True)
@@ -131,7 +145,10 @@ class Stored:
 def all_of(directory: Path) -> list[Checkpoint]:
     """Return the complete checkpoints in a cluster's directory, oldest first."""
     names = [index.stem.removeprefix(_PREFIX) for index in directory.glob(f"{_PREFIX}*.json")]
-    return sorted((Stored(directory, name).summary() for name in names), key=lambda checkpoint: checkpoint.taken)
+    return sorted(
+        (Stored(directory, name).summary() for name in names),
+        key=lambda checkpoint: checkpoint.taken,
+    )
 
 
 def _copy_host_key(vm: Vm, source: Path, target: Path) -> None:

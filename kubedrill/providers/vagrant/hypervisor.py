@@ -43,7 +43,9 @@ class Hypervisor(Protocol):
         ...
 
     def copy_file(self, file: Path, copy: Path) -> None:
-        """Copy a file that the hypervisor has written for a VM, even if this user cannot open it."""
+        """Copy a file that the hypervisor has written for a VM,
+        even if this user cannot open it.
+        """
         ...
 
     def release_directory(self, directory: Path) -> None:

@@ -25,11 +25,12 @@ from kubedrill.system import dry_run, shell
 from kubedrill.system.shell import Result, pasteable
 from kubedrill.system.wait import until
 
-# Seconds until a VM that does not shut down is switched off. This is twice the time that systemd gives one service.
+# Seconds until a VM that does not shut down is switched off. This is twice the time that systemd
+# gives one service.
 _STOP_SECONDS = 180
 _JOURNAL = ["--no-pager", "--output=short-precise"]
-# This command sets the clock of a VM after the clock stood still or was set wrong. It reads the hardware clock, which
-# libvirt keeps at UTC.
+# This command sets the clock of a VM after the clock stood still or was set wrong. It reads the
+# hardware clock, which libvirt keeps at UTC.
 RTC = 'date --utc --set "@$(cat /sys/class/rtc/rtc0/since_epoch)"'
 
 
@@ -39,7 +40,9 @@ class VagrantNode(NamedNode):
     def __init__(self, folder: Path, vm: Vm, hypervisor: Hypervisor, observer: Observer) -> None:
         super().__init__(vm.name, vm.role, vm.address, observer)
         self._directory, self._vm, self._hypervisor = folder, vm, hypervisor
-        self._ssh = Ssh(vm.address, [folder / "id_ed25519", folder / "box.key"], folder / f"{vm.name}.known")
+        self._ssh = Ssh(
+            vm.address, [folder / "id_ed25519", folder / "box.key"], folder / f"{vm.name}.known"
+        )
         self._console = SerialConsole(folder, vm.name, hypervisor)
 
     def state(self) -> State:
@@ -61,7 +64,8 @@ class VagrantNode(NamedNode):
         self._running()
         began = time.monotonic()
         command = limited(argv, timeout)
-        # `timeout` enforces the caller's limit in the VM. This second limit is for a VM that stops answering.
+        # `timeout` enforces the caller's limit in the VM. This second limit is for a VM that stops
+        # answering.
         limit = None if timeout is None else timeout + 90
         with self._answering():
             result = self._ssh.command(command, self._environment(), stdin=stdin, timeout=limit)
@@ -73,12 +77,17 @@ class VagrantNode(NamedNode):
 
     @dry_run.forbidden
     def write(self, files: Sequence[File]) -> None:
-        """Write files that root owns, create missing directories, and sync the files to the disk."""
+        """Write files that root owns, create missing directories,
+        and sync the files to the disk.
+        """
         self._running()
         with tempfile.NamedTemporaryFile() as archive:
             archive.write(tar_of({file.path: (file.content.encode(), file.mode) for file in files}))
             archive.flush()
-            unpack = "tar --extract --file=- --directory=/ --preserve-permissions --no-overwrite-dir && sync -f /"
+            unpack = (
+                "tar --extract --file=- --directory=/ --preserve-permissions --no-overwrite-dir "
+                "&& sync -f /"
+            )
             self._copy_in(Path(archive.name), unpack)
 
     @dry_run.forbidden
@@ -95,11 +104,15 @@ class VagrantNode(NamedNode):
         """
         if self.state() == "running":
             script = 'journalctl --sync; exec journalctl "$@"'
-            return self.run(["sh", "-c", script, "sh", *_JOURNAL], show=False, check=False, timeout=300).stdout
+            return self.run(
+                ["sh", "-c", script, "sh", *_JOURNAL], show=False, check=False, timeout=300
+            ).stdout
         return self._offline().journal(_JOURNAL)
 
     def console(self) -> str:
-        """Return what the kernel and the first process wrote on the serial console since the VM was switched on."""
+        """Return what the kernel and the first process wrote on the serial console since the VM
+        was switched on.
+        """
         self.state()
         return self._console.read()
 
@@ -117,7 +130,9 @@ class VagrantNode(NamedNode):
             pack = ["tar", "--create", "--file=-", "--directory", str(base.parent), "--", base.name]
             result = self._ssh.copy_out(pack, Path(sink.name), timeout=600)
             if "No such file or directory" in result.stderr or "Cannot open" in result.stderr:
-                raise NotFound(f"{self.name} has no {path}", evidence=result.stderr.splitlines()[-2:])
+                raise NotFound(
+                    f"{self.name} has no {path}", evidence=result.stderr.splitlines()[-2:]
+                )
             if result.status not in (0, 1):  # 1: a file changed while it was read
                 raise CommandFailed(self._pasteable(pack), result.status, result.stderr, self.name)
             yield from read_pieces(Path(sink.name))
@@ -146,7 +161,9 @@ class VagrantNode(NamedNode):
         """Start the node again after `stop` or `kill`, and wait until it takes commands."""
         now = self.state()
         if now == "paused":
-            raise KubedrillError(f"{self.name} is paused and cannot be started", todo=["see: invoke status"])
+            raise KubedrillError(
+                f"{self.name} is paused and cannot be started", todo=["see: invoke status"]
+            )
         if now == "stopped":
             self._ssh.forget()
             self._offline().forget()
@@ -181,9 +198,12 @@ class VagrantNode(NamedNode):
         """Remove the node and its disk, whatever the node's state. A missing node is no error."""
         self._ssh.forget()
         if self._hypervisor.exists(self._vm.domain):
-            # Vagrant may be missing, or may not know the VM any more. The next steps remove what Vagrant leaves.
+            # Vagrant may be missing, or may not know the VM any more. The next steps remove what
+            # Vagrant leaves.
             with contextlib.suppress(KubedrillError):
-                Machines(self._directory, state.load(self._directory).vagrants_provider).destroy(self.name)
+                Machines(self._directory, state.load(self._directory).vagrants_provider).destroy(
+                    self.name
+                )
         self._hypervisor.remove(self._vm.domain)
         with state.changing(self._directory) as kept:
             kept.drop(self.name)
@@ -191,19 +211,30 @@ class VagrantNode(NamedNode):
             (self._directory / f"{self.name}.{suffix}").unlink(missing_ok=True)
 
     def shell_argv(self, command: Sequence[str]) -> Sequence[str]:
-        """Return the command for this machine that opens a terminal in the node and runs `command` there."""
+        """Return the command for this machine that opens a terminal in the node and runs
+        `command` there.
+        """
         return self._ssh.terminal(command, self._environment())
 
     @dry_run.forbidden
     def attach(self, command: Sequence[str], *, terminal: bool) -> int:
-        """Run a command in the node on this process's standard streams, and return its exit status."""
+        """Run a command in the node on this process's standard streams,
+        and return its exit status.
+        """
         return shell.attached(self._ssh.attached(command, self._environment(), terminal=terminal))
 
     def become(self, environment: Mapping[str, str]) -> None:
-        """Turn a new VM into this node: set its name, start its services, and replace the box's key."""
+        """Turn a new VM into this node: set its name, start its services,
+        and replace the box's key.
+        """
         settings = "".join(f"{key}={shlex.quote(value)}\n" for key, value in environment.items())
         public = (self._directory / "id_ed25519.pub").read_text()
-        self.write([File("/etc/kubedrill/environment", settings), File("/root/.ssh/authorized_keys", public, 0o600)])
+        self.write(
+            [
+                File("/etc/kubedrill/environment", settings),
+                File("/root/.ssh/authorized_keys", public, 0o600),
+            ]
+        )
         self.run(["kubedrill-become", self.name, self.role], timeout=300, show=False)
 
     def _pasteable(self, argv: Sequence[str]) -> str:
@@ -214,18 +245,24 @@ class VagrantNode(NamedNode):
 
     def _offline(self) -> Offline:
         download = partial(self._hypervisor.save_disk, self._vm.domain)
-        return Offline(self._hypervisor.disk(self._vm.domain), self._directory, self.name, download=download)
+        return Offline(
+            self._hypervisor.disk(self._vm.domain), self._directory, self.name, download=download
+        )
 
     def _copy_in(self, source: Path, script: str) -> None:
         with self._answering():
             result = self._ssh.copy_in(source, ["sh", "-c", script], timeout=900)
         if result.status != 0:
-            raise CommandFailed(self._pasteable(["sh", "-c", script]), result.status, result.stderr, self.name)
+            raise CommandFailed(
+                self._pasteable(["sh", "-c", script]), result.status, result.stderr, self.name
+            )
 
     def _wait_for_ssh(self) -> None:
         def answers() -> bool:
             if self.state() != "running":
-                raise KubedrillError(f"{self.name} shut down while it booted", evidence=self._console.last_lines())
+                raise KubedrillError(
+                    f"{self.name} shut down while it booted", evidence=self._console.last_lines()
+                )
             try:
                 return self._ssh.command(["true"], timeout=60).status == 0
             except Unreachable:
@@ -242,7 +279,9 @@ class VagrantNode(NamedNode):
                 transient=(Unreachable, CommandFailed),
             )
         except TimedOut as error:
-            raise TimedOut(error.what, evidence=[*error.evidence, *self._console.last_lines()]) from error
+            raise TimedOut(
+                error.what, evidence=[*error.evidence, *self._console.last_lines()]
+            ) from error
 
     def _running(self) -> None:
         if (now := self.state()) != "running":

@@ -69,7 +69,11 @@ class VagrantProvider:
 
     def stores(self, cluster: str) -> Mapping[str, str]:
         """Return the disks with image stores that a cluster's VMs have."""
-        return {key: disk for vm in state.load(self._home / cluster).vms for key, disk in vm.stores.items()}
+        return {
+            key: disk
+            for vm in state.load(self._home / cluster).vms
+            for key, disk in vm.stores.items()
+        }
 
     def clusters(self) -> Sequence[str]:
         """Return the names of all clusters of which any part exists."""
@@ -79,19 +83,39 @@ class VagrantProvider:
         """Create the cluster's directory, its ssh key and its network."""
         directory = self._home / cluster
         if state.exists(directory):
-            raise KubedrillError(f"the network of {cluster} already exists", evidence=[str(directory)])
+            raise KubedrillError(
+                f"the network of {cluster} already exists", evidence=[str(directory)]
+            )
         wanted = IPv4Network(network.subnet)
         taken = [subnet for subnet in self.used_subnets() if wanted.overlaps(IPv4Network(subnet))]
         if taken:
-            raise KubedrillError(f"the network {network.subnet} overlaps {taken[0]}, which another cluster uses")
-        new = VmCluster(cluster, network.subnet, self._driver(network.metadata.get(DRIVER, "auto")), network.metadata)
+            raise KubedrillError(
+                f"the network {network.subnet} overlaps {taken[0]}, which another cluster uses"
+            )
+        new = VmCluster(
+            cluster,
+            network.subnet,
+            self._driver(network.metadata.get(DRIVER, "auto")),
+            network.metadata,
+        )
         shutil.rmtree(directory, ignore_errors=True)  # the remains of a killed run
         directory.mkdir(parents=True, mode=0o700)
         try:
             shutil.copy(paths.repository() / "Vagrantfile", directory / "Vagrantfile")
-            key = ["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", f"kubedrill {cluster}", "-f"]
+            key = [
+                "ssh-keygen",
+                "-q",
+                "-t",
+                "ed25519",
+                "-N",
+                "",
+                "-C",
+                f"kubedrill {cluster}",
+                "-f",
+            ]
             shell.run([*key, str(directory / "id_ed25519")])
-            # The state is saved before the network is created, because `remove_cluster` finds the network by it.
+            # The state is saved before the network is created, because `remove_cluster` finds the
+            # network by it.
             state.save(directory, new)
             self._hypervisor(new).create_network(network_xml(new), new.network)
         except BaseException:
@@ -114,7 +138,9 @@ class VagrantProvider:
             kept.remember(metadata)
 
     def slowness(self, cluster: str) -> float:
-        """Return how many times slower than real hardware the nodes are, as measured on the first node."""
+        """Return how many times slower than real hardware the nodes are,
+        as measured on the first node.
+        """
         file = self._home / cluster / "slowness"
         return float(file.read_text()) if file.exists() else 1.0
 
@@ -140,7 +166,11 @@ class VagrantProvider:
         try:
             self._boot(directory, vm, Path(spec.image))
             node.become(
-                {"KUBEDRILL_ROLE": spec.role, "KUBEDRILL_STORE": next(iter(spec.stores), ""), **spec.environment}
+                {
+                    "KUBEDRILL_ROLE": spec.role,
+                    "KUBEDRILL_STORE": next(iter(spec.stores), ""),
+                    **spec.environment,
+                }
             )
             self._time(directory, node)
         except KubedrillError as error:
@@ -154,7 +184,9 @@ class VagrantProvider:
         if not state.exists(directory):
             return []
         kept = state.load(directory)
-        return in_order(VagrantNode(directory, vm, self._hypervisor(kept), self._observer) for vm in kept.vms)
+        return in_order(
+            VagrantNode(directory, vm, self._hypervisor(kept), self._observer) for vm in kept.vms
+        )
 
     def remove_cluster(self, cluster: str) -> Sequence[str]:
         """Remove VMs, their disks, the network and the directory."""
@@ -175,7 +207,9 @@ class VagrantProvider:
     def save(self, cluster: str, checkpoint: str) -> Checkpoint:
         """Save the disks of a stopped cluster."""
         kept = state.load(self._home / cluster)
-        return checkpoints.Stored(self._home / cluster, checkpoint).save(kept, self._hypervisor(kept))
+        return checkpoints.Stored(self._home / cluster, checkpoint).save(
+            kept, self._hypervisor(kept)
+        )
 
     def put_back(self, cluster: str, checkpoint: str) -> None:
         """Replace all nodes of a cluster by those of a checkpoint."""
@@ -209,7 +243,8 @@ class VagrantProvider:
         """Remove a checkpoint, or what is left of an incomplete one.
 
         Raises:
-            KubedrillError: an interrupted restore needs the checkpoint, which then has the only copy of the cluster.
+            KubedrillError: an interrupted restore needs the checkpoint, which then has the only
+                copy of the cluster.
         """
         if (found := self.network(cluster)) and found.metadata.get(RESTORING) == checkpoint:
             require_no_unfinished_restore(cluster, checkpoint)
@@ -221,7 +256,10 @@ class VagrantProvider:
     def _driver(self, asked: str) -> Driver:
         """Return the driver for the VMs. 'auto' takes KVM if that works, or emulation."""
         if asked not in DRIVERS:
-            raise KubedrillError(f"there is no driver '{asked}' for VMs", todo=[f"choose one of: {', '.join(DRIVERS)}"])
+            raise KubedrillError(
+                f"there is no driver '{asked}' for VMs",
+                todo=[f"choose one of: {', '.join(DRIVERS)}"],
+            )
         if asked == "emulation":
             return "qemu"
         if asked == "virtualbox":
@@ -238,8 +276,8 @@ class VagrantProvider:
     def _boot(self, directory: Path, vm: Vm, box: Path) -> None:
         """Let Vagrant create and start the VM.
 
-        The first VM of a box imports the box's disk into libvirt's pool. Until this VM exists, no other VM of the same
-        box is created.
+        The first VM of a box imports the box's disk into libvirt's pool. Until this VM exists, no
+        other VM of the same box is created.
         """
         shutil.copy(box.with_suffix(".key"), directory / "box.key")
         (directory / "box.key").chmod(0o600)
@@ -253,7 +291,8 @@ class VagrantProvider:
         console.clear()
         with contextlib.ExitStack() as stack:
             if kept.driver == "virtualbox":
-                # Vagrant itself creates these one at a time. At once, each would get a host-only network of its own.
+                # Vagrant itself creates these one at a time. At once, each would get a host-only
+                # network of its own.
                 stack.enter_context(file_lock(paths.state() / "virtualbox.lock"))
             pool = stack.enter_context(ThreadPoolExecutor(max_workers=1))
             if kept.driver == "virtualbox" or hypervisor.has_volume(f"{vm.box}_vagrant_box_image"):
@@ -307,21 +346,36 @@ def _await_boot(up: Future[None], console: SerialConsole) -> None:
 def _vm(spec: NodeSpec) -> Vm:
     memory, cpus = SIZES[spec.role]
     box = Path(spec.image).stem
-    return Vm(spec.name, spec.role, spec.address, box, spec.memory or memory, int(spec.cpus) or cpus, dict(spec.stores))
+    return Vm(
+        spec.name,
+        spec.role,
+        spec.address,
+        box,
+        spec.memory or memory,
+        int(spec.cpus) or cpus,
+        dict(spec.stores),
+    )
 
 
 def _refuse(spec: NodeSpec) -> None:
     reasons = []
     if spec.publish:
         ports = ", ".join(str(port) for port, _ in spec.publish)
-        reasons.append(f"ports {ports}: a VM has an address of its own, {spec.address}, which this machine can reach")
+        reasons.append(
+            f"ports {ports}: a VM has an address of its own, {spec.address}, "
+            "which this machine can reach"
+        )
     if spec.mounts:
-        reasons.append("mounts: a VM has its own file system; send files into it, or use containers")
+        reasons.append(
+            "mounts: a VM has its own file system; send files into it, or use containers"
+        )
     if reasons:
         raise KubedrillError("nodes in VMs have no published ports and no mounts", evidence=reasons)
 
 
 def _not_made(spec: NodeSpec, error: KubedrillError) -> KubedrillError:
     return KubedrillError(
-        f"the node {spec.name} could not be created", evidence=str(error).splitlines(), todo=["run: invoke doctor"]
+        f"the node {spec.name} could not be created",
+        evidence=str(error).splitlines(),
+        todo=["run: invoke doctor"],
     )

@@ -34,7 +34,10 @@ class SerialConsole:
         self._file, self._node, self._hypervisor = directory / f"{node}.console", node, hypervisor
 
     def read(self) -> str:
-        """Return the whole text. libvirt creates the file for root alone, and reads it for others."""
+        """Return the whole text.
+
+        libvirt creates the file for root alone, and reads it for others.
+        """
         try:
             return self._file.read_text(errors="replace")
         except FileNotFoundError:
@@ -63,4 +66,6 @@ class SerialConsole:
         lines = self.last_lines()
         for message, stage in _DEAD_ENDS:
             if any(message in line for line in lines):
-                raise BootStopped(f"{self._node} does not boot: it stopped in {stage}", evidence=lines)
+                raise BootStopped(
+                    f"{self._node} does not boot: it stopped in {stage}", evidence=lines
+                )

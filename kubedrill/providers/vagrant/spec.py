@@ -1,4 +1,7 @@
-"""Write the settings that the Vagrantfile reads, and libvirt's description of a network. Pure functions."""
+"""Write the settings that the Vagrantfile reads, and libvirt's description of a network.
+
+Pure functions.
+"""
 
 from __future__ import annotations
 
@@ -16,23 +19,24 @@ from kubedrill.providers.base import Role
 FILE = "cluster.json"
 PREFIX = "kubedrill-"
 Driver = Literal["kvm", "qemu", "virtualbox"]
-# Seconds. An emulated VM boots in one to two minutes. Several VMs at once on a busy machine take longer.
+# Seconds. An emulated VM boots in one to two minutes. Several VMs at once on a busy machine take
+# longer.
 BOOT_TIMEOUT = 600
-# Size in MiB of the emulator's buffer for translated code (1024 by default, 2048 at most). If the running code does not
-# fit, the emulator discards the whole buffer and translates everything again. With 256 MiB, the buffer of a control
-# plane was full 21 times in ten minutes of bring-up; with 1024 MiB, twice in 15 minutes. Only the filled part of the
-# buffer uses memory.
+# Size in MiB of the emulator's buffer for translated code (1024 by default, 2048 at most). If the
+# running code does not fit, the emulator discards the whole buffer and translates everything again.
+# With 256 MiB, the buffer of a control plane was full 21 times in ten minutes of bring-up; with
+# 1024 MiB, twice in 15 minutes. Only the filled part of the buffer uses memory.
 _BUFFERS: Mapping[Role, int] = {"control-plane": 2048, "worker": 512, "load-balancer": 64}
 # An emulated processor is faster without these features.
-# erms: Linux and Go use it to copy and clear byte by byte, and each byte is a pass of the emulator (a pipe took 6 times
-# longer, fresh memory in huge pages 5 times).
+# erms: Linux and Go use it to copy and clear byte by byte, and each byte is a pass of the emulator
+# (a pipe took 6 times longer, fresh memory in huge pages 5 times).
 # la57: page tables have five levels instead of four.
 # smap, smep, pku, pks: checks at each way into the kernel and out of it.
 # mpx: more registers to save.
 # monitor: an idle processor that waits with it does not sleep.
 _COSTLY = ("erms", "la57", "smap", "smep", "pku", "pks", "mpx", "monitor")
-# Vagrant's plug-in has no setting for this buffer. But it writes each feature unchanged between '<' and '/>', so a
-# feature can contain other elements.
+# Vagrant's plug-in has no setting for this buffer. But it writes each feature unchanged between '<'
+# and '/>', so a feature can contain other elements.
 _BUFFER = "tcg><tb-cache unit='MiB'>{}</tb-cache></tcg><pae"
 
 
@@ -92,7 +96,9 @@ class VmCluster:
 
 
 def to_json(cluster: VmCluster, folder: Path) -> str:
-    """Return the file that the Vagrantfile reads: the stored description, and the settings of each VM."""
+    """Return the file that the Vagrantfile reads: the stored description,
+    and the settings of each VM.
+    """
     content = {
         "kept": asdict(cluster),
         "user": "root",
@@ -110,12 +116,17 @@ def from_json(text: str) -> VmCluster:
         return VmCluster(**kept, vms=vms)
     except (ValueError, KeyError, TypeError) as error:
         raise KubedrillError(
-            "the saved state of a cluster of VMs cannot be read", evidence=[str(error)], todo=["run: invoke down"]
+            "the saved state of a cluster of VMs cannot be read",
+            evidence=[str(error)],
+            todo=["run: invoke down"],
         ) from error
 
 
 def mac(address: str) -> str:
-    """Return the MAC address for an IPv4 address. It is locally administered, and unique if the IPv4 address is."""
+    """Return the MAC address for an IPv4 address.
+
+    It is locally administered, and unique if the IPv4 address is.
+    """
     return "52:4b:" + ":".join(f"{byte:02x}" for byte in IPv4Address(address).packed)
 
 
@@ -127,12 +138,14 @@ def bridge(cluster: str) -> str:
 def network_xml(cluster: VmCluster) -> str:
     """Return libvirt's description of the cluster's network.
 
-    Each MAC address always gets the same IPv4 address. Other hosts get no address, and there is no DNS server.
-    https://libvirt.org/formatnetwork.html
+    Each MAC address always gets the same IPv4 address. Other hosts get no address, and there is no
+    DNS server. https://libvirt.org/formatnetwork.html
     """
     subnet = IPv4Network(cluster.subnet)
     gateway, *addresses = subnet.hosts()
-    hosts = "\n".join(f"      <host mac='{mac(str(address))}' ip='{address}'/>" for address in addresses)
+    hosts = "\n".join(
+        f"      <host mac='{mac(str(address))}' ip='{address}'/>" for address in addresses
+    )
     return f"""\
 <network>
   <name>{cluster.network}</name>
@@ -150,7 +163,11 @@ def network_xml(cluster: VmCluster) -> str:
 
 
 def _machine(cluster: VmCluster, vm: Vm, directory: Path) -> dict[str, Any]:
-    of_driver = _virtualbox(vm, directory) if cluster.driver == "virtualbox" else _libvirt(cluster, vm, directory)
+    of_driver = (
+        _virtualbox(vm, directory)
+        if cluster.driver == "virtualbox"
+        else _libvirt(cluster, vm, directory)
+    )
     return {
         "name": vm.name,
         "box": vm.box,
@@ -163,21 +180,59 @@ def _machine(cluster: VmCluster, vm: Vm, directory: Path) -> dict[str, Any]:
 def _virtualbox(vm: Vm, directory: Path) -> dict[str, Any]:
     """Return the settings of a VM for VirtualBox. This project's CI never tries them.
 
-    The first network is always Vagrant's own. The second one is the cluster's. Both are virtio, whose driver is in
-    the initramfs: the second card must exist before the box gives it its address.
+    The first network is always Vagrant's own. The second one is the cluster's. Both are virtio,
+    whose driver is in the initramfs: the second card must exist before the box gives it its
+    address.
     """
-    # Not the type multiattach: VirtualBox refuses to attach such a disk again after its first VM is removed.
-    attach = ["storageattach", "ID", "--storagectl", "SATA Controller", "--device", "0", "--type", "hdd"]
+    # Not the type multiattach: VirtualBox refuses to attach such a disk again after its first VM is
+    # removed.
+    attach = [
+        "storageattach",
+        "ID",
+        "--storagectl",
+        "SATA Controller",
+        "--device",
+        "0",
+        "--type",
+        "hdd",
+    ]
     stores = [
-        [*attach, "--port", str(port), "--medium", str(Path(path).with_suffix(".vdi")), "--mtype", "immutable"]
+        [
+            *attach,
+            "--port",
+            str(port),
+            "--medium",
+            str(Path(path).with_suffix(".vdi")),
+            "--mtype",
+            "immutable",
+        ]
         for port, path in enumerate(vm.stores.values(), start=1)
     ]
-    console = ["--uart1", "0x3F8", "4", "--uartmode1", "file", str(directory / f"{vm.name}.console")]
+    console = [
+        "--uart1",
+        "0x3F8",
+        "4",
+        "--uartmode1",
+        "file",
+        str(directory / f"{vm.name}.console"),
+    ]
     return {
         "virtualbox": {
-            "settings": {"name": vm.domain, "memory": vm.memory, "cpus": vm.cpus, "default_nic_type": "virtio"},
-            "customize": [["modifyvm", "ID", "--rtcuseutc", "on", "--ioapic", "on", *console], *stores],
-            "network": {"ip": vm.address, "mac": mac(vm.address).replace(":", "").upper(), "auto_config": False},
+            "settings": {
+                "name": vm.domain,
+                "memory": vm.memory,
+                "cpus": vm.cpus,
+                "default_nic_type": "virtio",
+            },
+            "customize": [
+                ["modifyvm", "ID", "--rtcuseutc", "on", "--ioapic", "on", *console],
+                *stores,
+            ],
+            "network": {
+                "ip": vm.address,
+                "mac": mac(vm.address).replace(":", "").upper(),
+                "auto_config": False,
+            },
         }
     }
 
@@ -195,7 +250,8 @@ def _libvirt(cluster: VmCluster, vm: Vm, directory: Path) -> dict[str, Any]:
         "features": ["acpi", "apic", _BUFFER.format(_BUFFERS[vm.role]) if emulated else "pae"],
         "graphics_type": "none",
         "video_type": "none",
-        # Data that the VM has synced is on the disk of this machine, so that `kill` acts like a real power cut.
+        # Data that the VM has synced is on the disk of this machine, so that `kill` acts like a
+        # real power cut.
         "disk_driver_opts": {"cache": "writeback"},
         "suspend_mode": "pause",
         # The VM has only the cluster's own network. Vagrant connects through it too.
@@ -204,10 +260,13 @@ def _libvirt(cluster: VmCluster, vm: Vm, directory: Path) -> dict[str, Any]:
         "management_network_mac": mac(vm.address),
         "management_network_keep": True,
     }
-    # The plug-in accepts no processor features without a processor model. An additional option works, because QEMU uses
-    # the last one of several.
-    arguments = ["-cpu", ",".join(["max", *(f"-{feature}" for feature in _COSTLY)])] if emulated else []
-    # With this, the firmware writes to the serial console, as does a boot loader that knows only a screen.
+    # The plug-in accepts no processor features without a processor model. An additional option
+    # works, because QEMU uses the last one of several.
+    arguments = (
+        ["-cpu", ",".join(["max", *(f"-{feature}" for feature in _COSTLY)])] if emulated else []
+    )
+    # With this, the firmware writes to the serial console, as does a boot loader that knows only a
+    # screen.
     arguments += ["-machine", "graphics=off"]
     disks = [
         {
@@ -222,7 +281,9 @@ def _libvirt(cluster: VmCluster, vm: Vm, directory: Path) -> dict[str, Any]:
         for letter, path in zip("bcdefgh", vm.stores.values(), strict=False)
     ]
     console = str(directory / f"{vm.name}.console")
-    return {"libvirt": {"settings": libvirt, "arguments": arguments, "disks": disks, "console": console}}
+    return {
+        "libvirt": {"settings": libvirt, "arguments": arguments, "disks": disks, "console": console}
+    }
 
 
 def _plain(text: str) -> str:

@@ -1,4 +1,7 @@
-"""Run commands in a VM over one ssh connection that stays open. A new one takes seconds under emulation."""
+"""Run commands in a VM over one ssh connection that stays open.
+
+A new one takes seconds under emulation.
+"""
 
 from __future__ import annotations
 
@@ -59,27 +62,39 @@ class Ssh:
         """
         self._connect()
         line = _line(argv, environment)
-        result = self.run([*self._ssh(), "-T", self._who, line], stdin=stdin, check=False, timeout=timeout)
+        result = self.run(
+            [*self._ssh(), "-T", self._who, line], stdin=stdin, check=False, timeout=timeout
+        )
         if result.status == _BROKEN and not self._connected():
-            raise Unreachable(f"the connection to {self.address} broke", evidence=result.stderr.splitlines()[-5:])
+            raise Unreachable(
+                f"the connection to {self.address} broke", evidence=result.stderr.splitlines()[-5:]
+            )
         return result
 
     def copy_in(self, source: Path, argv: Sequence[str], timeout: float | None = None) -> Result:
         """Run a program in the VM with a file of this machine as its standard input."""
         self._connect()
-        return self.pipe([*self._ssh(), "-T", self._who, _line(argv)], source=source, timeout=timeout)
+        return self.pipe(
+            [*self._ssh(), "-T", self._who, _line(argv)], source=source, timeout=timeout
+        )
 
     def copy_out(self, argv: Sequence[str], sink: Path, timeout: float | None = None) -> Result:
         """Run a program in the VM and write its standard output to a file of this machine."""
         self._connect()
-        return self.pipe([*self._ssh(), "-T", "-n", self._who, _line(argv)], sink=sink, timeout=timeout)
+        return self.pipe(
+            [*self._ssh(), "-T", "-n", self._who, _line(argv)], sink=sink, timeout=timeout
+        )
 
     def terminal(self, argv: Sequence[str], environment: Mapping[str, str]) -> list[str]:
         """Return the command for this machine that opens a terminal in the VM."""
         return self.attached(argv, environment, terminal=True)
 
-    def attached(self, argv: Sequence[str], environment: Mapping[str, str], *, terminal: bool) -> list[str]:
-        """Return the command for this machine that runs a program in the VM on its own standard streams."""
+    def attached(
+        self, argv: Sequence[str], environment: Mapping[str, str], *, terminal: bool
+    ) -> list[str]:
+        """Return the command for this machine that runs a program in the VM on its own
+        standard streams.
+        """
         return [*self._ssh(), "-t" if terminal else "-T", self._who, _line(argv, environment)]
 
     def forget(self) -> None:
@@ -94,11 +109,17 @@ class Ssh:
 
     @property
     def _socket(self) -> Path:
-        # The socket is not in the state directory, because the path of a socket has 108 characters at most.
-        directory = Path(os.environ.get("XDG_RUNTIME_DIR") or tempfile.gettempdir()) / f"kubedrill-{os.getuid()}"
+        # The socket is not in the state directory, because the path of a socket has 108 characters
+        # at most.
+        directory = (
+            Path(os.environ.get("XDG_RUNTIME_DIR") or tempfile.gettempdir())
+            / f"kubedrill-{os.getuid()}"
+        )
         directory.mkdir(mode=0o700, exist_ok=True)
         if directory.is_symlink() or directory.stat().st_uid != os.getuid():
-            raise KubedrillError(f"{directory} belongs to another user", todo=["remove it, or set XDG_RUNTIME_DIR"])
+            raise KubedrillError(
+                f"{directory} belongs to another user", todo=["remove it, or set XDG_RUNTIME_DIR"]
+            )
         return directory / hashlib.sha256(f"{self.known}".encode()).hexdigest()[:16]
 
     def _ssh(self) -> list[str]:
@@ -118,7 +139,9 @@ class Ssh:
 
     def _connected(self) -> bool:
         try:
-            asked = self.run([*self._ssh(), "-O", "check", self._who], check=False, timeout=_CHECK_SECONDS)
+            asked = self.run(
+                [*self._ssh(), "-O", "check", self._who], check=False, timeout=_CHECK_SECONDS
+            )
         except CommandFailed:
             return False
         return asked.status == 0
@@ -129,13 +152,25 @@ class Ssh:
                 return
             self._socket.unlink(missing_ok=True)
             # This connection continues in the background, until the VM stops or `forget` closes it.
-            master = [*self._ssh(), "-oControlMaster=yes", "-oControlPersist=yes", "-f", "-N", self._who]
+            master = [
+                *self._ssh(),
+                "-oControlMaster=yes",
+                "-oControlPersist=yes",
+                "-f",
+                "-N",
+                self._who,
+            ]
             try:
                 made = self.run(master, check=False, timeout=2 * self.connect_timeout + 10)
             except CommandFailed as error:
-                raise Unreachable(f"{self.address} does not respond", evidence=error.evidence) from error
-            if made.status != 0 and not self._connected():  # another process may have connected first
-                raise Unreachable(f"{self.address} does not respond", evidence=made.stderr.splitlines()[-5:])
+                raise Unreachable(
+                    f"{self.address} does not respond", evidence=error.evidence
+                ) from error
+            # Another process may have connected first.
+            if made.status != 0 and not self._connected():
+                raise Unreachable(
+                    f"{self.address} does not respond", evidence=made.stderr.splitlines()[-5:]
+                )
 
 
 def _line(argv: Sequence[str], environment: Mapping[str, str] | None = None) -> str:

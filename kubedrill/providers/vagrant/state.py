@@ -44,7 +44,10 @@ class StoredCluster:
             raise KubedrillError(f"{vm.address} is not in the network {self.cluster.subnet}")
         for other in self.cluster.vms:
             if vm.name == other.name or vm.address == other.address:
-                raise KubedrillError(f"{other.name} ({other.address}) already has the name or the address of {vm.name}")
+                raise KubedrillError(
+                    f"{other.name} ({other.address}) already has the name or the address "
+                    f"of {vm.name}"
+                )
         self.cluster = self.cluster.having(vm)
 
     def remember(self, metadata: Mapping[str, str]) -> None:

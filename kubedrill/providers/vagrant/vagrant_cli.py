@@ -24,7 +24,11 @@ class Machines:
 
     def up(self, name: str) -> None:
         """Create a VM and wait until ssh answers."""
-        self._do(name, lambda machines: machines.up(vm_name=name, provider=self._provider, provision=False), "made")
+        self._do(
+            name,
+            lambda machines: machines.up(vm_name=name, provider=self._provider, provision=False),
+            "made",
+        )
 
     def destroy(self, name: str) -> None:
         """Remove a VM. A missing VM is no error."""
@@ -38,7 +42,8 @@ class Machines:
         # Vagrant reads the output of VBoxManage and other programs.
         env = locales.untranslated(os.environ)
         env |= {"VAGRANT_CHECKPOINT_DISABLE": "1", "VAGRANT_NO_COLOR": "1"}
-        # With VAGRANT_NO_PARALLEL, Vagrant prints in order. Nothing gets slower, because each call names a single VM.
+        # With VAGRANT_NO_PARALLEL, Vagrant prints in order. Nothing gets slower, because each call
+        # names a single VM.
         env["VAGRANT_NO_PARALLEL"] = "1"
         try:
             work(vagrant.Vagrant(root=str(self._directory), out_cm=output, err_cm=output, env=env))

@@ -59,7 +59,14 @@ class Virsh:
     def disk(self, domain: str) -> Path:
         """Return the file of a VM's own disk."""
         rows = [line.split(None, 1) for line in self._ask("domblklist", domain).stdout.splitlines()]
-        found = next((row[1].strip() for row in rows if row and row[0] in ("vda", "sda", "hda") and len(row) > 1), None)
+        found = next(
+            (
+                row[1].strip()
+                for row in rows
+                if row and row[0] in ("vda", "sda", "hda") and len(row) > 1
+            ),
+            None,
+        )
         if found is None:
             raise NotFound(f"{domain} has no disk")
         return Path(found)
@@ -69,7 +76,10 @@ class Virsh:
         self._ask("vol-download", "--pool", POOL, self.disk(domain).name, str(copy), timeout=_COPY)
 
     def copy_file(self, file: Path, copy: Path) -> None:
-        """Copy a file of a cluster's directory. libvirt serves only volumes, so the directory is a pool meanwhile."""
+        """Copy a file of a cluster's directory.
+
+        libvirt serves only volumes, so the directory is a pool meanwhile.
+        """
         pool = _pool_of(file.parent)
         with file_lock(file.parent / "pool.lock"):
             self.release_directory(file.parent)
@@ -84,7 +94,10 @@ class Virsh:
         self._ask("pool-destroy", _pool_of(directory), check=False)
 
     def restore_disk(self, domain: str, copy: Path) -> None:
-        """Overwrite the own disk of a stopped VM. Its file does not shrink: qcow2 ignores what follows its end."""
+        """Overwrite the own disk of a stopped VM.
+
+        Its file does not shrink: qcow2 ignores what follows its end.
+        """
         self._ask("vol-upload", "--pool", POOL, self.disk(domain).name, str(copy), timeout=_COPY)
 
     def remove(self, domain: str) -> None:
@@ -114,7 +127,10 @@ class Virsh:
             raise
 
     def start_network(self, name: str) -> None:
-        """Start an existing network if it is not active. After a boot of this machine, none is active."""
+        """Start an existing network if it is not active.
+
+        After a boot of this machine, none is active.
+        """
         if name not in self._ask("net-list", "--name").stdout.split():
             self._ask("net-start", name)
 

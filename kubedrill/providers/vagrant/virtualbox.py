@@ -15,7 +15,8 @@ from kubedrill.providers.base import State
 from kubedrill.providers.vagrant.hypervisor import Verb
 from kubedrill.system import shell
 
-# Since 6.1.28, host-only networks must lie in the ranges of this file, or without it in the default range.
+# Since 6.1.28, host-only networks must lie in the ranges of this file, or without it in the default
+# range.
 # https://www.virtualbox.org/manual/ch06.html#network_hostonly
 RANGES = Path("/etc/vbox/networks.conf")
 _DEFAULT_RANGE = IPv4Network("192.168.56.0/21")
@@ -49,7 +50,9 @@ def allowed_ranges() -> list[IPv4Network]:
     except FileNotFoundError:
         return [_DEFAULT_RANGE]
     except OSError as error:
-        raise KubedrillError("VirtualBox's address ranges cannot be read", evidence=[str(error)]) from error
+        raise KubedrillError(
+            "VirtualBox's address ranges cannot be read", evidence=[str(error)]
+        ) from error
     found = []
     for word in (word for line in lines if line.startswith("*") for word in line[1:].split()):
         with contextlib.suppress(ValueError):  # a range of IPv6
@@ -83,8 +86,19 @@ class VBox:
         return Path(self._field(domain, "SATA Controller-0-0"))
 
     def save_disk(self, domain: str, copy: Path) -> None:
-        """Copy the own disk of a stopped VM. VirtualBox forgets the copy, so that it can be deleted like any file."""
-        self._ask("clonemedium", "disk", str(self.disk(domain)), str(copy), "--format", "VDI", timeout=_COPY)
+        """Copy the own disk of a stopped VM.
+
+        VirtualBox forgets the copy, so that it can be deleted like any file.
+        """
+        self._ask(
+            "clonemedium",
+            "disk",
+            str(self.disk(domain)),
+            str(copy),
+            "--format",
+            "VDI",
+            timeout=_COPY,
+        )
         self._ask("closemedium", "disk", str(copy))
 
     def copy_file(self, file: Path, copy: Path) -> None:
@@ -98,7 +112,9 @@ class VBox:
         """Do nothing: `copy_file` leaves nothing in VirtualBox."""
 
     def restore_disk(self, domain: str, copy: Path) -> None:
-        """Attach a new clone of the copy instead of a stopped VM's own disk, and delete that disk."""
+        """Attach a new clone of the copy instead of a stopped VM's own disk,
+        and delete that disk.
+        """
         old = self.disk(domain)
         new = old.with_name(f"restored-{uuid.uuid4().hex[:8]}.vdi")
         self._ask("clonemedium", "disk", str(copy), str(new), "--format", "VDI", timeout=_COPY)
@@ -126,8 +142,12 @@ class VBox:
         return False
 
     def host_only_networks(self) -> dict[IPv4Network, bool]:
-        """Return the subnet of each host-only network, and whether a VM is attached to it, running or not."""
-        attached = set(re.findall(r"Host-only Interface '([^']+)'", self._ask("list", "--long", "vms").stdout))
+        """Return the subnet of each host-only network, and whether a VM is attached to it,
+        running or not.
+        """
+        attached = set(
+            re.findall(r"Host-only Interface '([^']+)'", self._ask("list", "--long", "vms").stdout)
+        )
         found: dict[IPv4Network, bool] = {}
         for block in self._ask("list", "hostonlyifs").stdout.split("\n\n"):
             fields = dict(re.findall(r"^(\w+): +(\S+)", block, flags=re.MULTILINE))
@@ -137,7 +157,9 @@ class VBox:
         return found
 
     def has_volume(self, beginning: str) -> bool:
-        """Return True: each VM has its own copy of the box's disk, so there is no import to wait for."""
+        """Return True: each VM has its own copy of the box's disk,
+        so there is no import to wait for.
+        """
         return True
 
     def _field(self, domain: str, name: str) -> str:

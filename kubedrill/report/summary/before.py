@@ -50,7 +50,10 @@ def _find_namesake(
 
 
 def _compare(row: LimitRow, earlier: LimitRow | None) -> str:
-    """Return the earlier value. It is called better or worse only if the bounds are a step apart."""
+    """Return the earlier value.
+
+    It is called better or worse only if the bounds are a step apart.
+    """
     if earlier is None or not earlier.measured:
         return ""
     if row.figure and earlier.figure:

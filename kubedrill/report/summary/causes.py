@@ -1,4 +1,7 @@
-"""Say why a drill has missed a limit, as far as its history shows that, and what to do next. Pure."""
+"""Say why a drill has missed a limit, as far as its history shows that, and what to do next.
+
+Pure.
+"""
 
 from __future__ import annotations
 
@@ -55,7 +58,9 @@ def explain(
 
 
 def suggest_checkups(run: Run) -> list[NextStep]:
-    """Return a `checkup` for each namespace in which a Service of the user's lost too many requests."""
+    """Return a `checkup` for each namespace in which a Service of the user's lost too
+    many requests.
+    """
     namespaces = []
     for figures in run.figures:
         limits = on_purpose.list_limits(run, figures.lane)
@@ -91,7 +96,9 @@ def _blame_pods(
     undisturbed = max(fault_starts, default=began - _LAG)
     serving = [pod for pod in pods if outages.is_within(undisturbed, pod.ready)]
 
-    dead = [pod for pod in serving if windows.overlap(history.list_node_downtimes(pod.node), failing)]
+    dead = [
+        pod for pod in serving if windows.overlap(history.list_node_downtimes(pod.node), failing)
+    ]
     if dead:
         lost = f"{_count_pods(dead, serving)} ran on {_list_nodes(dead)}, which was down"
         return lost if dead == serving else f"{lost}, but Kubernetes went on sending requests there"
@@ -111,23 +118,35 @@ def _blame_pods(
 
 
 def _was_drained(run: Run, pods: Sequence[ObservedPod]) -> bool:
-    drained = {words.shorten_nodes(run, fault.target) for fault in run.faults if fault.name == "drain"}
+    drained = {
+        words.shorten_nodes(run, fault.target) for fault in run.faults if fault.name == "drain"
+    }
     return {pod.node for pod in pods} <= drained
 
 
 def _count_pods(some: Sequence[ObservedPod], serving: Sequence[ObservedPod]) -> str:
     if len(serving) == 1:
         return "its only pod"
-    return f"all its {len(some)} pods" if some == serving else f"{len(some)} of its {len(serving)} pods"
+    return (
+        f"all its {len(some)} pods"
+        if some == serving
+        else f"{len(some)} of its {len(serving)} pods"
+    )
 
 
 def _list_nodes(pods: Sequence[ObservedPod]) -> str:
     return " and ".join(sorted({pod.node for pod in pods}))
 
 
-def _blame_balancer(run: Run, missed: Requirement, failing: Window, history: ClusterHistory) -> Explained:
+def _blame_balancer(
+    run: Run, missed: Requirement, failing: Window, history: ClusterHistory
+) -> Explained:
     """Blame the load balancer if a node was down, and each other API server kept the limit."""
-    down = [node for node in history.nodes if windows.overlap(history.list_node_downtimes(node), [failing])]
+    down = [
+        node
+        for node in history.nodes
+        if windows.overlap(history.list_node_downtimes(node), [failing])
+    ]
     if not down:
         return Explained()
     dead_probes = {node.replace("control-plane", "cp") for node in down}
@@ -137,10 +156,14 @@ def _blame_balancer(run: Run, missed: Requirement, failing: Window, history: Clu
     if not survivors or survivors == direct:
         return Explained(were_down)
     for figures in survivors:
-        failed_seconds = sum(end - start for start, end in windows.overlap(figures.windows, [failing]))
+        failed_seconds = sum(
+            end - start for start, end in windows.overlap(figures.windows, [failing])
+        )
         if failed_seconds > missed.rule.get("at_most", 0):
             return Explained(f"{were_down}, and the other API servers failed meanwhile, too")
-    cause = f"{were_down}; the other API servers responded, but the load balancer was slow to switch"
+    cause = (
+        f"{were_down}; the other API servers responded, but the load balancer was slow to switch"
+    )
     if not run.endpoint:
         return Explained(cause, NextStep("let the load balancer check its servers more often"))
     command = f"{_FIX_THE_BALANCER.command} {shlex.quote(run.endpoint)}"

@@ -66,7 +66,11 @@ def summarize(run: Run, surroundings: Surroundings) -> RunSummary:
 
 def _list_grids(run: Run) -> list[Grid]:
     tables: list[tuple[Sequence[str], Sequence[Sequence[str]]]]
-    tables = [*controllers.list_tables(run), *failovers.list_tables(run), *readings.list_tables(run)]
+    tables = [
+        *controllers.list_tables(run),
+        *failovers.list_tables(run),
+        *readings.list_tables(run),
+    ]
     grids = [Grid(tuple(columns), tuple(map(tuple, rows))) for columns, rows in tables]
     return [*grids, *rehearsal_table.list_grids(run)]
 
@@ -96,7 +100,9 @@ def _list_failover_causes(run: Run) -> list[str]:
 
 
 def _list_details(run: Run) -> list[str]:
-    """Return the further lines of the verdict, but for those that the table or the causes repeat."""
+    """Return the further lines of the verdict,
+    but for those that the table or the causes repeat.
+    """
     repeated = {f"cause: {cause}" for cause in _list_failover_causes(run)}
     for requirement in run.requirements:
         has_row = "lane" in requirement.rule and not failovers.find(run, requirement)
@@ -123,7 +129,9 @@ def _list_notes(run: Run) -> list[str]:
 
 
 def _list_failures_after_undo(run: Run) -> list[str]:
-    """Name the failures of the user's Services that began after an undo, if no row covers that time."""
+    """Name the failures of the user's Services that began after an undo,
+    if no row covers that time.
+    """
     notes = []
     for figures in () if run.cells else run.figures:
         limits = on_purpose.list_limits(run, figures.lane)
@@ -142,7 +150,9 @@ def _describe_origin(run: Run) -> str:
         place = f" on a twin of {source}"
     version = f", kubedrill {run.version}" if run.version else ""
     plugin = f", {run.plugin}" if run.plugin else ""
-    return f"{run.drill}{place}, Kubernetes {run.kubernetes}{plugin}, {_describe_start(run)}{version}"
+    return (
+        f"{run.drill}{place}, Kubernetes {run.kubernetes}{plugin}, {_describe_start(run)}{version}"
+    )
 
 
 def _describe_start(run: Run) -> str:

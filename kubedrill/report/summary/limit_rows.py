@@ -1,4 +1,7 @@
-"""Make one row of the table of limits from a requirement, or from an outage without a limit. Pure."""
+"""Make one row of the table of limits from a requirement, or from an outage without a limit.
+
+Pure.
+"""
 
 from __future__ import annotations
 
@@ -43,7 +46,9 @@ def of_requirement(run: Run, requirement: Requirement) -> LimitRow | None:
 
 
 def of_unlimited_probe(run: Run, figures: ProbeFigures) -> list[LimitRow]:
-    """Return the longest outage of a probe without a limit, its recovery if that is longer, and its failures."""
+    """Return the longest outage of a probe without a limit, its recovery if that is longer,
+    and its failures.
+    """
     start, end = max(figures.windows, key=lambda window: window[1] - window[0], default=(0, 0))
     is_unfinished = end > start and figures.is_unfinished(end)
     shortest = max((gap.shortest for gap in figures.gaps), default=figures.longest)
@@ -51,7 +56,9 @@ def of_unlimited_probe(run: Run, figures: ProbeFigures) -> list[LimitRow]:
     length = _describe_seconds(end - start, is_unfinished=is_unfinished)
     rows = [_make_row(run, figures.lane, "no limit", _OUTAGE, length, figure=figure)]
     if words.describe_lasting(words.recoveries_in(figures, None), figures.longest):
-        rows.append(_make_row(run, figures.lane, "no limit", _RECOVERY, words.describe_recovery(figures)))
+        rows.append(
+            _make_row(run, figures.lane, "no limit", _RECOVERY, words.describe_recovery(figures))
+        )
     failed = f"{figures.bad} of {figures.samples}"
     return [*rows, _make_row(run, figures.lane, "no limit", _FAILED, failed)]
 
@@ -78,13 +85,17 @@ def _of_requests(run: Run, requirement: Requirement, figures: ProbeFigures) -> L
         quantity = _RECOVERY
         is_unfinished = found["measured"] is None
         seconds = found["at_least"] if is_unfinished else found["measured"]
-        figure = Measurement(from_stored(found["measured"]), found["at_least"], from_stored(found["at_most"]))
+        figure = Measurement(
+            from_stored(found["measured"]), found["at_least"], from_stored(found["at_most"])
+        )
     else:
         quantity = _OUTAGE
         gaps = outages.counted(figures, requirement.rule.get("between"))
         figure = outages.measure_longest(gaps)
         seconds = words.outage(run, requirement)
-        is_unfinished = any(figures.is_unfinished(gap.end) for gap in gaps if gap.bad and gap.measured == seconds)
+        is_unfinished = any(
+            figures.is_unfinished(gap.end) for gap in gaps if gap.bad and gap.measured == seconds
+        )
     measured = _describe_seconds(seconds, limit, is_unfinished=is_unfinished)
     # The host may have caused an undecided figure, so it proves no change.
     bounded = None if requirement.state == "undecided" else figure

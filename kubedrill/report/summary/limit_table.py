@@ -100,7 +100,10 @@ def _list_judged(run: Run) -> Iterator[_Entry]:
 
 
 def _list_unlimited(run: Run) -> Iterator[_Entry]:
-    """Yield the user's Services without a limit. Of `measure`, also yield each probe that failed."""
+    """Yield the user's Services without a limit.
+
+    Of `measure`, also yield each probe that failed.
+    """
     for figures in () if run.cells else run.figures:
         is_result = run.drill == notes.MEASURE and (figures.bad or figures.lane == "api-write")
         is_wanted = is_result or words.is_users(run, figures.lane)
@@ -163,7 +166,11 @@ def _describe_act(alike: Sequence[FaultSpan]) -> str:
     name = alike[0].name
     targets = list(dict.fromkeys(part for fault in alike for part in fault.target.split(", ")))
     if len(targets) > _MOST_TARGETS:
-        verb = name.removesuffix(" node") if name.endswith(" node") else f"{name.removesuffix(' on')} on"
+        verb = (
+            name.removesuffix(" node")
+            if name.endswith(" node")
+            else f"{name.removesuffix(' on')} on"
+        )
         return f"{verb} {len(targets)} nodes"
     return f"{name} {' and '.join(targets)}".strip()
 
@@ -197,7 +204,9 @@ def _rank_outage(entry: _Entry) -> tuple[tuple[int, bool], int]:
 
 
 def _shorten(entries: Sequence[_Entry]) -> list[_Entry]:
-    """Leave out the drill's own met limits that were furthest from failing, until the table fits."""
+    """Leave out the drill's own met limits that were furthest from failing,
+    until the table fits.
+    """
     kept = list(entries)
     dispensable = [entry for entry in kept if entry.row.mark == "PASS" and not entry.row.is_users]
     for entry in sorted(dispensable, key=lambda entry: entry.row.share_used):

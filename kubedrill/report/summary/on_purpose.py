@@ -82,7 +82,9 @@ def _is_limited(run: Run, fault: FaultSpan) -> bool:
 
 
 def _list_faults_at_start(run: Run, gap: Gap) -> tuple[int, ...]:
-    """Return the numbers of the newest fault in place when an outage began, and of those undone with it."""
+    """Return the numbers of the newest fault in place when an outage began,
+    and of those undone with it.
+    """
     faults = number_faults(run)
     begun = [fault for fault in faults.values() if fault.injected <= gap.begun]
     in_place = [fault for fault in begun if fault.healed is None or fault.healed > gap.start]

@@ -106,7 +106,9 @@ def _explain_rows(all_cells: Sequence[Cell]) -> Iterator[str]:
                 by_row.setdefault(cell.service, []).append(cell)
     # If an event did not complete, the failed requests mostly follow from that.
     for name, bad in sorted(by_row.items(), key=lambda row: row[0] != cell_sentences.COMPLETES):
-        hows = [f"{failures.describe(cell.failures)} in {cell.event}" for cell in bad if cell.failures]
+        hows = [
+            f"{failures.describe(cell.failures)} in {cell.event}" for cell in bad if cell.failures
+        ]
         events = ", ".join(cell.event for cell in bad)
         yield f"{_NAMES.get(name, name)}: {'; '.join(hows) or events}"
         causes = dict.fromkeys(text for cell in bad for text in (cell.doubt, *cell.causes))

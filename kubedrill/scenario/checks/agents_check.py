@@ -23,7 +23,8 @@ from kubedrill.system import live_line
 if TYPE_CHECKING:
     from kubedrill.scenario.lab import Lab
 
-# Seconds from a node's death. client-go gives up a silent connection, and then backs off for up to 30 s.
+# Seconds from a node's death. client-go gives up a silent connection, and then backs off for up to
+# 30 s.
 _RECONNECT = PING_AFTER + PING_TIMEOUT + 30
 _SETTINGS = {plugins.CILIUM: "k8sServiceHost"}
 _USUAL_SETTING = "KUBERNETES_SERVICE_HOST"
@@ -48,7 +49,8 @@ class AgentsCheck:
     On kubedrill's own flannel, it checks nothing.
 
     Attributes:
-        only_server: the control plane to which all agents are connected directly; '' if there is none.
+        only_server: the control plane to which all agents are connected directly; '' if there is
+            none.
     """
 
     def __init__(self, lab: Lab) -> None:
@@ -61,11 +63,15 @@ class AgentsCheck:
         direct = [node.name for node in lab.control_planes() if servers == {node.address}]
         self.only_server = direct[0] if direct else ""
         if self._plugin and not self._connected_nodes:
-            lab.note(f"the agents of {self._plugin.name} were not checked: none has a connection to the API")
+            lab.note(
+                f"the agents of {self._plugin.name} were not checked: "
+                "none has a connection to the API"
+            )
 
     @contextlib.contextmanager
     def requiring_api_without(self, dead_node: str) -> Iterator[None]:
-        """At the end of a block in which a node is dead, require that the agents have heard from the API.
+        """At the end of a block in which a node is dead,
+        require that the agents have heard from the API.
 
         That is checked also if the block gives up a wait, since it may be the cause.
         """
@@ -92,12 +98,24 @@ class AgentsCheck:
             return deaf
 
         seconds_left = max(5.0, died_at + _RECONNECT - lab.now())
-        lab.read(list_deaf)  # raises if a node cannot be examined, which must not count as a deaf agent
-        with contextlib.suppress(TimedOut), live_line.running(f"the agents of {self._plugin.name} to reach the API"):
-            lab.expect_quietly(list_deaf, lambda nodes: (not nodes, ", ".join(nodes)), within=seconds_left, every=2)
+        # Raises if a node cannot be examined, which must not count as a deaf agent.
+        lab.read(list_deaf)
+        with (
+            contextlib.suppress(TimedOut),
+            live_line.running(f"the agents of {self._plugin.name} to reach the API"),
+        ):
+            lab.expect_quietly(
+                list_deaf, lambda nodes: (not nodes, ", ".join(nodes)), within=seconds_left, every=2
+            )
 
-        setting = _SETTINGS.get(self._plugin.name, _USUAL_SETTING) if dead_node == self.only_server else ""
-        requirement = lost_agents.require_none(self._plugin.name, dead_node, deaf, len(watched), setting)
+        setting = (
+            _SETTINGS.get(self._plugin.name, _USUAL_SETTING)
+            if dead_node == self.only_server
+            else ""
+        )
+        requirement = lost_agents.require_none(
+            self._plugin.name, dead_node, deaf, len(watched), setting
+        )
         # A busy host may delay a new connection, but it does not choose the server.
         lab.add_requirement(requirement, [] if setting else [(died_at, lab.now())])
 
@@ -112,7 +130,9 @@ class AgentsCheck:
     def _look(self, node: str) -> list[ApiConnection]:
         # With systemd's cgroups, a pod's ID has underscores.
         pattern = "|".join(self._pod_ids[node]).replace("-", "[-_]")
-        return parse_connections(self._lab.node(node).run(["sh", "-c", _LOOK, pattern], show=False).stdout)
+        return parse_connections(
+            self._lab.node(node).run(["sh", "-c", _LOOK, pattern], show=False).stdout
+        )
 
 
 def parse_connections(output: str) -> list[ApiConnection]:

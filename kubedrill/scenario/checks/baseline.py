@@ -21,8 +21,8 @@ from kubedrill.system.wait import CheckResult
 
 # Seconds in which each probe must succeed again if it fails at the end of the baseline.
 AGAIN = 30
-# Further seconds for each wait before a fault, on a plugin of the user's. Cilium compiles a program for the first pod
-# of each node.
+# Further seconds for each wait before a fault, on a plugin of the user's. Cilium compiles a program
+# for the first pod of each node.
 FIRST_POD = 180
 
 
@@ -30,7 +30,10 @@ def await_cluster(lab: Observer, cluster: Cluster) -> None:
     """Wait until every API server is ready, and every pod of CoreDNS knows the drill's Service."""
     servers = list_servers(lab, cluster)
     lab.expect(
-        "every API server is ready", lambda: client.unready(servers), lambda bad: (not bad, "; ".join(bad)), within=120
+        "every API server is ready",
+        lambda: client.unready(servers),
+        lambda bad: (not bad, "; ".join(bad)),
+        within=120,
     )
     # On a shared cluster, a request to each pod of CoreDNS would need permissions in its namespace.
     if not lab.shared and any(not pod.deleting for pod in lab.read(lambda: lab.pods(dns.SERVICE))):
@@ -49,7 +52,9 @@ def await_probe_pods(lab: Observer) -> None:
         pending = [pod.name for pod in pods if pod.phase == "Pending"]
         return bool(pods) and not pending, f"pending: {', '.join(pending) or 'none yet'}"
 
-    lab.expect("a probe pod runs", lambda: lab.api.pods(probes.NAMESPACE), have_started, within=60, every=1)
+    lab.expect(
+        "a probe pod runs", lambda: lab.api.pods(probes.NAMESPACE), have_started, within=60, every=1
+    )
 
 
 def require_probe_pods(lab: Observer) -> None:
@@ -89,13 +94,18 @@ def require_good(lab: Observer, monitor: Monitor, find_excuse: Callable[[], Excu
 
 
 def list_servers(lab: Observer, cluster: Cluster) -> dict[str, Kube]:
-    """Return the API of each control plane: behind the load balancer, one that has failed would go unnoticed."""
+    """Return the API of each control plane: behind the load balancer,
+    one that has failed would go unnoticed.
+    """
     if lab.shared:
         return {"the API": lab.api}
     planes = [node for node in cluster.nodes if node.role == "control-plane"]
     if len(planes) == 1:
         return {planes[0].name: lab.api}
-    admin, urls = cluster.admin_conf(), {node.name: f"https://{node.address}:{API_PORT}" for node in planes}
+    admin, urls = (
+        cluster.admin_conf(),
+        {node.name: f"https://{node.address}:{API_PORT}" for node in planes},
+    )
     return {
         name: Kube(kubeconfig.standalone(name, admin, url, cluster.proxy), timeout=cluster.limit(2))
         for name, url in urls.items()

@@ -26,7 +26,11 @@ def containers(node: Node, pod: str) -> list[Container]:
     if not told.strip():  # seen once on a busy host: Docker did not pass the output on
         raise CommandFailed(shlex.join(line), 0, told, node.name)
     found = [
-        Container(container["id"], container["labels"]["io.kubernetes.pod.uid"], int(container["createdAt"]))
+        Container(
+            container["id"],
+            container["labels"]["io.kubernetes.pod.uid"],
+            int(container["createdAt"]),
+        )
         for container in json.loads(told)["containers"] or []
     ]
     return sorted(found, key=lambda container: container.created)

@@ -55,7 +55,9 @@ class DiskCheck:
     def require_endpoint(self, at_most: float) -> None:
         """Limit the seconds for which the endpoint led to no API server, and name the causes."""
         lab = self._lab
-        explained = disk_steps.list_reachable(lab.monitor.samples()[_DIRECT_PING], len(self.members))
+        explained = disk_steps.list_reachable(
+            lab.monitor.samples()[_DIRECT_PING], len(self.members)
+        )
         lab.probe_limits.of_probes[_PING] = explained
         lab.require_downtime(_PING, at_most)
         if lab.requirements[-1].state == "not met":
@@ -83,7 +85,10 @@ class DiskCheck:
         node = self._manager[0]
         if not self._read([node])[node].leads:
             # On busy cores the handover may time out, and the leader may change meanwhile.
-            lab.read(lambda: etcd.move_leader(lab.cluster, targets.etcd_leader(lab.cluster).node, node), within=60)
+            lab.read(
+                lambda: etcd.move_leader(lab.cluster, targets.etcd_leader(lab.cluster).node, node),
+                within=60,
+            )
         return node
 
     def play(self, where: str, members: Sequence[str], delay: int, *, healed: bool = True) -> None:

@@ -71,11 +71,18 @@ def doubt_delay(delay: int, usual: float, first: EtcdMetrics, last: EtcdMetrics)
 
 
 def list_reachable(pings: Sequence[Sample], servers: int) -> list[Explanation]:
-    """Return the times in which all API servers responded in turn. No load excuses their endpoint then."""
+    """Return the times in which all API servers responded in turn.
+
+    No load excuses their endpoint then.
+    """
     series = groupby(outages.in_order(pings), lambda ping: ping.outcome == "ok")
     good = [list(group) for is_good, group in series if is_good]
     reason = "each API server responded at its own address"
-    return [Explanation(group[0].start, group[-1].end, reason) for group in good if len(group) >= servers]
+    return [
+        Explanation(group[0].start, group[-1].end, reason)
+        for group in good
+        if len(group) >= servers
+    ]
 
 
 def summarize(steps: Sequence[DiskStep]) -> str:

@@ -1,9 +1,10 @@
 """Check that every CoreDNS pod knows the current address of a Service.
 
-A CoreDNS pod that lost the API for a while keeps answering from its old data. It asks the API again after up to a
-minute: client-go's reflector waits 30 s at most, and up to twice that at random. So if a drill begins soon after one
-that took the API down, CoreDNS may still give the address of the earlier drill's Service. Half of the requests of the
-drill `images` once went to such an old address.
+A CoreDNS pod that lost the API for a while keeps answering from its old data. It asks the API again
+after up to a minute: client-go's reflector waits 30 s at most, and up to twice that at random. So
+if a drill begins soon after one that took the API down, CoreDNS may still give the address of the
+earlier drill's Service. Half of the requests of the drill `images` once went to such an old
+address.
 """
 
 from __future__ import annotations
@@ -50,7 +51,10 @@ def ask(
     if not ready:
         return Told("", {})
     read = ("get", "service", SERVICE, "--namespace", namespace, "-o", "jsonpath={.spec.clusterIP}")
-    name, inside = f"{SERVICE}.{namespace}.svc.{domain}.", ("exec", "--namespace", namespace, ready[0].name, "--")
+    name, inside = (
+        f"{SERVICE}.{namespace}.svc.{domain}.",
+        ("exec", "--namespace", namespace, ready[0].name, "--"),
+    )
     answers = {
         pod.name: kubectl(
             *inside, "dig", "+short", "+time=2", "+tries=1", f"@{pod.ip}", name, record(pod.ip)
@@ -70,5 +74,14 @@ def right(told: Told) -> CheckResult:
     """Check that there are CoreDNS pods, and that each gives the Service's current address."""
     if not told.answers:
         return False, f"no pod of {'CoreDNS' if told.address else SERVICE} is ready"
-    wrong = [f"{pod} says {said or 'nothing'}" for pod, said in told.answers.items() if said != told.address]
-    return not wrong, f"{SERVICE} is {told.address}; {', '.join(wrong)}" if wrong else f"{len(told.answers)} agree"
+    wrong = [
+        f"{pod} says {said or 'nothing'}"
+        for pod, said in told.answers.items()
+        if said != told.address
+    ]
+    return (
+        not wrong,
+        f"{SERVICE} is {told.address}; {', '.join(wrong)}"
+        if wrong
+        else f"{len(told.answers)} agree",
+    )

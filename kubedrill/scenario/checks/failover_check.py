@@ -117,7 +117,9 @@ class FailoverCheck:
         except KeyboardInterrupt as interrupt:
             if not self._played:
                 raise
-            self._lab.say("interrupted: judging the finished faults; to skip that, press Ctrl-C again")
+            self._lab.say(
+                "interrupted: judging the finished faults; to skip that, press Ctrl-C again"
+            )
             seen = f"it was interrupted after {several(len(self._played), 'fault')}"
             unfinished = Requirement("the drill runs to its end", seen, False, undecided="other")
             self._lab.add_requirement(unfinished)
@@ -135,7 +137,9 @@ class FailoverCheck:
         figures = []
         for column, result in results.items():
             took = result.figure.value
-            figures.append(f"{column} {took:.1f} s" if took < math.inf else f"{column} kept failing")
+            figures.append(
+                f"{column} {took:.1f} s" if took < math.inf else f"{column} kept failing"
+            )
         states = [result.state for result in results.values() if is_limited]
         self._lab.say(f"{title}: {', '.join(figures)}: {failovers.describe_states(states)}")
         return all(result.figure.value < math.inf for result in results.values())
@@ -204,7 +208,9 @@ class FailoverCheck:
             if number <= len(self._returns):
                 endpoint.failovers.append(self._judge_return(number, played))
             if played.is_limited:
-                slowest = max(slowest, *((took or 0, failover.when) for took in failover.recoveries))
+                slowest = max(
+                    slowest, *((took or 0, failover.when) for took in failover.recoveries)
+                )
         if not self._is_sound and all(requirement.ok for requirement in lab.requirements):
             raise Unmet("the endpoint did not work although no fault was in place")
         lab.summary = f"the slowest failover took {slowest[0]:.1f} s, {slowest[1]}"
@@ -241,7 +247,9 @@ class FailoverCheck:
             moves = [holder.start - start for holder in others if start <= holder.start < end]
             node = played.node.removeprefix(f"{lab.cluster.spec.name}-")
             failing = max(item.lasted for item in found)
-            seen = SlowFailover(played.harm, node, failing, played.was_holder, min(moves, default=None))
+            seen = SlowFailover(
+                played.harm, node, failing, played.was_holder, min(moves, default=None)
+            )
             explained = causes.explain(self._endpoint.layout, seen)
         failover = Failover(played.title, when, (), tuple(explained))
         return failovers.with_recoveries(failover, list(map(recoveries.as_measurement, found)))
@@ -263,8 +271,11 @@ class FailoverCheck:
         return failovers.with_recoveries(failover, found)
 
     def _was_slow(self, when: str) -> bool:
-        """Return whether a recovery has missed its limit, or may have, and no busy host explains it."""
+        """Return whether a recovery has missed its limit, or may have,
+        and no busy host explains it.
+        """
         limits = failovers.list_limits(self._lab.requirements, when)
         return any(
-            requirement.state == "not met" or requirement.found["doubt"] == Doubt.CLOSE for requirement in limits
+            requirement.state == "not met" or requirement.found["doubt"] == Doubt.CLOSE
+            for requirement in limits
         )

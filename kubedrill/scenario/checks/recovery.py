@@ -19,22 +19,26 @@ from kubedrill.scenario.lab import Lab, names
 from kubedrill.system.wait import CheckResult
 
 _PROBES = ("api-read", "api-write")
-# A working API never leaves a probe without an answer for this many seconds. Slow nodes are sampled less often, so
-# their limit is longer.
+# A working API never leaves a probe without an answer for this many seconds. Slow nodes are sampled
+# less often, so their limit is longer.
 _SILENT = 2
 # Seconds for which the last requests before a recovery may still fail.
 _OPEN = 1
 # Seconds for which a proxy without checks may skip a server that has failed.
 _SKIPPED = 15
 _LONGEST_ELECTION = 60
-# Seconds for a network plugin on a node that has booted. Cilium's agent compiles its programs again.
+# Seconds for a network plugin on a node that has booted. Cilium's agent compiles its programs
+# again.
 PLUGIN_RESTART = 300
 # Prints when a node booted, in seconds since 1970. A container's /proc/uptime is that of the host.
 _BOOT_TIME = "echo $(($(date +%s) - $(ps -o etimes= -p 1) - 1))"
 
 
 def read_timers(lab: Lab) -> Timers:
-    """Return the timers of the running cluster. Call it before a fault. What it hides has Kubernetes' defaults."""
+    """Return the timers of the running cluster.
+
+    Call it before a fault. What it hides has Kubernetes' defaults.
+    """
     return timers.read(lab.api, lab.cluster.spec.extra_args)
 
 
@@ -44,18 +48,27 @@ def node_grace(lab: Lab) -> int:
 
 
 def blame_election(lab: Lab, timers: Timers) -> None:
-    """Let a longer election timeout explain the API's outage. Call it once etcd has lost its leader."""
+    """Let a longer election timeout explain the API's outage.
+
+    Call it once etcd has lost its leader.
+    """
     if (timeout := timers.etcd_timeout) > Timers.etcd_timeout:
         takes = f"{timeout:g} to {2 * timeout:g} s"
-        reason = f"etcd has --election-timeout={1000 * timeout:g}, so it needs {takes} for a new leader"
+        reason = (
+            f"etcd has --election-timeout={1000 * timeout:g}, so it needs {takes} for a new leader"
+        )
         lab.probe_limits.of_settings.append(Explanation(lab.now(), lab.now() + timeout, reason))
 
 
 def blame_cluster(lab: Lab, since: float, reason: str) -> None:
-    """Let a state that the drill has seen until now explain the failed requests of all Services, at any load."""
+    """Let a state that the drill has seen until now explain the failed requests of all Services,
+    at any load.
+    """
     for probe in lab.monitor.list_probes():
         if probe.kind == "service":
-            lab.probe_limits.of_probes.setdefault(probe.name, []).append(Explanation(since, lab.now(), reason))
+            lab.probe_limits.of_probes.setdefault(probe.name, []).append(
+                Explanation(since, lab.now(), reason)
+            )
 
 
 def say_own_toleration(lab: Lab, timers: Timers, seconds: float) -> None:
@@ -72,7 +85,13 @@ def silent(lab: Lab) -> Callable[[float], CheckResult]:
 
 
 def await_answer(
-    lab: Lab, what: str, probes: Collection[str], *, within: float, predicted: float | None = None, recent: float = 1
+    lab: Lab,
+    what: str,
+    probes: Collection[str],
+    *,
+    within: float,
+    predicted: float | None = None,
+    recent: float = 1,
 ) -> None:
     """Wait until each of these probes had a good answer in the last second, or in another time."""
 
@@ -86,22 +105,38 @@ def await_answer(
 
 
 def await_requests(lab: Lab) -> None:
-    """Keep a fault in place until each probe has sent enough further requests to show that it has recovered."""
+    """Keep a fault in place until each probe has sent enough further requests to show that it
+    has recovered.
+    """
     interval = max(lab.monitor.find_probe(name).interval for name in lab.monitor.names())
     lab.hold((CALM + 1) * interval / lab.cluster.slow + _OPEN)
 
 
 def await_api(
-    lab: Lab, what: str = "the API responds", *, within: float, predicted: float | None = None, every: float = 0.2
+    lab: Lab,
+    what: str = "the API responds",
+    *,
+    within: float,
+    predicted: float | None = None,
+    every: float = 0.2,
 ) -> None:
     """Wait until the API says that it is ready."""
-    lab.expect(what, lab.api.readyz, lambda said: (said == "ok", said), within=within, predicted=predicted, every=every)
+    lab.expect(
+        what,
+        lab.api.readyz,
+        lambda said: (said == "ok", said),
+        within=within,
+        predicted=predicted,
+        every=every,
+    )
 
 
 def await_apis(lab: Lab, *, within: float, predicted: float | None = None) -> None:
     """Wait until the API of every control plane answers."""
     probes = [name for name in lab.monitor.names() if name.startswith("cp-")] or ["api-read"]
-    await_answer(lab, "the API of every control plane responds", probes, within=within, predicted=predicted)
+    await_answer(
+        lab, "the API of every control plane responds", probes, within=within, predicted=predicted
+    )
 
 
 def await_members(lab: Lab, *, within: float, predicted: float | None = None) -> None:
@@ -124,10 +159,18 @@ def await_balancer(lab: Lab, *, within: float, predicted: float | None = None) -
         return
 
     def check(found: Sequence[Target]) -> CheckResult:
-        return len(found) == len(planes), f"it uses {', '.join(target.node for target in found) or 'none'}"
+        return len(found) == len(
+            planes
+        ), f"it uses {', '.join(target.node for target in found) or 'none'}"
 
     what = "the load balancer uses every control plane"
-    lab.expect(what, lambda: targets.behind_balancer(lab.cluster), check, within=within, predicted=predicted)
+    lab.expect(
+        what,
+        lambda: targets.behind_balancer(lab.cluster),
+        check,
+        within=within,
+        predicted=predicted,
+    )
 
 
 def await_endpoint(lab: Lab, servers: Collection[str]) -> None:
@@ -158,7 +201,9 @@ def seconds_to_settle(layout: Layout) -> float:
 
 
 def await_nodes(lab: Lab, *, within: float, predicted: float | None = None) -> None:
-    """Wait until all nodes of Kubernetes are Ready, and then all pods of the user's network plugin."""
+    """Wait until all nodes of Kubernetes are Ready,
+    and then all pods of the user's network plugin.
+    """
     wanted = names([*lab.control_planes(), *lab.workers()])
     lab.expect(
         "all nodes are Ready",
@@ -171,7 +216,10 @@ def await_nodes(lab: Lab, *, within: float, predicted: float | None = None) -> N
 
 
 def await_plugin(lab: Lab) -> None:
-    """Wait until all pods of the user's network plugin are ready. A node is Ready long before its agent."""
+    """Wait until all pods of the user's network plugin are ready.
+
+    A node is Ready long before its agent.
+    """
     if lab.shared or lab.cluster.spec.has_flannel:
         return
 
@@ -186,7 +234,9 @@ def await_plugin(lab: Lab) -> None:
         return checks.combine(results)
 
     nodes = [node for node in (*lab.control_planes(), *lab.workers()) if node.state() == "running"]
-    boots = {node.name: int(node.run(["sh", "-c", _BOOT_TIME], show=False).stdout) for node in nodes}
+    boots = {
+        node.name: int(node.run(["sh", "-c", _BOOT_TIME], show=False).stdout) for node in nodes
+    }
     what = "all pods of the network plugin are ready"
     lab.expect(what, read, lambda result: result, within=PLUGIN_RESTART, every=1)
 
@@ -200,7 +250,10 @@ def require_quorum(lab: Lab) -> None:
 def note_help_of_balancer(lab: Lab) -> None:
     """Say that the drill has spared the API's clients, in a way that plain kubeadm does not."""
     if len(lab.control_planes()) > 1:
-        lab.note("the drill took each API server out of the load balancer before its restart; kubeadm does not")
+        lab.note(
+            "the drill took each API server out of the load balancer before its restart; "
+            "kubeadm does not"
+        )
 
 
 def require(lab: Lab, *, within: float, when: str = "") -> bool:

@@ -1,4 +1,6 @@
-"""The acts of `etcd-disaster --runbook`: let a user's runbook restore a snapshot, and judge the result."""
+"""The acts of `etcd-disaster --runbook`: let a user's runbook restore a snapshot,
+and judge the result.
+"""
 
 from __future__ import annotations
 
@@ -31,19 +33,27 @@ _SNAPSHOT = f"{preparation.HOME}/backups/snapshot.db"
 # A line of runbooks/assets/list_work.sh.
 _TRACE = re.compile(r"(?m)^etcdutl snapshot restore at ([\d.]+) into (.*)/member/snap$")
 _NEW_PODS = "after-the-restore"
-# Seconds. A kubelet waits up to two minutes for an API server without etcd before it starts the next etcd.
+# Seconds. A kubelet waits up to two minutes for an API server without etcd before it starts the
+# next etcd.
 _HEALING = 180
 # Seconds. Controllers and kubelets pause for up to a minute after a long outage.
 _ACTING = 120
-_RESTART_CONTROLLERS = f"restart the controller managers, schedulers and kubelets, or {problems.RAISE_REVISION}"
+_RESTART_CONTROLLERS = (
+    f"restart the controller managers, schedulers and kubelets, or {problems.RAISE_REVISION}"
+)
 
 
 class RestoreCheck:
-    """A restore by a runbook. The block prepares the nodes, and ends the runbook. Nothing is undone."""
+    """A restore by a runbook.
+
+    The block prepares the nodes, and ends the runbook. Nothing is undone.
+    """
 
     def __init__(self, lab: Lab, runbook: Runbook) -> None:
         self._lab = lab
-        self._session = RunbookSession(lab, runbook, [Work.RESTORE], {placeholders.SNAPSHOT: _SNAPSHOT})
+        self._session = RunbookSession(
+            lab, runbook, [Work.RESTORE], {placeholders.SNAPSHOT: _SNAPSHOT}
+        )
         self._nodes = etcd.etcd_nodes(lab.cluster.nodes)
         self._servers = baseline.list_servers(lab, lab.cluster)
         self._members: list[MemberView] = []
@@ -63,11 +73,19 @@ class RestoreCheck:
         lab.apply(_marker(IN_SNAPSHOT))
         lab.command(f"etcdctl snapshot save {_SNAPSHOT}     (on {source.name})")
         members.save_snapshot(source, _SNAPSHOT)
-        others = [node for node in dict.fromkeys([*lab.control_planes(), *self._nodes]) if node is not source]
+        others = [
+            node
+            for node in dict.fromkeys([*lab.control_planes(), *self._nodes])
+            if node is not source
+        ]
         self._session.jump_host.spread_file(_SNAPSHOT, source, others)
-        lab.kubectl_retrying("delete", "configmap", IN_SNAPSHOT, "--namespace", lab.namespace, "--ignore-not-found")
+        lab.kubectl_retrying(
+            "delete", "configmap", IN_SNAPSHOT, "--namespace", lab.namespace, "--ignore-not-found"
+        )
         lab.apply(_marker(LATER))
-        lab.say(f"only the snapshot has the ConfigMap {IN_SNAPSHOT}, and only the cluster has {LATER}")
+        lab.say(
+            f"only the snapshot has the ConfigMap {IN_SNAPSHOT}, and only the cluster has {LATER}"
+        )
         self._old_revision = lab.read(lambda: members.read_revision(source))
 
     def run_runbook(self) -> None:
@@ -77,7 +95,10 @@ class RestoreCheck:
         session.run()
         session.await_background_jobs()
         if session.problem:
-            session.doubt(RUNS_TO_ITS_END, "; ".join(filter(None, [session.problem, excuses.find(session.output)])))
+            session.doubt(
+                RUNS_TO_ITS_END,
+                "; ".join(filter(None, [session.problem, excuses.find(session.output)])),
+            )
         session.doubt_unchecked(session.list_unchecked_work())
         session.doubt_unknown_groups()
 
@@ -86,8 +107,13 @@ class RestoreCheck:
         lab = self._lab
         if not self._session.problem and self._require_restored() and self._require_new_pods():
             took = lab.now() - self._began
-            lab.fact("from the start of the runbook until the cluster worked again", f"{took:.0f} s")
-            lab.summary = f"{self._session.name} restored the snapshot, and the cluster worked again after {took:.0f} s"
+            lab.fact(
+                "from the start of the runbook until the cluster worked again", f"{took:.0f} s"
+            )
+            lab.summary = (
+                f"{self._session.name} restored the snapshot, "
+                f"and the cluster worked again after {took:.0f} s"
+            )
             self._warn_of_lower_revision()
             recovery.await_answer(lab, "writes succeed", ["api-write"], within=_ACTING)
             recovery.await_requests(lab)
@@ -107,7 +133,10 @@ class RestoreCheck:
         found = self._await_none("the restored etcd", self._list_flaws, _HEALING)
         # Data and lists of members do not depend on the speed of this host.
         traces = self._read_traces()
-        certain = [*problems.list_wrong_data(self._members, traces), *problems.list_wrong_members(self._members)]
+        certain = [
+            *problems.list_wrong_data(self._members, traces),
+            *problems.list_wrong_members(self._members),
+        ]
         text = "all API servers show the snapshot, from one etcd with all members"
         if found and not traces and (excuse := excuses.find(self._session.output)):
             self._session.doubt(text, f"nothing was restored, but {excuse}")
@@ -129,7 +158,9 @@ class RestoreCheck:
         requirement = flaws.require_none(text, found, "each node runs a new pod")
         self._lab.add_requirement(replace(requirement, proven=False), [waited])
 
-    def _await_none(self, what: str, list_flaws: Callable[[], list[Flaw]], seconds: float) -> list[Flaw]:
+    def _await_none(
+        self, what: str, list_flaws: Callable[[], list[Flaw]], seconds: float
+    ) -> list[Flaw]:
         """Wait until there are no flaws. Return those that are left in the end."""
         found: list[Flaw] = []
 
@@ -159,10 +190,17 @@ class RestoreCheck:
         """Create a DaemonSet, and return the first part of the cluster that has not acted on it."""
         lab = self._lab
         try:
-            lab.kubectl("apply", "--filename=-", stdin=workload.manifest(_pods_everywhere()), timeout=20)
+            lab.kubectl(
+                "apply", "--filename=-", stdin=workload.manifest(_pods_everywhere()), timeout=20
+            )
             pods = lab.api.pods(lab.namespace, f"app={_NEW_PODS}")
         except KubedrillError:
-            return [Flaw("the API accepts no write", "see the logs of etcd and the API servers in the report")]
+            return [
+                Flaw(
+                    "the API accepts no write",
+                    "see the logs of etcd and the API servers in the report",
+                )
+            ]
         for name, api in self._servers.items():
             responses = _list_names(api, f"/apis/apps/v1/namespaces/{lab.namespace}/daemonsets")
             if not responses or not all(_NEW_PODS in response for response in responses):
@@ -170,11 +208,23 @@ class RestoreCheck:
                 return [Flaw(f"the API server on {name} does not show a new write", cure)]
         nodes = names([*lab.control_planes(), *lab.workers()])
         if len(pods) < len(nodes):
-            return [Flaw("the controller manager does not create the pods of a new DaemonSet", _RESTART_CONTROLLERS)]
+            return [
+                Flaw(
+                    "the controller manager does not create the pods of a new DaemonSet",
+                    _RESTART_CONTROLLERS,
+                )
+            ]
         if not all(pod.node for pod in pods):
             return [Flaw("the scheduler does not place new pods", _RESTART_CONTROLLERS)]
-        if idle := [node for node in nodes if not any(pod.node == node and pod.ready for pod in pods)]:
-            return [Flaw(f"the kubelet on {', '.join(idle)} does not start a new pod", _RESTART_CONTROLLERS)]
+        if idle := [
+            node for node in nodes if not any(pod.node == node and pod.ready for pod in pods)
+        ]:
+            return [
+                Flaw(
+                    f"the kubelet on {', '.join(idle)} does not start a new pod",
+                    _RESTART_CONTROLLERS,
+                )
+            ]
         return []
 
     def _read_traces(self) -> list[RestoreTrace]:
@@ -184,13 +234,18 @@ class RestoreCheck:
             with contextlib.suppress(KubedrillError):  # the node is down
                 for stamp, directory in _TRACE.findall(preparation.read_commands(node)):
                     written = float(stamp) - session.zero
-                    traces.append(RestoreTrace(node.name, directory, session.log.describe_moment((written, written))))
+                    traces.append(
+                        RestoreTrace(
+                            node.name, directory, session.log.describe_moment((written, written))
+                        )
+                    )
         return traces
 
     def _warn_of_lower_revision(self) -> None:
         if not members.is_compacted(self._nodes[0], self._old_revision):
             self._lab.note(
-                "warning: the restore lowered etcd's revision, so any client that was not restarted may keep stale "
+                "warning: the restore lowered etcd's revision, "
+                "so any client that was not restarted may keep stale "
                 f"data; {problems.RAISE_REVISION}"
             )
 
@@ -202,7 +257,9 @@ class RestoreCheck:
 
 
 def _list_names(api: Kube, path: str) -> list[set[str]] | None:
-    """Return the objects that an API server lists from etcd, and those from its cache; None if it does not respond."""
+    """Return the objects that an API server lists from etcd, and those from its cache;
+    None if it does not respond.
+    """
     try:
         responses = [api.items(path), api.items(path, resourceVersion="0")]
     except ApiUnavailable:
@@ -211,7 +268,11 @@ def _list_names(api: Kube, path: str) -> list[set[str]] | None:
 
 
 def _marker(name: str) -> dict[str, Any]:
-    return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name, "namespace": workload.NAMESPACE}}
+    return {
+        "apiVersion": "v1",
+        "kind": "ConfigMap",
+        "metadata": {"name": name, "namespace": workload.NAMESPACE},
+    }
 
 
 def _pods_everywhere() -> dict[str, Any]:

@@ -1,4 +1,6 @@
-"""The acts of the drill `maintenance`: run a user's runbook, and judge what happened to the cluster."""
+"""The acts of the drill `maintenance`: run a user's runbook,
+and judge what happened to the cluster.
+"""
 
 from __future__ import annotations
 
@@ -71,7 +73,9 @@ class RunbookCheck:
             lambda: lab.api.pods(manifest.NAMESPACE, f"app={PROBE_LABEL}"),
             lambda pods: checks.pods_running(pods, 2),
         )
-        self._certificates = {node.name: wholeness.read_certificates(node) for node in session.servers}
+        self._certificates = {
+            node.name: wholeness.read_certificates(node) for node in session.servers
+        }
         self._pods = self._list_pods()
         if session.offer:
             self._upgrade = UpgradeCheck(lab, session, session.offer)
@@ -87,7 +91,8 @@ class RunbookCheck:
         unchecked = session.list_unchecked_work()
         if Work.RESTORE in unchecked:  # even a sound restore loses the quorum, and writes
             raise Inconclusive(
-                f"the runbook {Work.RESTORE.value}, which this drill cannot judge; {Work.RESTORE.advice}"
+                f"the runbook {Work.RESTORE.value}, which this drill cannot judge; "
+                f"{Work.RESTORE.advice}"
             )
         session.doubt_unchecked(unchecked)
         if self._upgrade and session.problem:
@@ -98,14 +103,20 @@ class RunbookCheck:
         began = lab.now()
         try:
             with live_line.running("the cluster to be healthy"):
-                lab.expect_quietly(self._check_health, lambda result: result, within=_HEALING, every=2)
+                lab.expect_quietly(
+                    self._check_health, lambda result: result, within=_HEALING, every=2
+                )
         except TimedOut as error:
             seen = error.evidence[0].removeprefix("last seen: ").splitlines()[0]
             damage = [*wholeness.list_stopped_balancers(lab), f"{seen}, even {_HEALING} s later"]
             self._require_whole(damage, waited=(began, lab.now()))
         else:
             self._is_healthy = True
-            damage = [*self._list_stale_servers(), *self._list_cordoned(), *wholeness.list_stopped_balancers(lab)]
+            damage = [
+                *self._list_stale_servers(),
+                *self._list_cordoned(),
+                *wholeness.list_stopped_balancers(lab),
+            ]
             self._require_whole(damage)
             if self._pods - self._list_pods():
                 self._changes.append("replaced or restarted pods")
@@ -114,13 +125,16 @@ class RunbookCheck:
         self._record_histories()
 
     def require_quorum(self) -> None:
-        """Require that most members of etcd had a process at all times, and that no write was lost."""
+        """Require that most members of etcd had a process at all times,
+        and that no write was lost.
+        """
         lab = self._lab
         if len(etcd.etcd_nodes(lab.cluster.nodes)) >= _FEWEST_MEMBERS:
             history = lab.monitor.recorder.read()
             self._harms += [(loss.start, loss.start) for loss in quorum.list_losses(history)]
             lab.add_requirement(quorum.require_kept(history))
-        with contextlib.suppress(KubedrillError):  # the run has a doubt then, or its cluster is broken
+        # The run has a doubt then, or its cluster is broken.
+        with contextlib.suppress(KubedrillError):
             lab.require_writes()
 
     def require_limits(self, seconds: Mapping[str, float]) -> None:
@@ -133,17 +147,24 @@ class RunbookCheck:
             at_most = limits.take_over(probe, DOWNTIME, seconds.get(probe, 0))
             lab.services.require_limit(probe, at_most)
             if lab.requirements[-1].state == "not met":
-                outages = [gap for gap in lab.figures(probe).gaps if gap.bad and gap.longest > at_most]
+                outages = [
+                    gap for gap in lab.figures(probe).gaps if gap.bad and gap.longest > at_most
+                ]
                 self._harms += [(gap.since, gap.begun) for gap in outages]
 
     def require_evidence(self) -> None:
-        """Keep a runbook from passing if it missed some hosts, did nothing, or did not upgrade as it should."""
+        """Keep a runbook from passing if it missed some hosts, did nothing,
+        or did not upgrade as it should.
+        """
         session = self._session
         session.doubt_unknown_groups()
         if self._upgrade:
             self._upgrade.require_upgraded(is_healthy=self._is_healthy)
         elif not (self._changes or session.problem or session.list_unknown_groups()):
-            session.doubt("the runbook changes something", "nothing was rebooted, restarted, drained or renewed")
+            session.doubt(
+                "the runbook changes something",
+                "nothing was rebooted, restarted, drained or renewed",
+            )
 
     def sum_up(self) -> None:
         """Say what the runbook did, and during which task the harm began."""
@@ -161,28 +182,40 @@ class RunbookCheck:
         changes = "; ".join(self._changes)
         if session.offer:
             changes = (
-                f"upgraded {several(len(session.servers), 'node')} from {session.offer.old} to {session.offer.new}"
+                f"upgraded {several(len(session.servers), 'node')} from {session.offer.old} to "
+                f"{session.offer.new}"
             )
         pause = lab.figures("api-write").longest
         writes = f"writes paused for {pause:.1f} s at most" if pause else "no write failed"
         lab.summary = f"{session.name} {changes}; {writes}, and the cluster is whole"
 
     def _list_pods(self) -> set[str]:
-        return {f"{pod.uid} {pod.restarts}" for pod in self._lab.read(self._lab.api.pods) if pod.ready}
+        return {
+            f"{pod.uid} {pod.restarts}" for pod in self._lab.read(self._lab.api.pods) if pod.ready
+        }
 
     def _check_health(self) -> CheckResult:
         session = self._session
         session.read_histories()
-        boots = {name: its.reboots[-1][1] + session.zero for name, its in session.histories.items() if its.reboots}
+        boots = {
+            name: its.reboots[-1][1] + session.zero
+            for name, its in session.histories.items()
+            if its.reboots
+        }
         if down := [name for name in boots if boots[name] == math.inf]:
             return False, f"not booted again: {', '.join(down)}"
         return wholeness.check_health(self._lab, boots, session.ended + session.zero)
 
     def _list_stale_servers(self) -> list[str]:
-        renewed = {node: wholeness.list_renewed(node, self._certificates[node.name]) for node in self._session.servers}
+        renewed = {
+            node: wholeness.list_renewed(node, self._certificates[node.name])
+            for node in self._session.servers
+        }
         if count := sum(map(len, renewed.values())):
             self._changes.append(f"renewed {several(count, 'certificate')}")
-        return [text for node in renewed for text in wholeness.list_stale_servers(node, renewed[node])]
+        return [
+            text for node in renewed for text in wholeness.list_stale_servers(node, renewed[node])
+        ]
 
     def _list_cordoned(self) -> list[str]:
         cordoned = wholeness.list_cordoned(self._lab)
@@ -192,19 +225,29 @@ class RunbookCheck:
         return [f"{node} is still cordoned" for node in cordoned]
 
     def _require_whole(self, damage: list[str], waited: Window | None = None) -> None:
-        """A runbook that broke off may have lacked something here, and would have repaired the rest."""
+        """A runbook that broke off may have lacked something here,
+        and would have repaired the rest.
+        """
         seen, rule = "; ".join(damage) or "it is", {"kind": rules.WHOLE}
         whole = Requirement(
-            "the cluster is whole afterwards", seen, not damage, rule, proven=bool(damage and not waited)
+            "the cluster is whole afterwards",
+            seen,
+            not damage,
+            rule,
+            proven=bool(damage and not waited),
         )
         if damage and self._session.problem:
-            whole = rules.excused(Requirement(whole.text, seen, False, rule), "the runbook broke off")
+            whole = rules.excused(
+                Requirement(whole.text, seen, False, rule), "the runbook broke off"
+            )
         self._lab.add_requirement(whole, [waited] if waited else ())
 
     def _record_histories(self) -> None:
         self._session.record_histories()
         histories = self._session.histories
-        if restarted := sorted({name for history in histories.values() for name in history.restarted}):
+        if restarted := sorted(
+            {name for history in histories.values() for name in history.restarted}
+        ):
             self._changes.insert(0, f"restarted {', '.join(restarted)}")
         if rebooted := sum(bool(history.reboots) for history in histories.values()):
             self._changes.insert(0, f"rebooted {several(rebooted, 'node')}")

@@ -15,7 +15,16 @@ from kubedrill.judge import requirements as rules
 from kubedrill.providers import node_clock
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.results.run import FaultSpan, Requirement
-from kubedrill.runbooks import ansible_image, evidence, files, jump_host, loading, placeholders, preparation, work
+from kubedrill.runbooks import (
+    ansible_image,
+    evidence,
+    files,
+    jump_host,
+    loading,
+    placeholders,
+    preparation,
+    work,
+)
 from kubedrill.runbooks.evidence import NodeHistory, TaskFailure, TaskLog
 from kubedrill.runbooks.inventory import InventoryNode
 from kubedrill.runbooks.jump_host import JumpHost
@@ -55,7 +64,11 @@ class RunbookSession:
     """
 
     def __init__(
-        self, lab: Lab, runbook: Runbook, checked_work: Collection[Work], values: Mapping[str, str] | None = None
+        self,
+        lab: Lab,
+        runbook: Runbook,
+        checked_work: Collection[Work],
+        values: Mapping[str, str] | None = None,
     ) -> None:
         self._lab = lab
         self._screen = Console()
@@ -82,7 +95,9 @@ class RunbookSession:
         endpoint = addresses.get("load-balancer", addresses["control-plane-1"])
         return {
             **addresses,
-            "endpoint": self._lab.endpoint.addresses.floating if self._lab.endpoint.floats else endpoint,
+            "endpoint": self._lab.endpoint.addresses.floating
+            if self._lab.endpoint.floats
+            else endpoint,
         }
 
     def _key_of(self, node: str) -> str:
@@ -97,10 +112,13 @@ class RunbookSession:
         began = lab.now()
         with contextlib.ExitStack() as on_error, live_line.running("the nodes to be prepared"):
             nodes = [
-                InventoryNode(node.name, self._key_of(node.name), node.role, node.address) for node in self.servers
+                InventoryNode(node.name, self._key_of(node.name), node.role, node.address)
+                for node in self.servers
             ]
             with ThreadPoolExecutor() as pool:
-                loaded = pool.submit(loading.load, self.runbook, self._files, nodes, self._checked_work, lab.say)
+                loaded = pool.submit(
+                    loading.load, self.runbook, self._files, nodes, self._checked_work, lab.say
+                )
                 if self.runbook.upgrade_to:
                     platform = clusters.local_platform(self._screen)
                     self.offer = offer.find(platform, lab.cluster, self.runbook.upgrade_to, lab.say)
@@ -110,7 +128,10 @@ class RunbookSession:
             if self.offer:
                 images.fetch(lab.cluster, self.offer)
                 other_names[repository.HOST] = self.jump_host.node.address
-                stores = {store.kubernetes: store.volume for store in (self.offer.old_store, self.offer.new_store)}
+                stores = {
+                    store.kubernetes: store.volume
+                    for store in (self.offer.old_store, self.offer.new_store)
+                }
             on_error.callback(self.jump_host.remove)
             preparation.guard_nodes(lab.cluster, other_names)
             secrets = self.jump_host.create(image, other_names, stores)
@@ -119,7 +140,8 @@ class RunbookSession:
                 self._serve_upgrade(self.offer)
             on_error.pop_all()
         lab.say(
-            f"the nodes have sshd and Python, and reach only each other from now on (after {lab.now() - began:.1f} s)"
+            "the nodes have sshd and Python, "
+            f"and reach only each other from now on (after {lab.now() - began:.1f} s)"
         )
         self._note_preparation(self._loaded)
 
@@ -129,10 +151,15 @@ class RunbookSession:
             serving = pool.submit(repository.serve, self.jump_host.node, self.servers, upgrade)
             kept = images.offer_to_kubeadm(lab.cluster, self.jump_host.node, upgrade)
             serving.result()
-        lab.say(f"apt's source is that of {upgrade.old}, and {repository.url_of(upgrade.new)} has {upgrade.new}")
+        lab.say(
+            f"apt's source is that of {upgrade.old}, "
+            f"and {repository.url_of(upgrade.new)} has {upgrade.new}"
+        )
         lab.fact("upgrade", f"from {upgrade.old} to {upgrade.new}")
         if kept:
-            lab.note(f"{' and '.join(kept)} kept the same binaries: these nodes lack the official images")
+            lab.note(
+                f"{' and '.join(kept)} kept the same binaries: these nodes lack the official images"
+            )
 
     def _note_preparation(self, loaded: LoadedRunbook) -> None:
         lab = self._lab
@@ -177,10 +204,15 @@ class RunbookSession:
             self.problem = f"it did not end within {MOST_MINUTES} minutes"
         elif status:
             self.problem = self._describe_failure(status)
-        lab.say(f"the runbook has ended: {self.problem}" if self.problem else "the runbook has ended")
+        lab.say(
+            f"the runbook has ended: {self.problem}" if self.problem else "the runbook has ended"
+        )
 
     def await_background_jobs(self) -> None:
-        """Wait for all that the runbook has started. One of these jobs may be about to reboot a node."""
+        """Wait for all that the runbook has started.
+
+        One of these jobs may be about to reboot a node.
+        """
         if self.problem:
             return
         left: list[str] = []
@@ -196,8 +228,13 @@ class RunbookSession:
                 left.extend(f"{job} on {node.name}" for job in jobs)
             return left
 
-        with contextlib.suppress(TimedOut), live_line.running("the runbook's background jobs to end"):
-            self._lab.expect_quietly(list_leftovers, lambda found: not found, within=_BACKGROUND, every=2)
+        with (
+            contextlib.suppress(TimedOut),
+            live_line.running("the runbook's background jobs to end"),
+        ):
+            self._lab.expect_quietly(
+                list_leftovers, lambda found: not found, within=_BACKGROUND, every=2
+            )
         self.ended = self._lab.now()
         if left:
             self.problem = f"it left {name_some(left)}, still pending after {_BACKGROUND} s"
@@ -221,12 +258,16 @@ class RunbookSession:
         inventory, made_groups = self._loaded.inventory, self._loaded.made_groups
         unknown = []
         for play, hosts in self.log.plays:
-            unknown += [(play, group) for group in inventory.list_unknown_groups(hosts, made_groups)]
+            unknown += [
+                (play, group) for group in inventory.list_unknown_groups(hosts, made_groups)
+            ]
         return unknown
 
     def find_failure(self) -> TaskFailure | None:
         """Return the task at which a playbook broke off."""
-        return next((failure for failure in reversed(self.log.failures) if not failure.is_ignored), None)
+        return next(
+            (failure for failure in reversed(self.log.failures) if not failure.is_ignored), None
+        )
 
     def read_histories(self) -> None:
         """Read what each node has witnessed so far."""
@@ -262,14 +303,19 @@ class RunbookSession:
     def doubt_unknown_groups(self) -> None:
         """Keep the run from passing if a play missed its hosts."""
         for play, group in self.list_unknown_groups():
-            self.doubt(f'the play "{play}" finds its hosts', f"no node is in {group}; {loading.advise_on_group(group)}")
+            self.doubt(
+                f'the play "{play}" finds its hosts',
+                f"no node is in {group}; {loading.advise_on_group(group)}",
+            )
 
     def note_skipped_parts(self) -> None:
         """Name the plays without hosts, and the failures that the runbook ignored."""
         for play in self.log.plays_without_hosts:
             self._lab.note(f'the play "{play}" had no hosts')
         for failure in [item for item in self.log.failures if item.is_ignored][:_MOST_NAMED]:
-            self._lab.note(f'the task "{failure.task}" failed on {failure.node}, and the runbook went on')
+            self._lab.note(
+                f'the task "{failure.task}" failed on {failure.node}, and the runbook went on'
+            )
 
     def _note_blocked(self) -> None:
         sources: dict[str, list[str]] = {}
@@ -293,7 +339,11 @@ class RunbookSession:
             return f"it ended with status {status}{where}; its output tells why"
         failed = f'the task "{failure.task}" failed on {failure.node}'
         self._show(f"{failed}: {failure.error}")
-        return f"{failed}: {failure.error}" if self.runbook.reports_output else f"{failed}; its error is above"
+        return (
+            f"{failed}: {failure.error}"
+            if self.runbook.reports_output
+            else f"{failed}; its error is above"
+        )
 
 
 def name_some(items: Sequence[str]) -> str:

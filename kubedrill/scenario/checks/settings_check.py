@@ -25,10 +25,14 @@ class SettingsCheck:
         self.lost: dict[str, list[Edit]] = {}
 
     def ignore_own_patches(self) -> None:
-        """Leave out the edits that survive in production, and that only kubedrill's patches keep in the twin."""
+        """Leave out the edits that survive in production,
+        and that only kubedrill's patches keep in the twin.
+        """
         for key, of_node in self._lab.cluster.spec.imported.edits.items():
             patched = {edit.key for edit in of_node if edit.survives}
-            self._chosen[key] = [edit for edit in self._chosen.get(key, ()) if edit.key not in patched]
+            self._chosen[key] = [
+                edit for edit in self._chosen.get(key, ()) if edit.key not in patched
+            ]
 
     def require_kept(self) -> None:
         """Require that each node still runs with all settings that were not its defaults."""
@@ -41,7 +45,9 @@ class SettingsCheck:
             self._lab.note(edits.LIKE_A_PATCH)
         if spec.imported.untried:
             untried = "; ".join(spec.imported.untried)
-            self._lab.note(f"the twin lacks these hand edits, which an upgrade drops, too: {untried}")
+            self._lab.note(
+                f"the twin lacks these hand edits, which an upgrade drops, too: {untried}"
+            )
         if spec.imported.unread:
             self._lab.note(f"not read, and so not tested: {'; '.join(spec.imported.unread)}")
 
@@ -52,6 +58,8 @@ class SettingsCheck:
         return {keys[node]: state for node, state in states.items()}
 
 
-def find_lost(chosen: Mapping[str, Sequence[Edit]], now: Mapping[str, NodeState]) -> dict[str, list[Edit]]:
+def find_lost(
+    chosen: Mapping[str, Sequence[Edit]], now: Mapping[str, NodeState]
+) -> dict[str, list[Edit]]:
     """Return the settings that each node had, and has no longer."""
     return {node: comparison.list_missing(before, now[node]) for node, before in chosen.items()}

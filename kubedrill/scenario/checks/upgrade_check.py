@@ -39,33 +39,53 @@ class UpgradeCheck:
             place = f"it broke off {session.log.describe_moment((session.ended, session.ended))}"
         causes = self._diagnose(nodes)
         if causes.mistakes:
-            placed = [Flaw(f"{place}: {causes.mistakes[0].problem}", causes.mistakes[0].cure), *causes.mistakes[1:]]
+            placed = [
+                Flaw(f"{place}: {causes.mistakes[0].problem}", causes.mistakes[0].cure),
+                *causes.mistakes[1:],
+            ]
             self._lab.add_requirement(flaws.require_none(RUNS_TO_ITS_END, placed, ""))
         else:
-            session.doubt(RUNS_TO_ITS_END, "; ".join(filter(None, [session.problem, causes.excuse])))
+            session.doubt(
+                RUNS_TO_ITS_END, "; ".join(filter(None, [session.problem, causes.excuse]))
+            )
 
     def require_upgraded(self, *, is_healthy: bool) -> None:
-        """Require the new version everywhere, reached in the right order, and all settings of before."""
+        """Require the new version everywhere, reached in the right order,
+        and all settings of before.
+        """
         lab, session = self._lab, self._session
         nodes = self._read_nodes()
         skews = problems.list_skews(nodes, session.log)
-        lab.add_requirement(flaws.require_none("no kubelet is ever newer than its API servers", skews, "none was"))
+        lab.add_requirement(
+            flaws.require_none("no kubelet is ever newer than its API servers", skews, "none was")
+        )
         if is_healthy:
             if not session.problem:
                 self._require_new_version(nodes)
             self._require_settings(nodes)
-        if unheld := [f"{', '.join(node.packages.unheld)} on {node.name}" for node in nodes if node.packages.unheld]:
-            lab.note(f"warning: the next OS patch could upgrade what is left without a hold: {'; '.join(unheld)}")
+        if unheld := [
+            f"{', '.join(node.packages.unheld)} on {node.name}"
+            for node in nodes
+            if node.packages.unheld
+        ]:
+            lab.note(
+                "warning: the next OS patch could upgrade what is left without a hold: "
+                f"{'; '.join(unheld)}"
+            )
 
     def _require_new_version(self, nodes: list[UpgradedNode]) -> None:
         text = f"all nodes run Kubernetes {self._offer.new}"
-        not_restarted, behind = problems.list_old_programs(nodes, self._offer.new, self._session.log)
+        not_restarted, behind = problems.list_old_programs(
+            nodes, self._offer.new, self._session.log
+        )
         causes = self._diagnose(nodes) if behind else FailureCauses()
         if causes.excuse and not not_restarted:
             self._session.doubt(text, f"{behind[0].problem}, but {causes.excuse}")
         else:
             found = [*not_restarted, *causes.mistakes, *behind]
-            self._lab.add_requirement(flaws.require_none(text, found, "kubelets, control planes and kube-proxy do"))
+            self._lab.add_requirement(
+                flaws.require_none(text, found, "kubelets, control planes and kube-proxy do")
+            )
 
     def _require_settings(self, nodes: list[UpgradedNode]) -> None:
         self._settings.require_kept()
@@ -76,7 +96,9 @@ class UpgradeCheck:
                 file = node_packages.KUBELET_SETTINGS if component == KUBELET else component
                 if (written := node.packages.written.get(file)) is not None:
                     moment = self._session.log.describe_moment((written, written))
-                    self._lab.note(f"the settings of {component} on {node.name} were written anew {moment}")
+                    self._lab.note(
+                        f"the settings of {component} on {node.name} were written anew {moment}"
+                    )
 
     def _diagnose(self, nodes: list[UpgradedNode]) -> FailureCauses:
         return problems.diagnose(self._session.output, nodes, self._offer.old, self._offer.new)
@@ -89,5 +111,9 @@ class UpgradeCheck:
             packages = NodePackages()
             with contextlib.suppress(KubedrillError):  # the node is down
                 packages = node_packages.read(node, session.zero)
-            nodes.append(UpgradedNode(node.name, node.role, node.address, session.histories[node.name], packages))
+            nodes.append(
+                UpgradedNode(
+                    node.name, node.role, node.address, session.histories[node.name], packages
+                )
+            )
         return nodes

@@ -33,7 +33,7 @@ ask etcd 2379 pki/etcd/server.crt
 for name in controller-manager scheduler; do
     age=$(ps -o etimes= -p "$(pidof -s kube-$name)") &&
         [ $(($(date +%s) - age + 1)) -lt "$(stat --format %Y $name.conf)" ] && echo "kube-$name $name.conf"
-done"""
+done"""  # noqa: E501
 
 
 def read_certificates(node: Node) -> set[str]:
@@ -49,16 +49,26 @@ def list_renewed(node: Node, before: set[str]) -> set[str]:
 def list_stale_servers(node: Node, renewed: set[str]) -> list[str]:
     """Return a sentence for each server that does not use its renewed certificate."""
     stale = re.findall(r"(\S+) (\S+)", _run(node, _STALE)) if renewed else []
-    return [f"{name} on {node.name} still has its old certificate" for name, path in stale if path in renewed]
+    return [
+        f"{name} on {node.name} still has its old certificate"
+        for name, path in stale
+        if path in renewed
+    ]
 
 
 def list_cordoned(lab: Lab) -> dict[str, float | None]:
-    """Return the cordoned nodes, each with the second since 1970 of its taint, if it has one yet."""
+    """Return the cordoned nodes, each with the second since 1970 of its taint,
+    if it has one yet.
+    """
     cordoned: dict[str, float | None] = {}
-    for node in lab.read(lambda: lab.api.items("/api/v1/nodes", fieldSelector="spec.unschedulable=true")):
+    for node in lab.read(
+        lambda: lab.api.items("/api/v1/nodes", fieldSelector="spec.unschedulable=true")
+    ):
         taints = {taint["key"]: taint.get("timeAdded") for taint in node["spec"].get("taints", ())}
         added = taints.get("node.kubernetes.io/unschedulable")
-        cordoned[node["metadata"]["name"]] = datetime.fromisoformat(added).timestamp() if added else None
+        cordoned[node["metadata"]["name"]] = (
+            datetime.fromisoformat(added).timestamp() if added else None
+        )
     return cordoned
 
 
@@ -78,14 +88,18 @@ def check_health(lab: Lab, boots: Mapping[str, float], since: float) -> CheckRes
         since: each node needs a newer heartbeat, since Ready stays true for a while after its end.
     """
     members, healthy = etcd.etcd_nodes(lab.cluster.nodes), etcd.healthy(lab.cluster)
-    if missing := [node.name for node in members if not any(f"//{node.address}:" in url for url in healthy)]:
+    if missing := [
+        node.name for node in members if not any(f"//{node.address}:" in url for url in healthy)
+    ]:
         return False, f"etcd has no healthy member on {', '.join(missing)}"
     if unready := client.unready(baseline.list_servers(lab, lab.cluster)):
         return False, "; ".join(unready)
     nodes, seen = names([*lab.control_planes(), *lab.workers()]), lifecycle.look(lab.api)
     has_flannel = lab.cluster.spec.has_flannel
     results = [lifecycle.is_whole(seen, nodes, [], since, resumed=nodes, flannel=has_flannel)]
-    results += [lifecycle.is_whole(seen, nodes, [node], boots[node], flannel=has_flannel) for node in boots]
+    results += [
+        lifecycle.is_whole(seen, nodes, [node], boots[node], flannel=has_flannel) for node in boots
+    ]
     return min(results)
 
 

@@ -29,7 +29,8 @@ class Elsewhere:
     Args:
         context: name of the context; '' for the current one of `kubeconfig`.
         kubeconfig: a file; '' for the files that kubectl reads.
-        image: name of the image with the programs `hello` and `probe`; '' for the name that kubedrill gives it.
+        image: name of the image with the programs `hello` and `probe`; '' for the name that
+            kubedrill gives it.
         pull_secret: name of the Secret with which nodes pull the image; '' for none.
         stop_when: 'PROBE SECONDS'; '' for no limit.
         allow: 'nodes' for drills that break nodes; 'api' or '' for the others alone.
@@ -47,14 +48,24 @@ class Elsewhere:
         if self.stop_when:
             Limit.of(self.stop_when, watching.services if watching else ())
         rights.drills(self.allow)
-        Login.of(self.context, self.kubeconfig).begin()  # pytest, which runs the drill, has no terminal
+        # pytest, which runs the drill, has no terminal.
+        Login.of(self.context, self.kubeconfig).begin()
 
     def options(self) -> list[str]:
         """Return the options of pytest that mean this cluster."""
-        return [f"--drill-{key.replace('_', '-')}={value}" for key, value in asdict(self).items() if value]
+        return [
+            f"--drill-{key.replace('_', '-')}={value}"
+            for key, value in asdict(self).items()
+            if value
+        ]
 
     def run(
-        self, drill: Scenario, console: Console, *, slow: bool = False, watching: Watching | None = None
+        self,
+        drill: Scenario,
+        console: Console,
+        *,
+        slow: bool = False,
+        watching: Watching | None = None,
     ) -> tuple[Run, Path]:
         """Run a drill there. See `runner.run`."""
         require_shared([drill], self.allow)
@@ -70,20 +81,31 @@ class Elsewhere:
         there = replace(there, on_nodes=self.allow == rights.BREAK_NODES)
         parts = PARTS._replace(lab=partial(RemoteLab, limit=limit))
         where = result_screen.cluster_flags("", self.context, self.kubeconfig)
-        return runner.run(drill, there, console, slow=slow, parts=parts, watching=watching, cluster_flags=where)
+        return runner.run(
+            drill, there, console, slow=slow, parts=parts, watching=watching, cluster_flags=where
+        )
 
 
 def require_shared(drills: Sequence[Scenario], allow: str = "") -> None:
     """Raise if a drill cannot run on a cluster that others use, too."""
-    if breaking := [drill.name for drill in drills if drill.name in rights.ON_NODES and allow != rights.BREAK_NODES]:
+    if breaking := [
+        drill.name
+        for drill in drills
+        if drill.name in rights.ON_NODES and allow != rights.BREAK_NODES
+    ]:
         raise InvalidSpec(
             f"{', '.join(breaking)} breaks a node, which others use, too",
-            todo=["see what that takes: invoke doctor --allow nodes --context NAME", "then allow it: --allow nodes"],
+            todo=[
+                "see what that takes: invoke doctor --allow nodes --context NAME",
+                "then allow it: --allow nodes",
+            ],
         )
     if refused := [drill.name for drill in drills if not drill.shared]:
         raise InvalidSpec(
             f"{', '.join(refused)} cannot run on a cluster that kubedrill did not create",
-            evidence=["it breaks nodes, the control plane or what all pods need, and others use them, too"],
+            evidence=[
+                "it breaks nodes, the control plane or what all pods need, and others use them, too"
+            ],
             todo=[
                 f"run it on a cluster of kubedrill's own: invoke scenario {refused[0]}",
                 "or change your cluster yourself, and measure that: invoke measure --context NAME",

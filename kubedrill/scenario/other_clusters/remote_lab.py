@@ -1,4 +1,6 @@
-"""Run drills and measurements on a cluster that kubedrill did not create, and that others use, too."""
+"""Run drills and measurements on a cluster that kubedrill did not create, and that others use,
+too.
+"""
 
 from __future__ import annotations
 
@@ -42,16 +44,20 @@ _PREFERRED = 10
 class RemoteLab(Lab):
     """A lab whose cluster is known by a kubeconfig alone.
 
-    All objects are in one namespace, and their pods pass the Pod Security level `restricted`. If the user allows faults
-    on nodes, the nodes heal themselves after a while, whatever happens to kubedrill.
+    All objects are in one namespace, and their pods pass the Pod Security level `restricted`. If
+    the user allows faults on nodes, the nodes heal themselves after a while, whatever happens to
+    kubedrill.
 
     Args:
-        limit: the longest outage that a fault may cause; None for no limit. The other arguments are those of `Lab`.
+        limit: the longest outage that a fault may cause; None for no limit. The other arguments are
+            those of `Lab`.
     """
 
     namespace, shared = NAMESPACE, True
 
-    def __init__(self, cluster: ForeignCluster, *parts: Any, limit: Limit | None = None, **named: Any) -> None:
+    def __init__(
+        self, cluster: ForeignCluster, *parts: Any, limit: Limit | None = None, **named: Any
+    ) -> None:
         super().__init__(cluster, *parts, **named)
         self._foreign, self._limit, self._told = cluster, limit, False
         spared = refusals(list_nodes(cluster.login.kubectl)) if cluster.on_nodes else None
@@ -66,9 +72,15 @@ class RemoteLab(Lab):
 
     def _breakable(self) -> list[Node]:
         workers = [node.name for node in super().workers()]
-        return [node for node in self.cluster_nodes.nodes if isinstance(node, RemoteNode) and node.name in workers]
+        return [
+            node
+            for node in self.cluster_nodes.nodes
+            if isinstance(node, RemoteNode) and node.name in workers
+        ]
 
-    def kubectl(self, *arguments: str, stdin: str | None = None, check: bool = True, timeout: float = 90) -> Result:
+    def kubectl(
+        self, *arguments: str, stdin: str | None = None, check: bool = True, timeout: float = 90
+    ) -> Result:
         """Run the user's kubectl on this host."""
         return self._foreign.login.kubectl(*arguments, stdin=stdin, check=check, timeout=timeout)
 
@@ -79,27 +91,39 @@ class RemoteLab(Lab):
         able = [node.name for node in self._breakable()]
         prefer = able[:_PREFERRED] if len(able) < len(self.cluster.nodes) else ()
         self.kubectl_retrying(
-            "apply", "-f", "-", stdin=to_yaml([adapted(item, self._foreign, prefer) for item in made])
+            "apply",
+            "-f",
+            "-",
+            stdin=to_yaml([adapted(item, self._foreign, prefer) for item in made]),
         )
 
     def pods(self, name: str) -> tuple[PodSnapshot, ...]:
-        """Return the pods of one of the drill's workloads. If their image is missing, tell once how to bring it."""
+        """Return the pods of one of the drill's workloads.
+
+        If their image is missing, tell once how to bring it.
+        """
         found = super().pods(name)
         if not self._told and any("ImagePull" in pod.why for pod in found):
             self._told = True
             self.say(
-                f"nodes cannot pull {self._foreign.image}; push it to a registry of theirs, then name it with --image: "
+                f"nodes cannot pull {self._foreign.image}; "
+                "push it to a registry of theirs, then name it with --image: "
                 "invoke build --image REGISTRY/PATH:TAG"
             )
         return found
 
-    def baseline(self, seconds: float, *, inside: str | None = "", every: float = 0.1, dense: bool = False) -> None:
+    def baseline(
+        self, seconds: float, *, inside: str | None = "", every: float = 0.1, dense: bool = False
+    ) -> None:
         """Sample the healthy cluster for a while. `inside` chooses no node: the scheduler does."""
-        super().baseline(seconds, inside=None if inside is None else "any", every=every, dense=dense)
+        super().baseline(
+            seconds, inside=None if inside is None else "any", every=every, dense=dense
+        )
 
     @must_be_entered
     def fault(self, *faults: Fault, role: str = "") -> Iterator[None]:
-        """Inject faults as `Lab.fault` does, if the cluster can bear them, and in the form in which it can.
+        """Inject faults as `Lab.fault` does, if the cluster can bear them,
+        and in the form in which it can.
 
         Raises:
             FaultRefused: a node is not Ready, or no other node would take pods.
@@ -107,21 +131,36 @@ class RemoteLab(Lab):
         """
         gentle = [for_shared_cluster(fault, self._foreign) for fault in faults]
         for fault in gentle:
-            if isinstance(fault, OnNode) and (why := needed(self.read(self.api.nodes), fault.subject)):
-                raise FaultRefused(f"no fault on {fault.subject} now: {why}", todo=["see: kubectl get nodes"])
+            if isinstance(fault, OnNode) and (
+                why := needed(self.read(self.api.nodes), fault.subject)
+            ):
+                raise FaultRefused(
+                    f"no fault on {fault.subject} now: {why}", todo=["see: kubectl get nodes"]
+                )
         for fault in gentle:
             if isinstance(fault, SilenceNode) and self.services.watched.on(fault.subject):
-                self.note(f"only the kubelet of {fault.subject} was stopped: your pods there kept running")
-        kept = self._limit.kept(self.monitor.silent_for) if self._limit else contextlib.nullcontext()
+                self.note(
+                    f"only the kubelet of {fault.subject} was stopped: your pods there kept running"
+                )
+        kept = (
+            self._limit.kept(self.monitor.silent_for) if self._limit else contextlib.nullcontext()
+        )
         with kept, super().fault(*gentle, role=role):
             yield
 
     def _explain_missing_pods(self, is_before_faults: bool) -> KubedrillError | None:
-        """Return why pods are missing. What keeps them away is there for others, so nothing says how to remove it."""
+        """Return why pods are missing.
+
+        What keeps them away is there for others, so nothing says how to remove it.
+        """
         cause = super()._explain_missing_pods(is_before_faults)
-        if cause is None or (cause.todo and all(isinstance(hint, ReadOnlyHint) for hint in cause.todo)):
+        if cause is None or (
+            cause.todo and all(isinstance(hint, ReadOnlyHint) for hint in cause.todo)
+        ):
             return cause
-        return type(cause)(cause.what, todo=["others may need it this way: ask the administrator of the cluster"])
+        return type(cause)(
+            cause.what, todo=["others may need it this way: ask the administrator of the cluster"]
+        )
 
     def _await_probes(self) -> None:
         def probes() -> tuple[PodSnapshot, ...]:
@@ -129,7 +168,10 @@ class RemoteLab(Lab):
             return self.api.pods(NAMESPACE, f"app={LABEL}")
 
         if isinstance(self.monitor, RemoteMonitor) and self.monitor.without_secret:
-            self.say(f"you may not create Secrets in {NAMESPACE}, so headers and URLs stand in the probe pods there")
+            self.say(
+                f"you may not create Secrets in {NAMESPACE}, "
+                "so headers and URLs stand in the probe pods there"
+            )
 
         def has_started(pods: tuple[PodSnapshot, ...]) -> tuple[bool, str]:
             return any(pod.started for pod in pods), "none has started"
@@ -149,11 +191,20 @@ class RemoteLab(Lab):
         return there
 
     def _need_namespace(self) -> None:
-        """Create the namespace if it is missing. An administrator may have created it for a user with few rights."""
-        said = self.kubectl("get", "namespace", NAMESPACE, "--ignore-not-found", "--output=name", check=False)
+        """Create the namespace if it is missing.
+
+        An administrator may have created it for a user with few rights.
+        """
+        said = self.kubectl(
+            "get", "namespace", NAMESPACE, "--ignore-not-found", "--output=name", check=False
+        )
         if said.status or said.stdout:
             return
-        space = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE, "labels": OWNER}}
+        space = {
+            "apiVersion": "v1",
+            "kind": "Namespace",
+            "metadata": {"name": NAMESPACE, "labels": OWNER},
+        }
         try:
             self.kubectl("create", "-f", "-", stdin=to_yaml([space]))
         except CommandFailed as error:
@@ -195,7 +246,10 @@ class RemoteCaretaker(Caretaker):
     def _remove_objects(self, lab: Lab) -> None:
         """Remove all objects of kubedrill, and the namespaces that kubedrill created."""
         # The privileged pod undoes whatever is still armed on its node.
-        removals = {NAMESPACE: objects.remove, **({rights.NODES: hand.remove} if self._foreign.on_nodes else {})}
+        removals = {
+            NAMESPACE: objects.remove,
+            **({rights.NODES: hand.remove} if self._foreign.on_nodes else {}),
+        }
         stuck = None
         for namespace, remove in removals.items():
             try:
@@ -204,7 +258,8 @@ class RemoteCaretaker(Caretaker):
                 stuck = error
             except KubedrillError as error:
                 self.console.say(
-                    f"kubedrill's objects could not be removed: {error.what}; the next run removes them, or: "
+                    f"kubedrill's objects could not be removed: {error.what}; "
+                    "the next run removes them, or: "
                     f"kubectl --context {self._foreign.login.context} delete namespace {namespace}"
                 )
         if stuck:

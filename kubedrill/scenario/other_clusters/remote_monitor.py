@@ -1,4 +1,6 @@
-"""Sample a cluster that kubedrill did not create: the API from here, a Service and DNS from pods."""
+"""Sample a cluster that kubedrill did not create: the API from here,
+a Service and DNS from pods.
+"""
 
 from __future__ import annotations
 
@@ -30,15 +32,20 @@ _WORK = 0.02
 
 
 class RemoteMonitor(Monitor):
-    """The samplers of a run on a cluster that is known by a kubeconfig alone. Arguments are those of `Monitor`."""
+    """The samplers of a run on a cluster that is known by a kubeconfig alone.
+
+    Arguments are those of `Monitor`.
+    """
 
     namespace = manifest.NAMESPACE
-    # Whether headers and URLs stand in the pods themselves, because the user may not create their Secret.
+    # Whether headers and URLs stand in the pods themselves, because the user may not create their
+    # Secret.
     without_secret = False
 
     def __init__(self, cluster: ForeignCluster, *parts: Any, **named_parts: Any) -> None:
         super().__init__(cluster, *parts, **named_parts)
-        self.cores = CpuLog(self._now)  # the cluster itself may run on this host, outside of containers
+        # The cluster itself may run on this host, outside of containers.
+        self.cores = CpuLog(self._now)
         self._foreign = cluster
         self._api = Kube(cluster.admin_conf(), timeout=10)
         self._logs = PodLogs(self._probe_pods, self._log_of, lambda: self._started + self._now())
@@ -51,8 +58,13 @@ class RemoteMonitor(Monitor):
         return why
 
     def silent_for(self, name: str) -> float:
-        """Return the seconds since the last good answer on a probe. Pods tell that a few seconds late."""
-        return self._logs.silent_for(name) if name in self.inside_names() else super().silent_for(name)
+        """Return the seconds since the last good answer on a probe.
+
+        Pods tell that a few seconds late.
+        """
+        return (
+            self._logs.silent_for(name) if name in self.inside_names() else super().silent_for(name)
+        )
 
     def heard(self) -> list[in_pod.PodSamples]:
         """Return what pods have sampled so far."""
@@ -65,24 +77,36 @@ class RemoteMonitor(Monitor):
 
     def _create_objects(self, pod: str = "") -> None:
         objects: list[dict[str, Any]] = [
-            {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": manifest.READ}, "data": {}}
+            {
+                "apiVersion": "v1",
+                "kind": "ConfigMap",
+                "metadata": {"name": manifest.READ},
+                "data": {},
+            }
         ]
         if pod:
             objects.append(_deployment(self._with_secret(self._list_pod_probes()), self._timeout))
         self._apply(objects)
 
     def _apply(self, objects: Sequence[dict[str, Any]]) -> None:
-        self._kubectl("apply", "-f", "-", stdin=to_yaml([adapted(item, self._foreign) for item in objects]))
+        self._kubectl(
+            "apply", "-f", "-", stdin=to_yaml([adapted(item, self._foreign) for item in objects])
+        )
 
     def _with_secret(self, probes: list[in_pod.PodProbe]) -> list[in_pod.PodProbe]:
-        """Create the Secret that probes need. If the user may not, return probes that do without it."""
+        """Create the Secret that probes need.
+
+        If the user may not, return probes that do without it.
+        """
         try:
             if secret := in_pod.secret(probes):
                 self._apply([secret])
         except CommandFailed as error:
             if "(Forbidden)" not in error.output:
                 # kubectl may quote the object.
-                raise KubedrillError(f"the Secret {manifest.NAMESPACE}/{in_pod.SECRET} cannot be created") from None
+                raise KubedrillError(
+                    f"the Secret {manifest.NAMESPACE}/{in_pod.SECRET} cannot be created"
+                ) from None
             self.without_secret = True
             return [replace(probe, confidential=False) for probe in probes]
         return probes
@@ -107,7 +131,9 @@ class RemoteMonitor(Monitor):
 
     def _explain_no_pod(self) -> str:
         try:
-            found = MissingPods(self._api, "", (), [manifest.NAMESPACE], since=0, starting=math.inf).why([POD])
+            found = MissingPods(
+                self._api, "", (), [manifest.NAMESPACE], since=0, starting=math.inf
+            ).why([POD])
             if found:
                 return f": {found.what}"
             _, why = checks.pods_running(self._api.pods(manifest.NAMESPACE, f"app={LABEL}"), _PODS)
@@ -116,12 +142,21 @@ class RemoteMonitor(Monitor):
         return f": {why}"
 
     def _probe_pods(self) -> list[str]:
-        return [pod.name for pod in self._api.pods(manifest.NAMESPACE, f"app={LABEL}") if pod.started]
+        return [
+            pod.name for pod in self._api.pods(manifest.NAMESPACE, f"app={LABEL}") if pod.started
+        ]
 
     def _log_of(self, pod: str, since: str) -> str:
         newer = [f"--since-time={since}"] if since else []
         said = self._foreign.login.kubectl(
-            "logs", pod, "--namespace", manifest.NAMESPACE, "--timestamps", *newer, check=False, timeout=30
+            "logs",
+            pod,
+            "--namespace",
+            manifest.NAMESPACE,
+            "--timestamps",
+            *newer,
+            check=False,
+            timeout=30,
         )
         return "" if said.status else said.stdout
 

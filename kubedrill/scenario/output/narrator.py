@@ -24,14 +24,18 @@ def describe(requirement: Requirement) -> tuple[str, Literal["say", "fail"]]:
 
 
 def labelled(requirement: Requirement) -> Detail:
-    """Return the line of `--verbose` for a requirement: its state, what was expected, and what was seen."""
+    """Return the line of `--verbose` for a requirement: its state, what was expected,
+    and what was seen.
+    """
     observation = "; ".join(filter(None, (requirement.measured, requirement.excuse)))
     expectation = requirement.text if requirement.ok else f"expected: {requirement.text}"
     return Detail(f"{_STATES[requirement.state]}: {expectation}; saw: {observation}")
 
 
 def describe_target(node: str, role: str) -> str:
-    """Return a sentence about a node, whose role is a noun ('etcd leader') or begins with a verb."""
+    """Return a sentence about a node, whose role is a noun ('etcd leader') or
+    begins with a verb.
+    """
     if re.match(r"(is|has|runs|leads|holds|serves|announces|gets) ", role):
         return f"{node} {role}"
     return f"{node} is the {role.removeprefix('the ')}"
@@ -47,7 +51,10 @@ class Narrator:
     """
 
     def __init__(
-        self, now: Callable[[], float], tell: Callable[[str], None], changed: Callable[[], None] = lambda: None
+        self,
+        now: Callable[[], float],
+        tell: Callable[[str], None],
+        changed: Callable[[], None] = lambda: None,
     ) -> None:
         self._now, self._tell, self._changed = now, tell, changed
         self._lock = threading.Lock()
@@ -85,7 +92,13 @@ class Narrator:
         finally:
             self._is_folded = was_folded
 
-    def step(self, text: str, kind: str = "say", expected: float | None = None, measured: float | None = None) -> None:
+    def step(
+        self,
+        text: str,
+        kind: str = "say",
+        expected: float | None = None,
+        measured: float | None = None,
+    ) -> None:
         """Add a line to the event log."""
         with self._lock:
             self.steps.append(Step(self._now(), self.phase, text, kind, expected, measured))  # type: ignore[arg-type]
@@ -134,7 +147,9 @@ class WaitProgress:
         self._causes: set[str] = set()
 
     def tell_state(self, state: str) -> None:
-        """Show the present state on the screen, and log it if the last entry is more than 5 s old."""
+        """Show the present state on the screen,
+        and log it if the last entry is more than 5 s old.
+        """
         live_line.now(state)
         if self._now() - self._logged_at > 5:
             self._logged_at = self._now()

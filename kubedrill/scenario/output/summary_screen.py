@@ -91,7 +91,9 @@ def _align(table: Sequence[Sequence[str]]) -> list[str]:
     widths = [max(map(width_of, column)) for column in zip(*full_lines, strict=True)]
     lines = []
     for line in table:
-        cells = [cell + " " * (width - width_of(cell)) for cell, width in zip(line, widths, strict=False)]
+        cells = [
+            cell + " " * (width - width_of(cell)) for cell, width in zip(line, widths, strict=False)
+        ]
         lines.append(_GAP.join(cells).rstrip())
     return lines
 

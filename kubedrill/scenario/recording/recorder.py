@@ -1,4 +1,7 @@
-"""Record the history of a cluster while a run samples. All that is said to be down comes from here."""
+"""Record the history of a cluster while a run samples.
+
+All that is said to be down comes from here.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""The user's pods on a node that a drill is about to drain, taint or kill: which would go, and what would be lost."""
+"""The user's pods on a node that a drill is about to drain, taint or kill: which would go,
+and what would be lost.
+"""
 
 from __future__ import annotations
 
@@ -24,12 +26,15 @@ def tainted_off(lab: Lab, node: str, key: str, within: float = math.inf) -> list
     return [
         f"{pod['metadata']['namespace']}/{pod['metadata']['name']}"
         for pod in pods
-        if pod["metadata"]["namespace"] not in namespaces.EXPENDABLE_IN_DRILLS and _tolerated(pod, key) < within
+        if pod["metadata"]["namespace"] not in namespaces.EXPENDABLE_IN_DRILLS
+        and _tolerated(pod, key) < within
     ]
 
 
 def lost_by_drain(lab: Lab, node: str) -> list[str]:
-    """Return what the user loses if a node is drained: files in emptyDir volumes, and pods without a controller."""
+    """Return what the user loses if a node is drained: files in emptyDir volumes,
+    and pods without a controller.
+    """
     return user_data.evicted(lab.cluster, node)
 
 
@@ -49,14 +54,20 @@ def assume_drainable(lab: Lab, node: str) -> None:
 
 
 def assume_killable(lab: Lab, node: str, seconds: float) -> None:
-    """End the drill if Kubernetes would evict pods with the user's data while their node is NotReady for so long.
+    """End the drill if Kubernetes would evict pods with the user's data while their node is
+    NotReady for so long.
 
-    In a cluster that others use, too, no disk can be searched; the user has allowed the fault there by a flag.
+    In a cluster that others use, too, no disk can be searched; the user has allowed the fault there
+    by a flag.
 
     Raises:
         Inconclusive: names what would be lost.
     """
-    if lab.shared or _is_expendable(lab, node) or not (going := tainted_off(lab, node, _UNREACHABLE, seconds)):
+    if (
+        lab.shared
+        or _is_expendable(lab, node)
+        or not (going := tainted_off(lab, node, _UNREACHABLE, seconds))
+    ):
         return
     _assume_nothing(f"the loss of {node}", user_data.find_refusal(lab.cluster, node, going))
 
@@ -71,15 +82,21 @@ def _assume_nothing(fault: str, refusal: user_data.Refusal | None) -> None:
 
 
 def unreachable_for(pod: Object) -> float:
-    """Return the seconds for which a pod stays on a node that is unreachable; infinite if it is never evicted."""
+    """Return the seconds for which a pod stays on a node that is unreachable;
+    infinite if it is never evicted.
+    """
     return _tolerated(pod, _UNREACHABLE)
 
 
 def _tolerated(pod: Object, key: str) -> float:
-    """Return the seconds for which a pod stays on a node with a NoExecute taint. Its shortest toleration counts."""
+    """Return the seconds for which a pod stays on a node with a NoExecute taint.
+
+    Its shortest toleration counts.
+    """
     found = [
         toleration.get("tolerationSeconds", math.inf)
         for toleration in pod["spec"].get("tolerations") or ()
-        if toleration.get("key", "") in ("", key) and toleration.get("effect", "") in ("", "NoExecute")
+        if toleration.get("key", "") in ("", key)
+        and toleration.get("effect", "") in ("", "NoExecute")
     ]
     return float(min(found, default=0))

@@ -18,19 +18,34 @@ from kubedrill.system import redaction
 _ARGUMENTS = re.compile(r"(?<=/usr/local/bin/probe ).*")
 
 
-def without(events: Sequence[ClusterEvent], services: Sequence[OwnService]) -> tuple[ClusterEvent, ...]:
-    """Return events without the secrets of these services. The kubelet quotes the URL of a failed readiness probe."""
+def without(
+    events: Sequence[ClusterEvent], services: Sequence[OwnService]
+) -> tuple[ClusterEvent, ...]:
+    """Return events without the secrets of these services.
+
+    The kubelet quotes the URL of a failed readiness probe.
+    """
     words = _words(services)
-    return tuple(replace(event, message=redaction.hide_words(event.message, words)) for event in events)
+    return tuple(
+        replace(event, message=redaction.hide_words(event.message, words)) for event in events
+    )
 
 
 def remove_from_logs(directory: Path, services: Sequence[OwnService]) -> None:
-    """Remove the secrets of these services from the logs of nodes. The user's pods may log each request."""
-    # Probes quote the URL of each failed request, and nodes keep the logs of an earlier run's probes for a while.
+    """Remove the secrets of these services from the logs of nodes.
+
+    The user's pods may log each request.
+    """
+    # Probes quote the URL of each failed request, and nodes keep the logs of an earlier run's
+    # probes for a while.
     for logs in list(directory.rglob(f"{manifest.NAMESPACE}_{POD}[_-]*")):
         shutil.rmtree(logs)
     words = _words(services)
-    for file in [path for path in directory.rglob("*") if path.is_file() and (words or path.name == "processes.txt")]:
+    for file in [
+        path
+        for path in directory.rglob("*")
+        if path.is_file() and (words or path.name == "processes.txt")
+    ]:
         if file.suffix == ".gz":  # an older part of a pod's log
             file.unlink()
             continue

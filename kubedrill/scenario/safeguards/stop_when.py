@@ -21,7 +21,13 @@ from kubedrill.system import endings
 from kubedrill.system.redaction import shorten_url
 
 # Short names of probes.
-PROBES = {"api": "api-read", "write": "api-write", "watch": "watch", "service": "pod-service", "dns": "pod-dns"}
+PROBES = {
+    "api": "api-read",
+    "write": "api-write",
+    "watch": "watch",
+    "service": "pod-service",
+    "dns": "pod-dns",
+}
 _EVERY = 0.2
 
 
@@ -38,7 +44,9 @@ class Limit:
 
     @classmethod
     def within(cls, text: str, services: Sequence[OwnService] = ()) -> Limit:
-        """Return the limit of `--within`: as `of` does, or a name with '1%', 'p99 200ms' or 'recovery 10s'."""
+        """Return the limit of `--within`: as `of` does, or a name with '1%',
+        'p99 200ms' or 'recovery 10s'.
+        """
         name, _, rest = text.strip().partition(" ")
         if latency := re.fullmatch(r"(?i)\s*p99[\s=<:]*(.*)", rest):
             return replace(cls.of(f"{name} {latency[1]}", services), kind=LATENCY)
@@ -49,7 +57,10 @@ class Limit:
         if "%" in rest or re.search(r"(?i)^\s*p[0-9]|recover", rest):
             raise InvalidSpec(
                 f"'{rest.strip()}' is not a limit",
-                todo=["write the longest outage (5s), a share of failed requests (1%), recovery 10s, or p99 200ms"],
+                todo=[
+                    "write the longest outage (5s), a share of failed requests (1%), recovery 10s, "
+                    "or p99 200ms"
+                ],
             )
         return cls.of(text, services)
 
@@ -67,7 +78,8 @@ class Limit:
         own = [service.probe_name for service in meant]
         if len(own) > 1:
             raise InvalidSpec(
-                f"'{shorten_url(name)}' may mean several services", todo=["write it as in --service or --url"]
+                f"'{shorten_url(name)}' may mean several services",
+                todo=["write it as in --service or --url"],
             )
         if not own and name not in PROBES:
             known = [*PROBES, *(service.name for service in services)]
@@ -121,7 +133,9 @@ class Limit:
                 raise
             # The last line tells of a Ctrl-C. The user's own would end all drills.
             evidence = error.evidence[:-1]
-            raise HealFailed(error.what, evidence=evidence, during=self._broken(), late=error.late) from error
+            raise HealFailed(
+                error.what, evidence=evidence, during=self._broken(), late=error.late
+            ) from error
         except KeyboardInterrupt:
             if hit.is_set():
                 raise self._broken() from None

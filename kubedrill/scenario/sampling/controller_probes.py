@@ -13,8 +13,8 @@ from kubedrill.system.wait import CheckResult
 # Seconds for a watch to find an API server that works, once it has given its connection up.
 _RECONNECT = 5
 # Seconds for which the Service default/kubernetes keeps a lost API server. Its lease lasts 15 s, an
-# election in etcd starts that time again, and the others remove expired ones every 10 s (--endpoint-
-# reconciler-type=lease). The rest is for that election, and for kube-proxy.
+# election in etcd starts that time again, and the others remove expired ones every 10 s
+# (--endpoint- reconciler-type=lease). The rest is for that election, and for kube-proxy.
 _STILL_LISTED = 15 + 10 + 7
 # So many DNS samples take longer than the timeout of any request.
 _ENOUGH_DNS_SAMPLES = 20
@@ -53,7 +53,9 @@ class ControllerProbes:
             return True, "all are open"
 
         with lab.folded(""):
-            newest_samples = lab.assume("a pod watches each API server", lab.monitor.newest_in_pod, are_open)
+            newest_samples = lab.assume(
+                "a pod watches each API server", lab.monitor.newest_in_pod, are_open
+            )
         if _is_old_probe(newest_samples):
             lab.monitor.api_servers = []
             lab.note("the API was not measured from pods: an older kubedrill created this cluster")
@@ -104,14 +106,18 @@ class ControllerProbes:
         self._lab.add_requirement(requirement)
 
     def explain(self, cause: str) -> None:
-        """If pods have used the API, note why they fared otherwise, and whether a watch still gets no events."""
+        """If pods have used the API, note why they fared otherwise,
+        and whether a watch still gets no events.
+        """
         if not self._lab.monitor.api_servers:
             return
         explanation = f"pods reach the API through a Service, not the load balancer, and {cause}"
         self._lab.note(explanation)
         self._lab.background.append(explanation)
         watch_without_pings = self._lab.figures(PLAIN)
-        outage_start, outage_end = watch_without_pings.windows[-1] if watch_without_pings.windows else (0, 0)
+        outage_start, outage_end = (
+            watch_without_pings.windows[-1] if watch_without_pings.windows else (0, 0)
+        )
         deaf_seconds = outage_end - outage_start
         if outage_end == watch_without_pings.until and deaf_seconds > _RECONNECT:
             deaf = f"a watch without pings was still deaf at the end, after {deaf_seconds:.0f} s"
@@ -123,7 +129,10 @@ class ControllerProbes:
         for node in self._lab.api.items("/api/v1/nodes"):
             name = node["metadata"]["name"]
             for condition in node["status"].get("conditions", ()):
-                if name in ready_times and (condition["type"], condition["status"]) == ("Ready", "True"):
+                if name in ready_times and (condition["type"], condition["status"]) == (
+                    "Ready",
+                    "True",
+                ):
                     ready_times[name] = condition["lastTransitionTime"]
         return ready_times
 
@@ -136,5 +145,7 @@ def _check_newest_sample(samples: dict[str, Sequence[Sample]], probe: str) -> Ch
 
 
 def _is_old_probe(samples: dict[str, Sequence[Sample]]) -> bool:
-    """Return whether the pod has sampled for long enough to show that its binary is too old to use the API."""
+    """Return whether the pod has sampled for long enough to show that its binary is too old
+    to use the API.
+    """
     return len(samples.get("pod-dns", ())) >= _ENOUGH_DNS_SAMPLES and READS not in samples

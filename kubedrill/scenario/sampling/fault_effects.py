@@ -10,7 +10,14 @@ from kubedrill.faults import bypass
 from kubedrill.faults.delay import SlowNetwork, SlowService
 from kubedrill.faults.model import Fault, NotUndone, OnNode, OnNodes
 from kubedrill.faults.network import DropForward, PacketLoss, Partition
-from kubedrill.faults.node.nodes import KillNode, PauseNode, PowerOff, StopDocker, StopNode, nodes_of
+from kubedrill.faults.node.nodes import (
+    KillNode,
+    PauseNode,
+    PowerOff,
+    StopDocker,
+    StopNode,
+    nodes_of,
+)
 from kubedrill.faults.node.processes import FreezeProcess
 from kubedrill.faults.node.scheduling import Drain
 from kubedrill.faults.node.vms import KernelPanic, PowerCut
@@ -45,7 +52,8 @@ def record_hits(fault: Fault, cluster: Cluster, watched: Watched) -> None:
     fault = _unwrap(fault)
     if nodes := _list_nodes([fault], _STOPS_NODE | _CUTS_NETWORK, cluster):
         watched.struck(nodes)
-    if isinstance(fault, FreezeProcess) and fault.program == "kubelet":  # its pods count as not ready
+    # Its pods count as not ready.
+    if isinstance(fault, FreezeProcess) and fault.program == "kubelet":
         watched.struck([cluster.node(fault.subject).name])
     if isinstance(fault, SlowService | ServiceDown):
         watched.slowed(fault.service)
@@ -54,13 +62,20 @@ def record_hits(fault: Fault, cluster: Cluster, watched: Watched) -> None:
 
 
 def _list_nodes(faults: Iterable[Fault], kinds: UnionType, cluster: Cluster) -> list[str]:
-    """Return the host names of the nodes that faults of some kinds name. The fault refuses others."""
+    """Return the host names of the nodes that faults of some kinds name.
+
+    The fault refuses others.
+    """
     names: list[str] = []
     for fault in map(_unwrap, faults):
         if isinstance(fault, kinds) and isinstance(fault, OnNode | OnNodes | PowerOff):
             names += nodes_of(fault)
     prefix = f"{cluster.spec.name}-"
-    return [node.name for node in cluster.nodes if {node.name, node.name.removeprefix(prefix)} & {*names}]
+    return [
+        node.name
+        for node in cluster.nodes
+        if {node.name, node.name.removeprefix(prefix)} & {*names}
+    ]
 
 
 def _unwrap(fault: Fault) -> Fault:

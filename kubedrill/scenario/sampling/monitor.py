@@ -44,7 +44,8 @@ from kubedrill.system.wait import until
 
 # Seconds between two requests of a probe, unless there is a reason for fewer requests.
 INTERVAL = SHORTEST
-# Seconds in which the API must answer after the end of a drill, so that the writes can be read back.
+# Seconds in which the API must answer after the end of a drill, so that the writes can be read
+# back.
 READ_BACK = 60
 READ_ALL = 10  # for one attempt to read them; both limits are longer on slow nodes
 POD = "probe"
@@ -68,11 +69,14 @@ class Monitor:
         node_port: port of that Service on all nodes.
         address: the address that a load balancer gave to the pods of `hello`; '' for none.
         own: services of the user's to sample, too.
-        api_servers: the control-plane nodes whose API servers the pod watches; empty if it does not use the API.
-        dense: whether `hello` is requested as often as the drill wants, even on a busy host. That costs little.
+        api_servers: the control-plane nodes whose API servers the pod watches; empty if it does not
+            use the API.
+        dense: whether `hello` is requested as often as the drill wants, even on a busy host. That
+            costs little.
         comfort: of the pod that samples from inside.
         pod_node: the node of that pod; '' if there is no such pod.
-        standby_node: the node of a second pod, which counts while the first does not sample; '' for none.
+        standby_node: the node of a second pod, which counts while the first does not sample; '' for
+            none.
         recorder: records what is up and down, while sampling goes on.
         doubted_probes: for each of `doubts` that concerns only some probes, their names.
         waits: for how long the nodes waited for a core. Its log goes on until the run ends.
@@ -92,7 +96,8 @@ class Monitor:
     ) -> None:
         self._cluster, self._run, self._now, self._started = cluster, run, now, started
         self._directory, self._kubectl, self._clock = folder, kubectl, clock
-        # Slow nodes get fewer requests, and more time to answer. Otherwise the requests would be most of their work.
+        # Slow nodes get fewer requests, and more time to answer. Otherwise the requests would be
+        # most of their work.
         self._interval, self._timeout = INTERVAL * cluster.slow, cluster.limit(1.0)
         self.node_port, self.address = workload.NODE_PORT, ""
         self.own: list[OwnService] = []
@@ -123,13 +128,17 @@ class Monitor:
         self.doubted_probes: dict[str, frozenset[str]] = {}
 
     def names(self) -> list[str]:
-        """Return the names of the probes that this process samples. The pod's probes are known only at the end."""
+        """Return the names of the probes that this process samples.
+
+        The pod's probes are known only at the end.
+        """
         return list(self._samplers)
 
     def list_probes(self) -> list[ProbeInfo]:
         """Return all probes, in the order of the report."""
         local_probes = [
-            replace(sampler.probe_info, ended=self._ended_at.get(name)) for name, sampler in self._samplers.items()
+            replace(sampler.probe_info, ended=self._ended_at.get(name))
+            for name, sampler in self._samplers.items()
         ]
         return local_probes + [probe.probe_info for probe in self._list_pod_probes()]
 
@@ -157,9 +166,15 @@ class Monitor:
         self.waits = wait_log.of_containers(self._list_containers(), self._now)
         self.waits.start()
         pace = self._choose_interval(api_access, every)
-        pod = service_probes.pod(POD, inside, self._list_pod_probes(), self._timeout, self.comfort) if inside else ""
+        pod = (
+            service_probes.pod(POD, inside, self._list_pod_probes(), self._timeout, self.comfort)
+            if inside
+            else ""
+        )
         self._create_objects(
-            service_probes.as_daemon_set(pod, [inside, self.standby_node]) if self.standby_node else pod
+            service_probes.as_daemon_set(pod, [inside, self.standby_node])
+            if self.standby_node
+            else pod
         )
         for probe in self._build_probes(api_access, self._run):
             self._add_sampler(probe)
@@ -176,21 +191,28 @@ class Monitor:
         return [node.name for node in self._cluster.nodes] if self._cluster.shares_kernel else []
 
     def _create_objects(self, pod: str = "") -> None:
-        """Create the objects that the probes need, and the pod that samples from inside if its manifest is given."""
+        """Create the objects that the probes need,
+        and the pod that samples from inside if its manifest is given.
+        """
         objects = manifest.manifest() + (pod and f"---\n{pod}")
         # kubectl would spend a second on the API's schema, which our own objects do not need.
-        self._kubectl("apply", "--validate=false", "--openapi-patch=false", "-f", "-", stdin=objects)
+        self._kubectl(
+            "apply", "--validate=false", "--openapi-patch=false", "-f", "-", stdin=objects
+        )
 
     def _choose_interval(self, api_access: Access, every: float) -> str:
         """Choose the interval of the probes, and return it with the reason, in words.
 
-        The interval is as short as the drill wants and this host can bear, and always longer on slow nodes.
+        The interval is as short as the drill wants and this host can bear, and always longer on
+        slow nodes.
         """
         slow = self._cluster.slow
         self._create_objects()
         idle_cpu = come_to_rest(self.cores, self._now)
         began_at = self._now()
-        with closing(Trial(self._build_probes(api_access, f"{self._run}-trial"), self._timeout)) as trial:
+        with closing(
+            Trial(self._build_probes(api_access, f"{self._run}-trial"), self._timeout)
+        ) as trial:
             try:
                 cost = trial.cost(speed.patience(slow))
             except TimedOut as error:
@@ -199,15 +221,25 @@ class Monitor:
                 raise Inconclusive(reason, load.excuse((began_at, self._now()))) from error
             # A probe with kept connections or slow requests sends fewer of them, and costs little.
             intervals = [pod_probe.probe_info.interval for pod_probe in self._list_pod_probes()]
-            probe_count = len(trial.probes) + sum(seconds <= self._interval for seconds in intervals)
-        # Limits on outages are not stretched, so a dense probe stays dense as far as nodes bear that.
+            probe_count = len(trial.probes) + sum(
+                seconds <= self._interval for seconds in intervals
+            )
+        # Limits on outages are not stretched, so a dense probe stays dense as far as nodes bear
+        # that.
         self._dense_interval = every * (slow / speed.patience(slow))
-        self._interval = max(interval(self._estimate_cpu_seconds(cost), probe_count, idle_cpu.cores), every * slow)
+        self._interval = max(
+            interval(self._estimate_cpu_seconds(cost), probe_count, idle_cpu.cores), every * slow
+        )
         probes = "is 1 probe" if probe_count == 1 else f"are {probe_count} probes"
-        service_note = f" (the Service: {self._dense_interval:g} s)" if self._hello_interval() < self._interval else ""
+        service_note = (
+            f" (the Service: {self._dense_interval:g} s)"
+            if self._hello_interval() < self._interval
+            else ""
+        )
         load_note = "" if idle_cpu.settled else f", with other work still ending after {REST} s"
         return (
-            f"every {self._interval:g} s{service_note}: a request takes {1000 * cost:.0f} ms, there {probes}, and "
+            f"every {self._interval:g} s{service_note}: "
+            f"a request takes {1000 * cost:.0f} ms, there {probes}, and "
             f"{idle_cpu.cores:.1f} cores are free{load_note}"
         )
 
@@ -215,7 +247,9 @@ class Monitor:
         return self._dense_interval if self.dense else self._interval
 
     def _estimate_cpu_seconds(self, took: float) -> float:
-        """Return the seconds of one core of this host that a request takes, from the time until its answer."""
+        """Return the seconds of one core of this host that a request takes,
+        from the time until its answer.
+        """
         return took
 
     def add(self, name: str, title: str, server: str) -> None:
@@ -226,10 +260,14 @@ class Monitor:
         self._add_sampler(ApiRead(probe, api_access.endpoint(server), lists, self._history)).start()
 
     def add_ping(self, name: str, title: str, servers: Sequence[str] = ()) -> None:
-        """Start to sample whether these URLs in turn, or else the API's endpoint, lead to an API server."""
+        """Start to sample whether these URLs in turn, or else the API's endpoint,
+        lead to an API server.
+        """
         api_access = access(self._cluster.admin_conf())
         endpoints = [api_access.endpoint(server) for server in servers] or [api_access.endpoint()]
-        self._add_sampler(ApiPing(ProbeInfo(name, title, self._interval, "read", "new"), endpoints)).start()
+        self._add_sampler(
+            ApiPing(ProbeInfo(name, title, self._interval, "read", "new"), endpoints)
+        ).start()
 
     def end(self, name: str) -> None:
         """End a probe before the others, because its target is about to disappear.
@@ -253,7 +291,13 @@ class Monitor:
         needed = (CALM + 1) * self._interval + 2 * self._timeout
         seconds = min(needed, _LONGEST_ENDING * self._cluster.slow)
         with suppress(KubedrillError), live_line.running("enough requests to show each recovery"):
-            until(self._list_unclear_endings, lambda names: not names, within=seconds, every=1, what="recoveries")
+            until(
+                self._list_unclear_endings,
+                lambda names: not names,
+                within=seconds,
+                every=1,
+                what="recoveries",
+            )
 
     def _list_unclear_endings(self) -> list[str]:
         running = [name for name in self._samplers if name not in self._ended_at]
@@ -269,12 +313,16 @@ class Monitor:
         if self._recordings or not self._samplers:
             return
         self._end = self._now()
-        running_samplers = [sampler for name, sampler in self._samplers.items() if name not in self._ended_at]
+        running_samplers = [
+            sampler for name, sampler in self._samplers.items() if name not in self._ended_at
+        ]
         self._recordings = {**stop_all(running_samplers), **self._early_recordings}
         if self._cpu_sampler is not None:
             self._cpu_sampler.stop()
         for name, recording in self._recordings.items():
-            self._doubts += self._doubt([f"the probe of {name} broke: {error}" for error in recording.broken], [name])
+            self._doubts += self._doubt(
+                [f"the probe of {name} broke: {error}" for error in recording.broken], [name]
+            )
 
     def _doubt(self, reasons: list[str], probes: Sequence[str]) -> list[str]:
         """Note that some doubts concern only some probes, and return the doubts."""
@@ -291,19 +339,29 @@ class Monitor:
             self._fetch_errors = [*of_pod, *self._doubt(self._read_back(), ["api-write"])]
 
     def _read_back(self) -> list[str]:
-        """Read which writes the API has stored, and save them. Return the reason if they cannot be read."""
+        """Read which writes the API has stored, and save them.
+
+        Return the reason if they cannot be read.
+        """
         if self._writer is None or self._stored_writes is not None:
             return []
         read_back = partial(self._writer.read_back, self._cluster.limit(READ_ALL))
         limit = self._cluster.limit(READ_BACK)
         try:
-            # If the API was down when the drill ended, it is on its way back: the fault was undone a moment ago.
+            # If the API was down when the drill ended, it is on its way back: the fault was undone
+            # a moment ago.
             with live_line.running("the API, to read the drill's writes back"):
                 self._stored_writes = until(
-                    read_back, lambda _: True, within=limit, what="the writes", transient=(KubedrillError,)
+                    read_back,
+                    lambda _: True,
+                    within=limit,
+                    what="the writes",
+                    transient=(KubedrillError,),
                 )
         except KubedrillError as error:
-            return ["; ".join([f"the writes could not be read back in {limit:g} s", *error.evidence])]
+            return [
+                "; ".join([f"the writes could not be read back in {limit:g} s", *error.evidence])
+            ]
         save_found(self._stored_writes, self._directory / "writes-found.json")
         linearizability.save(self._history.all(), self._directory)
         return []
@@ -322,11 +380,15 @@ class Monitor:
         in_pods = self.heard() if any(service.inside for service in self.own) else []
         failing = []
         for service in self.own:
-            samples = [sample for pod in in_pods for sample in pod.probes.get(service.probe_name, ())]
+            samples = [
+                sample for pod in in_pods for sample in pod.probes.get(service.probe_name, ())
+            ]
             if service.probe_name in self._samplers:
                 samples = list(self._samplers[service.probe_name].samples())
             has_worked = any(sample.outcome == "ok" for sample in samples)
-            if has_worked and not self._ends_calmly(service.probe_name, sorted(samples, key=lambda sample: sample.end)):
+            if has_worked and not self._ends_calmly(
+                service.probe_name, sorted(samples, key=lambda sample: sample.end)
+            ):
                 failing.append(service.probe_name)
         return failing
 
@@ -348,42 +410,83 @@ class Monitor:
     def silent_for(self, name: str) -> float:
         """Return the seconds since the last successful answer on a probe.
 
-        If the probe's interval is longer than usual, the extra wait is subtracted. So a probe that always answers is
-        not silent for longer just because it is sampled less often.
+        If the probe's interval is longer than usual, the extra wait is subtracted. So a probe that
+        always answers is not silent for longer just because it is sampled less often.
         """
-        last = next((sample.end for sample in reversed(self._samplers[name].samples()) if sample.outcome == "ok"), 0.0)
+        last = next(
+            (
+                sample.end
+                for sample in reversed(self._samplers[name].samples())
+                if sample.outcome == "ok"
+            ),
+            0.0,
+        )
         return max(0.0, self._now() - last - (self._interval - INTERVAL))
 
     def was_down(self, nodes: str, start: float, end: float) -> None:
-        """Record that nodes were down in a way that `recorder` cannot see. The probe's pod may have been on one.
+        """Record that nodes were down in a way that `recorder` cannot see.
+
+        The probe's pod may have been on one.
 
         Args:
-            nodes: their names, separated by commas or spaces, with or without the name of the cluster in front.
+            nodes: their names, separated by commas or spaces, with or without the name of the
+                cluster in front.
             start: in seconds of the run.
-            end: when the nodes were started again, in seconds of the run; infinite if they were not.
+            end: when the nodes were started again, in seconds of the run; infinite if they were
+                not.
         """
-        if self.pod_node in [self._cluster.node(name).name for name in nodes.replace(",", " ").split()]:
+        if self.pod_node in [
+            self._cluster.node(name).name for name in nodes.replace(",", " ").split()
+        ]:
             self._pod_node_downtimes.append((start, end))
 
     def move_pod(self, node: str) -> None:
-        """Let a pod on another node take over without a gap, so that the first one's node may go down. Call it once."""
+        """Let a pod on another node take over without a gap,
+        so that the first one's node may go down.
+
+        Call it once.
+        """
 
         def count_seconds() -> float:
             logs = in_pod.process_logs(self._cluster.node(node).read_tree(in_pod.LOGS), SECOND_POD)
             times = [written for lines in logs for written, _ in in_pod.moments(lines)]
             return max(times, default=0) - min(times, default=0)
 
-        self._create_objects(service_probes.pod(SECOND_POD, node, self._list_pod_probes(), self._timeout, self.comfort))
+        self._create_objects(
+            service_probes.pod(
+                SECOND_POD, node, self._list_pod_probes(), self._timeout, self.comfort
+            )
+        )
         limit, what = self._cluster.limit(90), f"samples of a pod on {node}"
-        until(count_seconds, lambda seconds: seconds > service_probes.ADMITTED, within=limit, every=1, what=what)
+        until(
+            count_seconds,
+            lambda seconds: seconds > service_probes.ADMITTED,
+            within=limit,
+            every=1,
+            what=what,
+        )
         handover = self._now()
-        until(self._now, lambda now: now > handover + 2 * self._timeout, within=limit, what="the end of open requests")
+        until(
+            self._now,
+            lambda now: now > handover + 2 * self._timeout,
+            within=limit,
+            what="the end of open requests",
+        )
         self._first_pod_samples = self._read_pod()
         self.pod_node, self._pod, self._handover = node, SECOND_POD, handover
-        self._kubectl("delete", "pod", f"--namespace={manifest.NAMESPACE}", POD, "--ignore-not-found", "--wait=false")
+        self._kubectl(
+            "delete",
+            "pod",
+            f"--namespace={manifest.NAMESPACE}",
+            POD,
+            "--ignore-not-found",
+            "--wait=false",
+        )
 
     def unasked(self, name: str) -> str:
-        """Return why a probe has no samples for a part of the run; '' if nothing but a busy host explains that."""
+        """Return why a probe has no samples for a part of the run;
+        '' if nothing but a busy host explains that.
+        """
         if name not in self.inside_names() or self.standby_node:
             return ""
         seen = self.recorder.read().list_node_downtimes(self.recorder.shorten(self.pod_node))
@@ -403,17 +506,29 @@ class Monitor:
         recording = self._recordings.get(name)
         if recording is None:
             known = ", ".join(self._recordings)
-            todo = f"name one of these: {known}" if known else "in the drill, call lab.verify() before requirements"
+            todo = (
+                f"name one of these: {known}"
+                if known
+                else "in the drill, call lab.verify() before requirements"
+            )
             raise KubedrillError(f"the probe {name} has no samples", todo=[todo])
-        return outages.figures(self.find_probe(name), recording.samples, faults, self._end, overhead=recording.overhead)
+        return outages.figures(
+            self.find_probe(name), recording.samples, faults, self._end, overhead=recording.overhead
+        )
 
     def writes_check(self, restored: Restored | None = None) -> WritesCheck:
         """Compare the acknowledged writes with those that were read back."""
         if self._stored_writes is None:
-            raise KubedrillError("the writes could not be read back", todo=["see the cluster: invoke status"])
-        return lost_writes(ledger(self._recordings["api-write"].samples), self._stored_writes, restored)
+            raise KubedrillError(
+                "the writes could not be read back", todo=["see the cluster: invoke status"]
+            )
+        return lost_writes(
+            ledger(self._recordings["api-write"].samples), self._stored_writes, restored
+        )
 
-    def linearizable(self, say: Callable[[str], None], restored: Restored | None = None) -> Judgement:
+    def linearizable(
+        self, say: Callable[[str], None], restored: Restored | None = None
+    ) -> Judgement:
         """Check whether one order explains all reads and writes of each list."""
         return porcupine.check(self._history.all(), restored, self._directory, say)
 
@@ -424,7 +539,9 @@ class Monitor:
     def _build_probes(self, api_access: Access, run: str) -> list[Probe]:
         """Return all probes that this process samples. `run` names the objects that they write."""
         read = ProbeInfo("api-read", NAMES["api-read"], self._interval, "read", "new")
-        kept_read = ProbeInfo("api-read-kept", NAMES["api-read-kept"], self._interval, "read", "kept")
+        kept_read = ProbeInfo(
+            "api-read-kept", NAMES["api-read-kept"], self._interval, "read", "kept"
+        )
         write = ProbeInfo("api-write", NAMES["api-write"], self._interval, "write", "new")
         watch = ProbeInfo("watch", NAMES["watch"], self._interval, "watch", "kept")
         endpoint = api_access.endpoint()
@@ -443,11 +560,14 @@ class Monitor:
         ]
 
     def _build_node_probes(self, api_access: Access, lists: Sequence[str]) -> list[Probe]:
-        """Return the probes that call nodes by their addresses: a node port, and each of several API servers."""
+        """Return the probes that call nodes by their addresses: a node port,
+        and each of several API servers.
+        """
         control_planes = [node for node in self._cluster.nodes if node.role == "control-plane"]
         workers = [node for node in self._cluster.nodes if node.role == "worker"] or control_planes
         hosts = [
-            self._cluster.spec.in_families(worker.address, f"[{ipv6.address(worker.address)}]")[0] for worker in workers
+            self._cluster.spec.in_families(worker.address, f"[{ipv6.address(worker.address)}]")[0]
+            for worker in workers
         ]
         urls = [f"http://{host}:{self.node_port}/" for host in hosts]
         probe = ProbeInfo("service", NAMES["service"], self._hello_interval(), "service", "new")
@@ -459,14 +579,31 @@ class Monitor:
         if len(control_planes) > 1:
             for node in control_planes:
                 number = node.name.removeprefix(f"{self._cluster.spec.name}-control-plane-")
-                probe = ProbeInfo(f"cp-{number}", f"the API of control-plane-{number}", self._interval, "read", "new")
-                probes.append(ApiRead(probe, api_access.endpoint(f"https://{node.address}:6443"), lists, self._history))
+                probe = ProbeInfo(
+                    f"cp-{number}",
+                    f"the API of control-plane-{number}",
+                    self._interval,
+                    "read",
+                    "new",
+                )
+                probes.append(
+                    ApiRead(
+                        probe,
+                        api_access.endpoint(f"https://{node.address}:6443"),
+                        lists,
+                        self._history,
+                    )
+                )
         return probes
 
     def _list_pod_probes(self) -> list[in_pod.PodProbe]:
         if not self.pod_node:
             return []
-        api_probes = api_from_pod.probes(self.api_servers, self._run, self._interval) if self.api_servers else []
+        api_probes = (
+            api_from_pod.probes(self.api_servers, self._run, self._interval)
+            if self.api_servers
+            else []
+        )
         intervals, domain = (self._interval, self._hello_interval()), self._cluster.spec.domain
         return api_probes + service_probes.pod_probes(self.namespace, self.own, *intervals, domain)
 
@@ -496,16 +633,25 @@ class Monitor:
         )
 
     def _parse_pod_logs(self, node: str, logs: Sequence[list[str]]) -> list[in_pod.PodSamples]:
-        """Return the samples in the logs of a node's pod, with their times converted to seconds of the run."""
+        """Return the samples in the logs of a node's pod,
+        with their times converted to seconds of the run.
+        """
         shared_clock = self._clock if self._cluster.shares_kernel else None
-        fit_clock = pod_time.make_clock_fitter(self._cluster.node(node), shared_clock, self._now, self._started)
+        fit_clock = pod_time.make_clock_fitter(
+            self._cluster.node(node), shared_clock, self._now, self._started
+        )
         return [in_pod.convert_times(in_pod.parse(lines, 0.0), fit_clock(lines)) for lines in logs]
 
     def _read_pod_logs(self) -> list[list[str]]:
-        return in_pod.process_logs(self._cluster.node(self.pod_node).read_tree(in_pod.LOGS), self._pod)
+        return in_pod.process_logs(
+            self._cluster.node(self.pod_node).read_tree(in_pod.LOGS), self._pod
+        )
 
     def newest_in_pod(self) -> dict[str, Sequence[Sample]]:
-        """Return the last few samples of the pod by probe, but for the user's. Times are those of its node."""
+        """Return the last few samples of the pod by probe, but for the user's.
+
+        Times are those of its node.
+        """
         tail = self._cluster.node(self.pod_node).run(
             in_pod.tail_command(self._pod), show=False, timeout=self._cluster.limit(30)
         )
@@ -517,19 +663,33 @@ class Monitor:
 
     def _keep_pod_samples(self, pods: Sequence[in_pod.PodSamples], source: str) -> None:
         """Keep the samples of pods that were sent while the run was sampled."""
-        noise = [f"{source} logged: {line}" for pod in (*self._first_pod_samples, *pods) for line in pod.noise[:3]]
+        noise = [
+            f"{source} logged: {line}"
+            for pod in (*self._first_pod_samples, *pods)
+            for line in pod.noise[:3]
+        ]
         self._doubts += self._doubt(noise, self.inside_names())
         for name in self.inside_names():
-            first_samples = [sample for pod in self._first_pod_samples for sample in service_probes.of_pod(name, pod)]
+            first_samples = [
+                sample
+                for pod in self._first_pod_samples
+                for sample in service_probes.of_pod(name, pod)
+            ]
             later_samples = [sample for pod in pods for sample in service_probes.of_pod(name, pod)]
             samples = [sample for sample in first_samples if 0 <= sample.start < self._handover]
-            samples += [sample for sample in later_samples if self._handover <= sample.start <= self._end]
+            samples += [
+                sample for sample in later_samples if self._handover <= sample.start <= self._end
+            ]
             sorted_samples = tuple(sorted(samples, key=lambda sample: sample.start))
-            self._recordings[name] = Recording(sorted_samples, max((pod.overhead for pod in pods), default=0.0), ())
+            self._recordings[name] = Recording(
+                sorted_samples, max((pod.overhead for pod in pods), default=0.0), ()
+            )
             write_samples(sorted_samples, self._directory, name)
         if not any(pod.probes for pod in pods):
             # Also for the next call, which reads nothing.
-            self._doubts += self._doubt([f"no pod has sampled{self._explain_no_pod()}"], self.inside_names())
+            self._doubts += self._doubt(
+                [f"no pod has sampled{self._explain_no_pod()}"], self.inside_names()
+            )
 
     def _explain_no_pod(self) -> str:
         return ""

@@ -11,25 +11,33 @@ from kubedrill.providers import node_clock
 from kubedrill.providers.base import Node
 
 ToRunTime = Callable[[float], float]
-# A line of a log may be written this many seconds after its sample ended. A greater difference is a step of the clock.
+# A line of a log may be written this many seconds after its sample ended. A greater difference is a
+# step of the clock.
 _LATE = 1.0
 
 
 def make_clock_fitter(
     node: Node, shared_clock: RunClock | None, now: Callable[[], float], started: float
 ) -> Callable[[Sequence[str]], ToRunTime]:
-    """Return a function that fits a probe's log on a node to the run: its result converts the probe's times.
+    """Return a function that fits a probe's log on a node to the run:
+    its result converts the probe's times.
 
     Args:
-        shared_clock: the clock of the run, if the node is a container, which shares this host's clocks.
+        shared_clock: the clock of the run, if the node is a container, which shares this host's
+            clocks.
         started: start of the run, in seconds since 1970.
     """
     if shared_clock is not None:
-        return lambda lines: shared_clock.of_process(list(in_pod.moments(lines)) if shared_clock.jumps() else ())
-    clock_offset = node_clock.ahead(node, lambda: started + now()) if node.state() == "running" else 0.0
+        return lambda lines: shared_clock.of_process(
+            list(in_pod.moments(lines)) if shared_clock.jumps() else ()
+        )
+    clock_offset = (
+        node_clock.ahead(node, lambda: started + now()) if node.state() == "running" else 0.0
+    )
 
     def fit_log(lines: Sequence[str]) -> ToRunTime:
-        # The probe read the node's clock when it began. The times of its last line tell how far it was set since then.
+        # The probe read the node's clock when it began. The times of its last line tell how far it
+        # was set since then.
         last_line = deque(in_pod.moments(lines), maxlen=1)
         clock_step = sum(logged_at - probe_time for logged_at, probe_time in last_line)
         origin = started + clock_offset - (clock_step if abs(clock_step) > _LATE else 0.0)

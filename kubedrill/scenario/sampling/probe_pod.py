@@ -31,7 +31,9 @@ def examine(lab: Lab) -> list[str]:
         pods = lab.api.pods(NAMESPACE)
     except ApiUnavailable:
         return []
-    if any(pod.name in (POD, SECOND_POD) and not pod.deleting and pod.phase != "Failed" for pod in pods):
+    if any(
+        pod.name in (POD, SECOND_POD) and not pod.deleting and pod.phase != "Failed" for pod in pods
+    ):
         return []
     advice = "run it on a node that the drill spares: lab.baseline(..., inside=NODE)"
     return [f"kubedrill's probe pod was removed from {monitor.pod_node}; {advice}"]

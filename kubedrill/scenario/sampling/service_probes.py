@@ -24,18 +24,29 @@ ADMITTED = 2.0
 
 def own_probes(services: Sequence[OwnService], interval: float) -> list[Probe]:
     """Return the probes with which this host asks services of the user's."""
-    return [OwnUrl(_describe_probe(service, interval), service) for service in services if not service.inside]
+    return [
+        OwnUrl(_describe_probe(service, interval), service)
+        for service in services
+        if not service.inside
+    ]
 
 
 def pod_probes(
-    namespace: str, services: Sequence[OwnService], interval: float, hello_interval: float = 0, domain: str = DOMAIN
+    namespace: str,
+    services: Sequence[OwnService],
+    interval: float,
+    hello_interval: float = 0,
+    domain: str = DOMAIN,
 ) -> list[PodProbe]:
-    """Return the probes that pods sample: the Service `hello` of a namespace, its name, and services of the user's.
+    """Return the probes that pods sample: the Service `hello` of a namespace, its name,
+    and services of the user's.
 
     Args:
         hello_interval: the interval for `hello`, if it has one of its own.
     """
-    hello = ProbeInfo("pod-service", NAMES["pod-service"], hello_interval or interval, "service", "new")
+    hello = ProbeInfo(
+        "pod-service", NAMES["pod-service"], hello_interval or interval, "service", "new"
+    )
     host = f"hello.{namespace}.svc.{domain}"
     return [
         PodProbe(hello, f"http://{host}/"),
@@ -44,8 +55,16 @@ def pod_probes(
     ]
 
 
-def pod(name: str, node: str, probes: Sequence[PodProbe], timeout: float, comfort: ProbePodTuning | None = None) -> str:
-    """Return the manifest of the pod that samples probes, after those of the objects that it needs."""
+def pod(
+    name: str,
+    node: str,
+    probes: Sequence[PodProbe],
+    timeout: float,
+    comfort: ProbePodTuning | None = None,
+) -> str:
+    """Return the manifest of the pod that samples probes,
+    after those of the objects that it needs.
+    """
     secret = in_pod.secret(probes)
     prerequisites = [secret] if secret else []
     if any(probe.uses_api or probe.reads_endpoints for probe in probes):
@@ -55,21 +74,36 @@ def pod(name: str, node: str, probes: Sequence[PodProbe], timeout: float, comfor
 
 
 def as_daemon_set(manifest: str, nodes: Sequence[str]) -> str:
-    """Return the result of `pod` with a DaemonSet on some nodes in place of the pod, which would block a drain."""
+    """Return the result of `pod` with a DaemonSet on some nodes in place of the pod,
+    which would block a drain.
+    """
     *prerequisites, single_pod = yaml.safe_load_all(manifest)
     labels, spec = single_pod["metadata"]["labels"], single_pod["spec"]
     del spec["nodeName"]
-    terms = [{"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]} for node in nodes]
+    terms = [
+        {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}
+        for node in nodes
+    ]
     spec["affinity"] = {
-        "nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}}
+        "nodeAffinity": {
+            "requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}
+        }
     }
-    daemon_set_spec = {"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}, "spec": spec}}
+    daemon_set_spec = {
+        "selector": {"matchLabels": labels},
+        "template": {"metadata": {"labels": labels}, "spec": spec},
+    }
     return to_yaml(
-        [*prerequisites, single_pod | {"apiVersion": "apps/v1", "kind": "DaemonSet", "spec": daemon_set_spec}]
+        [
+            *prerequisites,
+            single_pod | {"apiVersion": "apps/v1", "kind": "DaemonSet", "spec": daemon_set_spec},
+        ]
     )
 
 
-def fill_gaps(main: Sequence[in_pod.PodSamples], standby: Sequence[in_pod.PodSamples]) -> list[in_pod.PodSamples]:
+def fill_gaps(
+    main: Sequence[in_pod.PodSamples], standby: Sequence[in_pod.PodSamples]
+) -> list[in_pod.PodSamples]:
     """Return the samples of a pod's processes, and those of a standby for the times in between.
 
     A process counts from its first success. Before that, its own node may still have been booting.
@@ -81,7 +115,9 @@ def fill_gaps(main: Sequence[in_pod.PodSamples], standby: Sequence[in_pod.PodSam
         for probe, samples in process.probes.items():
             counting_samples = list(dropwhile(lambda sample: sample.outcome != "ok", samples))
             windows = covered_windows.setdefault(probe, [])
-            new_samples[probe] = tuple(sample for sample in counting_samples if not is_within(sample.start, windows))
+            new_samples[probe] = tuple(
+                sample for sample in counting_samples if not is_within(sample.start, windows)
+            )
             if counting_samples:
                 windows.append((counting_samples[0].start, counting_samples[-1].start))
         processes.append(replace(process, probes=new_samples))
@@ -89,26 +125,44 @@ def fill_gaps(main: Sequence[in_pod.PodSamples], standby: Sequence[in_pod.PodSam
 
 
 def of_pod(probe: str, pod_samples: in_pod.PodSamples) -> Sequence[Sample]:
-    """Return a pod's samples of a probe, without requests to the user's Service that failed because the pod was new.
+    """Return a pod's samples of a probe, without requests to the user's Service that failed
+    because the pod was new.
 
-    Nodes learn a moment late that a network policy admits a new pod. That is no outage of the Service.
+    Nodes learn a moment late that a network policy admits a new pod. That is no outage of the
+    Service.
     """
     samples = pod_samples.probes.get(probe, ())
-    first_success = next((number for number, sample in enumerate(samples) if sample.outcome == "ok"), 0)
+    first_success = next(
+        (number for number, sample in enumerate(samples) if sample.outcome == "ok"), 0
+    )
     was_pod_new = (
-        first_success and probe.startswith(OWN) and samples[first_success].start - samples[0].start <= ADMITTED
+        first_success
+        and probe.startswith(OWN)
+        and samples[first_success].start - samples[0].start <= ADMITTED
     )
     return samples[first_success:] if was_pod_new else samples
 
 
 def _build_pod_probe(service: OwnService, interval: float) -> PodProbe:
     holds_port = service.held_port is not None
-    return PodProbe(_describe_probe(service, interval), service.question(), True, service.confidential, holds_port)
+    return PodProbe(
+        _describe_probe(service, interval),
+        service.question(),
+        True,
+        service.confidential,
+        holds_port,
+    )
 
 
 def _describe_probe(service: OwnService, interval: float) -> ProbeInfo:
     if service.mode == KEPT:  # these requests come on top of those with new connections
-        return ProbeInfo(service.probe_name, service.title, max(interval, min(2 * interval, 1)), "service", "kept")
+        return ProbeInfo(
+            service.probe_name,
+            service.title,
+            max(interval, min(2 * interval, 1)),
+            "service",
+            "kept",
+        )
     if service.mode == SLOW:
         interval = max(interval, 1)
     return ProbeInfo(service.probe_name, service.title, interval, "service", "new")

@@ -13,10 +13,12 @@ from kubedrill.host.cpu import CpuLog
 from kubedrill.probes.base import Probe
 from kubedrill.system.wait import Clock, until
 
-# Seconds between two requests of a probe, at least and at most. An outage may have been longer than measured by twice
-# the interval, and drills have limits of 2 and 3 s: less frequent requests could not decide them.
+# Seconds between two requests of a probe, at least and at most. An outage may have been longer than
+# measured by twice the interval, and drills have limits of 2 and 3 s: less frequent requests could
+# not decide them.
 SHORTEST, LONGEST = 0.1, 0.5
-# Share of the free cores that sampling may take. The rest is for the work that a drill causes in the cluster.
+# Share of the free cores that sampling may take. The rest is for the work that a drill causes in
+# the cluster.
 SHARE = 0.5
 # Seconds after which a drill goes on, even if the cores are still getting calmer.
 REST = 30
@@ -46,7 +48,8 @@ class Free:
     """The cores that nothing uses.
 
     Args:
-        settled: whether that number will last: the work that follows the start of a cluster is over.
+        settled: whether that number will last: the work that follows the start of a cluster is
+            over.
     """
 
     cores: float
@@ -80,8 +83,8 @@ class Trial:
     def cost(self, patience: float = 1.0) -> float:
         """Return the seconds of one core that a request takes, as the mean of all probes.
 
-        The processes that handle a request work one after another. So an answer takes as long as they compute, plus
-        their waits for a core. The fastest of a few answers waited least.
+        The processes that handle a request work one after another. So an answer takes as long as
+        they compute, plus their waits for a core. The fastest of a few answers waited least.
 
         Args:
             patience: how many times longer than usual the first answers may take.
@@ -106,7 +109,10 @@ class Trial:
             probe.close()
 
     def _request_each(self) -> list[str]:
-        """Send one request on each probe. Return the probes that did not succeed, with the reason."""
+        """Send one request on each probe.
+
+        Return the probes that did not succeed, with the reason.
+        """
         failures = []
         for probe in self.probes:
             began_at, name = self._clock.monotonic(), probe.probe_info.name

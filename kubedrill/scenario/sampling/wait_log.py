@@ -40,7 +40,9 @@ class WaitLog:
         throttled: the same for the seconds in which a CPU limit has stopped processes.
     """
 
-    def __init__(self, files: Sequence[Path], now: Callable[[], float], limit_files: Sequence[Path] = ()) -> None:
+    def __init__(
+        self, files: Sequence[Path], now: Callable[[], float], limit_files: Sequence[Path] = ()
+    ) -> None:
         self._files, self._limit_files = files, limit_files
         self._now = now
         self._last_seconds: dict[Path, float] = {}
@@ -68,7 +70,10 @@ class WaitLog:
         self._add_longest_wait(self.throttled, self._limit_files, _parse_throttled)
 
     def _add_longest_wait(
-        self, totals: list[tuple[float, float]], files: Sequence[Path], parse: Callable[[str], float]
+        self,
+        totals: list[tuple[float, float]],
+        files: Sequence[Path],
+        parse: Callable[[str], float],
     ) -> None:
         """Append a new total: the last one, plus the greatest increase in any of the files."""
         increases = []
@@ -114,7 +119,9 @@ def find_files(container_ids: Sequence[str], cgroups: Path = CGROUPS) -> list[Pa
     """Return the files with the CPU pressure of containers."""
     files = []
     for container in container_ids:
-        files += [cgroups / pattern.format(container) / "cpu.pressure" for pattern in _CGROUP_PATTERNS]
+        files += [
+            cgroups / pattern.format(container) / "cpu.pressure" for pattern in _CGROUP_PATTERNS
+        ]
     return [file for file in files if file.exists()]
 
 

@@ -21,7 +21,8 @@ class Diagnosis:
     """Why a Service does not respond, and what helps.
 
     Args:
-        down: whether the Service has no ready pod. Then it serves nobody; otherwise it may serve all but the probe.
+        down: whether the Service has no ready pod. Then it serves nobody; otherwise it may serve
+            all but the probe.
     """
 
     why: str
@@ -35,7 +36,11 @@ def pods_of(api: Kube, service: Object) -> list[Object]:
         ApiUnavailable: the API does not respond, or the user may not list these pods.
     """
     selector = ",".join(f"{key}={value}" for key, value in service["spec"]["selector"].items())
-    return [*api.items(f"/api/v1/namespaces/{service['metadata']['namespace']}/pods", labelSelector=selector)]
+    return [
+        *api.items(
+            f"/api/v1/namespaces/{service['metadata']['namespace']}/pods", labelSelector=selector
+        )
+    ]
 
 
 class Diagnoser:
@@ -59,23 +64,34 @@ class Diagnoser:
         """
         if detail.startswith("returned "):
             status = detail.removeprefix("returned ")
-            return Diagnosis(f"it responds with {status}; name another path, or accept that: --good 200-299,{status}")
+            return Diagnosis(
+                f"it responds with {status}; name another path, or accept that: "
+                f"--good 200-299,{status}"
+            )
         self._unread = [] if service else ["the Service"]
         if service and (found := self._of_endpoints(service, port, detail)):
             return found
         if egress := self.of_egress():
             return Diagnosis(egress)
         if "no such host" in detail:
-            why = "its name does not resolve: there is no such Service, or it is headless and has no ready pod"
+            why = (
+                "its name does not resolve: "
+                "there is no such Service, or it is headless and has no ready pod"
+            )
         elif detail.endswith(REFUSED):
-            why = "the connection is refused: the Service has no ready pod, or its targetPort is wrong"
+            why = (
+                "the connection is refused: "
+                "the Service has no ready pod, or its targetPort is wrong"
+            )
         else:
             why = "a network policy, a service mesh or a wrong port may keep the probe pods out"
         unread = f" (kubedrill could not read {', '.join(self._unread)})" if self._unread else ""
         return Diagnosis(f"{why}{unread}")
 
     def of_egress(self) -> str:
-        """Return which policies keep the probe pods from opening connections; '' if none is known to."""
+        """Return which policies keep the probe pods from opening connections;
+        '' if none is known to.
+        """
         if not (limiting := unreachable.limiting_egress(self._policies(PROBES.namespace), PROBES)):
             return ""
         allow = unreachable.creation(unreachable.free_egress(PROBES), self._context)
@@ -84,7 +100,9 @@ class Diagnoser:
     def _of_endpoints(self, service: Object, number: int, detail: str) -> Diagnosis | None:
         spec, namespace = service["spec"], service["metadata"]["namespace"]
         if spec.get("type") == "ExternalName":
-            return Diagnosis(f"it stands for {spec['externalName']}, which does not respond to the probe pods")
+            return Diagnosis(
+                f"it stands for {spec['externalName']}, which does not respond to the probe pods"
+            )
         if not spec.get("selector"):
             return self._without_selector(service)
         try:
@@ -96,16 +114,32 @@ class Diagnoser:
             return Diagnosis(why, down=True)
         pod = (unreachable.serving(pods) or pods)[0]
         # Two ports may have one number, if their protocols differ.
-        ports = [port for port in spec.get("ports") or () if port["port"] == number] or [{"port": number}]
+        ports = [port for port in spec.get("ports") or () if port["port"] == number] or [
+            {"port": number}
+        ]
         port = min(ports, key=lambda port: port.get("protocol", "TCP") != "TCP")
-        wrong = unreachable.wrong_port(port, pod, refused=detail.endswith(REFUSED) and "lookup " not in detail)
+        wrong = unreachable.wrong_port(
+            port, pod, refused=detail.endswith(REFUSED) and "lookup " not in detail
+        )
         target = unreachable.target(port, pod)
-        if target and (denying := unreachable.denying_ingress(self._policies(namespace), PROBES, pod, target)):
-            admit = unreachable.creation(unreachable.admission(denying[0], service, PROBES, target), self._context)
-            why = f"its pods are selected by {_named(denying)}, and no rule admits the probe pods to port {target}"
-            return Diagnosis(f"{wrong and f'{wrong}; '}{why}; to admit them, and nobody else: {admit}")
+        if target and (
+            denying := unreachable.denying_ingress(self._policies(namespace), PROBES, pod, target)
+        ):
+            admit = unreachable.creation(
+                unreachable.admission(denying[0], service, PROBES, target), self._context
+            )
+            why = (
+                f"its pods are selected by {_named(denying)}, "
+                f"and no rule admits the probe pods to port {target}"
+            )
+            return Diagnosis(
+                f"{wrong and f'{wrong}; '}{why}; to admit them, and nobody else: {admit}"
+            )
         if not wrong and spec.get("internalTrafficPolicy") == "Local":
-            wrong = "its internalTrafficPolicy is Local, so it serves only clients on the nodes of its pods"
+            wrong = (
+                "its internalTrafficPolicy is Local, "
+                "so it serves only clients on the nodes of its pods"
+            )
         return Diagnosis(wrong) if wrong else None
 
     def _without_selector(self, service: Object) -> Diagnosis | None:
@@ -122,14 +156,18 @@ class Diagnoser:
 
     def _policies(self, namespace: str) -> Sequence[Object]:
         try:
-            return self._api.items(f"/apis/networking.k8s.io/v1/namespaces/{namespace}/networkpolicies")
+            return self._api.items(
+                f"/apis/networking.k8s.io/v1/namespaces/{namespace}/networkpolicies"
+            )
         except ApiUnavailable as error:
             self._unread.append(_unreadable(f"networkpolicies in {namespace}", error))
             return ()
 
 
 def _named(policies: Sequence[Object]) -> str:
-    names = ", ".join(f"{policy['metadata']['namespace']}/{policy['metadata']['name']}" for policy in policies)
+    names = ", ".join(
+        f"{policy['metadata']['namespace']}/{policy['metadata']['name']}" for policy in policies
+    )
     return f"the network {'policy' if len(policies) == 1 else 'policies'} {names}"
 
 

@@ -28,8 +28,8 @@ from kubedrill.system import live_line
 
 # The probe of older images says so about services of the user's.
 _OLD_PROBE = "is neither http nor dns"
-# Seconds in which the probe in a pod must send its first requests, and for which all must fail before a Service counts
-# as silent: a policy may admit a new pod a moment late.
+# Seconds in which the probe in a pod must send its first requests, and for which all must fail
+# before a Service counts as silent: a policy may admit a new pod a moment late.
 _FIRST, _SILENT = 30, 4
 # Seconds for which a drill waits until the user's pods are ready again.
 _BACK = 120
@@ -62,7 +62,8 @@ class Services:
         untested: probes whose limit the run has not put to the test, each with the reason.
         target: the zone or label (KEY=VALUE) of the nodes to aim at; '' for any.
         has_table: whether a table will show which Services were not hit, so that no note has to.
-        is_rehearsal: whether all data on the workers is that of an application which a rehearsal has installed.
+        is_rehearsal: whether all data on the workers is that of an application which a rehearsal
+            has installed.
     """
 
     def __init__(self, lab: RunRecorder) -> None:
@@ -79,12 +80,16 @@ class Services:
         if not self.target:
             return self.watched.aim(self._lab.api, nodes)
         key, equals, value = self.target.partition("=")
-        key, value, role = (key, value, f"has the label {self.target}") if equals else (ZONE, key, f"is in {key}")
+        key, value, role = (
+            (key, value, f"has the label {self.target}") if equals else (ZONE, key, f"is in {key}")
+        )
         labels = {node.name: node.labels for node in self._lab.read(self._lab.api.nodes)}
         among = [node for node in nodes if labels.get(node, {}).get(key) == value]
         if not among:
             known = sorted({labels[node][key] for node in nodes if key in labels.get(node, ())})
-            raise Inconclusive(f"--target: no worker {role}; their values of {key}: {', '.join(known) or 'none'}")
+            raise Inconclusive(
+                f"--target: no worker {role}; their values of {key}: {', '.join(known) or 'none'}"
+            )
         return self.watched.aim(self._lab.api, among) or Target(among[0], role, "--target")
 
     def add(self, service: OwnService, found: Object | None = None) -> str:
@@ -101,7 +106,9 @@ class Services:
 
     def _service(self, namespace: str, name: str) -> Object | None:
         """Return a Service; None if the user may not read it."""
-        said = self._lab.kubectl("get", "service", name, "--namespace", namespace, "--output=json", check=False)
+        said = self._lab.kubectl(
+            "get", "service", name, "--namespace", namespace, "--output=json", check=False
+        )
         if "(NotFound)" in said.output:
             see = "see which there are: kubectl get services --all-namespaces"
             raise NotFound(f"there is no Service {namespace}/{name}", todo=[see])
@@ -109,39 +116,63 @@ class Services:
         return found
 
     def await_pods(self) -> None:
-        """Wait until the watched Services have their pods and serve again, so that the run has their whole outage."""
+        """Wait until the watched Services have their pods and serve again,
+        so that the run has their whole outage.
+        """
         try:
             with live_line.running("your Services to have all their pods again"):
-                self._lab.expect_quietly(lambda: self.watched.back(self._lab.api), lambda back: back, within=_BACK)
+                self._lab.expect_quietly(
+                    lambda: self.watched.back(self._lab.api), lambda back: back, within=_BACK
+                )
         except TimedOut:
             self._lab.note(
-                f"{self.watched.back(self._lab.api)[1] or 'a Service'} had fewer ready pods at the end than before"
+                f"{self.watched.back(self._lab.api)[1] or 'a Service'} had fewer ready pods at the "
+                "end than before"
             )
             return
         # If requests go on failing, the figures say so.
-        with contextlib.suppress(TimedOut), live_line.running("requests to your Services to succeed again"):
+        with (
+            contextlib.suppress(TimedOut),
+            live_line.running("requests to your Services to succeed again"),
+        ):
             self._lab.expect_quietly(
-                self._lab.monitor.list_own_failing, lambda failing: (not failing, ""), within=_SERVING
+                self._lab.monitor.list_own_failing,
+                lambda failing: (not failing, ""),
+                within=_SERVING,
             )
 
     def conclude(self) -> None:
-        """Note what a verdict alone would hide: Services whose pods were not hit, and why a probe had no response."""
+        """Note what a verdict alone would hide: Services whose pods were not hit,
+        and why a probe had no response.
+        """
         self.watched.look(self._lab.api)
         self._warn_of_crowding()
         if self._lab.monitor.names():
-            stopped_pods = [pod for pod in self._lab.monitor.recorder.read().pods if pod.stopping and pod.ready]
+            stopped_pods = [
+                pod for pod in self._lab.monitor.recorder.read().pods if pod.stopping and pod.ready
+            ]
             disturbed = {probe for pod in stopped_pods for probe in pod.probes}
             for text in self.watched.spared(only_unknown=self.has_table, disturbed=disturbed):
                 self._lab.note(text)
         for probe, samples in self._lab.monitor.samples().items():
             never = len(samples) >= FEWEST and not any(sample.outcome == "ok" for sample in samples)
-            if never and probe in self._lab.monitor.inside_names() and self._diagnose(probe, samples[-1]).down:
+            if (
+                never
+                and probe in self._lab.monitor.inside_names()
+                and self._diagnose(probe, samples[-1]).down
+            ):
                 self._lab.add_requirement(
-                    Requirement(f"{self._lab.monitor.find_probe(probe).title}: a pod is ready", "never", False)
+                    Requirement(
+                        f"{self._lab.monitor.find_probe(probe).title}: a pod is ready",
+                        "never",
+                        False,
+                    )
                 )
 
     def require_limit(self, probe: str, at_most: float, kind: str = "") -> None:
-        """Require what `--within` says, after `conclude`. It is undecided if the run has not put it to the test.
+        """Require what `--within` says, after `conclude`.
+
+        It is undecided if the run has not put it to the test.
 
         Args:
             kind: that of a `RequestLimit`; '' for the longest outage.
@@ -159,11 +190,15 @@ class Services:
         return any(sample.outcome == "ok" for sample in self._lab.monitor.samples()[probe])
 
     def never_had_pod(self, probe: str) -> bool:
-        """Return whether the Service of a probe was found without a ready pod, and never responded."""
+        """Return whether the Service of a probe was found without a ready pod,
+        and never responded.
+        """
         return probe in self._diagnoses and self._diagnoses[probe].down and not self._ever(probe)
 
     def list_selectors(self) -> list[ServiceSelector]:
-        """Return the Services whose pods the run records: the user's, and on our clusters the drill's."""
+        """Return the Services whose pods the run records: the user's,
+        and on our clusters the drill's.
+        """
         own = [ServiceSelector(probe, self._lab.namespace, {"app": "hello"}) for probe in OF_HELLO]
         return [*self.watched.list_selectors(), *([] if self._lab.shared else own)]
 
@@ -178,7 +213,10 @@ class Services:
                 self._lab.say(f"warning: the next fault hits {pods} of {service}, on {places}")
 
     def _warn_of_crowding(self) -> None:
-        """Warn of each watched Service that a drain has left on one node. Its pods will stay there."""
+        """Warn of each watched Service that a drain has left on one node.
+
+        Its pods will stay there.
+        """
         if self.has_table or not self.watched.has_drained:
             return
         for service, nodes in self.watched.locate_pods(self._lab.api).items():
@@ -203,19 +241,27 @@ class Services:
             if any(_OLD_PROBE in line for pod in found for line in pod.noise):
                 raise KubedrillError(
                     "the probe in the cluster's image is too old to probe your services",
-                    todo=["write the new image: invoke build --image probe.tar", "then load it: invoke load probe.tar"],
+                    todo=[
+                        "write the new image: invoke build --image probe.tar",
+                        "then load it: invoke load probe.tar",
+                    ],
                 )
             heard = {
-                service.probe_name: [sample for pod in found for sample in pod.probes.get(service.probe_name, ())]
+                service.probe_name: [
+                    sample for pod in found for sample in pod.probes.get(service.probe_name, ())
+                ]
                 for service in services
             }
             return {
-                probe: samples for probe, samples in heard.items() if all(sample.outcome != "ok" for sample in samples)
+                probe: samples
+                for probe, samples in heard.items()
+                if all(sample.outcome != "ok" for sample in samples)
             }
 
         def known(probes: dict[str, list[Sample]]) -> tuple[bool, str]:
             return all(
-                service and service[-1].end - service[0].start >= _SILENT for service in probes.values()
+                service and service[-1].end - service[0].start >= _SILENT
+                for service in probes.values()
             ), "too few requests"
 
         try:
@@ -232,24 +278,39 @@ class Services:
             raise error(f"before any fault, pods got no good response from {', '.join(found)}")
 
     def _diagnose(self, probe: str, newest: Sample) -> Diagnosis:
-        """Find out and note why a probe of the pods has had no good response, unless that is known."""
+        """Find out and note why a probe of the pods has had no good response,
+        unless that is known.
+        """
         if probe in self._diagnoses:
             return self._diagnoses[probe]
         search = Diagnoser(self._lab.api, self._lab.context())
-        if service := next((service for service in self._lab.monitor.own if service.probe_name == probe), None):
+        if service := next(
+            (service for service in self._lab.monitor.own if service.probe_name == probe), None
+        ):
             there = self.watched.found(probe)
-            name, found = service.name, search.of_service(there, own_service.port(service, there), newest.detail)
+            name, found = (
+                service.name,
+                search.of_service(there, own_service.port(service, there), newest.detail),
+            )
         elif probe == "pod-service":
             name = f"{self._lab.namespace}/hello"
             try:
                 # The drill's own Service says nothing about the user's.
                 found = replace(
-                    search.of_service(self._service(self._lab.namespace, "hello"), 80, newest.detail), down=False
+                    search.of_service(
+                        self._service(self._lab.namespace, "hello"), 80, newest.detail
+                    ),
+                    down=False,
                 )
             except KubedrillError as error:
                 found = Diagnosis(error.what)
         else:
-            name, found = "DNS", Diagnosis(search.of_egress() or "the cluster's domain may not be cluster.local")
-        self._lab.note(f"{name} gave the probe pods no good response ({newest.detail}): {found.why}")
+            name, found = (
+                "DNS",
+                Diagnosis(search.of_egress() or "the cluster's domain may not be cluster.local"),
+            )
+        self._lab.note(
+            f"{name} gave the probe pods no good response ({newest.detail}): {found.why}"
+        )
         self._diagnoses[probe] = found
         return found

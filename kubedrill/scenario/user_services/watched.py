@@ -1,4 +1,6 @@
-"""The pods behind the user's Services during a run: where they are, and whether a fault has hit them."""
+"""The pods behind the user's Services during a run: where they are,
+and whether a fault has hit them.
+"""
 
 from __future__ import annotations
 
@@ -83,7 +85,9 @@ class Watched:
                 self.placement.setdefault(seen.name, dict(nodes))
 
     def aim(self, api: Kube, nodes: Sequence[str]) -> Target | None:
-        """Return the node that runs pods of the most Services; of several, the one that leaves the fewest pods."""
+        """Return the node that runs pods of the most Services; of several,
+        the one that leaves the fewest pods.
+        """
         self.aimed = True
         self.begin(api)
 
@@ -91,12 +95,21 @@ class Watched:
             return [seen for seen in self._seen.values() if node in seen.nodes]
 
         def left(node: str) -> int:
-            return min(sum(pod["spec"]["nodeName"] != node for pod in service.pods or ()) for service in there(node))
+            return min(
+                sum(pod["spec"]["nodeName"] != node for pod in service.pods or ())
+                for service in there(node)
+            )
 
-        node = min(filter(there, nodes), key=lambda node: (-len(there(node)), left(node)), default=None)
+        node = min(
+            filter(there, nodes), key=lambda node: (-len(there(node)), left(node)), default=None
+        )
         if node is None:
             return None
-        return Target(node, f"runs a pod of {', '.join(dict.fromkeys(service.name for service in there(node)))}", "")
+        return Target(
+            node,
+            f"runs a pod of {', '.join(dict.fromkeys(service.name for service in there(node)))}",
+            "",
+        )
 
     def on(self, node: str) -> bool:
         """Return whether a node had a pod of one of the Services before the first fault."""
@@ -113,20 +126,30 @@ class Watched:
             seen.hit = seen.hit or seen.name == service
 
     def look(self, api: Kube) -> None:
-        """Record which Services have a pod that is gone, has restarted, or was not ready for a while."""
+        """Record which Services have a pod that is gone, has restarted,
+        or was not ready for a while.
+        """
         for seen in self._seen.values():
             if seen.pods and not seen.hit:
                 now = seen.read(api)
                 seen.compared = now is not None
-                seen.hit = now is not None and not set(map(_state, seen.pods)) <= set(map(_state, now))
+                seen.hit = now is not None and not set(map(_state, seen.pods)) <= set(
+                    map(_state, now)
+                )
 
     def back(self, api: Kube) -> CheckResult:
         """Return whether each Service has as many ready pods as before the first fault."""
-        few = [seen.name for seen in self._seen.values() if seen.pods and len(seen.read(api) or ()) < len(seen.pods)]
+        few = [
+            seen.name
+            for seen in self._seen.values()
+            if seen.pods and len(seen.read(api) or ()) < len(seen.pods)
+        ]
         return not few, ", ".join(dict.fromkeys(few))
 
     def list_selectors(self) -> list[ServiceSelector]:
-        """Return the pods behind each probe, as far as the Services are known and have selectors."""
+        """Return the pods behind each probe,
+        as far as the Services are known and have selectors.
+        """
         found = []
         for probe, seen in self._seen.items():
             if seen.found and (labels := seen.found["spec"].get("selector")):
@@ -145,7 +168,9 @@ class Watched:
         return probe in self._seen and self._seen[probe].hit
 
     def missed(self, probe: str) -> bool:
-        """Return whether the drill aimed at the pods of a probe's Service, and has hit no pod of any Service."""
+        """Return whether the drill aimed at the pods of a probe's Service,
+        and has hit no pod of any Service.
+        """
         known = probe in self._seen and self._seen[probe].compared
         return self.aimed and known and not any(seen.hit for seen in self._seen.values())
 
@@ -153,7 +178,8 @@ class Watched:
         """Return a sentence for each Service whose pods no fault is known to have hit.
 
         Args:
-            disturbed: the probes of Services of which a pod was seen to stop, also before any fault.
+            disturbed: the probes of Services of which a pod was seen to stop, also before any
+                fault.
         """
         told = []
         for seen in (seen for probe, seen in self._seen.items() if probe not in disturbed):
@@ -167,4 +193,8 @@ class Watched:
 
 
 def _state(pod: Object) -> tuple[str, int, str]:
-    return pod["metadata"]["uid"], objects.restarts(pod), objects.ready(pod).get("lastTransitionTime", "")
+    return (
+        pod["metadata"]["uid"],
+        objects.restarts(pod),
+        objects.ready(pod).get("lastTransitionTime", ""),
+    )

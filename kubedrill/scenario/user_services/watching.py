@@ -42,7 +42,10 @@ class Watching:
         found = [own_service.of_url(text, good, headers, host) for text in urls]
         found += [own_service.of_service(text, good, headers, host) for text in services]
         if not found and (good or headers or host):
-            raise InvalidSpec("--good, --header and --host go with --url or --service", todo=["name what to probe"])
+            raise InvalidSpec(
+                "--good, --header and --host go with --url or --service",
+                todo=["name what to probe"],
+            )
         if len({service.text for service in found}) < len(found):
             raise InvalidSpec("a service is named twice", todo=["name each one once"])
         distinct: list[OwnService] = []
@@ -57,7 +60,10 @@ class Watching:
         return [Limit.within(text, self.services) for text in self.limits]
 
     def require_good(self) -> None:
-        """Raise if a URL has no good answer now. Services of the cluster are asked later, by pods."""
+        """Raise if a URL has no good answer now.
+
+        Services of the cluster are asked later, by pods.
+        """
         for service in self.services:
             if not service.inside:
                 own_service.require_good(service)

@@ -23,7 +23,8 @@ from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster]
 SPEC = {"workers": 2}
-# As tutorials have it: a headless Service, three members, and a volume for each. sh ignores SIGTERM.
+# As tutorials have it: a headless Service, three members, and a volume for each. sh ignores
+# SIGTERM.
 DATABASE = f"""
 apiVersion: v1
 kind: Service
@@ -63,7 +64,10 @@ spec: {{type: LoadBalancer, selector: {{app: db}}, ports: [{{port: 80, targetPor
 def written(lab: Cluster) -> set[str]:
     """What each member reads from its volume, once all are ready."""
     kubectl(lab, "rollout", "status", "statefulset/db", "--timeout=55s")
-    return {kubectl(lab, "exec", f"db-{number}", "--", "cat", "/data/name").stdout.strip() for number in range(3)}
+    return {
+        kubectl(lab, "exec", f"db-{number}", "--", "cat", "/data/name").stdout.strip()
+        for number in range(3)
+    }
 
 
 def test_its_data_outlives_pods(lab: Cluster) -> None:
@@ -75,11 +79,17 @@ def test_its_data_outlives_pods(lab: Cluster) -> None:
     assert written(lab) == {"db-0", "db-1", "db-2"}
 
 
-def test_its_service_gets_an_address_once_somebody_asks(lab: Cluster, place: Platform, console: Console) -> None:
+def test_its_service_gets_an_address_once_somebody_asks(
+    lab: Cluster, place: Platform, console: Console
+) -> None:
     assert applications.without_address(lab) == ["default/shop"]
     up.up(place, lab.spec.model_copy(update={"load_balancer": True}), console)
     address = until(
-        lambda: kubectl(lab, "get", "service", "shop", "-o", "jsonpath={.status.loadBalancer.ingress[0].ip}").stdout,
+        lambda: (
+            kubectl(
+                lab, "get", "service", "shop", "-o", "jsonpath={.status.loadBalancer.ingress[0].ip}"
+            ).stdout
+        ),
         lambda found: (bool(found), "no address"),
         within=90,
         what="an address for the Service",
@@ -94,7 +104,9 @@ def test_its_service_gets_an_address_once_somebody_asks(lab: Cluster, place: Pla
     assert applications.without_address(lab) == []
 
 
-def test_it_outlives_a_stop_and_a_checkpoint(lab: Cluster, place: Platform, console: Console) -> None:
+def test_it_outlives_a_stop_and_a_checkpoint(
+    lab: Cluster, place: Platform, console: Console
+) -> None:
     checkpoints.create(place.provider, lab, "full", console)  # stops and starts the cluster
     now = cluster.attach(place.provider, lab.spec.name)
     assert written(now) == {"db-0", "db-1", "db-2"}
@@ -112,32 +124,51 @@ def test_a_replaced_node_gets_its_volumes_and_loaded_images(
     assert "default/data-db-0" in [one.volume.claim for one in found if one.volume and one.stops]
     loaded = "kubedrill.local/loaded:1"
     (tmp_path / "version").write_text("1")
-    oci.archive(oci.Image(loaded, {"/version": tmp_path / "version"}), platform.machine(), tmp_path / "image.tar")
+    oci.archive(
+        oci.Image(loaded, {"/version": tmp_path / "version"}),
+        platform.machine(),
+        tmp_path / "image.tar",
+    )
     load.load(place.docker, str(tmp_path / "image.tar"), lab.nodes)
     place.docker.remove_container(name)
     lost = status.cluster_status(cluster.attach(place.provider, lab.spec.name)).lost_claims
     assert "default/data-db-0" in [one.claim for one in lost]
     now = up.up(place, lab.spec, console)
     now.node(name).run(["crictl", "inspecti", "--quiet", loaded])
-    assert now.node(name).run(["sh", "-c", f"cat {storage.FOLDER}/*_data-db-0/name"]).stdout.strip() == "db-0"
+    assert (
+        now.node(name).run(["sh", "-c", f"cat {storage.FOLDER}/*_data-db-0/name"]).stdout.strip()
+        == "db-0"
+    )
     assert status.cluster_status(now).lost_claims == ()
 
 
-def test_a_user_namespace_gets_a_proc_and_no_path_leads_to_the_sysctls_of_the_host(lab: Cluster) -> None:
+def test_a_user_namespace_gets_a_proc_and_no_path_leads_to_the_sysctls_of_the_host(
+    lab: Cluster,
+) -> None:
     """runc mounts a proc like this for a pod with hostUsers: false."""
     node = lab.node("worker-1")
     node.run(["unshare", "--map-root-user", "--pid", "--fork", "--mount-proc", "true"])
-    places = node.run(["findmnt", "--noheadings", "--list", "--types", "proc", "--output", "TARGET"]).stdout.split()
+    places = node.run(
+        ["findmnt", "--noheadings", "--list", "--types", "proc", "--output", "TARGET"]
+    ).stdout.split()
     assert "/proc" in places
     for place in places:
-        assert node.run(["test", "-w", f"{place}/sys/vm/swappiness"], check=False).status == 1, place
+        assert node.run(["test", "-w", f"{place}/sys/vm/swappiness"], check=False).status == 1, (
+            place
+        )
 
 
 def test_no_tool_of_drills_has_a_path_that_the_apparmor_of_a_host_confines(lab: Cluster) -> None:
     """AppArmor goes by the real path. The usual path still works."""
-    script = "/usr/bin/curl -V >/dev/null && for one in curl dig; do test -L /usr/bin/$one && command -v $one; done"
+    script = (
+        "/usr/bin/curl -V >/dev/null && for one in curl dig; "
+        "do test -L /usr/bin/$one && command -v $one; done"
+    )
     run = ["run", "paths", f"--image={HELLO}", "--restart=Never", "--command", "--", "sh", "-c"]
     kubectl(lab, *run, script)
     kubectl(lab, "wait", "pod/paths", "--for=jsonpath={.status.phase}=Succeeded", "--timeout=60s")
-    assert kubectl(lab, "logs", "paths").stdout.split() == ["/usr/local/bin/curl", "/usr/local/bin/dig"]
+    assert kubectl(lab, "logs", "paths").stdout.split() == [
+        "/usr/local/bin/curl",
+        "/usr/local/bin/dig",
+    ]
     kubectl(lab, "delete", "pod", "paths")

@@ -35,16 +35,22 @@ spec:
 """
 
 
-def test_no_pod_is_on_the_control_plane(place: Platform, console: Console, user_config: object) -> None:
+def test_no_pod_is_on_the_control_plane(
+    place: Platform, console: Console, user_config: object
+) -> None:
     asked = spec.load(None, {"name": f"test-{os.getpid()}", "workers": 3, "zones": 3})
     try:
-        api = Kube(up.up(place, asked, console, manifests=[ManifestFile("web.yaml", SPREAD)]).admin_conf())
+        api = Kube(
+            up.up(place, asked, console, manifests=[ManifestFile("web.yaml", SPREAD)]).admin_conf()
+        )
         pods = until(
             lambda: api.pods("default"),
             lambda found: (sum(pod.ready for pod in found) == 6, "not all are ready"),
             within=90,
             what="six pods",
         )
-        assert sorted(pod.node for pod in pods) == [f"{asked.name}-worker-{number}" for number in "112233"]
+        assert sorted(pod.node for pod in pods) == [
+            f"{asked.name}-worker-{number}" for number in "112233"
+        ]
     finally:
         down.down(place.provider, asked.name, console)

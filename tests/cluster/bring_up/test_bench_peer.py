@@ -1,4 +1,6 @@
-"""kind beside kubedrill on this machine: both come up and go, in turn, and nothing of kind is left."""
+"""kind beside kubedrill on this machine: both come up and go, in turn,
+and nothing of kind is left.
+"""
 
 from __future__ import annotations
 
@@ -17,12 +19,16 @@ pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 
 def test_in_turn(place: Platform, console: Console, user_config: Path, tmp_path: Path) -> None:
     file = tmp_path / "figures.json"
-    assert bench.bench(console, runs=1, only="small", json_file=str(file), against=[], beside="kind") == 0
+    assert (
+        bench.bench(console, runs=1, only="small", json_file=str(file), against=[], beside="kind")
+        == 0
+    )
     figures = {one.what: one.median for one in compare.load(file).figures}
     up, memory = "up 1+2, all Ready, CoreDNS available", "memory of 1+2"
     for name in (up, f"kind: {up}"):
         assert 5 < figures[name] < 600, figures
-    # What three nodes of the same Kubernetes hold: a figure of something else would not be near to it.
+    # What three nodes of the same Kubernetes hold: a figure of something else would not be near to
+    # it.
     assert figures[memory] / 2 < figures[f"kind: {memory}"] < figures[memory] * 2, figures
     # kind's nodes have images of their own; ours share a store.
     assert figures["kind: disk of 1+2"] > figures["disk of 1+2"], figures
@@ -32,9 +38,14 @@ def test_in_turn(place: Platform, console: Console, user_config: Path, tmp_path:
     assert not user_config.exists(), "neither of both touches the user's kubeconfig"
 
 
-def test_an_application_answers_on_both(place: Platform, console: Console, user_config: Path, tmp_path: Path) -> None:
+def test_an_application_answers_on_both(
+    place: Platform, console: Console, user_config: Path, tmp_path: Path
+) -> None:
     file = tmp_path / "figures.json"
-    assert bench.bench(console, runs=1, only="app", json_file=str(file), against=[], beside="kind") == 0
+    assert (
+        bench.bench(console, runs=1, only="app", json_file=str(file), against=[], beside="kind")
+        == 0
+    )
     figures = {one.what: one.median for one in compare.load(file).figures}
     for tool in ("", "kind: "):
         after = figures[f"{tool}of it, after the cluster's command"]

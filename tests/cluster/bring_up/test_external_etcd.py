@@ -1,4 +1,6 @@
-"""A cluster whose etcd has computers of its own: what it is made of, that it stops and starts, and drills of etcd."""
+"""A cluster whose etcd has computers of its own: what it is made of, that it stops and starts,
+and drills of etcd.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +25,9 @@ SPEC = {"controlPlanes": 3, "workers": 2, "etcd": "external"}
 
 
 def test_etcd_is_apart(lab: Cluster) -> None:
-    assert [node.name for node in etcd.etcd_nodes(lab.nodes)] == [f"{lab.spec.name}-etcd-{n}" for n in (1, 2, 3)]
+    assert [node.name for node in etcd.etcd_nodes(lab.nodes)] == [
+        f"{lab.spec.name}-etcd-{n}" for n in (1, 2, 3)
+    ]
     assert len(etcd.healthy(lab)) == 3
     for node in lab.nodes:
         if node.role == "control-plane":
@@ -40,7 +44,11 @@ def test_etcd_is_apart(lab: Cluster) -> None:
 def certificates(lab: Cluster) -> dict[str, str]:
     """What the drill cold-restart compares of each node."""
     script = function("cold-restart").__globals__["CERTIFICATES"]
-    return {node.name: node.run(["sh", "-c", script]).stdout for node in lab.nodes if node.role != "load-balancer"}
+    return {
+        node.name: node.run(["sh", "-c", script]).stdout
+        for node in lab.nodes
+        if node.role != "load-balancer"
+    }
 
 
 def test_it_stops_and_starts(lab: Cluster, console: Console) -> None:
@@ -81,7 +89,9 @@ def test_a_member_that_was_reset_joins_again(
     assert len(etcd.healthy(up.up(place, lab.spec, console))) == 3
 
 
-def test_control_planes_come_and_go_without_a_member(lab: Cluster, place: Platform, console: Console) -> None:
+def test_control_planes_come_and_go_without_a_member(
+    lab: Cluster, place: Platform, console: Console
+) -> None:
     left = scaling.remove(place.provider, lab, "control-plane-3", console)
     assert len(etcd.healthy(left)) == 3
     more = scaling.add(place, left, console, control_plane=True)
@@ -103,7 +113,11 @@ def test_the_drill_passes(lab: Cluster, console: Console, name: str) -> None:
 
 
 def test_a_stale_snapshot_is_noticed(lab: Cluster, console: Console) -> None:
-    run, _ = runner.run(control("etcd-disaster", lambda one: function("etcd-disaster")(one, stale=True)), lab, console)
+    run, _ = runner.run(
+        control("etcd-disaster", lambda one: function("etcd-disaster")(one, stale=True)),
+        lab,
+        console,
+    )
     demand(run, "failed")
     assert "every acknowledged write up to the snapshot" in run.reason
     assert targets.etcd_leader(lab).node in [node.name for node in etcd.etcd_nodes(lab.nodes)]

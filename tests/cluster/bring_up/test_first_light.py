@@ -79,7 +79,12 @@ MOVING = (
 def sysctls() -> dict[str, str]:
     """The settings of this computer's kernel that have no namespace."""
     base = Path("/proc/sys")
-    files = [file for part in ("fs", "kernel", "vm") for file in (base / part).rglob("*") if file.is_file()]
+    files = [
+        file
+        for part in ("fs", "kernel", "vm")
+        for file in (base / part).rglob("*")
+        if file.is_file()
+    ]
     found = {}
     for file in files:
         name = str(file.relative_to(base))
@@ -97,7 +102,9 @@ def before() -> dict[str, str]:
 
 def test_the_host_keeps_its_sysctls(lab: Cluster, before: dict[str, str]) -> None:
     now = sysctls()
-    assert {name: (value, now.get(name)) for name, value in before.items() if now.get(name) != value} == {}
+    assert {
+        name: (value, now.get(name)) for name, value in before.items() if now.get(name) != value
+    } == {}
 
 
 @pytest.fixture(scope="module")
@@ -108,13 +115,17 @@ def hello(lab: Cluster, api: Kube) -> None:
 
 def test_all_nodes_are_ready_at_their_static_addresses(lab: Cluster, api: Kube) -> None:
     nodes = {node.name: node for node in api.nodes()}
-    assert {node.name: node.address for node in lab.nodes} == {name: node.address for name, node in nodes.items()}
+    assert {node.name: node.address for node in lab.nodes} == {
+        name: node.address for name, node in nodes.items()
+    }
     assert all(node.ready and node.version == lab.spec.version() for node in nodes.values())
     assert [node.control_plane for node in nodes.values()] == [True, False, False]
 
 
 def test_labels_taints_and_gates_of_the_spec_are_in_force(lab: Cluster, api: Kube) -> None:
-    labelled = json.loads(kubectl(lab, "get", "nodes", "-l", "disk=fast", "-o", "json").stdout)["items"]
+    labelled = json.loads(kubectl(lab, "get", "nodes", "-l", "disk=fast", "-o", "json").stdout)[
+        "items"
+    ]
     assert [node["metadata"]["name"] for node in labelled] == [f"{lab.spec.name}-worker-1"]
     taints = {node.name: node.taints for node in api.nodes()}
     assert "team=drill:PreferNoSchedule" in taints[f"{lab.spec.name}-worker-2"]
@@ -126,15 +137,22 @@ def test_extra_arguments_reach_each_component(lab: Cluster) -> None:
     node = lab.node("control-plane-1")
     assert "--v=3" in node.run(["pgrep", "-a", "kube-scheduler"]).stdout
     assert "--snapshot-count=20000" in node.run(["pgrep", "-a", "-x", "etcd"]).stdout
-    capacity = kubectl(lab, "get", "nodes", "-o", "jsonpath={.items[*].status.capacity.pods}").stdout
+    capacity = kubectl(
+        lab, "get", "nodes", "-o", "jsonpath={.items[*].status.capacity.pods}"
+    ).stdout
     assert capacity.split() == ["57"] * 3
-    config = kubectl(lab, "--namespace", "kube-system", "get", "configmap", "kube-proxy", "-o", "yaml").stdout
+    config = kubectl(
+        lab, "--namespace", "kube-system", "get", "configmap", "kube-proxy", "-o", "yaml"
+    ).stdout
     assert "metricsBindAddress: 127.0.0.1:10249" in config
 
 
 @pytest.mark.usefixtures("hello")
 def test_a_port_and_a_folder_of_the_host_are_shared_with_a_node(lab: Cluster) -> None:
-    patch = '{"spec": {"type": "NodePort", "ports": [{"port": 80, "targetPort": 8080, "nodePort": 30081}]}}'
+    patch = (
+        '{"spec": {"type": "NodePort", "ports": [{"port": 80, "targetPort": '
+        '8080, "nodePort": 30081}]}}'
+    )
     kubectl(lab, "patch", "service", "hello", "--patch", patch)
     answer = until(
         lambda: shell.run(["curl", "-sS", "-m", "5", "http://127.0.0.1:38081/"], check=False),
@@ -158,14 +176,18 @@ def test_the_kubeconfig_is_merged_private_and_current(lab: Cluster, user_config:
 
 
 def test_the_api_is_published_on_the_loopback_address_alone(lab: Cluster, place: Platform) -> None:
-    ports = place.docker.inspect_container(lab.node("control-plane-1").name)["HostConfig"]["PortBindings"]
+    ports = place.docker.inspect_container(lab.node("control-plane-1").name)["HostConfig"][
+        "PortBindings"
+    ]
     assert ports == {"6443/tcp": [{"HostIp": "127.0.0.1", "HostPort": str(lab.api_port)}]}
 
 
 def test_secrets_are_not_left_for_everybody_to_read(lab: Cluster) -> None:
     node = lab.node("control-plane-1")
     mode = node.run(["stat", "--format=%a", "/etc/kubernetes/kubeadm-init.yaml"]).stdout.strip()
-    token = yaml.safe_load(node.run(["head", "-n", "6", "/etc/kubernetes/kubeadm-init.yaml"]).stdout)
+    token = yaml.safe_load(
+        node.run(["head", "-n", "6", "/etc/kubernetes/kubeadm-init.yaml"]).stdout
+    )
     secret = token["bootstrapTokens"][0]["token"]
     assert mode == "600"
     assert secret not in node.run(["sh", "-c", "cat /var/log/kubedrill/kubeadm-init*.log"]).stdout
@@ -188,9 +210,13 @@ def test_a_pod_reaches_the_api_and_finds_names(lab: Cluster, api: Kube) -> None:
     version = json.loads(in_pod(lab, pod, "curl -sS -k -m 5 https://kubernetes/version").stdout)
     assert version["gitVersion"] == lab.spec.version()
     address = kubectl(lab, "get", "service", "hello", "-o", "jsonpath={.spec.clusterIP}").stdout
-    assert in_pod(lab, pod, "dig +short hello.default.svc.cluster.local").stdout.split() == [address]
+    assert in_pod(lab, pod, "dig +short hello.default.svc.cluster.local").stdout.split() == [
+        address
+    ]
     assert "NXDOMAIN" in in_pod(lab, pod, "dig nobody.default.svc.cluster.local").stdout
-    host = lab.node("worker-1").run(["getent", "hosts", "host.kubedrill.internal"]).stdout.split()[0]
+    host = (
+        lab.node("worker-1").run(["getent", "hosts", "host.kubedrill.internal"]).stdout.split()[0]
+    )
     assert host == lab.node("worker-1").address.rpartition(".")[0] + ".1"
     until(  # on a busy machine CoreDNS may have started before it got the name
         lambda: in_pod(lab, pod, "dig +short host.kubedrill.internal").stdout,
@@ -203,10 +229,14 @@ def test_a_pod_reaches_the_api_and_finds_names(lab: Cluster, api: Kube) -> None:
 def test_up_again_changes_nothing(lab: Cluster, place: Platform, console: Console) -> None:
     before = [place.docker.inspect_container(node.name)["State"]["StartedAt"] for node in lab.nodes]
     up.up(place, lab.spec, console)
-    assert [place.docker.inspect_container(node.name)["State"]["StartedAt"] for node in lab.nodes] == before
+    assert [
+        place.docker.inspect_container(node.name)["State"]["StartedAt"] for node in lab.nodes
+    ] == before
 
 
-def test_up_with_other_settings_says_what_differs(lab: Cluster, place: Platform, console: Console) -> None:
+def test_up_with_other_settings_says_what_differs(
+    lab: Cluster, place: Platform, console: Console
+) -> None:
     other = spec.load(None, {**SPEC, "name": lab.spec.name, "workers": 3})
     with pytest.raises(InvalidSpec, match="other settings") as caught:
         up.up(place, other, console)
@@ -233,20 +263,29 @@ def test_an_image_of_the_engine_is_loaded_into_every_node(
     _runs_on_both_workers(lab, api, "loaded", image)
 
 
-def test_layers_are_unpacked_once_and_hide_what_they_delete(lab: Cluster, place: Platform, tmp_path: Path) -> None:
+def test_layers_are_unpacked_once_and_hide_what_they_delete(
+    lab: Cluster, place: Platform, tmp_path: Path
+) -> None:
     name = "kubedrill.local/layers:1"
     base = [entry("kept"), entry("deleted"), directory("emptied"), entry("emptied/old")]
-    top = [entry(".wh.deleted"), directory("emptied"), entry("emptied/.wh..wh..opq"), entry("emptied/new")]
+    top = [
+        entry(".wh.deleted"),
+        directory("emptied"),
+        entry("emptied/.wh..wh..opq"),
+        entry("emptied/new"),
+    ]
     random_layers.write(tmp_path / "image.tar", name, [base, top])
     for _ in range(2):
         load.load(place.docker, str(tmp_path / "image.tar"), lab.nodes)
     script = f"""set -e; mkdir /run/layers; ctr -n k8s.io images mount {name} /run/layers >/dev/null
         find /run/layers -type f -printf '%P\\n' | sort; ctr -n k8s.io images unmount --rm /run/layers >/dev/null
-        find /var/lib/containerd -name emptied"""
+        find /var/lib/containerd -name emptied"""  # noqa: E501
     assert lab.node("worker-2").run(["sh", "-c", script]).stdout.split() == ["emptied/new", "kept"]
 
 
-def test_an_archive_is_loaded_into_every_node(lab: Cluster, place: Platform, api: Kube, tmp_path: Path) -> None:
+def test_an_archive_is_loaded_into_every_node(
+    lab: Cluster, place: Platform, api: Kube, tmp_path: Path
+) -> None:
     image = oci.Image("kubedrill.local/archived:1", {"/hello": _programs() / "hello"}, ["/hello"])
     oci.archive(image, platform.machine(), tmp_path / "image.tar")
     load.load(place.docker, str(tmp_path / "image.tar"), lab.nodes)
@@ -257,11 +296,20 @@ def test_an_image_in_the_registry_of_the_lab_is_pulled_by_the_nodes_that_want_it
     lab: Cluster, place: Platform, api: Kube, tmp_path: Path, console: Console
 ) -> None:
     """And again from a cache whose upstream is that registry, under the name that this gives it."""
-    image = oci.Image("docker.io/kubedrill/brought:1", {"/hello": _programs() / "hello"}, ["/hello"])
+    image = oci.Image(
+        "docker.io/kubedrill/brought:1", {"/hello": _programs() / "hello"}, ["/hello"]
+    )
     oci.archive(image, platform.machine(), tmp_path / "image.tar")
-    load.load(place.docker, str(tmp_path / "image.tar"), lab.nodes, partial(registry.bring, say=console.say))
+    load.load(
+        place.docker,
+        str(tmp_path / "image.tar"),
+        lab.nodes,
+        partial(registry.bring, say=console.say),
+    )
     assert _having(lab, image.name) == []
-    pulls = manifest(image.name, "brought").replace("imagePullPolicy: Never", "imagePullPolicy: IfNotPresent")
+    pulls = manifest(image.name, "brought").replace(
+        "imagePullPolicy: Never", "imagePullPolicy: IfNotPresent"
+    )
     kubectl(lab, "apply", "-f", "-", stdin=pulls)
     running(api, 2, "brought")
     assert _having(lab, image.name) == ["worker-1", "worker-2"]
@@ -273,7 +321,9 @@ def test_an_image_in_the_registry_of_the_lab_is_pulled_by_the_nodes_that_want_it
 
 def _having(lab: Cluster, image: str) -> list[str]:
     nodes = [
-        node for node in lab.nodes if node.run(["sh", "-c", f'test -n "$({listed(image)})"'], check=False).status == 0
+        node
+        for node in lab.nodes
+        if node.run(["sh", "-c", f'test -n "$({listed(image)})"'], check=False).status == 0
     ]
     return [node.name.removeprefix(f"{lab.spec.name}-") for node in nodes]
 
@@ -304,7 +354,10 @@ def test_logs_of_every_node_also_of_a_dead_one(lab: Cluster, api: Kube, tmp_path
             "": "[mark-control-plane] ",
         }
         for part, words in printed.items():
-            assert words in (tmp_path / lab.nodes[0].name / f"kubedrill/kubeadm-init{part}.log").read_text()
+            assert (
+                words
+                in (tmp_path / lab.nodes[0].name / f"kubedrill/kubeadm-init{part}.log").read_text()
+            )
         assert (tmp_path / lab.nodes[0].name / "manifests" / "etcd.yaml").exists()
         assert not list(tmp_path.rglob("*.key"))
     finally:
@@ -313,7 +366,9 @@ def test_logs_of_every_node_also_of_a_dead_one(lab: Cluster, api: Kube, tmp_path
 
 
 @pytest.mark.usefixtures("hello")
-def test_everything_is_back_after_a_restart_of_every_node(lab: Cluster, place: Platform, api: Kube) -> None:
+def test_everything_is_back_after_a_restart_of_every_node(
+    lab: Cluster, place: Platform, api: Kube
+) -> None:
     for node in lab.nodes:
         node.kill()
     for node in lab.nodes:
@@ -327,7 +382,9 @@ def test_everything_is_back_after_a_restart_of_every_node(lab: Cluster, place: P
         what="hello after the restart",
         transient=(client.ApiUnavailable,),
     )
-    both = f"curl -sS -m 5 http://{second.ip}:8080/ && dig +short kubernetes.default.svc.cluster.local"
+    both = (
+        f"curl -sS -m 5 http://{second.ip}:8080/ && dig +short kubernetes.default.svc.cluster.local"
+    )
     until(
         lambda: in_pod(lab, first, both, check=False),
         lambda result: (result.status == 0 and "10.96.0.1" in result.stdout, result.output),
@@ -339,7 +396,9 @@ def test_everything_is_back_after_a_restart_of_every_node(lab: Cluster, place: P
     }
 
 
-def test_a_node_that_is_lost_is_made_anew_by_up(lab: Cluster, place: Platform, api: Kube, console: Console) -> None:
+def test_a_node_that_is_lost_is_made_anew_by_up(
+    lab: Cluster, place: Platform, api: Kube, console: Console
+) -> None:
     lab.node("worker-1").remove()
     again = up.up(place, lab.spec, console)
     assert len(again.nodes) == 3
@@ -348,9 +407,15 @@ def test_a_node_that_is_lost_is_made_anew_by_up(lab: Cluster, place: Platform, a
 
 def test_a_node_is_no_copy_of_the_image_store(lab: Cluster, place: Platform) -> None:
     node = lab.node("worker-2")
-    built = [volume for volume in place.docker.volumes(store.LABEL) if lab.spec.version() in volume["Name"]]
+    built = [
+        volume
+        for volume in place.docker.volumes(store.LABEL)
+        if lab.spec.version() in volume["Name"]
+    ]
     assert built
-    links = node.run(["sh", "-c", "find /var/lib/containerd/*overlayfs/snapshots -type l | wc -l"]).stdout
+    links = node.run(
+        ["sh", "-c", "find /var/lib/containerd/*overlayfs/snapshots -type l | wc -l"]
+    ).stdout
     assert int(links) >= len(store.CONTROL_PLANE)
     refused = node.run(["touch", f"/opt/kubedrill/stores/{lab.spec.version()}/x"], check=False)
     assert "Read-only file system" in refused.stderr
@@ -361,11 +426,17 @@ def test_an_api_server_makes_by_itself_what_is_made_for_others(lab: Cluster) -> 
     text = bootstrap_list(lab)
     if not text:
         pytest.skip("a store of official packages has no list")
-    data = [line.removeprefix("data = ") for line in text.splitlines() if line.startswith("data = ")]
-    listed = {_address(one): _content(one) for one in (json.loads(json.loads(line)) for line in data)}
+    data = [
+        line.removeprefix("data = ") for line in text.splitlines() if line.startswith("data = ")
+    ]
+    listed = {
+        _address(one): _content(one) for one in (json.loads(json.loads(line)) for line in data)
+    }
     there = bootstrapped(lab)
     assert {_address(one): _content(one) for one in there} == listed
-    assert "curl" not in {field["manager"] for one in there for field in one["metadata"]["managedFields"]}
+    assert "curl" not in {
+        field["manager"] for one in there for field in one["metadata"]["managedFields"]
+    }
 
 
 def _address(made: Mapping[str, Any]) -> tuple[str, str, str]:
@@ -373,7 +444,9 @@ def _address(made: Mapping[str, Any]) -> tuple[str, str, str]:
 
 
 def _content(made: Mapping[str, Any]) -> dict[str, Any]:
-    """What an object says, without what a server adds: it fills roles that gather others, and defaults."""
+    """What an object says, without what a server adds: it fills roles that gather others,
+    and defaults.
+    """
     added = {"metadata", "preemptionPolicy", *(["rules"] if made.get("aggregationRule") else [])}
     told = {key: made["metadata"].get(key) for key in ("labels", "annotations")}
     return {"metadata": told, **{key: value for key, value in made.items() if key not in added}}
@@ -401,7 +474,9 @@ def _runs_on_both_workers(lab: Cluster, api: Kube, name: str, image: str) -> Non
     kubectl(lab, "delete", "daemonset,service", name)
 
 
-def test_a_user_with_a_token_and_one_role_measures_the_cluster(lab: Cluster, console: Console, tmp_path: Path) -> None:
+def test_a_user_with_a_token_and_one_role_measures_the_cluster(
+    lab: Cluster, console: Console, tmp_path: Path
+) -> None:
     with operator(lab, tmp_path) as login:
         there = foreign.attach(login, store.HELLO)
         assert (there.spec.version(), there.nodes) == (lab.spec.version(), ())
@@ -410,16 +485,28 @@ def test_a_user_with_a_token_and_one_role_measures_the_cluster(lab: Cluster, con
         samples = {one.lane: one.samples for one in run.figures}
         assert {"api-read", "api-write", "watch", "pod-service", "pod-dns"} <= set(samples)
         assert all(count > 10 for count in samples.values()), samples
-        left = kubectl(lab, "get", "all,configmaps", "--namespace", "kubedrill", "-o", "name").stdout.split()
+        left = kubectl(
+            lab, "get", "all,configmaps", "--namespace", "kubedrill", "-o", "name"
+        ).stdout.split()
         assert left == ["configmap/kube-root-ca.crt"]
 
 
-def test_a_pod_that_mounts_proc_sys_cannot_write_to_it_also_after_a_restart(lab: Cluster, console: Console) -> None:
-    """The pod writes back the value that it has read, so even a write that gets through changes nothing."""
+def test_a_pod_that_mounts_proc_sys_cannot_write_to_it_also_after_a_restart(
+    lab: Cluster, console: Console
+) -> None:
+    """The pod writes back the value that it has read,
+    so even a write that gets through changes nothing.
+    """
     worker = lab.node("worker-1")
-    mounted = {"all": "/proc/sys", "part": "/proc/sys/kernel", "one": "/proc/sys/kernel/printk_ratelimit_burst"}
+    mounted = {
+        "all": "/proc/sys",
+        "part": "/proc/sys/kernel",
+        "one": "/proc/sys/kernel/printk_ratelimit_burst",
+    }
     files = ["/all/kernel/printk_ratelimit_burst", "/part/printk_ratelimit_burst", "/one"]
-    script = "; ".join(f'value=$(cat {file}); echo "$value" >{file} && echo written' for file in files)
+    script = "; ".join(
+        f'value=$(cat {file}); echo "$value" >{file} && echo written' for file in files
+    )
     container = {
         "name": "writer",
         "image": store.HELLO,
@@ -429,12 +516,19 @@ def test_a_pod_that_mounts_proc_sys_cannot_write_to_it_also_after_a_restart(lab:
         "volumeMounts": [{"name": name, "mountPath": f"/{name}"} for name in mounted],
     }
     volumes = [{"name": name, "hostPath": {"path": path}} for name, path in mounted.items()]
-    pod = {"nodeName": worker.name, "restartPolicy": "Never", "containers": [container], "volumes": volumes}
+    pod = {
+        "nodeName": worker.name,
+        "restartPolicy": "Never",
+        "containers": [container],
+        "volumes": volumes,
+    }
 
     def try_writes(name: str) -> list[str]:
         item = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": pod}
         kubectl(lab, "create", "-f", "-", stdin=json.dumps(item))
-        kubectl(lab, "wait", "pod", name, "--for=jsonpath={.status.phase}=Succeeded", "--timeout=55s")
+        kubectl(
+            lab, "wait", "pod", name, "--for=jsonpath={.status.phase}=Succeeded", "--timeout=55s"
+        )
         message = "--output=jsonpath={.status.containerStatuses[0].state.terminated.message}"
         lines = kubectl(lab, "get", "pod", name, message).stdout.splitlines()
         kubectl(lab, "delete", "pod", name)

@@ -38,21 +38,37 @@ def run(node: Node, script: str) -> Result:
 
 def test_a_secret_is_unreadable_in_etcd_and_audited(plane: Node) -> None:
     server = f"--server https://{plane.address}:6443"
-    assert run(plane, f"kubectl {server} create secret generic word --from-literal=word=plain-as-day").status == 0
+    assert (
+        run(
+            plane, f"kubectl {server} create secret generic word --from-literal=word=plain-as-day"
+        ).status
+        == 0
+    )
     assert run(plane, "grep -rqa k8s:enc:secretbox:v1:test /var/lib/etcd").status == 0
     assert run(plane, "grep -rqa plain-as-day /var/lib/etcd").status == 1
     assert run(plane, 'grep -q \'"name":"word"\' /var/log/audit/api.log').status == 0
 
 
 def test_anonymous_requests_may_read_health_alone(plane: Node) -> None:
-    request = "curl --silent --insecure --output /dev/null --write-out %{http_code} https://127.0.0.1:6443"
-    assert [run(plane, f"{request}/{path}").stdout for path in ("livez", "version")] == ["200", "401"]
+    request = (
+        "curl --silent --insecure --output /dev/null --write-out %{http_code} "
+        "https://127.0.0.1:6443"
+    )
+    assert [run(plane, f"{request}/{path}").stdout for path in ("livez", "version")] == [
+        "200",
+        "401",
+    ]
 
 
 def test_the_other_settings_hold(lab: Cluster, plane: Node, api: Kube) -> None:
-    assert "violates PodSecurity" in run(plane, "kubectl run plain --image=none --dry-run=server").output
+    assert (
+        "violates PodSecurity"
+        in run(plane, "kubectl run plain --image=none --dry-run=server").output
+    )
     assert "team: shop" in run(plane, "cat /etc/kubernetes/manifests/kube-apiserver.yaml").stdout
-    assert "kubernetes shop.internal" in api.config_map("kube-system", "coredns")["data"]["Corefile"]
+    assert (
+        "kubernetes shop.internal" in api.config_map("kube-system", "coredns")["data"]["Corefile"]
+    )
     assert {node["status"]["capacity"]["pods"] for node in api.items("/api/v1/nodes")} == {"60"}
     assert timers.read(api, {}).scheduler == timers.Election(60, 5)
     for pod in api.pods("kube-system", "k8s-app=kube-proxy"):
@@ -64,11 +80,19 @@ def test_no_request_goes_to_a_server_of_the_file(plane: Node) -> None:
     rule = f"OUTPUT --destination {PRODUCTION} --jump REJECT"
 
     def count_packets() -> int:
-        return int(run(plane, f"iptables --list OUTPUT --verbose --numeric | grep {PRODUCTION}").stdout.split()[0])
+        return int(
+            run(
+                plane, f"iptables --list OUTPUT --verbose --numeric | grep {PRODUCTION}"
+            ).stdout.split()[0]
+        )
 
     run(plane, f"iptables --insert {rule}")
     try:
-        run(plane, f"kubectl --server https://{plane.address}:6443 auth can-i get pods --as nobody; sleep 12")
+        run(
+            plane,
+            f"kubectl --server https://{plane.address}:6443 auth can-i get pods --as "
+            "nobody; sleep 12",
+        )
         assert count_packets() == 0
         run(plane, f"curl --max-time 1 https://{PRODUCTION}")
         assert count_packets() > 0
@@ -91,7 +115,10 @@ def run_kubedrill(*words: str) -> Result:
 @pytest.mark.usefixtures("user_config")
 def test_a_misspelt_field_is_refused_with_its_line(tmp_path: Path) -> None:
     file = tmp_path / "kubeadm.yaml"
-    file.write_text(f"{CLUSTER}---\napiVersion: kubelet.config.k8s.io/v1beta1\nkind: KubeletConfiguration\nmaxpods: 30")
+    file.write_text(
+        f"{CLUSTER}---\napiVersion: kubelet.config.k8s.io/v1beta1\n"
+        "kind: KubeletConfiguration\nmaxpods: 30"
+    )
     result = run_kubedrill("up", "--name", "test-misspelt", "--workers", "0", "--config", str(file))
     run_kubedrill("down", "--name", "test-misspelt")
     assert result.status != 0
@@ -105,7 +132,11 @@ def test_a_long_election_fails_and_is_named(tmp_path: Path) -> None:
     flags = [{"name": "election-timeout", "value": "10000"}]
     file.write_text(f"{CLUSTER}etcd: {json.dumps({'local': {'extraArgs': flags}})}")
     result = run_kubedrill("scenario", "ha-failover", "--config", str(file))
-    (verdict,) = [line for line in result.output.splitlines() if line.startswith(("PASSED", "FAILED", "INCON"))]
+    (verdict,) = [
+        line
+        for line in result.output.splitlines()
+        if line.startswith(("PASSED", "FAILED", "INCON"))
+    ]
     if verdict.startswith("INCONCLUSIVE") and "too busy" in verdict:
         pytest.skip(verdict)
     assert verdict.startswith("FAILED")

@@ -29,7 +29,12 @@ from kubedrill.system.wait import until
 from kubedrill.terminal.console import Console
 
 # Slow: flannel's own CNI plugin is compiled.
-pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow, pytest.mark.usefixtures("user_config")]
+pytestmark = [
+    pytest.mark.engine,
+    pytest.mark.cluster,
+    pytest.mark.slow,
+    pytest.mark.usefixtures("user_config"),
+]
 REPOSITORY, TAG = "flannel.test/flannel", "v1.2.3"
 IMAGE = f"{REPOSITORY}:{TAG}"
 
@@ -38,16 +43,24 @@ IMAGE = f"{REPOSITORY}:{TAG}"
 def image(place: Platform, tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
     """Only Docker has the image, and no registry."""
     directory = tmp_path_factory.mktemp("flannel")
-    upstream_flannel.give_to_docker(place, upstream_flannel.build_image(place, IMAGE, directory), directory)
+    upstream_flannel.give_to_docker(
+        place, upstream_flannel.build_image(place, IMAGE, directory), directory
+    )
     yield
     place.docker.remove_image(IMAGE)
 
 
 def write_chart_settings(directory: Path, **flannel: Any) -> dict[str, Any]:
     image = {"image": {"repository": REPOSITORY, "tag": TAG}}
-    (directory / "values.yaml").write_text(yaml.safe_dump({"flannel": {**image, "flannel_cni": image, **flannel}}))
+    (directory / "values.yaml").write_text(
+        yaml.safe_dump({"flannel": {**image, "flannel_cni": image, **flannel}})
+    )
     chart = upstream_flannel.find_sources() / "chart" / "kube-flannel"
-    return {"chart": str(chart), "values": [str(directory / "values.yaml")], "namespace": "kube-flannel"}
+    return {
+        "chart": str(chart),
+        "values": [str(directory / "values.yaml")],
+        "namespace": "kube-flannel",
+    }
 
 
 @contextlib.contextmanager
@@ -66,7 +79,9 @@ def test_a_chart_gives_a_cluster_that_runs_drills_grows_and_restarts(
     settings = {"network": write_chart_settings(tmp_path), "podSubnet": "10.77.0.0/16"}
     with brought_up(place, console, **settings) as lab:
         api = Kube(lab.admin_conf())
-        assert len({pod.node for pod in api.pods("kube-system", "k8s-app=kube-dns") if pod.ready}) == 2
+        assert (
+            len({pod.node for pod in api.pods("kube-system", "k8s-app=kube-dns") if pod.ready}) == 2
+        )
         run, _ = runner.run(drilling.DRILLS["hello"], lab, console)
         demand(run, "passed")
         assert run.plugin == "flannel 1.2.3"
@@ -78,16 +93,32 @@ def test_a_chart_gives_a_cluster_that_runs_drills_grows_and_restarts(
         assert status.cluster_status(grown).healthy
 
         daemon_set = ("--namespace=kube-flannel", "daemonset/kube-flannel-ds")
-        kubectl(grown, "set", "env", *daemon_set, "KUBERNETES_SERVICE_HOST=127.0.0.1", "KUBERNETES_SERVICE_PORT=1")
-        broken = until(lambda: status.cluster_status(grown), lambda seen: not seen.healthy, within=60, what="a problem")
+        kubectl(
+            grown,
+            "set",
+            "env",
+            *daemon_set,
+            "KUBERNETES_SERVICE_HOST=127.0.0.1",
+            "KUBERNETES_SERVICE_PORT=1",
+        )
+        broken = until(
+            lambda: status.cluster_status(grown),
+            lambda seen: not seen.healthy,
+            within=60,
+            what="a problem",
+        )
         assert broken.summary == "kube-flannel-ds: 3 of 4 pods ready"
 
 
-def test_a_plugin_that_crashes_ends_up_with_its_own_error(place: Platform, console: Console, tmp_path: Path) -> None:
+def test_a_plugin_that_crashes_ends_up_with_its_own_error(
+    place: Platform, console: Console, tmp_path: Path
+) -> None:
     network = write_chart_settings(tmp_path, args=["--kube-subnet-mgr", "--iface=missing0"])
     with pytest.raises(Hopeless) as raised, brought_up(place, console, workers=0, network=network):
         pytest.fail("the cluster came up")
-    assert re.match(r"the plugin's pod kube-flannel-ds-\w+ fails: its container kube-flannel", raised.value.what)
+    assert re.match(
+        r"the plugin's pod kube-flannel-ds-\w+ fails: its container kube-flannel", raised.value.what
+    )
     assert "missing0" in str(raised.value)
 
 
@@ -106,5 +137,8 @@ def test_ha_failover_finds_agents_that_know_only_one_control_plane(
     with brought_up(place, console, controlPlanes=3, network=network) as lab:
         run, _ = runner.run(drilling.DRILLS["ha-failover"], lab, console)
     demand(run, "failed")
-    cause = f"agents lost the API with {lab.spec.name}-control-plane-3, the only address in KUBERNETES_SERVICE_HOST"
+    cause = (
+        f"agents lost the API with {lab.spec.name}-control-plane-3, "
+        "the only address in KUBERNETES_SERVICE_HOST"
+    )
     assert cause in sentences.verdict(run)

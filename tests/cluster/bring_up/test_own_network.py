@@ -1,4 +1,6 @@
-"""A cluster without flannel, until its user installs a network plugin: flannel, with the manifest of its makers."""
+"""A cluster without flannel, until its user installs a network plugin: flannel,
+with the manifest of its makers.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +32,9 @@ _CNI = "cat /etc/cni/net.d/* 2>/dev/null"
 
 @pytest.fixture(scope="module")
 def manifest(lab: Cluster, place: Platform, tmp_path_factory: pytest.TempPathFactory) -> str:
-    """Flannel's manifest, whose images all nodes have: they are compiled, since no registry may be within reach."""
+    """Flannel's manifest, whose images all nodes have: they are compiled,
+    since no registry may be within reach.
+    """
     text = (upstream_flannel.find_sources() / "Documentation" / "kube-flannel.yml").read_text()
     directory = tmp_path_factory.mktemp("flannel")
     image = upstream_flannel.build_image(place, "", directory)
@@ -57,7 +61,10 @@ def test_without_a_network_plugin_the_cluster_is_as_well_as_it_can_be(
     assert [node.run(["sh", "-c", _CNI], check=False).stdout for node in grown.nodes] == [""] * 3
     sets = kubectl(grown, "get", "daemonsets", "--all-namespaces", "-o", "name").stdout.split()
     assert sets == ["daemonset.apps/kube-proxy"]
-    with pytest.raises(MissingPrerequisite, match="for hello: nodes are NotReady until you install a network plugin"):
+    with pytest.raises(
+        MissingPrerequisite,
+        match="for hello: nodes are NotReady until you install a network plugin",
+    ):
         Pool(name=lab.spec.name).cluster(drilling.DRILLS["hello"])
 
 

@@ -1,4 +1,6 @@
-"""A dual-stack cluster with zones, sizes and an older kubelet, and the drills that need such a cluster."""
+"""A dual-stack cluster with zones, sizes and an older kubelet,
+and the drills that need such a cluster.
+"""
 
 from __future__ import annotations
 
@@ -40,12 +42,22 @@ def kubectl(lab: Cluster, *arguments: str, stdin: str | None = None) -> str:
 
 
 def test_nodes_are_what_the_configuration_says(lab: Cluster, api: Kube) -> None:
-    assert [node.zone for node in cluster_status(lab).nodes] == ["zone-a", "zone-a", "zone-b", "zone-c"]
+    assert [node.zone for node in cluster_status(lab).nodes] == [
+        "zone-a",
+        "zone-a",
+        "zone-b",
+        "zone-c",
+    ]
     plane, small, *_ = (node["status"] for node in api.items("/api/v1/nodes"))
     assert (small["capacity"]["memory"], small["allocatable"]["memory"]) == ("1Gi", "924Mi")
     assert small["allocatable"]["cpu"] == "500m"
-    assert (plane["nodeInfo"]["kubeletVersion"], small["nodeInfo"]["kubeletVersion"]) == ("v1.34.3", "v1.33.4")
-    hog = lab.node("worker-1").run(["dd", "if=/dev/zero", "of=/dev/null", "bs=1200M", "count=1"], check=False)
+    assert (plane["nodeInfo"]["kubeletVersion"], small["nodeInfo"]["kubeletVersion"]) == (
+        "v1.34.3",
+        "v1.33.4",
+    )
+    hog = lab.node("worker-1").run(
+        ["dd", "if=/dev/zero", "of=/dev/null", "bs=1200M", "count=1"], check=False
+    )
     assert hog.status == 137, "the kernel enforces the limit"
 
 
@@ -66,13 +78,22 @@ def test_pods_services_names_and_policies_in_both_families(lab: Cluster, console
     service = workload.service("hello")
     service["spec"]["ipFamilyPolicy"] = "RequireDualStack"
     objects = to_yaml(
-        [workload.deployment("hello", 1), workload.daemon_set("client", lab.node("worker-1").name), service]
+        [
+            workload.deployment("hello", 1),
+            workload.daemon_set("client", lab.node("worker-1").name),
+            service,
+        ]
     )
     # The namespace comes last, so that kubectl has to run twice.
-    manifests = [ManifestFile("a.yaml", objects), ManifestFile("b.yaml", json.dumps(workload.namespace()))]
+    manifests = [
+        ManifestFile("a.yaml", objects),
+        ManifestFile("b.yaml", json.dumps(workload.namespace())),
+    ]
     UserManifests(manifests, console).finish(lab)
     try:
-        kubectl(lab, "-n", "drill", "wait", "--for=condition=Ready", "pods", "--all", "--timeout=120s")
+        kubectl(
+            lab, "-n", "drill", "wait", "--for=condition=Ready", "pods", "--all", "--timeout=120s"
+        )
 
         def responds() -> list[bool]:
             curl = [
@@ -88,16 +109,41 @@ def test_pods_services_names_and_policies_in_both_families(lab: Cluster, console
                 "2",
                 "http://hello",
             ]
-            return [lab.node("control-plane-1").run([*curl, one], check=False).status == 0 for one in ("-4", "-6")]
+            return [
+                lab.node("control-plane-1").run([*curl, one], check=False).status == 0
+                for one in ("-4", "-6")
+            ]
 
-        until(responds, lambda both: (all(both), str(both)), within=60, what="responses over IPv4 and IPv6")
-        deny = {"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "deny"}}
+        until(
+            responds,
+            lambda both: (all(both), str(both)),
+            within=60,
+            what="responses over IPv4 and IPv6",
+        )
+        deny = {
+            "apiVersion": "networking.k8s.io/v1",
+            "kind": "NetworkPolicy",
+            "metadata": {"name": "deny"},
+        }
         deny["spec"] = {"podSelector": {"matchLabels": {"app": "hello"}}, "ingress": []}
         kubectl(lab, "-n", "drill", "apply", "-f", "-", stdin=json.dumps(deny))
-        until(responds, lambda both: (not any(both), str(both)), within=60, what="no response in either family")
-        deny["spec"] = {**deny["spec"], "ingress": [{"from": [{"podSelector": {"matchLabels": {"app": "client"}}}]}]}
+        until(
+            responds,
+            lambda both: (not any(both), str(both)),
+            within=60,
+            what="no response in either family",
+        )
+        deny["spec"] = {
+            **deny["spec"],
+            "ingress": [{"from": [{"podSelector": {"matchLabels": {"app": "client"}}}]}],
+        }
         kubectl(lab, "-n", "drill", "apply", "-f", "-", stdin=json.dumps(deny))
-        until(responds, lambda both: (all(both), str(both)), within=60, what="responses to the allowed client")
+        until(
+            responds,
+            lambda both: (all(both), str(both)),
+            within=60,
+            what="responses to the allowed client",
+        )
         wrong = replace(manifests[0], text=objects.replace("replicas:", "replicsa:"))
         with pytest.raises(KubedrillError, match=r"(?s)refused some of the manifests.*replicsa"):
             UserManifests([wrong], console).finish(lab)

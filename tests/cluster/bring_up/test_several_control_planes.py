@@ -1,4 +1,6 @@
-"""Three control planes and a worker behind the balancer, with the settings that are no defaults: nftables, host-gw."""
+"""Three control planes and a worker behind the balancer, with the settings that are no defaults:
+nftables, host-gw.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +38,10 @@ def test_each_component_shows_a_certificate_of_its_own(lab: Cluster) -> None:
     for number in (1, 2, 3):
         node = lab.node(f"control-plane-{number}")
         for port, name in ((10250, node.name), (10257, "localhost"), (10259, "localhost")):
-            show = f"openssl s_client -connect 127.0.0.1:{port} </dev/null 2>/dev/null | openssl x509 -noout -text"
+            show = (
+                f"openssl s_client -connect 127.0.0.1:{port} </dev/null 2>/dev/null | openssl x509 "
+                "-noout -text"
+            )
             certificate = node.run(["sh", "-c", show]).stdout
             assert "ASN1 OID: prime256v1" in certificate
             assert f"DNS:{name}" in certificate
@@ -46,7 +51,9 @@ def test_each_component_shows_a_certificate_of_its_own(lab: Cluster) -> None:
 
 def test_the_balancer_sees_all_control_planes_and_drops_a_dead_one(lab: Cluster, api: Kube) -> None:
     servers = [f"{lab.spec.name}-control-plane-{number}" for number in (1, 2, 3)]
-    assert _backends(lab) == {name: "UP" for server in servers for name in (server, server + ANYWAY)}
+    assert _backends(lab) == {
+        name: "UP" for server in servers for name in (server, server + ANYWAY)
+    }
     dead = lab.node("control-plane-3")
     dead.kill()
     try:
@@ -69,7 +76,9 @@ def test_the_balancer_sees_all_control_planes_and_drops_a_dead_one(lab: Cluster,
 
 
 def test_roles_were_made_before_the_api_server_made_them(lab: Cluster) -> None:
-    """Roles by curl in a node, and priority classes, before all else, by kubedrill itself: the API keeps the names."""
+    """Roles by curl in a node, and priority classes, before all else, by kubedrill itself:
+    the API keeps the names.
+    """
     made = bootstrapped(lab)
     makers = {"curl" if bootstrap_list(lab) else "kube-apiserver"}
     found = {
@@ -86,13 +95,16 @@ def test_roles_were_made_before_the_api_server_made_them(lab: Cluster) -> None:
     # They are what this version's own code lists.
     listed = bootstrap_list(lab)
     classes = [one for one in made if one["kind"] == "PriorityClass"]
-    assert not listed or all(str(one["value"]) in listed and one["description"] in listed for one in classes)
+    assert not listed or all(
+        str(one["value"]) in listed and one["description"] in listed for one in classes
+    )
 
 
 def test_nftables_and_host_gw_carry_traffic(lab: Cluster, api: Kube) -> None:
     kubectl(lab, "apply", "-f", "-", stdin=manifest())
     pod = running(api, 1)[0]
-    # Between a pod's readiness and kube-proxy's rule for it lies a moment in which the Service refuses.
+    # Between a pod's readiness and kube-proxy's rule for it lies a moment in which the Service
+    # refuses.
     answer = until(
         lambda: in_pod(lab, pod, "curl -sS -m 5 http://hello/", check=False),
         lambda result: (result.status == 0, result.output),
@@ -104,13 +116,24 @@ def test_nftables_and_host_gw_carry_traffic(lab: Cluster, api: Kube) -> None:
     assert "kube-proxy" in node.run(["nft", "list", "tables"]).stdout
     assert "flannel.1" not in node.run(["ip", "-brief", "link"]).stdout
     # CoreDNS runs on a control plane: its answer came over the host's routes.
-    assert in_pod(lab, pod, "dig +short kubernetes.default.svc.cluster.local").stdout.strip() == "10.96.0.1"
+    assert (
+        in_pod(lab, pod, "dig +short kubernetes.default.svc.cluster.local").stdout.strip()
+        == "10.96.0.1"
+    )
 
 
-def test_another_cluster_beside_it_has_its_own_network(lab: Cluster, place: Platform, console: Console) -> None:
-    other = up.up(place, lab.spec.model_copy(update={"name": f"{lab.spec.name}-b", "control_planes": 1}), console)
+def test_another_cluster_beside_it_has_its_own_network(
+    lab: Cluster, place: Platform, console: Console
+) -> None:
+    other = up.up(
+        place,
+        lab.spec.model_copy(update={"name": f"{lab.spec.name}-b", "control_planes": 1}),
+        console,
+    )
     try:
-        assert {node.address for node in other.nodes}.isdisjoint({node.address for node in lab.nodes})
+        assert {node.address for node in other.nodes}.isdisjoint(
+            {node.address for node in lab.nodes}
+        )
         assert len(Kube(other.admin_conf()).nodes()) == 2
     finally:
         down.down(place.provider, other.spec.name, console)
@@ -118,7 +141,9 @@ def test_another_cluster_beside_it_has_its_own_network(lab: Cluster, place: Plat
     assert lab.spec.name in place.provider.clusters()
 
 
-def test_up_replaces_the_first_control_plane_and_loses_nothing(lab: Cluster, place: Platform, console: Console) -> None:
+def test_up_replaces_the_first_control_plane_and_loses_nothing(
+    lab: Cluster, place: Platform, console: Console
+) -> None:
     """Its container is gone, as after `docker system prune`."""
     kubectl(lab, "create", "configmap", "from-before", "--from-literal=a=b")
     first = lab.node("control-plane-1")
@@ -129,7 +154,9 @@ def test_up_replaces_the_first_control_plane_and_loses_nothing(lab: Cluster, pla
     assert before.isdisjoint(_daemons(again, first.name)), "the new node inherits none"
     assert [node.name for node in again.nodes] == [node.name for node in lab.nodes]
     assert status.cluster_status(again).healthy
-    assert kubectl(again, "get", "configmap", "from-before", "-o", "jsonpath={.data.a}").stdout == "b"
+    assert (
+        kubectl(again, "get", "configmap", "from-before", "-o", "jsonpath={.data.a}").stdout == "b"
+    )
     listed = again.node("control-plane-2").run(["sh", "-c", LIST]).stdout
     assert len(listed.splitlines()) == 3
     assert started(listed, first.name)
@@ -185,10 +212,19 @@ def _daemons(lab: Cluster, node: str) -> set[str]:
 
 
 def _backends(lab: Cluster) -> dict[str, str]:
-    """How HAProxy sees each control plane, and its stand-in for when all have weight 0, from its own statistics.
+    """How HAProxy sees each control plane, and its stand-in for when all have weight 0,
+    from its own statistics.
 
     They are CSV; column 18 is the status.
     """
-    csv = lab.node("load-balancer").run(["curl", "-s", "http://127.0.0.1:8404/;csv"], show=False).stdout
+    csv = (
+        lab.node("load-balancer")
+        .run(["curl", "-s", "http://127.0.0.1:8404/;csv"], show=False)
+        .stdout
+    )
     rows = [line.split(",") for line in csv.splitlines()]
-    return {row[1]: row[17].split()[0] for row in rows if row[0] == "control-planes" and row[1] != "BACKEND"}
+    return {
+        row[1]: row[17].split()[0]
+        for row in rows
+        if row[0] == "control-planes" and row[1] != "BACKEND"
+    }

@@ -32,8 +32,11 @@ sed -i 's/--bind-address=127.0.0.1/--bind-address=0.0.0.0/; s/cpu: 100m/cpu: 150
     s/^    volumeMounts:/&\n    - {{name: mine, mountPath: \/mine}}/
     s/^  volumes:/&\n  - {{name: mine, hostPath: {{path: \/srv\/mine}}}}/' kube-scheduler.yaml
 crictl ps --quiet --name kube-apiserver | xargs crictl stop --timeout 1
-"""
-EDIT_WORKER = r"printf 'maxPods: 50\nkubeAPIQPS: 70\n' >>/var/lib/kubelet/config.yaml; systemctl restart kubelet"
+"""  # noqa: E501
+EDIT_WORKER = (
+    r"printf 'maxPods: 50\nkubeAPIQPS: 70\n"
+    r"' >>/var/lib/kubelet/config.yaml; systemctl restart kubelet"
+)
 FRAGILE = [
     "etcd --election-timeout=1500 on control-plane-1",
     "kube-apiserver --max-requests-inflight=800 on control-plane-1",
@@ -98,18 +101,24 @@ def test_an_upgrade_of_the_twin_names_the_lost_settings(context: str, tmp_path: 
     output = save(context, tmp_path)
     assert all(f"hand edit: {edit}" in output for edit in FRAGILE), output
     run, report = upgrade(tmp_path)
-    (kept,) = (requirement for requirement in run.requirements if "every setting" in requirement.text)
+    (kept,) = (
+        requirement for requirement in run.requirements if "every setting" in requirement.text
+    )
     assert (run.verdict, kept.found["lost"]) == ("failed", FRAGILE)
     for file in (*tmp_path.iterdir(), *report.rglob("*")):
         assert not file.is_file() or PASSWORD.encode() not in file.read_bytes(), file
 
 
-def test_it_passes_once_they_are_in_the_config_maps(context: str, api: Kube, tmp_path: Path) -> None:
+def test_it_passes_once_they_are_in_the_config_maps(
+    context: str, api: Kube, tmp_path: Path
+) -> None:
     def add_flags(cluster: dict[str, Any]) -> None:
         cluster["etcd"]["local"]["extraArgs"] = [{"name": "election-timeout", "value": "1500"}]
         cluster["apiServer"]["extraArgs"] = [{"name": "max-requests-inflight", "value": "800"}]
 
     change_config_map(api, "kubeadm-config", "ClusterConfiguration", add_flags)
     change_config_map(api, "kubelet-config", "kubelet", lambda kubelet: kubelet.update(maxPods=50))
-    assert "lags behind the ConfigMaps: kubelet maxPods=110 on control-plane-1" in save(context, tmp_path)
+    assert "lags behind the ConfigMaps: kubelet maxPods=110 on control-plane-1" in save(
+        context, tmp_path
+    )
     demand(upgrade(tmp_path)[0], "passed")

@@ -1,4 +1,6 @@
-"""Nodes made from a distribution's image: a minimal Debian from a registry on loopback, behind an apt proxy."""
+"""Nodes made from a distribution's image: a minimal Debian from a registry on loopback,
+behind an apt proxy.
+"""
 
 from __future__ import annotations
 
@@ -52,10 +54,14 @@ def _registry(folder: Path) -> Iterator[str]:
     config = folder / "registry.yml"
     storage = f"{{filesystem: {{rootdirectory: {folder}}}}}"
     config.write_text(f"{{version: '0.1', storage: {storage}, http: {{addr: '127.0.0.1:{port}'}}}}")
-    daemon = shell.start_daemon([str(push.program("registry", print)), "serve", str(config)], folder / "registry.log")
+    daemon = shell.start_daemon(
+        [str(push.program("registry", print)), "serve", str(config)], folder / "registry.log"
+    )
     try:
         until(
-            lambda: shell.run(["curl", "-sf", "--noproxy", "*", f"http://127.0.0.1:{port}/v2/"], check=False),
+            lambda: shell.run(
+                ["curl", "-sf", "--noproxy", "*", f"http://127.0.0.1:{port}/v2/"], check=False
+            ),
             lambda result: (result.status == 0, result.output),
             within=30,
             every=0.2,
@@ -98,10 +104,17 @@ def _proxy(seen: list[str]) -> Iterator[int]:
 
 @pytest.fixture(scope="module")
 def made(place: Platform, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Made]:
-    """Build the rootfs as on a host that has built none. For the rest of the module, it is the one that was built."""
+    """Build the rootfs as on a host that has built none.
+
+    For the rest of the module, it is the one that was built.
+    """
     folder, engine, seen = tmp_path_factory.mktemp("base"), place.docker, []
     with pytest.MonkeyPatch.context() as patch, contextlib.ExitStack() as undo:
-        with _registry(folder) as address, _proxy(seen) as port, pytest.MonkeyPatch.context() as first:
+        with (
+            _registry(folder) as address,
+            _proxy(seen) as port,
+            pytest.MonkeyPatch.context() as first,
+        ):
             name = f"{address}/debian:bookworm"
             engine.import_image(minimal_images.debian("bookworm"), name)
             try:
@@ -111,7 +124,9 @@ def made(place: Platform, tmp_path_factory: pytest.TempPathFactory) -> Iterator[
             undo.callback(engine.remove_image, f"{address}/debian@{pushed}")
             ubuntu = replace(base_images.UBUNTU, image=f"{address}/ubuntu:24.04")
             patch.setattr(base_images, "BASES", (ubuntu, replace(base_images.DEBIAN, image=name)))
-            (folder / "apt.conf").write_text(f'Acquire::http::Proxy "http://me:{PASSWORD}@127.0.0.1:{port}";\n')
+            (folder / "apt.conf").write_text(
+                f'Acquire::http::Proxy "http://me:{PASSWORD}@127.0.0.1:{port}";\n'
+            )
             first.setenv("APT_CONFIG", str(folder / "apt.conf"))
             first.setattr(rootfs, "_is_built", lambda *_: False)
             suite = rootfs.choose()
@@ -119,9 +134,13 @@ def made(place: Platform, tmp_path_factory: pytest.TempPathFactory) -> Iterator[
             assert [url.rpartition("/")[2] for url in seen] == ["InRelease"]
             with pytest.MonkeyPatch.context() as closed:
                 closed.setattr(
-                    base_images, "apt_settings", lambda: {"Acquire::http::Proxy": f"http://127.0.0.1:{port}"}
+                    base_images,
+                    "apt_settings",
+                    lambda: {"Acquire::http::Proxy": f"http://127.0.0.1:{port}"},
                 )
-                assert not workshop.reaches_archive.__wrapped__(name), "the proxy refuses clients without a password"
+                assert not workshop.reaches_archive.__wrapped__(name), (
+                    "the proxy refuses clients without a password"
+                )
             tar = rootfs.build(suite, print)
             undo.callback(tar.unlink)
             undo.callback(engine.remove_image, node_image.rootfs_image(suite))
@@ -134,7 +153,14 @@ def test_the_rootfs_has_nothing_of_a_container_or_of_its_build(made: Made) -> No
     with tarfile.open(made.tar) as tar:
         names = {name.removeprefix("./") for name in tar.getnames()}
         assert b"ubuntu" not in tar.extractfile("./etc/passwd").read()
-    unwanted = {".dockerenv", "build", "etc/apt/apt.conf", "home/ubuntu", "usr/sbin/initctl", "usr/sbin/policy-rc.d"}
+    unwanted = {
+        ".dockerenv",
+        "build",
+        "etc/apt/apt.conf",
+        "home/ubuntu",
+        "usr/sbin/initctl",
+        "usr/sbin/policy-rc.d",
+    }
     assert not names & unwanted
     assert "usr/bin/nping" in names
     assert shell.run(["grep", "--quiet", PASSWORD, str(made.tar)], check=False).status == 1
@@ -157,6 +183,9 @@ def test_a_cluster_comes_up_on_it(
         undo.callback(place.docker.remove_volume, built.store.volume)
         undo.callback(down.down, place.provider, asked.name, console)
         (node,) = up.up(place, asked, console).nodes
-        assert node.run(["cat", "/etc/kubedrill-base-image"]).stdout == f"{made.suite.image}@{made.digest}\n"
+        assert (
+            node.run(["cat", "/etc/kubedrill-base-image"]).stdout
+            == f"{made.suite.image}@{made.digest}\n"
+        )
         assert node.run(["systemctl", "--failed", "--no-legend"]).stdout == ""
         node.run(["unshare", "--map-root-user", "--pid", "--fork", "--mount-proc", "true"])

@@ -33,7 +33,9 @@ from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 VERSION = versions.FIXED[versions.DEFAULT]
-_INSTEAD = re.compile(r"the nodes' software comes from (?P<to>.+?) instead: (?P<why>.+) \(log: (?P<log>.+)\)")
+_INSTEAD = re.compile(
+    r"the nodes' software comes from (?P<to>.+?) instead: (?P<why>.+) \(log: (?P<log>.+)\)"
+)
 _BROKEN_APT = {
     "/etc/dpkg/dpkg.cfg.d/docker": "",
     "/usr/bin/apt-get": "#!/bin/sh\necho 'E: Hash Sum mismatch'\nexit 100\n",

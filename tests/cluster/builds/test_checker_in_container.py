@@ -1,4 +1,6 @@
-"""A machine that cannot run the linearizability checker of a loaded build, such as a Mac, runs it in a container."""
+"""A machine that cannot run the linearizability checker of a loaded build, such as a Mac,
+runs it in a container.
+"""
 
 from __future__ import annotations
 
@@ -19,13 +21,21 @@ WRITE = Operation("list", "api-write", "cas", 0, 1, "ok", NOTHING, value((1,)), 
 
 
 @pytest.mark.parametrize(
-    ("seen", "revision", "expected"), [(value((1,)), 11, "linearizable"), (NOTHING, None, "not linearizable")]
+    ("seen", "revision", "expected"),
+    [(value((1,)), 11, "linearizable"), (NOTHING, None, "not linearizable")],
 )
 def test_it_judges_without_go(
-    place: Platform, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, seen: str, revision: int | None, expected: str
+    place: Platform,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    seen: str,
+    revision: int | None,
+    expected: str,
 ) -> None:
     built = build.ensure(place.docker, versions.DEFAULT, place.missing, print)
-    (tmp_path / porcupine.COMPONENT).symlink_to(components.build(porcupine.COMPONENT, components.go_version(), print))
+    (tmp_path / porcupine.COMPONENT).symlink_to(
+        components.build(porcupine.COMPONENT, components.go_version(), print)
+    )
     description = SimpleNamespace(programs=[porcupine.COMPONENT])
     brought = SimpleNamespace(directory=tmp_path, description=description, built=lambda: built)
     monkeypatch.setattr(porcupine.loaded, "builds", lambda: [brought])

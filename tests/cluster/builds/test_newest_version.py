@@ -1,4 +1,6 @@
-"""The newest Kubernetes, compiled from Go modules: that way needs no site with programs of Kubernetes."""
+"""The newest Kubernetes, compiled from Go modules:
+that way needs no site with programs of Kubernetes.
+"""
 
 from __future__ import annotations
 
@@ -34,6 +36,8 @@ def lab(place: Platform, console: Console, user_config: Path) -> Iterator[Cluste
 
 def test_the_first_drill_passes(lab: Cluster, api: Kube, console: Console) -> None:
     assert lab.source == build.MODULES
-    assert {node.version for node in api.nodes()} == {versions.kubernetes_version(versions.newest_minor())}
+    assert {node.version for node in api.nodes()} == {
+        versions.kubernetes_version(versions.newest_minor())
+    }
     run, _ = runner.run(DRILLS["hello"], lab, console)
     demand(run, "passed")

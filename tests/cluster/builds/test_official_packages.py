@@ -1,4 +1,5 @@
-"""Nodes of official programs and images: fetched from a stand-in for the official sites, verified and brought up.
+"""Nodes of official programs and images: fetched from a stand-in for the official sites,
+verified and brought up.
 
 Only the stand-in's HTTP proxy knows the host, and some of its connections break.
 """
@@ -54,7 +55,9 @@ def cut() -> set[str]:
 def source(
     place: Platform, tmp_path_factory: pytest.TempPathFactory, cut: set[str]
 ) -> Iterator[official_packages.Packages]:
-    """Packages from the stand-in, whose names are this test's own: what a user has of official ones stays."""
+    """Packages from the stand-in, whose names are this test's own:
+    what a user has of official ones stays.
+    """
     folder = tmp_path_factory.mktemp("official")
     shutil.copytree(paths.repository() / "images", folder / "images")
     with (folder / "images" / "fetch.sh").open("a") as script:
@@ -69,13 +72,18 @@ def source(
     # Containers reach this machine at the address that the engine's own bridge has here.
     (bridge,) = json.loads(shell.run(["ip", "-json", "-4", "address", "show", "docker0"]).stdout)
     address = bridge["addr_info"][0]["local"]
-    with pytest.MonkeyPatch.context() as patch, official_sites.served(folder / "sites", address, cut) as url:
+    with (
+        pytest.MonkeyPatch.context() as patch,
+        official_sites.served(folder / "sites", address, cut) as url,
+    ):
         patch.setenv(official_packages.MIRROR, "http://official-sites.test")
         for name, value in {"http_proxy": url, "https_proxy": url, "no_proxy": ""}.items():
             patch.setenv(name, value)
         patch.setattr(paths, "repository", lambda: folder)
         patch.setattr(versions, "repository", lambda: folder)
-        made = official_packages.Packages(place.docker, version, rootfs.choose(), compiler, place.missing, print)
+        made = official_packages.Packages(
+            place.docker, version, rootfs.choose(), compiler, place.missing, print
+        )
         before = set(paths.cache().glob("packages/official-*"))
         try:
             yield made
@@ -92,7 +100,9 @@ def source(
 
 
 @pytest.fixture(scope="module")
-def lab(source: official_packages.Packages, place: Platform, console: Console, user_config: Path) -> Iterator[Cluster]:
+def lab(
+    source: official_packages.Packages, place: Platform, console: Console, user_config: Path
+) -> Iterator[Cluster]:
     """A cluster of what the stand-in serves."""
     assert not source.ready()
     settings = {"kubernetes": source.kubernetes, "workers": 1, "hollow": 1, "loadBalancer": True}
@@ -105,16 +115,23 @@ def lab(source: official_packages.Packages, place: Platform, console: Console, u
 
 def test_the_proxy_is_asked_for_the_sites(source: official_packages.Packages) -> None:
     assert official_packages.unreachable() == ()
-    assert official_packages.newest_patch(versions.minor_of(source.kubernetes)) == f"v{source.kubernetes}"
+    assert (
+        official_packages.newest_patch(versions.minor_of(source.kubernetes))
+        == f"v{source.kubernetes}"
+    )
     assert official_packages.newest_patch("1.0") is None
 
 
-def test_nodes_run_what_was_fetched(lab: Cluster, source: official_packages.Packages, api: Kube, cut: set[str]) -> None:
+def test_nodes_run_what_was_fetched(
+    lab: Cluster, source: official_packages.Packages, api: Kube, cut: set[str]
+) -> None:
     assert lab.source == build.PACKAGES
     assert cut == set()
-    assert {node.name: (node.ready, node.version) for node in api.nodes() if node.name.startswith(lab.spec.name)} == {
-        node.name: (True, source.image_store().kubernetes) for node in lab.nodes
-    }
+    assert {
+        node.name: (node.ready, node.version)
+        for node in api.nodes()
+        if node.name.startswith(lab.spec.name)
+    } == {node.name: (True, source.image_store().kubernetes) for node in lab.nodes}
 
 
 def test_only_what_upstream_lacks_is_compiled(lab: Cluster) -> None:
@@ -135,8 +152,16 @@ def test_the_registry_is_upstreams(lab: Cluster) -> None:
 
 def test_upstreams_metallb_gives_an_address(lab: Cluster) -> None:
     kubectl(lab, "create", "service", "loadbalancer", "outside", "--tcp=80")
-    kubectl(lab, "wait", "service/outside", "--for=jsonpath={.status.loadBalancer.ingress}", "--timeout=55s")
-    listed = kubectl(lab, "get", "deployment,daemonset", "--namespace", "metallb-system", "-o", "wide").stdout
+    kubectl(
+        lab,
+        "wait",
+        "service/outside",
+        "--for=jsonpath={.status.loadBalancer.ingress}",
+        "--timeout=55s",
+    )
+    listed = kubectl(
+        lab, "get", "deployment,daemonset", "--namespace", "metallb-system", "-o", "wide"
+    ).stdout
     assert listed.count("quay.io/metallb/") == 2
 
 
@@ -145,7 +170,10 @@ def test_upstreams_provisioner_creates_and_deletes_a_volume(lab: Cluster) -> Non
     claim = {
         "apiVersion": "v1",
         "kind": "PersistentVolumeClaim",
-        "metadata": {"name": "data", "annotations": {"volume.kubernetes.io/selected-node": worker.name}},
+        "metadata": {
+            "name": "data",
+            "annotations": {"volume.kubernetes.io/selected-node": worker.name},
+        },
         "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Mi"}}},
     }
     lab.node("control-plane-1").run(["kubectl", "create", "-f", "-"], stdin=json.dumps(claim))
@@ -153,10 +181,16 @@ def test_upstreams_provisioner_creates_and_deletes_a_volume(lab: Cluster) -> Non
     modes = ["find", storage.FOLDER, "-mindepth", "1", "-printf", "%m"]
     assert worker.run(modes).stdout == "777"
     assert (
-        "docker.io/rancher/" in kubectl(lab, "get", "deployment", "--namespace", storage.NAMESPACE, "-o", "wide").stdout
+        "docker.io/rancher/"
+        in kubectl(lab, "get", "deployment", "--namespace", storage.NAMESPACE, "-o", "wide").stdout
     )
     kubectl(lab, "delete", "pvc/data")
-    until(lambda: worker.run(modes).stdout, lambda left: (not left, left), within=180, what="the volume's removal")
+    until(
+        lambda: worker.run(modes).stdout,
+        lambda left: (not left, left),
+        within=180,
+        what="the volume's removal",
+    )
 
 
 def test_an_image_is_pulled_when_it_is_first_asked_for(lab: Cluster, api: Kube) -> None:

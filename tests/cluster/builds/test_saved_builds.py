@@ -1,4 +1,7 @@
-"""`build --save` and `--load` with real Docker and a real registry. The build is tiny, so that each test is quick."""
+"""`build --save` and `--load` with real Docker and a real registry.
+
+The build is tiny, so that each test is quick.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +35,20 @@ from kubedrill.system.wait import until
 
 pytestmark = pytest.mark.engine
 SECRET = "hunter2"
-PROGRAMS = ("bash", "cat", "find", "grep", "gzip", "mkdir", "rm", "sed", "sync", "tar", "truncate", "/usr/bin/true")
+PROGRAMS = (
+    "bash",
+    "cat",
+    "find",
+    "grep",
+    "gzip",
+    "mkdir",
+    "rm",
+    "sed",
+    "sync",
+    "tar",
+    "truncate",
+    "/usr/bin/true",
+)
 # What containerd's snapshots can hold and a careless copy loses.
 ODD_FILES = """
 tar --extract --file /attributes.tar --xattrs --xattrs-include='*'
@@ -42,7 +58,9 @@ mknod snapshot/deleted c 0 0
 """
 # Nodes have no setfattr, so tar sets these.
 OPAQUE = {"SCHILY.xattr.trusted.overlay.opaque": "y"}
-CAPABILITY = {"SCHILY.xattr.security.capability": bytes.fromhex("0100000200200000" + "00" * 12).decode()}
+CAPABILITY = {
+    "SCHILY.xattr.security.capability": bytes.fromhex("0100000200200000" + "00" * 12).decode()
+}
 LIST_FILES = "tar --create --file /listing.tar --sort=name --xattrs --xattrs-include='*' */*"
 
 
@@ -62,18 +80,35 @@ def registry(programs: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterat
     """Address of a registry on the loopback interface."""
     directory, address = tmp_path_factory.mktemp("registry"), f"127.0.0.1:{facts.free_port()}"
     storage = {"filesystem": {"rootdirectory": str(directory / "data")}}
-    (directory / "config").write_text(yaml.dump({"version": "0.1", "storage": storage, "http": {"addr": address}}))
-    serve = ["env", "OTEL_TRACES_EXPORTER=none", str(programs / "registry"), "serve", f"{directory}/config"]
+    (directory / "config").write_text(
+        yaml.dump({"version": "0.1", "storage": storage, "http": {"addr": address}})
+    )
+    serve = [
+        "env",
+        "OTEL_TRACES_EXPORTER=none",
+        str(programs / "registry"),
+        "serve",
+        f"{directory}/config",
+    ]
     daemon = shell.start_daemon(serve, directory / "log")
     try:
-        until((directory / "log").read_text, lambda log: ("listening on" in log, log), what="the registry", within=60)
+        until(
+            (directory / "log").read_text,
+            lambda log: ("listening on" in log, log),
+            what="the registry",
+            within=60,
+        )
         yield address
     finally:
         os.kill(daemon.pid, signal.SIGTERM)
 
 
-def in_store(engine: Docker, image: str, volume: str, script: str, given: bytes = b"", fetch: str = "") -> bytes:
-    """Run a script in a volume, and return a tar of `fetch`. Only root may enter Docker's own directory.
+def in_store(
+    engine: Docker, image: str, volume: str, script: str, given: bytes = b"", fetch: str = ""
+) -> bytes:
+    """Run a script in a volume, and return a tar of `fetch`.
+
+    Only root may enter Docker's own directory.
 
     Args:
         given: the content of /attributes.tar.
@@ -104,9 +139,19 @@ def files_with_attributes() -> bytes:
 
 @pytest.fixture(scope="module")
 def tiny(place: Platform, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Built]:
-    """A build with a few programs of a real node, odd files in its store, and secrets where builds leave them."""
+    """A build with a few programs of a real node, odd files in its store,
+    and secrets where builds leave them.
+    """
     engine, directory = place.docker, tmp_path_factory.mktemp("tiny")
-    node = next((tag for one in engine.images() for tag in one["RepoTags"] or () if "kubedrill/node:" in tag), "")
+    node = next(
+        (
+            tag
+            for one in engine.images()
+            for tag in one["RepoTags"] or ()
+            if "kubedrill/node:" in tag
+        ),
+        "",
+    )
     node = node or build.ensure(engine, versions.DEFAULT, place.missing, print).node_image
     (directory / "files.tar").write_bytes(store.collect(engine, node, PROGRAMS))
     texts = {
@@ -118,9 +163,13 @@ def tiny(place: Platform, tmp_path_factory: pytest.TempPathFactory) -> Iterator[
     with tarfile.open(directory / "files.tar", "a") as tar:
         for name, text in texts.items():
             oci.add(tar, name, text.encode())
-    made = saved_builds.built(f"kubedrill-test/tiny:{os.getpid()}", f"kubedrill-test-tiny-{os.getpid()}")
+    made = saved_builds.built(
+        f"kubedrill-test/tiny:{os.getpid()}", f"kubedrill-test-tiny-{os.getpid()}"
+    )
     try:
-        engine.import_configured(directory / "files.tar", made.node_image, [f"ENV https_proxy=me:{SECRET}@proxy"])
+        engine.import_configured(
+            directory / "files.tar", made.node_image, [f"ENV https_proxy=me:{SECRET}@proxy"]
+        )
         engine.create_volume(made.store.volume, {})
         in_store(engine, node, made.store.volume, ODD_FILES, files_with_attributes())
         yield made
@@ -152,25 +201,47 @@ def load(engine: Docker, origin: str, say: Callable[[str], None] = print) -> Bui
 
 
 def listing(engine: Docker, built: Built) -> dict[str, tuple[object, dict[str, str], bytes]]:
-    """Return the kind and owner, the extended attributes and the content of each file in a store."""
-    fetched = in_store(engine, built.node_image, built.store.volume, LIST_FILES, fetch="/listing.tar")
+    """Return the kind and owner, the extended attributes and the content of each
+    file in a store.
+    """
+    fetched = in_store(
+        engine, built.node_image, built.store.volume, LIST_FILES, fetch="/listing.tar"
+    )
     with tarfile.open(fileobj=io.BytesIO(fetched)) as outer:
         packed = outer.extractfile("listing.tar").read()
     found = {}
     with tarfile.open(fileobj=io.BytesIO(packed)) as tar:
         for file in tar:
-            kind = (file.type, file.mode, file.uid, file.gid, file.linkname, file.devmajor, file.devminor)
+            kind = (
+                file.type,
+                file.mode,
+                file.uid,
+                file.gid,
+                file.linkname,
+                file.devmajor,
+                file.devminor,
+            )
             attributes = {key: value for key, value in file.pax_headers.items() if "xattr" in key}
-            found[file.name] = (kind, attributes, tar.extractfile(file).read() if file.isfile() else b"")
+            found[file.name] = (
+                kind,
+                attributes,
+                tar.extractfile(file).read() if file.isfile() else b"",
+            )
     return found
 
 
 def images_of(engine: Docker, registry: str) -> list[str]:
-    names = [name for one in engine.images() for name in (*(one["RepoTags"] or ()), *(one["RepoDigests"] or ()))]
+    names = [
+        name
+        for one in engine.images()
+        for name in (*(one["RepoTags"] or ()), *(one["RepoDigests"] or ()))
+    ]
     return sorted(name for name in names if name.startswith(registry))
 
 
-def test_a_file_keeps_the_store_as_it_is_and_no_secret(engine: Docker, tiny: Built, tmp_path: Path) -> None:
+def test_a_file_keeps_the_store_as_it_is_and_no_secret(
+    engine: Docker, tiny: Built, tmp_path: Path
+) -> None:
     exact = save(engine, tiny, str(tmp_path / "build.tar"))
     assert exact.endswith(shell.run(["sha256sum", str(tmp_path / "build.tar")]).stdout.split()[0])
     got = load(engine, exact)
@@ -186,14 +257,23 @@ def test_a_file_keeps_the_store_as_it_is_and_no_secret(engine: Docker, tiny: Bui
     assert "kubedrill-entrypoint" in inspected
     shell.run(["tar", "-xf", "build.tar", "--strip-components=1"], cwd=tmp_path)
     shell.run(["sha256sum", "--check", saved_build.SUMS], cwd=tmp_path)
-    everything = shell.run(["sh", "-c", "zcat *.gz | cat - description.json | tr -cd ' -~'"], cwd=tmp_path).stdout
+    everything = shell.run(
+        ["sh", "-c", "zcat *.gz | cat - description.json | tr -cd ' -~'"], cwd=tmp_path
+    ).stdout
     assert "deb https://mirror.example/debian bookworm main" in everything
     assert SECRET not in everything + inspected
 
 
-def test_a_store_with_the_login_of_a_mirror_is_not_saved(engine: Docker, tiny: Built, tmp_path: Path) -> None:
+def test_a_store_with_the_login_of_a_mirror_is_not_saved(
+    engine: Docker, tiny: Built, tmp_path: Path
+) -> None:
     hosts = f'server = "https://me:{SECRET}@mirror.example/v2"'
-    in_store(engine, tiny.node_image, tiny.store.volume, f"mkdir certs.d; echo '{hosts}' >certs.d/hosts.toml")
+    in_store(
+        engine,
+        tiny.node_image,
+        tiny.store.volume,
+        f"mkdir certs.d; echo '{hosts}' >certs.d/hosts.toml",
+    )
     try:
         with pytest.raises(KubedrillError, match="contains a login") as raised:
             save(engine, tiny, str(tmp_path / "build.tar"))
@@ -203,7 +283,9 @@ def test_a_store_with_the_login_of_a_mirror_is_not_saved(engine: Docker, tiny: B
     assert [path.name for path in tmp_path.iterdir()] == ["cache"]
 
 
-def test_two_loads_at_once_and_one_while_a_node_uses_the_store(engine: Docker, tiny: Built, tmp_path: Path) -> None:
+def test_two_loads_at_once_and_one_while_a_node_uses_the_store(
+    engine: Docker, tiny: Built, tmp_path: Path
+) -> None:
     exact = save(engine, tiny, str(tmp_path / "build.tar"))
     command = [sys.executable, "-m", "kubedrill", "build", "--load", exact]
     with ThreadPoolExecutor() as pool:
@@ -211,7 +293,9 @@ def test_two_loads_at_once_and_one_while_a_node_uses_the_store(engine: Docker, t
     assert said.count("unpacking the image store") == 1
     assert said.count("create a cluster from it: kubedrill up\n") == 2
     got = loaded.builds()[0].built()
-    node = shell.run(["docker", "create", "--volume", f"{got.store.volume}:/store", got.node_image]).stdout.strip()
+    node = shell.run(
+        ["docker", "create", "--volume", f"{got.store.volume}:/store", got.node_image]
+    ).stdout.strip()
     try:
         assert load(engine, exact) == got
     finally:
@@ -227,7 +311,11 @@ def test_an_interrupted_load_is_not_found_and_can_be_repeated(
     def killed(image: str, *_: object, host: dict[str, list[str]], **__: object) -> None:
         """Leave a container and half a store, as kill -9 does."""
         label = ["--label", f"{BUILDER}=load"]
-        left.append(shell.run(["docker", "create", *label, "--volume", *host["binds"], image]).stdout.strip())
+        left.append(
+            shell.run(
+                ["docker", "create", *label, "--volume", *host["binds"], image]
+            ).stdout.strip()
+        )
         in_store(Docker(), image, host["binds"][0].partition(":")[0], ">half")
         raise KeyboardInterrupt
 
@@ -259,7 +347,9 @@ def test_through_a_registry(engine: Docker, tiny: Built, registry: str) -> None:
     assert images_of(engine, registry) == []
 
 
-def test_images_of_the_user_stay(engine: Docker, tiny: Built, registry: str, tmp_path: Path) -> None:
+def test_images_of_the_user_stay(
+    engine: Docker, tiny: Built, registry: str, tmp_path: Path
+) -> None:
     name = f"{registry}/shop:1"
     (tmp_path / "other.tar").write_bytes(tar_of({"file": (b"other", 0o644)}))
     engine.import_configured(tmp_path / "other.tar", name, [])
@@ -279,10 +369,14 @@ def test_images_of_the_user_stay(engine: Docker, tiny: Built, registry: str, tmp
 
 def test_a_registry_that_is_down_is_named_before_the_build(engine: Docker) -> None:
     with pytest.raises(KubedrillError, match="cannot reach the registry"):
-        saving.require_free(engine, InRegistry(f"127.0.0.1:{facts.free_port()}/builds", "1"), overwrite=False)
+        saving.require_free(
+            engine, InRegistry(f"127.0.0.1:{facts.free_port()}/builds", "1"), overwrite=False
+        )
 
 
-def test_what_the_workflow_publishes_loads(engine: Docker, tiny: Built, registry: str, tmp_path: Path) -> None:
+def test_what_the_workflow_publishes_loads(
+    engine: Docker, tiny: Built, registry: str, tmp_path: Path
+) -> None:
     saving.save(engine, tiny, BuildFile(tmp_path / "build.tar"), print, overwrite=False)
     workflow = yaml.safe_load((paths.repository() / ".github/workflows/publish.yml").read_text())
     variables = {
@@ -292,9 +386,15 @@ def test_what_the_workflow_publishes_loads(engine: Docker, tiny: Built, registry
         "GITHUB_STEP_SUMMARY": "summary",
     }
     try:
-        shell.run(["bash", "-ec", workflow["jobs"]["publish"]["steps"][-1]["run"]], cwd=tmp_path, env=variables)
+        shell.run(
+            ["bash", "-ec", workflow["jobs"]["publish"]["steps"][-1]["run"]],
+            cwd=tmp_path,
+            env=variables,
+        )
     finally:
-        engine.remove_image(f"{registry}/teacher/kubedrill:{saved_location.usual_tag(versions.DEFAULT)}")
+        engine.remove_image(
+            f"{registry}/teacher/kubedrill:{saved_location.usual_tag(versions.DEFAULT)}"
+        )
     printed = (tmp_path / "summary").read_text().split()[-1]
     assert "@sha256:" in printed
     assert load(engine, printed) == load(engine, f"oci://{registry}/Teacher/KubeDrill")

@@ -1,4 +1,6 @@
-"""Each rule of a check-up: a workload that breaks it fails the drill, gets the printed patch, and passes."""
+"""Each rule of a check-up: a workload that breaks it fails the drill, gets the printed patch,
+and passes.
+"""
 
 from __future__ import annotations
 
@@ -43,7 +45,8 @@ READY = {"readinessProbe": {"tcpSocket": {"port": 8080}, "periodSeconds": 1}}
 LATE = {"lifecycle": {"preStop": {"sleep": {"seconds": 5}}}}
 ALLOWED = {"kubedrill.io/allow": "one-replica,never-evicted,all-at-once,no-readiness"}
 BUDGET: dict[str, Any] = {"maxUnavailable": 1}
-# Each rule with the workload that breaks it: its replicas, its container, its budget, and whether one node has it all.
+# Each rule with the workload that breaks it: its replicas, its container, its budget, and whether
+# one node has it all.
 BROKEN: dict[str, tuple[int, dict[str, Any], dict[str, Any] | None, bool]] = {
     "one-replica": (1, {**CONTAINER, **READY, **LATE}, BUDGET, False),
     "never-evicted": (2, {**CONTAINER, **READY, **LATE}, {"minAvailable": 2}, False),
@@ -61,14 +64,21 @@ def there(lab: Cluster) -> Iterator[ForeignCluster]:
     kubectl(lab, "delete", "namespace", "shop", "--ignore-not-found")
 
 
-def objects(replicas: int, container: dict[str, Any], budget: dict[str, Any] | None) -> list[dict[str, Any]]:
+def objects(
+    replicas: int, container: dict[str, Any], budget: dict[str, Any] | None
+) -> list[dict[str, Any]]:
     """A shop's cart, behind a Service."""
     about = {"name": "cart", "namespace": "shop"}
     template = {"metadata": {"labels": LABELS}, "spec": {"containers": [container]}}
     spec = {"replicas": replicas, "selector": {"matchLabels": LABELS}, "template": template}
     made: list[dict[str, Any]] = [
         {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}},
-        {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {**about, "annotations": ALLOWED}, "spec": spec},
+        {
+            "apiVersion": "apps/v1",
+            "kind": "Deployment",
+            "metadata": {**about, "annotations": ALLOWED},
+            "spec": spec,
+        },
         {
             "apiVersion": "v1",
             "kind": "Service",
@@ -78,7 +88,14 @@ def objects(replicas: int, container: dict[str, Any], budget: dict[str, Any] | N
     ]
     if budget:
         spec = {**budget, "selector": {"matchLabels": LABELS}}
-        made.append({"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": about, "spec": spec})
+        made.append(
+            {
+                "apiVersion": "policy/v1",
+                "kind": "PodDisruptionBudget",
+                "metadata": about,
+                "spec": spec,
+            }
+        )
     return made
 
 
@@ -89,7 +106,9 @@ def examined(there: ForeignCluster) -> tuple[list[Finding], list[Workload]]:
 
 
 def proved(there: ForeignCluster, console: Console) -> Run:
-    run, _ = runner.run(proof.proof("shop/cart", examined(there)[0]), there, console, parts=remote_lab.PARTS)
+    run, _ = runner.run(
+        proof.proof("shop/cart", examined(there)[0]), there, console, parts=remote_lab.PARTS
+    )
     return run
 
 
@@ -102,7 +121,15 @@ def updated(there: ForeignCluster, console: Console) -> Run:
         workload.await_hello(lab, 2, within=300)
         lab.baseline(5)
         lab.kubectl("--namespace", "shop", "rollout", "restart", "deployment", "cart")
-        lab.kubectl("--namespace", "shop", "rollout", "status", "deployment/cart", "--timeout=120s", timeout=130)
+        lab.kubectl(
+            "--namespace",
+            "shop",
+            "rollout",
+            "status",
+            "deployment/cart",
+            "--timeout=120s",
+            timeout=130,
+        )
         lab.hold(6)
         lab.verify()
         lab.require_no_failure(lane)
@@ -123,7 +150,9 @@ def settled(lab: Cluster, replicas: int) -> None:
     )
 
 
-def test_an_update_that_ends_all_pods_at_once(lab: Cluster, there: ForeignCluster, console: Console) -> None:
+def test_an_update_that_ends_all_pods_at_once(
+    lab: Cluster, there: ForeignCluster, console: Console
+) -> None:
     made = objects(2, {**CONTAINER, **READY, **LATE}, BUDGET)
     made[1]["spec"]["strategy"] = {"rollingUpdate": {"maxUnavailable": "100%", "maxSurge": 0}}
     kubectl(lab, "apply", "--filename=-", stdin=to_yaml(made))
@@ -150,7 +179,8 @@ def test_a_rule(lab: Cluster, there: ForeignCluster, console: Console, rule: str
     findings, found = examined(there)
     assert {one.rule for one in findings} == ({"no-budget", "one-node"} if together else {rule})
     failed = proved(there, console)
-    # On busy cores a failed request may have other reasons. That is "inconclusive", but certainly not "passed".
+    # On busy cores a failed request may have other reasons. That is "inconclusive", but certainly
+    # not "passed".
     assert failed.verdict != "passed"
     assert failed.ended or not all(one.ok for one in failed.requirements), failed.reason
     mended = [one for one in findings if one.rule == rule]

@@ -34,7 +34,9 @@ WEB_WITH_DATA = f"""{WEB_WITH_LOGIN}\
           volumeMounts: [{{name: data, mountPath: /data}}]
       volumes: [{{name: data, hostPath: {{path: /data}}}}]
 """
-WEB_WITH_CLAIM = WEB + "      volumes: [{name: data, persistentVolumeClaim: {claimName: uploads}}]\n"
+WEB_WITH_CLAIM = (
+    WEB + "      volumes: [{name: data, persistentVolumeClaim: {claimName: uploads}}]\n"
+)
 REPLACED = "annotations: {argocd.argoproj.io/sync-options: 'Force=true,Replace=true'}, name:"
 # By name: the old templates, the new ones, and the rules that fail the release.
 RELEASES: dict[str, tuple[dict[str, str], dict[str, str], list[str]]] = {
@@ -48,15 +50,27 @@ RELEASES: dict[str, tuple[dict[str, str], dict[str, str], list[str]]] = {
         {"job": job("seed", container="args: [two]").replace("name:", REPLACED, 1)},
         [],
     ),
-    "a password that lookup keeps": (*[{"web": WEB_WITH_LOGIN, "login": KEPT + "immutable: true"}] * 2, []),
+    "a password that lookup keeps": (
+        *[{"web": WEB_WITH_LOGIN, "login": KEPT + "immutable: true"}] * 2,
+        [],
+    ),
     "a random value in a ConfigMap": (
         *[{"web": WEB_WITH_SETTINGS, "map": SETTINGS % "" + "data: {id: '{{ randAlpha 9 }}'}"}] * 2,
         [],
     ),
-    "a lookup of an operator's kind": ({}, {"look": '{{ $_ := lookup "a.example/v1" "Meter" "" "" }}'}, []),
+    "a lookup of an operator's kind": (
+        {},
+        {"look": '{{ $_ := lookup "a.example/v1" "Meter" "" "" }}'},
+        [],
+    ),
     "a version that no cluster serves": (
         {},
-        {"old": '{{ if .Capabilities.APIVersions.Has "policy/v1beta1" }}{{ fail "too old" }}{{ end }}'},
+        {
+            "old": (
+                '{{ if .Capabilities.APIVersions.Has "policy/v1beta1" }}{{ fail "too '
+                'old" }}{{ end }}'
+            )
+        },
         [],
     ),
     "a salted hash of the same password": (
@@ -64,11 +78,17 @@ RELEASES: dict[str, tuple[dict[str, str], dict[str, str], list[str]]] = {
         [],
     ),
     "a kept claim that pods go on using": (
-        {"claim": CLAIM.replace("name:", "annotations: {helm.sh/resource-policy: keep}, name:"), "web": WEB_WITH_CLAIM},
+        {
+            "claim": CLAIM.replace("name:", "annotations: {helm.sh/resource-policy: keep}, name:"),
+            "web": WEB_WITH_CLAIM,
+        },
         {"web": WEB_WITH_CLAIM},
         [],
     ),
-    "a password that each upgrade replaces": (*[{"web": WEB_WITH_LOGIN, "login": RANDOM}] * 2, ["new-password"]),
+    "a password that each upgrade replaces": (
+        *[{"web": WEB_WITH_LOGIN, "login": RANDOM}] * 2,
+        ["new-password"],
+    ),
     "a password that only a hook of the installation sets up": (
         *[{"login": RANDOM, "job": job("set-up", "post-install", READS_LOGIN)}] * 2,
         ["new-password"],
@@ -81,7 +101,10 @@ RELEASES: dict[str, tuple[dict[str, str], dict[str, str], list[str]]] = {
     "a CRD that moves to crds": ({"crd": CRD}, {"crds/crd.yaml": CRD}, ["lost-data"]),
     "a new CRD in crds, with an object": (
         {},
-        {"crds/crd.yaml": CRD, "meter": "{apiVersion: a.example/v1, kind: Meter, metadata: {name: a}}"},
+        {
+            "crds/crd.yaml": CRD,
+            "meter": "{apiVersion: a.example/v1, kind: Meter, metadata: {name: a}}",
+        },
         ["stale-crd"],
     ),
     "a ConfigMap that becomes a hook": (
@@ -119,12 +142,18 @@ RELEASES: dict[str, tuple[dict[str, str], dict[str, str], list[str]]] = {
         {"web": WEB_WITH_DATA.replace("login", "other"), "login": KEPT.replace("login", "other")},
         ["new-password"],
     ),
-    "an invalid hook of upgrades": ({}, {"job": job("migrate", "pre-upgrade", "args: two")}, ["refused"]),
+    "an invalid hook of upgrades": (
+        {},
+        {"job": job("migrate", "pre-upgrade", "args: two")},
+        ["refused"],
+    ),
 }
 
 
 @pytest.fixture(params=helms.VERSIONS, autouse=True)
-def _with_helm(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def _with_helm(
+    request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     helms.use(request.param, monkeypatch)
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
@@ -145,13 +174,19 @@ def find(capsys: Capture, *flags: str) -> list[dict[str, Any]]:
     """Return the findings that fail the gate."""
     status, text = checkup(capsys, "--format=json", *flags)
     assert status < 2, text
-    findings = [item for item in json.loads(text)["findings"] if item["severity"] != "note" and not item.get("known")]
+    findings = [
+        item
+        for item in json.loads(text)["findings"]
+        if item["severity"] != "note" and not item.get("known")
+    ]
     assert bool(findings) == bool(status)
     return findings
 
 
 def gate(capsys: Capture, chart: str = "shop", old: str = "HEAD") -> list[str]:
-    return [item["rule"] for item in find(capsys, f"--chart={chart}", f"--from={old}", "--only-new")]
+    return [
+        item["rule"] for item in find(capsys, f"--chart={chart}", f"--from={old}", "--only-new")
+    ]
 
 
 @pytest.mark.parametrize("name", RELEASES)
@@ -163,7 +198,10 @@ def test_a_release(name: str, capsys: Capture) -> None:
 
 
 def test_a_version_in_a_selector_is_found_before_it_changes(capsys: Capture) -> None:
-    write_chart(Path("shop"), {"web": WEB.replace("{app: web}", "{app: web, of: 'shop-{{ .Chart.Version }}'}")})
+    write_chart(
+        Path("shop"),
+        {"web": WEB.replace("{app: web}", "{app: web, of: 'shop-{{ .Chart.Version }}'}")},
+    )
     of_service, finding = find(capsys, "--chart=shop")
     assert of_service["field"] == "spec.selector.of"
     assert (finding["rule"], finding["field"], finding["line"]) == (
@@ -174,18 +212,28 @@ def test_a_version_in_a_selector_is_found_before_it_changes(capsys: Capture) -> 
 
 
 def test_the_flags_reach_the_chart(capsys: Capture) -> None:
-    seen = '{{ .Values.a }} {{ .Capabilities.KubeVersion.Minor }} {{ .Capabilities.APIVersions.Has "a.example/v1" }}'
+    seen = (
+        "{{ .Values.a }} {{ .Capabilities.KubeVersion.Minor }} {{ .Capabilities.APIVersions.Has "
+        '"a.example/v1" }}'
+    )
     write_chart(Path("shop"), {"show": f"{{{{ fail (tpl `{seen}` .) }}}}"})
     flags = ("--set=a=b", "--kubernetes=1.30", "--api-versions=a.example/v1")
     assert "b 30 true" in checkup(capsys, "--chart=shop", *flags)[1]
 
 
 def test_each_value_that_works_is_offered(capsys: Capture) -> None:
-    service, budget, deployment = WEB.replace("replicas: 2", "replicas: {{ .Values.replicaCount }}").split("---\n")
-    files = {"web": f"{service}---\n{deployment}", "values.yaml": "{replicaCount: 1, pdb: {create: false}}"}
+    service, budget, deployment = WEB.replace(
+        "replicas: 2", "replicas: {{ .Values.replicaCount }}"
+    ).split("---\n")
+    files = {
+        "web": f"{service}---\n{deployment}",
+        "values.yaml": "{replicaCount: 1, pdb: {create: false}}",
+    }
     write_chart(Path("shop"), files)
     assert "--set replicaCount=2\nthey add no-budget" in checkup(capsys, "--chart=shop")[1]
-    write_chart(Path("shop"), {**files, "budget": f"{{{{ if .Values.pdb.create }}}}\n{budget}{{{{ end }}}}"})
+    write_chart(
+        Path("shop"), {**files, "budget": f"{{{{ if .Values.pdb.create }}}}\n{budget}{{{{ end }}}}"}
+    )
     values = json.loads(checkup(capsys, "--chart=shop", "--format=json")[1])["values"]
     assert values == ["replicaCount=2", "pdb.create=true"]
     assert find(capsys, "--chart=shop", *(f"--set={value}" for value in values)) == []
@@ -193,8 +241,15 @@ def test_each_value_that_works_is_offered(capsys: Capture) -> None:
 
 def test_a_second_pod_gets_a_spread_for_any_release(capsys: Capture) -> None:
     before, _, after = WEB.partition("      topologySpreadConstraints:\n")
-    spread = "      topologySpreadConstraints: {{ toJson .Values.topologySpreadConstraints }}\n      containers:"
-    web = before.replace("replicas: 2", "replicas: {{ .Values.replicas }}") + spread + after.partition("containers:")[2]
+    spread = (
+        "      topologySpreadConstraints: {{ toJson .Values.topologySpreadConstraints }}\n"
+        "      containers:"
+    )
+    web = (
+        before.replace("replicas: 2", "replicas: {{ .Values.replicas }}")
+        + spread
+        + after.partition("containers:")[2]
+    )
     write_chart(Path("shop"), {"web": web, "values.yaml": "{replicas: 1}"})
     values = json.loads(checkup(capsys, "--chart=shop", "--format=json")[1])["values"]
     assert find(capsys, "--chart=shop", *(f"--set={value}" for value in values)) == []
@@ -215,7 +270,9 @@ def test_the_name_of_the_release_may_decide(capsys: Capture) -> None:
     assert (finding["rule"], finding["severity"]) == ("lost-data", "error")
 
 
-def test_a_version_in_the_selector_of_a_service_is_named_with_advice_that_works(capsys: Capture) -> None:
+def test_a_version_in_the_selector_of_a_service_is_named_with_advice_that_works(
+    capsys: Capture,
+) -> None:
     labels = "{app: web, of: 'shop-{{ .Chart.Version }}'}"
     sound = WEB.replace("{labels: {app: web}", f"{{labels: {labels}")
     broken = sound.replace("{app: web}", labels, 1)
@@ -238,7 +295,10 @@ def test_the_rest_of_a_half_repaired_selector_is_no_new_finding(capsys: Capture)
 
 def test_a_passing_gate_is_short_and_says_what_it_compared(capsys: Capture) -> None:
     write_chart(Path("old"), {})
-    write_chart(Path("shop"), {f"crds/{n}.yaml": CRD.replace("a.example", f"a{n}.example") for n in range(20)})
+    write_chart(
+        Path("shop"),
+        {f"crds/{n}.yaml": CRD.replace("a.example", f"a{n}.example") for n in range(20)},
+    )
     status, text = checkup(capsys, "--chart=shop", "--from=old", "--only-new")
     assert (status, len(text.splitlines())) == (0, 5)
     assert "compared 3 objects of the release shop with old; 20 added, 0 removed" in text
@@ -266,7 +326,9 @@ def test_a_local_subchart_is_that_of_the_commit(tmp_path: Path, capsys: Capture)
     assert "immutable-field" in gate(capsys, "all")
 
 
-def test_an_old_subchart_is_fetched_or_else_the_gate_has_no_verdict(tmp_path: Path, capsys: Capture) -> None:
+def test_an_old_subchart_is_fetched_or_else_the_gate_has_no_verdict(
+    tmp_path: Path, capsys: Capture
+) -> None:
     handler = functools.partial(SimpleHTTPRequestHandler, directory=tmp_path / "served")
     with ThreadingHTTPServer(("127.0.0.1", 0), handler) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()
@@ -290,12 +352,24 @@ def test_an_old_subchart_is_fetched_or_else_the_gate_has_no_verdict(tmp_path: Pa
     assert "immutable-field" in gate(capsys, "all")
 
 
-def test_a_submodule_is_that_of_the_commit(tmp_path: Path, capsys: Capture, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_submodule_is_that_of_the_commit(
+    tmp_path: Path, capsys: Capture, monkeypatch: pytest.MonkeyPatch
+) -> None:
     commit(write_chart(tmp_path / "library", {}), {})
     (outer := tmp_path / "outer").mkdir()
     commit(outer, {"README": ""})
     monkeypatch.chdir(outer)
-    shell.run(["git", "-c", "protocol.file.allow=always", "submodule", "add", str(tmp_path / "library"), "shop"])
+    shell.run(
+        [
+            "git",
+            "-c",
+            "protocol.file.allow=always",
+            "submodule",
+            "add",
+            str(tmp_path / "library"),
+            "shop",
+        ]
+    )
     commit(outer, {})
     commit(outer / "shop", {"templates/web.yaml": NEW_SELECTOR})
     assert "immutable-field" in gate(capsys)

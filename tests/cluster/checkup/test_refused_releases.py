@@ -1,4 +1,6 @@
-"""The real API and Helm refuse the releases that `checkup` says they would, and accept the nearest others."""
+"""The real API and Helm refuse the releases that `checkup` says they would,
+and accept the nearest others.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +30,13 @@ IMAGE = {f"{APP}.image": "web:2"}
 SIZE = "spec.resources.requests.storage"
 RBAC = "rbac.authorization.k8s.io"
 ROLE = {"roleRef": {"apiGroup": RBAC, "kind": "ClusterRole", "name": "a"}}
-SET = edit(IDLE, {"kind": "StatefulSet", "spec.volumeClaimTemplates": [{"metadata": {"name": "a"}, "spec": CLAIM}]})
+SET = edit(
+    IDLE,
+    {
+        "kind": "StatefulSet",
+        "spec.volumeClaimTemplates": [{"metadata": {"name": "a"}, "spec": CLAIM}],
+    },
+)
 # Each has an old object, a change that the API accepts, and changes that it refuses.
 CHANGES: list[tuple[Item, ...]] = [
     (IDLE, {"spec.template.metadata.labels.a": "b"}, SELECTOR),
@@ -36,7 +44,10 @@ CHANGES: list[tuple[Item, ...]] = [
     (edit(WEB, {"kind": "DaemonSet", "spec.replicas": None}), IMAGE, SELECTOR),
     (
         SET,
-        {"spec.podManagementPolicy": "OrderedReady", f"spec.volumeClaimTemplates.0.{SIZE}": "1024Mi"},
+        {
+            "spec.podManagementPolicy": "OrderedReady",
+            f"spec.volumeClaimTemplates.0.{SIZE}": "1024Mi",
+        },
         SELECTOR,
         {"spec.serviceName": "a"},
         {"spec.podManagementPolicy": "Parallel"},
@@ -49,9 +60,17 @@ CHANGES: list[tuple[Item, ...]] = [
         {"spec.completions": 2},
         {"spec.completionMode": "Indexed"},
     ),
-    (make("v1", "Pod", containers=[CONTAINER]), {"spec.containers.0.image": "b"}, {"spec.containers.0.args": ["a"]}),
+    (
+        make("v1", "Pod", containers=[CONTAINER]),
+        {"spec.containers.0.image": "b"},
+        {"spec.containers.0.args": ["a"]},
+    ),
     (SERVICE, {"spec.type": "NodePort"}, {"spec.clusterIP": "None"}),
-    (edit(SERVICE, {"metadata.name": "b", "spec.type": "LoadBalancer"}), {}, {"spec.loadBalancerClass": "a.b/c"}),
+    (
+        edit(SERVICE, {"metadata.name": "b", "spec.type": "LoadBalancer"}),
+        {},
+        {"spec.loadBalancerClass": "a.b/c"},
+    ),
     (
         make("v1", "PersistentVolumeClaim", **CLAIM, storageClassName="a"),
         {"spec.volumeMode": "Filesystem"},
@@ -61,13 +80,29 @@ CHANGES: list[tuple[Item, ...]] = [
         {SIZE: "1Mi"},
     ),
     (
-        make("v1", "PersistentVolume", accessModes=["ReadWriteOnce"], capacity={"storage": 1}, hostPath={"path": "/a"}),
+        make(
+            "v1",
+            "PersistentVolume",
+            accessModes=["ReadWriteOnce"],
+            capacity={"storage": 1},
+            hostPath={"path": "/a"},
+        ),
         {"spec.capacity.storage": 2},
         {"spec.hostPath.path": "/b"},
     ),
     (make("v1", "Secret"), {"type": "Opaque"}, {"type": "other"}),
-    (make("v1", "ConfigMap") | {"immutable": True}, {"data": {}}, {"data": {"a": "b"}}, {"immutable": False}),
-    (make(f"{RBAC}/v1", "RoleBinding") | ROLE, {"subjects": []}, {"roleRef.name": "b"}, {"roleRef.kind": "Role"}),
+    (
+        make("v1", "ConfigMap") | {"immutable": True},
+        {"data": {}},
+        {"data": {"a": "b"}},
+        {"immutable": False},
+    ),
+    (
+        make(f"{RBAC}/v1", "RoleBinding") | ROLE,
+        {"subjects": []},
+        {"roleRef.name": "b"},
+        {"roleRef.kind": "Role"},
+    ),
     (make(f"{RBAC}/v1", "ClusterRoleBinding") | ROLE, {"subjects": []}, {"roleRef.name": "b"}),
     (
         make("storage.k8s.io/v1", "StorageClass") | {"provisioner": "a"},
@@ -83,7 +118,11 @@ CHANGES: list[tuple[Item, ...]] = [
         {"value": 2},
         {"preemptionPolicy": "Never"},
     ),
-    (make("networking.k8s.io/v1", "IngressClass", controller="a.b/c"), {}, {"spec.controller": "a.b/d"}),
+    (
+        make("networking.k8s.io/v1", "IngressClass", controller="a.b/c"),
+        {},
+        {"spec.controller": "a.b/d"},
+    ),
     (
         yaml.safe_load(CRD),
         {"spec.names.shortNames": ["m"]},
@@ -104,7 +143,9 @@ def test_the_api_agrees_on_immutable_fields(lab: Cluster, changes: tuple[Item, .
     kubectl(lab, "apply", "--filename=-", stdin=json.dumps(old))
     for change in (harmless, *refused):
         new = edit(old, change)
-        result = kubectl(lab, "apply", "--dry-run=server", "--filename=-", stdin=json.dumps(new), check=False)
+        result = kubectl(
+            lab, "apply", "--dry-run=server", "--filename=-", stdin=json.dumps(new), check=False
+        )
         before, after = (read(item) for item in (old, new))
         is_found = any(immutable.find_refused_changes(before, after))
         assert bool(result.status) == is_found == (change is not harmless), (change, result.output)
@@ -115,19 +156,31 @@ def web(changes: Item, item: Item = IDLE) -> dict[str, str]:
 
 
 def account(annotations: str = "") -> dict[str, str]:
-    return {"account": f"apiVersion: v1\nkind: ServiceAccount\nmetadata: {{name: a, annotations: {{{annotations}}}}}"}
+    return {
+        "account": (
+            "apiVersion: v1\nkind: ServiceAccount\n"
+            f"metadata: {{name: a, annotations: {{{annotations}}}}}"
+        )
+    }
 
 
 HOOK = "helm.sh/hook: pre-install"
 RECREATE = web({"spec.strategy": {"type": "Recreate"}})
 ON_DELETE = web({"spec.updateStrategy": {"type": "OnDelete"}}, SET)
 METER = {"meter": "apiVersion: a.example/v1\nkind: Meter\nmetadata: {name: a}"}
-MIGRATION = {"login": KEPT, "job": job("migrate", "pre-upgrade", "envFrom: [{secretRef: {name: login}}]")}
+MIGRATION = {
+    "login": KEPT,
+    "job": job("migrate", "pre-upgrade", "envFrom: [{secretRef: {name: login}}]"),
+}
 VERSIONED = web(dict.fromkeys(SELECTOR, "{{ .Chart.Version }}"))
 # By name: the versions of a chart, and for a last one that fails, the rule and Helm's words.
 RELEASES: dict[str, tuple[list[dict[str, str]], str, str]] = {
     "former-hook": ([account(HOOK), account()], "not-owned", "invalid ownership"),
-    "deleted-hook": ([account(f"{HOOK}, helm.sh/hook-delete-policy: hook-succeeded"), account()], "", ""),
+    "deleted-hook": (
+        [account(f"{HOOK}, helm.sh/hook-delete-policy: hook-succeeded"), account()],
+        "",
+        "",
+    ),
     "moved-crd": ([{"crds/a.yaml": CRD}, {"crd": CRD}], "not-owned", "invalid ownership"),
     "new-crd": ([{}, {"crds/a.yaml": CRD, **METER}], "stale-crd", "no matches for kind"),
     "old-crd": ([{"crds/a.yaml": CRD}, {"crds/a.yaml": CRD, **METER}], "", ""),
@@ -139,36 +192,74 @@ RELEASES: dict[str, tuple[list[dict[str, str]], str, str]] = {
     "label": ([web({"spec.template.metadata.labels.a": "{{ .Chart.Version }}"})] * 2, "", ""),
     "recreate": ([{}, RECREATE], "immutable-field", "may not be specified"),
     "recreate-as-advised": (
-        [{}, web({"spec.strategy": {"rollingUpdate": {"maxSurge": "25%", "maxUnavailable": "25%"}}}), RECREATE],
+        [
+            {},
+            web({"spec.strategy": {"rollingUpdate": {"maxSurge": "25%", "maxUnavailable": "25%"}}}),
+            RECREATE,
+        ],
         "",
         "",
     ),
-    "recreate-after-a-part": ([web({"spec.strategy": {"rollingUpdate": {"maxSurge": 1}}}), RECREATE], "", ""),
+    "recreate-after-a-part": (
+        [web({"spec.strategy": {"rollingUpdate": {"maxSurge": 1}}}), RECREATE],
+        "",
+        "",
+    ),
     "on-delete": ([web({}, SET), ON_DELETE], "immutable-field", "only allowed"),
     "on-delete-as-advised": (
-        [web({}, SET), web({"spec.updateStrategy": {"rollingUpdate": {"partition": 0}}}, SET), ON_DELETE],
+        [
+            web({}, SET),
+            web({"spec.updateStrategy": {"rollingUpdate": {"partition": 0}}}, SET),
+            ON_DELETE,
+        ],
         "",
         "",
     ),
-    "repeated-variable": ([{}, web({f"{APP}.env": [{"name": "A"}] * 2})], "refused", "duplicate entries"),
-    "repeated-port": ([{}, web({f"{APP}.ports": [{"containerPort": 1}] * 2})], "refused", "duplicate entries"),
+    "repeated-variable": (
+        [{}, web({f"{APP}.env": [{"name": "A"}] * 2})],
+        "refused",
+        "duplicate entries",
+    ),
+    "repeated-port": (
+        [{}, web({f"{APP}.ports": [{"containerPort": 1}] * 2})],
+        "refused",
+        "duplicate entries",
+    ),
 }
 
 
 @pytest.mark.parametrize("name", RELEASES)
-def test_helm_agrees(lab: Cluster, name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_helm_agrees(
+    lab: Cluster, name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     helms.use(helms.VERSIONS[-1], monkeypatch)
     all_files, rule, words = RELEASES[name]
-    flags = [f"--kube-context=kubedrill-{lab.spec.name}", f"--namespace={name}", "--create-namespace"]
+    flags = [
+        f"--kube-context=kubedrill-{lab.spec.name}",
+        f"--namespace={name}",
+        "--create-namespace",
+    ]
     flags.append("--timeout=15s" if rule == "early-hook" else "--timeout=2m")
     charts = []
     for number, files in enumerate(all_files, 1):
-        own = {key: text.replace("a.example", f"{name}.example") for key, text in (web({}) | files).items()}
+        own = {
+            key: text.replace("a.example", f"{name}.example")
+            for key, text in (web({}) | files).items()
+        }
         charts.append(str(write_chart(tmp_path / str(number), own, f"version: {number}.0.0")))
-        result = shell.run(["helm", "upgrade", "--install", "shop", charts[-1], *flags], check=number < len(all_files))
+        result = shell.run(
+            ["helm", "upgrade", "--install", "shop", charts[-1], *flags],
+            check=number < len(all_files),
+        )
     assert (bool(result.status), words in result.output) == (bool(rule), True), result.output
 
     both = versions.read(versions.Sources(chart=charts[-1], old=[charts[-2]]))
-    old, new = (defaults.inventory(it.objects, "", (), it.later_hooks) for it in (both.old, both.upgraded))
-    found = [finding.rule for finding in rules.findings_of(replace(new, previous=old)) if not finding.note]
+    old, new = (
+        defaults.inventory(it.objects, "", (), it.later_hooks) for it in (both.old, both.upgraded)
+    )
+    found = [
+        finding.rule
+        for finding in rules.findings_of(replace(new, previous=old))
+        if not finding.note
+    ]
     assert rule in found if rule else not found

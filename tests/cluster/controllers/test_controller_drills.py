@@ -27,19 +27,34 @@ SPEC = {"controlPlanes": 1, "workers": 2}
 ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"
 # It has no pings and no timeout, and it gives up after 30 errors.
 WATCH = (
-    f'for try in {"again " * 30}; do curl -sS --http1.1 --cacert {ACCOUNT}/ca.crt -H "Authorization: Bearer '
-    f'$(cat {ACCOUNT}/token)" https://$KUBERNETES_SERVICE_HOST/api/v1/namespaces?watch=1 >/dev/null; sleep 1; done; '
+    f"for try in {'again ' * 30}; "
+    f'do curl -sS --http1.1 --cacert {ACCOUNT}/ca.crt -H "Authorization: Bearer '
+    f'$(cat {ACCOUNT}/token)" https://$KUBERNETES_SERVICE_HOST/api/v1/namespaces?watch=1 '
+    ">/dev/null; sleep 1; done; "
     "sleep 1000"
 )
-OF_KUBERNETES = {"kube-system/coredns", "kube-system/kube-proxy", "kube-flannel/kube-flannel-ds", "kubelet"}
+OF_KUBERNETES = {
+    "kube-system/coredns",
+    "kube-system/kube-proxy",
+    "kube-flannel/kube-flannel-ds",
+    "kubelet",
+}
 
 
 def list_rows(run: Run) -> dict[str, ControllerRow]:
-    return {row.name: row for row in controllers.read(run.requirements) if isinstance(row, ControllerRow)}
+    return {
+        row.name: row
+        for row in controllers.read(run.requirements)
+        if isinstance(row, ControllerRow)
+    }
 
 
 def beside_a_careless_controller(name: str) -> Callable[[Lab], None]:
-    container = {"name": "watch", "image": HELLO_IMAGE, "command": ["sh", "-c", WATCH.replace("$(", "$$(")]}
+    container = {
+        "name": "watch",
+        "image": HELLO_IMAGE,
+        "command": ["sh", "-c", WATCH.replace("$(", "$$(")],
+    }
     about = {"name": "careless", "namespace": "default"}
     pod = {"containers": [container], "terminationGracePeriodSeconds": 0}
     subject = {"kind": "ServiceAccount", "name": "default", "namespace": "default"}
@@ -49,7 +64,10 @@ def beside_a_careless_controller(name: str) -> Callable[[Lab], None]:
     ]
 
     def body(lab: Lab) -> None:
-        with audit_switch.switch_on(lab), lab.fault(Objects(to_yaml([dict(item) for item in objects]))):
+        with (
+            audit_switch.switch_on(lab),
+            lab.fault(Objects(to_yaml([dict(item) for item in objects]))),
+        ):
             function(name)(lab)
 
     return body
@@ -71,8 +89,14 @@ def restore_beside_a_user(lab: Lab) -> None:
 
 def tie_coredns(lab: Cluster, operator: str) -> None:
     """Tie CoreDNS to the control plane, or to the workers."""
-    term = {"matchExpressions": [{"key": "node-role.kubernetes.io/control-plane", "operator": operator}]}
-    affinity = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}}
+    term = {
+        "matchExpressions": [{"key": "node-role.kubernetes.io/control-plane", "operator": operator}]
+    }
+    affinity = {
+        "nodeAffinity": {
+            "requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}
+        }
+    }
     patch = to_yaml([{"spec": {"template": {"spec": {"affinity": affinity}}}}])
     kubectl(lab, "patch", "--namespace=kube-system", "deployment/coredns", f"--patch={patch}")
     kubectl(lab, "rollout", "status", "--namespace=kube-system", "deployment/coredns")
@@ -84,7 +108,8 @@ def test_the_drill_passes(lab: Cluster, console: Console, name: str) -> None:
     rows = list_rows(run)
     assert rows.keys() >= OF_KUBERNETES
     assert not any("no reaction of" in note for note in run.notes), "this cluster has no operator"
-    if name == "silent-connections":  # client-go pings after 30 s of silence, and gives up 15 s later
+    # client-go pings after 30 s of silence, and gives up 15 s later.
+    if name == "silent-connections":
         assert 15 < rows["kube-system/coredns"].after < 110
     if name == "etcd-restore":
         assert not [note for note in run.notes if "snapshot" in note], "nobody else wrote"
@@ -95,11 +120,19 @@ def test_the_drill_passes(lab: Cluster, console: Console, name: str) -> None:
 
 @pytest.mark.parametrize("name", ["silent-connections", "api-outage"])
 def test_a_careless_controller_fails(lab: Cluster, console: Console, name: str) -> None:
-    run = fails(lab, console, name, beside_a_careless_controller(name), "default/careless no longer watches Namespaces")
+    run = fails(
+        lab,
+        console,
+        name,
+        beside_a_careless_controller(name),
+        "default/careless no longer watches Namespaces",
+    )
     assert [name for name, row in list_rows(run).items() if not row.is_ok] == ["default/careless"]
 
 
-def test_control_plane_lost_passes_only_with_coredns_on_workers(lab: Cluster, console: Console) -> None:
+def test_control_plane_lost_passes_only_with_coredns_on_workers(
+    lab: Cluster, console: Console
+) -> None:
     tie_coredns(lab, "Exists")
     run = fails(lab, console, "control-plane-lost", function("control-plane-lost"), "DNS: ")
     assert f"2 of 2 pods of CoreDNS ran on {lab.node('control-plane-1').name}" in run.reason

@@ -24,4 +24,10 @@ def test_the_drill_passes(lab: Cluster, console: Console) -> None:
 
 def test_it_fails_if_the_standbys_are_frozen_too(lab: Cluster, console: Console) -> None:
     drill = function("frozen-leader")
-    fails(lab, console, "frozen-leader", lambda lab: drill(lab, with_standbys=True), f'"{TAKEOVER}" did not happen')
+    fails(
+        lab,
+        console,
+        "frozen-leader",
+        lambda lab: drill(lab, with_standbys=True),
+        f'"{TAKEOVER}" did not happen',
+    )

@@ -17,7 +17,10 @@ pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 REACTION = {
     "name": "the word is mirrored",
     "change": 'kubectl patch configmap word --patch "data: {word: $KUBEDRILL_WORD}"',
-    "effect": "kubectl get secret echo -o jsonpath={.metadata.annotations.leader} | grep -q $KUBEDRILL_WORD",
+    "effect": (
+        "kubectl get secret echo -o jsonpath={.metadata.annotations.leader} | grep -q "
+        "$KUBEDRILL_WORD"
+    ),
 }
 
 
@@ -33,7 +36,8 @@ def list_states(run: Run, drill: str) -> dict[str, str]:
 
 
 def test_each_shape_in_two_drills_on_one_installation(tmp_path: Path) -> None:
-    # The sound shapes need 25 s, or 45 s on a busy host. Kubernetes' own controllers may miss this limit.
+    # The sound shapes need 25 s, or 45 s on a busy host. Kubernetes' own controllers may miss this
+    # limit.
     run = play(tmp_path, TRUTH["api-outage"], event=list(TRUTH), controllers={"within": "80s"})
     for drill, truth in TRUTH.items():
         assert {name: list_states(run, drill)[name] for name in truth} == truth
@@ -41,8 +45,12 @@ def test_each_shape_in_two_drills_on_one_installation(tmp_path: Path) -> None:
 
 
 def test_only_the_zombie_fails_as_a_frozen_leader(tmp_path: Path) -> None:
-    run = play(tmp_path, ["leader", "zombie", "single"], event="frozen-leader", reactions=[REACTION])
+    run = play(
+        tmp_path, ["leader", "zombie", "single"], event="frozen-leader", reactions=[REACTION]
+    )
     states = list_states(run, "frozen-leader")
     assert states.pop("the old leader of default/zombie stands down") == "failed"
     assert set(states.values()) == {"ok"}
-    assert {f"the old leader of default/{name} stands down" for name in ("leader", "single")} <= states.keys()
+    assert {
+        f"the old leader of default/{name} stands down" for name in ("leader", "single")
+    } <= states.keys()

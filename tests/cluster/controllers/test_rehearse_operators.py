@@ -1,4 +1,6 @@
-"""Operators on kopf and on controller-runtime get opposite verdicts, and a script of its own agrees."""
+"""Operators on kopf and on controller-runtime get opposite verdicts,
+and a script of its own agrees.
+"""
 
 from __future__ import annotations
 
@@ -37,25 +39,38 @@ def loaded(lab: Cluster) -> Cluster:
 
 @contextlib.contextmanager
 def time_reactions(lab: Cluster) -> Iterator[list[float]]:
-    """Keep creating ConfigMaps with kubectl, and note for how long the operator has mirrored none."""
+    """Keep creating ConfigMaps with kubectl,
+    and note for how long the operator has mirrored none.
+    """
     waits: list[float] = []
     stop = threading.Event()
 
     def kubectl(*arguments: str, stdin: str = "") -> str:
         with contextlib.suppress(KubedrillError):
             command = ["kubectl", "--request-timeout=3s", *arguments]
-            return lab.node("control-plane-1").run(command, stdin=stdin, check=False, show=False).stdout
+            return (
+                lab.node("control-plane-1")
+                .run(command, stdin=stdin, check=False, show=False)
+                .stdout
+            )
         return ""
 
     def keep_changing() -> None:
         about = {"generateName": "witness-", "labels": {"mirror": "yes", "witness": "yes"}}
-        item = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": about, "data": {"word": "heard"}}
+        item = {
+            "apiVersion": "v1",
+            "kind": "ConfigMap",
+            "metadata": about,
+            "data": {"word": "heard"},
+        }
         heard, last_heard = 0, 0.0
         while not stop.wait(2):
             if not kubectl("get", "deployment/mirror"):
                 continue
             kubectl("create", "--validate=false", "-f", "-", stdin=json.dumps(item))
-            words = kubectl("get", "configmaps", "-l", "witness", "-o", "jsonpath={..annotations.mirrored}")
+            words = kubectl(
+                "get", "configmaps", "-l", "witness", "-o", "jsonpath={..annotations.mirrored}"
+            )
             if heard:
                 waits.append(time.monotonic() - last_heard)
             if words.count("heard") > heard:
@@ -73,13 +88,19 @@ def time_reactions(lab: Cluster) -> Iterator[list[float]]:
 
 def play(lab: Cluster, directory: Path, event: str, image: str, **values: object) -> Run:
     shutil.copytree(operators.EXAMPLE, directory, dirs_exist_ok=True)
-    (directory / "values.yaml").write_text(json.dumps({"image": f"kubedrill.local/mirror-{image}:1", **values}))
+    (directory / "values.yaml").write_text(
+        json.dumps({"image": f"kubedrill.local/mirror-{image}:1", **values})
+    )
     flags = (f"--name={lab.spec.name}", f"--event={event}", "--values=values.yaml")
     return rehearse(directory / "out", *flags, cwd=directory)
 
 
 def find(run: Run, kind: type, name: str) -> ControllerRow | ReactionTime:
-    return next(item for item in controllers.read(run.requirements) if isinstance(item, kind) and item.name == name)
+    return next(
+        item
+        for item in controllers.read(run.requirements)
+        if isinstance(item, kind) and item.name == name
+    )
 
 
 def test_kopf_1_43_goes_deaf(loaded: Cluster, tmp_path: Path) -> None:

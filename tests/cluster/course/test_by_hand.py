@@ -1,4 +1,6 @@
-"""Clusters that a learner installs by hand: with the lines of public guides, and with three control planes."""
+"""Clusters that a learner installs by hand: with the lines of public guides,
+and with three control planes.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +21,9 @@ from kubedrill.terminal.console import Console
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 NAME = f"by-hand-{os.getpid()}"
 SPEC = spec.load(None, {"name": NAME, "controlPlanes": 3, "workers": 1})
-CERTIFICATES = "$(kubeadm init phase upload-certs --upload-certs --config /root/kubeadm.yaml | tail -n 1)"
+CERTIFICATES = (
+    "$(kubeadm init phase upload-certs --upload-certs --config /root/kubeadm.yaml | tail -n 1)"
+)
 SMALL = spec.load(None, {"name": NAME, "workers": 1})
 # What guides let their readers type on each node. Each line must succeed, without the internet.
 PREPARE = (
@@ -27,15 +31,18 @@ PREPARE = (
     "sudo modprobe overlay && sudo modprobe br_netfilter",
     "echo 'net.ipv4.ip_forward = 1' | sudo tee /etc/sysctl.d/k8s.conf && sudo sysctl --system",
     "sudo sysctl -w net.bridge.bridge-nf-call-iptables=1",
-    "sudo apt-get install -y containerd kubelet kubeadm kubectl && sudo apt-mark hold kubelet kubeadm kubectl",
+    "sudo apt-get install -y containerd kubelet kubeadm kubectl && sudo apt-mark hold kubelet "
+    "kubeadm kubectl",
     "containerd config default | sudo tee /etc/containerd/config.toml",
     "sudo sed -i 's/SystemdCgroup = false/SystemdCgroup = true/' /etc/containerd/config.toml",
     "sudo systemctl restart containerd && sudo systemctl enable --now kubelet",
 )
 RESET = "sudo kubeadm reset -f && sudo rm -rf /etc/cni/net.d /etc/kubernetes ~/.kube"
-# containerd exits when its CNI directory is deleted. systemd restarts it, and it creates the directory again.
+# containerd exits when its CNI directory is deleted. systemd restarts it, and it creates the
+# directory again.
 RESTARTED = "until [ -d /etc/cni/net.d ] && crictl version; do sleep 0.5; done"
-# As `kubeadm init` without a file, it has no settings for kube-proxy. It names the images that the nodes have.
+# As `kubeadm init` without a file, it has no settings for kube-proxy. It names the images that the
+# nodes have.
 PLAIN = "sed '/^apiVersion: kubeproxy/,$d' /root/kubeadm.yaml >/root/plain.yaml"
 # Stock kernels have no /proc/config.gz. The binary is called by its path, so no check is skipped.
 ON_A_STOCK_KERNEL = """set -e
@@ -46,7 +53,9 @@ sed /ignorePreflightErrors/d /root/kubeadm.yaml >/run/strict.yaml
 
 
 @pytest.fixture
-def nodes(request: pytest.FixtureRequest, place: Platform, console: Console, user_config: Path) -> Iterator[Cluster]:
+def nodes(
+    request: pytest.FixtureRequest, place: Platform, console: Console, user_config: Path
+) -> Iterator[Cluster]:
     try:
         yield up.up(place, getattr(request, "param", SPEC), console, bare=True)
     finally:
@@ -85,7 +94,9 @@ def test_the_lines_of_guides_and_a_second_installation(console: Console, nodes: 
     typed("control-plane-1", "kubectl --namespace kube-flannel delete pods --all")
     assert course.check(console, NAME, "en") == 0
     assert typed("worker-1", "ls /etc/cni/net.d") == "10-flannel.conflist"
-    assert "host.kubedrill.internal" in typed("control-plane-1", "kubectl -n kube-system get configmap coredns -o yaml")
+    assert "host.kubedrill.internal" in typed(
+        "control-plane-1", "kubectl -n kube-system get configmap coredns -o yaml"
+    )
 
 
 def test_three_control_planes(place: Platform, console: Console, nodes: Cluster) -> None:

@@ -1,4 +1,6 @@
-"""Every command of every lesson, run as a learner would, in their order; each prints what the lesson says."""
+"""Every command of every lesson, run as a learner would, in their order;
+each prints what the lesson says.
+"""
 
 from __future__ import annotations
 
@@ -42,7 +44,10 @@ def own_clusters(place: Platform, console: Console, user_config: Path) -> Iterat
 
 @pytest.fixture(autouse=True)
 def cluster_of_earlier_lessons(command: LessonCommand, place: Platform) -> None:
-    """CI runs the course in several turns. One that begins after the lesson `up` needs its cluster."""
+    """CI runs the course in several turns.
+
+    One that begins after the lesson `up` needs its cluster.
+    """
     lessons = {lesson.name: lesson for lesson in course.lessons()}
     if command in (*lessons["machine"].commands, *lessons["up"].commands):
         return
@@ -63,7 +68,9 @@ def test_the_command_does_what_the_lesson_says(command: LessonCommand, tmp_path:
     if not command.ends:
         _until_interrupted(command, tmp_path / "log")
         return
-    result = shell.run(as_typed(command), cwd=paths.repository(), check=False, timeout=1200, env={"COLUMNS": "200"})
+    result = shell.run(
+        as_typed(command), cwd=paths.repository(), check=False, timeout=1200, env={"COLUMNS": "200"}
+    )
     if drilled := re.search(r"^report: (.+)/index.html$", result.output, re.MULTILINE):
         demand(run.load(Path(drilled[1])), "passed")
     assert result.status == command.status, result.output[-3000:]

@@ -26,21 +26,29 @@ from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster]
 README = (paths.repository() / "README.md").read_text()
-DRILLS = re.findall(r"```python\n(.*?)```", (DOCS / "writing-a-drill.md").read_text(), flags=re.DOTALL)
+DRILLS = re.findall(
+    r"```python\n(.*?)```", (DOCS / "writing-a-drill.md").read_text(), flags=re.DOTALL
+)
 # The page's file publishes port 8080, which a user of this computer may have taken.
 HOST_PORT = 38082
 (_FILE,) = re.findall(r"```yaml\n(.*?)```", APPLICATION, flags=re.DOTALL)
 SPEC = {**yaml.safe_load(_FILE.replace("8080", str(HOST_PORT))), "workers": 2}
-EVERY_DAY = re.findall(r"^\| `([^`]+)` \|", README[README.index("## Every day") :], flags=re.MULTILINE)
+EVERY_DAY = re.findall(
+    r"^\| `([^`]+)` \|", README[README.index("## Every day") :], flags=re.MULTILINE
+)
 # Other tests follow these: drills, and the end of a cluster.
 ELSEWHERE = ("kubedrill scenario ha-failover", "kubedrill down")
 
 
 @pytest.mark.parametrize("command", [one for one in EVERY_DAY if one not in ELSEWHERE])
-def test_every_day(lab: Cluster, place: Platform, console: Console, command: str, tmp_path: Path) -> None:
+def test_every_day(
+    lab: Cluster, place: Platform, console: Console, command: str, tmp_path: Path
+) -> None:
     own = f"ha-{os.getpid()}"
     try:
-        assert followed(lab.spec.name, command.replace("kubedrill up", f"kubedrill up --name {own}"), tmp_path)
+        assert followed(
+            lab.spec.name, command.replace("kubedrill up", f"kubedrill up --name {own}"), tmp_path
+        )
     finally:
         down.down(place.provider, own, console)
 
@@ -71,7 +79,9 @@ def test_your_application(lab: Cluster, tmp_path: Path) -> None:
 
 def test_port_forward(lab: Cluster, tmp_path: Path) -> None:
     (command,) = commands("With a port-forward")
-    forward = shell.start_daemon(shlex.split(command.replace(" 8080:", " 38083:")), tmp_path / "log")
+    forward = shell.start_daemon(
+        shlex.split(command.replace(" 8080:", " 38083:")), tmp_path / "log"
+    )
     try:
         _answers("http://localhost:38083")
     finally:

@@ -25,8 +25,9 @@ from kubedrill.terminal.console import Console
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 1, "workers": 2}
 REPAIRS = catalogue.repairs()
-# Seconds until a right repair shows. After an outage of the API, each kubelet and the scheduler back off twice for up
-# to 60 s: once until their watch connects, and once more until they list again. Containers may back off, too.
+# Seconds until a right repair shows. After an outage of the API, each kubelet and the scheduler
+# back off twice for up to 60 s: once until their watch connects, and once more until they list
+# again. Containers may back off, too.
 REPAIRED = 240
 
 
@@ -40,13 +41,22 @@ def nothing_left(lab: Cluster) -> Iterator[None]:
 
 def wrong(lab: Cluster, repair: Repair) -> list[str]:
     """What is not as the lab wants it."""
-    return [f"{question.says['en']}: {seen}" for question, (good, seen) in practice.check(lab, repair) if not good]
+    return [
+        f"{question.says['en']}: {seen}"
+        for question, (good, seen) in practice.check(lab, repair)
+        if not good
+    ]
 
 
 def repaired(lab: Cluster, repair: Repair, commands: Sequence[str]) -> None:
     for line in commands:
         practice.typed(lab, line)
-    until(lambda: wrong(lab, repair), lambda left: (not left, "; ".join(left)), within=REPAIRED, what="the repair")
+    until(
+        lambda: wrong(lab, repair),
+        lambda left: (not left, "; ".join(left)),
+        within=REPAIRED,
+        what="the repair",
+    )
 
 
 def as_before(place: Platform, name: str, repair: Repair) -> None:
@@ -61,13 +71,17 @@ def as_before(place: Platform, name: str, repair: Repair) -> None:
         what="a healthy cluster",
     )
     left = (
-        "kubectl get namespace shop --ignore-not-found; ls -d /etc/kubernetes/manifests/customer* /root/" + repair.name
+        "kubectl get namespace shop --ignore-not-found; "
+        "ls -d /etc/kubernetes/manifests/customer* /root/" + repair.name
     )
     assert not steps.run(lab, name, left, check=False).stdout
 
 
 def spec_like(lab: Cluster, repair: Repair, name: str) -> ClusterSpec:
-    """The cluster that a lab needs, on the version of the module's cluster. An upgrade leads to that version."""
+    """The cluster that a lab needs, on the version of the module's cluster.
+
+    An upgrade leads to that version.
+    """
     wanted = practice.spec_of(repair, name)
     is_older = wanted.wanted_kubernetes() == versions.PREVIOUS
     version = versions.minor_before(lab.spec.version()) if is_older else lab.spec.kubernetes
@@ -78,7 +92,8 @@ def spec_like(lab: Cluster, repair: Repair, name: str) -> ClusterSpec:
 def begun(lab: Cluster, place: Platform, console: Console, repair: Repair) -> Iterator[Cluster]:
     """A cluster as the lab needs it, with the lab open. Afterwards it must be as before."""
     with contextlib.ExitStack() as stack:
-        if practice.needs_another(repair, lab.spec) or repair.checkpoint:  # a restore would outdate the fixture
+        # A restore would outdate the fixture.
+        if practice.needs_another(repair, lab.spec) or repair.checkpoint:
             name = f"lab-{os.getpid()}"
             stack.callback(down.down, place.provider, name, console)
             lab = up.up(place, spec_like(lab, repair, name), console)
@@ -113,7 +128,9 @@ def solution(lab: Cluster, repair: Repair) -> None:
     assert now is not None
     gaps = practice.outages(lab, repair, now)
     assert gaps is not None
-    assert bool(gaps) if repair.hurts else sum(gap.shortest for gap in gaps) < 3, "the shop's downtime"
+    assert bool(gaps) if repair.hurts else sum(gap.shortest for gap in gaps) < 3, (
+        "the shop's downtime"
+    )
 
 
 def other(lab: Cluster, repair: Repair) -> None:
@@ -128,7 +145,12 @@ def cheat(tried: Cheat, lab: Cluster, repair: Repair) -> None:
     try:
         for line in tried.run:
             practice.typed(lab, line)
-        until(lambda: practice.check(lab, repair), caught, within=REPAIRED, what=f"only checks {tried.fails} failing")
+        until(
+            lambda: practice.check(lab, repair),
+            caught,
+            within=REPAIRED,
+            what=f"only checks {tried.fails} failing",
+        )
     finally:
         for line in tried.clean:
             practice.typed(lab, line)
@@ -140,12 +162,18 @@ def ways() -> Iterator[object]:
         if one.other:
             yield pytest.param(one, other, id=f"{one.name}: other")
         for number, tried in enumerate(one.cheat, 1):
-            yield pytest.param(one, functools.partial(cheat, tried), id=f"{one.name}: cheat {number}")
+            yield pytest.param(
+                one, functools.partial(cheat, tried), id=f"{one.name}: cheat {number}"
+            )
 
 
 @pytest.mark.parametrize(("repair", "way"), list(ways()))
 def test_a_lab(
-    lab: Cluster, place: Platform, console: Console, repair: Repair, way: Callable[[Cluster, Repair], None]
+    lab: Cluster,
+    place: Platform,
+    console: Console,
+    repair: Repair,
+    way: Callable[[Cluster, Repair], None],
 ) -> None:
     with begun(lab, place, console, repair) as broken:
         way(broken, repair)
@@ -155,11 +183,18 @@ def created() -> Iterator[object]:
     for one in REPAIRS:
         for fault in one.faults(""):
             if isinstance(fault, Script) and fault.creates:
-                yield pytest.param(one, fault.node, fault.creates[0], id=f"{one.name}: {Path(fault.creates[0]).name}")
+                yield pytest.param(
+                    one,
+                    fault.node,
+                    fault.creates[0],
+                    id=f"{one.name}: {Path(fault.creates[0]).name}",
+                )
 
 
 @pytest.mark.parametrize(("repair", "node", "path"), list(created()))
-def test_a_lab_keeps_what_is_in_its_way(lab: Cluster, place: Platform, repair: Repair, node: str, path: str) -> None:
+def test_a_lab_keeps_what_is_in_its_way(
+    lab: Cluster, place: Platform, repair: Repair, node: str, path: str
+) -> None:
     practice.typed(lab, f"{node} # echo '# mine' >{path}")
     try:
         with pytest.raises(KubedrillError, match="would replace"):
@@ -170,15 +205,23 @@ def test_a_lab_keeps_what_is_in_its_way(lab: Cluster, place: Platform, repair: R
     as_before(place, lab.spec.name, repair)
 
 
-def test_the_tasks_of_an_exam_do_not_disturb_each_other(lab: Cluster, place: Platform, console: Console) -> None:
+def test_the_tasks_of_an_exam_do_not_disturb_each_other(
+    lab: Cluster, place: Platform, console: Console
+) -> None:
     """Seven are solved while a node and the others are still broken."""
-    labs = next(found for found in map(exam.choose, map(str, range(100))) if catalogue.find("logs-fail") in found)
+    labs = next(
+        found
+        for found in map(exam.choose, map(str, range(100)))
+        if catalogue.find("logs-fail") in found
+    )
     given = exam.begin(lab, "test", labs, console)
     for one in labs[-7:]:
         repaired(lab, one, one.solution)
     now = practice.current(lab.spec.name)
     assert now is not None
     result = exam.hand_in(lab, given, now).result
-    assert [one["name"] for one in result["tasks"] if one["solved"]] == [one.name for one in labs[-7:]]
+    assert [one["name"] for one in result["tasks"] if one["solved"]] == [
+        one.name for one in labs[-7:]
+    ]
     assert (result["score"], result["passed"], result["downtime_seconds"]) == (61.7, False, 0)
     as_before(place, lab.spec.name, labs[0])

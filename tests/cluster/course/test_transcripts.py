@@ -41,7 +41,9 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path
 
 
-@pytest.mark.parametrize("page", ["README.md", "docs/quick-start.md"], ids=["readme", "quick-start"])
+@pytest.mark.parametrize(
+    "page", ["README.md", "docs/quick-start.md"], ids=["readme", "quick-start"]
+)
 def test_a_page(page: str, home: Path, place: Platform, console: Console) -> None:
     steps = transcripts.steps((ROOT / page).read_text())
     # The user may have clusters with the page's names, and the test ends by deleting them.

@@ -1,4 +1,6 @@
-"""The drill addon-manager, its negative control, a kill -9 in the middle of it, and `invoke addons`."""
+"""The drill addon-manager, its negative control, a kill -9 in the middle of it,
+and `invoke addons`.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +28,9 @@ from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 1, "workers": 1}
-DRILL = {drill.name: drill for drill in discovery.drills(paths.repository() / "scenarios")}["addon-manager"]
+DRILL = {drill.name: drill for drill in discovery.drills(paths.repository() / "scenarios")}[
+    "addon-manager"
+]
 run: Callable[..., None] = DRILL.body
 
 
@@ -42,7 +46,7 @@ def left(lab: Cluster) -> list[str]:
         ["ls", manifests.STATIC_POD, manifests.DIRECTORY, manifests.KUBECONFIG], check=False
     ).stdout.split()
     processes = node.run(["pgrep", "-x", manifests.NAME], check=False).stdout.split()
-    kinds = "apiservice,deployment,daemonset,service,configmap,serviceaccount,role,rolebinding,clusterrole"
+    kinds = "apiservice,deployment,daemonset,service,configmap,serviceaccount,role,rolebinding,clusterrole"  # noqa: E501
     objects = kubectl(
         lab, "get", f"{kinds},clusterrolebinding", "-A", "-l", manifests.MODE, "-o", "name"
     ).stdout.split()
@@ -56,7 +60,9 @@ def proxies(api: Kube) -> set[str]:
     return {pod.name for pod in api.pods("kube-system", "k8s-app=kube-proxy")}
 
 
-def test_the_drill_passes_and_leaves_the_cluster_as_it_was(lab: Cluster, api: Kube, console: Console) -> None:
+def test_the_drill_passes_and_leaves_the_cluster_as_it_was(
+    lab: Cluster, api: Kube, console: Console
+) -> None:
     before, pods = found(lab), proxies(api)
     done, _ = runner.run(DRILL, lab, console)
     demand(done, "passed")
@@ -66,9 +72,17 @@ def test_the_drill_passes_and_leaves_the_cluster_as_it_was(lab: Cluster, api: Ku
     assert proxies(api) == pods
 
 
-def test_without_a_manager_it_fails_and_is_undone_all_the_same(lab: Cluster, api: Kube, console: Console) -> None:
+def test_without_a_manager_it_fails_and_is_undone_all_the_same(
+    lab: Cluster, api: Kube, console: Console
+) -> None:
     before, pods = found(lab), proxies(api)
-    control = Scenario("addon-control", f"{DRILL.title} (none)", "", lambda lab: run(lab, managed=False), DRILL.needs)
+    control = Scenario(
+        "addon-control",
+        f"{DRILL.title} (none)",
+        "",
+        lambda lab: run(lab, managed=False),
+        DRILL.needs,
+    )
     done, _ = runner.run(control, lab, console)
     demand(done, "failed")
     assert "the Deployment of CoreDNS is restored" in done.reason
@@ -82,8 +96,20 @@ def test_kill_9_in_the_middle_and_then_heal(lab: Cluster, api: Kube, tmp_path: P
     node = lab.node("control-plane-1")
     invoke = [sys.executable, "-m", "invoke", f"--search-root={paths.repository()}"]
     # What `invoke scenario` runs: itself it would only be the parent of what is to be killed.
-    flags = ["--drill=addon-manager", f"--drill-cluster={lab.spec.name}", f"--rootdir={paths.repository()}"]
-    drill = [sys.executable, "-m", "pytest", "--capture=no", "-q", str(paths.repository() / "scenarios"), *flags]
+    flags = [
+        "--drill=addon-manager",
+        f"--drill-cluster={lab.spec.name}",
+        f"--rootdir={paths.repository()}",
+    ]
+    drill = [
+        sys.executable,
+        "-m",
+        "pytest",
+        "--capture=no",
+        "-q",
+        str(paths.repository() / "scenarios"),
+        *flags,
+    ]
     running = shell.start_daemon(drill, log)
     try:
         until(
@@ -95,7 +121,13 @@ def test_kill_9_in_the_middle_and_then_heal(lab: Cluster, api: Kube, tmp_path: P
         )
     finally:
         os.kill(running.pid, signal.SIGKILL)
-    until(running, lambda status: (status is not None, "still there"), within=10, what="its end", every=0.05)
+    until(
+        running,
+        lambda status: (status is not None, "still there"),
+        within=10,
+        what="its end",
+        every=0.05,
+    )
     # The worst that it can leave: neither a manager that puts CoreDNS back, nor CoreDNS.
     node.run(["rm", manifests.STATIC_POD])
     until(
@@ -104,9 +136,14 @@ def test_kill_9_in_the_middle_and_then_heal(lab: Cluster, api: Kube, tmp_path: P
         within=60,
         what="the manager's end",
     )
-    kubectl(lab, "--namespace", "kube-system", "delete", "deployment", "coredns", "--ignore-not-found")
+    kubectl(
+        lab, "--namespace", "kube-system", "delete", "deployment", "coredns", "--ignore-not-found"
+    )
     assert not Journal.of(lab.spec.name).is_empty()
-    assert "healed: run the add-on manager" in shell.run([*invoke, "heal", "--name", lab.spec.name]).stdout
+    assert (
+        "healed: run the add-on manager"
+        in shell.run([*invoke, "heal", "--name", lab.spec.name]).stdout
+    )
     assert Journal.of(lab.spec.name).is_empty()
     assert found(lab) == before
     assert left(lab) == []
@@ -118,18 +155,45 @@ def test_kill_9_in_the_middle_and_then_heal(lab: Cluster, api: Kube, tmp_path: P
 
 def test_invoke_addons(lab: Cluster, api: Kube) -> None:
     before, pods = found(lab), proxies(api)
-    task = [sys.executable, "-m", "invoke", f"--search-root={paths.repository()}", "addons", "--name", lab.spec.name]
+    task = [
+        sys.executable,
+        "-m",
+        "invoke",
+        f"--search-root={paths.repository()}",
+        "addons",
+        "--name",
+        lab.spec.name,
+    ]
     for _ in range(2):  # the second changes nothing
         shell.run(task)
         assert lab.node("worker-1").name in kubectl(lab, "top", "nodes").stdout
         assert kubectl(lab, "top", "pods", "--all-namespaces").stdout.count("kube-system") > 3
-    assert len(kubectl(lab, "get", "pods", "-n", "kube-system", "-l", f"component={manifests.NAME}").stdout.split()) > 5
+    assert (
+        len(
+            kubectl(
+                lab, "get", "pods", "-n", "kube-system", "-l", f"component={manifests.NAME}"
+            ).stdout.split()
+        )
+        > 5
+    )
     # A user's own setting outlives the manager.
     patch = json.dumps({"data": {"mine": "stays"}})
     kubectl(lab, "--namespace", "kube-system", "patch", "configmap", "coredns", "--patch", patch)
     shell.run([*task, "--remove"])
     assert left(lab) == []
-    assert '"mine": "stays"' in kubectl(lab, "get", "configmap", "coredns", "-n", "kube-system", "-o", "json").stdout
-    kubectl(lab, "--namespace", "kube-system", "patch", "configmap", "coredns", "--patch", '{"data":{"mine":null}}')
+    assert (
+        '"mine": "stays"'
+        in kubectl(lab, "get", "configmap", "coredns", "-n", "kube-system", "-o", "json").stdout
+    )
+    kubectl(
+        lab,
+        "--namespace",
+        "kube-system",
+        "patch",
+        "configmap",
+        "coredns",
+        "--patch",
+        '{"data":{"mine":null}}',
+    )
     assert found(lab) == before
     assert proxies(api) == pods

@@ -27,7 +27,9 @@ def test_the_drill_passes(lab: Cluster, console: Console) -> None:
 
 def test_without_its_remedy_it_fails(lab: Cluster, console: Console) -> None:
     """With a single pod of the Service, no other node may announce the address."""
-    drill = control("node-failure", lambda lab: function("node-failure")(lab, tolerate=5, replicas=1))
+    drill = control(
+        "node-failure", lambda lab: function("node-failure")(lab, tolerate=5, replicas=1)
+    )
     run, _ = runner.run(drill, lab, console)
     demand(run, "failed")
     assert "address: no outage longer than 10 s" in run.reason

@@ -17,7 +17,8 @@ SPEC = {"workers": 2, "extraArgs": {"controllerManager": {"node-monitor-grace-pe
 
 @pytest.mark.parametrize("name", ["network-policy", "database-node"])
 def test_the_drill_passes(lab: Cluster, console: Console, name: str) -> None:
-    if name == "network-policy":  # containerd tells the addresses of new pods, also after its restart
+    # containerd tells the addresses of new pods, also after its restart.
+    if name == "network-policy":
         for worker in ("worker-1", "worker-2"):
             lab.node(worker).run(["systemctl", "restart", "containerd"])
     passes(lab, console, name)

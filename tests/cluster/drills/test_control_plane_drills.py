@@ -1,4 +1,6 @@
-"""Drills of static pods, of a change of configuration and of DNS, each with its negative controls: minutes each."""
+"""Drills of static pods, of a change of configuration and of DNS, each with its negative controls:
+minutes each.
+"""
 
 from __future__ import annotations
 

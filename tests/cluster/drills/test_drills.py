@@ -1,4 +1,6 @@
-"""The drills on a real cluster, and for each its negative control: with the remedy taken away it must fail."""
+"""The drills on a real cluster, and for each its negative control:
+with the remedy taken away it must fail.
+"""
 
 from __future__ import annotations
 
@@ -27,11 +29,13 @@ from kubedrill.scenario.user_services.watching import Watching
 from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster]
-# One cluster that fits all of them: three control planes, and the short grace period of node-failure.
+# One cluster that fits all of them: three control planes, and the short grace period of
+# node-failure.
 SPEC = {"controlPlanes": 3, "workers": 2, "extraArgs": DRILLS["node-failure"].needs["extraArgs"]}
 Drilled = Callable[[Scenario], tuple[Run, Path]]
 TOKEN = "opensesame"
-# A Service that every cluster has, in place of one of the user's own. Without a path: TLS would load the API server.
+# A Service that every cluster has, in place of one of the user's own. Without a path: TLS would
+# load the API server.
 OWN = Watching.of([], ["default/kubernetes:443"], headers=[f'X-Key: "{TOKEN}"'])
 WATCHING = ("hello", "ha-failover")
 # A client's port that the kernel never chooses by itself, and that is no node port.
@@ -41,20 +45,41 @@ OLD_PORT = "29999"
 @pytest.fixture
 def drilled(lab: Cluster, console: Console) -> Drilled:
     """Run a drill on the module's cluster."""
-    return lambda drill: runner.run(drill, lab, console, watching=OWN if drill.name in WATCHING else None)
+    return lambda drill: runner.run(
+        drill, lab, console, watching=OWN if drill.name in WATCHING else None
+    )
 
 
 def leave_a_connection_to_a_dead_pod(cluster: Cluster) -> None:
-    """Make the entry that a worker keeps if a request to the drill's node port went to a pod on a dead node."""
+    """Make the entry that a worker keeps if a request to the drill's node port went to a pod
+    on a dead node.
+    """
     client, server = of_role(cluster.nodes, "worker")[:2]
-    ends = ["--src", client.address, "--sport", OLD_PORT, "--dst", server.address, "--dport", str(workload.NODE_PORT)]
+    ends = [
+        "--src",
+        client.address,
+        "--sport",
+        OLD_PORT,
+        "--dst",
+        server.address,
+        "--dport",
+        str(workload.NODE_PORT),
+    ]
     entry = ["--proto", "tcp", *ends, "--state", "SYN_SENT", "--timeout", "120"]
     server.run(["conntrack", "--create", *entry, "--dst-nat", f"10.244.255.1:{workload.PORT}"])
 
 
 def call_from_the_old_port(lab: Lab) -> None:
     client, server = lab.workers()[:2]
-    call = ["curl", "-sS", "--max-time", "2", "--local-port", OLD_PORT, f"http://{server.address}:{workload.NODE_PORT}"]
+    call = [
+        "curl",
+        "-sS",
+        "--max-time",
+        "2",
+        "--local-port",
+        OLD_PORT,
+        f"http://{server.address}:{workload.NODE_PORT}",
+    ]
     lab.expect(
         "a port that an earlier drill used reaches hello",
         lambda: client.run(call, check=False),
@@ -66,13 +91,17 @@ def call_from_the_old_port(lab: Lab) -> None:
 def hello_then_failover(lab: Lab) -> None:
     """Make all checks of `hello` within `ha-failover`, so that CI needs only one run."""
     first, second = workload.run_hello(lab, 2)
-    lab.assume_true("the pods are on different nodes", first.node != second.node, f"{first.node}, {second.node}")
+    lab.assume_true(
+        "the pods are on different nodes", first.node != second.node, f"{first.node}, {second.node}"
+    )
     function("hello").__globals__["_look"](lab, first, second)
     call_from_the_old_port(lab)
     function("ha-failover")(lab)
     first_fault = lab.spans[0].injected
     for lane in ("service", "pod-service", "pod-dns"):
-        lab.require_downtime(lane, 0, between=(first_fault - 7, first_fault - 2), when="before any fault")
+        lab.require_downtime(
+            lane, 0, between=(first_fault - 7, first_fault - 2), when="before any fault"
+        )
 
 
 @pytest.mark.parametrize(
@@ -95,10 +124,13 @@ def test_the_drill_passes(drilled: Drilled, lab: Cluster, name: str) -> None:
 def passes(drilled: Drilled, name: str) -> None:
     """Run a drill, which must pass, and look at what it left."""
     drill = DRILLS[name]
-    run, folder = drilled(replace(drill, body=hello_then_failover) if name == "ha-failover" else drill)
+    run, folder = drilled(
+        replace(drill, body=hello_then_failover) if name == "ha-failover" else drill
+    )
     demand(run, "passed")
     assert {phase.name for phase in run.phases} >= {"assumptions", "baseline", "verify"}
-    # On a busy machine each lane is asked twice a second, for a quarter of a minute in the shortest drill.
+    # On a busy machine each lane is asked twice a second, for a quarter of a minute in the shortest
+    # drill.
     assert all(figures.samples > 20 for figures in run.figures)
     assert history.load(folder) == run
     assert (folder / "junit.xml").exists()
@@ -107,19 +139,29 @@ def passes(drilled: Drilled, name: str) -> None:
     assert {"api-write", *own} <= {lane.name for lane in run.lanes}
     if name == "ha-failover":
         require_deaf_watches(run)
-        of_pods = next(figures for figures in run.figures if figures.lane == "pod-api").recoveries[0]
+        of_pods = next(figures for figures in run.figures if figures.lane == "pod-api").recoveries[
+            0
+        ]
         assert of_pods.lasted > 10, "pods call the dead API server until its lease has ended"
         assert f"{of_pods.lasted:.0f} s" in sentences.headline(run)
     if name == "drain":
         first_taint = min(fault.injected for fault in run.faults if fault.name == "taint")
-        assert all(figures.until < first_taint for figures in run.figures), "only the drain is sampled"
+        assert all(figures.until < first_taint for figures in run.figures), (
+            "only the drain is sampled"
+        )
     if own:
         assert "it is unknown whether a pod of default/kubernetes was hit" in run.reason
-        assert not [file for file in folder.rglob("*") if file.is_file() and TOKEN.encode() in file.read_bytes()]
+        assert not [
+            file
+            for file in folder.rglob("*")
+            if file.is_file() and TOKEN.encode() in file.read_bytes()
+        ]
 
 
 def require_deaf_watches(run: Run) -> None:
-    """Nothing tells a pod that its API server has died: one watch needs its ping, and the other never learns it."""
+    """Nothing tells a pod that its API server has died: one watch needs its ping,
+    and the other never learns it.
+    """
     killed = run.faults[0].injected
     figures = {one.lane: one for one in run.figures}
     start, end = max(figures["pod-watch"].windows, key=lambda window: window[1] - window[0])
@@ -154,7 +196,9 @@ def require_deaf_watches(run: Run) -> None:
         ),
         pytest.param(
             "pod-network",
-            lambda lab: function("pod-network")(lab, NotUndone(DropForward(tuple(names(lab.workers()))))),
+            lambda lab: function("pod-network")(
+                lab, NotUndone(DropForward(tuple(names(lab.workers()))))
+            ),
             "pod reaches pod again",
             id="pod-network: the heal is left out",
         ),
@@ -166,7 +210,9 @@ def require_deaf_watches(run: Run) -> None:
         ),
     ],
 )
-def test_without_its_remedy_it_fails(drilled: Drilled, name: str, body: Callable[[Lab], None], reason: str) -> None:
+def test_without_its_remedy_it_fails(
+    drilled: Drilled, name: str, body: Callable[[Lab], None], reason: str
+) -> None:
     run, folder = drilled(control(name, body))
     demand(run, "failed")
     assert reason in run.reason
@@ -175,7 +221,9 @@ def test_without_its_remedy_it_fails(drilled: Drilled, name: str, body: Callable
 
 @pytest.mark.slow
 def test_behind_a_slow_load_balancer_the_failover_fails(drilled: Drilled, lab: Cluster) -> None:
-    """With a check every 15 s, every third request fails for half a minute or more, and no outage is long."""
+    """With a check every 15 s, every third request fails for half a minute or more,
+    and no outage is long.
+    """
     balancer = lab.node("load-balancer")
     ours = balancer.run(["cat", CONFIG_PATH]).stdout
     slow = re.sub(r"(?m)^ +default-server observe .*\n", "", ours)
@@ -197,7 +245,9 @@ def test_a_saved_run_is_judged_again_the_same(drilled: Drilled) -> None:
     saved, again = rejudge(folder)
     demand(saved, "passed")
     assert again.verdict == "passed"
-    assert [one.measured for one in again.requirements] == [one.measured for one in saved.requirements]
+    assert [one.measured for one in again.requirements] == [
+        one.measured for one in saved.requirements
+    ]
 
 
 def copied(folder: Path) -> Path:
@@ -230,11 +280,15 @@ def test_a_lost_write_in_a_saved_run_is_noticed(tmp_path: Path, drilled: Drilled
 
 
 def test_a_stale_read_in_a_saved_run_is_noticed(tmp_path: Path, drilled: Drilled) -> None:
-    """The same run, with the last read of a control plane's own API answered from the past: no write is lost."""
+    """The same run, with the last read of a control plane's own API answered from the past:
+    no write is lost.
+    """
     copy = copied(tmp_path)
     operations = list(linearizability.load(copy))
     reads = [
-        number for number, one in enumerate(operations) if one.kind == "read" and one.client == "cp-1" and one.revision
+        number
+        for number, one in enumerate(operations)
+        if one.kind == "read" and one.client == "cp-1" and one.revision
     ]
     stale = operations[reads[-1]]
     past = next(operations[number] for number in reads if operations[number].key == stale.key)
@@ -248,5 +302,7 @@ def test_a_stale_read_in_a_saved_run_is_noticed(tmp_path: Path, drilled: Drilled
 
 
 def test_the_control_plane_runs_on_itself(drilled: Drilled) -> None:
-    """The longest one comes last: 10 minutes on a machine with time to spare, 34 were seen on one without."""
+    """The longest one comes last: 10 minutes on a machine with time to spare,
+    34 were seen on one without.
+    """
     passes(drilled, "selfhosting")

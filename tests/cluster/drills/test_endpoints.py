@@ -1,4 +1,6 @@
-"""Load balancers and floating addresses of the user's, with the real HAProxy, keepalived and nginx."""
+"""Load balancers and floating addresses of the user's, with the real HAProxy,
+keepalived and nginx.
+"""
 
 from __future__ import annotations
 
@@ -38,7 +40,7 @@ find /etc/systemd/system /etc/keepalived /etc/nginx /var/lib/kubedrill-* /var/*/
 cat /etc/passwd /etc/group /etc/haproxy/haproxy.cfg /proc/sys/net/ipv4/ip_nonlocal_bind /proc/sys/net/ipv4/ip_forward
 nft list tables | grep kubedrill; ip -4 -oneline address show eth0 | awk '{ print $4 }'
 systemctl is-active haproxy keepalived nginx
-"""
+"""  # noqa: E501
 PASSWORD = "s3same"
 _TALKATIVE = {
     "haproxy.cfg": f"""\
@@ -101,7 +103,13 @@ def as_before(lab: Cluster) -> Iterator[None]:
     assert read() == before
     assert Journal.of(lab.spec.name).is_empty()
     health = partial(status.cluster_status, lab)
-    until(health, lambda seen: (seen.healthy, seen.summary), within=120, every=2, what="a healthy cluster")
+    until(
+        health,
+        lambda seen: (seen.healthy, seen.summary),
+        within=120,
+        every=2,
+        what="a healthy cluster",
+    )
 
 
 @pytest.fixture
@@ -120,10 +128,14 @@ def production(lab: Cluster) -> Iterator[list[Node]]:
         node.run(["sh", "-c", PRODUCTION])
     yield workers
     for node in workers:
-        node.run(["sh", "-c", "ip link delete outside; ip netns delete production; rm -f /tmp/called"])
+        node.run(
+            ["sh", "-c", "ip link delete outside; ip netns delete production; rm -f /tmp/called"]
+        )
 
 
-def test_the_guard_lets_no_packet_and_no_password_out(play: Play, production: list[Node], tmp_path: Path) -> None:
+def test_the_guard_lets_no_packet_and_no_password_out(
+    play: Play, production: list[Node], tmp_path: Path
+) -> None:
     run, directory = play(written(tmp_path, _TALKATIVE), lambda lab: lab.say("the set-up serves"))
 
     assert "the set-up serves" in [step.text for step in run.steps], run.reason
@@ -166,7 +178,9 @@ def test_a_mistake_is_shown_and_is_no_fail(play: Play, name: str, said: str) -> 
 
 def test_heal_after_kill_9(lab: Cluster, tmp_path: Path) -> None:
     kubedrill, log = [sys.executable, "-m", "kubedrill"], tmp_path / "log"
-    drill = shell.start_daemon([*kubedrill, "scenario", DRILL, "--endpoint=kubeadm", "--name", lab.spec.name], log)
+    drill = shell.start_daemon(
+        [*kubedrill, "scenario", DRILL, "--endpoint=kubeadm", "--name", lab.spec.name], log
+    )
     try:
         until(
             log.read_text,
@@ -177,13 +191,17 @@ def test_heal_after_kill_9(lab: Cluster, tmp_path: Path) -> None:
         assert drill() is None, log.read_text()
     finally:
         os.killpg(drill.pid, signal.SIGKILL)
-    until(drill, lambda ended: (ended is not None, "it runs"), within=30, what="the end of the drill")
+    until(
+        drill, lambda ended: (ended is not None, "it runs"), within=30, what="the end of the drill"
+    )
     said = shell.run([*kubedrill, "heal", "--name", lab.spec.name], timeout=600).stdout
     assert "healed: swap the load balancer" in said
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("name", "faults"), [("default", 5), ("keepalived", 4), ("advised-guide", 5)])
+@pytest.mark.parametrize(
+    ("name", "faults"), [("default", 5), ("keepalived", 4), ("advised-guide", 5)]
+)
 def test_the_drill_passes(play: Play, name: str, faults: int) -> None:
     run, directory = play(name, DRILLS[DRILL].body)
     demand(run, "passed")
@@ -216,9 +234,12 @@ def test_one_setting_decides(play: Play, name: str, harm: Harm, cause: str, tmp_
     demand(run, "failed" if cause else "passed")
     assert cause in " ".join([sentences.headline(run), *sentences.details(run)])
     if cause and run.failovers:
-        predicted = max(time.seconds for time in causes.predict(layout.arrange(read_setup(setup)), harm))
+        predicted = max(
+            time.seconds for time in causes.predict(layout.arrange(read_setup(setup)), harm)
+        )
         measured = run.failovers[-2]
-        # The timers are those of HAProxy and keepalived, and a fault may come at any point of an interval.
+        # The timers are those of HAProxy and keepalived, and a fault may come at any point of an
+        # interval.
         assert measured.at_most[0] is None or predicted / 2 <= measured.at_most[0]
         assert measured.at_least[0] <= predicted * 1.3
 

@@ -1,7 +1,7 @@
 """Docker's engine itself stopped and started under a cluster, where it is kubedrill's to stop.
 
-Nothing else may run in it then. The clusters of other modules are up for those alone, and whatever else runs here, for
-example a cluster that somebody works with, is a reason to skip.
+Nothing else may run in it then. The clusters of other modules are up for those alone, and whatever
+else runs here, for example a cluster that somebody works with, is a reason to skip.
 """
 
 from __future__ import annotations
@@ -26,7 +26,11 @@ def may_be_stopped(lab: Cluster) -> None:
 
 def test_the_drill_passes(lab: Cluster, console: Console) -> None:
     run = passes(lab, console, NAME)
-    assert [one.ok for one in run.requirements if "the API is back within" in one.text] == [True, True, True]
+    assert [one.ok for one in run.requirements if "the API is back within" in one.text] == [
+        True,
+        True,
+        True,
+    ]
     assert run.faults[-1].name == "Docker off"
 
 
@@ -36,7 +40,9 @@ def test_a_node_that_the_engine_does_not_start_again_is_noticed_and_started(
     plane = lab.node("control-plane-1").name
     place.docker.act("update_container", plane, restart_policy={"Name": "no"})
     try:
-        run = fails(lab, console, NAME, lambda one: function(NAME)(one, docker=True), "the API responds")
+        run = fails(
+            lab, console, NAME, lambda one: function(NAME)(one, docker=True), "the API responds"
+        )
     finally:
         place.docker.act("update_container", plane, restart_policy={"Name": "unless-stopped"})
     # Both restarts before were well: those do not depend on the engine.

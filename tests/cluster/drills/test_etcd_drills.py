@@ -1,4 +1,6 @@
-"""Drills that need three members of etcd, and those that go on behind a balancer, each with its negative control."""
+"""Drills that need three members of etcd, and those that go on behind a balancer,
+each with its negative control.
+"""
 
 from __future__ import annotations
 
@@ -18,12 +20,16 @@ SPEC = {"controlPlanes": 3, "workers": 1}
 
 
 def test_the_first_member_is_replaced(lab: Cluster) -> None:
-    """Its manifest is that of `kubeadm init`, which names it alone, as all do after `kubeadm upgrade`."""
+    """Its manifest is that of `kubeadm init`, which names it alone,
+    as all do after `kubeadm upgrade`.
+    """
     first = lab.node("control-plane-1")
     members_in = function("etcd-disaster").__globals__["members_in"]
     manifest = "/etc/kubernetes/manifests/etcd.yaml"
     lose_and_replace(lab, first.name)
-    assert members_in(first.run(["cat", manifest]).stdout) == {node.name for node in etcd.etcd_nodes(lab.nodes)}
+    assert members_in(first.run(["cat", manifest]).stdout) == {
+        node.name for node in etcd.etcd_nodes(lab.nodes)
+    }
 
 
 @pytest.mark.parametrize("name", ["certificates", "partition", "etcd-disaster"])
@@ -54,8 +60,14 @@ def test_without_its_remedy_it_fails(
     fails(lab, console, name, body, reason)
 
 
-def test_writes_that_are_tried_on_the_majoritys_side_are_acknowledged(lab: Cluster, console: Console) -> None:
-    """So the drill's tries say something of the side on which they are made, and only that is not met."""
+def test_writes_that_are_tried_on_the_majoritys_side_are_acknowledged(
+    lab: Cluster, console: Console
+) -> None:
+    """So the drill's tries say something of the side on which they are made,
+    and only that is not met.
+    """
     wanted = "the minority acknowledged no write"
-    run = fails(lab, console, "partition", lambda one: function("partition")(one, minority=False), wanted)
+    run = fails(
+        lab, console, "partition", lambda one: function("partition")(one, minority=False), wanted
+    )
     assert [one.text for one in run.requirements if not one.ok] == [wanted]

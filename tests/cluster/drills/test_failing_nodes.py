@@ -22,7 +22,10 @@ SPEC = {"controlPlanes": 1, "workers": 2}
 
 @pytest.mark.parametrize(
     ("name", "summary"),
-    [("sick-node", "requests still failed 60 s after the death"), ("lost-heartbeats", "every request failed from")],
+    [
+        ("sick-node", "requests still failed 60 s after the death"),
+        ("lost-heartbeats", "every request failed from"),
+    ],
     ids=["sick-node", "lost-heartbeats"],
 )
 def test_the_drill_passes(lab: Cluster, console: Console, name: str, summary: str) -> None:
@@ -31,10 +34,15 @@ def test_the_drill_passes(lab: Cluster, console: Console, name: str, summary: st
 
 @pytest.mark.parametrize(
     ("name", "remedy", "reason"),
-    [("sick-node", "tainted", "requests stop failing within 10 s"), ("lost-heartbeats", "watchdog", "never down")],
+    [
+        ("sick-node", "tainted", "requests stop failing within 10 s"),
+        ("lost-heartbeats", "watchdog", "never down"),
+    ],
     ids=["sick-node", "lost-heartbeats"],
 )
-def test_without_its_remedy_it_fails(lab: Cluster, console: Console, name: str, remedy: str, reason: str) -> None:
+def test_without_its_remedy_it_fails(
+    lab: Cluster, console: Console, name: str, remedy: str, reason: str
+) -> None:
     fails(lab, console, name, partial(function(name), **{remedy: False}), reason)
 
 
@@ -48,7 +56,12 @@ def test_heal_after_kill_9(lab: Cluster, tmp_path: Path, name: str, fault: str, 
     kubedrill, log = [sys.executable, "-m", "kubedrill"], tmp_path / "log"
     drill = shell.start_daemon([*kubedrill, "scenario", name, "--name", lab.spec.name], log)
     try:
-        until(log.read_text, lambda said: said.count(fault) == times or drill() is not None, within=400, what=fault)
+        until(
+            log.read_text,
+            lambda said: said.count(fault) == times or drill() is not None,
+            within=400,
+            what=fault,
+        )
         assert drill() is None, log.read_text()
     finally:
         os.killpg(drill.pid, signal.SIGKILL)
@@ -57,7 +70,12 @@ def test_heal_after_kill_9(lab: Cluster, tmp_path: Path, name: str, fault: str, 
     said = shell.run([*kubedrill, "heal", "--name", lab.spec.name], timeout=600).stdout
 
     assert said.count("healed: ") == 3
-    until(partial(status.cluster_status, lab), lambda seen: (seen.healthy, seen.summary), within=120, what="health")
+    until(
+        partial(status.cluster_status, lab),
+        lambda seen: (seen.healthy, seen.summary),
+        within=120,
+        what="health",
+    )
     plane = lab.node("control-plane-1")
     assert "out-of-service" not in plane.run(["kubectl", "get", "nodes", "-o", "yaml"]).stdout
     for node in lab.nodes:
@@ -66,4 +84,7 @@ def test_heal_after_kill_9(lab: Cluster, tmp_path: Path, name: str, fault: str, 
 
 
 def test_no_logind_runs_without_a_graceful_shutdown(lab: Cluster) -> None:
-    assert lab.node("worker-1").run(["systemctl", "is-enabled", "systemd-logind"], check=False).stdout == "masked\n"
+    assert (
+        lab.node("worker-1").run(["systemctl", "is-enabled", "systemd-logind"], check=False).stdout
+        == "masked\n"
+    )

@@ -19,7 +19,10 @@ NODES = [
 ]
 VAULT = "$ANSIBLE_VAULT;1.1;AES256\n" + (b"00\n00\n00").hex() + "\n"
 ROLE = "- {hosts: all, roles: [patch]}"
-CONFIG = "[defaults]\ninventory = inventory/hosts.ini\nvault_password_file = ~/missing\nstdout_callback = yaml\n"
+CONFIG = (
+    "[defaults]\ninventory = inventory/hosts.ini\nvault_password_file = ~/missing\n"
+    "stdout_callback = yaml\n"
+)
 HOSTS = "[masters]\nanna ansible_host=10.0.0.1 rack=7\n[workers]\nbert\n[databases]\ndb\n"
 
 
@@ -35,13 +38,25 @@ def load(directory: Path, texts: dict[str, str], **flags: object) -> loading.Loa
     ("texts", "reason"),
     [
         ({"a.yml": "- import_playbook: b.yml", "b.yml": ROLE}, "the role 'patch' was not found"),
-        ({"a.yml": "- {hosts: all, tasks: [include_role: {name: patch}]}"}, "the role 'patch' was not found"),
-        ({"a.yml": ROLE, "roles/patch/tasks/main.yml": "- a.b.c: {}"}, "couldn't resolve module/action 'a.b.c'"),
-        ({"a.yml": "- {hosts: all, vars_files: [v.yml]}", "v.yml": VAULT}, "needs v.yml, which is encrypted"),
+        (
+            {"a.yml": "- {hosts: all, tasks: [include_role: {name: patch}]}"},
+            "the role 'patch' was not found",
+        ),
+        (
+            {"a.yml": ROLE, "roles/patch/tasks/main.yml": "- a.b.c: {}"},
+            "couldn't resolve module/action 'a.b.c'",
+        ),
+        (
+            {"a.yml": "- {hosts: all, vars_files: [v.yml]}", "v.yml": VAULT},
+            "needs v.yml, which is encrypted",
+        ),
         ({"a.yml": "- hosts: all", "group_vars/all/vault": VAULT}, "needs group_vars/all/vault"),
         ({"a.yml": "- {hosts: all, vars_prompt: [name: sure]}"}, "prompts for sure"),
         (
-            {"a.yml": "- {hosts: all, tasks: [include_tasks: b.yml]}", "b.yml": "- command: kubeadm upgrade node"},
+            {
+                "a.yml": "- {hosts: all, tasks: [include_tasks: b.yml]}",
+                "b.yml": "- command: kubeadm upgrade node",
+            },
             "calls kubeadm upgrade",
         ),
         ({"a.yml": "kind: Pod"}, "must be a list of plays"),
@@ -69,7 +84,9 @@ def test_an_ordinary_repository_loads(tmp_path: Path) -> None:
         "playbooks/patch.yml": playbook,
         "ansible.cfg": CONFIG,
         "inventory/hosts.ini": HOSTS,
-        "inventory/group_vars/masters.yml": "{ansible_user: '{{ admin }}', admin: boss, ansible_port: 2222}",
+        "inventory/group_vars/masters.yml": (
+            "{ansible_user: '{{ admin }}', admin: boss, ansible_port: 2222}"
+        ),
         "inventory/group_vars/databases.yml": VAULT,
         "inventory/host_vars/anna.yml": "token: !vault |\n  " + VAULT.replace("\n", "\n  "),
         "inventory/host_vars/db.yml": VAULT,
@@ -84,7 +101,9 @@ def test_an_ordinary_repository_loads(tmp_path: Path) -> None:
     ]
     (warning,) = loaded.warnings
     assert "restores etcd" in warning
-    inventory = json.loads(next(text for path, text in loaded.texts.items() if "/inventory/" in path))
+    inventory = json.loads(
+        next(text for path, text in loaded.texts.items() if "/inventory/" in path)
+    )
     assert inventory["all"]["hosts"]["lab-control-plane-1"]["rack"] == 7
 
 
@@ -92,9 +111,11 @@ def test_the_users_code_has_no_network_and_is_not_on_the_host(tmp_path: Path) ->
     script = f"""#!/bin/sh
 mkdir -p {tmp_path} && touch {tmp_path}/ran
 echo '{{"masters": ["'$(awk -F '[: ]+' 'NR > 2 {{ print $2 }}' /proc/net/dev | grep -c eth)'-cards"]}}'
-"""
+"""  # noqa: E501
     (tmp_path / "hosts.sh").touch(mode=0o755)
-    loaded = load(tmp_path, {"a.yml": "- hosts: all", "hosts.sh": script}, arguments=("-i", "hosts.sh"))
+    loaded = load(
+        tmp_path, {"a.yml": "- hosts: all", "hosts.sh": script}, arguments=("-i", "hosts.sh")
+    )
     assert loaded.inventory.hosts == {"control-plane-1": "0-cards"}
     assert not (tmp_path / "ran").exists()
 

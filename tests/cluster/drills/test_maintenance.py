@@ -1,4 +1,6 @@
-"""The drill `maintenance`: each harmful runbook fails, its sound twin passes, and none gets out of the cluster."""
+"""The drill `maintenance`: each harmful runbook fails, its sound twin passes,
+and none gets out of the cluster.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +36,13 @@ Play = Callable[..., Run]
 def play(lab: Cluster, console: Console) -> Play:
     def run(file: Path, **flags: object) -> Run:
         health = partial(status.cluster_status, lab)
-        until(health, lambda seen: (seen.healthy, seen.summary), within=240, every=2, what="a healthy cluster")
+        until(
+            health,
+            lambda seen: (seen.healthy, seen.summary),
+            within=240,
+            every=2,
+            what="a healthy cluster",
+        )
         body = partial(function(DRILL), runbook=Runbook(file, **flags))
         done, directory = runner.run(control(DRILL, body), lab, console)
         files = [file for file in directory.rglob("*") if file.is_file()]
@@ -72,7 +80,9 @@ def test_a_pair_of_scripts_restarts_etcd(play: Play, order: str, verdict: str) -
 
 
 @pytest.mark.parametrize(("verb", "verdict"), [("uncordon", "passed"), ("uncordn", "failed")])
-def test_a_pair_of_playbooks_drains_a_node(play: Play, lab: Cluster, verb: str, verdict: str) -> None:
+def test_a_pair_of_playbooks_drains_a_node(
+    play: Play, lab: Cluster, verb: str, verdict: str
+) -> None:
     run = play(RUNBOOKS / "drain-worker.yml", variables={"verb": verb, "password": SECRET})
     lab.node("control-plane-1").run(["kubectl", "uncordon", lab.node("worker-1").name])
     demand(run, verdict)
@@ -88,8 +98,13 @@ def test_servers_that_keep_their_old_certificates_fail(play: Play, tmp_path: Pat
     assert run.reason.count("still has its old certificate") == 3
 
 
-def test_the_guard_holds_for_pods_and_after_a_reboot_or_a_flush(play: Play, lab: Cluster, tmp_path: Path) -> None:
-    """The only foreign addresses are in a network namespace of the node. The runbook creates it after the reboot."""
+def test_the_guard_holds_for_pods_and_after_a_reboot_or_a_flush(
+    play: Play, lab: Cluster, tmp_path: Path
+) -> None:
+    """The only foreign addresses are in a network namespace of the node.
+
+    The runbook creates it after the reboot.
+    """
     worker = lab.node("worker-1")
     (tmp_path / "production.sh").write_text(PRODUCTION)
     script = f"""
@@ -102,7 +117,7 @@ def test_the_guard_holds_for_pods_and_after_a_reboot_or_a_flush(play: Play, lab:
     kubectl uncordon {worker.name}
     kubectl run --rm --attach --restart=Never --image kubedrill.local/hello:1 --pod-running-timeout=3m caller \\
         --overrides='{{"spec": {{"nodeName": "{worker.name}"}}}}' --command -- sh -c '! curl -sm 2 198.51.100.6:81'
-    echo {SECRET}"""
+    echo {SECRET}"""  # noqa: E501
 
     run = play(write_script(tmp_path, script))
 
@@ -118,7 +133,9 @@ def test_the_guard_holds_for_pods_and_after_a_reboot_or_a_flush(play: Play, lab:
 
 
 def test_a_runbook_that_does_nothing_has_no_verdict(play: Play, tmp_path: Path) -> None:
-    (tmp_path / "site.yml").write_text("- {name: Patch, hosts: planes, tasks: [ping: {}]}\n- hosts: all\n")
+    (tmp_path / "site.yml").write_text(
+        "- {name: Patch, hosts: planes, tasks: [ping: {}]}\n- hosts: all\n"
+    )
     run = play(tmp_path / "site.yml")
     assert run.verdict == "inconclusive"
     assert 'the play "Patch" finds its hosts: no node is in planes' in run.reason
@@ -139,14 +156,20 @@ def test_a_runbook_that_does_nothing_has_no_verdict(play: Play, tmp_path: Path) 
 def test_work_that_is_not_checked_never_passes(
     play: Play, lab: Cluster, tmp_path: Path, command: str, advice: str
 ) -> None:
-    script = write_script(tmp_path, f"ssh {lab.node('worker-1').name} '{command}; systemctl restart kubelet'")
+    script = write_script(
+        tmp_path, f"ssh {lab.node('worker-1').name} '{command}; systemctl restart kubelet'"
+    )
     run = play(script)
     assert run.verdict == "inconclusive"
     assert advice in run.reason
 
 
-def test_a_session_ends_when_its_node_begins_to_shut_down(play: Play, lab: Cluster, tmp_path: Path) -> None:
-    """Ansible's `reboot` took sudo's warning about the missing /etc/hosts for the ID of a new boot."""
+def test_a_session_ends_when_its_node_begins_to_shut_down(
+    play: Play, lab: Cluster, tmp_path: Path
+) -> None:
+    """Ansible's `reboot` took sudo's warning about the missing /etc/hosts for the ID
+    of a new boot.
+    """
     worker = lab.node("worker-2").name
     late_look = "while mountpoint -q /etc/hosts; do sleep 0.01; done; echo late"
     script = f"""
@@ -160,19 +183,38 @@ def test_a_session_ends_when_its_node_begins_to_shut_down(play: Play, lab: Clust
 
 
 def test_ctrl_c_ends_the_runbook_in_all_nodes(lab: Cluster, tmp_path: Path) -> None:
-    """It also shows that a session lacks what would change the host's kernel, without trying that."""
+    """It also shows that a session lacks what would change the host's kernel,
+    without trying that.
+    """
     worker, directory = lab.node("worker-2"), tmp_path / "ops"
     directory.mkdir()
     look = "grep CapBnd /proc/self/status >/tmp/seen; grep -c sysrq /proc/mounts >>/tmp/seen"
-    script = write_script(directory, f"ssh {worker.name} '{look}; nohup sleep 901 >/dev/null & sleep 902'")
-    command = [sys.executable, "-m", "kubedrill", "scenario", DRILL, "--name", lab.spec.name, "--runbook", str(script)]
+    script = write_script(
+        directory, f"ssh {worker.name} '{look}; nohup sleep 901 >/dev/null & sleep 902'"
+    )
+    command = [
+        sys.executable,
+        "-m",
+        "kubedrill",
+        "scenario",
+        DRILL,
+        "--name",
+        lab.spec.name,
+        "--runbook",
+        str(script),
+    ]
 
     def count_sleepers() -> int:
         return int(worker.run(["pgrep", "--count", "--full", "^sleep 90[12]"], check=False).stdout)
 
     drill = shell.start_daemon(command, tmp_path / "log")
     try:
-        until(count_sleepers, lambda count: count == 2 or drill() is not None, within=400, what="the runbook")
+        until(
+            count_sleepers,
+            lambda count: count == 2 or drill() is not None,
+            within=400,
+            what="the runbook",
+        )
         assert drill() is None, (tmp_path / "log").read_text()
     finally:
         os.killpg(drill.pid, signal.SIGINT)

@@ -1,4 +1,6 @@
-"""Hollow nodes on a real cluster: `up` makes them Ready, status counts them, and the drill many-nodes passes."""
+"""Hollow nodes on a real cluster: `up` makes them Ready, status counts them,
+and the drill many-nodes passes.
+"""
 
 from __future__ import annotations
 
@@ -31,8 +33,16 @@ def test_the_drill_passes(lab: Cluster, console: Console) -> None:
     assert {"pods replaced", "kube-apiserver holds", "etcd's data"} <= set(run.facts)
 
 
-def test_pods_that_tolerate_a_dead_node_for_long_are_not_replaced_in_time(lab: Cluster, console: Console) -> None:
-    fails(lab, console, "many-nodes", lambda lab: function("many-nodes")(lab, tolerate=300), "are replaced on others")
+def test_pods_that_tolerate_a_dead_node_for_long_are_not_replaced_in_time(
+    lab: Cluster, console: Console
+) -> None:
+    fails(
+        lab,
+        console,
+        "many-nodes",
+        lambda lab: function("many-nodes")(lab, tolerate=300),
+        "are replaced on others",
+    )
 
 
 def test_without_kwok_the_cluster_is_not_healthy_and_the_same_up_mends_it(

@@ -1,4 +1,6 @@
-"""Drills of operations for which one control plane is enough, each with its negative control: minutes each."""
+"""Drills of operations for which one control plane is enough, each with its negative control:
+minutes each.
+"""
 
 from __future__ import annotations
 

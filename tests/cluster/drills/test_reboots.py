@@ -1,4 +1,6 @@
-"""A container reboots as a server does: with a new boot ID, after a while, and through the kubelet's shutdown."""
+"""A container reboots as a server does: with a new boot ID, after a while,
+and through the kubelet's shutdown.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +17,11 @@ from kubedrill.kube.client import Kube
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 DOWNTIME = 12
-SPEC = {"workers": 2, "rebootSeconds": DOWNTIME, "extraArgs": {"kubeletConfig": {"shutdownGracePeriod": "60s"}}}
+SPEC = {
+    "workers": 2,
+    "rebootSeconds": DOWNTIME,
+    "extraArgs": {"kubeletConfig": {"shutdownGracePeriod": "60s"}},
+}
 HOOKS = "/var/lib/hooks"
 
 
@@ -25,7 +31,13 @@ def read_boot(api: Kube, node: Node) -> str:
 
 
 def await_new_boot(api: Kube, node: Node, old: str) -> None:
-    until(partial(read_boot, api, node), lambda boot: boot != old, within=180, every=1, what="a new boot ID")
+    until(
+        partial(read_boot, api, node),
+        lambda boot: boot != old,
+        within=180,
+        every=1,
+        what="a new boot ID",
+    )
 
 
 def type_reboot(_lab: Cluster, node: Node) -> None:
@@ -46,21 +58,32 @@ def run_a_slow_hook(lab: Cluster, node: Node, name: str) -> None:
     spec = {"nodeName": node.name, "containers": [container], "volumes": [volume]}
     pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec}
     plane = lab.node("control-plane-1")
-    plane.run(["kubectl", "replace", "--force", "--grace-period=0", "-f", "-"], stdin=to_yaml([pod]))
-    plane.run(["kubectl", "wait", "--for=condition=Ready", f"pod/{name}", "--timeout=120s"], timeout=130)
+    plane.run(
+        ["kubectl", "replace", "--force", "--grace-period=0", "-f", "-"], stdin=to_yaml([pod])
+    )
+    plane.run(
+        ["kubectl", "wait", "--for=condition=Ready", f"pod/{name}", "--timeout=120s"], timeout=130
+    )
     node.run(["rm", "-f", f"{HOOKS}/{name}"])
 
 
 def set_grace(node: Node, seconds: int) -> None:
     edit = f"s/^shutdownGracePeriod: .*/shutdownGracePeriod: {seconds}s/"
-    node.run(["sh", "-c", f"sed -i '{edit}' /var/lib/kubelet/config.yaml && systemctl restart kubelet"])
+    node.run(
+        ["sh", "-c", f"sed -i '{edit}' /var/lib/kubelet/config.yaml && systemctl restart kubelet"]
+    )
 
 
 def test_logind_sees_no_console_and_no_key(lab: Cluster) -> None:
     """A privileged container has these devices of the host. The stand-ins here are /dev/null."""
     node = lab.node("worker-1")
-    create = "mkdir -p /dev/input; for name in tty0 input/event0; do test -e /dev/$name || mknod /dev/$name c 1 3; done"
-    node.run(["sh", "-c", f"{create}; systemctl restart systemd-logind && systemctl restart kubelet"])
+    create = (
+        "mkdir -p /dev/input; for name in tty0 input/event0; "
+        "do test -e /dev/$name || mknod /dev/$name c 1 3; done"
+    )
+    node.run(
+        ["sh", "-c", f"{create}; systemctl restart systemd-logind && systemctl restart kubelet"]
+    )
     devices = node.run(["sh", "-c", "ls /proc/$(pidof systemd-logind)/root/dev"]).stdout.split()
     assert "null" in devices
     assert not {"tty0", "input", "console"} & set(devices)
@@ -90,10 +113,21 @@ def test_a_node_is_silent_for_the_time_of_its_reboot(lab: Cluster, api: Kube) ->
 
     type_reboot(lab, node)
 
-    until(ping, lambda result: result.status != 0, within=90, what="silence", transient=(KubedrillError,))
+    until(
+        ping,
+        lambda result: result.status != 0,
+        within=90,
+        what="silence",
+        transient=(KubedrillError,),
+    )
     silent = time.monotonic()
-    read = partial(node.run, ["sh", "-c", "pgrep --exact sleep >/dev/null && cat /proc/sys/kernel/random/boot_id"])
-    shown = until(read, lambda _: True, within=DOWNTIME, what="the pause", transient=(KubedrillError,))
+    read = partial(
+        node.run,
+        ["sh", "-c", "pgrep --exact sleep >/dev/null && cat /proc/sys/kernel/random/boot_id"],
+    )
+    shown = until(
+        read, lambda _: True, within=DOWNTIME, what="the pause", transient=(KubedrillError,)
+    )
     assert shown.stdout.strip() == boot
     await_new_boot(api, node, boot)
     assert time.monotonic() - silent >= DOWNTIME - 1

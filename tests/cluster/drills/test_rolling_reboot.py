@@ -29,15 +29,30 @@ def test_the_drill_passes(lab: Cluster, console: Console) -> None:
 
 def test_without_its_remedy_it_fails(lab: Cluster, console: Console) -> None:
     hasty = partial(function(DRILL), awaits_etcd=False)
-    fails(lab, console, DRILL, hasty, "etcd had no quorum while control-plane-1 and control-plane-2 were down")
+    fails(
+        lab,
+        console,
+        DRILL,
+        hasty,
+        "etcd had no quorum while control-plane-1 and control-plane-2 were down",
+    )
 
 
 def test_heal_after_kill_9(lab: Cluster, tmp_path: Path) -> None:
     """The drill dies while its first node is drained, and off."""
-    kubedrill, log, first = [sys.executable, "-m", "kubedrill"], tmp_path / "log", lab.node("control-plane-1")
+    kubedrill, log, first = (
+        [sys.executable, "-m", "kubedrill"],
+        tmp_path / "log",
+        lab.node("control-plane-1"),
+    )
     drill = shell.start_daemon([*kubedrill, "scenario", DRILL, "--name", lab.spec.name], log)
     try:
-        until(first.state, lambda state: state == "stopped" or drill() is not None, within=400, what="a reboot")
+        until(
+            first.state,
+            lambda state: state == "stopped" or drill() is not None,
+            within=400,
+            what="a reboot",
+        )
         assert drill() is None, log.read_text()
     finally:
         os.killpg(drill.pid, signal.SIGKILL)
@@ -46,6 +61,11 @@ def test_heal_after_kill_9(lab: Cluster, tmp_path: Path) -> None:
     said = shell.run([*kubedrill, "heal", "--name", lab.spec.name], timeout=600).stdout
 
     assert said.count("healed: ") == 2
-    until(partial(status.cluster_status, lab), lambda seen: (seen.healthy, seen.summary), within=240, what="health")
+    until(
+        partial(status.cluster_status, lab),
+        lambda seen: (seen.healthy, seen.summary),
+        within=240,
+        what="health",
+    )
     assert "SchedulingDisabled" not in first.run(["kubectl", "get", "nodes"]).stdout
     first.run(["kubectl", "delete", "namespace", "drill", "kubedrill"], timeout=180)

@@ -1,4 +1,6 @@
-"""`etcd-disaster --runbook`: the example passes, and each mistake in it fails with its own cause."""
+"""`etcd-disaster --runbook`: the example passes,
+and each mistake in it fails with its own cause.
+"""
 
 from __future__ import annotations
 
@@ -22,13 +24,20 @@ def restore(runbook: Path, *flags: str) -> Run:
 def test_the_example_passes() -> None:
     run = restore(EXAMPLES / EXAMPLE)
     demand(run, "passed")
-    assert run.summary.startswith(f"{EXAMPLE} restored the snapshot, and the cluster worked again after ")
+    assert run.summary.startswith(
+        f"{EXAMPLE} restored the snapshot, and the cluster worked again after "
+    )
     assert not [note for note in run.notes if note.startswith("warning")]
 
 
 def test_an_outdated_restore_passes_with_warnings(tmp_path: Path) -> None:
-    changes = [(r" --bump-revision \d+ --mark-compacted", ""), ("etcdutl snapshot restore", "etcdctl snapshot restore")]
-    run = restore(change_example(EXAMPLE, tmp_path, *changes), *ONE_PLANE, "--setting", "kubernetes=1.33.4")
+    changes = [
+        (r" --bump-revision \d+ --mark-compacted", ""),
+        ("etcdutl snapshot restore", "etcdctl snapshot restore"),
+    ]
+    run = restore(
+        change_example(EXAMPLE, tmp_path, *changes), *ONE_PLANE, "--setting", "kubernetes=1.33.4"
+    )
     demand(run, "passed")
     assert any("lowered etcd's revision" in note for note in run.notes)
     assert any("3.6 has removed it" in note for note in run.notes)
@@ -52,7 +61,10 @@ def test_members_without_their_list_fail(tmp_path: Path) -> None:
 
 
 def test_one_member_of_three_fails(tmp_path: Path) -> None:
-    changes = [("hosts: control_plane\n", "hosts: control_plane[0]\n"), (r"    - name: Wait for the API.*?\n\n", "")]
+    changes = [
+        ("hosts: control_plane\n", "hosts: control_plane[0]\n"),
+        (r"    - name: Wait for the API.*?\n\n", ""),
+    ]
     run = restore(change_example(EXAMPLE, tmp_path, *changes))
     demand(run, "failed")
     assert "only 1 of 3 members was restored" in run.reason

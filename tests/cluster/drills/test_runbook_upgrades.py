@@ -1,4 +1,6 @@
-"""`maintenance --upgrade-to`: the example passes, and each mistake in it fails with its own cause."""
+"""`maintenance --upgrade-to`: the example passes,
+and each mistake in it fails with its own cause.
+"""
 
 from __future__ import annotations
 
@@ -30,14 +32,18 @@ def test_the_example_passes() -> None:
 
 
 def test_all_nodes_at_once_fail(tmp_path: Path) -> None:
-    run = upgrade(change_example(EXAMPLE, tmp_path, ("  serial: 1\n", ""), without_task("Drain the node")))
+    run = upgrade(
+        change_example(EXAMPLE, tmp_path, ("  serial: 1\n", ""), without_task("Drain the node"))
+    )
     demand(run, "failed")
     assert "etcd had no quorum" in run.reason
     assert any(note.startswith('the harm began during the task "') for note in run.notes)
 
 
 def test_a_source_that_is_not_switched_fails(tmp_path: Path) -> None:
-    run = upgrade(change_example(EXAMPLE, tmp_path, without_task("Switch apt's source")), *ONE_PLANE)
+    run = upgrade(
+        change_example(EXAMPLE, tmp_path, without_task("Switch apt's source")), *ONE_PLANE
+    )
     demand(run, "failed")
     assert 'the task "Install kubeadm" failed on ' in run.reason
     assert "control-plane-1 is still that of 1.33" in run.reason
@@ -52,11 +58,15 @@ def test_kubelets_that_are_not_restarted_fail(tmp_path: Path) -> None:
 
 
 def test_a_hand_edit_that_is_lost_fails(lab: Cluster) -> None:
-    edit = "echo 'maxPods: 50' >>/var/lib/kubelet/config.yaml && systemctl restart kubelet && sleep 10"
+    edit = (
+        "echo 'maxPods: 50' >>/var/lib/kubelet/config.yaml && systemctl restart kubelet && sleep 10"
+    )
     lab.node("worker-1").run(["sh", "-c", edit])
 
     run = upgrade(EXAMPLES / EXAMPLE, *ONE_PLANE, "--like", f"{kubeconfig.PREFIX}{lab.spec.name}")
 
     demand(run, "failed")
     assert "lost: kubelet maxPods=50" in run.reason
-    assert any(note.endswith('anew during the task "Upgrade the node with kubeadm"') for note in run.notes)
+    assert any(
+        note.endswith('anew during the task "Upgrade the node with kubeadm"') for note in run.notes
+    )

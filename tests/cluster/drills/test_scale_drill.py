@@ -30,21 +30,30 @@ def test_the_drill_passes_and_leaves_the_cluster_as_it_was(lab: Cluster, console
 
 
 def test_without_a_drain_requests_fail(lab: Cluster, console: Console) -> None:
-    run, _ = runner.run(control("scale", lambda lab: function("scale")(lab, drained=False)), lab, console)
+    run, _ = runner.run(
+        control("scale", lambda lab: function("scale")(lab, drained=False)), lab, console
+    )
     demand(run, "failed")
     assert "no failed request" in run.reason
     assert status.cluster_status(lab).healthy
 
 
 def test_without_leaving_the_balancer_first_reads_fail(lab: Cluster, console: Console) -> None:
-    run, _ = runner.run(control("scale", lambda lab: function("scale")(lab, balanced=False)), lab, console)
+    run, _ = runner.run(
+        control("scale", lambda lab: function("scale")(lab, balanced=False)), lab, console
+    )
     demand(run, "failed")
-    assert "through the load balancer while there is one, each on a new connection: never down" in run.reason
+    assert (
+        "through the load balancer while there is one, each on a new connection: never down"
+        in run.reason
+    )
     assert Journal.of(lab.spec.name).is_empty()
     assert status.cluster_status(lab).healthy
 
 
-def test_what_one_that_was_killed_added_is_removed_by_heal(lab: Cluster, place: Platform, console: Console) -> None:
+def test_what_one_that_was_killed_added_is_removed_by_heal(
+    lab: Cluster, place: Platform, console: Console
+) -> None:
     name, before = lab.spec.name, [node.name for node in lab.nodes]
     # Of a process that is no more: with this number there is none.
     notes = Journal(Journal.of(name).folder, Owner(2**22 + 1, 1, "another boot"))

@@ -1,4 +1,6 @@
-"""Selfhosting with a single control plane, where nobody else can help; and without its checkpoint it must fail."""
+"""Selfhosting with a single control plane, where nobody else can help;
+and without its checkpoint it must fail.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +17,9 @@ from kubedrill.terminal.console import Console
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 1, "workers": 1}
 DRILL = next(
-    drill for drill in discovery.drills(paths.repository() / "scenarios") if drill.name == "selfhosting-single"
+    drill
+    for drill in discovery.drills(paths.repository() / "scenarios")
+    if drill.name == "selfhosting-single"
 )
 
 
@@ -23,10 +27,17 @@ def test_the_drill_passes_and_leaves_static_pods(lab: Cluster, console: Console)
     run, _ = runner.run(DRILL, lab, console)
     demand(run, "passed")
     started = {one.name: one.started.kind for one in inspect.components_of(lab, "control-plane-1")}
-    assert started["kube-apiserver"] == started["kube-scheduler"] == started["kube-controller-manager"] == "static pod"
+    assert (
+        started["kube-apiserver"]
+        == started["kube-scheduler"]
+        == started["kube-controller-manager"]
+        == "static pod"
+    )
 
 
-def test_without_the_checkpoint_the_cold_boot_fails_and_is_healed(lab: Cluster, console: Console) -> None:
+def test_without_the_checkpoint_the_cold_boot_fails_and_is_healed(
+    lab: Cluster, console: Console
+) -> None:
     control = Scenario(
         "selfhosting-control",
         f"{DRILL.title} (negative control)",

@@ -1,4 +1,6 @@
-"""The drill `slow-disk` with its negative control, and the load balancer in front of a slow etcd."""
+"""The drill `slow-disk` with its negative control,
+and the load balancer in front of a slow etcd.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +36,9 @@ def measure_sync(node: Node) -> float:
 
 def test_heal_after_kill_9(lab: Cluster, tmp_path: Path) -> None:
     kubedrill, log = [sys.executable, "-m", "kubedrill"], tmp_path / "log"
-    drill = shell.start_daemon([*kubedrill, "scenario", "slow-disk", "--verbose", "--name", lab.spec.name], log)
+    drill = shell.start_daemon(
+        [*kubedrill, "scenario", "slow-disk", "--verbose", "--name", lab.spec.name], log
+    )
     try:
         until(
             log.read_text,
@@ -45,12 +49,21 @@ def test_heal_after_kill_9(lab: Cluster, tmp_path: Path) -> None:
         assert drill() is None, log.read_text()
     finally:
         os.killpg(drill.pid, signal.SIGKILL)
-    until(drill, lambda ended: (ended is not None, "it runs"), within=30, what="the end of the drill")
+    until(
+        drill, lambda ended: (ended is not None, "it runs"), within=30, what="the end of the drill"
+    )
     members = etcd.etcd_nodes(lab.nodes)
     assert max(map(measure_sync, members)) >= 100
     shell.run([*kubedrill, "heal", "--name", lab.spec.name], timeout=300)
-    until(lambda: max(map(measure_sync, members)), lambda mean: (mean < 50, ""), within=60, what="quick syncs")
-    lab.node("control-plane-1").run(["kubectl", "delete", "namespace", "drill", "kubedrill"], timeout=180)
+    until(
+        lambda: max(map(measure_sync, members)),
+        lambda mean: (mean < 50, ""),
+        within=60,
+        what="quick syncs",
+    )
+    lab.node("control-plane-1").run(
+        ["kubectl", "delete", "namespace", "drill", "kubedrill"], timeout=180
+    )
 
 
 def test_without_its_remedy_it_fails(lab: Cluster, console: Console) -> None:

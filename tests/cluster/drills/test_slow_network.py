@@ -21,7 +21,9 @@ SPEC = {"controlPlanes": 3, "workers": 1, "ipFamily": "ipv6"}
 
 
 def test_kubernetes_has_no_ipv4_address(api: Kube) -> None:
-    addresses = [node.address for node in api.nodes()] + [pod.ip for pod in api.pods("kube-system", "k8s-app=kube-dns")]
+    addresses = [node.address for node in api.nodes()] + [
+        pod.ip for pod in api.pods("kube-system", "k8s-app=kube-dns")
+    ]
     addresses += [one["spec"]["clusterIP"] for one in api.items("/api/v1/services")]
     assert all(":" in one for one in addresses if one)
 
@@ -36,10 +38,21 @@ def test_both_families_are_slow_and_other_nodes_are_not(lab: Cluster) -> None:
         return statistics.median(map(float, re.findall(r"time=([0-9.]+) ms", said)))
 
     far, near = (lab.node(f"control-plane-{number}").address for number in (1, 2))
-    with inject(SlowNetwork(("worker-1",), ("control-plane-1",), 200), lab, Journal.of(lab.spec.name)):
-        slow = [round_trip(address) >= 200 for address in (far, ipv6.address(far), near, ipv6.address(near))]
+    with inject(
+        SlowNetwork(("worker-1",), ("control-plane-1",), 200), lab, Journal.of(lab.spec.name)
+    ):
+        slow = [
+            round_trip(address) >= 200
+            for address in (far, ipv6.address(far), near, ipv6.address(near))
+        ]
     assert slow == [True, True, False, False]
 
 
 def test_without_its_remedy_it_fails(lab: Cluster, console: Console) -> None:
-    fails(lab, console, "slow-network", lambda lab: function("slow-network")(lab, healed=False), "as fast as before")
+    fails(
+        lab,
+        console,
+        "slow-network",
+        lambda lab: function("slow-network")(lab, healed=False),
+        "as fast as before",
+    )

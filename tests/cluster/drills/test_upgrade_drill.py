@@ -1,4 +1,6 @@
-"""The drill upgrade on a real cluster, its negative control, and what a cluster that was upgraded can still do."""
+"""The drill upgrade on a real cluster, its negative control,
+and what a cluster that was upgraded can still do.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +30,9 @@ from kubedrill.system.locks import Owner
 from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
-DRILL = next(drill for drill in discovery.drills(paths.repository() / "scenarios") if drill.name == "upgrade")
+DRILL = next(
+    drill for drill in discovery.drills(paths.repository() / "scenarios") if drill.name == "upgrade"
+)
 # No version knows it.
 DROPPED = "GoneLongAgo"
 KUBE_SYSTEM = ["kubectl", "--namespace", "kube-system"]
@@ -47,14 +51,18 @@ def version_of(lab: Cluster, place: Platform) -> str:
     return seen.kubernetes
 
 
-def test_the_drill_passes_and_leaves_the_cluster_as_it_was(lab: Cluster, place: Platform, console: Console) -> None:
+def test_the_drill_passes_and_leaves_the_cluster_as_it_was(
+    lab: Cluster, place: Platform, console: Console
+) -> None:
     run, _ = runner.run(DRILL, lab, console)
     demand(run, "passed")
     assert version_of(lab, place) == lab.spec.version()
     assert list(checkpoints.listed(place.provider, lab.spec.name)) == []
 
 
-def test_with_a_single_pod_and_no_budget_requests_fail(lab: Cluster, place: Platform, console: Console) -> None:
+def test_with_a_single_pod_and_no_budget_requests_fail(
+    lab: Cluster, place: Platform, console: Console
+) -> None:
     body = DRILL.body
 
     def alone(lab: labs.Lab) -> None:
@@ -67,11 +75,17 @@ def test_with_a_single_pod_and_no_budget_requests_fail(lab: Cluster, place: Plat
     assert version_of(lab, place) == lab.spec.version()
 
 
-def test_one_that_was_killed_is_put_back_by_heal(lab: Cluster, place: Platform, console: Console) -> None:
+def test_one_that_was_killed_is_put_back_by_heal(
+    lab: Cluster, place: Platform, console: Console
+) -> None:
     name = lab.spec.name
     # Of a process that is no more: with this number there is none.
     notes = Journal(Journal.of(name).folder, Owner(2**22 + 1, 1, "another boot"))
-    notes.write(notes.entry("0badcafe", str(PutBack("before-upgrade")), "", (), (), PutBack("before-upgrade")))
+    notes.write(
+        notes.entry(
+            "0badcafe", str(PutBack("before-upgrade")), "", (), (), PutBack("before-upgrade")
+        )
+    )
     checkpoints.create(place.provider, lab, "before-upgrade", console)
     later = ["kubectl", "get", "namespace", "later", "--ignore-not-found", "-o", "name"]
     lab.node("control-plane-1").run(["kubectl", "create", "namespace", "later"])
@@ -83,7 +97,9 @@ def test_one_that_was_killed_is_put_back_by_heal(lab: Cluster, place: Platform, 
     assert notes.is_empty()
 
 
-def test_a_feature_gate_that_the_next_version_lacks_is_refused(lab: Cluster, place: Platform, console: Console) -> None:
+def test_a_feature_gate_that_the_next_version_lacks_is_refused(
+    lab: Cluster, place: Platform, console: Console
+) -> None:
     """Nothing is changed, and the command that the error names takes the gate out."""
     first = lab.node("control-plane-1")
     read = [*KUBE_SYSTEM, "get", "configmap", "kubelet-config", "-o", "jsonpath={.data.kubelet}"]
@@ -97,13 +113,22 @@ def test_a_feature_gate_that_the_next_version_lacks_is_refused(lab: Cluster, pla
     assert feature_gates.live(first, lab.nodes) == []
 
 
-def test_a_cluster_that_was_upgraded_is_one_of_the_new_version(lab: Cluster, place: Platform, console: Console) -> None:
-    """It grows by a node of the new version, stops, starts, and is kept as such; the add-on manager keeps it so, too.
+def test_a_cluster_that_was_upgraded_is_one_of_the_new_version(
+    lab: Cluster, place: Platform, console: Console
+) -> None:
+    """It grows by a node of the new version, stops, starts, and is kept as such;
+    the add-on manager keeps it so, too.
 
     A user's disruption budget for CoreDNS does not stop it.
     """
     name = lab.spec.name
-    budget = ["create", "poddisruptionbudget", "mine", "--selector=k8s-app=kube-dns", "--min-available=1"]
+    budget = [
+        "create",
+        "poddisruptionbudget",
+        "mine",
+        "--selector=k8s-app=kube-dns",
+        "--min-available=1",
+    ]
     lab.node("control-plane-1").run([*KUBE_SYSTEM, *budget])
     manager.install(lab, console.say)
     upgraded = upgrade.upgrade(place, lab, following(lab), console)
@@ -112,8 +137,15 @@ def test_a_cluster_that_was_upgraded_is_one_of_the_new_version(lab: Cluster, pla
     assert version_of(lab, place) == version
     assert up.up(place, upgraded.spec, console, merge=False).spec.version() == version
     grown = scaling.add(place, upgraded, console)
-    # Meanwhile the manager has looked several times, and would have taken back what is not in its files.
-    images = ["get", "pods", "--selector=k8s-app=kube-proxy", "-o", "jsonpath={.items[*].spec.containers[*].image}"]
+    # Meanwhile the manager has looked several times, and would have taken back what is not in its
+    # files.
+    images = [
+        "get",
+        "pods",
+        "--selector=k8s-app=kube-proxy",
+        "-o",
+        "jsonpath={.items[*].spec.containers[*].image}",
+    ]
     proxies = lab.node("control-plane-1").run([*KUBE_SYSTEM, *images]).stdout.split()
     assert proxies == [f"registry.k8s.io/kube-proxy:{version}"] * 3
     checkpoints.create(place.provider, grown, "upgraded", console)  # stopped and started
@@ -125,6 +157,10 @@ def test_a_cluster_that_was_upgraded_is_one_of_the_new_version(lab: Cluster, pla
     lifecycle.start_and_wait(restored, console)
     nodes = Kube(restored.admin_conf()).nodes()
     assert [node.version for node in nodes] == [version] * 3
-    programs = ["sh", "-c", "kubelet --version; kubectl version --client | head -n 1; kubeadm version -o short"]
+    programs = [
+        "sh",
+        "-c",
+        "kubelet --version; kubectl version --client | head -n 1; kubeadm version -o short",
+    ]
     for node in restored.nodes:
         assert node.run(programs).stdout.split().count(version) == 3

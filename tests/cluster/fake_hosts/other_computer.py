@@ -1,7 +1,9 @@
-"""A computer that reaches only the engine's socket and published ports, as a Mac reaches Docker Desktop.
+"""A computer that reaches only the engine's socket and published ports,
+as a Mac reaches Docker Desktop.
 
-It is a network of its own, with a Python that finds neither /proc nor what only Linux has, and without Debian's tools.
-Its connections to high ports of 127.0.0.1 lead to the same ports of the engine's side.
+It is a network of its own, with a Python that finds neither /proc nor what only Linux has, and
+without Debian's tools. Its connections to high ports of 127.0.0.1 lead to the same ports of the
+engine's side.
 """
 
 from __future__ import annotations
@@ -68,7 +70,7 @@ def hiding(call):
 
 builtins.open = io.open = hiding(io.open)
 os.stat, os.scandir, os.listdir = hiding(os.stat), hiding(os.scandir), hiding(os.listdir)
-'''
+'''  # noqa: E501
 
 
 @dataclass(frozen=True)
@@ -90,7 +92,15 @@ class OtherComputer:
             # What the engine's own user has built is found again.
             "XDG_CACHE_HOME": os.environ.get("XDG_CACHE_HOME", str(Path.home() / ".cache")),
         }
-        inside = ["ip", "netns", "exec", NAME, "env", "-i", *(f"{key}={value}" for key, value in settings.items())]
+        inside = [
+            "ip",
+            "netns",
+            "exec",
+            NAME,
+            "env",
+            "-i",
+            *(f"{key}={value}" for key, value in settings.items()),
+        ]
         return shell.run([*inside, *argv], cwd=repository(), check=check, timeout=timeout)
 
 
@@ -105,12 +115,33 @@ def made(folder: Path) -> Iterator[OtherComputer]:
     for program in _PROGRAMS:
         if found := shutil.which(program):
             (folder / "bin" / program).symlink_to(found)
-    redirect = ["--append", "OUTPUT", "--protocol", "tcp", "--destination", "127.0.0.1", "--dport", _PORTS]
+    redirect = [
+        "--append",
+        "OUTPUT",
+        "--protocol",
+        "tcp",
+        "--destination",
+        "127.0.0.1",
+        "--dport",
+        _PORTS,
+    ]
     inside = ["ip", "netns", "exec", NAME]
     shell.run(["ip", "netns", "add", NAME])
     try:
         shell.run([*inside, "ip", "link", "set", "lo", "up"])
-        shell.run([*inside, "iptables", "-t", "nat", *redirect, "--jump", "REDIRECT", "--to-port", str(_FORWARDER)])
+        shell.run(
+            [
+                *inside,
+                "iptables",
+                "-t",
+                "nat",
+                *redirect,
+                "--jump",
+                "REDIRECT",
+                "--to-port",
+                str(_FORWARDER),
+            ]
+        )
         with _forwarded():
             yield OtherComputer(folder)
     finally:

@@ -18,7 +18,9 @@ pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 def test_each_run_has_its_setting_and_its_seed(place: Platform) -> None:
     before = set(place.provider.clusters())
     flags = ["--compare", "extraArgs.etcd.election-timeout=1000,2000", "--repeat", "1"]
-    result = shell.run([sys.executable, "-m", "kubedrill", "scenario", "hello", *flags], check=False, timeout=900)
+    result = shell.run(
+        [sys.executable, "-m", "kubedrill", "scenario", "hello", *flags], check=False, timeout=900
+    )
 
     assert "no winner" in result.stdout, result.output
     file = Path(result.stdout.rpartition("JSON: ")[2].strip())

@@ -1,4 +1,7 @@
-"""Each fault on real nodes: its effect is seen, it is healed, and that is seen too. And a kill -9 in the middle."""
+"""Each fault on real nodes: its effect is seen, it is healed, and that is seen too.
+
+And a kill -9 in the middle.
+"""
 
 from __future__ import annotations
 
@@ -98,7 +101,12 @@ def pods(lab: Cluster, api: Kube) -> tuple[PodSnapshot, PodSnapshot]:
 
 def reaches(lab: Cluster, pods: tuple[PodSnapshot, PodSnapshot]) -> bool:
     """Whether the pod of worker-1 reaches that of worker-2."""
-    return in_pod(lab, pods[0], f"curl -sS -m 1 -o /dev/null http://{pods[1].ip}:8080/", check=False).status == 0
+    return (
+        in_pod(
+            lab, pods[0], f"curl -sS -m 1 -o /dev/null http://{pods[1].ip}:8080/", check=False
+        ).status
+        == 0
+    )
 
 
 def answers(node: Node, address: str) -> bool:
@@ -138,7 +146,8 @@ def test_pods_lose_each_other_while_all_nodes_stay_ready(
         assert not reaches(lab, pods)
         assert all(found.ready for found in api.nodes())
         assert answers(lab.node("worker-1"), node.address)
-        # kube-proxy and flannel put their own rules back each second or so, and leave this one where it is.
+        # kube-proxy and flannel put their own rules back each second or so, and leave this one
+        # where it is.
         node.run(["sleep", "2"])
         rules = node.run(["iptables", "-w", "-S", "FORWARD"]).stdout.splitlines()
         assert [entry.mark in rule for rule in rules] == [False, True, *[False] * (len(rules) - 2)]
@@ -159,9 +168,12 @@ def test_a_partition_cuts_existing_connections_too(
     lab: Cluster, notes: Journal, pods: tuple[PodSnapshot, PodSnapshot]
 ) -> None:
     one, other, leader = lab.node("worker-1"), lab.node("worker-2"), lab.node("control-plane-1")
-    other.run(["systemd-run", "--unit=kd-echo", "socat", "TCP-LISTEN:7777,reuseaddr,fork", "EXEC:cat"])
+    other.run(
+        ["systemd-run", "--unit=kd-echo", "socat", "TCP-LISTEN:7777,reuseaddr,fork", "EXEC:cat"]
+    )
     talk = (
-        f"while :; do echo x; sleep 0.05; done | socat - TCP:{other.address}:7777,retry=20,interval=0.1 >/run/kd-said"
+        "while :; do echo x; sleep 0.05; "
+        f"done | socat - TCP:{other.address}:7777,retry=20,interval=0.1 >/run/kd-said"
     )
     one.run(["systemd-run", "--unit=kd-talk", "sh", "-c", talk])
 
@@ -170,11 +182,25 @@ def test_a_partition_cuts_existing_connections_too(
         return int(one.run(["sh", "-c", growth]).stdout or 0) > 0
 
     def udp(source: Node, target: Node) -> bool:
-        target.run(["sh", "-c", "timeout 1 socat -u UDP-RECV:7778 - >/run/kd-udp 2>/dev/null </dev/null & sleep 0.2"])
-        source.run(["sh", "-c", f"echo x | socat -u - UDP-SENDTO:{target.address}:7778"], check=False)
+        target.run(
+            [
+                "sh",
+                "-c",
+                (
+                    "timeout 1 socat -u UDP-RECV:7778 - >/run/kd-udp 2>/dev/null "
+                    "</dev/null & sleep 0.2"
+                ),
+            ]
+        )
+        source.run(
+            ["sh", "-c", f"echo x | socat -u - UDP-SENDTO:{target.address}:7778"], check=False
+        )
         return target.run(["sh", "-c", "sleep 0.2; cat /run/kd-udp"]).stdout == "x\n"
 
-    soon(lambda: one.run(["test", "-s", "/run/kd-said"], check=False).status == 0, "a connection between the workers")
+    soon(
+        lambda: one.run(["test", "-s", "/run/kd-said"], check=False).status == 0,
+        "a connection between the workers",
+    )
     with inject(Partition("worker-1", ("worker-2",)), lab, notes):
         assert not answers(one, other.address)
         assert not flows()
@@ -193,11 +219,15 @@ def test_a_partition_cuts_existing_connections_too(
     other.run(["systemctl", "stop", "kd-echo"], check=False)
 
 
-def test_packets_are_lost(lab: Cluster, notes: Journal, pods: tuple[PodSnapshot, PodSnapshot]) -> None:
+def test_packets_are_lost(
+    lab: Cluster, notes: Journal, pods: tuple[PodSnapshot, PodSnapshot]
+) -> None:
     leader, lossy = lab.node("control-plane-1"), lab.node("worker-2")
 
     def lost() -> float:
-        said = leader.run(["ping", "-q", "-c", "80", "-i", "0.01", "-W", "1", lossy.address], check=False).stdout
+        said = leader.run(
+            ["ping", "-q", "-c", "80", "-i", "0.01", "-W", "1", lossy.address], check=False
+        ).stdout
         found = re.search(r"([\d.]+)% packet loss", said)
         assert found, said
         return float(found[1])
@@ -218,7 +248,8 @@ def test_packets_are_lost(lab: Cluster, notes: Journal, pods: tuple[PodSnapshot,
 def test_units(lab: Cluster, notes: Journal, pods: tuple[PodSnapshot, PodSnapshot]) -> None:
     node = lab.node("worker-1")
     serves = ["curl", "-sS", "-m", "2", "http://127.0.0.1:10248/healthz"]
-    # Killed by a signal, the kubelet is there again at once, as another process: no fault of that kind.
+    # Killed by a signal, the kubelet is there again at once, as another process: no fault of that
+    # kind.
     first = pid(node, "kubelet")
     with inject(KillProcess("worker-1", "kubelet"), lab, notes):
         pass
@@ -227,7 +258,9 @@ def test_units(lab: Cluster, notes: Journal, pods: tuple[PodSnapshot, PodSnapsho
         node.run(["sleep", "1.5"])
         assert pid(node, "kubelet") == ""
         assert node.run(serves, check=False).status != 0
-        here = node.run(["curl", "-sS", "-m", "2", "-o", "/dev/null", f"http://{pods[0].ip}:8080/"], check=False)
+        here = node.run(
+            ["curl", "-sS", "-m", "2", "-o", "/dev/null", f"http://{pods[0].ip}:8080/"], check=False
+        )
         assert here.status == 0, "pods go on"
         with pytest.raises(FaultRefused, match="cannot be injected"):
             inject(StopUnit("worker-1", "kubelet"), lab, notes).__enter__()
@@ -239,7 +272,11 @@ def test_units(lab: Cluster, notes: Journal, pods: tuple[PodSnapshot, PodSnapsho
 
 def test_a_cordon_and_a_drain(lab: Cluster, api: Kube, notes: Journal) -> None:
     def cordoned() -> list[str]:
-        return [node.name.removeprefix(f"{lab.spec.name}-") for node in api.nodes() if node.unschedulable]
+        return [
+            node.name.removeprefix(f"{lab.spec.name}-")
+            for node in api.nodes()
+            if node.unschedulable
+        ]
 
     kubectl(lab, "apply", "-f", "-", stdin=WEB)
     running(api, 2, "web")
@@ -250,20 +287,27 @@ def test_a_cordon_and_a_drain(lab: Cluster, api: Kube, notes: Journal) -> None:
     assert cordoned() == []
     with inject(Drain("worker-1", limit=60), lab, notes):
         assert cordoned() == ["worker-1"]
-        there = [pod for pod in api.pods("default") if pod.node.endswith("worker-1") and not pod.deleting]
+        there = [
+            pod for pod in api.pods("default") if pod.node.endswith("worker-1") and not pod.deleting
+        ]
         assert [pod.labels["app"] for pod in there] == ["hello"], "a DaemonSet's pod is left"
     assert cordoned() == []
     kubectl(lab, "delete", "deployment", "web", "--wait=false")
 
 
 def test_static_pods_and_processes(lab: Cluster, notes: Journal) -> None:
-    """After this the controller manager waits for the lease of its predecessor: what needs it comes before."""
+    """After this the controller manager waits for the lease of its predecessor:
+    what needs it comes before.
+    """
     node = lab.node("control-plane-1")
     with inject(RemoveStaticPod("control-plane-1", "kube-scheduler"), lab, notes):
         soon(lambda: not pid(node, "kube-scheduler"), "the end of the scheduler")
     soon(lambda: bool(pid(node, "kube-scheduler")), "the scheduler")
     assert node.run(["ls", "/etc/kubernetes/kubedrill-removed"]).stdout == ""
-    before = {program: pid(node, program) for program in ("kube-controller-manager", "etcd", "kube-apiserver")}
+    before = {
+        program: pid(node, program)
+        for program in ("kube-controller-manager", "etcd", "kube-apiserver")
+    }
     with inject(KillProcess("control-plane-1", "kube-controller-manager"), lab, notes):
         pass
     after = {program: pid(node, program) for program in before}
@@ -271,9 +315,15 @@ def test_static_pods_and_processes(lab: Cluster, notes: Journal) -> None:
     assert changed == ["kube-controller-manager"]
 
 
-@pytest.mark.parametrize(("fault", "state"), [(PauseNode, "paused"), (StopNode, "stopped"), (KillNode, "stopped")])
+@pytest.mark.parametrize(
+    ("fault", "state"), [(PauseNode, "paused"), (StopNode, "stopped"), (KillNode, "stopped")]
+)
 def test_computers(
-    lab: Cluster, notes: Journal, pods: tuple[PodSnapshot, PodSnapshot], fault: Callable[[str], KillNode], state: str
+    lab: Cluster,
+    notes: Journal,
+    pods: tuple[PodSnapshot, PodSnapshot],
+    fault: Callable[[str], KillNode],
+    state: str,
 ) -> None:
     node, other = lab.node("worker-2"), lab.node("control-plane-1")
     with inject(fault("worker-2"), lab, notes):
@@ -284,8 +334,8 @@ def test_computers(
     soon(lambda: other.run(asks, check=False).status == 0, "the kubelet")
 
 
-# The manual's table of faults. Each hits the pod of hello on worker-2, or its node. After the fault's name: what a
-# pod of worker-1 sees on an open connection, and on a new one.
+# The manual's table of faults. Each hits the pod of hello on worker-2, or its node. After the
+# fault's name: what a pod of worker-1 sees on an open connection, and on a new one.
 SEEN: dict[str, tuple[Callable[[Cluster, PodSnapshot], Fault], str, str | None]] = {
     "ServiceDown": (lambda lab, _: ServiceDown.of(lab, "default/last"), CLOSED, REFUSAL),
     "SlowService": (lambda lab, _: SlowService.of(lab, "default/last", 100), SILENCE, RESPONSE),
@@ -305,7 +355,16 @@ SEEN: dict[str, tuple[Callable[[Cluster, PodSnapshot], Fault], str, str | None]]
 def last(lab: Cluster, pods: tuple[PodSnapshot, PodSnapshot]) -> str:
     """The address of a Service whose only pod is that of worker-2."""
     kubectl(lab, "label", "pod", pods[1].name, "last=yes")
-    kubectl(lab, "expose", "pod", pods[1].name, "--name=last", "--selector=last=yes", "--port=80", "--target-port=8080")
+    kubectl(
+        lab,
+        "expose",
+        "pod",
+        pods[1].name,
+        "--name=last",
+        "--selector=last=yes",
+        "--port=80",
+        "--target-port=8080",
+    )
     return kubectl(lab, "get", "service", "last", "--output=jsonpath={.spec.clusterIP}").stdout
 
 
@@ -316,14 +375,20 @@ def test_what_peers_see(
     make, on_open, on_new = SEEN[name]
     client = lab.node("worker-1")
     in_its_pod = ["nsenter", "--net", "--target", pid(client, "hello")]
-    soon(lambda: peers.new_connection(client, last, 80, in_its_pod) == RESPONSE, "the Service", within=120)
+    soon(
+        lambda: peers.new_connection(client, last, 80, in_its_pod) == RESPONSE,
+        "the Service",
+        within=120,
+    )
     connection = peers.OpenConnection(client, last, 80, in_its_pod)
     with inject(make(lab, pods[1]), lab, notes):
         assert connection.sees() == on_open
         assert on_new in (None, peers.new_connection(client, last, 80, in_its_pod))
 
 
-def test_a_kill_that_is_cut_short_ends_in_a_reboot(lab: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_kill_that_is_cut_short_ends_in_a_reboot(
+    lab: Cluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
     node, other = lab.node("worker-2"), lab.node("worker-1")
     with monkeypatch.context() as patched:
         patched.setattr(Docker, "act", lambda *_: None)
@@ -332,13 +397,27 @@ def test_a_kill_that_is_cut_short_ends_in_a_reboot(lab: Cluster, monkeypatch: py
     soon(lambda: answers(other, node.address), "its network", within=120)
 
 
-def test_kill_9_in_the_middle_and_then_heal(lab: Cluster, api: Kube, notes: Journal, tmp_path: Path) -> None:
+def test_kill_9_in_the_middle_and_then_heal(
+    lab: Cluster, api: Kube, notes: Journal, tmp_path: Path
+) -> None:
     log = tmp_path / "breaks.log"
-    task = [sys.executable, "-m", "invoke", f"--search-root={paths.repository()}", "heal", "--name", lab.spec.name]
+    task = [
+        sys.executable,
+        "-m",
+        "invoke",
+        f"--search-root={paths.repository()}",
+        "heal",
+        "--name",
+        lab.spec.name,
+    ]
     breaking = shell.start_daemon([sys.executable, "-c", BREAKS, lab.spec.name], log)
     try:
         until(
-            log.read_text, lambda text: ("all is broken" in text, text[-500:]), within=30, what="two faults", every=0.1
+            log.read_text,
+            lambda text: ("all is broken" in text, text[-500:]),
+            within=30,
+            what="two faults",
+            every=0.1,
         )
         assert lab.node("worker-2").state() == "stopped"
         assert "kubedrill" in lab.node("worker-1").run(["iptables", "-w", "-S", "FORWARD"]).stdout
@@ -347,11 +426,19 @@ def test_kill_9_in_the_middle_and_then_heal(lab: Cluster, api: Kube, notes: Jour
         assert lab.node("worker-2").state() == "stopped"
     finally:
         os.kill(breaking.pid, signal.SIGKILL)
-    until(breaking, lambda status: (status is not None, "still there"), within=10, what="its end", every=0.05)
+    until(
+        breaking,
+        lambda status: (status is not None, "still there"),
+        within=10,
+        what="its end",
+        every=0.05,
+    )
     with pytest.raises(FaultRefused, match="killed run"):
         inject(KillNode("worker-1"), lab, notes).__enter__()
     said = shell.run(task).stdout
-    assert said.index("healed: kill the node worker-2") < said.index("healed: drop all packets that worker-1")
+    assert said.index("healed: kill the node worker-2") < said.index(
+        "healed: drop all packets that worker-1"
+    )
     assert lab.node("worker-2").state() == "running"
     assert "kubedrill" not in lab.node("worker-1").run(["iptables", "-w", "-S", "FORWARD"]).stdout
     assert notes.is_empty()
@@ -360,12 +447,22 @@ def test_kill_9_in_the_middle_and_then_heal(lab: Cluster, api: Kube, notes: Jour
 
 
 def test_a_node_that_only_the_api_knows_heals_itself(lab: Cluster, tmp_path: Path) -> None:
-    """A user with the rights that the dry run prints stops a kubelet and vanishes; the node starts it again."""
+    """A user with the rights that the dry run prints stops a kubelet and vanishes;
+    the node starts it again.
+    """
     user, needed = "system:serviceaccount:default:operator", rights.drills(rights.BREAK_NODES)
-    kubectl(lab, "apply", "-f", "-", stdin=rights.rbac(user, (rule for rules in needed.values() for rule in rules)))
+    kubectl(
+        lab,
+        "apply",
+        "-f",
+        "-",
+        stdin=rights.rbac(user, (rule for rules in needed.values() for rule in rules)),
+    )
     login, node = by_token(lab, tmp_path), lab.node("worker-1")
     assert exit_code(doctor.examine(login.kubectl, "", on_nodes=True)) == 0
-    computers = RemoteNodes.of(foreign.attach(login, HELLO), refusals(doctor.list_nodes(login.kubectl)))
+    computers = RemoteNodes.of(
+        foreign.attach(login, HELLO), refusals(doctor.list_nodes(login.kubectl))
+    )
     fault, own = SilenceNode(node.name), Journal(tmp_path / "journal", Owner.me())
     (plan,) = fault.plans(computers, "c0ffee00")
     entry = own.entry("c0ffee00", str(fault), "", plan.undo, plan.healed)

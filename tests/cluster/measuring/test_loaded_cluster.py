@@ -24,7 +24,9 @@ NAME = f"test-loaded-{os.getpid()}"
 
 def kubedrill(*words: str, check: bool = True) -> str:
     """Run a command that finds no other program."""
-    return shell.run([sys.executable, "-m", "kubedrill", *words], env={"PATH": "/nonexistent"}, check=check).output
+    return shell.run(
+        [sys.executable, "-m", "kubedrill", *words], env={"PATH": "/nonexistent"}, check=check
+    ).output
 
 
 def in_cache() -> set[str]:
@@ -38,33 +40,54 @@ def _removed(user_config: Path) -> Iterator[None]:
 
 
 @pytest.mark.usefixtures("_removed")
-def test_up_needs_nothing_else(place: Platform, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The usual build counts as loaded here, because a save and a load of a real one take two minutes."""
+def test_up_needs_nothing_else(
+    place: Platform, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The usual build counts as loaded here,
+    because a save and a load of a real one take two minutes.
+    """
     built = build.ensure(place.docker, versions.DEFAULT, place.missing, print)
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     tarfile.open(tmp_path / saved_build.PROGRAMS, "w:gz").close()
     (paths.cache() / loaded.DIRECTORY).mkdir()
-    loading._record(place.docker, saved_builds.description(built), tmp_path, paths.cache() / loaded.DIRECTORY / "v1")
+    loading._record(
+        place.docker,
+        saved_builds.description(built),
+        tmp_path,
+        paths.cache() / loaded.DIRECTORY / "v1",
+    )
     assert "from a loaded build" in kubedrill("up", "--name", NAME, "--workers", "0")
     assert in_cache() == {"loaded", "stores"}
 
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("_removed")
-def test_from_a_file_with_docker_elsewhere(place: Platform, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_from_a_file_with_docker_elsewhere(
+    place: Platform, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     loaded.program("metallb", print)
-    saved = shell.run([sys.executable, "-m", "kubedrill", "build", "--save", str(tmp_path / "build.tar")]).stdout
+    saved = shell.run(
+        [sys.executable, "-m", "kubedrill", "build", "--save", str(tmp_path / "build.tar")]
+    ).stdout
     (tmp_path / "home").mkdir()
     with other_computer.made(tmp_path / "home") as there:
         monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
         try:
-            assert there.invoke("build", "--load", saved.split()[-1]).stdout.endswith(": invoke up\n")
-            assert "from a loaded build" in there.invoke("up", "--name", NAME, "-w", "1", "--load-balancer").output
+            assert there.invoke("build", "--load", saved.split()[-1]).stdout.endswith(
+                ": invoke up\n"
+            )
+            assert (
+                "from a loaded build"
+                in there.invoke("up", "--name", NAME, "-w", "1", "--load-balancer").output
+            )
             there.invoke("scenario", "hello", "--name", NAME)
             there.invoke("add-node", "--name", NAME)
             there.invoke("checkpoint", "first", "--name", NAME)
             (built,) = (one.built() for one in loaded.builds())
-            assert place.docker.inspect_container(f"{NAME}-worker-2")["Config"]["Image"] == built.node_image
+            assert (
+                place.docker.inspect_container(f"{NAME}-worker-2")["Config"]["Image"]
+                == built.node_image
+            )
             there.invoke("down", "--name", NAME)
             assert built.store.volume not in there.invoke("prune", "--dry-run").output
             assert built.store.volume in there.invoke("prune", "--dry-run", "--all").output

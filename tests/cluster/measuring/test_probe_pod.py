@@ -1,4 +1,6 @@
-"""A drill's own fault spares the pod that samples from inside, or the run says what became of it."""
+"""A drill's own fault spares the pod that samples from inside,
+or the run says what became of it.
+"""
 
 from __future__ import annotations
 
@@ -43,7 +45,9 @@ def test_without_it_there_is_no_verdict(lab: Cluster, console: Console) -> None:
 
     run = play(lab, console, delete)
     assert run.verdict == "inconclusive"
-    assert run.reason.startswith(f"kubedrill's probe pod was removed from {lab.spec.name}-worker-2; ")
+    assert run.reason.startswith(
+        f"kubedrill's probe pod was removed from {lab.spec.name}-worker-2; "
+    )
 
 
 def test_a_pause_is_noted(lab: Cluster, console: Console) -> None:

@@ -1,4 +1,6 @@
-"""On a cluster that somebody has been using, a drill runs or is refused, and leaves all of the user's as it was."""
+"""On a cluster that somebody has been using, a drill runs or is refused,
+and leaves all of the user's as it was.
+"""
 
 from __future__ import annotations
 
@@ -25,10 +27,17 @@ pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = used_cluster.SPEC
 # With three control planes, the first is the drill selfhosting. The second has no undo.
 _NOT_HERE = ("selfhosting-single", "maintenance")
-FITTING = [name for name, drill in DRILLS.items() if not drill.misfits(spec.load(None, SPEC)) and name not in _NOT_HERE]
-# These need an audit log of their own, or the same flags on all control planes as kubeadm would write them.
+FITTING = [
+    name
+    for name, drill in DRILLS.items()
+    if not drill.misfits(spec.load(None, SPEC)) and name not in _NOT_HERE
+]
+# These need an audit log of their own, or the same flags on all control planes as kubeadm would
+# write them.
 CLASHING = [
-    name for name in FITTING if DRILLS[name].controllers or name in ("access", "configuration-change", "selfhosting")
+    name
+    for name in FITTING
+    if DRILLS[name].controllers or name in ("access", "configuration-change", "selfhosting")
 ]
 _KUBEDRILL = [sys.executable, "-m", "kubedrill"]
 
@@ -59,7 +68,9 @@ def test_heal_keeps_a_flag_that_was_added_after_kill_9(used: Cluster, tmp_path: 
     used_cluster.switch_audit_log(used, on=False)
     before, node, log = belongings(used), used.node(AUDITED), tmp_path / "log"
     text = node.run(["cat", API]).stdout
-    drill = shell.start_daemon([*_KUBEDRILL, "scenario", "api-outage", "--name", used.spec.name], log)
+    drill = shell.start_daemon(
+        [*_KUBEDRILL, "scenario", "api-outage", "--name", used.spec.name], log
+    )
     try:
         until(
             log.read_text,
@@ -70,7 +81,12 @@ def test_heal_keeps_a_flag_that_was_added_after_kill_9(used: Cluster, tmp_path: 
         assert drill() is None, log.read_text()
     finally:
         os.killpg(drill.pid, signal.SIGKILL)
-    until(drill, lambda status: (status is not None, "it runs"), within=30, what="the end of the drill")
+    until(
+        drill,
+        lambda status: (status is not None, "it runs"),
+        within=30,
+        what="the end of the drill",
+    )
     used_cluster.add_flags(node, "--event-ttl=3h  # by hand")
 
     shell.run([*_KUBEDRILL, "heal", "--name", used.spec.name], timeout=900)
@@ -81,7 +97,8 @@ def test_heal_keeps_a_flag_that_was_added_after_kill_9(used: Cluster, tmp_path: 
     assert [line for line in lines if "by hand" not in line] == text.splitlines()
     assert len(lines) == len(text.splitlines()) + 1
     node.run(["sed", "-i", "/by hand/d", API])
-    node.run(["kubectl", "delete", "namespace", "--ignore-not-found", "kubedrill"], timeout=300)  # of the killed drill
+    # Of the killed drill.
+    node.run(["kubectl", "delete", "namespace", "--ignore-not-found", "kubedrill"], timeout=300)
     used_cluster.switch_audit_log(used, on=True)
     used_cluster.switch_audit_log(used, on=False)
     assert belongings(used) == before
@@ -100,7 +117,9 @@ def test_the_drill_passes(used: Cluster, console: Console, name: str) -> None:
     elif DRILLS[name].controllers:  # the only workload is no controller
         run = drilled(used, console, DRILLS[name])
         assert run.verdict == "inconclusive"
-        missed = [item.text for item in run.requirements if not item.ok and item.undecided != "busy"]
+        missed = [
+            item.text for item in run.requirements if not item.ok and item.undecided != "busy"
+        ]
         assert missed == ["default/ledger is measured"], run.reason
     else:
         passes(used, console, name)

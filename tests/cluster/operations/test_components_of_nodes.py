@@ -22,13 +22,20 @@ from kubedrill.system.wait import until
 from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster]
-# Both schedulers of the pivot listen on one port; without this flag the second backs off for minutes.
+# Both schedulers of the pivot listen on one port; without this flag the second backs off for
+# minutes.
 SPEC = {
     "workers": 1,
     "featureGates": {"ContextualLogging": False},
     "extraArgs": {"scheduler": {"permit-port-sharing": "true"}},
 }
-KUBERNETES = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubelet", "kube-proxy")
+KUBERNETES = (
+    "kube-apiserver",
+    "kube-controller-manager",
+    "kube-scheduler",
+    "kubelet",
+    "kube-proxy",
+)
 SELFHOSTED = "self-hosted-kube-scheduler"
 MANIFEST = "/etc/kubernetes/manifests/kube-scheduler.yaml"
 
@@ -40,7 +47,10 @@ def _is_older(lab: Cluster) -> bool:
 
 def named(found: tuple[Component, ...]) -> dict[tuple[str, str], Component]:
     """By component and the node's role."""
-    return {(one.name, "control-plane" if "control-plane" in one.node else "worker"): one for one in found}
+    return {
+        (one.name, "control-plane" if "control-plane" in one.node else "worker"): one
+        for one in found
+    }
 
 
 @pytest.fixture(scope="module")
@@ -48,7 +58,9 @@ def found(lab: Cluster) -> tuple[Component, ...]:
     return inspect.components_of(lab)
 
 
-def test_every_component_is_found_healthy_and_started_as_kubeadm_does(found: tuple[Component, ...]) -> None:
+def test_every_component_is_found_healthy_and_started_as_kubeadm_does(
+    found: tuple[Component, ...],
+) -> None:
     started = {key: one.started.kind for key, one in named(found).items() if key[0] != "coredns"}
     everywhere = {
         "kubelet": "systemd unit",
@@ -56,21 +68,32 @@ def test_every_component_is_found_healthy_and_started_as_kubeadm_does(found: tup
         "kube-proxy": "DaemonSet",
         "flannel": "DaemonSet",
     }
-    static = dict.fromkeys(("kube-apiserver", "kube-controller-manager", "kube-scheduler", "etcd"), "static pod")
+    static = dict.fromkeys(
+        ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "etcd"), "static pod"
+    )
     assert started == {
         **{(name, "control-plane"): kind for name, kind in {**everywhere, **static}.items()},
         **{(name, "worker"): kind for name, kind in everywhere.items()},
     }
-    assert [str(one.started) for one in found if one.name == "coredns"] == ["Deployment coredns"] * 2
+    assert [str(one.started) for one in found if one.name == "coredns"] == [
+        "Deployment coredns"
+    ] * 2
     assert {(one.name, one.why) for one in found if not one.healthy} == set()
     assert all(one.version and one.version_from for one in found)
     assert {one.name for one in found if not one.flags} == {"containerd"}
 
 
 def test_every_source_and_health_page_answers(lab: Cluster, found: tuple[Component, ...]) -> None:
-    silent = [(one.name, source.name, source.note) for one in found for source in one.sources if not source.answered]
+    silent = [
+        (one.name, source.name, source.note)
+        for one in found
+        for source in one.sources
+        if not source.answered
+    ]
     if _is_older(lab):
-        silent = [one for one in silent if one[1] not in ("flagz", "statusz") or "404" not in one[2]]
+        silent = [
+            one for one in silent if one[1] not in ("flagz", "statusz") or "404" not in one[2]
+        ]
     assert silent == []
     assert {one.name for one in found if not one.checks} == set()
     assert {one.name for one in found if not one.sources} == set()
@@ -97,22 +120,31 @@ def test_every_flag_that_kubeadm_sets_is_explained(found: tuple[Component, ...])
     assert sorted(pair for pair in flags if not explain.flag(*pair)) == []
 
 
-@pytest.mark.parametrize(("name", "missing"), [("kubelet", {"serverTLSBootstrap"}), ("kube-proxy", set())])
+@pytest.mark.parametrize(
+    ("name", "missing"), [("kubelet", {"serverTLSBootstrap"}), ("kube-proxy", set())]
+)
 def test_explained_fields_are_fields_of_this_version(
     lab: Cluster, found: tuple[Component, ...], name: str, missing: set[str]
 ) -> None:
     if name == "kube-proxy" and _is_older(lab):
         # These are elsewhere in what it told of itself then.
-        missing = {"clusterCIDR", "conntrack.maxPerCore", "iptables.minSyncPeriod", "iptables.syncPeriod"}
+        missing = {
+            "clusterCIDR",
+            "conntrack.maxPerCore",
+            "iptables.minSyncPeriod",
+            "iptables.syncPeriod",
+        }
     config = next(one for one in found if one.name == name).source("configz")
     assert config is not None
-    assert {field for field in explain.fields(name) if explain.value(config.content, field) is None} <= missing
+    assert {
+        field for field in explain.fields(name) if explain.value(config.content, field) is None
+    } <= missing
 
 
 def test_files_that_kubeadm_makes_are_there(found: tuple[Component, ...]) -> None:
     missing = {file.path for one in found for file in one.files if not file.exists}
-    # The first is deleted after the join, the second is the user's to make, the third a control plane's, and the last
-    # belongs to nodes with a size.
+    # The first is deleted after the join, the second is the user's to make, the third a control
+    # plane's, and the last belongs to nodes with a size.
     assert missing <= {
         "/etc/kubernetes/bootstrap-kubelet.conf",
         "/etc/default/kubelet",
@@ -126,8 +158,14 @@ def test_nothing_secret_is_told(lab: Cluster, found: tuple[Component, ...]) -> N
     text = json.dumps([inspect.as_data(one, explained=True) for one in found])
     node = lab.node("control-plane-1")
     admin = yaml.safe_load(lab.admin_conf())["users"][0]["user"]
-    init = next(yaml.safe_load_all(logs.text_of(node.read_tree("/etc/kubernetes/kubeadm-init.yaml"))))
-    secrets = [admin["client-key-data"], init["bootstrapTokens"][0]["token"], init["certificateKey"]]
+    init = next(
+        yaml.safe_load_all(logs.text_of(node.read_tree("/etc/kubernetes/kubeadm-init.yaml")))
+    )
+    secrets = [
+        admin["client-key-data"],
+        init["bootstrapTokens"][0]["token"],
+        init["certificateKey"],
+    ]
     assert [secret for secret in secrets if secret in text] == []
     assert "PRIVATE KEY" not in text
     left = node.run(["sh", "-c", "ls -d /run/kubedrill-anatomy.*"], check=False)
@@ -209,7 +247,9 @@ def test_a_node_that_is_off_is_told(lab: Cluster, api: Kube) -> None:
     finally:
         node.start()
     off = [one for one in found if one.node == node.name]
-    assert {(one.state, one.why, one.healthy) for one in off} == {("unknown", "the node is stopped", False)}
+    assert {(one.state, one.why, one.healthy) for one in off} == {
+        ("unknown", "the node is stopped", False)
+    }
     assert {one.name for one in off} == {"kubelet", "containerd", "kube-proxy", "flannel"}
     assert named(found)["etcd", "control-plane"].healthy
     ready(lab, api)
@@ -217,9 +257,15 @@ def test_a_node_that_is_off_is_told(lab: Cluster, api: Kube) -> None:
 
 def schedulers(lab: Cluster) -> list[tuple[str, bool]]:
     """How the schedulers on the control plane are started, and whether they are healthy."""
-    found = [one for one in inspect.components_of(lab, "control-plane-1") if one.name == "kube-scheduler"]
+    found = [
+        one for one in inspect.components_of(lab, "control-plane-1") if one.name == "kube-scheduler"
+    ]
     return [
-        (one.started.kind if one.started.kind == "static pod" else str(one.started), bool(one.healthy)) for one in found
+        (
+            one.started.kind if one.started.kind == "static pod" else str(one.started),
+            bool(one.healthy),
+        )
+        for one in found
     ]
 
 
@@ -242,7 +288,10 @@ def daemon_set(manifest: str) -> str:
             "apiVersion": "apps/v1",
             "kind": "DaemonSet",
             "metadata": {"name": SELFHOSTED, "namespace": "kube-system"},
-            "spec": {"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}, "spec": spec}},
+            "spec": {
+                "selector": {"matchLabels": labels},
+                "template": {"metadata": {"labels": labels}, "spec": spec},
+            },
         }
     )
 

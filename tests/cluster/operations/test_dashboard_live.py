@@ -1,4 +1,6 @@
-"""The dashboard of a real cluster, as a browser would hear of it: no reload, no kubectl of its own."""
+"""The dashboard of a real cluster, as a browser would hear of it: no reload,
+no kubectl of its own.
+"""
 
 from __future__ import annotations
 
@@ -36,14 +38,20 @@ class Shown:
 
 
 @pytest.fixture(scope="module")
-def shown(lab: Cluster, place: Platform, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shown]:
+def shown(
+    lab: Cluster, place: Platform, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Shown]:
     hub = Hub()
     feed = Feed(place.provider, lab.spec.name, tmp_path_factory.mktemp("runs"), hub)
     before = set(threading.enumerate())
     feed.start()
     yield Shown(hub)
     feed.stop()
-    left = [one.name for one in set(threading.enumerate()) - before if one.name.startswith(("watch-", "dashboard-"))]
+    left = [
+        one.name
+        for one in set(threading.enumerate()) - before
+        if one.name.startswith(("watch-", "dashboard-"))
+    ]
     assert left == []
 
 
@@ -75,14 +83,19 @@ def test_nodes_roles_and_the_api_are_shown_as_they_are(lab: Cluster, shown: Show
     leads = [(f"{lab.spec.name}-control-plane-1", "leads")]
     seen = until(
         lambda: shown.section("control"),
-        lambda now: (bool(now["api"]) and [(one["node"], one["role"]) for one in now["members"]] == leads, str(now)),
+        lambda now: (
+            bool(now["api"]) and [(one["node"], one["role"]) for one in now["members"]] == leads,
+            str(now),
+        ),
         within=60,
         what="the API and who leads etcd on the page",
     )
     assert seen["api"]["answers"] is True
     assert [one["answers"] for one in seen["servers"]] == [True]
     leaders = {one["name"]: one["holder"] for one in shown.section("leases")["leaders"]}
-    assert leaders == dict.fromkeys(("kube-scheduler", "kube-controller-manager"), f"{lab.spec.name}-control-plane-1")
+    assert leaders == dict.fromkeys(
+        ("kube-scheduler", "kube-controller-manager"), f"{lab.spec.name}-control-plane-1"
+    )
 
 
 def test_a_new_pod_and_its_end_are_shown_within_seconds(lab: Cluster, shown: Shown) -> None:
@@ -90,10 +103,23 @@ def test_a_new_pod_and_its_end_are_shown_within_seconds(lab: Cluster, shown: Sho
         return next((one for one in shown.section("pods") or [] if one["name"] == "fresh"), None)
 
     kubectl(lab, "run", "fresh", "--image=kubedrill.local/hello:1", "--image-pull-policy=Never")
-    until(pod, lambda seen: (bool(seen), "not shown"), within=5, every=0.1, what="the new pod on the page")
-    until(pod, lambda seen: (bool(seen and seen["well"]), str(seen)), within=60, what="a pod that is well")
+    until(
+        pod,
+        lambda seen: (bool(seen), "not shown"),
+        within=5,
+        every=0.1,
+        what="the new pod on the page",
+    )
+    until(
+        pod,
+        lambda seen: (bool(seen and seen["well"]), str(seen)),
+        within=60,
+        what="a pod that is well",
+    )
     assert pod()["node"] == f"{lab.spec.name}-worker-1"
-    assert any(one["name"] == "fresh" and one["reason"] == "Scheduled" for one in shown.section("events"))
+    assert any(
+        one["name"] == "fresh" and one["reason"] == "Scheduled" for one in shown.section("events")
+    )
     kubectl(lab, "delete", "pod", "fresh", "--now")
     until(pod, lambda seen: (seen is None, str(seen)), within=10, what="the pod's end on the page")
 
@@ -124,17 +150,29 @@ def test_a_stopped_worker_is_shown_as_such_and_back_again(lab: Cluster, shown: S
     )
 
 
-def test_an_api_that_is_away_is_said_so_and_all_is_watched_again_when_it_is_back(lab: Cluster, shown: Shown) -> None:
+def test_an_api_that_is_away_is_said_so_and_all_is_watched_again_when_it_is_back(
+    lab: Cluster, shown: Shown
+) -> None:
     def answers() -> bool | None:
         return (shown.section("control")["api"] or {}).get("answers")
 
     plane = lab.node("control-plane-1")
     plane.kill()
     try:
-        until(answers, lambda seen: (seen is False, str(seen)), within=20, what="the silent API on the page")
+        until(
+            answers,
+            lambda seen: (seen is False, str(seen)),
+            within=20,
+            what="the silent API on the page",
+        )
     finally:
         plane.start()
-    until(answers, lambda seen: (seen is True, str(seen)), within=120, what="the API's return on the page")
+    until(
+        answers,
+        lambda seen: (seen is True, str(seen)),
+        within=120,
+        what="the API's return on the page",
+    )
     until(
         lambda: shown.section("control")["lost"],
         lambda seen: (not seen, str(seen)),
@@ -157,4 +195,8 @@ def test_what_it_shows_holds_no_secret(lab: Cluster, shown: Shown, tmp_path: Pat
     for name in ("cluster", "nodes", "pods", "leases", "events", "control", "drill"):
         text = json.dumps(shown.section(name))
         assert "client-key-data" not in text
-        assert not [line for line in admin.splitlines() if len(line) > 200 and line.rpartition(" ")[2] in text]
+        assert not [
+            line
+            for line in admin.splitlines()
+            if len(line) > 200 and line.rpartition(" ")[2] in text
+        ]

@@ -35,7 +35,12 @@ def test_down_after_a_kill_in_the_middle_of_up(
             what="the first node of a cluster",
         )
         os.kill(ended.pid, signal.SIGKILL)
-        until(ended, lambda status: (status is not None, "still there"), within=10, what="the end of the killed run")
+        until(
+            ended,
+            lambda status: (status is not None, "still there"),
+            within=10,
+            what="the end of the killed run",
+        )
         assert place.provider.nodes(NAME)
     finally:
         down.down(place.provider, NAME, console)
@@ -50,7 +55,9 @@ def test_down_after_a_kill_in_the_middle_of_up(
 def test_an_up_that_is_interrupted_cleans_up(
     place: Platform, console: Console, user_config: Path, sent: signal.Signals, status: int
 ) -> None:
-    """Ctrl-C, or a CI server's cancel: the nodes are removed at once, and the exit status says why."""
+    """Ctrl-C, or a CI server's cancel: the nodes are removed at once,
+    and the exit status says why.
+    """
     log = user_config.with_name(f"interrupted-{status}.log")
     # Where the tests run in the background, a child would inherit that SIGINT is ignored.
     ended = shell.start_daemon(["env", "--default-signal=INT", *_up("0")], log)
@@ -62,7 +69,9 @@ def test_an_up_that_is_interrupted_cleans_up(
             what="the first node of a cluster",
         )
         os.kill(ended.pid, sent)
-        code = until(ended, lambda code: (code is not None, "still there"), within=60, what="its end")
+        code = until(
+            ended, lambda code: (code is not None, "still there"), within=60, what="its end"
+        )
         assert code == status
         assert "were removed" in log.read_text()
         assert NAME not in place.provider.clusters()

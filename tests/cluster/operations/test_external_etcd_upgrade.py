@@ -1,4 +1,6 @@
-"""A real cluster with an external etcd goes to the next version, cut off among etcd's computers and taken up again."""
+"""A real cluster with an external etcd goes to the next version,
+cut off among etcd's computers and taken up again.
+"""
 
 from __future__ import annotations
 
@@ -65,7 +67,9 @@ def test_an_upgrade_brings_its_kubelets_along_and_every_write_stays(
     seen = status.cluster_status(there)
     assert seen.healthy
     assert seen.kubernetes == version
-    word = plane.run(["kubectl", "get", "configmap", "before", "-o", "jsonpath={.data.word}"]).stdout
+    word = plane.run(
+        ["kubectl", "get", "configmap", "before", "-o", "jsonpath={.data.word}"]
+    ).stdout
     assert word == "kept"
     for node in there.nodes:
         if node.role == "etcd":
@@ -73,7 +77,9 @@ def test_an_upgrade_brings_its_kubelets_along_and_every_write_stays(
             assert node.run(["kubeadm", "version", "-o", "short"]).stdout.strip() == version
 
 
-def test_it_stops_and_starts_as_one_of_the_new_version(lab: Cluster, place: Platform, console: Console) -> None:
+def test_it_stops_and_starts_as_one_of_the_new_version(
+    lab: Cluster, place: Platform, console: Console
+) -> None:
     there = found(place.provider, lab.spec.name)
     lifecycle.stop(there, console)
     lifecycle.start_and_wait(there, console)

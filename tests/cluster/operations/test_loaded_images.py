@@ -30,14 +30,14 @@ from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster]
 SPEC = {"controlPlanes": 1, "workers": 1}
-# Arguments: containerd's namespace, and an image. Namespaces share no snapshots. overlayfs lists some
-# deleted files, for which tar has the status 1.
+# Arguments: containerd's namespace, and an image. Namespaces share no snapshots. overlayfs lists
+# some deleted files, for which tar has the status 1.
 TREE = """set -eo pipefail
 ctr() { command ctr --namespace "$1" images "${@:2}" >/dev/null; }
 place=$(mktemp -d)
 ctr "$1" mount "$2" $place
 tar --create --sort=name --xattrs --xattrs-include='*' --numeric-owner -C $place . | base64 || [ $? = 1 ]
-ctr "$1" unmount --rm $place"""
+ctr "$1" unmount --rm $place"""  # noqa: E501
 
 
 @pytest.fixture(scope="module")
@@ -45,7 +45,9 @@ def shell_layer(lab: Cluster, place: Platform) -> list[Entry]:
     """A layer with sh and cat. No image of the nodes has the same."""
     image = place.docker.inspect_container(lab.node("worker-1").name)["Image"]
     entries = {"salt": entry("salt", data=os.urandom(8))}
-    with tarfile.open(fileobj=io.BytesIO(store.collect(place.docker, image, ("sh", "cat", "sleep")))) as tar:
+    with tarfile.open(
+        fileobj=io.BytesIO(store.collect(place.docker, image, ("sh", "cat", "sleep")))
+    ) as tar:
         for member in tar:
             content = tar.extractfile(member) if member.isreg() else None
             for parent in map(str, reversed(Path(member.name).parents[:-1])):
@@ -60,9 +62,18 @@ def tree(node: Node, namespace: str, image: str) -> dict[str, tuple[object, ...]
     with tarfile.open(fileobj=io.BytesIO(base64.b64decode(packed.stdout))) as tar:
         for member in tar:
             content = tar.extractfile(member) if member.isreg() else None
-            attributes = {key: value for key, value in member.pax_headers.items() if ".xattr." in key}
+            attributes = {
+                key: value for key, value in member.pax_headers.items() if ".xattr." in key
+            }
             found[member.name] = (
-                *(member.type, oct(member.mode), member.uid, member.gid, member.linkname, attributes),
+                *(
+                    member.type,
+                    oct(member.mode),
+                    member.uid,
+                    member.gid,
+                    member.linkname,
+                    attributes,
+                ),
                 hashlib.sha256(content.read()).hexdigest() if content else "",
                 # A directory that no layer lists has the time of unpacking.
                 member.mtime if member.mtime < 2**30 else "now",
@@ -80,9 +91,20 @@ def loaded(lab: Cluster, console: Console, file: Path, name: str, *layers: Seque
 def output_of(lab: Cluster, image: str, script: str, node: str = "worker-1", **spec: object) -> str:
     pod = f"pod-{os.urandom(3).hex()}"
     overrides = json.dumps({"spec": {"nodeName": f"{lab.spec.name}-{node}", **spec}})
-    flags = (f"--image={image}", "--image-pull-policy=Never", "--restart=Never", f"--overrides={overrides}")
+    flags = (
+        f"--image={image}",
+        "--image-pull-policy=Never",
+        "--restart=Never",
+        f"--overrides={overrides}",
+    )
     kubectl(lab, "run", pod, *flags, "--command", "--", "sh", "-ec", script)
-    wait = ["kubectl", "wait", "--for=jsonpath={.status.phase}=Succeeded", "--timeout=60s", f"pod/{pod}"]
+    wait = [
+        "kubectl",
+        "wait",
+        "--for=jsonpath={.status.phase}=Succeeded",
+        "--timeout=60s",
+        f"pod/{pod}",
+    ]
     if lab.node("control-plane-1").run(wait, check=False).status:
         pytest.fail(kubectl(lab, "describe", "pod", pod).stdout)
     output = kubectl(lab, "logs", pod).stdout
@@ -95,8 +117,14 @@ def count_layers(lab: Cluster) -> int:
 
 
 @seeds(24)
-def test_both_ways_give_the_same_tree(lab: Cluster, place: Platform, tmp_path: Path, seed: int) -> None:
-    node, name, file = lab.node("worker-1"), f"kubedrill.local/random:{seed}", tmp_path / "image.tar"
+def test_both_ways_give_the_same_tree(
+    lab: Cluster, place: Platform, tmp_path: Path, seed: int
+) -> None:
+    node, name, file = (
+        lab.node("worker-1"),
+        f"kubedrill.local/random:{seed}",
+        tmp_path / "image.tar",
+    )
     layers = random_layers.layers_of(seed)
     random_layers.write(file, name, layers, zipped=seed % 3 == 0)
     node.send(file, "/root/image.tar")
@@ -105,17 +133,23 @@ def test_both_ways_give_the_same_tree(lab: Cluster, place: Platform, tmp_path: P
     load.load(place.docker, str(file), [node])
     assert tree(node, "k8s.io", name) == tree(node, "judge", name)
     if seed % 2 == 0:
-        assert len(shared_images.list_linked(node) - before) == len(layers), "tidy layers take the quick way"
+        assert len(shared_images.list_linked(node) - before) == len(layers), (
+            "tidy layers take the quick way"
+        )
     node.run(["crictl", "rmi", name])
     assert shared_images.list_linked(node) == before, "containerd may remove the links"
 
 
-def test_images_with_a_common_base_are_loaded_at_once(lab: Cluster, place: Platform, tmp_path: Path) -> None:
+def test_images_with_a_common_base_are_loaded_at_once(
+    lab: Cluster, place: Platform, tmp_path: Path
+) -> None:
     base = [[entry(f"base-{number}", data=os.urandom(8))] for number in range(3)]
     before = shared_images.list_linked(lab.node("worker-1"))
     files = [tmp_path / f"{number}.tar" for number in range(4)]
     for file in files:
-        random_layers.write(file, f"kubedrill.local/sibling:{file.stem}", [*base, [entry(file.stem)]])
+        random_layers.write(
+            file, f"kubedrill.local/sibling:{file.stem}", [*base, [entry(file.stem)]]
+        )
     with ThreadPoolExecutor(4) as pool:
         list(pool.map(lambda file: load.load(place.docker, str(file), lab.nodes), files))
     assert len(shared_images.list_linked(lab.node("worker-1")) - before) == 3 + 4
@@ -128,14 +162,21 @@ def test_a_layer_without_parents_keeps_those_of_a_shared_base(
     loaded(lab, console, tmp_path / "a.tar", "kubedrill.local/base:1", shell_layer, base)
     top = [entry("scratch/agent.jar"), entry("private/key")]
     loaded(lab, console, tmp_path / "b.tar", "kubedrill.local/top:1", shell_layer, base, top)
-    assert output_of(lab, "kubedrill.local/top:1", "echo >/scratch/x; echo >/private/x; echo ok") == "ok\n"
+    assert (
+        output_of(lab, "kubedrill.local/top:1", "echo >/scratch/x; echo >/private/x; echo ok")
+        == "ok\n"
+    )
 
 
 def test_pods_find_an_image_by_its_digest(
     lab: Cluster, console: Console, tmp_path: Path, shell_layer: list[Entry]
 ) -> None:
-    digest = loaded(lab, console, tmp_path / "a.tar", "kubedrill.local/pinned:1", shell_layer, [entry("pinned")])
-    operations.load(console, lab.spec.name, str(tmp_path / "a.tar"), registry=False, new_name=f"other@{digest}")
+    digest = loaded(
+        lab, console, tmp_path / "a.tar", "kubedrill.local/pinned:1", shell_layer, [entry("pinned")]
+    )
+    operations.load(
+        console, lab.spec.name, str(tmp_path / "a.tar"), registry=False, new_name=f"other@{digest}"
+    )
     for name in ("kubedrill.local/pinned:1", "kubedrill.local/pinned", "other"):
         assert output_of(lab, f"{name}@{digest}", "echo ok") == "ok\n"
 
@@ -144,10 +185,15 @@ def test_pods_find_an_image_by_its_digest(
 def test_owners_are_mapped_for_a_user_namespace(
     lab: Cluster, console: Console, tmp_path: Path, shell_layer: list[Entry], layers: int
 ) -> None:
-    name, own = f"kubedrill.local/users:{layers}", [entry("secret", data=b"mine\n", uid=1000, mode=0o600)]
+    name, own = (
+        f"kubedrill.local/users:{layers}",
+        [entry("secret", data=b"mine\n", uid=1000, mode=0o600)],
+    )
     before = shared_images.list_linked(lab.node("worker-1"))
     several = [shell_layer, [entry("deleted")], [*own, entry(".wh.deleted")]]
-    loaded(lab, console, tmp_path / "a.tar", name, *([shell_layer + own] if layers == 1 else several))
+    loaded(
+        lab, console, tmp_path / "a.tar", name, *([shell_layer + own] if layers == 1 else several)
+    )
     assert shared_images.list_linked(lab.node("worker-1")) - before
     assert output_of(lab, name, "cat /secret; [ ! -e /deleted ]", hostUsers=False) == "mine\n"
 
@@ -161,7 +207,17 @@ def test_a_user_namespace_gets_no_pod_if_the_layers_cannot_be_copied(
     overrides = json.dumps({"spec": {"nodeName": node.name, "hostUsers": False}})
     node.run(["sed", "-i", "1a echo no space left >&2; exit 1", script])
     try:
-        kubectl(lab, "run", "refused", f"--image={name}", f"--overrides={overrides}", "--command", "--", "sleep", "60")
+        kubectl(
+            lab,
+            "run",
+            "refused",
+            f"--image={name}",
+            f"--overrides={overrides}",
+            "--command",
+            "--",
+            "sleep",
+            "60",
+        )
         until(
             lambda: kubectl(lab, "events", "--for=pod/refused").stdout,
             lambda events: ("for hostUsers: false: no space left" in events, events),
@@ -174,13 +230,20 @@ def test_a_user_namespace_gets_no_pod_if_the_layers_cannot_be_copied(
         kubectl(lab, "delete", "pod", "refused", "--now")
 
 
-def test_a_line_says_why_containerd_unpacks_an_image(lab: Cluster, place: Platform, tmp_path: Path) -> None:
+def test_a_line_says_why_containerd_unpacks_an_image(
+    lab: Cluster, place: Platform, tmp_path: Path
+) -> None:
     lines = []
     for path in ("word", "implied/word"):
-        random_layers.write(tmp_path / "a.tar", "kubedrill.local/way:1", [[entry("salt")], [entry(path)]])
+        random_layers.write(
+            tmp_path / "a.tar", "kubedrill.local/way:1", [[entry("salt")], [entry(path)]]
+        )
         with load.found(place.docker, str(tmp_path / "a.tar")) as archive:
             lines.append(load.distribute(archive, lab.nodes))
-    assert [line.rpartition(": ")[2] for line in lines] == ["", "a layer is not in the form that Docker writes"]
+    assert [line.rpartition(": ")[2] for line in lines] == [
+        "",
+        "a layer is not in the form that Docker writes",
+    ]
 
 
 def test_old_builds_of_a_tag_go_unless_a_checkpoint_or_a_container_has_them(
@@ -213,9 +276,19 @@ def test_an_added_node_gets_what_any_node_has(
     images = {}
     for way, path in (("quick", "word"), ("ordinary", "implied/word")):
         name = f"kubedrill.local/{way}"
-        digest = loaded(lab, console, tmp_path / "a.tar", f"{name}:1", shell_layer, [entry(path, data=way.encode())])
+        digest = loaded(
+            lab,
+            console,
+            tmp_path / "a.tar",
+            f"{name}:1",
+            shell_layer,
+            [entry(path, data=way.encode())],
+        )
         images[way] = (f"{name}:1", f"{name}@{digest}", path)
     lab.node("control-plane-1").run(["crictl", "rmi", *(tag for tag, _, _ in images.values())])
     operations.add_node(console, lab.spec.name, control_plane=False)
     for way, (tag, pinned, path) in images.items():
-        assert [output_of(lab, name, f"cat /{path}", "worker-2") for name in (tag, pinned)] == [way, way]
+        assert [output_of(lab, name, f"cat /{path}", "worker-2") for name in (tag, pinned)] == [
+            way,
+            way,
+        ]

@@ -1,4 +1,6 @@
-"""A cluster that is paused for longer than leases last: once it goes on, it works, and stays well."""
+"""A cluster that is paused for longer than leases last: once it goes on, it works,
+and stays well.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +20,8 @@ from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 3, "workers": 1}
-# Seconds. The leases of controller manager and scheduler last 15, and whoever has not renewed one for 10 ends itself.
+# Seconds. The leases of controller manager and scheduler last 15, and whoever has not renewed one
+# for 10 ends itself.
 PAUSE = 30
 # For so long it must stay well: three looks of the controller that says which node is NotReady.
 WATCHED = 15
@@ -32,7 +35,13 @@ def let_pass(seconds: float, look: Callable[[], object], what: str) -> None:
         look()
         return time.monotonic() - began
 
-    until(passed, lambda now: (now >= seconds, f"{now:.0f} s"), within=seconds + 60, every=1, what=what)
+    until(
+        passed,
+        lambda now: (now >= seconds, f"{now:.0f} s"),
+        within=seconds + 60,
+        every=1,
+        what=what,
+    )
 
 
 def test_after_a_long_pause_a_new_pod_is_scheduled_and_runs(lab: Cluster, console: Console) -> None:

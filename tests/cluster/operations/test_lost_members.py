@@ -1,4 +1,6 @@
-"""A cluster that grows, and loses members of etcd: the second of two for good, and each of three."""
+"""A cluster that grows, and loses members of etcd: the second of two for good,
+and each of three.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +21,9 @@ pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 1, "workers": 1}
 
 
-def test_a_lost_second_control_plane_can_go(lab: Cluster, place: Platform, console: Console) -> None:
+def test_a_lost_second_control_plane_can_go(
+    lab: Cluster, place: Platform, console: Console
+) -> None:
     two = scaling.add(place, lab, console, control_plane=True)
     with (
         pytest.raises(FaultRefused, match="no quorum"),
@@ -30,15 +34,24 @@ def test_a_lost_second_control_plane_can_go(lab: Cluster, place: Platform, conso
     two.node("control-plane-2").remove()
     with pytest.raises(KubedrillError):
         kubectl(two, "get", "configmap", "from-before")
-    left = scaling.remove(place.provider, cluster.attach(place.provider, lab.spec.name), "control-plane-2", console)
+    left = scaling.remove(
+        place.provider, cluster.attach(place.provider, lab.spec.name), "control-plane-2", console
+    )
     assert status.cluster_status(left).healthy
-    assert kubectl(left, "get", "configmap", "from-before", "-o", "jsonpath={.data.a}").stdout == "b"
+    assert (
+        kubectl(left, "get", "configmap", "from-before", "-o", "jsonpath={.data.a}").stdout == "b"
+    )
     first = left.node("control-plane-1")
     assert len(etcdctl(first, "member list").splitlines()) == 1
-    assert "--force-new-cluster" not in first.run(["cat", "/etc/kubernetes/manifests/etcd.yaml"]).stdout
+    assert (
+        "--force-new-cluster"
+        not in first.run(["cat", "/etc/kubernetes/manifests/etcd.yaml"]).stdout
+    )
 
 
-def test_each_member_of_a_cluster_that_grew_is_replaced(lab: Cluster, place: Platform, console: Console) -> None:
+def test_each_member_of_a_cluster_that_grew_is_replaced(
+    lab: Cluster, place: Platform, console: Console
+) -> None:
     three = cluster.attach(place.provider, lab.spec.name)
     while three.spec.control_planes < 3:
         three = scaling.add(place, three, console, control_plane=True)

@@ -1,4 +1,6 @@
-"""A real cluster that is stopped, started, paused, kept and put back: it must be the same one, and work."""
+"""A real cluster that is stopped, started, paused, kept and put back: it must be the same one,
+and work.
+"""
 
 from __future__ import annotations
 
@@ -35,7 +37,9 @@ SPEC = {"controlPlanes": 1, "workers": 2}
 def pods(lab: Cluster) -> None:
     """Two pods of a drill's workload, which run before and after whatever happens."""
     plane = lab.node("control-plane-1")
-    plane.run(["kubectl", "apply", "-f", "-"], stdin=workload.manifest(workload.deployment("hello", 2)))
+    plane.run(
+        ["kubectl", "apply", "-f", "-"], stdin=workload.manifest(workload.deployment("hello", 2))
+    )
     two_pods(lab, 0)
 
 
@@ -48,7 +52,11 @@ def two_pods(lab: Cluster, since: float) -> set[str]:
         return checks.started_since(found, since) if ok else (ok, why)
 
     found = until(
-        lambda: api.pods(workload.NAMESPACE), check, within=60, what="two pods", transient=(client.ApiUnavailable,)
+        lambda: api.pods(workload.NAMESPACE),
+        check,
+        within=60,
+        what="two pods",
+        transient=(client.ApiUnavailable,),
     )
     return {pod.uid for pod in found}
 
@@ -61,7 +69,15 @@ def put(lab: Cluster, name: str, word: str) -> None:
 
 def word_of(lab: Cluster, name: str) -> str:
     """What is in a ConfigMap; empty where there is none."""
-    command = ["kubectl", "get", "configmap", name, "--ignore-not-found", "-o", "jsonpath={.data.word}"]
+    command = [
+        "kubectl",
+        "get",
+        "configmap",
+        name,
+        "--ignore-not-found",
+        "-o",
+        "jsonpath={.data.word}",
+    ]
     return lab.node("control-plane-1").run(command).stdout
 
 
@@ -71,7 +87,9 @@ def cordoned(lab: Cluster) -> Iterator[str]:
     plane, name = lab.node("control-plane-1"), lab.node("worker-2").name
     plane.run(["kubectl", "cordon", name])
     yield name
-    closed = plane.run(["kubectl", "get", "node", name, "-o", "jsonpath={.spec.unschedulable}"]).stdout
+    closed = plane.run(
+        ["kubectl", "get", "node", name, "-o", "jsonpath={.spec.unschedulable}"]
+    ).stdout
     plane.run(["kubectl", "uncordon", name])
     assert closed == "true"
 
@@ -129,10 +147,17 @@ def test_a_checkpoint_put_back(lab: Cluster, place: Platform, console: Console) 
         assert two_pods(restored, began) == uids
         assert status.cluster_status(restored).healthy
     # What is new works too, on each node: images, the network, names.
-    new = "---\n".join(_pod(f"new-{number}", f"{lab.spec.name}-worker-{number}") for number in (1, 2))
+    new = "---\n".join(
+        _pod(f"new-{number}", f"{lab.spec.name}-worker-{number}") for number in (1, 2)
+    )
     lab.node("control-plane-1").run(["kubectl", "apply", "-f", "-"], stdin=new)
     api = Kube(restored.admin_conf())
-    until(lambda: api.pods("default"), lambda found: checks.pods_running(found, 2), within=60, what="new pods")
+    until(
+        lambda: api.pods("default"),
+        lambda found: checks.pods_running(found, 2),
+        within=60,
+        what="new pods",
+    )
 
 
 def test_a_restore_that_was_cut_off_is_said_and_done_again(
@@ -149,7 +174,10 @@ def test_a_restore_that_was_cut_off_is_said_and_done_again(
     half = cluster.attach(place.provider, lab.spec.name)
     assert (half.nodes, half.restoring) == ((), "cut")
     assert f"invoke restore cut --name {lab.spec.name}" in status.cluster_status(half).api
-    for task in (lambda: lifecycle.start_and_wait(half, console), lambda: up.up(place, lab.spec, console, merge=False)):
+    for task in (
+        lambda: lifecycle.start_and_wait(half, console),
+        lambda: up.up(place, lab.spec, console, merge=False),
+    ):
         with pytest.raises(KubedrillError, match="invoke restore cut"):
             task()
     restored = checkpoints.restore(place.provider, lab.spec.name, "cut", console)
@@ -169,13 +197,22 @@ def test_a_drill_begins_from_a_checkpoint(lab: Cluster, console: Console) -> Non
 def test_the_drill_passes(lab: Cluster, console: Console) -> None:
     run, _ = runner.run(DRILL, lab, console)
     demand(run, "passed")
-    assert [one.ok for one in run.requirements if "the API is back within" in one.text] == [True, True]
+    assert [one.ok for one in run.requirements if "the API is back within" in one.text] == [
+        True,
+        True,
+    ]
 
 
-def test_the_drill_fails_where_the_kubelet_is_not_started_at_boot(lab: Cluster, console: Console) -> None:
+def test_the_drill_fails_where_the_kubelet_is_not_started_at_boot(
+    lab: Cluster, console: Console
+) -> None:
     body = DRILL.body.__globals__["run"]
     control = Scenario(
-        "cold-restart-control", f"{DRILL.title} (control)", "", lambda lab: body(lab, enabled=False), DRILL.needs
+        "cold-restart-control",
+        f"{DRILL.title} (control)",
+        "",
+        lambda lab: body(lab, enabled=False),
+        DRILL.needs,
     )
     run, _ = runner.run(control, lab, console)
     demand(run, "failed")
@@ -199,19 +236,33 @@ def test_up_brings_a_worker_back(lab: Cluster, place: Platform, console: Console
     assert f"FLANNEL_SUBNET={prefix}1/24" in worker.run(["cat", "/run/flannel/subnet.env"]).stdout
 
 
-def test_after_down_nothing_of_a_checkpoint_is_left(place: Platform, console: Console, lab: Cluster) -> None:
-    assert place.docker.images(f"{CLUSTER}={lab.spec.name}"), "what the nodes that were put back are made of"
+def test_after_down_nothing_of_a_checkpoint_is_left(
+    place: Platform, console: Console, lab: Cluster
+) -> None:
+    assert place.docker.images(f"{CLUSTER}={lab.spec.name}"), (
+        "what the nodes that were put back are made of"
+    )
     left = left_by_a_killed_run(place, lab)
     guest = f"guest-of-{lab.spec.name}"
     base = next(
-        tag for one in place.docker.images() for tag in one["RepoTags"] or () if tag.startswith("kubedrill/node:")
+        tag
+        for one in place.docker.images()
+        for tag in one["RepoTags"] or ()
+        if tag.startswith("kubedrill/node:")
     )
     place.docker.create_container(
-        guest, base, host={}, network=network(lab.spec.name), address="", entrypoint=["sleep", "600"]
+        guest,
+        base,
+        host={},
+        network=network(lab.spec.name),
+        address="",
+        entrypoint=["sleep", "600"],
     )
     try:
         place.docker.act("start", guest)
-        (connection,) = place.docker.inspect_container(guest)["NetworkSettings"]["Networks"].values()
+        (connection,) = place.docker.inspect_container(guest)["NetworkSettings"][
+            "Networks"
+        ].values()
         assert connection["IPAddress"].endswith(".64"), "the first address that no node needs"
         down.down(place.provider, lab.spec.name, console)
         assert place.docker.inspect_container(guest)["State"]["Running"]
@@ -219,13 +270,20 @@ def test_after_down_nothing_of_a_checkpoint_is_left(place: Platform, console: Co
         place.docker.remove_container(guest)
     assert not left()
     label = f"{CLUSTER}={lab.spec.name}"
-    for found in (place.docker.containers, place.docker.volumes, place.docker.images, place.docker.networks):
+    for found in (
+        place.docker.containers,
+        place.docker.volumes,
+        place.docker.images,
+        place.docker.networks,
+    ):
         assert list(found(label)) == []
     assert lab.spec.name not in place.provider.clusters()
 
 
 def left_by_a_killed_run(place: Platform, lab: Cluster) -> Callable[[], Sequence[object]]:
-    """A container that has a node's disk, as one that copies disks when its run is killed; gives what is left of it."""
+    """A container that has a node's disk, as one that copies disks when its run is killed;
+    gives what is left of it.
+    """
     name = lab.node("control-plane-1").name
     image, label = place.docker.inspect_container(name)["Image"], f"{HELPS}={lab.spec.name}"
     host = {"binds": [f"{disk(name)}:/from:ro"]}
@@ -247,6 +305,7 @@ def left_by_a_killed_run(place: Platform, lab: Cluster) -> Callable[[], Sequence
 
 def _pod(name: str, node: str) -> str:
     return (
-        f"apiVersion: v1\nkind: Pod\nmetadata: {{name: {name}}}\nspec:\n  nodeName: {node}\n  containers:\n"
+        f"apiVersion: v1\nkind: Pod\nmetadata: {{name: {name}}}\nspec:\n  nodeName: {node}\n"
+        "  containers:\n"
         f"  - {{name: hello, image: '{workload.HELLO}', imagePullPolicy: IfNotPresent}}\n"
     )

@@ -1,4 +1,6 @@
-"""The drill upgrade on three control planes: behind a balancer the API's gaps have a budget of seconds."""
+"""The drill upgrade on three control planes:
+behind a balancer the API's gaps have a budget of seconds.
+"""
 
 from __future__ import annotations
 
@@ -17,12 +19,20 @@ pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 SPEC = {"controlPlanes": 3, "workers": 1, "kubernetes": versions.PREVIOUS}
 
 
-def test_the_drill_passes_and_leaves_the_cluster_as_it_was(lab: Cluster, place: Platform, console: Console) -> None:
-    """It takes 12 minutes: each of the control planes waits for its API server, which lives on for 30 s."""
+def test_the_drill_passes_and_leaves_the_cluster_as_it_was(
+    lab: Cluster, place: Platform, console: Console
+) -> None:
+    """It takes 12 minutes: each of the control planes waits for its API server,
+    which lives on for 30 s.
+    """
     run, _ = runner.run(DRILLS["upgrade"], lab, console)
     demand(run, "passed")
     reads, writes = function("upgrade").__globals__["GAPS"][True]
-    budgets = [(one.rule["lane"], one.rule["at_most"]) for one in run.requirements if one.rule.get("kind") == "gap"]
+    budgets = [
+        (one.rule["lane"], one.rule["at_most"])
+        for one in run.requirements
+        if one.rule.get("kind") == "gap"
+    ]
     assert {("api-read", reads), ("api-write", writes)} <= set(budgets)
     found = status.cluster_status(cluster.attach(place.provider, lab.spec.name))
     assert found.healthy

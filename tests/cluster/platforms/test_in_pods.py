@@ -29,9 +29,18 @@ SPEC = {"controlPlanes": 1, "workers": 1}
 def inner(lab: Cluster, place: Platform, console: Console, user_config: Path) -> Iterator[Cluster]:
     """A lab of two nodes, both on the host's only worker."""
     built = build.ensure(place.docker, lab.spec.kubernetes, place.missing, console.say)
-    load.load(place.docker, pod_image.ensure(place.docker, built, components.go_version(), console.say), lab.nodes)
+    load.load(
+        place.docker,
+        pod_image.ensure(place.docker, built, components.go_version(), console.say),
+        lab.nodes,
+    )
     host = {"context": f"kubedrill-{lab.spec.name}"}
-    given = {"name": f"test-{os.getpid()}-in-pods", "provider": "kubernetes", "hostCluster": host, "workers": 1}
+    given = {
+        "name": f"test-{os.getpid()}-in-pods",
+        "provider": "kubernetes",
+        "hostCluster": host,
+        "workers": 1,
+    }
     asked = spec.load(None, given)
     try:
         yield up.up(place, asked, console)
@@ -39,7 +48,9 @@ def inner(lab: Cluster, place: Platform, console: Console, user_config: Path) ->
         down.down(place.provider, asked.name, console)
 
 
-def test_its_nodes_are_computers(lab: Cluster, inner: Cluster, place: Platform, console: Console) -> None:
+def test_its_nodes_are_computers(
+    lab: Cluster, inner: Cluster, place: Platform, console: Console
+) -> None:
     assert not way.is_open_to_all(inner.proxy)
     passes(inner, console, "hello")
     worker = inner.node("worker-1")
@@ -51,5 +62,7 @@ def test_its_nodes_are_computers(lab: Cluster, inner: Cluster, place: Platform, 
     worker.run(["test", "-e", "/etc/kept", "-a", "-e", "/var/lib/kept"])
     down.down(place.provider, inner.spec.name, console)
     assert inner.spec.name not in place.provider.clusters()
-    left = Kube(lab.admin_conf()).items("/api/v1/namespaces", labelSelector=f"{objects.CLUSTER}={inner.spec.name}")
+    left = Kube(lab.admin_conf()).items(
+        "/api/v1/namespaces", labelSelector=f"{objects.CLUSTER}={inner.spec.name}"
+    )
     assert left == []

@@ -1,6 +1,8 @@
-"""A real minikube, known by its kubeconfig alone: the course's lesson about it, and the drills that change it.
+"""A real minikube, known by its kubeconfig alone: the course's lesson about it,
+and the drills that change it.
 
-minikube runs without a driver, on a node that `kubeadm reset` emptied; a second node joins by kubeadm.
+minikube runs without a driver, on a node that `kubeadm reset` emptied; a second node joins by
+kubeadm.
 """
 
 from __future__ import annotations
@@ -77,16 +79,29 @@ def minikube(lab: Cluster, tmp_path_factory: pytest.TempPathFactory) -> Path:
         "apiserver-port": network.API_PORT,
         "wait": "apiserver",
     }
-    first.run(["minikube", "start", "--force", *(f"--{name}={value}" for name, value in flags.items())], timeout=300)
+    first.run(
+        ["minikube", "start", "--force", *(f"--{name}={value}" for name, value in flags.items())],
+        timeout=300,
+    )
     ca = "/var/lib/minikube/certs/ca.crt"
     second.write([File(ca, first.run(["cat", ca]).stdout)])
     second.run(["sh", "-c", f"echo {first.address} control-plane.minikube.internal >>/etc/hosts"])
-    second.run(shlex.split(first.run(["kubeadm", "token", "create", "--print-join-command"]).stdout), timeout=120)
+    second.run(
+        shlex.split(first.run(["kubeadm", "token", "create", "--print-join-command"]).stdout),
+        timeout=120,
+    )
     config = folder / "config"
     admin = "--kubeconfig=/etc/kubernetes/admin.conf"
-    config.write_text(first.run(["kubectl", admin, "config", "view", "--flatten", "--minify"]).stdout)
-    first.run(["kubectl", admin, "--namespace=kube-system", "scale", "deployment/coredns", "--replicas=2"])
-    first.run(["kubectl", admin, "wait", "node", "--all", "--for=condition=Ready", "--timeout=60s"], timeout=90)
+    config.write_text(
+        first.run(["kubectl", admin, "config", "view", "--flatten", "--minify"]).stdout
+    )
+    first.run(
+        ["kubectl", admin, "--namespace=kube-system", "scale", "deployment/coredns", "--replicas=2"]
+    )
+    first.run(
+        ["kubectl", admin, "wait", "node", "--all", "--for=condition=Ready", "--timeout=60s"],
+        timeout=90,
+    )
     return config
 
 
@@ -114,7 +129,9 @@ def test_a_measurement(minikube: Path) -> None:
 
 def _passes(kubeconfig: Path, command: str, expect: str) -> None:
     words = [sys.executable, "-m", *shlex.split(command)]
-    result = shell.run(words, cwd=paths.repository(), check=False, timeout=400, env={"KUBECONFIG": str(kubeconfig)})
+    result = shell.run(
+        words, cwd=paths.repository(), check=False, timeout=400, env={"KUBECONFIG": str(kubeconfig)}
+    )
     if drilled := re.search(r"^report: (.+)/index.html$", result.output, re.MULTILINE):
         demand(run.load(Path(drilled[1])), "passed")
     assert re.search(expect, result.output), result.output[-3000:]

@@ -1,4 +1,6 @@
-"""The engine runs in a VM, for the tasks as for a user of a Mac: containers' addresses are out of reach."""
+"""The engine runs in a VM, for the tasks as for a user of a Mac:
+containers' addresses are out of reach.
+"""
 
 from __future__ import annotations
 
@@ -29,9 +31,14 @@ def test_a_cluster_from_its_first_day_to_its_last(mac: OtherComputer, place: Pla
     mac.invoke("up", "--name", NAME, "--workers", "1")
     node = next(one for one in place.provider.nodes(NAME) if one.role == "control-plane")
     there = mac.run(
-        "python", "-c", f"import socket; socket.create_connection(('{node.address}', 6443), 3)", check=False
+        "python",
+        "-c",
+        f"import socket; socket.create_connection(('{node.address}', 6443), 3)",
+        check=False,
     )
-    assert "unreachable" in there.stderr, "this test proves something only if nodes are out of reach"
+    assert "unreachable" in there.stderr, (
+        "this test proves something only if nodes are out of reach"
+    )
     assert "Ready" in mac.run("kubectl", "get", "nodes").stdout
     mac.invoke("scenario", "hello", "--name", NAME)
     mac.invoke("add-node", "--name", NAME)

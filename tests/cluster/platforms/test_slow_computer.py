@@ -1,4 +1,6 @@
-"""A computer that is much slower than usual: the components get other settings, which their version must know."""
+"""A computer that is much slower than usual: the components get other settings,
+which their version must know.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +17,9 @@ pytestmark = [pytest.mark.engine, pytest.mark.cluster]
 
 
 @pytest.mark.usefixtures("user_config")
-def test_a_cluster_comes_up(place: Platform, console: Console, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_cluster_comes_up(
+    place: Platform, console: Console, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(speed, "this_machine", lambda: 5.0)
     asked = spec.load(None, {"controlPlanes": 1, "workers": 1, "name": "test-slow"})
     try:

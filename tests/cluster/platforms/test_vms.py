@@ -31,7 +31,10 @@ def leader(lab: Cluster) -> Node:
 def test_it_is_a_machine_of_its_own(lab: Cluster, leader: Node) -> None:
     assert lab.server == f"https://{leader.address}:6443"
     assert leader.run(["systemd-detect-virt", "--container"], check=False).stdout.strip() == "none"
-    assert leader.run(["stat", "--file-system", "--format", "%T", "/sys/fs/cgroup"]).stdout.strip() == "cgroup2fs"
+    assert (
+        leader.run(["stat", "--file-system", "--format", "%T", "/sys/fs/cgroup"]).stdout.strip()
+        == "cgroup2fs"
+    )
     assert Kube(lab.admin_conf(), timeout=10 * lab.slow).readyz() == "ok"
 
 
@@ -44,7 +47,10 @@ def test_its_clock_is_its_own(lab: Cluster, leader: Node) -> None:
 
 def test_its_disk_is_its_own(lab: Cluster, leader: Node) -> None:
     with inject(FillDisk(leader.name), lab, Journal.of(lab.spec.name)):
-        assert leader.run(["sh", "-c", "head -c 100000 /dev/zero >/var/lib/more"], check=False).status != 0
+        assert (
+            leader.run(["sh", "-c", "head -c 100000 /dev/zero >/var/lib/more"], check=False).status
+            != 0
+        )
     leader.run(["sh", "-c", "head -c 100000 /dev/zero >/var/lib/more && rm /var/lib/more"])
 
 
@@ -57,7 +63,12 @@ def test_its_power_is_its_own(lab: Cluster, leader: Node) -> None:
 
 def test_its_kernel_is_its_own(lab: Cluster, leader: Node) -> None:
     with inject(KernelPanic(leader.name), lab, Journal.of(lab.spec.name)):
-        until(leader.console, lambda text: ("Kernel panic" in text, text[-200:]), within=120, what="the panic")
+        until(
+            leader.console,
+            lambda text: ("Kernel panic" in text, text[-200:]),
+            within=120,
+            what="the panic",
+        )
         assert leader.state() == "running"
     leader.run(["true"])
 
@@ -80,10 +91,19 @@ def test_the_drill_passes(lab: Cluster, console: Console, name: str) -> None:
 
 @pytest.mark.parametrize(
     ("name", "remedy"),
-    [("clock-skew", "healed"), ("full-disk", "healed"), ("power-cut", "sync"), ("kernel-panic", "healed")],
+    [
+        ("clock-skew", "healed"),
+        ("full-disk", "healed"),
+        ("power-cut", "sync"),
+        ("kernel-panic", "healed"),
+    ],
 )
-def test_without_its_remedy_it_fails(lab: Cluster, console: Console, name: str, remedy: str) -> None:
-    run, _ = runner.run(control(name, lambda vm: function(name)(vm, **{remedy: False})), lab, console)
+def test_without_its_remedy_it_fails(
+    lab: Cluster, console: Console, name: str, remedy: str
+) -> None:
+    run, _ = runner.run(
+        control(name, lambda vm: function(name)(vm, **{remedy: False})), lab, console
+    )
     demand(run, "failed")
 
 

@@ -1,4 +1,6 @@
-"""An application in VMs keeps its data, its image and its address through a checkpoint, an upgrade and a restore."""
+"""An application in VMs keeps its data, its image and its address through a checkpoint,
+an upgrade and a restore.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +24,12 @@ from kubedrill.providers.docker.provider import STORES
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Console
 
-pytestmark = [pytest.mark.vagrant, pytest.mark.cluster, pytest.mark.slow, pytest.mark.usefixtures("fast_vms")]
+pytestmark = [
+    pytest.mark.vagrant,
+    pytest.mark.cluster,
+    pytest.mark.slow,
+    pytest.mark.usefixtures("fast_vms"),
+]
 SPEC = {"workers": 1, "provider": "vagrant", "kubernetes": versions.FIXED[versions.PREVIOUS]}
 OLD, NEW = (f"v{versions.FIXED[one]}" for one in (versions.PREVIOUS, versions.DEFAULT))
 LOADED = "kubedrill.local/loaded:1"
@@ -86,7 +93,9 @@ def await_service(lab: Cluster) -> None:
 
 
 def kubelets(lab: Cluster) -> list[str]:
-    return kubectl(lab, "get", "nodes", "--output=jsonpath={.items[*].status.nodeInfo.kubeletVersion}").stdout.split()
+    return kubectl(
+        lab, "get", "nodes", "--output=jsonpath={.items[*].status.nodeInfo.kubeletVersion}"
+    ).stdout.split()
 
 
 def test_a_volume_outlives_its_pod(lab: Cluster) -> None:
@@ -118,24 +127,34 @@ def test_a_policy_denies(lab: Cluster) -> None:
 
 def test_an_image_is_loaded(lab: Cluster, place: Platform, tmp_path: Path) -> None:
     (tmp_path / "version").write_text("1")
-    oci.archive(oci.Image(LOADED, {"/version": tmp_path / "version"}), platform.machine(), tmp_path / "image.tar")
+    oci.archive(
+        oci.Image(LOADED, {"/version": tmp_path / "version"}),
+        platform.machine(),
+        tmp_path / "image.tar",
+    )
     load.load(place.docker, str(tmp_path / "image.tar"), lab.nodes)
     for node in lab.nodes:
         node.run(["crictl", "inspecti", "--quiet", LOADED])
 
 
 def test_a_checkpoint_stops_and_starts_it(lab: Cluster, place: Platform, console: Console) -> None:
-    checkpoints.create(place.provider, cluster.attach(place.provider, lab.spec.name), "old", console)
+    checkpoints.create(
+        place.provider, cluster.attach(place.provider, lab.spec.name), "old", console
+    )
     assert in_database(lab, "cat /data/word && echo later >/data/word") == "kept\n"
 
 
 def test_an_upgrade_keeps_the_data(lab: Cluster, place: Platform, console: Console) -> None:
-    now = upgrade.upgrade(place, cluster.attach(place.provider, lab.spec.name), NEW.removeprefix("v"), console)
+    now = upgrade.upgrade(
+        place, cluster.attach(place.provider, lab.spec.name), NEW.removeprefix("v"), console
+    )
     assert kubelets(now) == [NEW, NEW]
     assert in_database(now, "cat /data/word") == "later\n"
 
 
-def test_a_new_node_gets_the_new_store_and_the_image(lab: Cluster, place: Platform, console: Console) -> None:
+def test_a_new_node_gets_the_new_store_and_the_image(
+    lab: Cluster, place: Platform, console: Console
+) -> None:
     now = scaling.add(place, cluster.attach(place.provider, lab.spec.name), console)
     assert kubelets(now) == [NEW] * 3
     assert now.node("worker-2").run(["ls", STORES]).stdout.split() == [NEW]

@@ -8,9 +8,21 @@ from drilling import DRILLS, passes
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.terminal.console import Console
 
-pytestmark = [pytest.mark.vagrant, pytest.mark.cluster, pytest.mark.slow, pytest.mark.usefixtures("fast_vms")]
+pytestmark = [
+    pytest.mark.vagrant,
+    pytest.mark.cluster,
+    pytest.mark.slow,
+    pytest.mark.usefixtures("fast_vms"),
+]
 SPEC = {**DRILLS["node-failure"].needs, "controlPlanes": 3, "provider": "vagrant"}
-DRILLS_IN_VMS = ["ha-failover", "node-failure", "drain", "sick-node", "lost-heartbeats", "rolling-reboot"]
+DRILLS_IN_VMS = [
+    "ha-failover",
+    "node-failure",
+    "drain",
+    "sick-node",
+    "lost-heartbeats",
+    "rolling-reboot",
+]
 
 
 @pytest.mark.parametrize("name", DRILLS_IN_VMS)

@@ -8,7 +8,12 @@ from drilling import passes
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.terminal.console import Console
 
-pytestmark = [pytest.mark.vagrant, pytest.mark.cluster, pytest.mark.slow, pytest.mark.usefixtures("fast_vms")]
+pytestmark = [
+    pytest.mark.vagrant,
+    pytest.mark.cluster,
+    pytest.mark.slow,
+    pytest.mark.usefixtures("fast_vms"),
+]
 SPEC = {"workers": 1, "provider": "vagrant"}
 
 

@@ -1,4 +1,6 @@
-"""`rehearse` as users run it: it finds planted weaknesses, passes a sound application, and leaves nothing behind."""
+"""`rehearse` as users run it: it finds planted weaknesses, passes a sound application,
+and leaves nothing behind.
+"""
 
 from __future__ import annotations
 
@@ -41,17 +43,24 @@ def never(lab):
 MOVES = ("rollout", "drain", "node-failure", "zone-failure")
 
 
-def test_planted_weaknesses_are_found_and_the_fixes_remove_them(place: Platform, tmp_path: Path) -> None:
+def test_planted_weaknesses_are_found_and_the_fixes_remove_them(
+    place: Platform, tmp_path: Path
+) -> None:
     before = place.provider.clusters()
     run = rehearse(tmp_path, WEAK, "--with-fixes", "--allow=one-replica:web")
     assert place.provider.clusters() == before
     demand(run, "failed")
-    assert not [step for step in run.steps if "CoreDNS moves" in step.text], "it started on a worker"
+    assert not [step for step in run.steps if "CoreDNS moves" in step.text], (
+        "it started on a worker"
+    )
     web = row(run.cells, "default/web")
     assert [web[event].state for event in MOVES] == 4 * ["failed"]
     assert "no-readiness" in web["rollout"].rules
     assert "one-replica" in web["node-failure"].rules
-    assert "with Kubernetes' defaults it would be down for about 6 minutes" in web["node-failure"].notes
+    assert (
+        "with Kubernetes' defaults it would be down for about 6 minutes"
+        in web["node-failure"].notes
+    )
     demand(results.load(tmp_path / "with-fixes"), "passed")
     assert [row(run.with_fixes, "default/web")[event].state for event in MOVES] == 4 * ["ok"]
 
@@ -65,26 +74,44 @@ def test_a_sound_etcd_passes_and_keeps_its_data(lab: Cluster, tmp_path: Path) ->
 
 
 def test_a_shop_is_down_with_its_only_postgres(tmp_path: Path) -> None:
-    files, events = f"--filename={shop.FOLDER / 'shop.yaml'}", ("--event=node-failure", "--event=dependency")
+    files, events = (
+        f"--filename={shop.FOLDER / 'shop.yaml'}",
+        ("--event=node-failure", "--event=dependency"),
+    )
     manual = (DOCS / "rehearse-reference.md").read_text()
-    (client,) = re.findall(r"```yaml\n(filename: shop.yaml\nclients:.*?)```", manual, flags=re.DOTALL)
-    (config := tmp_path / "rehearse.yaml").write_text(client.replace("postgres:15", "kubedrill.local/postgres:1"))
+    (client,) = re.findall(
+        r"```yaml\n(filename: shop.yaml\nclients:.*?)```", manual, flags=re.DOTALL
+    )
+    (config := tmp_path / "rehearse.yaml").write_text(
+        client.replace("postgres:15", "kubedrill.local/postgres:1")
+    )
     flags = (f"--image={shop.images()}", f"--config={config}", "--interval=500ms")
     run = rehearse(tmp_path, files, *flags, *events)
     demand(run, "failed")
     assert row(run.cells, "default/postgres")["node-failure"].request == "your client"
     assert "one-replica" in row(run.cells, "default/postgres")["node-failure"].rules
     folder = max(runner.runs().glob("*-rehearse"))
-    refused = [one.detail for one in results.read_samples(folder, "own-default-web-80") if one.outcome == "failed"]
-    assert any("connection refused" in one for one in refused), "a Service that is down refuses, and does not hang"
+    refused = [
+        one.detail
+        for one in results.read_samples(folder, "own-default-web-80")
+        if one.outcome == "failed"
+    ]
+    assert any("connection refused" in one for one in refused), (
+        "a Service that is down refuses, and does not hang"
+    )
     api = row(run.cells, "default/api")
     assert "it needs default/postgres, whose requests failed, too" in api["node-failure"].notes
-    assert (api["dependency"].state, row(run.cells, "default/web")["dependency"].state) == ("suffers", "ok")
+    assert (api["dependency"].state, row(run.cells, "default/web")["dependency"].state) == (
+        "suffers",
+        "ok",
+    )
 
 
 @pytest.fixture
 def without_closing(lab: Cluster) -> Iterator[Cluster]:
-    """A cluster whose `ss` closes no socket and does not fail, as on the kernel of Docker Desktop."""
+    """A cluster whose `ss` closes no socket and does not fail,
+    as on the kernel of Docker Desktop.
+    """
     script = '#!/bin/sh\ncase $1 in -K*|--kill) exit 0;; esac\nexec /bin/ss "$@"\n'
     for node in lab.nodes:
         node.run(["sh", "-c", "cat >/usr/local/bin/ss && chmod +x /usr/local/bin/ss"], stdin=script)
@@ -93,9 +120,19 @@ def without_closing(lab: Cluster) -> Iterator[Cluster]:
         node.run(["rm", "/usr/local/bin/ss"])
 
 
-def test_a_kernel_that_cannot_close_sockets_costs_one_event(without_closing: Cluster, tmp_path: Path) -> None:
+def test_a_kernel_that_cannot_close_sockets_costs_one_event(
+    without_closing: Cluster, tmp_path: Path
+) -> None:
     flags = (f"--filename={SAMPLES / 'two-services.yaml'}", f"--name={without_closing.spec.name}")
-    command = [sys.executable, "-m", "kubedrill", "rehearse", *flags, "--event=rollout", "--event=dependency"]
+    command = [
+        sys.executable,
+        "-m",
+        "kubedrill",
+        "rehearse",
+        *flags,
+        "--event=rollout",
+        "--event=dependency",
+    ]
     runs_before = set(runner.runs().glob("*-rehearse"))
     refused = shell.run(command, check=False, timeout=120)
     assert refused.status == 2
@@ -112,7 +149,11 @@ def test_a_kernel_that_cannot_close_sockets_costs_one_event(without_closing: Clu
 def test_a_named_cluster_is_left_as_it_was(lab: Cluster, tmp_path: Path) -> None:
     def objects() -> str:
         return kubectl(
-            lab, "get", "deployments,services,poddisruptionbudgets", "--all-namespaces", "--output=name"
+            lab,
+            "get",
+            "deployments,services,poddisruptionbudgets",
+            "--all-namespaces",
+            "--output=name",
         ).stdout
 
     before, words = objects(), (WEAK, f"--name={lab.spec.name}", "--event=rollout")
@@ -124,23 +165,40 @@ def test_a_named_cluster_is_left_as_it_was(lab: Cluster, tmp_path: Path) -> None
     kubectl(lab, "create", "service", "clusterip", "web", "--tcp=81")
     refused = rehearse(tmp_path / "refused", *words)
     assert "the cluster has Service web already" in refused.reason
-    assert kubectl(lab, "get", "service/web", "--output=jsonpath={.spec.ports[0].port}").stdout == "81"
+    assert (
+        kubectl(lab, "get", "service/web", "--output=jsonpath={.spec.ports[0].port}").stdout == "81"
+    )
 
 
-def test_an_application_that_crashes_fails_with_its_last_words(lab: Cluster, tmp_path: Path) -> None:
-    crashing = (EXAMPLES / "weak.yaml").read_text().replace("sleep 3; exec hello", "echo no database; exit 1")
+def test_an_application_that_crashes_fails_with_its_last_words(
+    lab: Cluster, tmp_path: Path
+) -> None:
+    crashing = (
+        (EXAMPLES / "weak.yaml")
+        .read_text()
+        .replace("sleep 3; exec hello", "echo no database; exit 1")
+    )
     (file := tmp_path / "a.yaml").write_text(crashing.replace("name: web}", "name: crash}"))
-    run = rehearse(tmp_path / "out", f"--filename={file}", f"--name={lab.spec.name}", "--timeout=15s")
+    run = rehearse(
+        tmp_path / "out", f"--filename={file}", f"--name={lab.spec.name}", "--timeout=15s"
+    )
     demand(run, "failed")
     assert "logged: no database" in (tmp_path / "out" / "summary.md").read_text()
 
 
-def test_a_failed_drill_fails_the_rehearsal_also_when_judged_again(lab: Cluster, tmp_path: Path) -> None:
+def test_a_failed_drill_fails_the_rehearsal_also_when_judged_again(
+    lab: Cluster, tmp_path: Path
+) -> None:
     (tmp_path / "scenarios").mkdir()
     (tmp_path / "scenarios" / "never.py").write_text(NEVER)
     file = tmp_path / "a.yaml"
     file.write_text((EXAMPLES / "weak.yaml").read_text().replace("name: web}", "name: other}"))
-    flags = (f"--name={lab.spec.name}", "--event=rollout", "--event=never", "--within=rollout all 1m")
+    flags = (
+        f"--name={lab.spec.name}",
+        "--event=rollout",
+        "--event=never",
+        "--within=rollout all 1m",
+    )
     run = rehearse(tmp_path / "out", f"--filename={file}", *flags, cwd=tmp_path)
     demand(run, "failed")
     assert row(run.cells, "default/other")["rollout"].state == "ok"
@@ -156,4 +214,7 @@ def test_a_new_cluster_is_adjusted_before_the_application_comes() -> None:
         kubelet = [f"--as=system:node:{cluster.node('worker-1').name}", "--as-group=system:nodes"]
         assert kubectl(cluster, "auth", "can-i", "get", "pvc/any", *kubelet).stdout.strip() == "yes"
         cpu = "--output=jsonpath={.spec.template.spec.containers[0].resources.requests.cpu}"
-        assert kubectl(cluster, "get", "--namespace=kube-system", "ds/kube-proxy", cpu).stdout == "100m"
+        assert (
+            kubectl(cluster, "get", "--namespace=kube-system", "ds/kube-proxy", cpu).stdout
+            == "100m"
+        )

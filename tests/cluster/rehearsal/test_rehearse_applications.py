@@ -1,4 +1,5 @@
-"""Twelve applications in four languages get their right verdicts, and each broken one its true cause.
+"""Twelve applications in four languages get their right verdicts,
+and each broken one its true cause.
 
 With --update-golden, the evidence of each run is recorded for the unit tests.
 """
@@ -63,7 +64,9 @@ def loaded(lab: Cluster) -> Cluster:
 
 
 @pytest.mark.parametrize("form", FORMS, ids=str)
-def test_an_application(loaded: Cluster, form: Form, tmp_path: Path, request: pytest.FixtureRequest) -> None:
+def test_an_application(
+    loaded: Cluster, form: Form, tmp_path: Path, request: pytest.FixtureRequest
+) -> None:
     config = form.write(tmp_path)
     run = rehearse(tmp_path / "out", f"--name={loaded.spec.name}", cwd=config.parent)
     if request.config.getoption("update_golden"):
@@ -75,14 +78,25 @@ def test_an_application(loaded: Cluster, form: Form, tmp_path: Path, request: py
 
 
 def write_webhook(directory: Path, **fields: object) -> list[str]:
-    """Write an application that registers its webhook at run time. Return the flags that name it."""
+    """Write an application that registers its webhook at run time.
+
+    Return the flags that name it.
+    """
     key, certificate = directory / "tls.key", directory / "tls.crt"
     names = ["-subj", "/CN=guard", "-addext", "subjectAltName=DNS:guard.shop.svc"]
-    shell.run(["openssl", "req", "-x509", "-nodes", *names, "-keyout", str(key), "-out", str(certificate)])
+    shell.run(
+        ["openssl", "req", "-x509", "-nodes", *names, "-keyout", str(key), "-out", str(certificate)]
+    )
     configuration = webhook("guard", **fields)
-    configuration["webhooks"][0]["clientConfig"]["caBundle"] = base64.b64encode(certificate.read_bytes()).decode()
+    configuration["webhooks"][0]["clientConfig"]["caBundle"] = base64.b64encode(
+        certificate.read_bytes()
+    ).decode()
     files = {file.name: file.read_text() for file in (key, certificate, WEBHOOK / "guard.py")}
-    secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "guard", "namespace": "shop"}}
+    secret = {
+        "apiVersion": "v1",
+        "kind": "Secret",
+        "metadata": {"name": "guard", "namespace": "shop"},
+    }
     secret["stringData"] = {**files, "configuration.json": json.dumps(configuration)}
     (directory / "secret.json").write_text(json.dumps(secret))
     return [f"--filename={directory / 'secret.json'}", f"--filename={WEBHOOK / 'app.yaml'}"]
@@ -96,12 +110,16 @@ def write_webhook(directory: Path, **fields: object) -> list[str]:
         pytest.param({"rules": [ON_EVERYTHING]}, ["deadlock"], id="on everything"),
     ],
 )
-def test_a_webhook(loaded: Cluster, tmp_path: Path, fields: dict[str, object], problems: list[str]) -> None:
+def test_a_webhook(
+    loaded: Cluster, tmp_path: Path, fields: dict[str, object], problems: list[str]
+) -> None:
     flags = [*write_webhook(tmp_path, **fields), f"--name={loaded.spec.name}", "--timeout=45s"]
     run = rehearse(tmp_path / "out", *flags, "--event=webhook-failure")
     demand(run, "failed" if problems else "passed")
     assert [cell.problem for cell in run.cells if cell.problem] == problems
-    left = kubectl(loaded, "get", "validatingwebhookconfigurations,namespaces", "--output=name").stdout
+    left = kubectl(
+        loaded, "get", "validatingwebhookconfigurations,namespaces", "--output=name"
+    ).stdout
     assert ("guard" in left, "shop" in left) == (False, False)
 
 

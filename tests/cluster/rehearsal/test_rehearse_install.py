@@ -24,7 +24,11 @@ def test_a_sound_chart_passes_at_its_door_and_with_its_client(lab: Cluster, tmp_
     assert list_traces(lab) == before
     demand(run, "passed")
     door, client, worker = run.cells
-    assert (door.service, door.request, door.failed) == ("shop.example/", "GET through kubedrill's Traefik", 0)
+    assert (door.service, door.request, door.failed) == (
+        "shop.example/",
+        "GET through kubedrill's Traefik",
+        0,
+    )
     assert (client.service, client.request, client.failed) == ("default/web", "your client", 0)
     assert min(door.requests, client.requests) > 10
     assert (worker.service, worker.kind) == ("default/worker", "pods")
@@ -46,7 +50,10 @@ def test_a_failed_migration_fails_with_its_log(lab: Cluster, tmp_path: Path) -> 
 
 
 def test_the_only_pod_of_an_operator_is_hit_and_measured(lab: Cluster, tmp_path: Path) -> None:
-    files = (f"--filename={SAMPLES / 'operator' / 'site.yaml'}", f"--needs={SAMPLES / 'operator' / 'operator.yaml'}")
+    files = (
+        f"--filename={SAMPLES / 'operator' / 'site.yaml'}",
+        f"--needs={SAMPLES / 'operator' / 'operator.yaml'}",
+    )
     run = rehearse(tmp_path, *files, "--event=drain", f"--name={lab.spec.name}")
     demand(run, "failed")
     assert [cell.service for cell in run.cells] == ["default/blog"]
@@ -55,8 +62,12 @@ def test_the_only_pod_of_an_operator_is_hit_and_measured(lab: Cluster, tmp_path:
 
 def test_a_slow_request_survives_only_a_patient_pod(lab: Cluster, tmp_path: Path) -> None:
     file = with_etcd_of(lab, SAMPLES / "slow-requests.yaml", tmp_path)
-    slow = [f"--slow=default/{name}:2379/debug/pprof/allocs?seconds=6" for name in ("patient", "hasty")]
-    run = rehearse(tmp_path, f"--filename={file}", *slow, "--event=rollout", f"--name={lab.spec.name}")
+    slow = [
+        f"--slow=default/{name}:2379/debug/pprof/allocs?seconds=6" for name in ("patient", "hasty")
+    ]
+    run = rehearse(
+        tmp_path, f"--filename={file}", *slow, "--event=rollout", f"--name={lab.spec.name}"
+    )
     patient = row(run.cells, "default/patient:slow")["rollout"]
     assert (patient.state, patient.requests > 0) == ("ok", True)
     assert row(run.cells, "default/hasty:slow")["rollout"].state == "failed"

@@ -34,13 +34,17 @@ state=$(kubectl get secret/made-up pod/worker-0 -o jsonpath='{.items[0].data}{.i
 running=$(kubectl get pods -l version=2 --field-selector status.phase=Running -o name)
 jobs=$(kubectl get jobs -l version=2 -o name)
 echo $running $jobs | xargs -rn 1 | cut -d / -f 1 | sort -u | xargs >"$KUBEDRILL_EVENT-$KUBEDRILL_WHEN"
-"""
+"""  # noqa: E501
 
 
-def test_helm_upgrades_a_chart_with_its_hook_and_rolls_it_back(lab: Cluster, tmp_path: Path) -> None:
+def test_helm_upgrades_a_chart_with_its_hook_and_rolls_it_back(
+    lab: Cluster, tmp_path: Path
+) -> None:
     shop = shutil.copytree(SAMPLES / "production", tmp_path / "shop")
     commit(shop, {"chart/templates/password.yaml": PASSWORD})
-    web, hook = ((shop / "chart" / "templates" / name).read_text() for name in ("web.yaml", "migration.yaml"))
+    web, hook = (
+        (shop / "chart" / "templates" / name).read_text() for name in ("web.yaml", "migration.yaml")
+    )
     hook = hook.replace("pre-install}", "pre-upgrade}\n  labels: {version: '2'}")
     web = web.replace("labels: {app: web}", "labels: {app: web, version: '2'}")
     write(shop, {"chart/templates/web.yaml": web, "chart/templates/migration.yaml": hook})
@@ -53,7 +57,10 @@ def test_helm_upgrades_a_chart_with_its_hook_and_rolls_it_back(lab: Cluster, tmp
     demand(run, "passed")
     for name in ("shop.example/", "default/web", "--verify"):
         assert [cell.state for cell in row(run.cells, name).values()] == ["ok", "ok"]
-    seen = [(shop / name).read_text().strip() for name in ("release-before", "release-after", "rollback-after")]
+    seen = [
+        (shop / name).read_text().strip()
+        for name in ("release-before", "release-after", "rollback-after")
+    ]
     assert seen == ["", "job.batch pod", "job.batch"]
     assert again.judge_again(max(runner.runs().glob("*-rehearse")))[1].cells == run.cells
 
@@ -61,7 +68,9 @@ def test_helm_upgrades_a_chart_with_its_hook_and_rolls_it_back(lab: Cluster, tmp
 def test_a_changed_selector_fails_with_the_reason_of_the_api(lab: Cluster, tmp_path: Path) -> None:
     old = EXAMPLES / "weak.yaml"
     (new := tmp_path / "new.yaml").write_text(old.read_text().replace("app: web", "app: shop"))
-    run = rehearse(tmp_path / "out", f"--filename={new}", f"--from={old}", *EVENTS, f"--name={lab.spec.name}")
+    run = rehearse(
+        tmp_path / "out", f"--filename={new}", f"--from={old}", *EVENTS, f"--name={lab.spec.name}"
+    )
     demand(run, "failed")
     refusal, *findings = row(run.cells, "the event ends")["release"].notes
     assert 'Deployment "web" is invalid: spec.selector: field is immutable' in refusal

@@ -1,6 +1,8 @@
-"""A shop whose manifests are written for any cluster, behind an ingress controller that is installed as its makers say.
+"""A shop whose manifests are written for any cluster,
+behind an ingress controller that is installed as its makers say.
 
-It runs on a cluster of the README's first command, and on one from a file of kind as tutorials have it.
+It runs on a cluster of the README's first command, and on one from a file of kind as tutorials have
+it.
 """
 
 from __future__ import annotations
@@ -27,7 +29,8 @@ from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 FIRST, KIND = "the first command", "a kind file"
-# What users of kind set, since its Services have no addresses: the controller takes port 80 of the node that has it.
+# What users of kind set, since its Services have no addresses: the controller takes port 80 of the
+# node that has it.
 ON_A_PORT = {
     "nodeSelector": {"ingress-ready": "true"},
     "tolerations": [{"key": "node-role.kubernetes.io/control-plane", "effect": "NoSchedule"}],
@@ -36,7 +39,9 @@ ON_A_PORT = {
 
 
 @pytest.fixture(scope="module", params=[FIRST, KIND])
-def lab(request: pytest.FixtureRequest, place: Platform, console: Console, user_config: object) -> Iterator[Cluster]:
+def lab(
+    request: pytest.FixtureRequest, place: Platform, console: Console, user_config: object
+) -> Iterator[Cluster]:
     """A cluster with the images of the shop."""
     file = shop.FOLDER / "kind.yaml" if request.param == KIND else None
     asked = spec.load(file, {"name": f"test-{os.getpid()}"}, console.say)
@@ -74,7 +79,9 @@ def applied(lab: Cluster) -> None:
 
 
 def apply(lab: Cluster, name: str) -> None:
-    lab.node("control-plane-1").run(["kubectl", "apply", "-f", "-"], stdin=(shop.FOLDER / f"{name}.yaml").read_text())
+    lab.node("control-plane-1").run(
+        ["kubectl", "apply", "-f", "-"], stdin=(shop.FOLDER / f"{name}.yaml").read_text()
+    )
 
 
 def orders(address: str, new: str = "") -> list[str]:
@@ -82,7 +89,11 @@ def orders(address: str, new: str = "") -> list[str]:
     url, host = f"http://{address}/api/orders", {"Host": "shop.example"}
 
     def ask() -> requests.Response:
-        return requests.post(url, new, headers=host, timeout=10) if new else requests.get(url, headers=host, timeout=10)
+        return (
+            requests.post(url, new, headers=host, timeout=10)
+            if new
+            else requests.get(url, headers=host, timeout=10)
+        )
 
     answer = until(
         ask,
@@ -95,7 +106,10 @@ def orders(address: str, new: str = "") -> list[str]:
 
 
 def visits(lab: Cluster, new: int = 0) -> set[str]:
-    """What all members of Redis have, once they agree. The first one is told a new number before."""
+    """What all members of Redis have, once they agree.
+
+    The first one is told a new number before.
+    """
 
     def member(number: int, *words: str) -> str:
         asked = ["exec", "redis-1", "--", "redis-cli", "-h", f"redis-{number}.redis", *words]
@@ -116,7 +130,9 @@ def test_it_is_opened_by_its_host_name(address: str) -> None:
     assert orders(address, "a lamp") == ["a lamp"]
     page = requests.get(f"http://{address}/", headers={"Host": "shop.example"}, timeout=10)
     assert "<h1>Shop</h1>" in page.text
-    assert requests.get(f"http://{address}/", timeout=10).status_code == 404, "no Ingress has this name"
+    assert requests.get(f"http://{address}/", timeout=10).status_code == 404, (
+        "no Ingress has this name"
+    )
 
 
 def test_orders_outlive_the_pod_of_the_database(lab: Cluster, address: str) -> None:
@@ -137,7 +153,10 @@ def test_the_manual(lab: Cluster, tmp_path: Path) -> None:
     """Its own application gets an Ingress, in a namespace that has no other one."""
     name = lab.spec.name
     *before, listed, opened = commands("Ingress and Gateway")
-    own = ["kubectl create namespace manual", "kubectl config set-context --current --namespace=manual"]
+    own = [
+        "kubectl create namespace manual",
+        "kubectl config set-context --current --namespace=manual",
+    ]
     addresses = commands("At the address of a load balancer")[0]
     for command in (*own, *commands("Deploy a web server"), addresses, *before):
         followed(name, command, tmp_path)

@@ -45,7 +45,9 @@ spec:
 """
 SECRET = "apiVersion: v1\nkind: Secret\nmetadata: {name: login}\ndata: {password: '{{ %s }}'}\n"
 RANDOM = SECRET % "randAlpha 9 | b64enc"
-KEPT = SECRET % 'dig "data" "password" (randAlpha 9 | b64enc) (lookup "v1" "Secret" .Release.Namespace "login")'
+KEPT = SECRET % (
+    'dig "data" "password" (randAlpha 9 | b64enc) (lookup "v1" "Secret" .Release.Namespace "login")'
+)
 WEB_WITH_LOGIN = WEB + "          envFrom: [{secretRef: {name: login}}]\n"
 CRD = """\
 apiVersion: apiextensions.k8s.io/v1
@@ -77,7 +79,7 @@ spec:
     spec:
       restartPolicy: Never
       containers: [{{name: job, image: "kubedrill.local/hello:1", command: [sleep, "0"], {container}}}]
-"""
+"""  # noqa: E501
 
 
 def write_chart(directory: Path, files: dict[str, str], about: str = "version: 1.0.0") -> Path:

@@ -15,7 +15,9 @@ APPLICATION = (DOCS / "run-your-application.md").read_text()
 
 
 def commands(title: str) -> list[str]:
-    """The commands of a chapter about your own application, in their order and without their output."""
+    """The commands of a chapter about your own application,
+    in their order and without their output.
+    """
     without_files = re.sub(r"```.*?```", "", APPLICATION, flags=re.DOTALL)
     chapters = re.split(r"^#+ ", without_files, flags=re.MULTILINE)
     (chapter,) = [one for one in chapters if one.startswith(f"{title}\n")]
@@ -28,5 +30,8 @@ def followed(cluster: str, command: str, folder: Path) -> str:
     line = re.sub(r"^invoke ", f"invoke --search-root {paths.repository()} ", command)
     programs = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
     return shell.run(
-        ["bash", "-ec", line], cwd=folder, env={"PATH": programs, "KUBEDRILL_NAME": cluster}, timeout=400
+        ["bash", "-ec", line],
+        cwd=folder,
+        env={"PATH": programs, "KUBEDRILL_NAME": cluster},
+        timeout=400,
     ).output

@@ -36,7 +36,9 @@ def by_token(lab: Cluster, folder: Path) -> Login:
     (folder / "ca.crt").write_text(kubeconfig.authority(lab.spec.name, lab.admin_conf()))
     config = {
         "contexts": [{"name": "shop", "context": {"cluster": "shop", "user": "me"}}],
-        "clusters": [{"name": "shop", "cluster": {"server": lab.server, "certificate-authority": "ca.crt"}}],
+        "clusters": [
+            {"name": "shop", "cluster": {"server": lab.server, "certificate-authority": "ca.crt"}}
+        ],
         "users": [{"name": "me", "user": {"token": token}}],
     }
     (folder / "config").write_text(yaml.safe_dump(config))
@@ -49,8 +51,16 @@ def _rights() -> list[dict[str, object]]:
     (role,) = re.findall(r"```yaml\n(.*?)```", manual, flags=re.DOTALL)
     level = {"pod-security.kubernetes.io/enforce": "restricted"}
     return [
-        {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "kubedrill", "labels": level}},
-        {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "operator", "namespace": "default"}},
+        {
+            "apiVersion": "v1",
+            "kind": "Namespace",
+            "metadata": {"name": "kubedrill", "labels": level},
+        },
+        {
+            "apiVersion": "v1",
+            "kind": "ServiceAccount",
+            "metadata": {"name": "operator", "namespace": "default"},
+        },
         yaml.safe_load(role),
         {
             "apiVersion": f"{_RBAC}/v1",

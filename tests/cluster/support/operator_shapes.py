@@ -16,15 +16,26 @@ from kubedrill.kube.access import rbac
 from kubedrill.system import paths
 
 DIRECTORY = paths.repository() / "tests" / "data" / "operators" / "shapes"
-_CONTAINERS = {"sidecar": ("dead-thread", "idle"), "host-network": ("sound",), "single": ("leader",)}
+_CONTAINERS = {
+    "sidecar": ("dead-thread", "idle"),
+    "host-network": ("sound",),
+    "single": ("leader",),
+}
 _ELECTED = ("leader", "zombie", "single")
 _ALWAYS = {
-    **dict.fromkeys(["sound", "host-network", "brief", "pausing", "waiter", "poller", *_ELECTED], "ok"),
+    **dict.fromkeys(
+        ["sound", "host-network", "brief", "pausing", "waiter", "poller", *_ELECTED], "ok"
+    ),
     **dict.fromkeys(["dead-thread", "twin", "double", "sidecar"], "failed"),
     **dict.fromkeys(["late", "forbidden"], "not measured"),
 }
 TRUTH = {
-    "silent-connections": {**_ALWAYS, "no-timeout": "failed", "hanging-poller": "failed", "gone": "ok"},
+    "silent-connections": {
+        **_ALWAYS,
+        "no-timeout": "failed",
+        "hanging-poller": "failed",
+        "gone": "ok",
+    },
     "api-outage": {**_ALWAYS, "no-timeout": "ok", "hanging-poller": "ok", "gone": "failed"},
 }
 
@@ -42,7 +53,9 @@ def build_image() -> Path:
     return cache.ensure(paths.cache() / "rootfs" / f"shapes-{key}.tar", build)
 
 
-def list_objects(names: Iterable[str], image: str = "kubedrill.local/shapes:1") -> list[dict[str, Any]]:
+def list_objects(
+    names: Iterable[str], image: str = "kubedrill.local/shapes:1"
+) -> list[dict[str, Any]]:
     """Return a Deployment for each controller, and what they share."""
     rules = [
         rbac.rule("", "configmaps secrets", "get list watch patch"),
@@ -61,15 +74,35 @@ def list_objects(names: Iterable[str], image: str = "kubedrill.local/shapes:1") 
 
 
 def _object(version: str, kind: str, name: str, **fields: object) -> dict[str, Any]:
-    return {"apiVersion": version, "kind": kind, "metadata": {"name": name, "namespace": "default"}, **fields}
+    return {
+        "apiVersion": version,
+        "kind": kind,
+        "metadata": {"name": name, "namespace": "default"},
+        **fields,
+    }
 
 
 def _deployment(name: str, image: str) -> dict[str, Any]:
     common: dict[str, Any] = {"image": image, "env": [{"name": "NAME", "value": name}]}
     if name == "single":
-        common["livenessProbe"] = {"httpGet": {"port": 8080}, "periodSeconds": 4, "timeoutSeconds": 3}
-    containers = [{"name": shape, "args": [shape], **common} for shape in _CONTAINERS.get(name, [name])]
-    pod = {"serviceAccountName": "shapes", "terminationGracePeriodSeconds": 1, "containers": containers}
-    template = {"metadata": {"labels": {"app": name}}, "spec": {**pod, "hostNetwork": name == "host-network"}}
+        common["livenessProbe"] = {
+            "httpGet": {"port": 8080},
+            "periodSeconds": 4,
+            "timeoutSeconds": 3,
+        }
+    containers = [
+        {"name": shape, "args": [shape], **common} for shape in _CONTAINERS.get(name, [name])
+    ]
+    pod = {
+        "serviceAccountName": "shapes",
+        "terminationGracePeriodSeconds": 1,
+        "containers": containers,
+    }
+    template = {
+        "metadata": {"labels": {"app": name}},
+        "spec": {**pod, "hostNetwork": name == "host-network"},
+    }
     spec = {"selector": {"matchLabels": {"app": name}}, "template": template}
-    return _object("apps/v1", "Deployment", name, spec={**spec, "replicas": 2 if name in _ELECTED[:2] else 1})
+    return _object(
+        "apps/v1", "Deployment", name, spec={**spec, "replicas": 2 if name in _ELECTED[:2] else 1}
+    )

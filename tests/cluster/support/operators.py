@@ -33,10 +33,17 @@ def build_images() -> Path:
         shutil.copy(EXAMPLE / "mirror.py", context)
         go, environment = go_toolchain.go_command()
         environment = {**environment, "CGO_ENABLED": "0"}
-        shell.run([*go, "build", "-trimpath", "-o", "../mirror"], cwd=context / "go", env=environment, timeout=1800)
+        shell.run(
+            [*go, "build", "-trimpath", "-o", "../mirror"],
+            cwd=context / "go",
+            env=environment,
+            timeout=1800,
+        )
         for version in _KOPF:
             flags = ["--quiet", *_FOR_THE_IMAGE, f"--target={context}/kopf-{version}"]
-            shell.run([sys.executable, "-m", "pip", "install", *flags, f"kopf=={version}"], timeout=600)
+            shell.run(
+                [sys.executable, "-m", "pip", "install", *flags, f"kopf=={version}"], timeout=600
+            )
         files = target.parent / "files.tar"
         minimal_images.bootstrap(files, ["python3"])
         shop.build_stages(files, context, target)

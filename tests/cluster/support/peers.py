@@ -1,4 +1,6 @@
-"""What a peer sees of a server while something is broken: silence, a refusal or a closed connection."""
+"""What a peer sees of a server while something is broken: silence,
+a refusal or a closed connection.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +14,8 @@ SILENCE, REFUSAL, CLOSED, RESPONSE = "silence", "a refusal", "closed", "a respon
 
 
 class OpenConnection:
-    """An idle connection from a node, or from one of its pods, to an HTTP server that has responded.
+    """An idle connection from a node, or from one of its pods,
+    to an HTTP server that has responded.
 
     Args:
         enter: the command that runs another one in the pod's network.
@@ -22,7 +25,8 @@ class OpenConnection:
         self._client, self._unit = client, f"peer-{secrets.token_hex(4)}"
         log = f"/run/{self._unit}"
         talk = (
-            f"exec 3<>/dev/tcp/{address}/{port}; printf 'GET / HTTP/1.1\\r\\nHost: a\\r\\n\\r\\n' >&3; cat <&3 >{log}"
+            f"exec 3<>/dev/tcp/{address}/{port}; printf 'GET / HTTP/1.1\\r\\nHost: "
+            f"a\\r\\n\\r\\n' >&3; cat <&3 >{log}"
         )
         until(
             lambda: self._connect([*enter, "bash", "-ec", talk], log),
@@ -33,11 +37,17 @@ class OpenConnection:
 
     def _connect(self, command: Sequence[str], log: str) -> bool:
         if not self._is_open():
-            self._client.run(["systemd-run", "--quiet", "--collect", f"--unit={self._unit}", *command], check=False)
+            self._client.run(
+                ["systemd-run", "--quiet", "--collect", f"--unit={self._unit}", *command],
+                check=False,
+            )
         return self._client.run(["test", "-s", log], check=False).status == 0
 
     def _is_open(self) -> bool:
-        return self._client.run(["systemctl", "--quiet", "is-active", self._unit], check=False).status == 0
+        return (
+            self._client.run(["systemctl", "--quiet", "is-active", self._unit], check=False).status
+            == 0
+        )
 
     def sees(self) -> str:
         """Return what the client has noticed two seconds from now, and end it."""
@@ -48,8 +58,13 @@ class OpenConnection:
 
 
 def new_connection(client: Node, address: str, port: int, enter: Sequence[str] = ()) -> str:
-    """Return what becomes of an attempt to connect. A host that ARP does not find is silent, too."""
-    said = client.run([*enter, "socat", "-u", "/dev/null", f"TCP:{address}:{port},connect-timeout=2"], check=False)
+    """Return what becomes of an attempt to connect.
+
+    A host that ARP does not find is silent, too.
+    """
+    said = client.run(
+        [*enter, "socat", "-u", "/dev/null", f"TCP:{address}:{port},connect-timeout=2"], check=False
+    )
     if said.status == 0:
         return RESPONSE
     if "Connection refused" in said.output:
@@ -59,5 +74,17 @@ def new_connection(client: Node, address: str, port: int, enter: Sequence[str] =
 
 
 def serve(node: Node, port: int) -> None:
-    """Start a server that returns what it gets, and keeps its connections. Its program is `socat`."""
-    node.run(["systemd-run", "--quiet", "--collect", "socat", f"TCP-LISTEN:{port},reuseaddr,fork", "PIPE"])
+    """Start a server that returns what it gets, and keeps its connections.
+
+    Its program is `socat`.
+    """
+    node.run(
+        [
+            "systemd-run",
+            "--quiet",
+            "--collect",
+            "socat",
+            f"TCP-LISTEN:{port},reuseaddr,fork",
+            "PIPE",
+        ]
+    )

@@ -1,4 +1,6 @@
-"""A network namespace in a node that stands for production, and counts the packets that reach it."""
+"""A network namespace in a node that stands for production,
+and counts the packets that reach it.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +15,7 @@ for last in 5 6 7 8; do ip -n production address add 198.51.100.$last/24 dev ins
 ip -n production link set inside up
 ip netns exec production nft 'add table ip t; add chain ip t c { type filter hook input priority 0; }
     add rule ip t c ip daddr 198.51.100.0/24 counter'
-"""
+"""  # noqa: E501
 
 
 def has_reached_production(node: Node) -> bool:

@@ -41,7 +41,9 @@ def list_traces(lab: Cluster) -> list[str]:
     # A new cluster gets its volumes and network policies in the background.
     marker = f"{applications.ALWAYS}/{deferred_manifests.APPLIED}"
     applied = partial(has_file, lab.node("control-plane-1"), marker)
-    until(applied, lambda exists: (exists, "no marker"), within=180, what="the cluster's own add-ons")
+    until(
+        applied, lambda exists: (exists, "no marker"), within=180, what="the cluster's own add-ons"
+    )
     kinds = "storageclasses,priorityclasses,clusterroles,ingresses,secrets,pvc,networkpolicies"
     labels = kubectl(lab, "get", "nodes", "--output=jsonpath={.items[*].metadata.labels}").stdout
     resources = "--output=jsonpath={.spec.template.spec.containers[0].resources}"

@@ -1,4 +1,6 @@
-"""Run a drill with a runbook as a user does, on a new cluster: an example, or a copy with one mistake."""
+"""Run a drill with a runbook as a user does, on a new cluster: an example,
+or a copy with one mistake.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +31,16 @@ def without_task(name: str) -> tuple[str, str]:
 
 
 def run_drill(drill: str, runbook: Path, *flags: str) -> Run:
-    command = [sys.executable, "-m", "kubedrill", "scenario", drill, "--runbook", str(runbook), *flags]
+    command = [
+        sys.executable,
+        "-m",
+        "kubedrill",
+        "scenario",
+        drill,
+        "--runbook",
+        str(runbook),
+        *flags,
+    ]
     output = shell.run(command, check=False, timeout=3600).output
     sys.stdout.write(output)
     report = re.search(r"(?m)^report: (.*)$", output)

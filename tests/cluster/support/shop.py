@@ -20,12 +20,13 @@ from kubedrill.system import paths, shell
 
 FOLDER = paths.repository() / "tests" / "data" / "shop"
 _PACKAGES = ("nginx", "postgresql", "python3-psycopg2", "redis-server")
-# What is large, and what nobody here uses: the compiler for long queries, and the database that the package creates.
+# What is large, and what nobody here uses: the compiler for long queries, and the database that the
+# package creates.
 _TRIM = """\
 set -e
 cd "$1"
 rm -rf usr/lib/postgresql/*/lib/bitcode usr/lib/postgresql/*/lib/llvmjit* usr/lib/*/libLLVM* usr/lib/llvm*
-rm -rf var/lib/postgresql/* etc/postgresql/* etc/nginx/sites-enabled/default var/cache/apt/*"""
+rm -rf var/lib/postgresql/* etc/postgresql/* etc/nginx/sites-enabled/default var/cache/apt/*"""  # noqa: E501
 # The public image's number, which manifests have in runAsUser and fsGroup.
 _USER = """\
 set -e
@@ -34,8 +35,13 @@ echo postgres:x:999:999::/var/lib/postgresql:/bin/sh >>"$1/etc/passwd\""""
 
 
 def images() -> Path:
-    """Return an archive with all images, as `docker save` writes it. Build the images if the cache lacks it."""
-    key = digest.content_address(rootfs.DEBIAN_SUITE, *_PACKAGES, _TRIM, _USER, digest.of_tree(FOLDER / "images"))
+    """Return an archive with all images, as `docker save` writes it.
+
+    Build the images if the cache lacks it.
+    """
+    key = digest.content_address(
+        rootfs.DEBIAN_SUITE, *_PACKAGES, _TRIM, _USER, digest.of_tree(FOLDER / "images")
+    )
     return cache.ensure(paths.cache() / "rootfs" / f"shop-{key}.tar", _build)
 
 
@@ -49,10 +55,14 @@ def _build(target: Path) -> None:
 
 
 def build_stages(files: Path, context: Path, target: Path) -> None:
-    """Save an image for each stage of a Dockerfile, whose argument BASE is a tar of a root file system."""
+    """Save an image for each stage of a Dockerfile,
+    whose argument BASE is a tar of a root file system.
+    """
     base = f"base-{uuid.uuid4().hex}"
     shell.run(["docker", "import", str(files), base])
-    stages = re.findall(r"^FROM .* AS ([\w-]+)$", (context / "Dockerfile").read_text(), flags=re.MULTILINE)
+    stages = re.findall(
+        r"^FROM .* AS ([\w-]+)$", (context / "Dockerfile").read_text(), flags=re.MULTILINE
+    )
     names = [f"kubedrill.local/{stage}:1" for stage in stages]
     try:
         for stage, name in zip(stages, names, strict=True):

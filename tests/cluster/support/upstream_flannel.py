@@ -30,13 +30,21 @@ def find_sources() -> Path:
 def build_image(place: Platform, name: str, directory: Path) -> oci.Image:
     """Return an image with all of flannel's programs."""
     argv, env = go_toolchain.go_command()
-    installer = replace(components.load("flannel"), packages=(f"{_MODULE}/cmd/install_conf",), cgo=False)
+    installer = replace(
+        components.load("flannel"), packages=(f"{_MODULE}/cmd/install_conf",), cgo=False
+    )
     for tool in (GoComponent("flannel", _CNI_PLUGIN, ("tool",), "", "", (), False, ()), installer):
-        shell.run(tool.command(argv, directory), cwd=tool.folder, env={**env, "CGO_ENABLED": "0"}, timeout=600)
+        shell.run(
+            tool.command(argv, directory),
+            cwd=tool.folder,
+            env={**env, "CGO_ENABLED": "0"},
+            timeout=600,
+        )
     programs = {
         "/flannel": directory / "flannel",
         "/opt/bin/install-conf": directory / "install_conf",
-        "/opt/bin/flanneld": components.build("flannel", components.go_version(), print) / "flanneld",
+        "/opt/bin/flanneld": components.build("flannel", components.go_version(), print)
+        / "flanneld",
     }
     base = node_image.ensure_rootfs(place.docker, rootfs.choose(), print)
     layer = store.collect(place.docker, base, [*store.FIREWALL, "cp"])

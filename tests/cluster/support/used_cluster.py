@@ -1,4 +1,6 @@
-"""A cluster that somebody has been using: edited manifests, moved data of etcd, an audit log, an application."""
+"""A cluster that somebody has been using: edited manifests, moved data of etcd, an audit log,
+an application.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +18,11 @@ from kubedrill.providers.base import File, Node
 from kubedrill.system.wait import until
 
 # kubeadm writes the prefix in quotes, since it ends with a colon. The issuer is the node itself.
-OIDC = {"oidc-issuer-url": "https://127.0.0.1:6443", "oidc-client-id": "office", "oidc-groups-prefix": "office:"}
+OIDC = {
+    "oidc-issuer-url": "https://127.0.0.1:6443",
+    "oidc-client-id": "office",
+    "oidc-groups-prefix": "office:",
+}
 SPEC = {"controlPlanes": 3, "workers": 2, "extraArgs": {"apiserver": OIDC}}
 MANIFESTS = "/etc/kubernetes/manifests"
 API = f"{MANIFESTS}/kube-apiserver.yaml"
@@ -52,7 +58,7 @@ _FILES = """
 cat /var/local-path/*_data-ledger-0/rows 2>/dev/null
 [ ! -e /var/lib/etcd-restored ] || find /var/lib/etcd -type f -printf '%p %s %T@ '
 ls /var/lib/etcd-restored 2>/dev/null; sha256sum /etc/kubernetes/pki/deletions.yaml /etc/kubernetes/manifests/* 2>&1
-"""
+"""  # noqa: E501
 _OBJECTS = (
     "kubectl get secret/ledger statefulset/ledger pvc/data-ledger-0 "
     "-o jsonpath='{range .items[*]}{.metadata.uid} {.spec} {.data}{end}'"
@@ -67,7 +73,10 @@ class _LikeYq(yaml.SafeDumper):
 
 
 def use(cluster: Cluster) -> None:
-    """Do to a new cluster what its user has done over some weeks. A cluster that has all that stays as it is."""
+    """Do to a new cluster what its user has done over some weeks.
+
+    A cluster that has all that stays as it is.
+    """
     first = cluster.node("control-plane-1")
     if first.run(["test", "-e", _POLICY], check=False).status == 0:
         return
@@ -80,7 +89,11 @@ def use(cluster: Cluster) -> None:
         path = f"{MANIFESTS}/{component}.yaml"
         pod = yaml.safe_load(first.run(["cat", path]).stdout)
         _replace(first, path, f"# Rewritten by a tool.\n{yaml.dump(pod, Dumper=_LikeYq)}")
-    policy = {"apiVersion": "audit.k8s.io/v1", "kind": "Policy", "rules": [{"level": "Metadata", "verbs": ["delete"]}]}
+    policy = {
+        "apiVersion": "audit.k8s.io/v1",
+        "kind": "Policy",
+        "rules": [{"level": "Metadata", "verbs": ["delete"]}],
+    }
     first.write([File(_POLICY, yaml.safe_dump(policy))])
     add_flags(first, f'"--audit-policy-file={_POLICY}"  # for the auditors', "--audit-log-path=-")
     _await_healthy(cluster, first)
@@ -126,7 +139,9 @@ def _replace(node: Node, path: str, text: str) -> None:
 
 
 def _await_healthy(cluster: Cluster, node: Node) -> None:
-    """An API server would take half a minute to end, and the kubelet some seconds more to notice that."""
+    """An API server would take half a minute to end,
+    and the kubelet some seconds more to notice that.
+    """
     node.run(["sh", "-c", f"{END_API_SERVER}; systemctl restart kubelet"], check=False)
     perform.verify(cluster, config.as_written(node.name, "kube-apiserver"))
     until(

@@ -11,8 +11,9 @@ from kubedrill.results.run import Run, Verdict
 def demand(run: Run, verdict: Verdict) -> None:
     """The run must have this verdict.
 
-    If nothing but busy cores stood in the way of a verdict, the test is skipped; the last lines of the session name the
-    drill. Any other inconclusive run fails the test: nobody looks at what is skipped.
+    If nothing but busy cores stood in the way of a verdict, the test is skipped; the last lines of
+    the session name the drill. Any other inconclusive run fails the test: nobody looks at what is
+    skipped.
     """
     if run.verdict == "inconclusive" and run.cause == "busy":
         pytest.skip(f"{annotations.NO_VERDICT}: {run.drill}: {run.reason}")

@@ -28,7 +28,12 @@ def manifest(image: str = HELLO, name: str = "hello", command: tuple[str, ...] =
             ("NODE_NAME", "spec.nodeName"),
         )
     ]
-    container: dict[str, object] = {"name": "hello", "image": image, "imagePullPolicy": "Never", "env": env}
+    container: dict[str, object] = {
+        "name": "hello",
+        "image": image,
+        "imagePullPolicy": "Never",
+        "env": env,
+    }
     if command:
         container["command"] = list(command)
     return to_yaml(
@@ -39,7 +44,10 @@ def manifest(image: str = HELLO, name: str = "hello", command: tuple[str, ...] =
                 "metadata": {"name": name},
                 "spec": {
                     "selector": {"matchLabels": labels},
-                    "template": {"metadata": {"labels": labels}, "spec": {"containers": [container]}},
+                    "template": {
+                        "metadata": {"labels": labels},
+                        "spec": {"containers": [container]},
+                    },
                 },
             },
             {
@@ -52,13 +60,19 @@ def manifest(image: str = HELLO, name: str = "hello", command: tuple[str, ...] =
     )
 
 
-def kubectl(cluster: Cluster, *arguments: str, stdin: str | None = None, check: bool = True) -> Result:
+def kubectl(
+    cluster: Cluster, *arguments: str, stdin: str | None = None, check: bool = True
+) -> Result:
     """kubectl on the first control plane."""
-    return cluster.node("control-plane-1").run(["kubectl", *arguments], stdin=stdin, check=check, timeout=60)
+    return cluster.node("control-plane-1").run(
+        ["kubectl", *arguments], stdin=stdin, check=check, timeout=60
+    )
 
 
 def bootstrap_list(cluster: Cluster) -> str:
-    """What is made for an API server by the time that it would make it itself; nothing in official packages."""
+    """What is made for an API server by the time that it would make it itself;
+    nothing in official packages.
+    """
     path = f"{STORES}/{cluster.spec.version()}/bootstrap-objects"
     return cluster.node("control-plane-1").run(["cat", path], check=False).stdout
 
@@ -66,17 +80,36 @@ def bootstrap_list(cluster: Cluster) -> str:
 def bootstrapped(cluster: Cluster) -> list[dict[str, Any]]:
     """The roles and priority classes of its API server, with who made them."""
     kinds = "clusterroles,clusterrolebindings,roles,rolebindings"
-    asked = [[kinds, "--all-namespaces", "--selector=kubernetes.io/bootstrapping=rbac-defaults"], ["priorityclasses"]]
-    answers = [kubectl(cluster, "get", "--output=json", "--show-managed-fields", *words).stdout for words in asked]
+    asked = [
+        [kinds, "--all-namespaces", "--selector=kubernetes.io/bootstrapping=rbac-defaults"],
+        ["priorityclasses"],
+    ]
+    answers = [
+        kubectl(cluster, "get", "--output=json", "--show-managed-fields", *words).stdout
+        for words in asked
+    ]
     return [made for answer in answers for made in json.loads(answer)["items"]]
 
 
 def in_pod(cluster: Cluster, pod: PodSnapshot, command: str, check: bool = True) -> Result:
     """A command line in a pod."""
-    return kubectl(cluster, "exec", "--namespace", pod.namespace, pod.name, "--", "sh", "-c", command, check=check)
+    return kubectl(
+        cluster,
+        "exec",
+        "--namespace",
+        pod.namespace,
+        pod.name,
+        "--",
+        "sh",
+        "-c",
+        command,
+        check=check,
+    )
 
 
-def running(api: Kube, count: int, name: str = "hello", within: float = 90) -> tuple[PodSnapshot, ...]:
+def running(
+    api: Kube, count: int, name: str = "hello", within: float = 90
+) -> tuple[PodSnapshot, ...]:
     """The pods of a DaemonSet, once all of them are ready."""
     return until(
         lambda: api.pods("default", f"app={name}"),

@@ -25,7 +25,10 @@ class Admit(BaseHTTPRequestHandler):
 def register() -> None:
     trust = ssl.create_default_context(cafile=ACCOUNT / "ca.crt")
     api = http.client.HTTPSConnection(environ["KUBERNETES_SERVICE_HOST"], context=trust)
-    headers = {"Authorization": f"Bearer {(ACCOUNT / 'token').read_text()}", "Content-Type": "application/json"}
+    headers = {
+        "Authorization": f"Bearer {(ACCOUNT / 'token').read_text()}",
+        "Content-Type": "application/json",
+    }
     path = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations"
     api.request("POST", path, CONFIGURATION.read_text(), headers)
     assert api.getresponse().status in (201, 409)

@@ -35,7 +35,10 @@ LIVE: dict[str, Any] = {
         "creationTimestamp": "2026-11-24T00:00:00Z",
         "managedFields": [{}],
     },
-    "spec": {"replicas": 2, "template": {"metadata": {"creationTimestamp": None, "labels": {"k8s-app": "kube-dns"}}}},
+    "spec": {
+        "replicas": 2,
+        "template": {"metadata": {"creationTimestamp": None, "labels": {"k8s-app": "kube-dns"}}},
+    },
     "status": {"replicas": 2},
 }
 FOUND = {
@@ -72,13 +75,20 @@ def test_an_object_as_it_was_found() -> None:
     kept["metadata"]["annotations"] = {manifests.LAST_APPLIED: "{}"}
     assert manifests.as_found(kept) == FOUND
     # What a user applied before carries that note, too, and keeps it; its manifest must not.
-    users = {**FOUND, "metadata": {**FOUND["metadata"], "annotations": {manifests.LAST_APPLIED: "{}"}}}  # type: ignore[dict-item]
+    users = {
+        **FOUND,
+        "metadata": {**FOUND["metadata"], "annotations": {manifests.LAST_APPLIED: "{}"}},
+    }  # type: ignore[dict-item]
     assert manifests.as_found(users) == users
     assert "annotations" not in manifests.labelled(users)["metadata"]
 
 
 def test_without_labels_nothing_is_left_of_the_mode() -> None:
-    bare = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "coredns", "namespace": "kube-system"}}
+    bare = {
+        "apiVersion": "v1",
+        "kind": "ConfigMap",
+        "metadata": {"name": "coredns", "namespace": "kube-system"},
+    }
     assert manifests.labelled(bare)["metadata"]["labels"] == {manifests.MODE: "EnsureExists"}
     assert manifests.as_found(manifests.labelled(bare)) == bare
 
@@ -87,11 +97,15 @@ def test_the_manifests(golden: Callable[[str, str], None]) -> None:
     text = manifests.manifest(metrics_server.objects())
     golden("addons-metrics-server.yaml", text.replace(metrics_image(), "METRICS_SERVER"))
     golden("addons-static-pod.yaml", manifests.static_pod())
-    assert {one["metadata"]["labels"][manifests.MODE] for one in yaml.safe_load_all(text)} == {"Reconcile"}
+    assert {one["metadata"]["labels"][manifests.MODE] for one in yaml.safe_load_all(text)} == {
+        "Reconcile"
+    }
 
 
 def test_the_undo_makes_all_of_it_undone() -> None:
-    """Whatever the inject makes is taken away: static pod, directory, credentials, binding, each add-on of its own."""
+    """Whatever the inject makes is taken away: static pod, directory, credentials, binding,
+    each add-on of its own.
+    """
     whole = plan()
     made, undone = "\n".join(scripts(whole.inject)), scripts(whole.undo)
     for node in NODES:
@@ -116,8 +130,12 @@ def test_the_manager_ends_before_anything_is_put_back() -> None:
     whole = plan()
     undone = scripts(whole.undo)
     last_end = max(number for number, line in enumerate(undone) if "pgrep" in line)
-    assert last_end < min(number for number, line in enumerate(undone) if line.startswith(ANY_CONTROL_PLANE))
-    assert [line.partition(":")[0] for line in scripts(whole.inject)[-2:]] == list(NODES), "it starts last of all"
+    assert last_end < min(
+        number for number, line in enumerate(undone) if line.startswith(ANY_CONTROL_PLANE)
+    )
+    assert [line.partition(":")[0] for line in scripts(whole.inject)[-2:]] == list(NODES), (
+        "it starts last of all"
+    )
     api = next(number for number, line in enumerate(undone) if metrics_server.API_SERVICE in line)
     assert api == last_end + 1, "an API without its Service would stall others"
 
@@ -146,7 +164,9 @@ def test_a_control_plane_that_came_later_gets_the_manager_too(make: type[World])
         del newest.disk[path]
     world.provider.events.clear()
     addon_manager.spread(world.there)
-    written = {call.argv[2].rpartition(" ")[2]: call.stdin for call in newest.calls if "mkdir" in call.line}
+    written = {
+        call.argv[2].rpartition(" ")[2]: call.stdin for call in newest.calls if "mkdir" in call.line
+    }
     assert written == {
         f"{manifests.DIRECTORY}/kube-proxy.yaml": "image: kube-proxy:v1",
         manifests.STATIC_POD: manifests.static_pod(),

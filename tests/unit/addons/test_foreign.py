@@ -14,7 +14,9 @@ from kubedrill.system.shell import Result
 
 @pytest.mark.parametrize("removing", [False, True])
 def test_only_the_managers_own_is_replaced_or_removed(removing: bool) -> None:
-    cluster = FakeProvider(script=lambda *_: Result(0, "deployment.apps/metrics-server\n", "")).lab(1)
+    cluster = FakeProvider(script=lambda *_: Result(0, "deployment.apps/metrics-server\n", "")).lab(
+        1
+    )
     with pytest.raises(KubedrillError, match="did not install"):
         foreign.require_no_other_metrics_server(cluster, removing=removing)
     cluster.nodes[0].write([File(f"{manifests.DIRECTORY}/metrics-server.yaml", "")])

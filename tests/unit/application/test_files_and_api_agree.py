@@ -29,7 +29,8 @@ FILES = [
 PLACEMENT_RULES = ("one-node", "one-zone")
 # These rules are about the next run of Helm, which no cluster shows.
 CHART_RULES = ("deleted-by-helm", "early-hook", "versioned-field")
-# Only `live.read_inventory` reads a cluster's webhooks; tests/unit/checkup/test_webhooks.py covers it.
+# Only `live.read_inventory` reads a cluster's webhooks; tests/unit/checkup/test_webhooks.py covers
+# it.
 WEBHOOK_RULE = "webhook-deadlock"
 # The name of the sample's objects that are refused or defined twice: no cluster has such.
 NOT_INSTALLABLE = "relay"

@@ -46,7 +46,11 @@ def test_directories_and_standard_input(monkeypatch: pytest.MonkeyPatch) -> None
     monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(POD.encode())))
     left_out = []
     names = [manifest.name for manifest in files.read(["k8s", "-"], left_out.append)]
-    assert [omission.name for omission in left_out] == ["k8s/.c.yaml", "k8s/d.yaml.j2", "k8s/db/again"]
+    assert [omission.name for omission in left_out] == [
+        "k8s/.c.yaml",
+        "k8s/d.yaml.j2",
+        "k8s/db/again",
+    ]
     assert names == ["k8s/b.yml", "k8s/db/a.json", "standard input"]
 
 
@@ -123,7 +127,12 @@ def test_objects_of_flux_and_a_pulled_chart() -> None:
 
 @pytest.mark.parametrize(
     ("hooks", "runs"),
-    [("pre-install", True), ("pre-upgrade, Post-Install", True), ("test", False), ("pre-delete,post-rollback", False)],
+    [
+        ("pre-install", True),
+        ("pre-upgrade, Post-Install", True),
+        ("test", False),
+        ("pre-delete,post-rollback", False),
+    ],
 )
 def test_only_hooks_of_an_installation_run(hooks: str, runs: bool) -> None:
     annotations = json.dumps({"helm.sh/hook": hooks})

@@ -21,7 +21,9 @@ printf '%s\\n' "$@" >arguments
 [ ! -e broken ] || {{ echo 'Error: no such value' >&2; exit 1; }}
 cat {WEAK}
 """
-needs_kubectl = pytest.mark.skipif(not shutil.which("kubectl"), reason="kubectl renders kustomizations")
+needs_kubectl = pytest.mark.skipif(
+    not shutil.which("kubectl"), reason="kubectl renders kustomizations"
+)
 
 
 @pytest.fixture(autouse=True)
@@ -38,7 +40,9 @@ def _in_a_repository(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_helm_gets_the_values_the_namespace_and_the_kinds_of_the_cluster(tmp_path: Path) -> None:
     spec = {"group": "a.example", "names": {"kind": "Db"}, "versions": [{"name": "v1"}]}
-    chart = charts.of_flags("-chart", ["values.yaml"], [{"kind": "CustomResourceDefinition", "spec": spec}])
+    chart = charts.of_flags(
+        "-chart", ["values.yaml"], [{"kind": "CustomResourceDefinition", "spec": spec}]
+    )
     assert len(objects.read([], "", chart).objects) == 2
     arguments = Path("arguments").read_text().splitlines()
     assert arguments[-3:] == ["--", "shop", str(tmp_path / "-chart")]
@@ -65,7 +69,9 @@ def test_what_cannot_be_rendered_is_told(chart: str, values: list[str], words: s
 
 @needs_kubectl
 @pytest.mark.parametrize("path", ["k8s", "k8s/kustomization.yaml"])
-def test_findings_of_a_kustomization_point_to_it(path: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_findings_of_a_kustomization_point_to_it(
+    path: str, capsys: pytest.CaptureFixture[str]
+) -> None:
     with pytest.raises(SystemExit, match="1"):
         program().run(["kubedrill", "checkup", "--filename", path, "--format", "sarif"])
     location = json.loads(capsys.readouterr().out)["runs"][0]["results"][0]["locations"][0]
@@ -76,7 +82,9 @@ def test_findings_of_a_kustomization_point_to_it(path: str, capsys: pytest.Captu
 @needs_kubectl
 def test_a_broken_kustomization_has_kubectls_reason() -> None:
     Path("k8s/web.yaml").unlink()
-    with pytest.raises(InvalidSpec, match=r"(?s)kubectl cannot render k8s/kustomization\.yaml.*web\.yaml"):
+    with pytest.raises(
+        InvalidSpec, match=r"(?s)kubectl cannot render k8s/kustomization\.yaml.*web\.yaml"
+    ):
         objects.read(["k8s"])
 
 

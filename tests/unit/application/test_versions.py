@@ -25,7 +25,11 @@ sed "s/RELEASE/$2/" "$3"/templates/*
 
 def config_map(name: str, **metadata: object) -> str:
     return (
-        "---\n" + json.dumps({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name, **metadata}}) + "\n"
+        "---\n"
+        + json.dumps(
+            {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name, **metadata}}
+        )
+        + "\n"
     )
 
 
@@ -35,8 +39,14 @@ def repository(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     (tmp_path / "helm").chmod(0o755)
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
     chart = {"chart/Chart.yaml": "name: shop", "chart/templates/a.yaml": config_map("RELEASE-old")}
-    commit(tmp_path / "shop", {"k8s/a.yaml": config_map("old"), ".gitattributes": "* export-ignore", **chart})
-    write(tmp_path / "shop", {"k8s/a.yaml": config_map("new"), "chart/templates/a.yaml": config_map("RELEASE-new")})
+    commit(
+        tmp_path / "shop",
+        {"k8s/a.yaml": config_map("old"), ".gitattributes": "* export-ignore", **chart},
+    )
+    write(
+        tmp_path / "shop",
+        {"k8s/a.yaml": config_map("new"), "chart/templates/a.yaml": config_map("RELEASE-new")},
+    )
     monkeypatch.chdir(tmp_path / "shop")
     return tmp_path / "shop"
 
@@ -85,7 +95,9 @@ def test_a_chart_gets_the_release_and_the_namespace_of_production() -> None:
 def test_an_export_loses_what_its_cluster_has_added() -> None:
     of_api = {"uid": "1", "resourceVersion": "7", "finalizers": ["a"]}
     owned = config_map("owned", ownerReferences=[{"kind": "Db", "name": "a"}], **of_api)
-    Path("live.yaml").write_text(config_map("a", **of_api) + owned + config_map("kube-root-ca.crt", **of_api))
+    Path("live.yaml").write_text(
+        config_map("a", **of_api) + owned + config_map("kube-root-ca.crt", **of_api)
+    )
     old = versions.read(Sources(["k8s"], old=["live.yaml"])).old
     assert old
     assert [item["metadata"] for item in old.objects] == [{"name": "a"}]
@@ -108,7 +120,9 @@ def test_mistakes(paths: list[str], old: list[str], words: str) -> None:
         versions.read(Sources(paths, old=old))
 
 
-@pytest.mark.parametrize("text", ["a: b", "{apiVersion: v1, kind: Service, metadata: {name: a}, spec: 1}"])
+@pytest.mark.parametrize(
+    "text", ["a: b", "{apiVersion: v1, kind: Service, metadata: {name: a}, spec: 1}"]
+)
 def test_a_broken_commit_is_an_error(repository: Path, text: str) -> None:
     commit(repository, {"k8s/a.yaml": text})
     write(repository, {"k8s/a.yaml": config_map("new"), "old.yaml": text})

@@ -86,8 +86,14 @@ def test_no_answer(commands: list[Any], monkeypatch: pytest.MonkeyPatch, tmp_pat
 
 
 def test_figures() -> None:
-    ups, starts = [Reading(9, Cores(0.9, 0.0)), Reading(8)], [Reading(4, Cores(0.5, 0.1)), Reading(5)]
+    ups, starts = (
+        [Reading(9, Cores(0.9, 0.0)), Reading(8)],
+        [Reading(4, Cores(0.5, 0.1)), Reading(5)],
+    )
     total, after = application.figures("1+2", ups, starts)
-    assert (total.what, total.values) == ("until an application with a volume answers, 1+2", (13, 13))
+    assert (total.what, total.values) == (
+        "until an application with a volume answers, 1+2",
+        (13, 13),
+    )
     assert total.cores == (Cores(0.9, 0.1), None)
     assert after.values == (4, 5)

@@ -1,4 +1,6 @@
-"""Bench: which commands are timed on which cluster, that none is left, and that nobody else's is touched."""
+"""Bench: which commands are timed on which cluster, that none is left,
+and that nobody else's is touched.
+"""
 
 from __future__ import annotations
 
@@ -33,9 +35,17 @@ def take(place: Place, folder: Path, group: str, runs: int = 2) -> list[Figure]:
 class TestGroups:
     @pytest.mark.parametrize(
         ("group", "cluster", "nodes"),
-        [("single", "1+0", 1), ("small", "1+2", 3), ("large", "3+2", 5), ("ten", "1+10", 11), ("many", "1+20", 21)],
+        [
+            ("single", "1+0", 1),
+            ("small", "1+2", 3),
+            ("large", "3+2", 5),
+            ("ten", "1+10", 11),
+            ("many", "1+20", 21),
+        ],
     )
-    def test_bring_ups(self, place: Place, tmp_path: Path, group: str, cluster: str, nodes: int) -> None:
+    def test_bring_ups(
+        self, place: Place, tmp_path: Path, group: str, cluster: str, nodes: int
+    ) -> None:
         figures = take(place, tmp_path, group)
         assert [(one.what, one.unit, one.values) for one in figures] == [
             (f"up {cluster}, all Ready, CoreDNS available", "s", (START + 2.0 * nodes,) * 2),
@@ -48,9 +58,13 @@ class TestGroups:
         assert all(one.busy == pytest.approx(0.6, abs=0.01) for one in figures)
         assert all(one.taken == pytest.approx(0.01, abs=0.01) for one in figures)
 
-    def test_an_idle_cluster_is_measured_once_it_has_settled(self, place: Place, tmp_path: Path) -> None:
+    def test_an_idle_cluster_is_measured_once_it_has_settled(
+        self, place: Place, tmp_path: Path
+    ) -> None:
         figures = take(place, tmp_path, "idle")
-        assert [(one.what, one.unit) for one in figures[4:]] == [("processor at rest, 3+2", "% of a core")]
+        assert [(one.what, one.unit) for one in figures[4:]] == [
+            ("processor at rest, 3+2", "% of a core")
+        ]
         cores = os.cpu_count() or 1
         assert figures[-1].values == pytest.approx((60.0 * cores,) * 2, abs=0.1)
         up_and_down = START + 2 * 5 + START + 5
@@ -125,7 +139,9 @@ class TestGroups:
             ("etcd's data with 100 hollow nodes", "MiB", (40,)),
             ("down 1+1 with 100 hollow nodes", "s", (2.5,)),
         ]
-        assert [one.what for one in figures[5:]] == [one.what.replace("100 ", "1000 ") for one in figures[:5]]
+        assert [one.what for one in figures[5:]] == [
+            one.what.replace("100 ", "1000 ") for one in figures[:5]
+        ]
         ups = [line for line in place.commands if line.startswith("up")]
         assert [line.rpartition(" --hollow ")[2] for line in ups] == ["100", "1000"]
 
@@ -137,7 +153,12 @@ class TestGroups:
 
     def test_what_takes_long_is_named_or_left_out(self) -> None:
         assert set(measure.LONG).isdisjoint(measure.groups(""))
-        assert [measure.groups(group) for group in measure.LONG] == [("many",), ("hollow",), ("idle",), ("images",)]
+        assert [measure.groups(group) for group in measure.LONG] == [
+            ("many",),
+            ("hollow",),
+            ("idle",),
+            ("images",),
+        ]
         told = tasks.bench.help["only"]
         usual, _, long = told.partition("; or a long one, which only runs if you name it: ")
         assert usual == f"one group: {', '.join(measure.USUAL)}"
@@ -145,14 +166,22 @@ class TestGroups:
 
     @pytest.mark.parametrize(
         ("wanted", "built"),
-        [(["small"], [DEFAULT]), (["tasks", "small"], [DEFAULT, "porcupine"]), (["hollow"], [DEFAULT, "kwok"])],
+        [
+            (["small"], [DEFAULT]),
+            (["tasks", "small"], [DEFAULT, "porcupine"]),
+            (["hollow"], [DEFAULT, "kwok"]),
+        ],
     )
     def test_nothing_is_built_while_it_is_measured(
         self, monkeypatch: pytest.MonkeyPatch, wanted: list[str], built: list[str]
     ) -> None:
         found: list[str] = []
         there = SimpleNamespace(store=SimpleNamespace(kubernetes="v1.34.3"))
-        monkeypatch.setattr(measure.build, "ensure", lambda _docker, kubernetes, *_: found.append(kubernetes) or there)
+        monkeypatch.setattr(
+            measure.build,
+            "ensure",
+            lambda _docker, kubernetes, *_: found.append(kubernetes) or there,
+        )
         monkeypatch.setattr(measure.build, "compiler_or_none", lambda: "go")
         monkeypatch.setattr(measure.porcupine, "ensure", lambda _: found.append("porcupine"))
         monkeypatch.setattr(measure.components, "go_version", lambda: "go")
@@ -198,7 +227,9 @@ class TestDrills:
         monkeypatch.setattr(idle_drill.cluster, "attach", lambda _provider, name: name)
         return made
 
-    def test_what_every_drill_costs(self, place: Place, tmp_path: Path, verdicts: list[str]) -> None:
+    def test_what_every_drill_costs(
+        self, place: Place, tmp_path: Path, verdicts: list[str]
+    ) -> None:
         verdicts += ["passed", "passed"]
         figures = take(place, tmp_path, "drill")
         assert [one.values for one in figures] == [(7.0, 7.0), (3.0, 3.0), (4.0, 4.0)]
@@ -231,22 +262,34 @@ class TestAlone:
             user_commands.alone(place.lab(), Console()),
         ):
             pass
-        assert (place.commands, place.removed, place.clusters) == ([], [], {"bench": ["a node of mine"]})
+        assert (place.commands, place.removed, place.clusters) == (
+            [],
+            [],
+            {"bench": ["a node of mine"]},
+        )
 
     def test_one_that_is_made_meanwhile_neither(self, place: Place, tmp_path: Path) -> None:
         place.clusters["bench"] = ["a node of mine"]
         with pytest.raises(KubedrillError, match="already"):
             take(place, tmp_path, "small")
-        assert (place.commands, place.removed, place.clusters) == ([], [], {"bench": ["a node of mine"]})
+        assert (place.commands, place.removed, place.clusters) == (
+            [],
+            [],
+            {"bench": ["a node of mine"]},
+        )
 
     @pytest.mark.parametrize("group", ["small", "scale"])
-    def test_no_cluster_is_left_when_a_figure_cannot_be_taken(self, place: Place, tmp_path: Path, group: str) -> None:
+    def test_no_cluster_is_left_when_a_figure_cannot_be_taken(
+        self, place: Place, tmp_path: Path, group: str
+    ) -> None:
         place.silent = ("disk",)
         with pytest.raises(CommandFailed):
             take(place, tmp_path, group)
         assert place.clusters == {}
 
-    def test_a_command_that_fails_shows_all_that_it_printed(self, place: Place, tmp_path: Path) -> None:
+    def test_a_command_that_fails_shows_all_that_it_printed(
+        self, place: Place, tmp_path: Path
+    ) -> None:
         place.clusters["half"] = []
         output = "".join(f"line {number}\n" for number in range(60))
         place.broken = lambda line: Result(1, output, "kubedrill: step 'init' failed\n")
@@ -265,8 +308,12 @@ class TestAlone:
             take(place, tmp_path, "small")
         assert place.clusters == {}
 
-    def test_commands_are_those_of_this_kubedrill(self, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-        """For once a process: `python -m kubedrill` is found, and a status that is not 0 is an error."""
+    def test_commands_are_those_of_this_kubedrill(
+        self, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+    ) -> None:
+        """For once a process: `python -m kubedrill` is found,
+        and a status that is not 0 is an error.
+        """
         commands = user_commands.Fresh(Place().lab(), Console(), tmp_path / "kubeconfig")
         commands.run("--version")
         with pytest.raises(KubedrillError, match="no-such-task"):

@@ -45,7 +45,10 @@ def test_of_comparisons_of_the_same_one_in_twenty_says_less_or_more() -> None:
     wrong = 0
     for _ in range(1000):
         old, new = (
-            [Figure(f"{one}", "s", tuple(values.gauss(20, 2) for _ in range(6)), "") for one in range(8)]
+            [
+                Figure(f"{one}", "s", tuple(values.gauss(20, 2) for _ in range(6)), "")
+                for one in range(8)
+            ]
             for _ in range(2)
         )
         wrong += any(one.word in ("less", "more") for one in compare.compare(old, new))

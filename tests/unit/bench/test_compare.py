@@ -1,4 +1,6 @@
-"""Bench: figures as JSON, two revisions side by side, and a run of the task: what is kept of it whatever happens."""
+"""Bench: figures as JSON, two revisions side by side, and a run of the task:
+what is kept of it whatever happens.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +25,9 @@ place = bench_world.place  # a fixture
 QUIET, DISTURBED = Cores(0.6, 0.05), Cores(0.9, 0.12)
 
 
-def figure(*values: float, what: str = "up", unit: str = "s", cores: tuple[Cores | None, ...] = ()) -> Figure:
+def figure(
+    *values: float, what: str = "up", unit: str = "s", cores: tuple[Cores | None, ...] = ()
+) -> Figure:
     return Figure(what, unit, values, "", cores)
 
 
@@ -50,7 +54,9 @@ class TestCompare:
             ([0, 0, 0], [1, 1, 1], None, "perhaps more"),
         ],
     )
-    def test_a_figure(self, old: list[float], new: list[float], ratio: float | None, word: str) -> None:
+    def test_a_figure(
+        self, old: list[float], new: list[float], ratio: float | None, word: str
+    ) -> None:
         (found,) = compare.compare([figure(*old)], [figure(*new)])
         assert found.ratio == (ratio if ratio is None else pytest.approx(ratio))
         assert found.word == word
@@ -74,7 +80,12 @@ class TestCompare:
 
     def test_only_what_both_have_in_the_same_unit(self) -> None:
         old = [figure(1, what="a"), figure(1, what="b"), figure(1, what="c")]
-        new = [figure(1, what="c"), figure(1, what="a"), figure(1, what="b", unit="MiB"), figure(1, what="d")]
+        new = [
+            figure(1, what="c"),
+            figure(1, what="a"),
+            figure(1, what="b", unit="MiB"),
+            figure(1, what="d"),
+        ]
         assert [one.what for one in compare.compare(old, new)] == ["c", "a"]
         assert compare.only_in_one(old, new) == ["b", "b", "d"]
 
@@ -89,7 +100,10 @@ ONE = '"what": "a", "unit": "s", "goal": ""'
 
 class TestFiles:
     def test_and_back(self, tmp_path: Path) -> None:
-        figures = (figure(1, 2, 4, cores=(QUIET, None, DISTURBED)), figure(7, what="disk", unit="MiB"))
+        figures = (
+            figure(1, 2, 4, cores=(QUIET, None, DISTURBED)),
+            figure(7, what="disk", unit="MiB"),
+        )
         bench = Bench({"cores": "2"}, figures, ("the group drill: late",))
         compare.save(bench, tmp_path / "it.json")
         assert compare.load(tmp_path / "it.json") == bench
@@ -114,9 +128,9 @@ class TestFiles:
             "{}",
             '{"schema": 1, "machine": {}, "figures": []}',
             '{"schema": 2, "machine": {}, "missing": [], "figures": [{}]}',
-            f'{{"schema": 2, "machine": {{}}, "missing": [], "figures": [{{{ONE}, "values": [], "cores": []}}]}}',
-            f'{{"schema": 2, "machine": {{}}, "missing": [], "figures": [{{{ONE}, "values": ["x"], "cores": []}}]}}',
-            f'{{"schema": 2, "machine": {{}}, "missing": [], "figures": [{{{ONE}, "values": [NaN], "cores": []}}]}}',
+            f'{{"schema": 2, "machine": {{}}, "missing": [], "figures": [{{{ONE}, "values": [], "cores": []}}]}}',  # noqa: E501
+            f'{{"schema": 2, "machine": {{}}, "missing": [], "figures": [{{{ONE}, "values": ["x"], "cores": []}}]}}',  # noqa: E501
+            f'{{"schema": 2, "machine": {{}}, "missing": [], "figures": [{{{ONE}, "values": [NaN], "cores": []}}]}}',  # noqa: E501
             '{"schema": 2, "machine": {}, "missing": [], '
             '"figures": [{"what": 5, "unit": "s", "goal": "", "values": [1], "cores": []}]}',
             f'{{"schema": 2, "machine": {{}}, "missing": [], '
@@ -140,10 +154,19 @@ class TestCommand:
         monkeypatch.setattr(command.machine, "revision", lambda: "0.1.0")
         return place
 
-    def bench(self, *, runs: int = 3, only: str = "single", json_file: str = "", against: Sequence[str] = ()) -> int:
+    def bench(
+        self,
+        *,
+        runs: int = 3,
+        only: str = "single",
+        json_file: str = "",
+        against: Sequence[str] = (),
+    ) -> int:
         return command.bench(Console(), runs=runs, only=only, json_file=json_file, against=against)
 
-    def test_measured_kept_and_compared(self, measured: Place, tmp_path: Path, capsys: Capture) -> None:
+    def test_measured_kept_and_compared(
+        self, measured: Place, tmp_path: Path, capsys: Capture
+    ) -> None:
         old = tmp_path / "old.json"
         measured.taken = 0.07
         assert self.bench(json_file=str(old)) == 0
@@ -158,19 +181,37 @@ class TestCommand:
         measured.taken = 0.01
         assert self.bench(against=[str(old)], json_file=str(tmp_path / "new.json")) == 0
         printed = capsys.readouterr().out
-        row = next(line for line in printed.splitlines() if line.startswith("up 1+0") and "26.0" in line)
-        assert row.split()[-9:] == ["26.0", "s", "2.5", "s", "0.10", "perhaps", "less", "before", "7%"]
+        row = next(
+            line for line in printed.splitlines() if line.startswith("up 1+0") and "26.0" in line
+        )
+        assert row.split()[-9:] == [
+            "26.0",
+            "s",
+            "2.5",
+            "s",
+            "0.10",
+            "perhaps",
+            "less",
+            "before",
+            "7%",
+        ]
         assert "the machines differ, so ratios say little: cores: 64, now" in printed
         assert compare.load(tmp_path / "new.json").figures[0].values == (2.5, 2.5, 2.5)
 
-    def test_what_fails_takes_nothing_else_with_it(self, measured: Place, tmp_path: Path, capsys: Capture) -> None:
+    def test_what_fails_takes_nothing_else_with_it(
+        self, measured: Place, tmp_path: Path, capsys: Capture
+    ) -> None:
         file = tmp_path / "it.json"
         seen: list[Bench] = []
 
         def broken(line: str) -> Result | None:
             if file.exists() and line.startswith("up "):
                 seen.append(compare.load(file))
-            return Result(1, "", "kubedrill: no room\n") if "--workers 10" in line or "--workers 1" in line else None
+            return (
+                Result(1, "", "kubedrill: no room\n")
+                if "--workers 10" in line or "--workers 1" in line
+                else None
+            )
 
         measured.broken = broken
         assert self.bench(only="", runs=1, json_file=str(file)) == 1
@@ -201,27 +242,51 @@ class TestCommand:
         assert any(one.what.startswith("up 1+2") for one in kept.figures)
         assert "the group large: the run ended before it" in kept.missing
 
-    def test_a_file_that_cannot_be_written_is_said_before_the_work(self, measured: Place, tmp_path: Path) -> None:
+    def test_a_file_that_cannot_be_written_is_said_before_the_work(
+        self, measured: Place, tmp_path: Path
+    ) -> None:
         with pytest.raises(KubedrillError, match="cannot be written"):
             self.bench(json_file=str(tmp_path / "none" / "it.json"))
         with pytest.raises(KubedrillError, match="it is a directory"):
             self.bench(json_file=str(tmp_path))
         assert measured.commands == []
 
-    def test_two_files_and_nothing_is_measured(self, measured: Place, tmp_path: Path, capsys: Capture) -> None:
+    def test_two_files_and_nothing_is_measured(
+        self, measured: Place, tmp_path: Path, capsys: Capture
+    ) -> None:
         files = [tmp_path / "a.json", tmp_path / "b.json"]
-        compare.save(Bench({"kubedrill": "one"}, (figure(1, 1, 1), figure(1, what="old"))), files[0])
-        compare.save(Bench({"kubedrill": "two"}, (figure(3, 3, 3),), ("the group ten: late",)), files[1])
+        compare.save(
+            Bench({"kubedrill": "one"}, (figure(1, 1, 1), figure(1, what="old"))), files[0]
+        )
+        compare.save(
+            Bench({"kubedrill": "two"}, (figure(3, 3, 3),), ("the group ten: late",)), files[1]
+        )
         assert self.bench(against=[str(file) for file in files]) == 0
         printed = capsys.readouterr().out
         assert printed.startswith("one, and now two:")
-        assert printed.splitlines()[2].split() == ["up", "1.0", "s", "3.0", "s", "3.00", "perhaps", "more"]
-        assert "perhaps: with so few runs, some of 1 figures can differ by chance; 4 runs on" in printed
+        assert printed.splitlines()[2].split() == [
+            "up",
+            "1.0",
+            "s",
+            "3.0",
+            "s",
+            "3.00",
+            "perhaps",
+            "more",
+        ]
+        assert (
+            "perhaps: with so few runs, some of 1 figures can differ by chance; 4 runs on"
+            in printed
+        )
         assert "not in both: old" in printed
         assert "missing now: the group ten: late" in printed
         assert measured.commands == []
 
-    @pytest.mark.parametrize(("against", "runs", "only"), [(["a", "b", "c"], 3, ""), ([], 0, ""), ([], 3, "singel")])
-    def test_what_cannot_be(self, measured: Place, against: list[str], runs: int, only: str) -> None:
+    @pytest.mark.parametrize(
+        ("against", "runs", "only"), [(["a", "b", "c"], 3, ""), ([], 0, ""), ([], 3, "singel")]
+    )
+    def test_what_cannot_be(
+        self, measured: Place, against: list[str], runs: int, only: str
+    ) -> None:
         with pytest.raises(InvalidSpec):
             self.bench(against=against, runs=runs, only=only)

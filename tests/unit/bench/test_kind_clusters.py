@@ -28,14 +28,19 @@ class TestClusters:
         return FakeEngine()
 
     @pytest.fixture
-    def commands(self, monkeypatch: pytest.MonkeyPatch, engine: FakeEngine) -> list[tuple[list[str], dict[str, str]]]:
+    def commands(
+        self, monkeypatch: pytest.MonkeyPatch, engine: FakeEngine
+    ) -> list[tuple[list[str], dict[str, str]]]:
         """kind's command lines; each `create` makes its containers."""
         found: list[tuple[list[str], dict[str, str]]] = []
 
         def run(argv: Sequence[str], *, env: dict[str, str], timeout: float) -> Result:
             found.append((list(argv), env))
             if argv[1] == "create":
-                engine.there += ["kubedrill-peer-control-plane", "kubedrill-peer-external-load-balancer"]
+                engine.there += [
+                    "kubedrill-peer-control-plane",
+                    "kubedrill-peer-external-load-balancer",
+                ]
             return Result(0, "", "")
 
         monkeypatch.setattr(shell, "run", run)
@@ -65,7 +70,11 @@ class TestClusters:
         assert environment["KIND_EXPERIMENTAL_DOCKER_NETWORK"] == "kubedrill-peer"
 
     def test_kind_does_not_wait_for_nodes(
-        self, engine: FakeEngine, commands: list[Any], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+        self,
+        engine: FakeEngine,
+        commands: list[Any],
+        tmp_path: Path,
+        monkeypatch: pytest.MonkeyPatch,
     ) -> None:
         monkeypatch.setattr(FakeKube, "nodes", ())
         kind = self.kind(engine, tmp_path)
@@ -73,7 +82,9 @@ class TestClusters:
         ((create, _),) = commands
         assert create[create.index("--kubeconfig") + 1] == str(kind.kubeconfig)
 
-    def test_kind_fails(self, engine: FakeEngine, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    def test_kind_fails(
+        self, engine: FakeEngine, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+    ) -> None:
         monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
         words = []
 
@@ -91,7 +102,11 @@ class TestClusters:
         assert str(tmp_path) in str(raised.value)
 
     def test_flannel_is_refused(
-        self, engine: FakeEngine, commands: list[Any], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+        self,
+        engine: FakeEngine,
+        commands: list[Any],
+        tmp_path: Path,
+        monkeypatch: pytest.MonkeyPatch,
     ) -> None:
         monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
         engine.apply = Result(1, "", "forbidden")
@@ -100,7 +115,11 @@ class TestClusters:
         assert engine.there == []
 
     def test_interrupted(
-        self, engine: FakeEngine, commands: list[Any], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+        self,
+        engine: FakeEngine,
+        commands: list[Any],
+        tmp_path: Path,
+        monkeypatch: pytest.MonkeyPatch,
     ) -> None:
         def interrupt(*_: object, **__: object) -> None:
             raise KeyboardInterrupt
@@ -117,18 +136,24 @@ class TestHere:
     def engine(self, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> FakeEngine:
         monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
         made = FakeEngine(there=["left"])
-        store = SimpleNamespace(etcd_tag="3.7.3", dns_tag="v1.15.0", flannel_image="flannel:1", kubernetes="v1.34.3")
+        store = SimpleNamespace(
+            etcd_tag="3.7.3", dns_tag="v1.15.0", flannel_image="flannel:1", kubernetes="v1.34.3"
+        )
         monkeypatch.setattr(clusters.shutil, "which", lambda _: "/usr/bin/docker")
         monkeypatch.setattr(clusters.rootfs, "choose", lambda: None)
         monkeypatch.setattr(clusters.components, "go_version", lambda: "go")
         monkeypatch.setattr(clusters.components, "build", lambda *_: tmp_path)
-        monkeypatch.setattr(clusters.build, "upgrade_bundle", lambda *_: (SimpleNamespace(store=store), None))
+        monkeypatch.setattr(
+            clusters.build, "upgrade_bundle", lambda *_: (SimpleNamespace(store=store), None)
+        )
         monkeypatch.setattr(clusters.image, "ensure", lambda *_: "kubedrill/kind-node:1")
         monkeypatch.setattr(clusters.image, "ensure_balancer", lambda *_: "balancer")
         fake_shell.answer(monkeypatch, {"docker pull": Result(1, "", "no such host")})
         return made
 
-    def here(self, engine: FakeEngine, *, missing: frozenset[str] = MISSING, several: bool = True) -> Any:
+    def here(
+        self, engine: FakeEngine, *, missing: frozenset[str] = MISSING, several: bool = True
+    ) -> Any:
         place: Any = SimpleNamespace(docker=engine, missing=missing)
         return clusters.here(place, "1.37", Console(), several=several)
 
@@ -165,11 +190,15 @@ class TestHere:
             assert not kind.envoy
         assert engine.tags == {}
 
-    def test_envoy_is_pulled_where_it_can_be(self, engine: FakeEngine, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_envoy_is_pulled_where_it_can_be(
+        self, engine: FakeEngine, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         fake_shell.answer(monkeypatch, {f"docker pull --quiet {config.ENVOY}": Result(0, "", "")})
         assert clusters.has_envoy(engine, "docker")  # type: ignore[arg-type]
 
-    def test_a_registry_that_never_answers(self, engine: FakeEngine, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_a_registry_that_never_answers(
+        self, engine: FakeEngine, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         fake_shell.answer(monkeypatch, {"docker pull": None})
         assert not clusters.has_envoy(engine, "docker")  # type: ignore[arg-type]
 

@@ -22,7 +22,11 @@ def asked(control_planes: int = 1, workers: int = 2) -> spec.ClusterSpec:
 class TestConfig:
     def test_a_cluster(self) -> None:
         found = yaml.safe_load(config.cluster_config(asked(3, 1), IMAGE, 1))
-        assert (found["kind"], found["apiVersion"], found["name"]) == ("Cluster", "kind.x-k8s.io/v1alpha4", "peer")
+        assert (found["kind"], found["apiVersion"], found["name"]) == (
+            "Cluster",
+            "kind.x-k8s.io/v1alpha4",
+            "peer",
+        )
         assert [node["role"] for node in found["nodes"]] == ["control-plane"] * 3 + ["worker"]
         assert {node["image"] for node in found["nodes"]} == {IMAGE.name}
         assert found["networking"] == {
@@ -32,7 +36,11 @@ class TestConfig:
             "kubeProxyMode": "iptables",
         }
         assert [yaml.safe_load(patch) for patch in found["kubeadmConfigPatches"]] == [
-            {"kind": "ClusterConfiguration", "etcd": {"local": {"imageTag": "3.7.3"}}, "dns": {"imageTag": "v1.15.0"}},
+            {
+                "kind": "ClusterConfiguration",
+                "etcd": {"local": {"imageTag": "3.7.3"}},
+                "dns": {"imageTag": "v1.15.0"},
+            },
             {"kind": "KubeletConfiguration", "failCgroupV1": False},
         ]
 
@@ -51,7 +59,9 @@ class TestConfig:
             ),
         ],
     )
-    def test_names_as_kind_gives_them(self, size: tuple[int, int], names: tuple[str, ...], entrance: str) -> None:
+    def test_names_as_kind_gives_them(
+        self, size: tuple[int, int], names: tuple[str, ...], entrance: str
+    ) -> None:
         assert config.node_names(asked(*size)) == names
         assert config.entrance(asked(*size)) == entrance
 
@@ -60,37 +70,65 @@ class TestConfig:
         [
             (3, frozenset(), 2, True, []),
             (1, frozenset(), 2, False, []),
-            (1, MISSING, 2, True, ["SYS_RESOURCE", "/sys/fs/cgroup", "/dev/kmsg", "restrict_oom_score_adj"]),
+            (
+                1,
+                MISSING,
+                2,
+                True,
+                ["SYS_RESOURCE", "/sys/fs/cgroup", "/dev/kmsg", "restrict_oom_score_adj"],
+            ),
             (1, frozenset({"SYS_ADMIN"}), 2, True, ["SYS_ADMIN", "/sys/fs/cgroup", "/dev/kmsg"]),
             (
                 3,
                 MISSING,
                 1,
                 False,
-                ["SYS_RESOURCE", "/sys/fs/cgroup", "/dev/kmsg", "restrict_oom_score_adj", "failCgroupV1", "HAProxy"],
+                [
+                    "SYS_RESOURCE",
+                    "/sys/fs/cgroup",
+                    "/dev/kmsg",
+                    "restrict_oom_score_adj",
+                    "failCgroupV1",
+                    "HAProxy",
+                ],
             ),
         ],
     )
     def test_helps(
-        self, control_planes: int, missing: frozenset[str], cgroup: int, envoy: bool, words: list[str]
+        self,
+        control_planes: int,
+        missing: frozenset[str],
+        cgroup: int,
+        envoy: bool,
+        words: list[str],
     ) -> None:
         found = config.helps(asked(control_planes), missing, cgroup, envoy=envoy)
         assert len(found) == len(words)
         assert all(word in help for word, help in zip(words, found, strict=True))
 
     def test_helps_are_what_is_done_no_more_and_no_less(self) -> None:
-        """Each part of the script that runs in its nodes has a line, and each line is done somewhere."""
-        script = (paths.repository() / "images" / "kind" / "kubedrill-help").read_text().partition("set -eu\n")[2]
+        """Each part of the script that runs in its nodes has a line,
+        and each line is done somewhere.
+        """
+        script = (
+            (paths.repository() / "images" / "kind" / "kubedrill-help")
+            .read_text()
+            .partition("set -eu\n")[2]
+        )
         parts = re.split(r"^# .*\n", script, flags=re.MULTILINE)[1:]
         assert len(parts) == 3
         lines = config.helps(asked(3, 0), MISSING, 1, envoy=False)
         own = config.cluster_config(asked(3, 0), IMAGE, 1)
         docker = config.wrapper("docker", config.flags(isolation.isolation(MISSING)))
-        balancer = (paths.repository() / "images" / "kind" / "balancer" / "envoy").read_text().lower()
+        balancer = (
+            (paths.repository() / "images" / "kind" / "balancer" / "envoy").read_text().lower()
+        )
         done = {"--privileged": docker, "failCgroupV1": own, "haproxy": balancer}
         for part in parts:
             topics = re.findall(r"/sys/fs/cgroup|/dev/kmsg|restrict_oom_score_adj", part)
-            assert topics, f"what this does needs a line in config.helps, and its topic here:\n{part}"
+            assert topics, (
+                f"what this does needs a line in config.helps, and its topic here:\n{part}"
+            )
             done |= dict.fromkeys(topics, part)
         for topic, where in done.items():
             assert topic in where
@@ -110,7 +148,9 @@ class TestWrapper:
         assert result.status == 7, result.output
         return result.stdout.splitlines()
 
-    def test_a_container_gets_other_flags(self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_a_container_gets_other_flags(
+        self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         monkeypatch.setattr(isolation, "kernel_capabilities", lambda **_: ("CHOWN", "SYS_RESOURCE"))
         given = ["--name", "a b", "--privileged", "--tmpfs", "/run", "image:1", "--an", "*"]
         assert self.run(tmp_path, "run", *given) == [
@@ -133,7 +173,12 @@ class TestWrapper:
         ]
 
     def test_a_command_has_what_its_container_has(self, tmp_path: Path) -> None:
-        assert self.run(tmp_path, "exec", "--privileged", "-i", "node", "cat") == ["exec", "-i", "node", "cat"]
+        assert self.run(tmp_path, "exec", "--privileged", "-i", "node", "cat") == [
+            "exec",
+            "-i",
+            "node",
+            "cat",
+        ]
 
     def test_anything_else_passes(self, tmp_path: Path) -> None:
         assert self.run(tmp_path, "ps", "--privileged", "") == ["ps", "--privileged", ""]

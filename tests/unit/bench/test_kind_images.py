@@ -76,7 +76,9 @@ class TestStandIn:
         (folder / "lds.yaml").write_text("resources: []")
         threading.Timer(0.5, lambda: (folder / "lds.yaml").write_text(LDS)).start()
         envoy = ["sh", str(KIND / "balancer/envoy"), "-c", str(folder / "envoy.yaml")]
-        printed = shell.run(envoy, env={"PATH": f"{programs}:{os.environ['PATH']}"}, timeout=30).stdout
+        printed = shell.run(
+            envoy, env={"PATH": f"{programs}:{os.environ['PATH']}"}, timeout=30
+        ).stdout
         assert "    bind :6443\n" in printed
         assert "peer-control-plane2:6443" in printed
 
@@ -92,7 +94,9 @@ class TestImage:
             ("kubedrill.local/addon-manager:1", False),
         ],
     )
-    def test_what_a_cluster_and_the_measured_application_need(self, name: str, wanted: bool) -> None:
+    def test_what_a_cluster_and_the_measured_application_need(
+        self, name: str, wanted: bool
+    ) -> None:
         assert image.wanted(name) is wanted
 
     @pytest.mark.parametrize(
@@ -107,7 +111,9 @@ class TestImage:
     def test_modes_as_in_kinds_dockerfile(self, path: str, mode: int) -> None:
         assert image.mode(path) == mode
 
-    def test_what_the_node_image_is_built_from(self, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    def test_what_the_node_image_is_built_from(
+        self, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+    ) -> None:
         file = tmp_path / "made" / "program"
         entrypoint = tmp_path / "module/images/base/files/usr/local/bin/entrypoint"
         driver = tmp_path / "module" / storage.SOURCE
@@ -118,7 +124,9 @@ class TestImage:
             oci.Image("registry.k8s.io/pause:3", {"/pause": file}),
             oci.Image("kubedrill.local/addon-manager:1", {}),
         ]
-        planned: Any = SimpleNamespace(kubernetes="v1.37.2", sandbox_image="registry.k8s.io/pause:3", volume="store-1")
+        planned: Any = SimpleNamespace(
+            kubernetes="v1.37.2", sandbox_image="registry.k8s.io/pause:3", volume="store-1"
+        )
         cargo = Bundle("v1.37.2", {"kubeadm": file}, {one.name: one for one in images})
         monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
         monkeypatch.setattr(image, "name", lambda *_: "kubedrill/kind-node:1")
@@ -145,15 +153,31 @@ class TestImage:
         removed: list[str] = []
         left = {"kubedrill.stage=kind-images": [{"Id": "sha256:1"}]}
         engine: Any = SimpleNamespace(
-            has_image=lambda _: False, build_image=build_image, images=left.__getitem__, remove_image=removed.append
+            has_image=lambda _: False,
+            build_image=build_image,
+            images=left.__getitem__,
+            remove_image=removed.append,
         )
         suite: Any = None
         assert image.ensure(engine, planned, cargo, suite, "go", print) == "kubedrill/kind-node:1"
         assert removed == ["sha256:1"], "a stage of the build, as large as the image itself"
-        archives = [path for path in modes if path.startswith("archives/") and path.endswith(".tar")]
-        assert archives == [f"archives/0{number}.tar" for number in range(3)], "pause, and two for volumes"
-        programs = ["bin/program", "cni/program", "kubernetes/kubeadm", "files/usr/local/bin/entrypoint"]
-        own = ["own/usr/local/sbin/kubedrill-cni", "own/opt/cni/bin/kubedrill-bridge", "own/kind/bin/kubedrill-help"]
+        archives = [
+            path for path in modes if path.startswith("archives/") and path.endswith(".tar")
+        ]
+        assert archives == [f"archives/0{number}.tar" for number in range(3)], (
+            "pause, and two for volumes"
+        )
+        programs = [
+            "bin/program",
+            "cni/program",
+            "kubernetes/kubeadm",
+            "files/usr/local/bin/entrypoint",
+        ]
+        own = [
+            "own/usr/local/sbin/kubedrill-cni",
+            "own/opt/cni/bin/kubedrill-bridge",
+            "own/kind/bin/kubedrill-help",
+        ]
         for path in (*programs, *own, "files/usr", "own"):
             assert modes[path] == 0o755, path
         for path in ("Dockerfile", "import.sh", "own/etc/systemd/system/kubedrill-cni.path"):

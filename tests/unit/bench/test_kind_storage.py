@@ -20,7 +20,9 @@ def test_the_manifest_names_the_images() -> None:
     )
     provisioner, helper = storage.images(driver, Path("/built"), b"a shell")
     assert provisioner.name == "docker.io/kindest/local-path-provisioner:v1"
-    assert provisioner.files == {"/usr/local/bin/local-path-provisioner": Path("/built/local-path-provisioner")}
+    assert provisioner.files == {
+        "/usr/local/bin/local-path-provisioner": Path("/built/local-path-provisioner")
+    }
     assert (helper.name, helper.base) == ("docker.io/kindest/local-path-helper:v2", b"a shell")
 
 

@@ -13,8 +13,12 @@ from kubedrill.system import paths, shell
 
 class TestMachine:
     def test_in_words(self, tmp_path: Path) -> None:
-        (tmp_path / "cpuinfo").write_text("processor\t: 0\nmodel name\t: A Fast One\nprocessor\t: 1\n")
-        found = machine.describe({"ServerVersion": "20.10.24", "Driver": "overlay2"}, "v1.37.2", proc=tmp_path)
+        (tmp_path / "cpuinfo").write_text(
+            "processor\t: 0\nmodel name\t: A Fast One\nprocessor\t: 1\n"
+        )
+        found = machine.describe(
+            {"ServerVersion": "20.10.24", "Driver": "overlay2"}, "v1.37.2", proc=tmp_path
+        )
         assert (found["processor"], found["engine"]) == ("A Fast One", "Docker 20.10.24, overlay2")
         assert found["kubernetes"] == "v1.37.2"
         assert all(found.values())
@@ -23,7 +27,9 @@ class TestMachine:
     def test_a_processor_without_a_name(self) -> None:
         assert machine.processor("CPU implementer\t: 0x41\n")
 
-    def test_the_revision_of_a_checkout(self, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    def test_the_revision_of_a_checkout(
+        self, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+    ) -> None:
         monkeypatch.setattr(paths, "repository", lambda: tmp_path)
         assert machine.revision() == kubedrill.__version__  # no repository of git
         git = ["git", "-C", str(tmp_path), "-c", "user.name=x", "-c", "user.email=x@example.org"]

@@ -122,9 +122,15 @@ class TestSizes:
 
 
 def test_rows() -> None:
-    ours = [Figure("up 1+2, all", "s", (12, 10, 11), "at most 15 s"), Figure("disk of 1+2", "MiB", (0, 0, 0), "")]
+    ours = [
+        Figure("up 1+2, all", "s", (12, 10, 11), "at most 15 s"),
+        Figure("disk of 1+2", "MiB", (0, 0, 0), ""),
+    ]
     much = (Cores(0.9, 0.2),) * 3
-    theirs = [Figure("up 1+2, all", "s", (44, 40, 48), "", much), Figure("disk of 1+2", "MiB", (0, 0, 0), "")]
+    theirs = [
+        Figure("up 1+2, all", "s", (44, 40, 48), "", much),
+        Figure("disk of 1+2", "MiB", (0, 0, 0), ""),
+    ]
     assert peer.rows(ours, theirs) == [
         (
             "up 1+2, all",
@@ -137,7 +143,17 @@ def test_rows() -> None:
             "at most 0.45",
             "the peer 20%",
         ),
-        ("disk of 1+2", "0.0 MiB", "0.0 to 0.0", "0.0 MiB", "0.0 to 0.0", "", "within the spread", "", ""),
+        (
+            "disk of 1+2",
+            "0.0 MiB",
+            "0.0 to 0.0",
+            "0.0 MiB",
+            "0.0 to 0.0",
+            "",
+            "within the spread",
+            "",
+            "",
+        ),
     ]
 
 
@@ -161,7 +177,9 @@ class TestCommand:
         return several_asked
 
     def bench(self, *, beside: str = "kind", only: str = "small", json_file: str = "") -> int:
-        return bench.bench(Console(), runs=3, only=only, json_file=json_file, against=[], beside=beside)
+        return bench.bench(
+            Console(), runs=3, only=only, json_file=json_file, against=[], beside=beside
+        )
 
     def test_printed_and_kept(self, kind: list[bool], tmp_path: Path, capsys: Capture) -> None:
         assert self.bench(json_file=str(tmp_path / "it.json")) == 0
@@ -176,7 +194,9 @@ class TestCommand:
         assert by_name["up 1+2, all Ready, CoreDNS available"].values == (10, 11, 12)
         assert by_name["kind: up 1+2, all Ready, CoreDNS available"].values == (30, 33, 36)
 
-    def test_a_size_that_fails_leaves_the_one_before(self, kind: list[bool], tmp_path: Path, capsys: Capture) -> None:
+    def test_a_size_that_fails_leaves_the_one_before(
+        self, kind: list[bool], tmp_path: Path, capsys: Capture
+    ) -> None:
         file = tmp_path / "it.json"
         assert self.bench(only="", json_file=str(file)) == 1, "the sides have times for one size"
         assert kind == [True]
@@ -195,10 +215,14 @@ class TestCommand:
 
 
 class TestOurs:
-    def test_it_is_made_from_the_same_modules_by_commands_as_theirs_is(self, place: Place, tmp_path: Path) -> None:
+    def test_it_is_made_from_the_same_modules_by_commands_as_theirs_is(
+        self, place: Place, tmp_path: Path
+    ) -> None:
         ours = peer.Ours(place.fresh(tmp_path))
         ours.up(1, 2)
-        assert place.commands == ["up --name bench --control-planes 1 --workers 2 --source conda-forge"]
+        assert place.commands == [
+            "up --name bench --control-planes 1 --workers 2 --source conda-forge"
+        ]
         assert ours.used() == Used(3 * 78, 3 * 19)
         ours.down()
         assert place.commands[1:] == ["down --name bench"]

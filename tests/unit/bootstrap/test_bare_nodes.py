@@ -55,7 +55,10 @@ def test_each_setting_is_explained() -> None:
 
 
 def test_a_worker_has_nothing_of_a_control_plane() -> None:
-    assert not {bare_nodes.KUBEADM, bare_nodes.FLANNEL, bare_nodes.USUAL} & files(ClusterSpec(), "worker-1").keys()
+    assert (
+        not {bare_nodes.KUBEADM, bare_nodes.FLANNEL, bare_nodes.USUAL}
+        & files(ClusterSpec(), "worker-1").keys()
+    )
 
 
 def test_the_kubelet_reads_settings_of_its_own() -> None:
@@ -71,7 +74,9 @@ def test_the_kubelet_reads_settings_of_its_own() -> None:
 def test_settings_that_kubeadm_would_not_get(more: dict[str, object]) -> None:
     with pytest.raises(InvalidSpec, match="--bare does not go with"):
         bare_nodes.require_plain(ClusterSpec.model_validate(more))
-    bare_nodes.require_plain(ClusterSpec(name="mine", control_planes=3, workers=0, kubernetes="1.36"))
+    bare_nodes.require_plain(
+        ClusterSpec(name="mine", control_planes=3, workers=0, kubernetes="1.36")
+    )
 
 
 def test_bare_vms_are_refused_with_the_provider_that_works() -> None:
@@ -87,12 +92,25 @@ def test_bare_vms_are_refused_with_the_provider_that_works() -> None:
         ("3.5.30", []),  # it lacks flags that kubeadm gives to 3.6
     ],
 )
-def test_images_get_the_names_that_kubeadm_wants(tmp_path: Path, etcd: str, named: list[str]) -> None:
-    there = [f"registry.k8s.io/etcd:{etcd}", "registry.k8s.io/coredns/coredns:v1.15.0", "registry.k8s.io/pause:3.10"]
-    wanted = ["registry.k8s.io/pause:3.10", "registry.k8s.io/etcd:3.6.5-0", "registry.k8s.io/coredns/coredns:v1.12.1"]
+def test_images_get_the_names_that_kubeadm_wants(
+    tmp_path: Path, etcd: str, named: list[str]
+) -> None:
+    there = [
+        f"registry.k8s.io/etcd:{etcd}",
+        "registry.k8s.io/coredns/coredns:v1.15.0",
+        "registry.k8s.io/pause:3.10",
+    ]
+    wanted = [
+        "registry.k8s.io/pause:3.10",
+        "registry.k8s.io/etcd:3.6.5-0",
+        "registry.k8s.io/coredns/coredns:v1.12.1",
+    ]
     for name, script in {
         "kubeadm": f"printf '%s\\n' {' '.join(wanted)}",
-        "ctr": f'[ "$4" = list ] && printf \'%s\\n\' {" ".join(there)} || echo "$5 $6" >>{tmp_path}/done',
+        "ctr": (
+            f'[ "$4" = list ] && printf \'%s\\n\' {" ".join(there)} || echo "$5 $6" '
+            f">>{tmp_path}/done"
+        ),
     }.items():
         (tmp_path / name).write_text(f"#!/bin/sh\n{script}\n")
         (tmp_path / name).chmod(0o755)

@@ -29,7 +29,16 @@ class TestEarly:
         let_go = " ".join(init_phases.START_CONTROLLERS)
 
         def asked_often() -> bool:
-            return len([event for event in run.provider.events if event == ("asked", init_phases.MARKER_ROLE)]) >= 5
+            return (
+                len(
+                    [
+                        event
+                        for event in run.provider.events
+                        if event == ("asked", init_phases.MARKER_ROLE)
+                    ]
+                )
+                >= 5
+            )
 
         def make_roles() -> None:
             until(asked_often, lambda yes: (yes, ""), within=SOON, every=0.005, what="questions")
@@ -45,7 +54,7 @@ class TestEarly:
         assert run.at("ran", first, held) < run.at("ran", first, let_go) < run.at(*asked)
         assert run.at(*asked) < run.at("run", first, shlex.join(LAST))
 
-    def test_where_their_roles_could_be_made_controllers_start_once_the_api_server_looks_through_them(
+    def test_where_their_roles_could_be_made_controllers_start_once_the_api_server_looks_through_them(  # noqa: E501
         self, run: Run
     ) -> None:
         """A controller manager that asks before whether it is well asks again a second later."""
@@ -101,7 +110,9 @@ class TestEarly:
         assert run.ran(" ".join(init_phases.START_CONTROLLERS)) == ["lab-control-plane-1"]
 
     def test_priorities_of_static_pods_are_there_before_all_else(self, run: Run) -> None:
-        """The kubelet tells of its static pods as soon as the API serves, and of those that are refused 10 s later."""
+        """The kubelet tells of its static pods as soon as the API serves,
+        and of those that are refused 10 s later.
+        """
         refused = iter(["not yet"])
 
         def readyz(*_without: str) -> str:
@@ -130,7 +141,9 @@ class TestEarly:
         run.up(spec_of(1, 0))
         assert len(run.ran(" ".join(init_phases.STARTED))) == 4
         ran = [event[2] for event in run.provider.events if event[0] == "run"]
-        last = max(number for number, line in enumerate(ran) if line == " ".join(init_phases.STARTED))
+        last = max(
+            number for number, line in enumerate(ran) if line == " ".join(init_phases.STARTED)
+        )
         assert last < ran.index(" ".join(init_phases.FINALIZE))
 
     def test_others_boot_once_the_first_kubelet_runs(self, run: Run) -> None:
@@ -139,14 +152,20 @@ class TestEarly:
             assert run.at("ran", "lab-control-plane-1", shlex.join(BEGIN)) < run.at("create", name)
 
     def test_workers_join_early_and_are_held_until_the_api_is_well(self, run: Run) -> None:
-        """Their kubelets would ask in vain before; what kubeadm does before their start is done by then."""
+        """Their kubelets would ask in vain before;
+        what kubeadm does before their start is done by then.
+        """
         well = threading.Event()
 
         def answer(_node: FakeNode, call: Call) -> Result | None:
             if call.argv == tuple(join_phases.WHOLE):
                 assert not well.is_set()
                 until(
-                    lambda: len(run.joins()), lambda joined: (joined == 2, ""), within=SOON, every=0.005, what="joins"
+                    lambda: len(run.joins()),
+                    lambda joined: (joined == 2, ""),
+                    within=SOON,
+                    every=0.005,
+                    what="joins",
                 )
                 well.set()
                 until(
@@ -161,7 +180,9 @@ class TestEarly:
         def readyz(*without: str) -> str:
             if not run.kubernetes.api.is_set():
                 raise client.ApiUnavailable("connection refused")
-            return "ok" if without or well.is_set() else "[-]poststarthook/rbac/bootstrap-roles failed"
+            return (
+                "ok" if without or well.is_set() else "[-]poststarthook/rbac/bootstrap-roles failed"
+            )
 
         run.kubernetes.answers = answer
         run.kubernetes.readyz = readyz  # type: ignore[method-assign]
@@ -175,23 +196,41 @@ class TestEarly:
         disk = run.node("lab-worker-1").disk
         assert (join_phases.CERTIFICATE_FIRST in disk, join_phases.HELD in disk) == (True, False)
         planes = [run.node(f"lab-control-plane-{number}").disk for number in (1, 2, 3)]
-        assert not [disk for disk in planes if join_phases.CERTIFICATE_FIRST in disk], "static pods cannot wait for it"
+        assert not [disk for disk in planes if join_phases.CERTIFICATE_FIRST in disk], (
+            "static pods cannot wait for it"
+        )
 
     def test_slow_nodes_start_no_kubelet_twice(self, run: Run) -> None:
         run.provider.slow = 20.0
         run.up(spec_of(1, 1))
-        assert not {join_phases.CERTIFICATE_FIRST, join_phases.HELD} & set(run.node("lab-worker-1").disk)
-        assert run.at("asked", "default", "kube-root-ca.crt") < run.at("run", "lab-worker-1", "kubeadm join")
+        assert not {join_phases.CERTIFICATE_FIRST, join_phases.HELD} & set(
+            run.node("lab-worker-1").disk
+        )
+        assert run.at("asked", "default", "kube-root-ca.crt") < run.at(
+            "run", "lab-worker-1", "kubeadm join"
+        )
 
     def test_the_first_api_server_is_sent_to_before_it_calls_itself_ready(self, run: Run) -> None:
         run.up(spec_of(3, 0))
         trusts, checks = (
-            " ".join(command("lab-control-plane-1")) for command in (loadbalancer.trust, loadbalancer.check)
+            " ".join(command("lab-control-plane-1"))
+            for command in (loadbalancer.trust, loadbalancer.check)
         )
         assert run.ran(trusts) == run.ran(checks) == ["lab-load-balancer"]
-        trusted, checked = run.at("ran", "lab-load-balancer", trusts), run.at("run", "lab-load-balancer", checks)
-        assert trusted < run.at("run", "lab-control-plane-1", "cat /etc/kubernetes/super-admin.conf") < checked
-        assert run.at("asked", "default", "kube-root-ca.crt") < checked < run.at("write", "lab-control-plane-1", JOINED)
+        trusted, checked = (
+            run.at("ran", "lab-load-balancer", trusts),
+            run.at("run", "lab-load-balancer", checks),
+        )
+        assert (
+            trusted
+            < run.at("run", "lab-control-plane-1", "cat /etc/kubernetes/super-admin.conf")
+            < checked
+        )
+        assert (
+            run.at("asked", "default", "kube-root-ca.crt")
+            < checked
+            < run.at("write", "lab-control-plane-1", JOINED)
+        )
 
     def test_what_the_parts_of_init_printed_is_written_at_once(self, run: Run) -> None:
         """Each write costs the engine a process, while the node has no processor to spare."""
@@ -199,6 +238,8 @@ class TestEarly:
         written = [event[2] for event in run.provider.events if event[0] == "write"]
         logs = [path for path in written if "kubeadm-init" in path and path.endswith(".log")]
         parts = ("-begin", "-controllers", "-kubelet", "-meanwhile", "")
-        assert sorted(logs) == sorted(f"/var/log/kubedrill/kubeadm-init{part}.log" for part in parts)
+        assert sorted(logs) == sorted(
+            f"/var/log/kubedrill/kubeadm-init{part}.log" for part in parts
+        )
         done = run.at("ran", "lab-control-plane-1", " ".join(LAST))
         assert all(done < run.at("write", "lab-control-plane-1", log) for log in logs)

@@ -29,14 +29,26 @@ from kubedrill.system.wait import until
 run = bringup_world.run  # a fixture
 
 FAILURES = {
-    "init, its controllers": ("lab-control-plane-1", "unshare --mount", "lab-control-plane-1: kubeadm init"),
-    "init, its kubelet": ("lab-control-plane-1", shlex.join(init_phases.FINALIZE), "lab-control-plane-1: kubeadm init"),
+    "init, its controllers": (
+        "lab-control-plane-1",
+        "unshare --mount",
+        "lab-control-plane-1: kubeadm init",
+    ),
+    "init, its kubelet": (
+        "lab-control-plane-1",
+        shlex.join(init_phases.FINALIZE),
+        "lab-control-plane-1: kubeadm init",
+    ),
     "init, its end": (
         "lab-control-plane-1",
         shlex.join(init_phases.last_phases(other_planes=True)),
         "lab-control-plane-1: kubeadm init",
     ),
-    "init": ("lab-control-plane-1", shlex.join(init_phases.BEGIN), "lab-control-plane-1: kubeadm init"),
+    "init": (
+        "lab-control-plane-1",
+        shlex.join(init_phases.BEGIN),
+        "lab-control-plane-1: kubeadm init",
+    ),
     "init, while the API starts": (
         "lab-control-plane-1",
         "kubedrill-at-once",
@@ -82,7 +94,9 @@ class TestFailure:
         assert "line 2\n" not in told, "the end of the output, not all of it"
 
     def test_what_kubeadm_printed_is_kept_in_the_node(self, run: Run) -> None:
-        run.kubernetes.answers = fail("lab-worker-1", "kubeadm join", f"first line\n{KEYS.token}\nlast line")
+        run.kubernetes.answers = fail(
+            "lab-worker-1", "kubeadm join", f"first line\n{KEYS.token}\nlast line"
+        )
         told = run.fails(spec_of(1, 1))
         log = "/var/log/kubedrill/kubeadm-join.log"
         assert log in told
@@ -93,7 +107,8 @@ class TestFailure:
     def test_other_waits_end_soon(self, run: Run, answers: bool) -> None:
         """Its end fails, and nobody may ever join: the wait of minutes for that must end with it.
 
-        Where the API does not answer, what is read raises each time, so that its check is never asked.
+        Where the API does not answer, what is read raises each time, so that its check is never
+        asked.
         """
         asked = threading.Event()
 
@@ -178,7 +193,11 @@ class TestFailure:
             return "ok"
 
         def answer(_: FakeNode, call: Call) -> Result | None:
-            return Result(0, "# kube-apiserver 3\n", "") if list(call.argv) == crash_loops.LOOK else None
+            return (
+                Result(0, "# kube-apiserver 3\n", "")
+                if list(call.argv) == crash_loops.LOOK
+                else None
+            )
 
         run.kubernetes.readyz = readyz  # type: ignore[method-assign]
         run.kubernetes.answers = answer
@@ -188,7 +207,11 @@ class TestFailure:
 
     @pytest.mark.parametrize(
         ("missing", "where"),
-        [("static pods", "kube-apiserver"), ("roles", "kube-apiserver"), ("controllers", "kube-controller-manager")],
+        [
+            ("static pods", "kube-apiserver"),
+            ("roles", "kube-apiserver"),
+            ("controllers", "kube-controller-manager"),
+        ],
     )
     def test_what_never_comes_is_told_with_where_to_look(
         self, run: Run, monkeypatch: pytest.MonkeyPatch, missing: str, where: str
@@ -201,7 +224,9 @@ class TestFailure:
         ended()
 
     def test_a_first_part_that_fails_is_told_though_the_api_is_waited_for(self, run: Run) -> None:
-        run.kubernetes.answers = fail("lab-control-plane-1", shlex.join(init_phases.BEGIN), "init broke")
+        run.kubernetes.answers = fail(
+            "lab-control-plane-1", shlex.join(init_phases.BEGIN), "init broke"
+        )
         assert "init broke" in run.fails(spec_of())
         ended()
 
@@ -238,7 +263,9 @@ class TestFailure:
         assert "no disk left" in told
 
     def test_no_node_is_made_after_it_has_failed(self, run: Run) -> None:
-        """Whoever removes the nodes of a failed run must find them all: a late one would stay for ever."""
+        """Whoever removes the nodes of a failed run must find them all:
+        a late one would stay for ever.
+        """
         begun, go_on = threading.Event(), threading.Event()
 
         def slow(spec: NodeSpec) -> None:
@@ -259,11 +286,15 @@ class TestFailure:
         ended()
         assert run.provider.names() == at_the_end
 
-    def test_a_cluster_that_does_not_become_ready(self, run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_a_cluster_that_does_not_become_ready(
+        self, run: Run, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         monkeypatch.setattr(readiness, "_READY", 0.05)
 
         def answer(node: FakeNode, call: Call) -> Result | None:
-            return Result(0, "", "") if node.name == "lab-worker-1" and "join" in call.argv else None
+            return (
+                Result(0, "", "") if node.name == "lab-worker-1" and "join" in call.argv else None
+            )
 
         run.kubernetes.answers = answer
         told = run.fails(spec_of(1, 1))
@@ -302,7 +333,10 @@ class TestSecrets:
         printed = capsys.readouterr()
         for secret in SECRETS:
             assert secret not in printed.out + printed.err
-        assert "kubeadm token create '<secret>'" in printed.out or "kubeadm token create <secret>" in printed.out
+        assert (
+            "kubeadm token create '<secret>'" in printed.out
+            or "kubeadm token create <secret>" in printed.out
+        )
         assert f"cat >{kubeadm_config.INIT_CONFIG}" in printed.out
 
     @pytest.mark.parametrize(
@@ -318,7 +352,9 @@ class TestSecrets:
         if missing:
             run.up(spec)
             run.node(missing).remove()
-        run.kubernetes.answers = fail("lab-control-plane-1", command, f"it said {' '.join(SECRETS)}")
+        run.kubernetes.answers = fail(
+            "lab-control-plane-1", command, f"it said {' '.join(SECRETS)}"
+        )
         told = run.fails(spec)
         assert command in told
         for secret in SECRETS:
@@ -327,7 +363,9 @@ class TestSecrets:
     def test_nor_does_a_command_that_ran_out_of_time(self, run: Run) -> None:
         def answer(node: FakeNode, call: Call) -> Result | None:
             if call.argv[:2] == ("kubeadm", "init"):
-                raise CommandFailed("kubeadm init", None, f"debugging {' '.join(SECRETS)}", "this machine")
+                raise CommandFailed(
+                    "kubeadm init", None, f"debugging {' '.join(SECRETS)}", "this machine"
+                )
             return None
 
         run.kubernetes.answers = answer

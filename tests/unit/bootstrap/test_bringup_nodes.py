@@ -38,10 +38,20 @@ class TestNodes:
         environment = {"KUBEDRILL_NAMESERVERS": "192.0.2.53", "KUBEDRILL_REBOOT_SECONDS": "20"}
         common = {"image": MADE.image, "environment": environment}
         assert run.node("lab-load-balancer").spec == NodeSpec(
-            "lab-load-balancer", "load-balancer", "172.28.0.2", publish={(6443, "tcp"): 16443}, mounts=[], **common
+            "lab-load-balancer",
+            "load-balancer",
+            "172.28.0.2",
+            publish={(6443, "tcp"): 16443},
+            mounts=[],
+            **common,
         )  # type: ignore[arg-type]
         assert run.node("lab-control-plane-2").spec == NodeSpec(
-            "lab-control-plane-2", "control-plane", "172.28.0.12", stores=MADE.stores, mounts=[], **common
+            "lab-control-plane-2",
+            "control-plane",
+            "172.28.0.12",
+            stores=MADE.stores,
+            mounts=[],
+            **common,
         )  # type: ignore[arg-type]
         assert run.node("lab-worker-1").spec == NodeSpec(
             "lab-worker-1",
@@ -61,12 +71,16 @@ class TestNodes:
     def test_vms_have_addresses_and_publish_nothing(self) -> None:
         spec, addresses = spec_of(vm={"controlPlaneMemory": 4000}), Addresses(SUBNET)
         made = node_specs.node_spec(spec, "control-plane-1", addresses, MADE, API_PORT)
-        assert (made.publish, made.memory) == ({(6443, "tcp"): API_PORT}, 0), "the size of a VM limits no container"
+        assert (made.publish, made.memory) == ({(6443, "tcp"): API_PORT}, 0), (
+            "the size of a VM limits no container"
+        )
         spec = spec.model_copy(update={"provider": "vagrant"})
         made = node_specs.node_spec(spec, "control-plane-1", addresses, MADE, None)
         assert (made.publish, made.memory, made.cpus) == ({}, 4000, 0)
 
-    def test_slow_nodes_get_settings_and_limits_that_follow(self, run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_slow_nodes_get_settings_and_limits_that_follow(
+        self, run: Run, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         run.provider.slow = 17
         waits: list[float] = []
         quick = context.until
@@ -89,16 +103,24 @@ class TestNodes:
         assert "control-plane/scheduler" in begin.argv[-1]
         assert "control-plane/scheduler" not in whole.argv[-1]
         init = shlex.join(whole.argv)
-        assert run.at("create", "lab-worker-1") < run.at("ran", leader.name, shlex.join(begin.argv)), (
-            "nothing boots then"
+        assert run.at("create", "lab-worker-1") < run.at(
+            "ran", leader.name, shlex.join(begin.argv)
+        ), "nothing boots then"
+        assert run.at("ran", leader.name, init) < run.at("write", leader.name, JOINED), (
+            "half an init is none"
         )
-        assert run.at("ran", leader.name, init) < run.at("write", leader.name, JOINED), "half an init is none"
-        assert all(f"/var/log/kubedrill/kubeadm-init{part}.log" in leader.disk for part in ("-begin", ""))
+        assert all(
+            f"/var/log/kubedrill/kubeadm-init{part}.log" in leader.disk for part in ("-begin", "")
+        )
 
     def test_containerd_pulls_through_the_proxy_of_this_computer(
         self, run: Run, monkeypatch: pytest.MonkeyPatch
     ) -> None:
-        for name, value in {"http_proxy": "", "https_proxy": "http://me:a%22@proxy:3128", "no_proxy": "corp"}.items():
+        for name, value in {
+            "http_proxy": "",
+            "https_proxy": "http://me:a%22@proxy:3128",
+            "no_proxy": "corp",
+        }.items():
             monkeypatch.setenv(name, value)
         run.up(spec_of(3, 1))
         around = f"corp,{SUBNET},10.244.0.0/16,10.96.0.0/16"
@@ -178,7 +200,11 @@ class TestAgain:
         spec = spec_of(3, 2)
         run.up(spec)
         run.up(spec)
-        assert [event for event in run.provider.events if event[0] in ("create", "write", "remove", "start")] == []
+        assert [
+            event
+            for event in run.provider.events
+            if event[0] in ("create", "write", "remove", "start")
+        ] == []
         for beginning in ("kubeadm", "kubectl"):
             assert run.ran(beginning) == []
         assert run.published == [ADMIN, ADMIN]
@@ -196,8 +222,12 @@ class TestAgain:
         token = run.at("ran", "lab-control-plane-1", f"kubeadm token create {KEYS.token}")
         upload = run.at("ran", "lab-control-plane-1", "kubeadm init phase upload-certs")
         assert max(token, upload) < run.at("run", name, "kubeadm join")
-        (call,) = [call for call in run.node("lab-control-plane-1").calls if "upload-certs" in call.argv]
-        assert call.argv[-2:] == ("--config", "/dev/stdin"), "kubeadm would ask the internet for a version"
+        (call,) = [
+            call for call in run.node("lab-control-plane-1").calls if "upload-certs" in call.argv
+        ]
+        assert call.argv[-2:] == ("--config", "/dev/stdin"), (
+            "kubeadm would ask the internet for a version"
+        )
         assert f"certificateKey: {KEYS.certificate_key}" in (call.stdin or "")
         assert run.kubernetes.applied[1:] == [], "flannel is there already"
 
@@ -215,7 +245,9 @@ class TestAgain:
 
 
 @pytest.mark.parametrize("slow", [1.0, 25.0])
-def test_coredns_waits_for_workers_where_there_are_several_control_planes(run: Run, slow: float) -> None:
+def test_coredns_waits_for_workers_where_there_are_several_control_planes(
+    run: Run, slow: float
+) -> None:
     run.provider.slow = slow
     run.up(spec_of(3, 2))
     for worker in ("lab-worker-1", "lab-worker-2"):
@@ -241,7 +273,9 @@ def test_coredns_waits_until_workers_are_ready(run: Run) -> None:
     assert run.ran(DNS) == ["lab-control-plane-1"]
 
 
-def test_where_coredns_does_not_come_it_is_told_what_else_is_missing(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_where_coredns_does_not_come_it_is_told_what_else_is_missing(
+    run: Run, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(readiness, "_SOON", 0)
     monkeypatch.setattr(readiness, "_READY", 0.05)
 

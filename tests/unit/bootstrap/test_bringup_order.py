@@ -44,7 +44,9 @@ class TestOrder:
         assert run.published == [ADMIN]
         for name in run.provider.names():
             assert JOINED in run.node(name).disk
-        assert run.at("run", "lab-control-plane-1", "kubeadm init") < run.at("run", "lab-worker-1", "kubeadm join")
+        assert run.at("run", "lab-control-plane-1", "kubeadm init") < run.at(
+            "run", "lab-worker-1", "kubeadm join"
+        )
         assert ended[-1] < run.at("write", "lab-control-plane-1", JOINED), "half an init is none"
 
     def test_the_balancer_is_there_and_configured_before_init(self, run: Run) -> None:
@@ -83,7 +85,9 @@ class TestOrder:
         def answer(node: FakeNode, call: Call) -> Result | None:
             if joins(call.line):
                 before = {f"lab-control-plane-{number}" for number in range(1, int(node.name[-1]))}
-                assert before == run.kubernetes.members, "its predecessors serve, and none else has begun"
+                assert before == run.kubernetes.members, (
+                    "its predecessors serve, and none else has begun"
+                )
                 for _ in range(3):
                     assert run.joins()[-1] == node.name
                     node.run(["sh", "-c", etcd.LOG])
@@ -98,11 +102,16 @@ class TestOrder:
         assert run.joins() == [f"lab-control-plane-{number}" for number in range(2, 6)]
 
     @pytest.mark.parametrize("quiet", ["slow nodes", "a setting of the user's"])
-    def test_where_etcd_writes_nothing_of_it_another_one_is_asked(self, run: Run, quiet: str) -> None:
+    def test_where_etcd_writes_nothing_of_it_another_one_is_asked(
+        self, run: Run, quiet: str
+    ) -> None:
         listed = [0]
 
         def answer(node: FakeNode, call: Call) -> Result | None:
-            if call.argv == ("sh", "-c", etcd.LIST) and "lab-control-plane-2" in run.kubernetes.members:
+            if (
+                call.argv == ("sh", "-c", etcd.LIST)
+                and "lab-control-plane-2" in run.kubernetes.members
+            ):
                 listed[0] += 1
                 if listed[0] < 20:
                     assert run.joins() == ["lab-control-plane-2"]
@@ -120,7 +129,15 @@ class TestOrder:
 
         run.kubernetes.answers = answer
         run.provider.slow = 25.0 if quiet == "slow nodes" else 1.0
-        run.up(spec_of(3, 0, **({} if quiet == "slow nodes" else {"extra_args": {"etcd": {"log-level": "warn"}}})))
+        run.up(
+            spec_of(
+                3,
+                0,
+                **(
+                    {} if quiet == "slow nodes" else {"extra_args": {"etcd": {"log-level": "warn"}}}
+                ),
+            )
+        )
         assert listed[0] >= 20
         assert run.joins() == ["lab-control-plane-2", "lab-control-plane-3"]
 
@@ -136,7 +153,11 @@ class TestOrder:
             if joins(call.line) and node.name.endswith("2"):
                 run.kubernetes.joined(node)
                 until(
-                    lambda: listed[0], lambda count: (count >= 20, str(count)), within=SOON, every=0.005, what="looks"
+                    lambda: listed[0],
+                    lambda count: (count >= 20, str(count)),
+                    within=SOON,
+                    every=0.005,
+                    what="looks",
                 )
             return None
 
@@ -151,7 +172,9 @@ class TestOrder:
             run.kubernetes.answers = lambda _node, _call: None
             done = run.kubernetes.script(node, call)
             until(
-                lambda: len([event for event in run.provider.events if event[-1] == "cluster-info"]),
+                lambda: len(
+                    [event for event in run.provider.events if event[-1] == "cluster-info"]
+                ),
                 lambda asked: (asked > 3, str(asked)),
                 within=SOON,
                 every=0.005,
@@ -159,7 +182,13 @@ class TestOrder:
             )
             assert run.ran("kubeadm join") == [], "before there are tokens"
             run.tokens.set()
-            until(run.joins, lambda ran: (len(ran) == 4, str(ran)), within=SOON, every=0.005, what="joins")
+            until(
+                run.joins,
+                lambda ran: (len(ran) == 4, str(ran)),
+                within=SOON,
+                every=0.005,
+                what="joins",
+            )
             assert not run.published, "that waits for its end"
             return done
 
@@ -180,7 +209,9 @@ class TestOrder:
         run.up(spec_of(3, 0))
         assert not together.broken
 
-    def test_a_kubelet_that_waits_is_started_again_once_its_api_server_knows_it(self, run: Run) -> None:
+    def test_a_kubelet_that_waits_is_started_again_once_its_api_server_knows_it(
+        self, run: Run
+    ) -> None:
         looks = [0]
 
         def answer(node: FakeNode, call: Call) -> Result | None:
@@ -204,7 +235,9 @@ class TestOrder:
         run.up(spec_of(3, 0))
 
     def test_workers_join_at_once_beside_the_control_planes(self, run: Run) -> None:
-        """Both workers and the last control plane must join at the same moment, or the barrier breaks."""
+        """Both workers and the last control plane must join at the same moment,
+        or the barrier breaks.
+        """
         together = threading.Barrier(3)
 
         def answer(node: FakeNode, call: Call) -> Result | None:
@@ -243,13 +276,17 @@ class TestOrder:
         line = looks[0].replace(kubeadm_config.KUBELET_CERTIFICATE, f"{tmp_path}/certificate")
         for known_by in (kubeadm_config.BOOTSTRAP_KUBECONFIG, kubeadm_config.KUBELET_KUBECONFIG):
             (tmp_path / "asked").unlink(missing_ok=True)
-            shell.run(["sh", "-c", line], env={"PATH": f"{tmp_path}:{os.environ['PATH']}"}, timeout=20)
+            shell.run(
+                ["sh", "-c", line], env={"PATH": f"{tmp_path}:{os.environ['PATH']}"}, timeout=20
+            )
             first, second = (tmp_path / "asked").read_text().splitlines()
             assert first.startswith("curl ")
             assert second.startswith(f"kubectl --kubeconfig {known_by} ")
             (tmp_path / "certificate").touch()
 
-    def test_no_worker_joins_before_the_controllers_work_but_control_planes_do(self, run: Run) -> None:
+    def test_no_worker_joins_before_the_controllers_work_but_control_planes_do(
+        self, run: Run
+    ) -> None:
         run.controllers.clear()
 
         def answer(node: FakeNode, call: Call) -> Result | None:
@@ -258,20 +295,28 @@ class TestOrder:
             return None
 
         def asked_often() -> bool:
-            asked = [event for event in run.provider.events if event == ("asked", "default", "kube-root-ca.crt")]
+            asked = [
+                event
+                for event in run.provider.events
+                if event == ("asked", "default", "kube-root-ca.crt")
+            ]
             return len(asked) >= 5 and len(run.ran(shlex.join(join_phases.ETCD))) == 2
 
         run.kubernetes.answers = answer
         helper = threading.Thread(
             target=lambda: (
-                until(asked_often, lambda yes: (yes, ""), within=SOON, every=0.005, what="questions"),
+                until(
+                    asked_often, lambda yes: (yes, ""), within=SOON, every=0.005, what="questions"
+                ),
                 run.controllers.set(),
             )
         )
         helper.start()
         run.up(spec_of(3, 2))
         helper.join()
-        assert run.at("asked", "default", "kube-root-ca.crt") < run.at("run", "lab-worker-1", "kubeadm join")
+        assert run.at("asked", "default", "kube-root-ca.crt") < run.at(
+            "run", "lab-worker-1", "kubeadm join"
+        )
         assert len(run.joins()) == 4
 
     def test_workers_wait_for_the_second_member_of_etcd(self, run: Run) -> None:
@@ -281,10 +326,15 @@ class TestOrder:
         for name in ("lab-worker-1", "lab-worker-2"):
             assert member < run.at("create", name) < run.at("run", name, "kubeadm join")
 
-    def test_its_api_server_waits_for_its_member_of_etcd_and_the_kubelet_for_neither(self, run: Run) -> None:
+    def test_its_api_server_waits_for_its_member_of_etcd_and_the_kubelet_for_neither(
+        self, run: Run
+    ) -> None:
         run.up(spec_of(3, 0))
         for name in ("lab-control-plane-2", "lab-control-plane-3"):
-            parts = [" ".join(part) for part in (join_phases.AT_ONCE, join_phases.ETCD, join_phases.AT_LAST)]
+            parts = [
+                " ".join(part)
+                for part in (join_phases.AT_ONCE, join_phases.ETCD, join_phases.AT_LAST)
+            ]
             begun = [run.at("run", name, part) for part in parts]
             assert begun == sorted(begun)
             assert run.at("ran", name, parts[0]) < begun[1]
@@ -311,14 +361,28 @@ class TestOrder:
         assert "DaemonSet" in kinds
         host = "172.28.0.2" if control_planes > 1 else "172.28.0.11"
         assert f"value: {host}\n" in manifest
-        applied = run.at("ran", "lab-control-plane-1", "kubectl --kubeconfig /etc/kubernetes/super-admin.conf apply")
+        applied = run.at(
+            "ran",
+            "lab-control-plane-1",
+            "kubectl --kubeconfig /etc/kubernetes/super-admin.conf apply",
+        )
         last = init_phases.last_phases(other_planes=control_planes > 1)
         assert applied < run.at("ran", "lab-control-plane-1", shlex.join(last))
 
-    def test_flannel_is_applied_again_if_etcd_was_too_busy(self, run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_flannel_is_applied_again_if_etcd_was_too_busy(
+        self, run: Run, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         monkeypatch.setattr(retry, "_EVERY", 0)
-        busy = [Result(1, "namespace/kube-flannel created\n", "Error from server: etcdserver: request timed out\n")]
-        run.kubernetes.answers = lambda _, call: busy.pop() if busy and "apply" in call.argv else None
+        busy = [
+            Result(
+                1,
+                "namespace/kube-flannel created\n",
+                "Error from server: etcdserver: request timed out\n",
+            )
+        ]
+        run.kubernetes.answers = lambda _, call: (
+            busy.pop() if busy and "apply" in call.argv else None
+        )
         run.up(spec_of())
         assert not busy
         assert len(run.kubernetes.applied) == 1

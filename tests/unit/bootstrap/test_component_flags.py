@@ -27,7 +27,9 @@ def changed(arguments: dict[str, Any], before: object = TWO_ISSUERS) -> list[tup
 
 
 def test_a_repeated_flag_stays_when_another_one_is_given() -> None:
-    """Else the API server would refuse tokens of an issuer while a drill has changed something else."""
+    """Else the API server would refuse tokens of an issuer while a drill has changed
+    something else.
+    """
     issuers = [("service-account-issuer", NEW), ("service-account-issuer", OLD)]
     assert changed({"event-ttl": "2h"}) == [*issuers, ("v", "4"), ("event-ttl", "2h")]
 
@@ -38,9 +40,18 @@ def test_a_repeated_flag_is_replaced_as_a_whole() -> None:
 
 
 def test_gates_join_all_that_are_there() -> None:
-    before = {"apiServer": {"extraArgs": [{"name": "feature-gates", "value": each} for each in ("A=true", "B=true")]}}
-    assert changed({"feature-gates": "C=false"}, before) == [("feature-gates", "A=true,B=true,C=false")]
-    assert changed({"v": "4"}, before)[:2] == [("feature-gates", "A=true"), ("feature-gates", "B=true")]
+    before = {
+        "apiServer": {
+            "extraArgs": [{"name": "feature-gates", "value": each} for each in ("A=true", "B=true")]
+        }
+    }
+    assert changed({"feature-gates": "C=false"}, before) == [
+        ("feature-gates", "A=true,B=true,C=false")
+    ]
+    assert changed({"v": "4"}, before)[:2] == [
+        ("feature-gates", "A=true"),
+        ("feature-gates", "B=true"),
+    ]
 
 
 def test_programs_find_it_where_it_was() -> None:

@@ -1,4 +1,6 @@
-"""Flags that depend on whether a control plane is the only one: what changes with the second one, and back."""
+"""Flags that depend on whether a control plane is the only one: what changes with the second one,
+and back.
+"""
 
 from __future__ import annotations
 
@@ -48,8 +50,12 @@ spec:
 def configuration(control_planes: int, slow: float, **settings: Any) -> str:
     """The ClusterConfiguration that a cluster is made with."""
     spec = ClusterSpec(**settings).model_copy(update={"control_planes": control_planes})
-    text = kubeadm_config.init_config(spec, ADDRESSES, kubeadm_config.NodeFacts(2, None, None, slow=slow), KEYS)
-    return to_yaml([next(one for one in yaml.safe_load_all(text) if one["kind"] == "ClusterConfiguration")])
+    text = kubeadm_config.init_config(
+        spec, ADDRESSES, kubeadm_config.NodeFacts(2, None, None, slow=slow), KEYS
+    )
+    return to_yaml(
+        [next(one for one in yaml.safe_load_all(text) if one["kind"] == "ClusterConfiguration")]
+    )
 
 
 def arguments(text: str) -> dict[str, dict[str, str]]:
@@ -59,7 +65,10 @@ def arguments(text: str) -> dict[str, dict[str, str]]:
         **{part: cluster[part] for part in ("apiServer", "controllerManager", "scheduler")},
         "etcd": cluster["etcd"].get("local", {"extraArgs": []}),
     }
-    return {name: {one["name"]: one["value"] for one in part["extraArgs"]} for name, part in parts.items()}
+    return {
+        name: {one["name"]: one["value"] for one in part["extraArgs"]}
+        for name, part in parts.items()
+    }
 
 
 @pytest.mark.parametrize("slow", [1.0, 3.5, 17.0])
@@ -76,7 +85,10 @@ def test_slow_control_planes_elect_a_leader_once_there_are_two() -> None:
     for part in ("controllerManager", "scheduler"):
         assert "leader-elect" not in found[part], "its default is true"
         assert found[part]["leader-elect-lease-duration"] == "90s"
-    assert (found["etcd"]["heartbeat-interval"], found["etcd"]["election-timeout"]) == ("1000", "10000")
+    assert (found["etcd"]["heartbeat-interval"], found["etcd"]["election-timeout"]) == (
+        "1000",
+        "10000",
+    )
 
 
 def test_what_the_user_set_stays() -> None:
@@ -89,14 +101,18 @@ def test_what_the_user_set_stays() -> None:
     for alone in (False, True):
         text = control_plane_flags.replace_flags(text, 17.0, alone=alone)
         found = arguments(text)
-        assert {part: {name: found[part][name] for name in flags} for part, flags in own.items()} == own
+        assert {
+            part: {name: found[part][name] for name in flags} for part, flags in own.items()
+        } == own
 
 
 def test_a_flag_that_is_given_twice_stays_so() -> None:
     cluster = yaml.safe_load(configuration(1, 1.0))
     twice = [{"name": "leader-elect-retry-period", "value": value} for value in ("500ms", "1s")]
     cluster["scheduler"]["extraArgs"] = twice
-    changed = yaml.safe_load(control_plane_flags.replace_flags(to_yaml([cluster]), 1.0, alone=False))
+    changed = yaml.safe_load(
+        control_plane_flags.replace_flags(to_yaml([cluster]), 1.0, alone=False)
+    )
     assert changed["scheduler"]["extraArgs"] == twice
 
 
@@ -134,7 +150,9 @@ def test_of_the_manifest_of_etcd_only_two_flags_change() -> None:
         ),
     ],
 )
-def test_of_other_manifests_only_those_of_elections_change(control_planes: int, slow: float, wanted: set[str]) -> None:
+def test_of_other_manifests_only_those_of_elections_change(
+    control_planes: int, slow: float, wanted: set[str]
+) -> None:
     """What somebody has written there by hand stays."""
     before = (DATA / "static_pods/kube-scheduler.yaml").read_text()
     after = control_plane_flags.with_flags(before, "scheduler", configuration(control_planes, slow))
@@ -143,7 +161,10 @@ def test_of_other_manifests_only_those_of_elections_change(control_planes: int, 
     assert old == new
     assert {flag[2:] for flag in flags[1] if "--leader-elect" in flag} == wanted
     assert len({flag for flag in flags[0] ^ flags[1] if "--leader-elect" not in flag}) == 0
-    assert control_plane_flags.with_flags(after, "scheduler", configuration(control_planes, slow)) == after
+    assert (
+        control_plane_flags.with_flags(after, "scheduler", configuration(control_planes, slow))
+        == after
+    )
 
 
 @pytest.mark.parametrize("slow", [1.0, 2.0, 3.3, 17.0, 24.9])
@@ -156,9 +177,16 @@ def put(node: FakeNode) -> FakeNode:
     texts = {name: (DATA / f"static_pods/{name}.yaml").read_text() for name in CONTROLLERS}
     fast = {
         name: control_plane_flags.with_flags(text, part, configuration(1, 1.0))
-        for (name, text), part in zip(texts.items(), ("controllerManager", "scheduler"), strict=True)
+        for (name, text), part in zip(
+            texts.items(), ("controllerManager", "scheduler"), strict=True
+        )
     }
-    node.write([File(f"{MANIFESTS}/{name}.yaml", text) for name, text in {**fast, "etcd": MANIFEST}.items()])
+    node.write(
+        [
+            File(f"{MANIFESTS}/{name}.yaml", text)
+            for name, text in {**fast, "etcd": MANIFEST}.items()
+        ]
+    )
     return node
 
 
@@ -166,7 +194,11 @@ def plane(script: Callable[[FakeNode, Call], Result | None]) -> FakeNode:
     """A machine with that control plane alone."""
     provider = FakeProvider(script=script)
     provider.create_network("lab", NetworkSpec("172.28.7.0/24", {}))
-    return put(provider.create_node("lab", NodeSpec("lab-control-plane-1", "control-plane", "172.28.7.11", "x")))
+    return put(
+        provider.create_node(
+            "lab", NodeSpec("lab-control-plane-1", "control-plane", "172.28.7.11", "x")
+        )
+    )
 
 
 def answer(node: FakeNode, call: Call) -> Result:
@@ -206,10 +238,14 @@ def test_controllers_come_back_once_the_kubelet_has_forgotten_them_and_nobody_le
         assert "retry-period" not in node.text(f"{MANIFESTS}/{name}.yaml")
     node.calls.clear()
     control_plane_flags.apply(node, configuration(2, 1.0), 1.0)
-    assert happened(node, "rm -f", "delete lease", "pgrep") == [], "with the right flags they run on"
+    assert happened(node, "rm -f", "delete lease", "pgrep") == [], (
+        "with the right flags they run on"
+    )
 
 
-def test_controllers_come_back_also_where_their_end_was_not_seen(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_controllers_come_back_also_where_their_end_was_not_seen(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr(control_plane_flags, "_RUN_SECONDS", 0.01)
 
     def stays(node: FakeNode, call: Call) -> Result:
@@ -223,16 +259,19 @@ def test_controllers_come_back_also_where_their_end_was_not_seen(monkeypatch: py
 
 def test_manifests_that_a_killed_run_took_away_are_put_back(tmp_path: Path) -> None:
     (tmp_path / "there").mkdir()
-    script = control_plane_flags._RESTORE_MANIFESTS.replace(init_phases.HELD, f"{tmp_path}/held").replace(
-        MANIFESTS, f"{tmp_path}/there"
-    )
+    script = control_plane_flags._RESTORE_MANIFESTS.replace(
+        init_phases.HELD, f"{tmp_path}/held"
+    ).replace(MANIFESTS, f"{tmp_path}/there")
     shell.run(["sh", "-c", script], timeout=20)
     (tmp_path / "held").mkdir()
     (tmp_path / "held/kube-scheduler.yaml").write_text("x")
     shell.run(["sh", "-c", script], timeout=20)
     (tmp_path / "held").mkdir()
     shell.run(["sh", "-c", script], timeout=20)
-    assert [str(path.relative_to(tmp_path)) for path in tmp_path.rglob("*")] == ["there", "there/kube-scheduler.yaml"]
+    assert [str(path.relative_to(tmp_path)) for path in tmp_path.rglob("*")] == [
+        "there",
+        "there/kube-scheduler.yaml",
+    ]
 
 
 def test_one_that_does_not_take_its_flags_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -245,7 +284,7 @@ def test_one_that_does_not_take_its_flags_is_named(monkeypatch: pytest.MonkeyPat
         control_plane_flags.apply(plane(stuck), configuration(2, 1.0), 1.0)
 
 
-def test_a_slow_control_plane_gets_other_flags_before_the_second_joins_and_its_own_once_that_is_gone(
+def test_a_slow_control_plane_gets_other_flags_before_the_second_joins_and_its_own_once_that_is_gone(  # noqa: E501
     world: World,
 ) -> None:
     kept = configuration(1, 17.0)
@@ -258,9 +297,15 @@ def test_a_slow_control_plane_gets_other_flags_before_the_second_joins_and_its_o
             return Result(0, kept, "")
         if "upload-config" in call.line and call.argv[-1] == endpoint.CONFIG:
             kept = yaml.safe_dump(list(yaml.safe_load_all(node.text(endpoint.CONFIG)))[1])
-        ours = ("manifests" in call.line and "kube-apiserver" not in call.line) or "--raw" in call.line
+        ours = (
+            "manifests" in call.line and "kube-apiserver" not in call.line
+        ) or "--raw" in call.line
         ours |= "/cmdline" in call.line
-        return answer(node, call) if ours or call.argv[4:5] in [("pods",), ("lease",)] else world.answer(node, call)
+        return (
+            answer(node, call)
+            if ours or call.argv[4:5] in [("pods",), ("lease",)]
+            else world.answer(node, call)
+        )
 
     world.kubernetes.answers = answer_world
     world.up(workers=1)
@@ -281,6 +326,9 @@ def test_a_slow_control_plane_gets_other_flags_before_the_second_joins_and_its_o
     world.provider.events.clear()
     world.remove("control-plane-2")
     # The API's address moves first; flags wait until nobody else could lead.
-    assert world.order("delete lease", "remove lab-control-plane-2") == ["remove lab-control-plane-2", "delete lease"]
+    assert world.order("delete lease", "remove lab-control-plane-2") == [
+        "remove lab-control-plane-2",
+        "delete lease",
+    ]
     assert arguments(kept)["scheduler"]["leader-elect"] == "false"
     assert first.text(ETCD) == MANIFEST

@@ -15,7 +15,10 @@ from kubedrill.providers.base import NetworkSpec, NodeSpec
 from kubedrill.system import shell
 from kubedrill.system.shell import Result
 
-KUBELET = 'E1130 21:10:05.1 352 run.go:72] "command failed" err="failed to parse kubelet flag: unknown flag: --no"'
+KUBELET = (
+    'E1130 21:10:05.1 352 run.go:72] "command failed" err="failed to parse kubelet flag: '
+    'unknown flag: --no"'
+)
 TEXT = f"""# kubelet 8
 Flag --container-runtime-endpoint has been deprecated
 {KUBELET}
@@ -36,9 +39,18 @@ def test_the_most_often_first_and_why() -> None:
 @pytest.mark.parametrize(
     ("said", "why"),
     [
-        ("flag provided but not defined: -nosuch\nUsage:\n\n  etcd [flags]", "flag provided but not defined: -nosuch"),
-        ("panic: unrecognized feature gate: Nope\n\ngoroutine 1 [running]:", "panic: unrecognized feature gate: Nope"),
-        ('{"level":"info"}\n{"level":"fatal","msg":"discovery failed"}', '{"level":"fatal","msg":"discovery failed"}'),
+        (
+            "flag provided but not defined: -nosuch\nUsage:\n\n  etcd [flags]",
+            "flag provided but not defined: -nosuch",
+        ),
+        (
+            "panic: unrecognized feature gate: Nope\n\ngoroutine 1 [running]:",
+            "panic: unrecognized feature gate: Nope",
+        ),
+        (
+            '{"level":"info"}\n{"level":"fatal","msg":"discovery failed"}',
+            '{"level":"fatal","msg":"discovery failed"}',
+        ),
         ("F1130 21:10:05.1 1 main.go:5] no\ngoroutine 1", "F1130 21:10:05.1 1 main.go:5] no"),
     ],
 )
@@ -64,18 +76,24 @@ def test_only_what_ends_again_and_again_is_given_up(times: int, fails: bool) -> 
 
     provider = FakeProvider(script=answer)
     provider.create_network("lab", NetworkSpec("172.28.0.0/24", {}))
-    node = provider.create_node("lab", NodeSpec("lab-control-plane-1", "control-plane", "172.28.0.11", "image"))
+    node = provider.create_node(
+        "lab", NodeSpec("lab-control-plane-1", "control-plane", "172.28.0.11", "image")
+    )
     if not fails:
         crash_loops.require_no_crash_loop(node)
         return
-    with pytest.raises(KubedrillError, match="ends again and again: it was started 4 times") as caught:
+    with pytest.raises(
+        KubedrillError, match="ends again and again: it was started 4 times"
+    ) as caught:
         crash_loops.require_no_crash_loop(node)
     assert caught.value.evidence == ("it said: Error: unknown flag: --no",)
     assert "lab-control-plane-1/pods/kube-system_kube-apiserver-*" in caught.value.todo[0]
 
 
 def test_what_a_node_is_asked(tmp_path: Path) -> None:
-    """The command itself, in a folder in place of /var/log/pods: eleven starts, of which the last two left logs."""
+    """The command itself, in a folder in place of /var/log/pods: eleven starts,
+    of which the last two left logs.
+    """
     folder = tmp_path / "kube-system_etcd-x_1" / "etcd"
     folder.mkdir(parents=True)
     for number, word in ((9, "first"), (10, "last")):
@@ -83,12 +101,16 @@ def test_what_a_node_is_asked(tmp_path: Path) -> None:
     script = crash_loops.LOOK[2].replace("/var/log/pods", str(tmp_path))
     fakes = "systemctl() { echo 4; }; journalctl() { echo Started kubelet; echo panic: no; };"
     told = shell.run(["bash", "-c", f"{fakes} {script}"]).stdout
-    assert crash_loops.parse(told) == [Crash("etcd", 10, ("Error: last",)), Crash("kubelet", 4, ("panic: no",))]
+    assert crash_loops.parse(told) == [
+        Crash("etcd", 10, ("Error: last",)),
+        Crash("kubelet", 4, ("panic: no",)),
+    ]
 
 
 WRONG_TYPE = "hostPath type check failed: /etc/localtime is not a directory"
 UNMOUNTED = (
-    'Error: MountVolume.SetUp failed for volume "time" (UniqueName: "kubernetes.io/host-path/2c21-time") '
+    'Error: MountVolume.SetUp failed for volume "time" (UniqueName: '
+    '"kubernetes.io/host-path/2c21-time") '
     'pod "{pod}" (UID: "2c21") : hostPath type check failed: /etc/localtime is not a directory\n'
 )
 
@@ -105,5 +127,7 @@ UNMOUNTED = (
         ("etcd-backup-x7k2p", 9, None),
     ],
 )
-def test_a_static_pod_that_cannot_mount_its_volume(pod: str, times: int, found: tuple[str, str] | None) -> None:
+def test_a_static_pod_that_cannot_mount_its_volume(
+    pod: str, times: int, found: tuple[str, str] | None
+) -> None:
     assert crash_loops.find_obstacle(UNMOUNTED.format(pod=pod) * times, "node-1") == found

@@ -12,7 +12,14 @@ from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
 from kubedrill import inspect
-from kubedrill.bootstrap import bringup, context, external_etcd, first_control_plane, init_phases, kubeadm_config
+from kubedrill.bootstrap import (
+    bringup,
+    context,
+    external_etcd,
+    first_control_plane,
+    init_phases,
+    kubeadm_config,
+)
 from kubedrill.bootstrap import existing as there
 from kubedrill.bootstrap import external_etcd as etcd_config
 from kubedrill.bootstrap.bringup import BringUp
@@ -46,7 +53,9 @@ def spec_of(planes: int = 3, workers: int = 1) -> ClusterSpec:
 
 
 class World:
-    """Fakes: kubeadm's phases leave files, and etcd has the members that were added and have a manifest."""
+    """Fakes: kubeadm's phases leave files, and etcd has the members that were added and
+    have a manifest.
+    """
 
     def __init__(self) -> None:
         self.kubernetes = FakeKubernetes(answers=self.answer, static_pods=1)
@@ -66,13 +75,19 @@ class World:
                     path = f"/etc/kubernetes/pki/{names.get(certificate, certificate)}.{end}"
                     self.kubernetes.put(node, path, f"{certificate} {end} of {node.name}")
                 assert (
-                    certificate == "etcd-ca" or node.disk[external_etcd.CA_KEY].text == f"etcd-ca key of {MEMBERS[0]}"
+                    certificate == "etcd-ca"
+                    or node.disk[external_etcd.CA_KEY].text == f"etcd-ca key of {MEMBERS[0]}"
                 )
             case ("kubeadm", "init", "phase", "etcd", "local", *_):
-                assert node.name == MEMBERS[0] or node.name in self.added, "a member is known before it starts"
+                assert node.name == MEMBERS[0] or node.name in self.added, (
+                    "a member is known before it starts"
+                )
                 self.healthy.append(node.name)
             case ("kubeadm", "init", "--config", *_):
-                there = {path: node.text(path) for path in (kubeadm_config.ETCD_CA, *kubeadm_config.ETCD_CLIENT)}
+                there = {
+                    path: node.text(path)
+                    for path in (kubeadm_config.ETCD_CA, *kubeadm_config.ETCD_CLIENT)
+                }
                 first = MEMBERS[0]
                 assert list(there.values()) == [
                     f"etcd-ca crt of {first}",
@@ -88,7 +103,9 @@ class World:
                     return Result(1, "", "Error: etcdserver: unhealthy cluster")
                 self.added.append(line.partition("member add ")[2].split()[0])
             case ("sh", "-c", line) if "endpoint health --cluster" in line:
-                return Result(0, "".join(f"https://{name} is healthy\n" for name in self.healthy), "")
+                return Result(
+                    0, "".join(f"https://{name} is healthy\n" for name in self.healthy), ""
+                )
             case ("sh", "-c", line) if "systemctl daemon-reload" in line:
                 assert node.text(etcd_config.UNIT) == etcd_config.NO_API
             case ("rm", "-f", path):
@@ -153,7 +170,9 @@ def world(monkeypatch: pytest.MonkeyPatch) -> World:
 
     for module in (bringup, first_control_plane):
         monkeypatch.setattr(module, "Kube", Api)
-    monkeypatch.setattr(context, "until", lambda *args, **named: until(*args, **{**named, "every": 0.005}))
+    monkeypatch.setattr(
+        context, "until", lambda *args, **named: until(*args, **{**named, "every": 0.005})
+    )
     monkeypatch.setattr(kubeadm_config, "new_secrets", lambda: KEYS)
     return made
 
@@ -161,9 +180,15 @@ def world(monkeypatch: pytest.MonkeyPatch) -> World:
 class TestBringUp:
     def test_its_members_join_one_after_another_before_init(self, world: World) -> None:
         world.up(spec_of())
-        assert world.provider.names() == sorted([*PLANES, *MEMBERS, "lab-load-balancer", "lab-worker-1"])
+        assert world.provider.names() == sorted(
+            [*PLANES, *MEMBERS, "lab-load-balancer", "lab-worker-1"]
+        )
         steps = world.order(
-            "certs etcd-ca", "member add", "etcd local", "certs apiserver-etcd-client", " ".join(init_phases.BEGIN)
+            "certs etcd-ca",
+            "member add",
+            "etcd local",
+            "certs apiserver-etcd-client",
+            " ".join(init_phases.BEGIN),
         )
         first, second, third = MEMBERS
         assert steps == [
@@ -184,7 +209,9 @@ class TestBringUp:
 
     def test_control_planes_wait_for_no_member_of_their_own(self, world: World) -> None:
         world.up(spec_of())
-        assert {line.partition(":")[0] for line in world.order(f"{ETCDCTL} member list")} == {MEMBERS[0]}
+        assert {line.partition(":")[0] for line in world.order(f"{ETCDCTL} member list")} == {
+            MEMBERS[0]
+        }
         assert sorted(world.kubernetes.registered) == sorted([*PLANES, "lab-worker-1"])
 
     def test_again_nothing_is_done(self, world: World) -> None:
@@ -197,7 +224,9 @@ class TestBringUp:
         world.provider.node(PLANES[2]).remove()
         world.up(spec_of())
         assert world.order("member remove") == []
-        assert world.order("kubeadm join") == [f"{PLANES[2]}: kubeadm join"] * 2, "both halves of it"
+        assert world.order("kubeadm join") == [f"{PLANES[2]}: kubeadm join"] * 2, (
+            "both halves of it"
+        )
 
     def test_with_a_single_control_plane(self, world: World) -> None:
         world.up(spec_of(1, 0))
@@ -227,7 +256,11 @@ class TestReplace:
 
     @pytest.mark.parametrize("number", [1, 2, 3])
     def test_a_new_member_joins_the_two_others(self, world: World, number: int) -> None:
-        key, lost, signer = f"etcd-{number}", f"lab-etcd-{number}", f"lab-etcd-{2 if number == 1 else 1}"
+        key, lost, signer = (
+            f"etcd-{number}",
+            f"lab-etcd-{number}",
+            f"lab-etcd-{2 if number == 1 else 1}",
+        )
         self.members(world, lost).replace(key, self.wait)
         steps = [
             "certs etcd-ca",
@@ -291,7 +324,9 @@ class TestRoles:
         nodes = world.provider.nodes("lab")
         assert [node.name for node in etcd.etcd_nodes(nodes)] == MEMBERS
         assert nodes[0].name == "lab-load-balancer", "the entrance is the first"
-        assert [etcd.alone(name) for name in ("lab-etcd-1", "lab-control-plane-1", "etcd-1-worker-1")] == [
+        assert [
+            etcd.alone(name) for name in ("lab-etcd-1", "lab-control-plane-1", "etcd-1-worker-1")
+        ] == [
             True,
             False,
             False,
@@ -299,8 +334,13 @@ class TestRoles:
 
     def test_its_leader_is_asked_of_them(self, world: World) -> None:
         world.up(spec_of())
-        status = '[{"Endpoint": "https://172.28.0.22:2379", "Status": {"header": {"member_id": 7}, "leader": 7}}]'
-        world.provider.script = lambda node, call: Result(0, status if node.role == "etcd" else "", "")
+        status = (
+            '[{"Endpoint": "https://172.28.0.22:2379", "Status": {"header": {"member_id": '
+            '7}, "leader": 7}}]'
+        )
+        world.provider.script = lambda node, call: Result(
+            0, status if node.role == "etcd" else "", ""
+        )
         assert targets.etcd_leader(cluster_of(world)).node == MEMBERS[1]  # type: ignore[arg-type]
 
     def test_faults_are_mended_on_them_and_end_api_servers_elsewhere(self, world: World) -> None:
@@ -308,7 +348,10 @@ class TestRoles:
         there_are = cluster_of(world)
         one, two, three = MEMBERS
         plan = LoseQuorum(one, (two, three)).plans(there_are, "0badcafe")[0]  # type: ignore[arg-type]
-        assert [action.node for action in plan.undo if isinstance(action, Command)][:2] == [one, CONTROL_PLANES]
+        assert [action.node for action in plan.undo if isinstance(action, Command)][:2] == [
+            one,
+            CONTROL_PLANES,
+        ]
         assert rejoin(there_are, two)[1].node == ANY_MEMBER  # type: ignore[arg-type]
         world.provider.script = lambda *_: Result(0, "", "")
         _, elsewhere = restore(there_are, one, (two, three))  # type: ignore[arg-type]
@@ -345,17 +388,23 @@ class TestGone:
         assert (fresh, MEMBERS[2] in joined) == (False, False)
         world.up(spec)
         assert JOINED in world.provider.node(MEMBERS[2]).disk
-        assert any("member remove" in event[2] for event in world.provider.events if event[0] == "run")
+        assert any(
+            "member remove" in event[2] for event in world.provider.events if event[0] == "run"
+        )
 
     def test_two_lost_computers_are_too_many(self, world: World) -> None:
         spec = self.up(world)
         for name in MEMBERS[1:]:
             world.provider.node(name).remove()
-        with pytest.raises(KubedrillError, match="lost lab-etcd-2, lab-etcd-3, and etcd has lost its quorum"):
+        with pytest.raises(
+            KubedrillError, match="lost lab-etcd-2, lab-etcd-3, and etcd has lost its quorum"
+        ):
             there.find_existing(world.provider, spec, Console())
 
     def test_a_half_made_one_begins_anew(self, world: World) -> None:
         spec = self.up(world)
         for name in (MEMBERS[1], PLANES[0]):
-            world.provider.node(name).disk.pop(JOINED if name in MEMBERS else "/var/lib/kubedrill/ready")
+            world.provider.node(name).disk.pop(
+                JOINED if name in MEMBERS else "/var/lib/kubedrill/ready"
+            )
         assert there.find_existing(world.provider, spec, Console()) == (True, {})

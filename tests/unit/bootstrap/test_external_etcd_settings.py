@@ -28,7 +28,9 @@ def spec_of(planes: int = 3, workers: int = 1) -> ClusterSpec:
 class TestConfiguration:
     def test_control_planes_are_clients(self) -> None:
         texts = kubeadm_config.init_config(spec_of(), ADDRESSES, MACHINE, KEYS)
-        cluster = next(one for one in yaml.safe_load_all(texts) if one["kind"] == "ClusterConfiguration")
+        cluster = next(
+            one for one in yaml.safe_load_all(texts) if one["kind"] == "ClusterConfiguration"
+        )
         certificate, key = kubeadm_config.ETCD_CLIENT
         servers = [f"https://172.28.0.{number}:2379" for number in (21, 22, 23)]
         files = {"caFile": kubeadm_config.ETCD_CA, "certFile": certificate, "keyFile": key}
@@ -36,15 +38,21 @@ class TestConfiguration:
 
     @pytest.mark.parametrize(("key", "before"), [("etcd-1", 1), ("etcd-2", 2), ("etcd-3", 3)])
     def test_a_member_joins_those_before_it(self, key: str, before: int) -> None:
-        init, cluster = yaml.safe_load_all(etcd_config.member_config(spec_of(), key, ADDRESSES, MACHINE))
+        init, cluster = yaml.safe_load_all(
+            etcd_config.member_config(spec_of(), key, ADDRESSES, MACHINE)
+        )
         local = cluster["etcd"]["local"]
         assert init["nodeRegistration"]["name"] == f"lab-{key}"
         assert local["imageTag"] == "3.7.3"
         assert local["serverCertSANs"] == local["peerCertSANs"] == [ADDRESSES.node(key)]
         flags = {one["name"]: one["value"] for one in local["extraArgs"]}
-        joins = [f"lab-etcd-{number}=https://172.28.0.2{number}:2380" for number in range(1, before + 1)]
+        joins = [
+            f"lab-etcd-{number}=https://172.28.0.2{number}:2380" for number in range(1, before + 1)
+        ]
         assert flags == (
-            {"initial-cluster": ",".join(joins), "initial-cluster-state": "existing"} if before > 1 else {}
+            {"initial-cluster": ",".join(joins), "initial-cluster-state": "existing"}
+            if before > 1
+            else {}
         )
 
     def test_its_kubelet_asks_nobody(self) -> None:
@@ -57,7 +65,11 @@ class TestConfiguration:
 class TestSpec:
     def test_it_counts(self) -> None:
         spec = spec_of(3, 2)
-        assert (len(spec.node_keys()), spec.etcd_keys(), spec.computers()) == (5, ("etcd-1", "etcd-2", "etcd-3"), 9)
+        assert (len(spec.node_keys()), spec.etcd_keys(), spec.computers()) == (
+            5,
+            ("etcd-1", "etcd-2", "etcd-3"),
+            9,
+        )
         assert ClusterSpec().etcd_keys() == ()
         assert ClusterSpec().computers() == 3
 

@@ -21,7 +21,10 @@ class Leader:
 
 def nodes(**routed: bool | None) -> list[SimpleNamespace]:
     """Nodes by name, and whether they have a pod network; None: not even Ready."""
-    return [SimpleNamespace(name=name, ready=has is not None, routed=bool(has)) for name, has in routed.items()]
+    return [
+        SimpleNamespace(name=name, ready=has is not None, routed=bool(has))
+        for name, has in routed.items()
+    ]
 
 
 def test_only_where_it_is_stuck(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -19,7 +19,10 @@ from kubedrill.system.shell import Result
 run = bringup_world.run  # a fixture
 
 BLOCK = f"{NAME}:53 {{\n    hosts {{\n        172.28.0.1 {NAME}\n    }}\n}}\n"
-EDITED = "# mine\n.:53 {\n    hosts {\n        10.0.0.1 db\n        fallthrough\n    }\n}\ncorp:53 {\n    whoami\n}"
+EDITED = (
+    "# mine\n.:53 {\n    hosts {\n        10.0.0.1 db\n        fallthrough\n    }\n}\ncorp:53 {\n"
+    "    whoami\n}"
+)
 
 
 class Shell:
@@ -64,7 +67,12 @@ def test_a_refused_change_does_not_fail_up(
 
 @pytest.mark.parametrize(
     "corefile",
-    ["", ".:5353 {\n}\n", ".:53 {\n    bind 10.0.0.1\n}\n", BLOCK.replace("172.28.0.1", "10.1.1.1") + EDITED],
+    [
+        "",
+        ".:5353 {\n}\n",
+        ".:53 {\n    bind 10.0.0.1\n}\n",
+        BLOCK.replace("172.28.0.1", "10.1.1.1") + EDITED,
+    ],
 )
 def test_corefiles_that_stay_as_they_are(corefile: str) -> None:
     assert host_name.with_name(corefile, "172.28.0.1") == corefile
@@ -79,16 +87,23 @@ def test_corefiles_that_stay_as_they_are(corefile: str) -> None:
         (False, "192.168.65.254  STREAM host.docker.internal\n", "172.28.0.1"),
     ],
 )
-def test_with_docker_desktop_the_gateway_is_not_the_host(away: bool, said: str, expected: str) -> None:
+def test_with_docker_desktop_the_gateway_is_not_the_host(
+    away: bool, said: str, expected: str
+) -> None:
     class Resolving:
         def run(self, *_: object, **__: Any) -> Result:
             return Result(0 if said else 2, said, "")
 
-    assert host_name.find_address(cast(Node, Resolving()), "172.28.0.1", is_docker_remote=away) == expected
+    assert (
+        host_name.find_address(cast(Node, Resolving()), "172.28.0.1", is_docker_remote=away)
+        == expected
+    )
 
 
 @pytest.mark.parametrize("virtual", [False, True])
-def test_a_node_gets_one_line_and_a_container_again_at_each_boot(tmp_path: Path, virtual: bool) -> None:
+def test_a_node_gets_one_line_and_a_container_again_at_each_boot(
+    tmp_path: Path, virtual: bool
+) -> None:
     (tmp_path / "tmpfiles.d").mkdir()
     (tmp_path / "hosts").write_text("127.0.0.1 localhost\n")
     for _ in range(2):

@@ -40,7 +40,8 @@ CAN_MOUNT = shell.run(["unshare", "--mount", "true"], check=False, timeout=20).s
 
 # One phase before roles are made, and several: as commands.
 ALONE = (
-    r"kubeadm init phase [a-z-]+(?: (?:all|coredns|kube-proxy))? --config \S+ --kubeconfig [\w/.-]+(?: --upload-certs)?"
+    r"kubeadm init phase [a-z-]+(?: "
+    r"(?:all|coredns|kube-proxy))? --config \S+ --kubeconfig [\w/.-]+(?: --upload-certs)?"
 )
 SEVERAL = r"kubeadm init --config \S+ --skip-phases=[\w/,-]+"
 
@@ -49,7 +50,9 @@ def done(command: str) -> set[str]:
     """The phases that a command does."""
     if command.startswith("kubeadm init phase "):
         name, of = command.split()[3:5]
-        assert "--kubeconfig /etc/kubernetes/super-admin.conf" in command, "admin.conf has no rights yet"
+        assert "--kubeconfig /etc/kubernetes/super-admin.conf" in command, (
+            "admin.conf has no rights yet"
+        )
         if (name, of) == ("addon", "all"):
             return {phase for phase in PHASES if phase.startswith("addon/")}
         return {name if of in ("--config", "all") else f"{name}/{of}"}
@@ -66,7 +69,12 @@ def parts(command: list[str]) -> list[str]:
 def all_parts(*, slow: bool = False, other_planes: bool = True, dns: bool = True) -> list[str]:
     """All that `up` runs on the first control plane."""
     early = init_phases.api_phases(other_planes=other_planes, dns=dns)
-    quick = [init_phases.HOLD, init_phases.FINALIZE, early, init_phases.last_phases(other_planes=other_planes)]
+    quick = [
+        init_phases.HOLD,
+        init_phases.FINALIZE,
+        early,
+        init_phases.last_phases(other_planes=other_planes),
+    ]
     rest = [init_phases.remaining_phases(dns=dns)] if slow else quick
     rest += [] if dns else [init_phases.coredns()]
     return [part for command in [init_phases.BEGIN, *rest] for part in parts(command)]
@@ -75,7 +83,13 @@ def all_parts(*, slow: bool = False, other_planes: bool = True, dns: bool = True
 @pytest.mark.parametrize(("other_planes", "dns"), [(False, True), (True, True), (True, False)])
 @pytest.mark.parametrize("slow", [False, True])
 def test_each_phase_is_done_once(slow: bool, other_planes: bool, dns: bool) -> None:
-    left = set() if slow else {"show-join-command"} if other_planes else {"show-join-command", "upload-certs"}
+    left = (
+        set()
+        if slow
+        else {"show-join-command"}
+        if other_planes
+        else {"show-join-command", "upload-certs"}
+    )
     ran = all_parts(slow=slow, other_planes=other_planes, dns=dns)
     assert Counter(phase for part in ran for phase in done(part)) == Counter(PHASES - left)
 
@@ -88,14 +102,21 @@ def test_it_begins_with_the_api_server_alone() -> None:
 
 def test_who_waits_for_the_control_plane_has_started_it() -> None:
     """kubeadm reads their manifests to know where to ask."""
-    assert done(shlex.join(init_phases.HOLD)) == {"control-plane/controller-manager", "control-plane/scheduler"}
+    assert done(shlex.join(init_phases.HOLD)) == {
+        "control-plane/controller-manager",
+        "control-plane/scheduler",
+    }
     [waits] = [part for part in all_parts() if "wait-control-plane" in done(part)]
-    assert waits == shlex.join(init_phases.last_phases(other_planes=True)), "after START_CONTROLLERS"
+    assert waits == shlex.join(init_phases.last_phases(other_planes=True)), (
+        "after START_CONTROLLERS"
+    )
 
 
 def test_nothing_that_needs_roles_is_asked_for_before_they_are_made() -> None:
     early = parts(init_phases.api_phases(other_planes=True, dns=True))
-    assert done(early.pop()) == {"mark-control-plane"}, "which asks until it may, and lets admin.conf have its rights"
+    assert done(early.pop()) == {"mark-control-plane"}, (
+        "which asks until it may, and lets admin.conf have its rights"
+    )
     assert all("--kubeconfig /etc/kubernetes/super-admin.conf" in part for part in early)
     assert done(shlex.join(init_phases.FINALIZE)) == {"kubelet-finalize"}, "which asks nobody"
 
@@ -123,7 +144,9 @@ def test_held_manifests_are_not_where_the_kubelet_looks(tmp_path: Path) -> None:
     etc = tmp_path / "etc"
     (etc / "manifests").mkdir(parents=True)
     (etc / "manifests/etcd.yaml").write_text("etcd")
-    (tmp_path / "kubeadm").write_text(f"#!/bin/sh\nfor name in a b; do echo $name >{etc}/manifests/$name.yaml; done\n")
+    (tmp_path / "kubeadm").write_text(
+        f"#!/bin/sh\nfor name in a b; do echo $name >{etc}/manifests/$name.yaml; done\n"
+    )
     (tmp_path / "kubeadm").chmod(0o755)
 
     def run(command: list[str]) -> None:
@@ -143,27 +166,40 @@ def test_certificates_are_uploaded_where_they_are_asked_for(asked: bool) -> None
     """Before others know that they may join: cluster-info comes with the tokens."""
     early = [done(part) for part in parts(init_phases.api_phases(other_planes=asked, dns=True))]
     uploading = [{"upload-certs"}] if asked else []
-    assert [phases for phases in early if phases & {"upload-config", "upload-certs", "bootstrap-token"}] == [
+    assert [
+        phases for phases in early if phases & {"upload-config", "upload-certs", "bootstrap-token"}
+    ] == [
         {"upload-config"},
         *uploading,
         {"bootstrap-token"},
     ]
 
 
-@pytest.mark.parametrize("phase", ["upload-config", "addon/coredns", "bootstrap-token", "mark-control-plane", ""])
+@pytest.mark.parametrize(
+    "phase", ["upload-config", "addon/coredns", "bootstrap-token", "mark-control-plane", ""]
+)
 def test_a_part_that_fails_is_told(tmp_path: Path, phase: str) -> None:
     """With a kubeadm that only says what it would do."""
     scripts = paths.repository() / "images/files/usr/local/sbin"
     command = init_phases.api_phases(other_planes=True, dns=True)
-    [broken] = [part for part in parts(command) if phase in done(part)] if phase else ["kubeadm init nothing"]
+    [broken] = (
+        [part for part in parts(command) if phase in done(part)]
+        if phase
+        else ["kubeadm init nothing"]
+    )
     words = broken.removeprefix("kubeadm ")
     (tmp_path / "kubeadm").write_text(
-        f'#!/bin/sh\necho "$@" >>{tmp_path}/ran\ncase "$*" in *"{words}"*) echo broken; exit 5;; esac\n'
+        f'#!/bin/sh\necho "$@" >>{tmp_path}/ran\n'
+        f'case "$*" in *"{words}"*) echo broken; exit 5;; esac\n'
     )
     (tmp_path / "kubeadm").chmod(0o755)
-    result = shell.run(command, env={"PATH": f"{tmp_path}:{scripts}:{os.environ['PATH']}"}, check=False, timeout=20)
+    result = shell.run(
+        command, env={"PATH": f"{tmp_path}:{scripts}:{os.environ['PATH']}"}, check=False, timeout=20
+    )
     assert (result.status, "broken" in result.stdout) == ((5, True) if phase else (0, False))
-    assert len((tmp_path / "ran").read_text().splitlines()) == (3 if phase == "upload-config" else 5)
+    assert len((tmp_path / "ran").read_text().splitlines()) == (
+        3 if phase == "upload-config" else 5
+    )
 
 
 class TestAtOnce:
@@ -194,5 +230,7 @@ class TestAtOnce:
 
     def test_nothing_is_left(self, tmp_path: Path) -> None:
         script = paths.repository() / "images/files/usr/local/sbin/kubedrill-at-once"
-        shell.run([str(script), "true", "false"], env={"TMPDIR": str(tmp_path)}, check=False, timeout=20)
+        shell.run(
+            [str(script), "true", "false"], env={"TMPDIR": str(tmp_path)}, check=False, timeout=20
+        )
         assert not list(tmp_path.iterdir())

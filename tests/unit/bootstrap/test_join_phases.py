@@ -37,4 +37,6 @@ def test_each_phase_is_done_once() -> None:
 def test_the_api_server_comes_after_its_etcd_and_the_kubelet_before_both() -> None:
     assert "kubelet-start" in done(join_phases.AT_ONCE)
     assert done(join_phases.ETCD) == {"etcd-join"}
-    assert {"control-plane-prepare/control-plane", "kubelet-wait-bootstrap"} < done(join_phases.AT_LAST)
+    assert {"control-plane-prepare/control-plane", "kubelet-wait-bootstrap"} < done(
+        join_phases.AT_LAST
+    )

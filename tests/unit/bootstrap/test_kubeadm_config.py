@@ -1,4 +1,6 @@
-"""What is rendered from a spec: compared with golden files, and with what must hold whatever they say."""
+"""What is rendered from a spec: compared with golden files,
+and with what must hold whatever they say.
+"""
 
 from __future__ import annotations
 
@@ -38,7 +40,10 @@ ALL = {
     },
     "nodes": {
         "worker": {"labels": {"disk": "ssd"}, "taints": ["only=batch:NoSchedule"]},
-        "worker-2": {"labels": {"zone": "b"}, "taints": ["slow:PreferNoSchedule", "empty=:NoExecute"]},
+        "worker-2": {
+            "labels": {"zone": "b"},
+            "taints": ["slow:PreferNoSchedule", "empty=:NoExecute"],
+        },
         "control-plane-3": {"labels": {"zone": "c"}, "taints": ["extra=1:NoExecute"]},
     },
 }
@@ -52,7 +57,10 @@ CASES: dict[str, tuple[dict[str, Any], NodeFacts]] = {
 
 
 def spec_of(case: str) -> ClusterSpec:
-    """The spec of a case. The golden files leave the Kubernetes version out: a new patch changes nothing else."""
+    """The spec of a case.
+
+    The golden files leave the Kubernetes version out: a new patch changes nothing else.
+    """
     return load_mapping(CASES[case][0], source=case)
 
 
@@ -80,7 +88,10 @@ def arguments(listed: list[dict[str, str]]) -> dict[str, str]:
 @pytest.mark.parametrize("case", CASES)
 def test_init(golden: Golden, case: str) -> None:
     spec, machine = spec_of(case), CASES[case][1]
-    golden(f"init-{case}.yaml", unversioned(kubeadm_config.init_config(spec, ADDRESSES, machine, KEYS), spec))
+    golden(
+        f"init-{case}.yaml",
+        unversioned(kubeadm_config.init_config(spec, ADDRESSES, machine, KEYS), spec),
+    )
 
 
 JOINS = [
@@ -94,14 +105,21 @@ JOINS = [
 
 @pytest.mark.parametrize(("case", "key"), JOINS)
 def test_join(golden: Golden, case: str, key: str) -> None:
-    golden(f"join-{case}-{key}.yaml", kubeadm_config.join_config(spec_of(case), key, ADDRESSES, CASES[case][1], KEYS))
+    golden(
+        f"join-{case}-{key}.yaml",
+        kubeadm_config.join_config(spec_of(case), key, ADDRESSES, CASES[case][1], KEYS),
+    )
 
 
 def test_discovery(golden: Golden) -> None:
-    text = kubeadm_config.discovery_file("-----BEGIN CERTIFICATE-----\nQUJD\n-----END CERTIFICATE-----\n", "172.28.7.2")
+    text = kubeadm_config.discovery_file(
+        "-----BEGIN CERTIFICATE-----\nQUJD\n-----END CERTIFICATE-----\n", "172.28.7.2"
+    )
     golden("discovery.yaml", text)
     cluster = yaml.safe_load(text)["clusters"][0]["cluster"]
-    assert base64.b64decode(cluster["certificate-authority-data"]).startswith(b"-----BEGIN CERTIFICATE-----\n")
+    assert base64.b64decode(cluster["certificate-authority-data"]).startswith(
+        b"-----BEGIN CERTIFICATE-----\n"
+    )
     assert yaml.safe_load(text)["users"] == []
 
 
@@ -109,7 +127,9 @@ def test_patches(golden: Golden) -> None:
     # kubeadm takes target[suffix][+patchtype].extension.
     patches = kubeadm_config.patches()
     golden("patch-coredns.yaml", patches.pop("corednsdeployment+strategic.yaml"))
-    assert list(patches) == [f"{name}+strategic.yaml" for name in ("kube-apiserver", "kube-scheduler", "etcd")]
+    assert list(patches) == [
+        f"{name}+strategic.yaml" for name in ("kube-apiserver", "kube-scheduler", "etcd")
+    ]
     golden("patch-etcd.yaml", patches["etcd+strategic.yaml"])
 
 
@@ -123,7 +143,9 @@ FLANNELS: dict[str, dict[str, Any]] = {
 @pytest.mark.parametrize("case", FLANNELS)
 def test_flannel(golden: Golden, case: str) -> None:
     spec = load_mapping(FLANNELS[case], source=case)
-    text = network.flannel_manifest(spec, "ghcr.io/flannel-io/flannel:v0.0.1", ADDRESSES.endpoint(spec))
+    text = network.flannel_manifest(
+        spec, "ghcr.io/flannel-io/flannel:v0.0.1", ADDRESSES.endpoint(spec)
+    )
     golden(f"flannel-{case}.yaml", text)
     documents = {document["kind"]: document for document in yaml.safe_load_all(text)}
     conf = json.loads(documents["ConfigMap"]["data"]["net-conf.json"])
@@ -135,7 +157,9 @@ def test_flannel(golden: Golden, case: str) -> None:
 
 
 def test_haproxy(golden: Golden) -> None:
-    text = loadbalancer.haproxy_config({"lab-control-plane-1": "172.28.7.11", "lab-control-plane-2": "172.28.7.12"})
+    text = loadbalancer.haproxy_config(
+        {"lab-control-plane-1": "172.28.7.11", "lab-control-plane-2": "172.28.7.12"}
+    )
     golden("haproxy.cfg", text)
     text = text.partition("\nbackend last-resort")[0]
     servers = re.findall(r"^    server (\S+) (\S+) (.*)$", text, flags=re.MULTILINE)
@@ -180,7 +204,9 @@ def test_who_does_not_run_yet_is_sent_nothing_before_a_check_says_that_it_is_wel
     assert text.replace(" disabled", "") == loadbalancer.haproxy_config(planes)
     server = "control-planes/lab-control-plane-2"
     order = f"'set server {server} state ready; set server {server} health down; show info'"
-    assert order in loadbalancer.admit("lab-control-plane-2")[-1], "in this order: to be let in makes it a good one"
+    assert order in loadbalancer.admit("lab-control-plane-2")[-1], (
+        "in this order: to be let in makes it a good one"
+    )
 
 
 def test_which_process_of_the_balancer_answered() -> None:
@@ -206,7 +232,9 @@ class TestInit:
         assert cluster["controlPlaneEndpoint"] == f"{endpoint}:6443"
         planes = {f"172.28.7.{10 + number}" for number in range(1, spec.control_planes + 1)}
         floating = [ADDRESSES.floating] if len(planes) > 1 else []
-        assert {"localhost", "127.0.0.1", endpoint, *planes, *floating} == set(cluster["apiServer"]["certSANs"])
+        assert {"localhost", "127.0.0.1", endpoint, *planes, *floating} == set(
+            cluster["apiServer"]["certSANs"]
+        )
         assert first["bootstrapTokens"][0]["ttl"] == "1h0m0s"
         assert documents["KubeletConfiguration"]["failCgroupV1"] is False
         assert documents["KubeletConfiguration"]["failSwapOn"] is False
@@ -217,7 +245,9 @@ class TestInit:
         assert init(case)["KubeletConfiguration"]["cgroupDriver"] == driver
 
     @pytest.mark.parametrize("can_lower_oom_score", [True, False])
-    def test_nobody_tries_for_an_oom_score_that_the_kernel_refuses(self, can_lower_oom_score: bool) -> None:
+    def test_nobody_tries_for_an_oom_score_that_the_kernel_refuses(
+        self, can_lower_oom_score: bool
+    ) -> None:
         text = kubeadm_config.init_config(
             ClusterSpec(), ADDRESSES, replace(V1, can_lower_oom_score=can_lower_oom_score), KEYS
         )
@@ -230,8 +260,14 @@ class TestInit:
         assert init(case)["InitConfiguration"]["nodeRegistration"]["imagePullPolicy"] == policy
 
     def test_image_tags_are_kubeadms_own_where_none_are_given(self) -> None:
-        with_tags, without = init("one")["ClusterConfiguration"], init("lone")["ClusterConfiguration"]
-        assert (with_tags["etcd"]["local"]["imageTag"], with_tags["dns"]["imageTag"]) == ("3.7.3", "v1.15.0")
+        with_tags, without = (
+            init("one")["ClusterConfiguration"],
+            init("lone")["ClusterConfiguration"],
+        )
+        assert (with_tags["etcd"]["local"]["imageTag"], with_tags["dns"]["imageTag"]) == (
+            "3.7.3",
+            "v1.15.0",
+        )
         assert "imageTag" not in without["etcd"]["local"]
         assert without["dns"] == {}
 
@@ -250,7 +286,11 @@ class TestInit:
         asked = {"feature-gates": gates, "node-monitor-grace-period": "16s"}
         assert asked.items() <= arguments(cluster["controllerManager"]["extraArgs"]).items()
         serving = {"cert-dir": "/etc/kubernetes/serving"}
-        assert arguments(cluster["scheduler"]["extraArgs"]) == {"feature-gates": gates, "v": "2", **serving}
+        assert arguments(cluster["scheduler"]["extraArgs"]) == {
+            "feature-gates": gates,
+            "v": "2",
+            **serving,
+        }
         assert arguments(cluster["etcd"]["local"]["extraArgs"]) == {"heartbeat-interval": "200"}
         proxy = documents["KubeProxyConfiguration"]
         assert (proxy["mode"], proxy["conntrack"], proxy["metricsBindAddress"]) == (
@@ -259,29 +299,48 @@ class TestInit:
             "0.0.0.0:10249",
         )
         for kind in ("KubeletConfiguration", "KubeProxyConfiguration"):
-            assert documents[kind]["featureGates"] == {"InPlacePodVerticalScaling": True, "SomethingOld": False}
-        assert arguments(documents["InitConfiguration"]["nodeRegistration"]["kubeletExtraArgs"]) == {
+            assert documents[kind]["featureGates"] == {
+                "InPlacePodVerticalScaling": True,
+                "SomethingOld": False,
+            }
+        assert arguments(
+            documents["InitConfiguration"]["nodeRegistration"]["kubeletExtraArgs"]
+        ) == {
             "node-ip": "172.28.7.11",
             "max-pods": "40",
         }
 
     def test_an_extra_argument_wins_over_our_own(self) -> None:
-        spec = load_mapping({"extraArgs": {"controllerManager": {"kube-api-burst": "7"}}}, source="x")
+        spec = load_mapping(
+            {"extraArgs": {"controllerManager": {"kube-api-burst": "7"}}}, source="x"
+        )
         documents = list(yaml.safe_load_all(kubeadm_config.init_config(spec, ADDRESSES, V1, KEYS)))
         given = documents[1]["controllerManager"]["extraArgs"]
         assert [item["value"] for item in given if item["name"] == "kube-api-burst"] == ["7"]
 
     def test_a_flag_that_is_given_twice(self) -> None:
-        """Tokens of the old issuer stay good while issuers change: https://a is the one that signs no more."""
+        """Tokens of the old issuer stay good while issuers change:
+        https://a is the one that signs no more.
+        """
         issuers = {"service-account-issuer": ["https://b", "https://a"]}
-        extra = {"apiserver": issuers, "kubelet": {"node-labels": ["a=1", "b=2"]}, "kubeProxy": PROXY_ADDRESSES}
-        spec = load_mapping({"extraArgs": extra, "nodes": {"control-plane": {"labels": {"c": "3"}}}}, source="x")
-        first, cluster, _, proxy = yaml.safe_load_all(kubeadm_config.init_config(spec, ADDRESSES, V1, KEYS))
+        extra = {
+            "apiserver": issuers,
+            "kubelet": {"node-labels": ["a=1", "b=2"]},
+            "kubeProxy": PROXY_ADDRESSES,
+        }
+        spec = load_mapping(
+            {"extraArgs": extra, "nodes": {"control-plane": {"labels": {"c": "3"}}}}, source="x"
+        )
+        first, cluster, _, proxy = yaml.safe_load_all(
+            kubeadm_config.init_config(spec, ADDRESSES, V1, KEYS)
+        )
         assert cluster["apiServer"]["extraArgs"] == [
             {"name": "service-account-issuer", "value": "https://b"},
             {"name": "service-account-issuer", "value": "https://a"},
         ]
-        assert arguments(first["nodeRegistration"]["kubeletExtraArgs"])["node-labels"] == "a=1,b=2,c=3"
+        assert (
+            arguments(first["nodeRegistration"]["kubeletExtraArgs"])["node-labels"] == "a=1,b=2,c=3"
+        )
         assert proxy["nodePortAddresses"] == PROXY_ADDRESSES["nodePortAddresses"]
 
     def test_fields_of_the_kubelets_file_keep_their_types(self) -> None:
@@ -291,14 +350,20 @@ class TestInit:
         assert (made["nodeLeaseDurationSeconds"], made["imageGCHighThresholdPercent"]) == (8, 90)
 
     def test_a_flag_with_dashes_replaces_ours_too(self) -> None:
-        spec = load_mapping({"extraArgs": {"controllerManager": {"--kube-api-burst": "7"}}}, source="x")
+        spec = load_mapping(
+            {"extraArgs": {"controllerManager": {"--kube-api-burst": "7"}}}, source="x"
+        )
         documents = list(yaml.safe_load_all(kubeadm_config.init_config(spec, ADDRESSES, V1, KEYS)))
         given = documents[1]["controllerManager"]["extraArgs"]
         assert [item["value"] for item in given if item["name"] == "kube-api-burst"] == ["7"]
 
     def test_labels_join_those_of_the_kubelets_own_arguments(self) -> None:
         spec = load_mapping(
-            {"extraArgs": {"kubelet": {"node-labels": "a=1"}}, "nodes": {"worker": {"labels": {"b": "2"}}}}, source="x"
+            {
+                "extraArgs": {"kubelet": {"node-labels": "a=1"}},
+                "nodes": {"worker": {"labels": {"b": "2"}}},
+            },
+            source="x",
         )
         text = kubeadm_config.join_config(spec, "worker-1", ADDRESSES, V1, KEYS)
         given = arguments(yaml.safe_load(text)["nodeRegistration"]["kubeletExtraArgs"])
@@ -335,7 +400,10 @@ class TestJoin:
             {"key": "node-role.kubernetes.io/control-plane", "effect": "NoSchedule"},
             {"key": "extra", "value": "1", "effect": "NoExecute"},
         ]
-        assert config["controlPlane"]["localAPIEndpoint"] == {"advertiseAddress": "172.28.7.13", "bindPort": 6443}
+        assert config["controlPlane"]["localAPIEndpoint"] == {
+            "advertiseAddress": "172.28.7.13",
+            "bindPort": 6443,
+        }
         assert config["controlPlane"]["certificateKey"] == KEYS.certificate_key
 
 
@@ -348,8 +416,13 @@ class TestSecrets:
 
     def test_no_two_are_alike(self) -> None:
         many = [kubeadm_config.new_secrets() for _ in range(200)]
-        assert len({keys.token for keys in many}) == len({keys.certificate_key for keys in many}) == 200
-        # Each place of the token takes many values: 200 draws of 36 letters leave fewer than 20 unseen never.
+        assert (
+            len({keys.token for keys in many})
+            == len({keys.certificate_key for keys in many})
+            == 200
+        )
+        # Each place of the token takes many values: 200 draws of 36 letters leave fewer than 20
+        # unseen never.
         letters = [{keys.token[place] for keys in many} for place in range(23) if place != 6]
         assert min(map(len, letters)) >= 20
 

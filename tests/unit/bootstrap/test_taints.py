@@ -1,4 +1,6 @@
-"""Taints of nodes, as kubeadm gets them: one for each key and effect, because Kubernetes refuses two."""
+"""Taints of nodes, as kubeadm gets them: one for each key and effect,
+because Kubernetes refuses two.
+"""
 
 from __future__ import annotations
 
@@ -17,10 +19,15 @@ USUAL = "node-role.kubernetes.io/control-plane:NoSchedule"
 def registered(nodes: dict[str, Any], key: str, workers: int = 2) -> list[str] | None:
     """The taints of a node; None if kubeadm chooses them."""
     spec = load_mapping({"controlPlanes": 3, "workers": workers, "nodes": nodes}, source="a")
-    made = yaml.safe_load(kubeadm_config.join_config(spec, key, ADDRESSES, V1, KEYS))["nodeRegistration"]
+    made = yaml.safe_load(kubeadm_config.join_config(spec, key, ADDRESSES, V1, KEYS))[
+        "nodeRegistration"
+    ]
     if "taints" not in made:
         return None
-    return [f"{one['key']}{'=' + one['value'] if 'value' in one else ''}:{one['effect']}" for one in made["taints"]]
+    return [
+        f"{one['key']}{'=' + one['value'] if 'value' in one else ''}:{one['effect']}"
+        for one in made["taints"]
+    ]
 
 
 @pytest.mark.parametrize(
@@ -36,12 +43,16 @@ def registered(nodes: dict[str, Any], key: str, workers: int = 2) -> list[str] |
         ([f"{USUAL}-"], []),
     ],
 )
-def test_a_control_plane_has_its_own_taint_once_or_not_at_all(taints: list[str], given: list[str]) -> None:
+def test_a_control_plane_has_its_own_taint_once_or_not_at_all(
+    taints: list[str], given: list[str]
+) -> None:
     assert registered({"control-plane": {"taints": taints}}, "control-plane-2") == given
 
 
 def test_without_workers_a_control_plane_has_only_given_taints() -> None:
-    assert registered({"control-plane": {"taints": ["a:NoExecute"]}}, "control-plane-2", workers=0) == ["a:NoExecute"]
+    assert registered(
+        {"control-plane": {"taints": ["a:NoExecute"]}}, "control-plane-2", workers=0
+    ) == ["a:NoExecute"]
 
 
 @pytest.mark.parametrize(
@@ -57,4 +68,7 @@ def test_without_workers_a_control_plane_has_only_given_taints() -> None:
 def test_a_taint_of_a_node_replaces_the_one_of_its_role(
     of_role: list[str], of_node: list[str], given: list[str] | None
 ) -> None:
-    assert registered({"worker": {"taints": of_role}, "worker-1": {"taints": of_node}}, "worker-1") == given
+    assert (
+        registered({"worker": {"taints": of_role}, "worker-1": {"taints": of_node}}, "worker-1")
+        == given
+    )

@@ -25,7 +25,9 @@ def begin(spec: ClusterSpec, said: list[str]) -> Any:
         return until(*arguments, **limits | {"within": 0.5, "every": 0.001})
 
     console = SimpleNamespace(say=said.append, redacted=str)
-    return SimpleNamespace(spec=spec.with_version("v1.34.3"), console=console, limit=float, wait=wait)
+    return SimpleNamespace(
+        spec=spec.with_version("v1.34.3"), console=console, limit=float, wait=wait
+    )
 
 
 def validate(tmp_path: Path, result: Result) -> list[str]:
@@ -36,29 +38,48 @@ def validate(tmp_path: Path, result: Result) -> list[str]:
 
 
 def test_an_unknown_field_is_refused_with_its_line(tmp_path: Path) -> None:
-    warning = 'W0101 1 strict.go:55] error unmarshaling configuration: unknown field "iptables.minsync"'
+    warning = (
+        'W0101 1 strict.go:55] error unmarshaling configuration: unknown field "iptables.minsync"'
+    )
     with pytest.raises(InvalidSpec) as raised:
         validate(tmp_path, Result(0, "ok\n", warning))
-    assert raised.value.evidence == ("mine.yaml, line 3: Kubernetes v1.34.3 has no field iptables.minsync",)
+    assert raised.value.evidence == (
+        "mine.yaml, line 3: Kubernetes v1.34.3 has no field iptables.minsync",
+    )
 
 
 def test_other_errors_and_warnings_keep_kubeadms_words(tmp_path: Path) -> None:
     with pytest.raises(InvalidSpec, match="cannot unmarshal string"):
         validate(tmp_path, Result(1, "", "error: cannot unmarshal string"))
-    assert validate(tmp_path, Result(0, "ok\n", "W0101 1 a.go:1] too small")) == ["kubeadm warns: too small"]
+    assert validate(tmp_path, Result(0, "ok\n", "W0101 1 a.go:1] too small")) == [
+        "kubeadm warns: too small"
+    ]
 
 
 def test_only_the_clusters_own_kubelets_get_their_certificates() -> None:
     spec, leader = load(None, {**WITH_A_FILE, "workers": 0}), Mock()
     users = {"ours": "system:node:lab-control-plane-1", "other": "mallory"}
-    requests = [{"metadata": {"name": name}, "spec": {"username": users[name]}, "status": {}} for name in users]
-    api = Mock(**{"items.side_effect": [requests, []], "kubelet_health.side_effect": [ApiUnavailable("tls"), "ok"]})
+    requests = [
+        {"metadata": {"name": name}, "spec": {"username": users[name]}, "status": {}}
+        for name in users
+    ]
+    api = Mock(
+        **{
+            "items.side_effect": [requests, []],
+            "kubelet_health.side_effect": [ApiUnavailable("tls"), "ok"],
+        }
+    )
     user_settings.await_kubelets(begin(spec, []), api, leader)
     leader.run.assert_called_once_with(["kubectl", "certificate", "approve", "ours"], check=False)
 
 
 def test_a_kubelet_that_cannot_be_reached_fails_the_bring_up() -> None:
-    api = Mock(**{"items.return_value": [], "kubelet_health.side_effect": ApiUnavailable("x509: unknown authority")})
+    api = Mock(
+        **{
+            "items.return_value": [],
+            "kubelet_health.side_effect": ApiUnavailable("x509: unknown authority"),
+        }
+    )
     with pytest.raises(TimedOut, match=r"(?s)kubectl logs.*x509"):
         user_settings.await_kubelets(begin(load(None, WITH_A_FILE), []), api, Mock())
 

@@ -38,18 +38,33 @@ Checkup = Callable[..., tuple[int, str]]
 def checkup(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> Checkup:
     """Run the command on a cluster that has these objects, and allows nothing but reading."""
 
-    def run(*objects: dict[str, Any], forbidden: Sequence[str] = (), **flags: Any) -> tuple[int, str]:
+    def run(
+        *objects: dict[str, Any], forbidden: Sequence[str] = (), **flags: Any
+    ) -> tuple[int, str]:
         def kubectl(verb: str, kinds: str, *_: str) -> Result:
             assert verb == "get"
             if set(forbidden) & set(kinds.split(",")):
-                raise CommandFailed("kubectl get", 1, "Error from server (Forbidden): it is forbidden", "this machine")
-            items = [one for one in (*objects, node("a"), node("b")) if f"{one['kind'].lower()}s" in kinds.split(",")]
+                raise CommandFailed(
+                    "kubectl get",
+                    1,
+                    "Error from server (Forbidden): it is forbidden",
+                    "this machine",
+                )
+            items = [
+                one
+                for one in (*objects, node("a"), node("b"))
+                if f"{one['kind'].lower()}s" in kinds.split(",")
+            ]
             return Result(0, json.dumps({"items": items}), "")
 
         login = SimpleNamespace(context="prod", kubectl=kubectl, begin=lambda: None)
         monkeypatch.setattr(command.Login, "of", lambda *_: login)
-        unset = dict.fromkeys(("name", "kubeconfig", "namespace", "patch", "prove", "image", "pull_secret"), "")
-        return command.checkup(Console(), context="prod", **{**unset, **flags}), capsys.readouterr().out
+        unset = dict.fromkeys(
+            ("name", "kubeconfig", "namespace", "patch", "prove", "image", "pull_secret"), ""
+        )
+        return command.checkup(
+            Console(), context="prod", **{**unset, **flags}
+        ), capsys.readouterr().out
 
     return run
 
@@ -58,16 +73,22 @@ def test_nothing_found_says_what_was_examined_and_what_was_not(checkup: Checkup)
     worker = marked(deployment(), name="worker", namespace="mail")
     idle, system = marked(deployment(0), name="idle"), marked(deployment(), namespace="kube-system")
     outside = {**marked(SERVICE, name="bank"), "spec": {"type": "ExternalName"}}
-    status, said = checkup(deployment(), *ALL, worker, idle, system, outside, forbidden=["daemonsets"])
+    status, said = checkup(
+        deployment(), *ALL, worker, idle, system, outside, forbidden=["daemonsets"]
+    )
     assert (status, said.splitlines()[0]) == (0, "nothing found in 1 workload behind a Service")
     assert "examined: 1 workload behind a Service (shop/cart), and 1 PodDisruptionBudget" in said
-    left_out = [line.rpartition(": ")[2] for line in said.splitlines() if line.startswith("left out")]
+    left_out = [
+        line.rpartition(": ")[2] for line in said.splitlines() if line.startswith("left out")
+    ]
     assert left_out == ["mail/worker", "shop/idle", "shop/bank", "kube-system", "daemonsets"]
 
 
 def test_a_rollout_that_may_yet_hang_is_named(checkup: Checkup) -> None:
     made = deployment()
-    made["status"]["conditions"] = [{"type": "Progressing", "status": "True", "reason": "ReplicaSetUpdated"}]
+    made["status"]["conditions"] = [
+        {"type": "Progressing", "status": "True", "reason": "ReplicaSetUpdated"}
+    ]
     assert "a rollout is under way, so run this again after it: shop/cart" in checkup(made, *ALL)[1]
 
 
@@ -89,7 +110,11 @@ def test_an_annotation_accepts_a_finding(checkup: Checkup, tmp_path: Path) -> No
 
 
 def test_the_file_has_only_what_changes(checkup: Checkup, tmp_path: Path) -> None:
-    secret = {**without(SERVER, "lifecycle"), "image": "cart:1", "env": [{"name": "PASSWORD", "value": "hunter2"}]}
+    secret = {
+        **without(SERVER, "lifecycle"),
+        "image": "cart:1",
+        "env": [{"name": "PASSWORD", "value": "hunter2"}],
+    }
     file = tmp_path / "fixes.yaml"
     _, said = checkup(deployment(3, containers=[secret]), autoscaler(3, 9), *ALL, patch=str(file))
     assert yaml.safe_load(file.read_text()) == {
@@ -143,15 +168,23 @@ def test_nothing_of_helms_is_applied(checkup: Checkup, tmp_path: Path) -> None:
         ("/a b\n`id`", "/a%20b%0A%60id%60"),
     ],
 )
-def test_text_of_the_cluster_stays_one_word_in_a_command(checkup: Checkup, path: str, asked: str) -> None:
+def test_text_of_the_cluster_stays_one_word_in_a_command(
+    checkup: Checkup, path: str, asked: str
+) -> None:
     server = {**SERVER, "readinessProbe": {"httpGet": {"port": 8080, "path": path}}}
     _, said = checkup(updated({"type": "Recreate"}, containers=[server]), *ALL)
-    (line,) = [line.partition("to see it: ")[2] for line in said.splitlines() if "to see it" in line]
-    assert line == shlex.join(["invoke", "measure", "--context", "prod", "--service", f"shop/cart:80{asked}"])
+    (line,) = [
+        line.partition("to see it: ")[2] for line in said.splitlines() if "to see it" in line
+    ]
+    assert line == shlex.join(
+        ["invoke", "measure", "--context", "prod", "--service", f"shop/cart:80{asked}"]
+    )
 
 
 def test_no_printed_command_evicts_a_pod_that_can_run_nowhere_else(checkup: Checkup) -> None:
-    _, said = checkup(deployment(1, nodeSelector={"kubernetes.io/hostname": "a"}), SERVICE, *pods("a"))
+    _, said = checkup(
+        deployment(1, nodeSelector={"kubernetes.io/hostname": "a"}), SERVICE, *pods("a")
+    )
     assert "allows only one node" in said
     assert "to see it" not in said
 

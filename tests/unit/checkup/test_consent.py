@@ -21,14 +21,28 @@ RBAC = "rbac.authorization.k8s.io/v1"
     ("name", "items", "condition"),
     [
         ("one-replica", [SINGLE, SERVICE], "it keeps no data in memory and needs no leader"),
-        ("no-readiness", [edit(UNPROBED, {f"{APP}.ports": None}), BY_NUMBER, BUDGET], "it listens on port 8080"),
-        ("no-readiness", [edit(UNPROBED, {f"{APP}.args": ["-l=127.0.0.1:8080"]}), SERVICE, BUDGET], "it listens on"),
+        (
+            "no-readiness",
+            [edit(UNPROBED, {f"{APP}.ports": None}), BY_NUMBER, BUDGET],
+            "it listens on port 8080",
+        ),
+        (
+            "no-readiness",
+            [edit(UNPROBED, {f"{APP}.args": ["-l=127.0.0.1:8080"]}), SERVICE, BUDGET],
+            "it listens on",
+        ),
         ("no-readiness", [UNPROBED, HEADLESS, BUDGET], "it listens on port http"),
         ("all-at-once", [HASTY, SERVICE, BUDGET], "a new pod gets ready"),
-        ("never-evicted", [WEB, SERVICE, edit(BUDGET, {"spec.maxUnavailable": 0})], "it works with one pod fewer"),
+        (
+            "never-evicted",
+            [WEB, SERVICE, edit(BUDGET, {"spec.maxUnavailable": 0})],
+            "it works with one pod fewer",
+        ),
     ],
 )
-def test_a_change_with_a_condition_needs_consent(name: str, items: list[Item], condition: str) -> None:
+def test_a_change_with_a_condition_needs_consent(
+    name: str, items: list[Item], condition: str
+) -> None:
     (finding,) = check(*items, allow="abrupt-end:web")
     assert (finding.rule, finding.patches) == (name, [])
     (line,) = describe_held_back([finding])
@@ -49,14 +63,19 @@ def test_a_new_rule_patches_nothing_unless_it_says_that_it_is_safe() -> None:
 
 
 def test_a_port_that_the_kubelet_checks_is_open() -> None:
-    alive = edit(UNPROBED, {f"{APP}.ports": None, f"{APP}.livenessProbe": {"tcpSocket": {"port": 8080}}})
+    alive = edit(
+        UNPROBED, {f"{APP}.ports": None, f"{APP}.livenessProbe": {"tcpSocket": {"port": 8080}}}
+    )
     assert check(alive, BY_NUMBER, BUDGET)[0].patch
 
 
 def test_no_new_template_without_the_strategy_that_it_needs() -> None:
     items = [edit(HASTY, {f"{APP}.lifecycle": None}), SERVICE, BUDGET]
     assert [bool(finding.patch) for finding in check(*items)] == [False, False]
-    assert [bool(finding.patch) for finding in check(*items, allow="all-at-once:web")] == [True, True]
+    assert [bool(finding.patch) for finding in check(*items, allow="all-at-once:web")] == [
+        True,
+        True,
+    ]
 
 
 @pytest.mark.parametrize(
@@ -80,13 +99,19 @@ def test_consent_names_one_workload(text: str, words: str) -> None:
         ("args", ["--store=memory"], "data in memory"),
         ("command", ["web", "--leader-elect", "false"], "election is switched off"),
         ("env", [{"name": "USE_IN_MEMORY_DB", "value": "true"}], "data in memory"),
-        ("env", [{"name": "A", "valueFrom": {"configMapKeyRef": {"name": "web", "key": "STORE"}}}], "data in memory"),
+        (
+            "env",
+            [{"name": "A", "valueFrom": {"configMapKeyRef": {"name": "web", "key": "STORE"}}}],
+            "data in memory",
+        ),
         ("envFrom", [{"configMapRef": {"name": "web"}}], "data in memory"),
         ("envFrom", [{"configMapRef": {"name": "other"}}], ""),
         ("env", [{"name": "MAX_MEMORY", "value": "1g"}], ""),
     ],
 )
-def test_settings_withhold_a_second_pod_and_consent_overrules_only_a_guess(key: str, value: list, sign: str) -> None:
+def test_settings_withhold_a_second_pod_and_consent_overrules_only_a_guess(
+    key: str, value: list, sign: str
+) -> None:
     config_map = {**make("v1", "ConfigMap"), "data": {"STORE": "in-memory"}}
     items = (edit(SINGLE, {f"{APP}.{key}": value}), SERVICE, BUDGET, config_map)
     (finding,) = check(*items)
@@ -98,7 +123,11 @@ def test_settings_withhold_a_second_pod_and_consent_overrules_only_a_guess(key: 
 
 @pytest.mark.parametrize(
     ("kind", "field", "account"),
-    [("Role", "serviceAccountName", "web"), ("ClusterRole", "serviceAccount", "web"), ("Role", "hostname", "default")],
+    [
+        ("Role", "serviceAccountName", "web"),
+        ("ClusterRole", "serviceAccount", "web"),
+        ("Role", "hostname", "default"),
+    ],
 )
 @pytest.mark.parametrize(
     ("verb", "resources", "stays_single"),
@@ -145,7 +174,12 @@ def test_what_a_program_does_itself_is_no_finding() -> None:
 
 @pytest.mark.parametrize(
     ("image", "is_store"),
-    [("shop-with-jaeger:1", False), ("jaeger", True), ("redis-with-prometheus", True), ("shop-with-sqlite", True)],
+    [
+        ("shop-with-jaeger:1", False),
+        ("jaeger", True),
+        ("redis-with-prometheus", True),
+        ("shop-with-sqlite", True),
+    ],
 )
 def test_a_program_with_monitoring_is_no_store(image: str, is_store: bool) -> None:
     (finding,) = check(edit(SINGLE, {f"{APP}.image": image}), SERVICE)

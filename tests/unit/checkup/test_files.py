@@ -23,7 +23,12 @@ from kubedrill.errors import InvalidSpec
 
 Run = Callable[..., tuple[int, str]]
 SPREAD = [
-    {"topologyKey": "kubernetes.io/hostname", "maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule", "labelSelector": {}}
+    {
+        "topologyKey": "kubernetes.io/hostname",
+        "maxSkew": 1,
+        "whenUnsatisfiable": "DoNotSchedule",
+        "labelSelector": {},
+    }
 ]
 WEAK = """\
 # A shop
@@ -53,7 +58,7 @@ apiVersion: serving.knative.dev/v1
 kind: Service
 metadata: {name: other}
 spec: {ports: 1}
-"""
+"""  # noqa: E501
 
 
 @pytest.fixture
@@ -73,7 +78,9 @@ def run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureF
 
 
 def found(*objects: dict[str, Any]) -> dict[str, Any]:
-    located = manifest_objects.objects([manifest_files.ManifestFile("a.yaml", yaml.safe_dump_all(objects))])
+    located = manifest_objects.objects(
+        [manifest_files.ManifestFile("a.yaml", yaml.safe_dump_all(objects))]
+    )
     return {one.rule: one for one in rules.findings_of(of_files.inventory(located))}
 
 
@@ -96,10 +103,15 @@ def test_json_has_each_finding_with_its_place(run: Run, encoding: str) -> None:
 
 
 def test_a_list_on_standard_input(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
-    text = json.dumps({"apiVersion": "v1", "kind": "List", "items": [SERVICE, deployment(1)]}, indent="\t")
+    text = json.dumps(
+        {"apiVersion": "v1", "kind": "List", "items": [SERVICE, deployment(1)]}, indent="\t"
+    )
     monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(text.encode())))
     first = json.loads(run("-f", "-", "-o", "json")[1])["findings"][0]
-    assert (first["file"], text.splitlines()[first["line"]].strip()) == ("-", '"apiVersion": "apps/v1",')
+    assert (first["file"], text.splitlines()[first["line"]].strip()) == (
+        "-",
+        '"apiVersion": "apps/v1",',
+    )
 
 
 @pytest.mark.parametrize(
@@ -130,12 +142,32 @@ def test_the_exit_status(run: Run, words: tuple[str, ...], status: int) -> None:
 @pytest.mark.parametrize(
     ("old", "new", "reason"),
     [
-        ("  name: cart\n", "  name: {{ .Release.Name }}\n", "line 14: a template that was not rendered"),
-        ("  name: cart\n", "  name: {{ .Release.Name }}-cart\n", "line 14: a template that was not rendered"),
+        (
+            "  name: cart\n",
+            "  name: {{ .Release.Name }}\n",
+            "line 14: a template that was not rendered",
+        ),
+        (
+            "  name: cart\n",
+            "  name: {{ .Release.Name }}-cart\n",
+            "line 14: a template that was not rendered",
+        ),
         ("  name: cart\n", '  name: "{{ name }}"\n', "line 11: a template that was not rendered"),
-        ("  template:\n", "  {{- if .Values.x }}\n  template:\n", "line 19: a template that was not rendered"),
-        ("  template:\n", "  replicas: $N\n  template:\n", "line 11: the Deployment cart: spec.replicas must be"),
-        ("  template:\n", "  x: &x [*x]\n  template:\n", "line 19: the alias *x has no complete anchor"),
+        (
+            "  template:\n",
+            "  {{- if .Values.x }}\n  template:\n",
+            "line 19: a template that was not rendered",
+        ),
+        (
+            "  template:\n",
+            "  replicas: $N\n  template:\n",
+            "line 11: the Deployment cart: spec.replicas must be",
+        ),
+        (
+            "  template:\n",
+            "  x: &x [*x]\n  template:\n",
+            "line 19: the alias *x has no complete anchor",
+        ),
         ("  ports: [{port: 80}]", "\tports: []", "line 7: not YAML"),
     ],
 )
@@ -156,7 +188,13 @@ def test_aliases_cannot_multiply(run: Run) -> None:
 
 
 def _paths(value: Any, path: tuple[Any, ...] = ()) -> Iterator[tuple[Any, ...]]:
-    inner = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list) else ()
+    inner = (
+        value.items()
+        if isinstance(value, dict)
+        else enumerate(value)
+        if isinstance(value, list)
+        else ()
+    )
     for key, one in inner:
         yield (*path, key)
         yield from _paths(one, (*path, key))
@@ -164,10 +202,23 @@ def _paths(value: Any, path: tuple[Any, ...] = ()) -> Iterator[tuple[Any, ...]]:
 
 @pytest.mark.thorough
 def test_no_field_of_another_type_crashes_a_rule() -> None:
-    server = {**SERVER, "resources": {"requests": {"cpu": "1"}}, "volumeMounts": [{"name": "v", "mountPath": "/v"}]}
-    terms = {"nodeSelectorTerms": [{"matchExpressions": [{"key": "a", "operator": "In", "values": ["b"]}]}]}
-    affinity = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms}, "podAntiAffinity": {}}
-    made = deployment(containers=[server], affinity=affinity, volumes=[{"name": "v", "nfs": {"path": "/"}}])
+    server = {
+        **SERVER,
+        "resources": {"requests": {"cpu": "1"}},
+        "volumeMounts": [{"name": "v", "mountPath": "/v"}],
+    }
+    terms = {
+        "nodeSelectorTerms": [
+            {"matchExpressions": [{"key": "a", "operator": "In", "values": ["b"]}]}
+        ]
+    }
+    affinity = {
+        "nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms},
+        "podAntiAffinity": {},
+    }
+    made = deployment(
+        containers=[server], affinity=affinity, volumes=[{"name": "v", "nfs": {"path": "/"}}]
+    )
     made["spec"]["strategy"] = {"rollingUpdate": {"maxUnavailable": "100%"}}
     quota = {**SERVICE, "kind": "ResourceQuota", "spec": {"hard": {"cpu": "1"}}}
     everything = json.loads(json.dumps([made, SERVICE, BUDGET, autoscaler(2, 3), quota]))
@@ -180,7 +231,9 @@ def test_no_field_of_another_type_crashes_a_rule() -> None:
             holder[last] = wrong
             text = json.dumps({"kind": "List", "items": changed})
             try:
-                there = of_files.inventory(manifest_objects.objects([manifest_files.ManifestFile("a", text)]))
+                there = of_files.inventory(
+                    manifest_objects.objects([manifest_files.ManifestFile("a", text)])
+                )
             except InvalidSpec:
                 refused += 1
                 continue
@@ -199,7 +252,9 @@ def test_no_field_of_another_type_crashes_a_rule() -> None:
         ({}, 2, True),
     ],
 )
-def test_a_budget_is_counted_as_the_cluster_would(spec: dict[str, Any], replicas: int, blocks: bool) -> None:
+def test_a_budget_is_counted_as_the_cluster_would(
+    spec: dict[str, Any], replicas: int, blocks: bool
+) -> None:
     budget = {**BUDGET, "spec": {"selector": BUDGET["spec"]["selector"], **spec}}
     assert ("never-evicted" in found(deployment(replicas), SERVICE, budget)) == blocks
 
@@ -207,8 +262,12 @@ def test_a_budget_is_counted_as_the_cluster_would(spec: dict[str, Any], replicas
 def test_where_pods_may_run_is_read_from_the_template() -> None:
     assert not found(deployment(topologySpreadConstraints=SPREAD), SERVICE, BUDGET)
     assert "podAntiAffinity" in found(deployment(), SERVICE, BUDGET)["one-node"].yaml()
-    pinned = deployment(topologySpreadConstraints=SPREAD, nodeSelector={"topology.kubernetes.io/zone": "a"})
-    assert [(rule, one.patch) for rule, one in found(pinned, SERVICE, BUDGET).items()] == [("one-zone", {})]
+    pinned = deployment(
+        topologySpreadConstraints=SPREAD, nodeSelector={"topology.kubernetes.io/zone": "a"}
+    )
+    assert [(rule, one.patch) for rule, one in found(pinned, SERVICE, BUDGET).items()] == [
+        ("one-zone", {})
+    ]
 
 
 def test_a_store_gets_no_patch() -> None:
@@ -220,7 +279,12 @@ def test_a_store_gets_no_patch() -> None:
 
 def test_references_and_autoscalers() -> None:
     backend = {"service": {"name": "crat"}}
-    ingress = {**SERVICE, "apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "spec": {"defaultBackend": backend}}
+    ingress = {
+        **SERVICE,
+        "apiVersion": "networking.k8s.io/v1",
+        "kind": "Ingress",
+        "spec": {"defaultBackend": backend},
+    }
     assert "the Service crat" in found(ingress)["no-target"].what
     assert "the Deployment cart" in found(autoscaler(2, 3))["no-target"].what
     assert found(deployment(), autoscaler(2, 3))["fixed-replicas"].note
@@ -238,7 +302,9 @@ def test_the_component_has_only_changes_and_replaces_nothing(run: Run) -> None:
 
 def test_sarif_has_rules_levels_and_places(run: Run) -> None:
     Path("my shop.yaml").write_text(WEAK.replace("Source:", "from"))
-    (sarif,) = json.loads(run("--filename", str(Path("my shop.yaml").resolve()), "--format", "sarif")[1])["runs"]
+    (sarif,) = json.loads(
+        run("--filename", str(Path("my shop.yaml").resolve()), "--format", "sarif")[1]
+    )["runs"]
     known, first = [one["id"] for one in sarif["tool"]["driver"]["rules"]], sarif["results"][0]
     assert known == list(rules.RULES)
     assert (known[first["ruleIndex"]], first["level"]) == ("one-replica", "error")
@@ -251,7 +317,10 @@ def test_names_stay_text(run: Run) -> None:
     Path("a.yaml").write_text(yaml.safe_dump_all([SERVICE, marked(deployment(), name=name)]))
     assert "\x1b" not in run("--filename", "a.yaml", "--patch", "fixes")[1]
     assert {one.name for one in Path().iterdir()} == {"a.yaml", "fixes"}
-    assert r"\<img src=x\>\|\[a\](b) @&#8203;all" in run("--filename", "a.yaml", "--format", "markdown")[1]
+    assert (
+        r"\<img src=x\>\|\[a\](b) @&#8203;all"
+        in run("--filename", "a.yaml", "--format", "markdown")[1]
+    )
 
 
 @pytest.mark.parametrize(
@@ -270,7 +339,9 @@ def test_a_service_for_one_pod_of_a_statefulset(label: str, value: str, matches:
 
 @pytest.mark.parametrize(("path", "same"), [("/ready", True), ("/alive", False)])
 def test_the_same_probes_in_any_container_and_with_other_headers(path: str, same: bool) -> None:
-    alive = {"httpGet": {"port": 8080, "path": path, "httpHeaders": [{"name": "Cookie", "value": "a"}]}}
+    alive = {
+        "httpGet": {"port": 8080, "path": path, "httpHeaders": [{"name": "Cookie", "value": "a"}]}
+    }
     second = {"name": "second", "readinessProbe": SERVER["readinessProbe"], "livenessProbe": alive}
     assert ("same-probes" in found(SERVICE, deployment(containers=[SERVER, second]))) == same
 
@@ -278,7 +349,9 @@ def test_the_same_probes_in_any_container_and_with_other_headers(path: str, same
 def test_a_store_that_an_autoscaler_splits() -> None:
     redis = deployment(containers=[{**SERVER, "image": "redis"}])
     del redis["spec"]["replicas"]
-    assert "its 3 pods each run redis" in found(redis, SERVICE, autoscaler(3, 5))["split-store"].what
+    assert (
+        "its 3 pods each run redis" in found(redis, SERVICE, autoscaler(3, 5))["split-store"].what
+    )
 
 
 @pytest.mark.parametrize("is_required", [True, False])
@@ -293,9 +366,17 @@ def test_a_store_that_an_autoscaler_splits() -> None:
         ({"namespaces": ["other"], "namespaceSelector": {}}, True),
     ],
 )
-def test_only_anti_affinity_to_its_own_pods_spreads(fields: dict, spreads: bool, is_required: bool) -> None:
-    term = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"app": "cart"}}, **fields}
-    terms = {"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 1, "podAffinityTerm": term}]}
+def test_only_anti_affinity_to_its_own_pods_spreads(
+    fields: dict, spreads: bool, is_required: bool
+) -> None:
+    term = {
+        "topologyKey": "kubernetes.io/hostname",
+        "labelSelector": {"matchLabels": {"app": "cart"}},
+        **fields,
+    }
+    terms = {
+        "preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 1, "podAffinityTerm": term}]
+    }
     if is_required:
         terms = {"requiredDuringSchedulingIgnoredDuringExecution": [term]}
     findings = found(deployment(affinity={"podAntiAffinity": terms}), SERVICE, BUDGET)
@@ -311,7 +392,9 @@ def test_nothing_examined_is_no_pass(run: Run) -> None:
 
 def test_a_sound_environment_does_not_hide_another(run: Run) -> None:
     Path("a.yaml").write_text(yaml.safe_dump_all([deployment(1), SERVICE]))
-    Path("b.yaml").write_text(yaml.safe_dump_all([deployment(topologySpreadConstraints=SPREAD), SERVICE, BUDGET]))
+    Path("b.yaml").write_text(
+        yaml.safe_dump_all([deployment(topologySpreadConstraints=SPREAD), SERVICE, BUDGET])
+    )
     status, said = run("--filename", ".")
     assert (status, "differs from the one at a.yaml:1 (defined-twice)" in said) == (1, True)
 
@@ -319,8 +402,13 @@ def test_a_sound_environment_does_not_hide_another(run: Run) -> None:
 def test_sarif_points_to_the_field_in_the_charts_template(run: Run) -> None:
     Path("deploy/chart/templates").mkdir(parents=True)
     Path("deploy/chart/Chart.yaml").write_text("name: shop\n")
-    template = "kind: Service\nspec:\n---\nkind: Deployment\nspec:\n  {{- if .a }}\n  replicas: {{ .b }}\n"
+    template = (
+        "kind: Service\nspec:\n---\nkind: Deployment\nspec:\n  {{- if .a }}\n  replicas: {{ .b }}\n"
+    )
     Path("deploy/chart/templates/cart.yaml").write_text(template)
     (sarif,) = json.loads(run("--filename", "a.yaml", "--format", "sarif")[1])["runs"]
-    place = {"artifactLocation": {"uri": "deploy/chart/templates/cart.yaml"}, "region": {"startLine": 7}}
+    place = {
+        "artifactLocation": {"uri": "deploy/chart/templates/cart.yaml"},
+        "region": {"startLine": 7},
+    }
     assert sarif["results"][0]["locations"][0]["physicalLocation"] == place

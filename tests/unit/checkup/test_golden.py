@@ -72,8 +72,11 @@ def test_the_samples_trigger_every_rule(checkup: Checkup) -> None:
         findings = json.loads(checkup(*flags, "--format", "json"))["findings"]
         triggered.update(finding["rule"] for finding in findings)
     # test_releases.py has the cases of the rules that need two versions.
-    of_one_version = [name for name, rule in rules.RULES.items() if "releases" not in rule.check.__module__]
-    need_a_chart = {"new-password", "not-owned", "stale-crd"}  # see tests/cluster/checkup/test_checkup_charts.py
+    of_one_version = [
+        name for name, rule in rules.RULES.items() if "releases" not in rule.check.__module__
+    ]
+    # See tests/cluster/checkup/test_checkup_charts.py.
+    need_a_chart = {"new-password", "not-owned", "stale-crd"}
     missing = sorted(set(of_one_version) - need_a_chart - triggered)
     assert not missing, (
         f"add objects that trigger {missing} to files.yaml or cluster.yaml in {SAMPLES}, "

@@ -34,15 +34,27 @@ def generate_pod(rng: random.Random) -> Item:
         "name": "app",
         "image": "web",
         "ports": [http, *rng.sample(twins, rng.randrange(3))],
-        "env": [{"name": rng.choice("AB"), "value": rng.choice(["no", "1", "$(A)"])} for _ in range(3)],
-        "lifecycle": rng.choice([None, {}, {"preStop": None}, {"postStart": {"sleep": {"seconds": 1}}}]),
+        "env": [
+            {"name": rng.choice("AB"), "value": rng.choice(["no", "1", "$(A)"])} for _ in range(3)
+        ],
+        "lifecycle": rng.choice(
+            [None, {}, {"preStop": None}, {"postStart": {"sleep": {"seconds": 1}}}]
+        ),
     }
-    containers = [server, *({"name": name, "image": name} for name in rng.sample("xyz", rng.randrange(3)))]
+    containers = [
+        server,
+        *({"name": name, "image": name} for name in rng.sample("xyz", rng.randrange(3))),
+    ]
     rng.shuffle(containers)
-    term = {"weight": 1, "podAffinityTerm": {"topologyKey": "rack", "labelSelector": {"matchLabels": {"a": "b"}}}}
+    term = {
+        "weight": 1,
+        "podAffinityTerm": {"topologyKey": "rack", "labelSelector": {"matchLabels": {"a": "b"}}},
+    }
     optional = {
         "initContainers": None,
-        "affinity": rng.choice([None, {}, {"podAntiAffinity": {PREFERRED: rng.choice([None, [], [term]])}}]),
+        "affinity": rng.choice(
+            [None, {}, {"podAntiAffinity": {PREFERRED: rng.choice([None, [], [term]])}}]
+        ),
         "terminationGracePeriodSeconds": rng.choice([0, 30, 600]),
     }
     return {"containers": containers, **dict(rng.sample(list(optional.items()), rng.randrange(4)))}
@@ -58,7 +70,9 @@ def generate_application(rng: random.Random) -> Iterator[Item]:
             changes = {
                 "metadata.annotations": {"kubedrill.io/allow": allowed},
                 "spec.replicas": rng.choice([None, 1, 3]),
-                "spec.strategy": rng.choice([None, {}, {"rollingUpdate": {"maxUnavailable": "100%"}}]),
+                "spec.strategy": rng.choice(
+                    [None, {}, {"rollingUpdate": {"maxUnavailable": "100%"}}]
+                ),
                 "spec.selector.matchLabels": labels,
                 "spec.template.metadata.labels": labels,
                 POD: generate_pod(rng),
@@ -77,7 +91,9 @@ def write_fixes(directory: Path, items: list[Item]) -> Manifests:
 
 
 def kustomize(directory: Path) -> list[Item]:
-    return objects.objects([ManifestFile("built", shell.run(["kubectl", "kustomize", str(directory)]).stdout)])
+    return objects.objects(
+        [ManifestFile("built", shell.run(["kubectl", "kustomize", str(directory)]).stdout)]
+    )
 
 
 def flatten(value: object, path: tuple) -> Iterator[tuple]:
@@ -93,7 +109,9 @@ def leaves(items: list[Item]) -> set[tuple]:
     found = set()
     for item in items:
         metadata = item["metadata"]
-        found.update(flatten(item, (item["apiVersion"], metadata.get("namespace"), metadata["name"])))
+        found.update(
+            flatten(item, (item["apiVersion"], metadata.get("namespace"), metadata["name"]))
+        )
     return found
 
 
@@ -112,7 +130,11 @@ def test_generated_pods(tmp_path: Path, seed: int) -> None:
 
 @pytest.mark.parametrize(
     "later",
-    [{f"{APP}.name": "other"}, {f"{APP}.lifecycle": {"postStart": {}}}, {f"{POD}.terminationGracePeriodSeconds": 90}],
+    [
+        {f"{APP}.name": "other"},
+        {f"{APP}.lifecycle": {"postStart": {}}},
+        {f"{POD}.terminationGracePeriodSeconds": 90},
+    ],
 )
 def test_an_old_component_overwrites_no_later_edit(tmp_path: Path, later: Item) -> None:
     web = edit(SINGLE, {f"{APP}.lifecycle": None})

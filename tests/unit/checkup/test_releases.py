@@ -37,12 +37,20 @@ def route(service: str) -> Item:
 
 def relabelled(item: Item) -> Item:
     labels = {"app": "other"}
-    return changed(item, spec__selector__matchLabels=labels, spec__template__metadata__labels=labels)
+    return changed(
+        item, spec__selector__matchLabels=labels, spec__template__metadata__labels=labels
+    )
 
 
 def using(**container: object) -> Item:
-    fields = {f"spec__template__spec__containers__0__{key}": value for key, value in container.items()}
-    volumes = [{"name": "files", "configMap": {"name": "settings"}}] if "volumeMounts" in container else []
+    fields = {
+        f"spec__template__spec__containers__0__{key}": value for key, value in container.items()
+    }
+    volumes = (
+        [{"name": "files", "configMap": {"name": "settings"}}]
+        if "volumeMounts" in container
+        else []
+    )
     return changed(WEB, spec__template__spec__volumes=volumes, **fields)
 
 
@@ -60,7 +68,9 @@ SCALED = changed(WEB, spec__replicas=None)
 CONFIG = of_kind("ConfigMap", "settings", data={"a": "1", "b": "1"})
 NEW_CONFIG = changed(CONFIG, data__a="2")
 READER = using(envFrom=[{"configMapRef": {"name": "settings"}}])
-OTHER_KEY = using(env=[{"name": "B", "valueFrom": {"configMapKeyRef": {"name": "settings", "key": "b"}}}])
+OTHER_KEY = using(
+    env=[{"name": "B", "valueFrom": {"configMapKeyRef": {"name": "settings", "key": "b"}}}]
+)
 SECRET = of_kind("Secret", "login", stringData={"a": "b"}, immutable=True)
 VERSION = {"name": "v1", "served": True, "storage": True}
 CRD = of_kind("CustomResourceDefinition", "dbs.a.example", "apiextensions.k8s.io/v1")
@@ -79,7 +89,10 @@ def _in_a_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def check(old: list[Item], new: list[Item], *flags: str) -> int:
-    """Check a release. Both versions have the web server and its Service, unless they replace them."""
+    """Check a release.
+
+    Both versions have the web server and its Service, unless they replace them.
+    """
     for name, items in {"old.yaml": old, "new.yaml": new}.items():
         kinds = [item["kind"] for item in items]
         usual = [item for item in (WEB, SERVICE) if item["kind"] not in kinds]
@@ -100,7 +113,13 @@ def find(capsys: pytest.CaptureFixture[str], old: list[Item], new: list[Item]) -
 HARMFUL = {
     'spec.selector.matchLabels.tier of this Deployment changes from nothing to "a"': (
         [],
-        [changed(WEB, spec__selector__matchLabels__tier="a", spec__template__metadata__labels__tier="a")],
+        [
+            changed(
+                WEB,
+                spec__selector__matchLabels__tier="a",
+                spec__template__metadata__labels__tier="a",
+            )
+        ],
     ),
     "spec.volumeClaimTemplates[0].metadata.labels.chart of this StatefulSet": (
         [DB],
@@ -121,7 +140,10 @@ HARMFUL = {
     "lacks this Service, but still has its pods": ([], [changed(SERVICE, metadata__name="www")]),
     "new selector misses the old pods": (
         [],
-        [changed(WEB, spec__template__metadata__labels__v="2"), changed(SERVICE, spec__selector__v="2")],
+        [
+            changed(WEB, spec__template__metadata__labels__v="2"),
+            changed(SERVICE, spec__selector__v="2"),
+        ],
     ),
     "the new version lacks this Service": ([WEB, SERVICE, *application("old", 2)], []),
     "its UDP port 80 is removed": ([changed(SERVICE, spec__ports=BOTH_PORTS)], []),
@@ -129,13 +151,22 @@ HARMFUL = {
     "lacks this Service, but": ([SERVICE, changed(UDP, metadata__name="dns")], []),
     "misses the old pods, by v": (
         [UDP],
-        [changed(WEB, spec__template__metadata__labels__v="2"), changed(UDP, spec__selector__v="2")],
+        [
+            changed(WEB, spec__template__metadata__labels__v="2"),
+            changed(UDP, spec__selector__v="2"),
+        ],
     ),
     "its Deployment web is removed or renamed": ([], [changed(WEB, metadata__name="www")]),
-    "its port 80 is removed": ([], [changed(SERVICE, **{f"{PORT}port": 81, f"{PORT}targetPort": 80})]),
+    "its port 80 is removed": (
+        [],
+        [changed(SERVICE, **{f"{PORT}port": 81, f"{PORT}targetPort": 80})],
+    ),
     "leads to 8080, which the old pods lack": (
         [],
-        [changed(WEB, **{POD_PORT: [{"containerPort": 8080}]}), changed(SERVICE, **{f"{PORT}targetPort": 8080})],
+        [
+            changed(WEB, **{POD_PORT: [{"containerPort": 8080}]}),
+            changed(SERVICE, **{f"{PORT}targetPort": 8080}),
+        ],
     ),
     "moves to shop/next, which has only new pods": (
         [route("web")],
@@ -147,8 +178,14 @@ HARMFUL = {
 }
 HARMLESS = {
     "a new image": ([], [using(image="web:2")]),
-    "a default that is written out": ([DB], [changed(DB, spec__podManagementPolicy="OrderedReady")]),
-    "another unit": ([DB], [changed(DB, **{f"spec__volumeClaimTemplates__0__{STORAGE}": "1024Mi"})]),
+    "a default that is written out": (
+        [DB],
+        [changed(DB, spec__podManagementPolicy="OrderedReady")],
+    ),
+    "another unit": (
+        [DB],
+        [changed(DB, **{f"spec__volumeClaimTemplates__0__{STORAGE}": "1024Mi"})],
+    ),
     "a larger claim": ([CLAIM], [changed(CLAIM, **{STORAGE: "2Gi"})]),
     "a hook": ([changed(JOB, **HOOK)], [changed(NEW_JOB, **HOOK)]),
     "a Job that is gone": ([changed(JOB, spec__ttlSecondsAfterFinished=0)], [NEW_JOB]),
@@ -242,7 +279,13 @@ def test_what_a_cluster_has_added_is_no_change(capsys: pytest.CaptureFixture[str
         exported(WEB, spec__replicas=7),
         exported(HPA),
         exported(SERVICE, spec__clusterIP="10.0.0.7"),
-        exported(DB, **{f"{template}spec__volumeMode": "Filesystem", f"{template}status": {"phase": "Pending"}}),
+        exported(
+            DB,
+            **{
+                f"{template}spec__volumeMode": "Filesystem",
+                f"{template}status": {"phase": "Pending"},
+            },
+        ),
         exported(CLAIM, metadata__name="data-db-0"),
         exported(JOB, spec__template__spec__dnsPolicy="ClusterFirst"),
     ]
@@ -273,20 +316,29 @@ def test_versions_without_a_common_object_are_no_pass() -> None:
 
 LONE = changed(WEB, spec__replicas=1)
 CONTAINER = "spec__template__spec__containers__0__"
-RENAMED = changed(LONE, metadata__name="www", **{f"{CONTAINER}name": "www", f"{CONTAINER}image": "mirror/web:2"})
+RENAMED = changed(
+    LONE, metadata__name="www", **{f"{CONTAINER}name": "www", f"{CONTAINER}image": "mirror/web:2"}
+)
 
 
-def test_a_rename_keeps_old_findings_known_and_warns_of_the_lost_name(capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_rename_keeps_old_findings_known_and_warns_of_the_lost_name(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
     new = [RENAMED, changed(SERVICE, metadata__name="www"), CONFIG]
     assert check([LONE, CONFIG], new, "--only-new", "--fail-on=error", "--format=json") == 0
     findings = json.loads(capsys.readouterr().out)["findings"]
     assert "one-replica" in [finding["rule"] for finding in findings]
-    found = [(finding["severity"], finding["message"]) for finding in findings if not finding["known"]]
+    found = [
+        (finding["severity"], finding["message"]) for finding in findings if not finding["known"]
+    ]
     assert found == [("warning", "the new version lacks this Service")]
 
 
 def test_another_program_in_the_place_of_a_workload_is_new() -> None:
-    assert check([LONE, CONFIG], [*application("www", 1), CONFIG], "--only-new", "--fail-on=error") == 1
+    assert (
+        check([LONE, CONFIG], [*application("www", 1), CONFIG], "--only-new", "--fail-on=error")
+        == 1
+    )
 
 
 def test_the_summary_counts_only_what_it_shows(capsys: pytest.CaptureFixture[str]) -> None:

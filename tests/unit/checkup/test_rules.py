@@ -47,10 +47,18 @@ def spread(key: str) -> list[dict[str, Any]]:
     return [{"maxSkew": 1, "topologyKey": key, "whenUnsatisfiable": "ScheduleAnyway", **selected}]
 
 
-ROLLING = {"Deployment": {"strategy": {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": 0, "maxSurge": 1}}}}
+ROLLING = {
+    "Deployment": {
+        "strategy": {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": 0, "maxSurge": 1}}
+    }
+}
 PROBE = {"name": "web", "readinessProbe": {"tcpSocket": {"port": "web"}, "periodSeconds": 1}}
 HOOK = {"name": "web", "lifecycle": SERVER["lifecycle"]}
-NEW = {"maxUnavailable": 1, "unhealthyPodEvictionPolicy": "AlwaysAllow", "selector": {"matchLabels": LABELS}}
+NEW = {
+    "maxUnavailable": 1,
+    "unhealthyPodEvictionPolicy": "AlwaysAllow",
+    "selector": {"matchLabels": LABELS},
+}
 ZONES = [node("a", "x"), node("b", "x"), node("c", "y")]
 # A pod's first constraint ends the scheduler's own spread, over nodes and over zones.
 BOTH = of_pods(topologySpreadConstraints=[*spread(HOST), *spread(ZONE)])
@@ -63,10 +71,20 @@ BOTH = of_pods(topologySpreadConstraints=[*spread(HOST), *spread(ZONE)])
             deployment(1),
             [SERVICE, BUDGET, *pods("a")],
             "one-replica",
-            {"Deployment": {"replicas": 2, "template": {"spec": {"topologySpreadConstraints": spread(HOST)}}}},
+            {
+                "Deployment": {
+                    "replicas": 2,
+                    "template": {"spec": {"topologySpreadConstraints": spread(HOST)}},
+                }
+            },
         ),
         (deployment(), [SERVICE, *pods("a", "b")], "no-budget", {"PodDisruptionBudget": NEW}),
-        (deployment(), [SERVICE, BUDGET, *pods("a", "a")], "one-node", of_pods(topologySpreadConstraints=spread(HOST))),
+        (
+            deployment(),
+            [SERVICE, BUDGET, *pods("a", "a")],
+            "one-node",
+            of_pods(topologySpreadConstraints=spread(HOST)),
+        ),
         (deployment(), [*ALL, *ZONES], "one-zone", BOTH),
         (
             deployment(topologySpreadConstraints=spread(HOST)),
@@ -83,24 +101,53 @@ BOTH = of_pods(topologySpreadConstraints=[*spread(HOST), *spread(ZONE)])
         (deployment(nodeSelector={ZONE: "x"}), [*ALL, *ZONES], "one-zone", {}),
         (updated({"type": "Recreate"}), ALL, "all-at-once", {}),
         (updated({"rollingUpdate": {"maxUnavailable": "100%"}}), ALL, "all-at-once", ROLLING),
-        (updated({"rollingUpdate": {"maxUnavailable": 2, "maxSurge": 0}}), ALL, "all-at-once", ROLLING),
-        (deployment(containers=[without(SERVER, "readinessProbe")]), ALL, "no-readiness", of_pods(containers=[PROBE])),
+        (
+            updated({"rollingUpdate": {"maxUnavailable": 2, "maxSurge": 0}}),
+            ALL,
+            "all-at-once",
+            ROLLING,
+        ),
+        (
+            deployment(containers=[without(SERVER, "readinessProbe")]),
+            ALL,
+            "no-readiness",
+            of_pods(containers=[PROBE]),
+        ),
         (
             deployment(containers=[without(SERVER, "lifecycle")]),
             ALL,
             "abrupt-end",
             of_pods(containers=[HOOK], terminationGracePeriodSeconds=35),
         ),
-        (deployment(terminationGracePeriodSeconds=2), ALL, "abrupt-end", of_pods(terminationGracePeriodSeconds=7)),
-        (deployment(), [*ALL, budget({"minAvailable": 1}, name="too", allowed=1)], "two-budgets", {}),
+        (
+            deployment(terminationGracePeriodSeconds=2),
+            ALL,
+            "abrupt-end",
+            of_pods(terminationGracePeriodSeconds=7),
+        ),
+        (
+            deployment(),
+            [*ALL, budget({"minAvailable": 1}, name="too", allowed=1)],
+            "two-budgets",
+            {},
+        ),
         (deployment(), [SERVICE, BUDGET], "not-ready", {}),
-        (deployment(1, kind="StatefulSet"), [SERVICE, *pods("a", owner="cart", kind="StatefulSet")], "one-replica", {}),
+        (
+            deployment(1, kind="StatefulSet"),
+            [SERVICE, *pods("a", owner="cart", kind="StatefulSet")],
+            "one-replica",
+            {},
+        ),
     ],
 )
-def test_a_rule(made: dict[str, Any], others: list[dict[str, Any]], rule: str, change: dict[str, Any]) -> None:
+def test_a_rule(
+    made: dict[str, Any], others: list[dict[str, Any]], rule: str, change: dict[str, Any]
+) -> None:
     assert found(made, *others) == [rule]
     assert patches(made, *others) == change
-    assert bool(findings(made, *others)[rule].no_patch) is not bool(change), "a finding without a patch says why"
+    assert bool(findings(made, *others)[rule].no_patch) is not bool(change), (
+        "a finding without a patch says why"
+    )
 
 
 @pytest.mark.parametrize(
@@ -113,13 +160,24 @@ def test_a_rule(made: dict[str, Any], others: list[dict[str, Any]], rule: str, c
         (2, {"minAvailable": "100%"}, 4, {"minAvailable": 3}),
     ],
 )
-def test_a_budget_that_allows_nothing(replicas: int, spec: dict[str, Any], expected: int, change: object) -> None:
-    assert findings(deployment(replicas), SERVICE, budget(spec, expected))["never-evicted"].patch["spec"] == change
+def test_a_budget_that_allows_nothing(
+    replicas: int, spec: dict[str, Any], expected: int, change: object
+) -> None:
+    assert (
+        findings(deployment(replicas), SERVICE, budget(spec, expected))["never-evicted"].patch[
+            "spec"
+        ]
+        == change
+    )
 
 
 def test_budgets_block_drains_without_a_service_too() -> None:
-    assert findings(deployment(), budget({"minAvailable": 2}))["never-evicted"].patch["spec"] == {"minAvailable": 1}
-    both = findings(deployment(), BUDGET, budget({"minAvailable": 1}, name="too", allowed=1))["two-budgets"]
+    assert findings(deployment(), budget({"minAvailable": 2}))["never-evicted"].patch["spec"] == {
+        "minAvailable": 1
+    }
+    both = findings(deployment(), BUDGET, budget({"minAvailable": 1}, name="too", allowed=1))[
+        "two-budgets"
+    ]
     assert both.what.endswith("shop/cart, shop/too")
     of_an_operator = pods("a", owner="orders", kind="Cluster")
     assert not findings(*of_an_operator, budget({"minAvailable": 1}, 1))["never-evicted"].patch
@@ -127,18 +185,29 @@ def test_budgets_block_drains_without_a_service_too() -> None:
 
 
 def test_a_budget_that_blocks_when_the_autoscaler_has_scaled_down() -> None:
-    objects = [deployment(4), SERVICE, autoscaler(3, 9), budget({"minAvailable": 3}, 4, allowed=1), *pods(*"abab")]
+    objects = [
+        deployment(4),
+        SERVICE,
+        autoscaler(3, 9),
+        budget({"minAvailable": 3}, 4, allowed=1),
+        *pods(*"abab"),
+    ]
     assert findings(*objects)["never-evicted"].patch["spec"] == {"minAvailable": 2}
 
 
 @pytest.mark.parametrize("away", [0, 1, "25%", "99%"])
 def test_an_update_that_leaves_a_pod(away: int | str) -> None:
-    assert found(updated({"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": away}}), *ALL) == []
+    assert (
+        found(updated({"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": away}}), *ALL)
+        == []
+    )
 
 
 def test_one_pod_gets_all_that_two_need() -> None:
     assert found(deployment(1), SERVICE, *pods("a")) == ["one-replica", "no-budget"]
-    assert found(deployment(1), SERVICE, budget({"minAvailable": 1}, 1), *pods("a")) == ["one-replica"]
+    assert found(deployment(1), SERVICE, budget({"minAvailable": 1}, 1), *pods("a")) == [
+        "one-replica"
+    ]
 
 
 def test_one_node_has_no_place_to_spread() -> None:
@@ -147,7 +216,10 @@ def test_one_node_has_no_place_to_spread() -> None:
 
 def test_a_daemon_set() -> None:
     made = deployment(kind="DaemonSet", containers=[BARE])
-    made["spec"]["updateStrategy"] = {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": "100%"}}
+    made["spec"]["updateStrategy"] = {
+        "type": "RollingUpdate",
+        "rollingUpdate": {"maxUnavailable": "100%"},
+    }
     objects = [made, SERVICE, *pods("a", "b", owner="cart", kind="DaemonSet")]
     assert found(*objects) == ["all-at-once", "no-readiness", "abrupt-end"]
     change = patches(*objects)["DaemonSet"]
@@ -158,7 +230,9 @@ def test_a_daemon_set() -> None:
 def test_services_that_lead_nowhere() -> None:
     assert "selects no pod: app=cart" in findings(SERVICE)["no-endpoints"].what
     assert found(SERVICE, *pods("a", owner="cart", kind="Rollout")) == []
-    misnamed = findings(deployment(), service({"port": 80, "targetPort": "http"}), BUDGET, *pods("a", "b"))
+    misnamed = findings(
+        deployment(), service({"port": 80, "targetPort": "http"}), BUDGET, *pods("a", "b")
+    )
     assert "port named http" in misnamed["no-endpoints"].what
 
 
@@ -172,7 +246,11 @@ def test_a_rollout_that_hangs_is_found_but_not_one_that_begins() -> None:
 
 
 def test_a_probe_of_another_container_does_not_count() -> None:
-    exporter = {"name": "exporter", "ports": [{"containerPort": 9102}], "readinessProbe": {"tcpSocket": {"port": 9102}}}
+    exporter = {
+        "name": "exporter",
+        "ports": [{"containerPort": 9102}],
+        "readinessProbe": {"tcpSocket": {"port": 9102}},
+    }
     made = deployment(containers=[exporter, without(SERVER, "readinessProbe")])
     assert patches(made, *ALL) == of_pods(containers=[PROBE])
 
@@ -193,7 +271,11 @@ def test_pods_are_counted_by_service() -> None:
 
 
 def test_a_service_for_metrics_gets_only_a_note() -> None:
-    objects = [deployment(1, containers=[BARE]), service({"name": "http-metrics", "port": 8080}), *pods("a")]
+    objects = [
+        deployment(1, containers=[BARE]),
+        service({"name": "http-metrics", "port": 8080}),
+        *pods("a"),
+    ]
     assert [(one.rule, one.note) for one in findings(*objects).values()] == [("one-replica", True)]
     assert patches(*objects) == {}
 
@@ -203,7 +285,10 @@ def test_released_functions() -> None:
     there = workloads.of_objects([deployment(), SERVICE, other, *pods("a", "a")])
     made = rules.examine(there, 2)
     assert [one.rule for one in made] == ["no-budget", "one-node"]
-    assert [one["metadata"]["name"] for one in yaml.safe_load_all(rules.changed(made, there))] == ["cart-2", "cart"]
+    assert [one["metadata"]["name"] for one in yaml.safe_load_all(rules.changed(made, there))] == [
+        "cart-2",
+        "cart",
+    ]
 
 
 def test_which_workloads_serve_users() -> None:
@@ -235,8 +320,16 @@ def test_names() -> None:
 
 def test_only_tcp_is_asked() -> None:
     udp = {"port": 53, "protocol": "UDP"}
-    assert workloads.of_objects([deployment(), {**SERVICE, "spec": {"selector": LABELS, "ports": [udp]}}]) == []
-    both = {**SERVICE, "spec": {"selector": LABELS, "ports": [udp, {"port": 80, "targetPort": 8080}]}}
+    assert (
+        workloads.of_objects(
+            [deployment(), {**SERVICE, "spec": {"selector": LABELS, "ports": [udp]}}]
+        )
+        == []
+    )
+    both = {
+        **SERVICE,
+        "spec": {"selector": LABELS, "ports": [udp, {"port": 80, "targetPort": 8080}]},
+    }
     (one,) = workloads.of_objects([deployment(), both])
     assert (one.target_port(), one.address()) == (8080, "shop/cart:80/ready")
 

@@ -22,7 +22,15 @@ PODS = "its own pods"
 
 
 def rule(*resources: str, operation: str = "*", group: str = "*", **more: str) -> list[Item]:
-    return [{"operations": [operation], "apiGroups": [group], "apiVersions": ["*"], "resources": resources, **more}]
+    return [
+        {
+            "operations": [operation],
+            "apiGroups": [group],
+            "apiVersions": ["*"],
+            "resources": resources,
+            **more,
+        }
+    ]
 
 
 def without(key: str, *values: str) -> Item:
@@ -38,7 +46,9 @@ def find(directory: Path, *items: Item) -> list[Finding]:
     file = directory / "all.yaml"
     file.write_text(yaml.safe_dump_all(json.loads(json.dumps(items))))
     inventory = defaults.inventory(objects.read([str(file)]).objects)
-    return [finding for finding in rules.findings_of(inventory) if finding.rule == "webhook-deadlock"]
+    return [
+        finding for finding in rules.findings_of(inventory) if finding.rule == "webhook-deadlock"
+    ]
 
 
 def summarize(findings: list[Finding]) -> dict[str, str]:
@@ -66,13 +76,23 @@ def summarize(findings: list[Finding]) -> dict[str, str]:
         ({"rules": rule("pods/binding")}, {f"the scheduling of {PODS}": "error"}),
         ({"rules": rule("endpointslices")}, {f"the endpoints of {PODS}": "error"}),
         (
-            {"objectSelector": {"matchExpressions": [{"key": "pod-template-hash", "operator": "Exists"}]}},
+            {
+                "objectSelector": {
+                    "matchExpressions": [{"key": "pod-template-hash", "operator": "Exists"}]
+                }
+            },
             {PODS: "error"},
         ),
         ({"rules": rule("pods/*")}, {PODS: "error"}),
         ({"rules": rule("*", group="a.example")}, {}),
-        ({"rules": rule("*", scope="Cluster"), "namespaceSelector": without(NAME, "shop")}, {"the nodes": "error"}),
-        ({"rules": rule("nodes/status"), "objectSelector": without("spot")}, {"the nodes": "warning"}),
+        (
+            {"rules": rule("*", scope="Cluster"), "namespaceSelector": without(NAME, "shop")},
+            {"the nodes": "error"},
+        ),
+        (
+            {"rules": rule("nodes/status"), "objectSelector": without("spot")},
+            {"the nodes": "warning"},
+        ),
         (
             {"rules": rule("*/*", scope="Namespaced"), "namespaceSelector": without(NAME, "shop")},
             {"the nodes' heartbeats": "error", "the leases of kube-system": "error"},
@@ -85,13 +105,17 @@ def test_the_selectors_decide(tmp_path: Path, fields: Item, blocked: dict[str, s
 
 
 @pytest.mark.parametrize(("labels", "blocked"), [({}, {PODS: "error"}), ({"exempt": "yes"}, {})])
-def test_a_namespace_in_the_files_shows_its_labels(tmp_path: Path, labels: Item, blocked: dict[str, str]) -> None:
+def test_a_namespace_in_the_files_shows_its_labels(
+    tmp_path: Path, labels: Item, blocked: dict[str, str]
+) -> None:
     hook = webhook("guard", namespaceSelector=without("exempt"))
     assert summarize(find(tmp_path, namespace(**labels), *SERVER, hook)) == blocked
 
 
 def test_a_finding_has_the_name_that_it_has_in_a_cluster(tmp_path: Path) -> None:
-    assert [finding.workload for finding in find(tmp_path, *SERVER, webhook("guard"))] == ["shop/guard"]
+    assert [finding.workload for finding in find(tmp_path, *SERVER, webhook("guard"))] == [
+        "shop/guard"
+    ]
 
 
 def test_a_service_without_a_selector_has_no_pods_to_block(tmp_path: Path) -> None:
@@ -104,17 +128,27 @@ def test_a_webhook_that_the_api_would_refuse_is_not_read(tmp_path: Path) -> None
 
 
 def test_the_fixes_end_each_deadlock_and_say_what_they_exempt(tmp_path: Path) -> None:
-    fixes = [finding.no_patch for finding in find(tmp_path, *SERVER, webhook("guard", rules=rule("*")))]
+    fixes = [
+        finding.no_patch for finding in find(tmp_path, *SERVER, webhook("guard", rules=rule("*")))
+    ]
     assert "exempts everything in the namespace shop" in fixes[0]
     assert "`scope: Namespaced`, which exempts all cluster-wide objects" in fixes[1]
-    terms = [yaml.safe_load(fix[fix.index("{") : fix.index("}") + 1]) for fix in fixes if "{" in fix]
-    fixed = webhook("guard", rules=rule("*", scope="Namespaced"), namespaceSelector={"matchExpressions": terms})
+    terms = [
+        yaml.safe_load(fix[fix.index("{") : fix.index("}") + 1]) for fix in fixes if "{" in fix
+    ]
+    fixed = webhook(
+        "guard", rules=rule("*", scope="Namespaced"), namespaceSelector={"matchExpressions": terms}
+    )
     assert (len(fixes), find(tmp_path, *SERVER, fixed)) == (4, [])
 
 
 @pytest.mark.parametrize(("examined", "found"), [("", ["kube-system/guard"]), ("shop", [])])
-def test_a_cluster_s_webhook_counts_in_a_namespace_of_the_system(examined: str, found: list[str]) -> None:
+def test_a_cluster_s_webhook_counts_in_a_namespace_of_the_system(
+    examined: str, found: list[str]
+) -> None:
     items = json.dumps({"items": [*SERVER, webhook("guard")]}).replace("shop", "kube-system")
     inventory = live.read_inventory(lambda *_: SimpleNamespace(stdout=items), examined)
-    findings = [finding for finding in rules.findings_of(inventory) if finding.rule == "webhook-deadlock"]
+    findings = [
+        finding for finding in rules.findings_of(inventory) if finding.rule == "webhook-deadlock"
+    ]
     assert [finding.workload for finding in findings if finding.severity == "error"] == found

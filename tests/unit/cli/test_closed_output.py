@@ -15,7 +15,10 @@ pytestmark = pytest.mark.signals
 
 
 def test_a_pipe_that_is_closed_ends_a_task_quietly() -> None:
-    line = f"{shlex.quote(sys.executable)} -m kubedrill scenario --list | true; echo ${{PIPESTATUS[0]}}"
+    line = (
+        f"{shlex.quote(sys.executable)} -m kubedrill scenario --list | true; "
+        f"echo ${{PIPESTATUS[0]}}"
+    )
     done = shell.run(["bash", "-c", line], cwd=paths.repository(), check=False, timeout=60)
     assert (done.stdout, done.stderr) == (f"{128 + signal.SIGPIPE}\n", "")
 

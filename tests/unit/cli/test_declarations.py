@@ -16,7 +16,13 @@ from invoke.context import Context
 
 from kubedrill.cli import catalogue, tasks
 from kubedrill.cli import help as help_texts
-from kubedrill.cli.declaration import READS_ONLY, ByFlag, DefaultCluster, HelpGroup, InvalidDeclaration
+from kubedrill.cli.declaration import (
+    READS_ONLY,
+    ByFlag,
+    DefaultCluster,
+    HelpGroup,
+    InvalidDeclaration,
+)
 from kubedrill.cli.task import UNNAMED, CommandTask, MayNameNode, MustName, task
 
 COMMANDS = dict(Collection.from_module(tasks).tasks)
@@ -66,8 +72,14 @@ def test_no_fact_has_a_default(option: str) -> None:
         ({"iterable": ["node"]}, "no parameter 'node', which iterable= names"),
         ({"optional": ["node"]}, "no parameter 'node', which optional= names"),
         ({"klass": MayNameNode}, "no parameter 'node', which klass= names"),
-        ({"cluster": ByFlag(DefaultCluster.NAMED, all=DefaultCluster.NAMED)}, "'all', which cluster= names"),
-        ({"cluster": DefaultCluster.NONE}, "has the parameter 'name', but declares DefaultCluster.NONE"),
+        (
+            {"cluster": ByFlag(DefaultCluster.NAMED, all=DefaultCluster.NAMED)},
+            "'all', which cluster= names",
+        ),
+        (
+            {"cluster": DefaultCluster.NONE},
+            "has the parameter 'name', but declares DefaultCluster.NONE",
+        ),
         ({"cluster": DefaultCluster.OWN_CHOICE}, "must not be UNNAMED"),
     ],
 )
@@ -95,7 +107,10 @@ def test_a_new_command_appears_in_its_group() -> None:
         ({}, "'reboot' must be added to ON_ONE_CLUSTER"),
         ({"name": "status"}, "'status' must be added to ON_ONE_CLUSTER"),
         ({"cluster": DefaultCluster.OPTIONAL}, "'reboot' must be added to OTHER_TASKS"),
-        ({"cluster": ByFlag(DefaultCluster.OPTIONAL, hard=DefaultCluster.NAMED)}, "'reboot --hard' must be"),
+        (
+            {"cluster": ByFlag(DefaultCluster.OPTIONAL, hard=DefaultCluster.NAMED)},
+            "'reboot --hard' must be",
+        ),
     ],
 )
 def test_hints_must_know_a_new_command(changes: dict[str, Any], problem: str) -> None:

@@ -1,4 +1,6 @@
-"""`invoke scenario` in processes of its own, which end as users end them: the fault is undone to its end."""
+"""`invoke scenario` in processes of its own, which end as users end them:
+the fault is undone to its end.
+"""
 
 from __future__ import annotations
 
@@ -89,7 +91,9 @@ def test_the_fault_is_undone(tmp_path: Path, line: str) -> None:
     (tmp_path / "scenarios" / "mine.py").write_text(DRILL)
     (tmp_path / "terminal.py").write_text(TERMINAL)
     python = shlex.quote(sys.executable)
-    invoke = shlex.join([sys.executable, "-m", "invoke", "-r", str(paths.repository()), "scenario", "mine"])
+    invoke = shlex.join(
+        [sys.executable, "-m", "invoke", "-r", str(paths.repository()), "scenario", "mine"]
+    )
     # `setsid`: signals to the group must not reach this process.
     command = ["setsid", "--wait", "bash", "-c", line.format(python=python, invoke=invoke)]
     result = shell.run(command, cwd=tmp_path, check=False, timeout=60)

@@ -95,7 +95,10 @@ class Command:
         return int((self.directory / "pid").read_text())
 
     def finish(self) -> tuple[int, Any]:
-        """Wait until the child has closed its output, too. Return the exit status and the document."""
+        """Wait until the child has closed its output, too.
+
+        Return the exit status and the document.
+        """
         output, self.progress = self.process.communicate(timeout=50)
         assert "Traceback" not in self.progress
         return self.process.returncode, json.loads(output) if output else None
@@ -120,7 +123,11 @@ def directory(tmp_path: Path) -> Iterator[Path]:
     (tmp_path / "scenarios" / "mine.py").write_text(f"from kubedrill.api import scenario\n{drills}")
     yield tmp_path
     pid_file = tmp_path / "pid"
-    if pid_file.exists() and not (tmp_path / "undone").exists() and locks.is_running(int(pid_file.read_text())):
+    if (
+        pid_file.exists()
+        and not (tmp_path / "undone").exists()
+        and locks.is_running(int(pid_file.read_text()))
+    ):
         os.kill(int(pid_file.read_text()), signal.SIGKILL)
 
 
@@ -132,7 +139,8 @@ def list_verdicts(document: Any) -> dict[str, str]:
 @pytest.mark.signals
 class TestEnding:
     @pytest.mark.parametrize(
-        ("send", "number"), [(os.kill, signal.SIGINT), (os.kill, signal.SIGTERM), (os.killpg, signal.SIGINT)]
+        ("send", "number"),
+        [(os.kill, signal.SIGINT), (os.kill, signal.SIGTERM), (os.killpg, signal.SIGINT)],
     )
     def test_a_signal_ends_the_drill_once(self, directory: Path, send: Any, number: int) -> None:
         command = Command(directory, "passing", "hanging", "waiting")
@@ -140,17 +148,27 @@ class TestEnding:
         send(command.process.pid, number)
         status, document = command.finish()
         assert (status, document["result"]) == (2, "interrupted")
-        assert list_verdicts(document) == {"passing": "passed", "hanging": "interrupted", "waiting": "not run"}
+        assert list_verdicts(document) == {
+            "passing": "passed",
+            "hanging": "interrupted",
+            "waiting": "not run",
+        }
         assert command.read_junit() == {"hanging": "interrupted", "waiting": "not run"}
         assert (command.has("undone"), command.has("removed")) == (True, True)
 
-    @pytest.mark.parametrize("words", [["hanging", "waiting"], ["deaf", "waiting"], ["hanging", "--repeat", "2"]])
+    @pytest.mark.parametrize(
+        "words", [["hanging", "waiting"], ["deaf", "waiting"], ["hanging", "--repeat", "2"]]
+    )
     def test_the_drill_ends_with_a_killed_command(self, directory: Path, words: list[str]) -> None:
         command = Command(directory, *words)
         command.await_fault()
         command.process.kill()
         command.finish()
-        assert (command.has("undone"), command.has("removed"), command.has("waiting.began")) == (True, True, False)
+        assert (command.has("undone"), command.has("removed"), command.has("waiting.began")) == (
+            True,
+            True,
+            False,
+        )
         assert sorted(command.read_junit().values()) == ["interrupted", "not run"]
 
     def test_a_drill_that_has_its_report_keeps_its_verdict(self, directory: Path) -> None:
@@ -172,7 +190,9 @@ class TestEnding:
 class TestDocument:
     def test_settings_for_the_users_tests_steer_nothing(self, directory: Path) -> None:
         (directory / "scenarios" / "pytest.ini").write_text("[pytest]\naddopts = --cov=app\n")
-        (directory / "scenarios" / "test_mine.py").write_text("def test_it():\n    open('tested', 'w')\n")
+        (directory / "scenarios" / "test_mine.py").write_text(
+            "def test_it():\n    open('tested', 'w')\n"
+        )
         command = Command(directory, "passing", PYTEST_ADDOPTS="--collect-only")
         status, document = command.finish()
         assert (status, document["result"], document["error"]) == (0, "passed", None)
@@ -186,7 +206,12 @@ class TestDocument:
         [
             ("failing", 1, "failed", {}),
             ("crashing", 1, "error", {"crashing": "error: KeyError: 'a key'"}),
-            ("homeless", 3, "error", {"homeless": "inconclusive: no usable cluster: mine cannot be used"}),
+            (
+                "homeless",
+                3,
+                "error",
+                {"homeless": "inconclusive: no usable cluster: mine cannot be used"},
+            ),
             ("misspelt", 1, "error", {}),
         ],
     )

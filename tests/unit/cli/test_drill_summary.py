@@ -1,4 +1,6 @@
-"""What `invoke scenario` prints of drills: errors in full, then a line a drill; nothing of pytest's own report."""
+"""What `invoke scenario` prints of drills: errors in full, then a line a drill;
+nothing of pytest's own report.
+"""
 
 from __future__ import annotations
 
@@ -63,10 +65,12 @@ def run(drill, cluster, console, *, slow, parts, watching, summary):
 
 
 pool.Pool, runner.run, runner.build = Pool, run, lambda *_: None
-"""
+"""  # noqa: E501
 DRILL = '@scenario()\ndef {}(lab):\n    """{}"""\n    {{}}["a key"]\n\n'
 # What belongs to pytest's report, not to drills.
-FRAMES = re.compile(r"^E  |ERROR at|short test summary|={5}|\d+%\]|no tests ran|^[.FEs]+$", re.MULTILINE)
+FRAMES = re.compile(
+    r"^E  |ERROR at|short test summary|={5}|\d+%\]|no tests ran|^[.FEs]+$", re.MULTILINE
+)
 
 
 def write(folder: Path, more: str, titles: dict[str, str]) -> None:
@@ -74,7 +78,9 @@ def write(folder: Path, more: str, titles: dict[str, str]) -> None:
     (folder / "scenarios").mkdir()
     (folder / "conftest.py").write_text(STAND_INS)
     drills = "".join(DRILL.format(name, title) for name, title in titles.items())
-    (folder / "scenarios" / "mine.py").write_text(f"from kubedrill.scenario import scenario\n{more}\n{drills}")
+    (folder / "scenarios" / "mine.py").write_text(
+        f"from kubedrill.scenario import scenario\n{more}\n{drills}"
+    )
 
 
 def invoke(folder: Path, more: str = "", **titles: str) -> Result:
@@ -94,14 +100,18 @@ def scenario(
         write(pytester.path, more, titles)
         status: object = 0
         try:
-            tasking.friendly(drill_commands.scenario)(Console(), list(titles), everything=False, name="", flags={})
+            tasking.friendly(drill_commands.scenario)(
+                Console(), list(titles), everything=False, name="", flags={}
+            )
         except SystemExit as ended:
             status = ended.code
         printed = capsys.readouterr()
         assert isinstance(status, int)
         return Result(status, printed.out, printed.err)
 
-    def run_here(_argv: object, request: object, reply: Callable[[object], None], **_: object) -> TerminalExit:
+    def run_here(
+        _argv: object, request: object, reply: Callable[[object], None], **_: object
+    ) -> TerminalExit:
         modules = SysModulesSnapshot()
         try:
             return TerminalExit(child.run(request, reply))
@@ -110,7 +120,8 @@ def scenario(
 
     monkeypatch.setattr(shell, "tied", run_here)
     for module, name in ((pool, "Pool"), (runner, "run"), (runner, "build")):
-        monkeypatch.setattr(module, name, getattr(module, name))  # puts back what the stand-ins replace
+        # Puts back what the stand-ins replace.
+        monkeypatch.setattr(module, name, getattr(module, name))
     before = signal.getsignal(signal.SIGTERM)
     yield run
     signal.signal(signal.SIGTERM, before)
@@ -138,8 +149,12 @@ def test_a_line_a_drill_then_a_count_after_all_else(tmp_path: Path) -> None:
     assert not FRAMES.search(result.output)
 
 
-@pytest.mark.parametrize(("title", "status"), [("passed", 0), ("failed", 1), ("inconclusive", 3), ("no cluster", 3)])
-def test_the_exit_status_is_that_of_the_verdict(scenario: Scenario, title: str, status: int) -> None:
+@pytest.mark.parametrize(
+    ("title", "status"), [("passed", 0), ("failed", 1), ("inconclusive", 3), ("no cluster", 3)]
+)
+def test_the_exit_status_is_that_of_the_verdict(
+    scenario: Scenario, title: str, status: int
+) -> None:
     result = scenario(a=title)
     assert result.status == status
     # A drill that has run prints its own verdict, which no summary repeats.
@@ -147,7 +162,9 @@ def test_the_exit_status_is_that_of_the_verdict(scenario: Scenario, title: str, 
     assert verdicts == (["INCONCLUSIVE"] if title == "no cluster" else [])
 
 
-def test_a_bug_of_a_drill_is_told_with_its_line(scenario: Scenario, pytester: pytest.Pytester) -> None:
+def test_a_bug_of_a_drill_is_told_with_its_line(
+    scenario: Scenario, pytester: pytest.Pytester
+) -> None:
     result = scenario(a="bug")
     assert result.status == 1
     told = result.stdout.partition("a:\n")[2].splitlines()
@@ -188,7 +205,9 @@ def test_a_file_that_cannot_be_imported_is_told_with_its_line(
 def test_a_file_that_only_pytest_cannot_import_is_told_the_same(tmp_path: Path) -> None:
     line = "import sys; 'pytest' in sys.modules and there_is_none()"
     told_with_its_line(
-        invoke(tmp_path, more=line, a="passed"), tmp_path, "NameError: name 'there_is_none' is not defined"
+        invoke(tmp_path, more=line, a="passed"),
+        tmp_path,
+        "NameError: name 'there_is_none' is not defined",
     )
 
 
@@ -201,7 +220,10 @@ def told_with_its_line(result: Result, folder: Path, error: str) -> None:
 
 
 def test_a_long_reason_is_shortened_and_what_did_not_run_has_no_time() -> None:
-    lines = [Line("a", "failed", 3.4, "word " * 99), Line("long-name", "skipped", None, "slow: --slow")]
+    lines = [
+        Line("a", "failed", 3.4, "word " * 99),
+        Line("long-name", "skipped", None, "slow: --slow"),
+    ]
     first, second, count = drill_summary.summary(lines)
     assert first.startswith("a          failed      3 s  word word")
     assert first.endswith("word ...")

@@ -78,7 +78,9 @@ ROWS = {
         (NAME, "--as A:|--as a:1"),
     ),
     "logs": Row(("", "--out new"), ("--out web.tar", "--out web.tar/x"), (NAME,)),
-    "matrix": Row(("--run",), flags=("--shard x|--shard 1/9", "--job x", "--night x|--night 1", "--plan x")),
+    "matrix": Row(
+        ("--run",), flags=("--shard x|--shard 1/9", "--job x", "--night x|--night 1", "--plan x")
+    ),
     "measure": Row(("",), flags=(NAME, "--for x|--for 1s")),
     "pause": Row(("",), flags=(NAME,)),
     "registry": Row(("", "--of docker.io"), ("--of X_", "--of docker.io --upstream x"), (NAME,)),
@@ -91,8 +93,20 @@ ROWS = {
     "restore": Row((CHECKPOINT,), ("x", "No_Name"), (NAME,)),
     "resume": Row(("",), flags=(NAME,), state="paused"),
     "scenario": Row(
-        ("ha-failover", "hello", "drain --fresh", f"hello --name lab --from-checkpoint {CHECKPOINT}"),
-        ("ha-failovr", "", "hello --from-checkpoint x", "drain --runbook x", "hello --like x", "drain --fault power"),
+        (
+            "ha-failover",
+            "hello",
+            "drain --fresh",
+            f"hello --name lab --from-checkpoint {CHECKPOINT}",
+        ),
+        (
+            "ha-failovr",
+            "",
+            "hello --from-checkpoint x",
+            "drain --runbook x",
+            "hello --like x",
+            "drain --fault power",
+        ),
         (
             NAME,
             "--setting workers=x|--setting workers=0|--setting workers=3",
@@ -108,7 +122,14 @@ ROWS = {
     "test": Row(("", "--unit", "--more", "--host=amd64"), ("--host=x",), ("--slice x|--slice 1",)),
     "up": Row(
         ("", "--bare", "--config kind.yaml"),
-        ("--config wrong.yaml", "--config x", "--like x", "--save x", "--apply x", "--apply shop.yaml --bare"),
+        (
+            "--config wrong.yaml",
+            "--config x",
+            "--like x",
+            "--save x",
+            "--apply x",
+            "--apply shop.yaml --bare",
+        ),
         (
             NAME,
             VERSION,

@@ -51,7 +51,10 @@ def test_a_command_in_a_node_gets_a_terminal_only_where_all_is_one(
     console = Console()
     for name, terminal in zip(("stdin", "stdout", "stderr"), terminals, strict=True):
         monkeypatch.setattr(sys, name, Screen(terminal))
-    statuses = clusters.execute(console, "lab", "worker-1", "ls"), clusters.open_shell(console, "lab", "worker-1")
+    statuses = (
+        clusters.execute(console, "lab", "worker-1", "ls"),
+        clusters.open_shell(console, "lab", "worker-1"),
+    )
     monkeypatch.undo()
     assert statuses == (7, 7)
     login = ["env", "--chdir=/root", "bash", "--login"]

@@ -55,7 +55,9 @@ def run_plain(capsys: pytest.CaptureFixture[str]) -> tuple[int, list[str]]:
     return status, re.sub(r" in \d+ s", "", capsys.readouterr().out).splitlines()
 
 
-def test_it_says_its_plan_and_ends_with_one_total(sessions: Sessions, capsys: pytest.CaptureFixture[str]) -> None:
+def test_it_says_its_plan_and_ends_with_one_total(
+    sessions: Sessions, capsys: pytest.CaptureFixture[str]
+) -> None:
     status, lines = run_plain(capsys)
     assert (status, lines[0]) == (0, first_tests.PLAN)
     assert lines[-2:] == ["8 passed, 1 skipped", "ha-failover PASSED: no write was lost"]
@@ -67,13 +69,20 @@ def test_the_drill_is_the_users_and_runs_after_the_unit_tests(
     run_plain(capsys)
     (unit,) = sessions.commands
     assert "not vagrant and not slow and not thorough" in unit
-    assert [(request.names, request.fresh) for request in sessions.child.requests] == [(("ha-failover",), True)]
+    assert [(request.names, request.fresh) for request in sessions.child.requests] == [
+        (("ha-failover",), True)
+    ]
 
 
 @pytest.mark.parametrize(
     ("ending", "status", "total", "last"),
     [
-        (DrillOutcome("", "failed", reason="a write was lost", cause=""), 1, "1 failed", "FAILED: a write was lost"),
+        (
+            DrillOutcome("", "failed", reason="a write was lost", cause=""),
+            1,
+            "1 failed",
+            "FAILED: a write was lost",
+        ),
         (
             DrillOutcome("", "inconclusive", reason="too busy", cause="busy"),
             0,
@@ -117,7 +126,9 @@ def test_failed_unit_tests_end_it(sessions: Sessions, capsys: pytest.CaptureFixt
     assert lines[-2] == "7 passed, 2 failed"
 
 
-def test_ctrl_c_is_not_called_a_failure(sessions: Sessions, capsys: pytest.CaptureFixture[str]) -> None:
+def test_ctrl_c_is_not_called_a_failure(
+    sessions: Sessions, capsys: pytest.CaptureFixture[str]
+) -> None:
     sessions.unit = (2, {"passed": 7})
     status, lines = run_plain(capsys)
     assert (status, lines[-1]) == (2, "ha-failover has NO VERDICT: the unit tests were interrupted")

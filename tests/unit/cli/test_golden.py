@@ -83,7 +83,9 @@ def test_the_help_of_each_command(run: Callable[[str], str], golden: Golden) -> 
 
 def test_no_help_has_the_notation_of_python(run: Callable[[str], str]) -> None:
     for name in COMMANDS:
-        assert not re.search(r"<class|<function|inspect\.|\bNone\b|default: [\[(]", run(f"{name} --help")), name
+        assert not re.search(
+            r"<class|<function|inspect\.|\bNone\b|default: [\[(]", run(f"{name} --help")
+        ), name
 
 
 def test_commands_that_lack_a_word(run: Callable[[str], str], golden: Golden) -> None:

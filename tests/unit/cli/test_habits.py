@@ -29,7 +29,15 @@ def ran(monkeypatch: pytest.MonkeyPatch) -> Iterator[Ran]:
     for name, task in COMMANDS.items():
 
         def body(*words: Any, of: str = name, real: Any = task.body, **flags: Any) -> None:
-            calls.append((of, {**dict(zip(real.__wrapped__.__code__.co_varnames, words, strict=False)), **flags}))
+            calls.append(
+                (
+                    of,
+                    {
+                        **dict(zip(real.__wrapped__.__code__.co_varnames, words, strict=False)),
+                        **flags,
+                    },
+                )
+            )
 
         body.__wrapped__ = task.body  # type: ignore[attr-defined]
         body.__name__, body.__doc__ = task.body.__name__, task.body.__doc__
@@ -49,7 +57,9 @@ def status_of(line: str) -> int:
 
 
 @pytest.mark.parametrize("line", ["", "--help", "-h", "help"])
-def test_the_help_fits_a_screen_and_names_every_command(line: str, ran: Ran, capsys: Capture) -> None:
+def test_the_help_fits_a_screen_and_names_every_command(
+    line: str, ran: Ran, capsys: Capture
+) -> None:
     assert (status_of(line), ran) == (0, [])
     said = capsys.readouterr().out
     assert len(said.splitlines()) < 24
@@ -65,7 +75,10 @@ def test_each_example_runs_its_command(command: str, ran: Ran, capsys: Capture) 
     examples = said.partition("Examples:\n")[2].splitlines()
     assert examples
     for example in examples:
-        assert status_of(example.partition("  #")[0].partition(" >")[0].partition(" kubedrill")[2]) == 0
+        assert (
+            status_of(example.partition("  #")[0].partition(" >")[0].partition(" kubedrill")[2])
+            == 0
+        )
     assert [name for name, _ in ran] == len(examples) * [command]
 
 
@@ -76,7 +89,11 @@ def test_each_example_runs_its_command(command: str, ran: Ran, capsys: Capture) 
         ("list -o json", "status", {"json": True}),
         ("cluster list --output=json", "status", {"json": True}),
         ("status shop -ojson", "status", {"name": "shop", "json": True}),
-        ("create cluster --name shop --config kind.yaml", "up", {"name": "shop", "config": "kind.yaml"}),
+        (
+            "create cluster --name shop --config kind.yaml",
+            "up",
+            {"name": "shop", "config": "kind.yaml"},
+        ),
         ("cluster create shop", "up", {"name": "shop"}),
         ("cluster create test", "up", {"name": "test"}),
         ("up -o json", "up", {"config": "json"}),
@@ -94,7 +111,11 @@ def test_each_example_runs_its_command(command: str, ran: Ran, capsys: Capture) 
         ("lab no-room", "course", {"lesson": "no-room", "break_": False}),
         ("hint --name cka", "course", {"hint": True, "name": "cka"}),
         ("course hint", "course", {"hint": True, "lesson": None}),
-        ("course check --wait", "course", {"check": True, "wait": True, "exam": False, "lesson": None}),
+        (
+            "course check --wait",
+            "course",
+            {"check": True, "wait": True, "exam": False, "lesson": None},
+        ),
     ],
 )
 def test_a_habit_works(line: str, command: str, flags: dict[str, Any], ran: Ran) -> None:
@@ -142,7 +163,9 @@ def test_a_habit_works(line: str, command: str, flags: dict[str, Any], ran: Ran)
         ("bench --runs many", "--runs needs a value: --runs N"),
     ],
 )
-def test_a_mistake_runs_nothing_and_gets_advice(line: str, advice: str, ran: Ran, capsys: Capture) -> None:
+def test_a_mistake_runs_nothing_and_gets_advice(
+    line: str, advice: str, ran: Ran, capsys: Capture
+) -> None:
     assert (status_of(line), ran) == (1, [])
     assert advice in capsys.readouterr().err
 
@@ -174,7 +197,12 @@ def test_a_mistake_runs_nothing_and_gets_advice(line: str, advice: str, ran: Ran
     ],
 )
 def test_which_cluster(
-    line: str, variable: str, there: list[str], name: str | None, ran: Ran, monkeypatch: pytest.MonkeyPatch
+    line: str,
+    variable: str,
+    there: list[str],
+    name: str | None,
+    ran: Ran,
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setenv("KUBEDRILL_NAME", variable)
     monkeypatch.setattr(default_cluster, "existing", lambda: there)
@@ -200,7 +228,12 @@ def test_the_name_in_a_file_goes_before_the_variable(
     ("cluster", "variable", "hint", "printed"),
     [
         ("shop", "", "remove it: invoke down", "remove it: invoke down --name shop"),
-        ("shop", "", "invoke exec w ls; invoke logs --name a", "invoke exec --name shop w ls; invoke logs --name a"),
+        (
+            "shop",
+            "",
+            "invoke exec w ls; invoke logs --name a",
+            "invoke exec --name shop w ls; invoke logs --name a",
+        ),
         ("lab", "web", "invoke course --check", "invoke course --name lab --check"),
         ("lab", "", "invoke down", None),
         ("shop", "", "invoke down --all", None),
@@ -217,7 +250,9 @@ def test_printed_commands_carry_the_name(
     assert program_name.hinted(hint) == (printed or hint)
 
 
-@pytest.mark.parametrize("line", ["invoke --list", "kubedrill --list", "kubedrill --help", "invoke up --help"])
+@pytest.mark.parametrize(
+    "line", ["invoke --list", "kubedrill --list", "kubedrill --help", "invoke up --help"]
+)
 def test_no_traceback_if_nobody_reads_the_help(line: str) -> None:
     script = f"{{ sleep 0.2; {sys.executable} -m {line}; }} | true"
     assert shell.run(["sh", "-c", script], cwd=paths.repository(), timeout=60).stderr == ""

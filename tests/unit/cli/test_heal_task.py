@@ -35,7 +35,9 @@ def leave(world: World, fault: Fault) -> Journal:
     return journal
 
 
-def test_it_says_at_once_what_must_start_first(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_it_says_at_once_what_must_start_first(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(cluster, "local_platform", lambda _: world.lab)
     journal = leave(world, Cordon("worker-1"))
     with pytest.raises(KubedrillError, match="no control plane is running") as caught:
@@ -44,7 +46,9 @@ def test_it_says_at_once_what_must_start_first(world: World, monkeypatch: pytest
     assert not journal.is_empty()
 
 
-def test_what_needs_no_api_is_undone_all_the_same(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_what_needs_no_api_is_undone_all_the_same(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(cluster, "local_platform", lambda _: world.lab)
     journal = leave(world, BOTH)
     drills.heal(Console(), "lab")
@@ -80,7 +84,9 @@ def test_one_that_cannot_be_reached_keeps_no_other_from_being_healed(
     assert caught.value.todo == ("start it", "when c can be reached, run: invoke heal --name c")
 
 
-def test_a_damaged_file_of_a_foreign_cluster_is_said(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_a_damaged_file_of_a_foreign_cluster_is_said(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
     file = tmp_path / "kubedrill" / "contexts" / "big.json"
     file.parent.mkdir(parents=True)
@@ -94,7 +100,9 @@ def test_probes_of_a_killed_measurement_are_named(
     world: World, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], left: bool
 ) -> None:
     monkeypatch.setattr(cluster, "local_platform", lambda _: world.lab)
-    monkeypatch.setattr(caretaker, "Kube", lambda *_, **__: SimpleNamespace(items=lambda *_, **__: [{}] * left))
+    monkeypatch.setattr(
+        caretaker, "Kube", lambda *_, **__: SimpleNamespace(items=lambda *_, **__: [{}] * left)
+    )
     world.up()
     drills.heal(Console(), "lab")
     assert ("delete --ignore-not-found secret probe-requests" in capsys.readouterr().out) is left

@@ -56,10 +56,14 @@ def status_of(*typed: str) -> int:
 
 
 @pytest.mark.parametrize("command", TASKS)
-def test_dry_runs_only_what_reads(command: str, ran: Ran, capsys: pytest.CaptureFixture[str]) -> None:
+def test_dry_runs_only_what_reads(
+    command: str, ran: Ran, capsys: pytest.CaptureFixture[str]
+) -> None:
     assert status_of(command, "--dry", *WORDS.get(command, ())) == 0
     assert [name for name, _ in ran] == ([command] if command in ONLY_READ else [])
-    assert ("nothing was changed: this would" in capsys.readouterr().out) is (command not in ONLY_READ)
+    assert ("nothing was changed: this would" in capsys.readouterr().out) is (
+        command not in ONLY_READ
+    )
 
 
 @pytest.mark.parametrize(
@@ -73,7 +77,10 @@ def test_dry_runs_only_what_reads(command: str, ran: Ran, capsys: pytest.Capture
         ("remove-node worker-2 -R", "drain node worker-2"),
         ("exec -R worker-1 echo {name}", "echo '{name}'"),
         ("-R kubeconfig --merge", "to your kubeconfig"),
-        ("-R checkup --context prod --prove shop/cart", "context 'prod', and evict the pods of shop/cart"),
+        (
+            "-R checkup --context prod --prove shop/cart",
+            "context 'prod', and evict the pods of shop/cart",
+        ),
         ("-R checkup --patch fixes.yaml", "write fixes.yaml"),
         ("-R checkpoint --list --remove old", "remove the checkpoint 'old'"),
         ("-R course --hint", "spend a hint"),
@@ -82,7 +89,9 @@ def test_dry_runs_only_what_reads(command: str, ran: Ran, capsys: pytest.Capture
         ("-R matrix --run", "run drills"),
     ],
 )
-def test_dry_names_the_change(typed: str, said: str, ran: Ran, capsys: pytest.CaptureFixture[str]) -> None:
+def test_dry_names_the_change(
+    typed: str, said: str, ran: Ran, capsys: pytest.CaptureFixture[str]
+) -> None:
     assert (status_of(*typed.split()), ran) == (0, [])
     assert said in capsys.readouterr().out
 
@@ -90,14 +99,23 @@ def test_dry_names_the_change(typed: str, said: str, ran: Ran, capsys: pytest.Ca
 def test_dry_from_the_environment(ran: Ran, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("INVOKE_RUN_DRY", "1")
     assert status_of("down", "prune", "--all") == 0
-    assert [(name, flags["dry_run"], flags["all"]) for name, flags in ran] == [("prune", True, True)]
+    assert [(name, flags["dry_run"], flags["all"]) for name, flags in ran] == [
+        ("prune", True, True)
+    ]
 
 
 @pytest.mark.parametrize(
     "typed",
     [
         *(f"{command} -h" for command in TASKS),
-        *("up --name x -h", "up --name -h", "up -eh", "remove-node -h worker-2", "exec worker-1 -h", "down up -h"),
+        *(
+            "up --name x -h",
+            "up --name -h",
+            "up -eh",
+            "remove-node -h worker-2",
+            "exec worker-1 -h",
+            "down up -h",
+        ),
         "-h down --name x",
     ],
 )
@@ -129,7 +147,10 @@ def test_a_line_that_would_hit_another_cluster_is_refused(
 ) -> None:
     (file := tmp_path / "shop.yaml").write_text("name: shop\n")
     monkeypatch.setattr(default_cluster, "existing", lambda: ["lab", "test"])
-    assert (status_of(*(str(file) if word == "FILE" else word for word in typed.split())), ran) == (1, [])
+    assert (status_of(*(str(file) if word == "FILE" else word for word in typed.split())), ran) == (
+        1,
+        [],
+    )
 
 
 @pytest.mark.parametrize("typed", ["down -c shop", "down -r shop"])
@@ -139,7 +160,9 @@ def test_flags_that_only_the_program_invoke_has(typed: str, ran: Ran) -> None:
     assert (ended.value.code, ran) == (1, [])
 
 
-@pytest.mark.parametrize("typed", ["down --version", "remove-node -V worker-2", "remove-node --list worker-2"])
+@pytest.mark.parametrize(
+    "typed", ["down --version", "remove-node -V worker-2", "remove-node --list worker-2"]
+)
 def test_a_question_runs_no_command(typed: str, ran: Ran) -> None:
     assert (status_of(*typed.split()), ran) == (0, [])
 
@@ -167,4 +190,6 @@ def test_the_help_promises_only_what_holds(capsys: pytest.CaptureFixture[str]) -
         main.program().run(["kubedrill", "remove-node", "--help"])
     said = capsys.readouterr().out
     assert "change nothing" in said
-    assert not any(flag in said for flag in ("--warn-only", "--command-timeout", "sudo", "--config"))
+    assert not any(
+        flag in said for flag in ("--warn-only", "--command-timeout", "sudo", "--config")
+    )

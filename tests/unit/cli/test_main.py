@@ -29,10 +29,18 @@ def run(*words: str) -> str:
 
 
 def test_it_has_the_tasks_of_invoke() -> None:
-    listed = shell.run([sys.executable, "-m", "invoke", "--list"], cwd=paths.repository(), timeout=60).stdout
-    names = [line.split()[0] for line in listed.splitlines() if line.startswith("  ") and line[2] != " "]
+    listed = shell.run(
+        [sys.executable, "-m", "invoke", "--list"], cwd=paths.repository(), timeout=60
+    ).stdout
+    names = [
+        line.split()[0] for line in listed.splitlines() if line.startswith("  ") and line[2] != " "
+    ]
     assert len(names) > 15
-    mine = [line.split()[0] for line in run("--list").splitlines() if line.startswith("  ") and line[2] != " "]
+    mine = [
+        line.split()[0]
+        for line in run("--list").splitlines()
+        if line.startswith("  ") and line[2] != " "
+    ]
     assert mine == names
     assert sorted(program_name.TASKS) == sorted(names)
 
@@ -66,7 +74,9 @@ def test_whoever_asks_a_task_for_help_gets_help(
     assert capsys.readouterr().out.startswith(f"Usage: kubedrill {words[0]} ")
 
 
-def test_a_word_that_must_be_there_is_asked_for(monkeypatch: pytest.MonkeyPatch, capsys: Capture) -> None:
+def test_a_word_that_must_be_there_is_asked_for(
+    monkeypatch: pytest.MonkeyPatch, capsys: Capture
+) -> None:
     monkeypatch.setattr(sys, "argv", ["kubedrill", "exec", "worker-1"])
     with pytest.raises(SystemExit) as ended:
         main.program().run(sys.argv)
@@ -111,7 +121,8 @@ class TestHints:
 
     @pytest.mark.usefixtures("as_program")
     @pytest.mark.parametrize(
-        "text", ["`invoke`", "invoke TASK", "reinvoke up", "invoke upside", "failed to invoke webhook"]
+        "text",
+        ["`invoke`", "invoke TASK", "reinvoke up", "invoke upside", "failed to invoke webhook"],
     )
     def test_what_is_no_task(self, text: str) -> None:
         assert program_name.hinted(text) == text

@@ -12,7 +12,14 @@ from kubedrill.cli.commands import remote
 from kubedrill.errors import InvalidSpec
 from kubedrill.terminal.console import Console
 
-FLAGS = {"name": "", "context": "", "kubeconfig": "", "seconds": "10m", "image": "", "pull_secret": ""}
+FLAGS = {
+    "name": "",
+    "context": "",
+    "kubeconfig": "",
+    "seconds": "10m",
+    "image": "",
+    "pull_secret": "",
+}
 
 
 @pytest.fixture
@@ -20,12 +27,16 @@ def ran(monkeypatch: pytest.MonkeyPatch) -> list[Any]:
     """What was measured, and by which parts."""
     seen: list[Any] = []
 
-    def run(drill: Any, cluster: Any, _: Console, parts: Any = None, **_more: Any) -> tuple[Any, Path]:
+    def run(
+        drill: Any, cluster: Any, _: Console, parts: Any = None, **_more: Any
+    ) -> tuple[Any, Path]:
         seen.append((cluster, parts))
         return SimpleNamespace(verdict="inconclusive"), Path()
 
     monkeypatch.setattr(remote.runner, "run", run)
-    monkeypatch.setattr(remote.Login, "of", lambda context, file: f"{context} in {file or 'the usual files'}")
+    monkeypatch.setattr(
+        remote.Login, "of", lambda context, file: f"{context} in {file or 'the usual files'}"
+    )
     monkeypatch.setattr(remote.foreign, "attach", lambda *told: told)
     return seen
 
@@ -52,7 +63,9 @@ def test_mistakes_are_told_before_anything_begins(ran: list[Any], wrong: dict[st
 
 
 @pytest.mark.parametrize("target", ["registry.example/tools/hello:2", "hello.tar"])
-def test_the_image_goes_to_a_registry_or_a_file(target: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_image_goes_to_a_registry_or_a_file(
+    target: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     built = tmp_path / "built"
     built.write_text("an archive")
     pushed: list[tuple[object, ...]] = []
@@ -60,9 +73,13 @@ def test_the_image_goes_to_a_registry_or_a_file(target: str, tmp_path: Path, mon
     monkeypatch.chdir(tmp_path)
     place = SimpleNamespace(docker=None, missing=frozenset())
     monkeypatch.setattr(remote, "cluster", SimpleNamespace(local_platform=lambda _: place))
-    bundle = SimpleNamespace(archive=lambda name, _: built if name == "kubedrill.local/hello:1" else None)
+    bundle = SimpleNamespace(
+        archive=lambda name, _: built if name == "kubedrill.local/hello:1" else None
+    )
     monkeypatch.setattr(remote.build, "upgrade_bundle", lambda *_: (None, bundle))
-    monkeypatch.setattr(remote.push, "push", lambda file, *told: pushed.append((file.read_text(), *told[:3])))
+    monkeypatch.setattr(
+        remote.push, "push", lambda file, *told: pushed.append((file.read_text(), *told[:3]))
+    )
     remote.image(Console(), target)
     if target.endswith(".tar"):
         assert (tmp_path / target).read_text() == "an archive"

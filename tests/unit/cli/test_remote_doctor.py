@@ -21,7 +21,11 @@ ROLE = "arn:aws:sts::123456789012:assumed-role/admin/jane-1717"
     ],
 )
 def test_a_name_that_changes_with_each_session(
-    user: str, groups: str, told: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+    user: str,
+    groups: str,
+    told: str,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
 ) -> None:
     login = FakeLogin(lambda line: Result(0, groups if "groups" in line else user, ""))
     monkeypatch.setattr(remote_doctor.Login, "of", lambda *_: login)

@@ -38,7 +38,10 @@ def tasks() -> ModuleType:
 
 @pytest.fixture(autouse=True)
 def handler(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[None]:
-    """Each task says what SIGTERM does; not beyond its test. A task that runs by mistake finds no engine."""
+    """Each task says what SIGTERM does; not beyond its test.
+
+    A task that runs by mistake finds no engine.
+    """
     monkeypatch.setenv("DOCKER_HOST", f"unix://{tmp_path}/none")
     before = signal.getsignal(signal.SIGTERM)
     yield
@@ -51,11 +54,29 @@ class TestDrills:
         [
             (["a", "b", "--keep"], ["a", "b"], False, "", {"keep": True}),
             (["b", "a"], ["b", "a"], False, "", {}),
-            (["ha-failover", "--name", "mine", "--slow"], ["ha-failover"], False, "mine", {"slow": True}),
+            (
+                ["ha-failover", "--name", "mine", "--slow"],
+                ["ha-failover"],
+                False,
+                "mine",
+                {"slow": True},
+            ),
             (["--all", "--fresh"], [], True, "", {"fresh": True}),
-            (["a", "--name", "mine", "--from-checkpoint", "clean", "-f"], ["a"], False, "mine", {"fresh": True}),
+            (
+                ["a", "--name", "mine", "--from-checkpoint", "clean", "-f"],
+                ["a"],
+                False,
+                "mine",
+                {"fresh": True},
+            ),
             (["--drill", "a", "--drill", "b"], ["a", "b"], False, "", {}),
-            (["a", "--drill", "b", "--show-commands"], ["a", "b"], False, "", {"show_commands": True}),
+            (
+                ["a", "--drill", "b", "--show-commands"],
+                ["a", "b"],
+                False,
+                "",
+                {"show_commands": True},
+            ),
             (["--keep", "a", "--name", "mine", "b"], ["a", "b"], False, "mine", {"keep": True}),
             (["upgrade", "status"], ["upgrade", "status"], False, "", {}),
             (["--fresh", "upgrade"], ["upgrade"], False, "", {"fresh": True}),
@@ -77,9 +98,15 @@ class TestDrills:
         checkpoint = "clean" if "--from-checkpoint" in typed else ""
         argv = ["invoke", "scenario", *typed]
         monkeypatch.setattr(sys, "argv", argv)
-        monkeypatch.setattr(scenario, "run", lambda _, request, __, everything, like: got.append((request, everything)))
+        monkeypatch.setattr(
+            scenario,
+            "run",
+            lambda _, request, __, everything, like: got.append((request, everything)),
+        )
         Program(namespace=Collection.from_module(tasks)).run(argv, exit=False)
-        assert got == [(DrillRequest(tuple(names), cluster=name, checkpoint=checkpoint, **flags), everything)]
+        assert got == [
+            (DrillRequest(tuple(names), cluster=name, checkpoint=checkpoint, **flags), everything)
+        ]
 
     def test_the_provider_is_a_setting(self) -> None:
         assert scenario.with_provider(["workers=3"], "vagrant") == ("workers=3", "provider=vagrant")
@@ -163,11 +190,15 @@ def test_flags_of_the_matrix_that_do_not_belong_together(
     assert "invoke matrix --json >FILE" in capsys.readouterr().err
 
 
-@pytest.mark.parametrize("flag", ["--stop-when=service 10s", "--allow=nodes", "--image=x/hello:1", "--pull-secret=x"])
+@pytest.mark.parametrize(
+    "flag", ["--stop-when=service 10s", "--allow=nodes", "--image=x/hello:1", "--pull-secret=x"]
+)
 def test_flags_for_other_clusters_need_the_name_of_one(
     tasks: ModuleType, capsys: pytest.CaptureFixture[str], flag: str
 ) -> None:
-    """Without a context the drill would run on a cluster of kubedrill's own, and the flag would do nothing."""
+    """Without a context the drill would run on a cluster of kubedrill's own,
+    and the flag would do nothing.
+    """
     program = Program(namespace=Collection.from_module(tasks), version="0")
     with pytest.raises(SystemExit) as ended:
         program.run(["invoke", "scenario", "drain", flag], exit=True)
@@ -181,16 +212,21 @@ def test_a_new_cluster_is_not_the_named_one() -> None:
 
 
 @pytest.mark.parametrize("flag", ["endpoint", "fault"])
-def test_an_empty_value_is_refused(tasks: ModuleType, flag: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_an_empty_value_is_refused(
+    tasks: ModuleType, flag: str, capsys: pytest.CaptureFixture[str]
+) -> None:
     with pytest.raises(SystemExit):
         tasks.scenario(Context(), ["endpoint-failover"], [], **{flag: ""})
     assert f"--{flag} is empty" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(
-    ("line", "status"), [("scenario drain", 1), ("rehearse", 2), ("measure", 1), ("matrix --run", 1)]
+    ("line", "status"),
+    [("scenario drain", 1), ("rehearse", 2), ("measure", 1), ("matrix --run", 1)],
 )
-def test_a_wrong_flag_gives_a_document(line: str, status: int, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_wrong_flag_gives_a_document(
+    line: str, status: int, capsys: pytest.CaptureFixture[str]
+) -> None:
     with pytest.raises(SystemExit) as ended:
         main.program().run(["kubedrill", *line.split(), "--json", "--wrokers"])
     document = json.loads(capsys.readouterr().out)

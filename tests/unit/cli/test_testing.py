@@ -1,4 +1,6 @@
-"""`invoke test`: which tests run for which flags, in which order, and what is said of the others."""
+"""`invoke test`: which tests run for which flags, in which order,
+and what is said of the others.
+"""
 
 from __future__ import annotations
 
@@ -18,12 +20,18 @@ QUICK = "not vagrant and not slow"
 
 @pytest.fixture
 def ran(monkeypatch: pytest.MonkeyPatch) -> list[Any]:
-    """What `test` does, without doing it: each run of pytest with its marks and what follows them."""
+    """What `test` does, without doing it: each run of pytest with its marks and
+    what follows them.
+    """
     done: list[Any] = []
 
     def interactive(argv: list[str]) -> int:
         arguments = argv[argv.index("pytest") + 1 :]
-        kind = OTHERS if any(word.startswith("--ignore=") and word.endswith("unit") for word in arguments) else UNIT
+        kind = (
+            OTHERS
+            if any(word.startswith("--ignore=") and word.endswith("unit") for word in arguments)
+            else UNIT
+        )
         if "-m" not in arguments:
             done.append((kind, arguments[-1]))
             return 0
@@ -44,7 +52,9 @@ def ran(monkeypatch: pytest.MonkeyPatch) -> list[Any]:
         ({"everything": True}, ["not vagrant"]),
     ],
 )
-def test_with_a_flag_for_more_all_tests_are_looked_at(ran: list[Any], flags: dict[str, Any], marks: list[str]) -> None:
+def test_with_a_flag_for_more_all_tests_are_looked_at(
+    ran: list[Any], flags: dict[str, Any], marks: list[str]
+) -> None:
     assert testing.test(Console(), **{**FLAGS, **flags}) == 0
     assert ran == [(UNIT, marks[0]), "build", (OTHERS, *marks)]
 
@@ -64,7 +74,9 @@ def test_unit_tests_alone(ran: list[Any]) -> None:
     assert ran == [(UNIT, QUICK)]
 
 
-@pytest.mark.parametrize("flags", [{"turn": "a"}, {"turn": "1", "unit": True}, {"turn": "1", "everything": True}])
+@pytest.mark.parametrize(
+    "flags", [{"turn": "a"}, {"turn": "1", "unit": True}, {"turn": "1", "everything": True}]
+)
 def test_a_slice_that_is_not_valid(ran: list[Any], flags: dict[str, Any]) -> None:
     with pytest.raises(InvalidSpec, match="--slice"):
         testing.test(Console(), **{**FLAGS, **flags})
@@ -98,7 +110,9 @@ def test_the_tests_are_not_installed(monkeypatch: pytest.MonkeyPatch) -> None:
         testing.test(Console(), **FLAGS)
 
 
-def test_an_environment_without_xdist_is_told_how_to_get_it(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_environment_without_xdist_is_told_how_to_get_it(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr("importlib.util.find_spec", lambda _: None)
     with pytest.raises(MissingPrerequisite, match="pytest-xdist") as caught:
         testing.test(Console(), **FLAGS)
@@ -121,9 +135,12 @@ def test_those_in_an_emulated_host_run_alone(monkeypatch: pytest.MonkeyPatch) ->
 
 
 @pytest.mark.parametrize(
-    ("processor", "unit", "said"), [("hello", False, "takes amd64 or arm64"), ("amd64", True, "combined with --unit")]
+    ("processor", "unit", "said"),
+    [("hello", False, "takes amd64 or arm64"), ("amd64", True, "combined with --unit")],
 )
-def test_a_wrong_request_for_a_host_starts_nothing(ran: list[Any], processor: str, unit: bool, said: str) -> None:
+def test_a_wrong_request_for_a_host_starts_nothing(
+    ran: list[Any], processor: str, unit: bool, said: str
+) -> None:
     with pytest.raises(InvalidSpec, match=said):
         testing.in_emulated_host(processor, "", {"unit": unit})
     assert ran == []

@@ -61,7 +61,9 @@ def test_without_flags_nothing_is_set(request_of: Request) -> None:
         ("load_balancer", True, True),
     ],
 )
-def test_a_flag_sets_the_key_of_its_name(flag: str, typed: Any, value: Any, request_of: Request) -> None:
+def test_a_flag_sets_the_key_of_its_name(
+    flag: str, typed: Any, value: Any, request_of: Request
+) -> None:
     spec = request_of(**{flag: typed})["spec"]
     assert spec.model_fields_set == {flag}
     assert getattr(spec, flag) == value
@@ -100,10 +102,14 @@ def test_a_count_must_be_a_number(flag: str) -> None:
         clusters.convert_flags({flag: "many"})
 
 
-def test_apply_runs_no_hook_for_deletion(request_of: Request, tmp_path: Path, capsys: pytest.CaptureFixture) -> None:
+def test_apply_runs_no_hook_for_deletion(
+    request_of: Request, tmp_path: Path, capsys: pytest.CaptureFixture
+) -> None:
     for hook in ("pre-install", "pre-delete"):
         metadata = f"{{name: {hook}, annotations: {{helm.sh/hook: {hook}}}}}"
-        (tmp_path / f"{hook}.yaml").write_text(f"apiVersion: batch/v1\nkind: Job\nmetadata: {metadata}")
+        (tmp_path / f"{hook}.yaml").write_text(
+            f"apiVersion: batch/v1\nkind: Job\nmetadata: {metadata}"
+        )
     (manifest,) = request_of(apply=[str(tmp_path)])["manifests"]
     assert "pre-install" in manifest.text
     assert "Job pre-delete" in capsys.readouterr().out

@@ -19,7 +19,10 @@ from kubedrill.system import paths, shell
 
 @pytest.fixture(autouse=True)
 def handler(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[None]:
-    """Each task says what SIGTERM does; not beyond its test. A task that runs by mistake finds no engine."""
+    """Each task says what SIGTERM does; not beyond its test.
+
+    A task that runs by mistake finds no engine.
+    """
     monkeypatch.setenv("DOCKER_HOST", f"unix://{tmp_path}/none")
     before = signal.getsignal(signal.SIGTERM)
     yield
@@ -29,12 +32,18 @@ def handler(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[None]:
 @pytest.fixture(params=["invoke", "kubedrill"])
 def program(request: pytest.FixtureRequest) -> Program:
     """Either program that has the tasks."""
-    return main.program() if request.param == "kubedrill" else Program(namespace=Collection.from_module(tasks))
+    return (
+        main.program()
+        if request.param == "kubedrill"
+        else Program(namespace=Collection.from_module(tasks))
+    )
 
 
 @pytest.fixture
 def calls(monkeypatch: pytest.MonkeyPatch) -> list[tuple[Any, ...]]:
-    """What the tasks were asked to do: the function's name and its arguments without the console."""
+    """What the tasks were asked to do: the function's name and its arguments
+    without the console.
+    """
     asked: list[tuple[Any, ...]] = []
     for module, names in (
         (clusters, ("execute", "open_shell")),
@@ -43,8 +52,12 @@ def calls(monkeypatch: pytest.MonkeyPatch) -> list[tuple[Any, ...]]:
         (inspect, ("components",)),
     ):
         for name in names:
-            monkeypatch.setattr(module, name, lambda _, *words, of=name, **flags: asked.append((of, *words)))
-    monkeypatch.setattr(scenario, "run", lambda _, request, *__, **___: asked.append(("scenario", [*request.names])))
+            monkeypatch.setattr(
+                module, name, lambda _, *words, of=name, **flags: asked.append((of, *words))
+            )
+    monkeypatch.setattr(
+        scenario, "run", lambda _, request, *__, **___: asked.append(("scenario", [*request.names]))
+    )
     return asked
 
 
@@ -54,12 +67,24 @@ def calls(monkeypatch: pytest.MonkeyPatch) -> list[tuple[Any, ...]]:
         (["worker-1", "ls", "-la"], "lab", "ls -la"),
         (["worker-1", "--", "ls", "-la"], "lab", "ls -la"),
         (["worker-1", "ip", "-n", "pods", "--json", "addr"], "lab", "ip -n pods --json addr"),
-        (["--name", "other", "worker-1", "etcdctl", "--command=x", "-c", "1"], "other", "etcdctl --command=x -c 1"),
+        (
+            ["--name", "other", "worker-1", "etcdctl", "--command=x", "-c", "1"],
+            "other",
+            "etcdctl --command=x -c 1",
+        ),
         (["worker-1", "--name=other", "ctr", "version"], "other", "ctr version"),
         (["worker-1", "--name", "other", "--", "ctr", "--name", "x"], "other", "ctr --name x"),
         (["worker-1", "crictl", "--help"], "lab", "crictl --help"),
-        (["worker-1", "kubectl", "exec", "web", "--", "ls", "--", "/"], "lab", "kubectl exec web -- ls -- /"),
-        (["worker-1", "echo", "a  b", "$HOME", "x;y", "it's", ""], "lab", "echo 'a  b' '$HOME' 'x;y' 'it'\"'\"'s' ''"),
+        (
+            ["worker-1", "kubectl", "exec", "web", "--", "ls", "--", "/"],
+            "lab",
+            "kubectl exec web -- ls -- /",
+        ),
+        (
+            ["worker-1", "echo", "a  b", "$HOME", "x;y", "it's", ""],
+            "lab",
+            "echo 'a  b' '$HOME' 'x;y' 'it'\"'\"'s' ''",
+        ),
         (["worker-1", "systemctl", "status"], "lab", "systemctl status"),
         # In quotes: a line for bash, and flags of the task may follow.
         (["worker-1", "df -h | tail -n 1"], "lab", "df -h | tail -n 1"),
@@ -91,14 +116,26 @@ def test_the_rest_of_the_line_is_the_command(
         (["load", "status"], [("load", "lab", "status")]),
         (["load", "-"], [("load", "lab", "-")]),
         (["components"], [("components", "lab", None, "")]),
-        (["components", "--explain", "--name", "x", "worker-1"], [("components", "x", "worker-1", "")]),
-        (["components", "worker-1", "--component=etcd"], [("components", "lab", "worker-1", "etcd")]),
+        (
+            ["components", "--explain", "--name", "x", "worker-1"],
+            [("components", "x", "worker-1", "")],
+        ),
+        (
+            ["components", "worker-1", "--component=etcd"],
+            [("components", "lab", "worker-1", "etcd")],
+        ),
         # Several tasks in one line.
-        (["load", "a", "load", "b", "status"], [("load", "lab", "a"), ("load", "lab", "b"), ("status", None)]),
+        (
+            ["load", "a", "load", "b", "status"],
+            [("load", "lab", "a"), ("load", "lab", "b"), ("status", None)],
+        ),
         (["exec", "w", "ls -l", "status"], [("execute", "lab", "w", "ls -l"), ("status", None)]),
         (["scenario", "--all", "status"], [("scenario", []), ("status", None)]),
         (["scenario", "a", "--keep", "b", "status"], [("scenario", ["a", "b"]), ("status", None)]),
-        (["status", "--name", "exec", "shell", "w"], [("status", "exec"), ("open_shell", "lab", "w")]),
+        (
+            ["status", "--name", "exec", "shell", "w"],
+            [("status", "exec"), ("open_shell", "lab", "w")],
+        ),
     ],
     ids=str,
 )
@@ -109,14 +146,21 @@ def test_names_stand_before_or_after_flags(
     assert calls == asked
 
 
-@pytest.mark.parametrize("typed", [["exec"], ["exec", "w"], ["exec", "w", "--"], ["load", "--registry"], ["", "x"]])
+@pytest.mark.parametrize(
+    "typed", [["exec"], ["exec", "w"], ["exec", "w", "--"], ["load", "--registry"], ["", "x"]]
+)
 def test_a_missing_word_is_asked_for(
-    program: Program, calls: list[tuple[Any, ...]], typed: list[str], capsys: pytest.CaptureFixture[str]
+    program: Program,
+    calls: list[tuple[Any, ...]],
+    typed: list[str],
+    capsys: pytest.CaptureFixture[str],
 ) -> None:
     with pytest.raises(SystemExit) as ended:
         program.run(["invoke", *typed])
     assert ended.value.code == 1
-    assert capsys.readouterr().err.startswith(f"kubedrill: {typed[0]} needs " if typed[0] else "kubedrill: there is no")
+    assert capsys.readouterr().err.startswith(
+        f"kubedrill: {typed[0]} needs " if typed[0] else "kubedrill: there is no"
+    )
     assert calls == []
 
 

@@ -82,7 +82,11 @@ def test_up_that_was_killed_does_not_take_its_own_classes_for_the_users(
         raise SystemExit
 
     def answer(_node: FakeNode, call: Call) -> Result | None:
-        return Result(0, "storageclass.storage.k8s.io/standard\n", "") if "storageclass" in call.line else None
+        return (
+            Result(0, "storageclass.storage.k8s.io/standard\n", "")
+            if "storageclass" in call.line
+            else None
+        )
 
     world.kubernetes.answers = answer
     monkeypatch.setattr(FakeApi, "make_class", die)
@@ -96,7 +100,9 @@ def test_each_up_checks_the_users_settings_until_they_were_seen_to_work(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     asked = ClusterSpec.model_validate({"imported": {"kubeadm": True}})
-    world.kubernetes.answers = lambda _, call: Result(0, "", "") if "config validate" in call.line else None
+    world.kubernetes.answers = lambda _, call: (
+        Result(0, "", "") if "config validate" in call.line else None
+    )
     check = MagicMock(side_effect=[KubedrillError("its pod is refused"), None])
     monkeypatch.setattr(applications, "_await_pods", check)
     with pytest.raises(KubedrillError):
@@ -113,12 +119,18 @@ def test_an_older_cluster_gets_both(world: World) -> None:
     assert applied(world) == ["StorageClass", "network-policies"]
 
 
-def test_a_storage_class_of_the_users_stays_alone(world: World, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_storage_class_of_the_users_stays_alone(
+    world: World, capsys: pytest.CaptureFixture[str]
+) -> None:
     world.up()
     without(world)
 
     def answer(_node: FakeNode, call: Call) -> Result | None:
-        return Result(0, "storageclass.storage.k8s.io/mine\n", "") if "storageclass" in call.line else None
+        return (
+            Result(0, "storageclass.storage.k8s.io/mine\n", "")
+            if "storageclass" in call.line
+            else None
+        )
 
     world.kubernetes.answers = answer
     world.up()

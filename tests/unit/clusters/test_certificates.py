@@ -1,4 +1,6 @@
-"""Certificates that expired while a cluster was off: found by the real script, renewed on nodes of fakes."""
+"""Certificates that expired while a cluster was off: found by the real script,
+renewed on nodes of fakes.
+"""
 
 from __future__ import annotations
 
@@ -28,19 +30,34 @@ KUBECONFIG = yaml.safe_dump({"users": [{"user": USER}]})
 
 
 def certificate(days: int) -> str:
-    made = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes"]
+    made = [
+        "openssl",
+        "req",
+        "-x509",
+        "-newkey",
+        "ec",
+        "-pkeyopt",
+        "ec_paramgen_curve:prime256v1",
+        "-nodes",
+    ]
     return shell.run([*made, "-subj", "/CN=x", "-keyout", "/dev/null", "-days", str(days)]).stdout
 
 
 def test_the_script_reads_certificates_of_files_and_kubeconfigs(tmp_path: Path) -> None:
     short, long = certificate(1), certificate(30)
-    for file, text in {"pki/apiserver.crt": short, "pki/ca.crt": long, "pki/etcd/peer.crt": short}.items():
+    for file, text in {
+        "pki/apiserver.crt": short,
+        "pki/ca.crt": long,
+        "pki/etcd/peer.crt": short,
+    }.items():
         (tmp_path / file).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / file).write_text(text)
     for name, text in (("admin.conf", short), ("scheduler.conf", long)):
         user = {"user": {"client-certificate-data": base64.b64encode(text.encode()).decode()}}
         (tmp_path / name).write_text(yaml.safe_dump({"users": [user]}, width=1000000))
-    said = shell.run(["sh", "-c", certificates.LOOK.replace("/etc/kubernetes", str(tmp_path))]).stdout
+    said = shell.run(
+        ["sh", "-c", certificates.LOOK.replace("/etc/kubernetes", str(tmp_path))]
+    ).stdout
     assert certificates.ended(said, time.time()) == {}
     found = certificates.ended(said, time.time() + 10 * 86400)
     assert list(found) == ["pki/apiserver.crt", "pki/etcd/peer.crt", "admin.conf"]
@@ -59,13 +76,26 @@ class Expired:
         if call.line.endswith(certificates.LOOK):
             paths = self.found.get(node.name, [])
             return Result(
-                0, "".join([*(f"{path}:\n" for path in paths), *("Jan  2 03:04:05 2026 GMT\n" for _ in paths)]), ""
+                0,
+                "".join(
+                    [
+                        *(f"{path}:\n" for path in paths),
+                        *("Jan  2 03:04:05 2026 GMT\n" for _ in paths),
+                    ]
+                ),
+                "",
             )
-        return Result(0, KUBECONFIG if call.argv[:3] == ("kubeadm", "kubeconfig", "user") else "", "")
+        return Result(
+            0, KUBECONFIG if call.argv[:3] == ("kubeadm", "kubeconfig", "user") else "", ""
+        )
 
 
 def ran(world: World, word: str) -> list[str]:
-    return [event[1].removeprefix("lab-") for event in world.provider.events if event[0] == "run" and word in event[2]]
+    return [
+        event[1].removeprefix("lab-")
+        for event in world.provider.events
+        if event[0] == "run" and word in event[2]
+    ]
 
 
 def test_a_start_renews_them_on_all_control_planes_and_for_each_kubelet(
@@ -77,7 +107,9 @@ def test_a_start_renews_them_on_all_control_planes_and_for_each_kubelet(
     lifecycle.start_and_wait(world.cluster, Console())
     planes = ["control-plane-1", "control-plane-2", "control-plane-3"]
     assert ran(world, "certs renew all") == planes
-    assert ran(world, "client-name system:node:lab-worker-1 --org system:nodes") == ["control-plane-1"]
+    assert ran(world, "client-name system:node:lab-worker-1 --org system:nodes") == [
+        "control-plane-1"
+    ]
     worker = world.provider.node("lab-worker-1")
     assert worker.text("/var/lib/kubelet/pki/kubelet-client-renewed.pem") == "NEW\nKEY\n"
     assert sorted(ran(world, "systemctl restart kubelet")) == [*planes, "worker-1"]
@@ -95,6 +127,8 @@ def test_valid_ones_stay(world: World) -> None:
 
 def test_nobody_can_renew_an_expired_ca(world: World) -> None:
     Expired(world, {"control-plane-1": ["pki/ca.crt", SERVER]})
-    with pytest.raises(KubedrillError, match=r"a CA of lab has expired.*(\n.*)*invoke down --name lab"):
+    with pytest.raises(
+        KubedrillError, match=r"a CA of lab has expired.*(\n.*)*invoke down --name lab"
+    ):
         certificates.renew(world.cluster, Console())
     assert ran(world, "kubeadm") == []

@@ -29,7 +29,9 @@ OF_PODS = ClusterSpec(name="pods", provider="kubernetes", hostCluster={"context"
 
 
 class TestCheckpoints:
-    @pytest.mark.parametrize("name", ["", "-a", "a-", "A", "a.b", "a_b", "a b", "ä", "x" * 41, "a/b", "$x"])
+    @pytest.mark.parametrize(
+        "name", ["", "-a", "a-", "A", "a.b", "a_b", "a b", "ä", "x" * 41, "a/b", "$x"]
+    )
     def test_names(self, world: World, name: str) -> None:
         with pytest.raises(InvalidSpec):
             checkpoints.valid_name(name)
@@ -49,7 +51,9 @@ class TestCheckpoints:
         operations.checkpoint(Console(), "clean", "lab", listing=False, remove="")
         assert world.states() == {"stopped"}
 
-    def test_a_failure_leaves_it_running(self, world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_a_failure_leaves_it_running(
+        self, world: World, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         def full(cluster: str, checkpoint: str) -> None:
             raise KubedrillError("the disk is full")
 
@@ -58,14 +62,18 @@ class TestCheckpoints:
             operations.checkpoint(Console(), "clean", "lab", listing=False, remove="")
         assert world.states() == {"running"}
 
-    def test_a_name_that_is_taken_and_a_sick_cluster_are_refused_before_anything_stops(self, world: World) -> None:
+    def test_a_name_that_is_taken_and_a_sick_cluster_are_refused_before_anything_stops(
+        self, world: World
+    ) -> None:
         operations.checkpoint(Console(), "clean", "lab", listing=False, remove="")
         world.provider.events.clear()
         with pytest.raises(InvalidSpec, match="invoke checkpoint --remove clean --name lab"):
             operations.checkpoint(Console(), "clean", "lab", listing=False, remove="")
         first, *others = whole_as_of(1).cluster.nodes
         seen = whole_as_of(1)
-        world.seen = replace(seen, cluster=replace(seen.cluster, nodes=(replace(first, ready=False), *others)))
+        world.seen = replace(
+            seen, cluster=replace(seen.cluster, nodes=(replace(first, ready=False), *others))
+        )
         with pytest.raises(KubedrillError, match="not healthy"):
             operations.checkpoint(Console(), "other", "lab", listing=False, remove="")
         world.provider.node("lab-worker-1").pause()
@@ -73,7 +81,9 @@ class TestCheckpoints:
             operations.checkpoint(Console(), "other", "lab", listing=False, remove="")
         assert world.happened("stop", "save") == []
 
-    def test_what_a_drill_left_is_not_kept_and_not_healed_in_what_was_put_back(self, world: World) -> None:
+    def test_what_a_drill_left_is_not_kept_and_not_healed_in_what_was_put_back(
+        self, world: World
+    ) -> None:
         operations.checkpoint(Console(), "clean", "lab", listing=False, remove="")
         notes = Journal.of("lab")
         notes.write(notes.entry("0badcafe", "kill the node lab-worker-1", "", (), ()))
@@ -106,13 +116,20 @@ class TestCheckpoints:
                 task()
 
     @pytest.mark.parametrize(
-        ("name", "listing", "remove"), [(None, False, ""), ("a", True, ""), ("a", False, "b"), (None, True, "b")]
+        ("name", "listing", "remove"),
+        [(None, False, ""), ("a", True, ""), ("a", False, "b"), (None, True, "b")],
     )
-    def test_one_thing_at_a_time(self, world: World, name: str | None, listing: bool, remove: str) -> None:
-        with pytest.raises(InvalidSpec, match="name a new checkpoint, or use one of --list and --remove"):
+    def test_one_thing_at_a_time(
+        self, world: World, name: str | None, listing: bool, remove: str
+    ) -> None:
+        with pytest.raises(
+            InvalidSpec, match="name a new checkpoint, or use one of --list and --remove"
+        ):
             operations.checkpoint(Console(), name, "lab", listing=listing, remove=remove)
 
-    def test_down_says_that_they_go_too(self, world: World, capsys: pytest.CaptureFixture[str]) -> None:
+    def test_down_says_that_they_go_too(
+        self, world: World, capsys: pytest.CaptureFixture[str]
+    ) -> None:
         operations.checkpoint(Console(), "clean", "lab", listing=False, remove="")
         down.down(world.provider, "lab", Console())
         assert "also removing the checkpoints of lab: clean" in capsys.readouterr().out
@@ -211,7 +228,13 @@ class TestDrillsFromACheckpoint:
     ) -> None:
         child = FakeChild(monkeypatch)
         with pytest.raises(KubedrillError, match=why):
-            drills.scenario(Console(), ["hello"], everything=False, name=name, flags={}, checkpoint=checkpoint)
+            drills.scenario(
+                Console(), ["hello"], everything=False, name=name, flags={}, checkpoint=checkpoint
+            )
         assert child.requests == []
-        drills.scenario(Console(), ["hello"], everything=False, name="lab", flags={}, checkpoint="clean")
-        assert [(request.cluster, request.checkpoint) for request in child.requests] == [("lab", "clean")]
+        drills.scenario(
+            Console(), ["hello"], everything=False, name="lab", flags={}, checkpoint="clean"
+        )
+        assert [(request.cluster, request.checkpoint) for request in child.requests] == [
+            ("lab", "clean")
+        ]

@@ -20,8 +20,12 @@ world = cluster_world.world  # a fixture
 
 
 class TestFailure:
-    @pytest.mark.parametrize("command", ["kubeadm init", "kubedrill-at-once", "kubeadm join", "systemctl"])
-    def test_nodes_are_removed_and_logs_kept(self, world: World, command: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    @pytest.mark.parametrize(
+        "command", ["kubeadm init", "kubedrill-at-once", "kubeadm join", "systemctl"]
+    )
+    def test_nodes_are_removed_and_logs_kept(
+        self, world: World, command: str, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         monkeypatch.setattr(node_boot, "_BOOT", 0.05)
         world.breaks(command)
         with pytest.raises(KubedrillError, match=r"it broke|not within"):
@@ -60,7 +64,9 @@ class TestFailure:
         assert world.logs() == []
 
     def test_logs_that_cannot_be_kept_hide_nothing(self, world: World) -> None:
-        """The error that led here must reach the user, and the nodes must go, whatever happens to the logs."""
+        """The error that led here must reach the user, and the nodes must go,
+        whatever happens to the logs.
+        """
         (world.folder / "state" / "kubedrill").mkdir(parents=True)
         (world.folder / "state" / "kubedrill" / "logs").write_text("in the way")
         world.breaks("kubeadm init")
@@ -113,7 +119,9 @@ class TestInterrupted:
         assert "lab-worker-2" in made
         assert not {"lab-load-balancer", "lab-control-plane-1"} & set(made)
         assert set(made) == {event[1] for event in world.happened("remove")}
-        deleted = [event for event in world.happened("run") if event[2].startswith("kubectl delete node")]
+        deleted = [
+            event for event in world.happened("run") if event[2].startswith("kubectl delete node")
+        ]
         assert {event[1] for event in deleted} == {"lab-control-plane-1"}
         assert {event[2].split()[3] for event in deleted} == set(made)
 

@@ -1,4 +1,6 @@
-"""The marker of manifests that systemd applies is written after their success, and `up` finishes what is open."""
+"""The marker of manifests that systemd applies is written after their success,
+and `up` finishes what is open.
+"""
 
 from __future__ import annotations
 
@@ -35,13 +37,17 @@ def again(world: World, *missing: str, found_by: str = "") -> str:
     return "".join(world.kubernetes.applied)
 
 
-@pytest.mark.parametrize("missing", [[APPLIED], [APPLIED, SCRIPT]], ids=["this release", "an earlier one"])
+@pytest.mark.parametrize(
+    "missing", [[APPLIED], [APPLIED, SCRIPT]], ids=["this release", "an earlier one"]
+)
 def test_up_finishes_what_never_succeeded(world: World, missing: list[str]) -> None:
     assert "network-policies" in again(world, *missing)
 
 
 @pytest.mark.parametrize("found_by", ["kubectl", "journalctl"])
-def test_what_an_earlier_release_applied_stays_as_the_user_left_it(world: World, found_by: str) -> None:
+def test_what_an_earlier_release_applied_stays_as_the_user_left_it(
+    world: World, found_by: str
+) -> None:
     assert again(world, APPLIED, SCRIPT, found_by=found_by) == ""
     assert f"{ALWAYS}/{APPLIED}" in world.provider.node(PLANE).disk
 
@@ -51,7 +57,11 @@ def test_what_an_earlier_release_applied_stays_as_the_user_left_it(world: World,
     [
         ([], "exit 0", True),
         ([], "exit 1", False),
-        ([APPLIED, SCRIPT], "echo 'a/b created'; echo 'Error from server (AlreadyExists): c' >&2; exit 1", True),
+        (
+            [APPLIED, SCRIPT],
+            "echo 'a/b created'; echo 'Error from server (AlreadyExists): c' >&2; exit 1",
+            True,
+        ),
         ([APPLIED, SCRIPT], "echo 'The connection to the server was refused' >&2; exit 1", False),
     ],
 )
@@ -66,7 +76,9 @@ def test_the_script_marks_a_success_alone(
     assert (tmp_path / APPLIED).exists() == marked
 
 
-def test_a_metallb_of_the_users_is_not_overwritten(world: World, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_metallb_of_the_users_is_not_overwritten(
+    world: World, capsys: pytest.CaptureFixture[str]
+) -> None:
     theirs = Result(0, "deployment.apps/controller\n", "")
     world.kubernetes.answers = lambda _, call: theirs if "metallb-system" in call.argv else None
     world.up(ClusterSpec(load_balancer=True))

@@ -66,7 +66,9 @@ def test_one_that_nobody_has_judged_yet_is_not_hopeless() -> None:
 
 def test_no_pod_may_have_two() -> None:
     """The API answers 500 to its eviction, whatever they allow."""
-    assert held(budget("shop/x", 0, 2, app="shop"), budget("shop/y", 0, 2, tier="front"), hopeless=True) == [
+    assert held(
+        budget("shop/x", 0, 2, app="shop"), budget("shop/y", 0, 2, tier="front"), hopeless=True
+    ) == [
         "shop/x",
         "shop/y",
     ]
@@ -82,7 +84,7 @@ There are pending nodes to be drained:
  lab-worker-1
 error when evicting pods/"a" -n "shop": admission webhook "keep.example.com" denied the request: not now
 error when evicting pods/"b" -n "shop": admission webhook "keep.example.com" denied the request: not now
-"""
+"""  # noqa: E501
     BARE = """\
 There are pending nodes to be drained:
  lab-worker-1
@@ -104,9 +106,17 @@ cannot delete Pods that declare no controller (use --force to override): shop/al
 
         provider = FakeProvider(script=answer)
         provider.create_network("lab", NetworkSpec("172.28.0.0/24", {}))
-        first = provider.create_node("lab", NodeSpec("lab-control-plane-1", "control-plane", "172.28.0.11", "an image"))
+        first = provider.create_node(
+            "lab", NodeSpec("lab-control-plane-1", "control-plane", "172.28.0.11", "an image")
+        )
         with pytest.raises(KubedrillError) as caught:
-            drain.drain(first, "lab-worker-1", ["--ignore-daemonsets"], within=9, again="invoke remove-node worker-1")
+            drain.drain(
+                first,
+                "lab-worker-1",
+                ["--ignore-daemonsets"],
+                within=9,
+                again="invoke remove-node worker-1",
+            )
         return caught.value
 
     def test_the_reason_comes_first_and_the_node_is_named_with_the_way_back(self) -> None:
@@ -130,7 +140,10 @@ def test_pods_that_no_budget_protects() -> None:
     strict = budget("shop/x", 1, 1, app="shop")
     ended = {**SHOP, "status": {"phase": "Succeeded"}}
     assert held(strict, hopeless=True, one=ended) == []
-    unready = {**SHOP, "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "False"}]}}
+    unready = {
+        **SHOP,
+        "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "False"}]},
+    }
     assert held(strict, hopeless=True, one=unready) == ["shop/x"]
     strict["spec"]["unhealthyPodEvictionPolicy"] = "AlwaysAllow"
     assert held(strict, hopeless=True, one=unready) == []
@@ -157,6 +170,8 @@ def test_a_drain_waits_for_a_pod_that_stops_slowly() -> None:
 
     provider = FakeProvider(script=answer)
     provider.create_network("lab", NetworkSpec("172.28.0.0/24", {}))
-    first = provider.create_node("lab", NodeSpec("lab-control-plane-1", "control-plane", "172.28.0.11", "an image"))
+    first = provider.create_node(
+        "lab", NodeSpec("lab-control-plane-1", "control-plane", "172.28.0.11", "an image")
+    )
     drain.drain(first, "lab-worker-1", [], within=120, retry_command="invoke remove-node worker-1")
     assert limits == ["--timeout=520s"]

@@ -1,4 +1,6 @@
-"""Feature gates that another Kubernetes version refuses: where they are, who is asked, and how to take them out."""
+"""Feature gates that another Kubernetes version refuses: where they are, who is asked,
+and how to take them out.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +12,13 @@ from typing import cast
 import pytest
 
 from kubedrill.clusters.upgrades import feature_gates
-from kubedrill.clusters.upgrades.feature_gates import CONFIG_MAPS, KUBELET_FLAGS, Setting, of_config_map, ways_out
+from kubedrill.clusters.upgrades.feature_gates import (
+    CONFIG_MAPS,
+    KUBELET_FLAGS,
+    Setting,
+    of_config_map,
+    ways_out,
+)
 from kubedrill.providers.base import Node
 from kubedrill.system import shell
 
@@ -31,7 +39,9 @@ scheduler:
 """
 MAPS = {
     "kubeadm-config": {"ClusterConfiguration": CLUSTER},
-    "kubelet-config": {"kubelet": "featureGates:\n  Gone: true\n  NotGone: true\nkind: KubeletConfiguration\n"},
+    "kubelet-config": {
+        "kubelet": "featureGates:\n  Gone: true\n  NotGone: true\nkind: KubeletConfiguration\n"
+    },
     "kube-proxy": {"config.conf": "featureGates:\n  Gone: true\n", "kubeconfig.conf": ""},
 }
 # As the real ones: they look at gates before they do what they are asked for.
@@ -46,7 +56,7 @@ case "$*" in
     *--config=/none*) echo 'failed to load kubelet config file'; exit 1 ;;
     *) echo 'Kubernetes v1.37.2' ;;
 esac
-"""
+"""  # noqa: E501
 
 
 def test_gates_are_found_wherever_a_cluster_sets_them() -> None:
@@ -100,38 +110,54 @@ def test_each_program_is_asked_and_none_gets_to_work(store: Path) -> None:
     assert said.stdout.splitlines() == [
         "kube-apiserver Gone=true: unrecognized feature gate: Gone",
         "kube-apiserver Stays=false: ",
-        "kube-scheduler Locked=false: cannot set feature gate Locked to false, feature is locked to true",
+        (
+            "kube-scheduler Locked=false: "
+            "cannot set feature gate Locked to false, feature is locked to true"
+        ),
         "kubelet Gone=true: unrecognized feature gate: Gone",
         "kubelet Stays=true: ",
         "kube-proxy Gone=true: unrecognized feature gate: Gone",
         "kubeadm PublicKeysECDSA=true: unrecognized feature-gate key: PublicKeysECDSA",
     ]
     calls = (store / "log").read_text().splitlines()
-    harmless = r"--version|--config=/none|--write-config-to=/dev/null|config images list|kubeadm version"
+    harmless = (
+        r"--version|--config=/none|--write-config-to=/dev/null|config images list|kubeadm version"
+    )
     assert len(calls) == len(questions) + 1
     assert all(re.search(harmless, call) for call in calls)
 
 
 def test_a_program_that_cannot_be_asked_is_no_answer(store: Path) -> None:
     missing = ask(store, "kube-controller-manager Gone=true")
-    assert (missing.status, missing.stdout) == (1, "no binary kube-controller-manager in the image store\n")
+    assert (missing.status, missing.stdout) == (
+        1,
+        "no binary kube-controller-manager in the image store\n",
+    )
     (store / "bin/kubelet").write_text("#!/no/such/interpreter\n")
     assert ask(store, "kubelet Gone=true").status == 1
 
 
 def test_the_commands_take_out_those_gates_alone(tmp_path: Path) -> None:
     node = cast(Node, type("N", (), {"name": "lab-worker-1"})())
-    bad = [each for name, data in MAPS.items() for each in of_config_map(name, data) if each.gate == "Gone"]
+    bad = [
+        each
+        for name, data in MAPS.items()
+        for each in of_config_map(name, data)
+        if each.gate == "Gone"
+    ]
     bad.append(Setting("kubelet", "Gone", "true", KUBELET_FLAGS, node))
     maps, file = ways_out(bad, "lab")
     invoke, exec_, where, line, *name = shlex.split(maps.partition(": ")[2])
     assert (invoke, exec_, where, name) == ("invoke", "exec", "control-plane-1", ["--name", "lab"])
     edit = line.split(" | ")[1]
-    assert (
-        line == f"kubectl -n kube-system get configmap {' '.join(CONFIG_MAPS)} -o yaml | {edit} | kubectl replace -f -"
+    assert line == (
+        f"kubectl -n kube-system get configmap {' '.join(CONFIG_MAPS)} -o yaml | {edit} | "
+        "kubectl replace -f -"
     )
     left = {
-        name: {key: shell.run(["bash", "-c", edit], stdin=text).stdout for key, text in data.items()}
+        name: {
+            key: shell.run(["bash", "-c", edit], stdin=text).stdout for key, text in data.items()
+        }
         for name, data in MAPS.items()
     }
     assert [each.question for name, data in left.items() for each in of_config_map(name, data)] == [
@@ -140,8 +166,13 @@ def test_the_commands_take_out_those_gates_alone(tmp_path: Path) -> None:
         "kubelet NotGone=true",
     ]
     flags = tmp_path / "flags.env"
-    flags.write_text('KUBELET_KUBEADM_ARGS="--feature-gates=Gone=true,Stays=true --node-ip=172.28.0.4"\n')
+    flags.write_text(
+        'KUBELET_KUBEADM_ARGS="--feature-gates=Gone=true,Stays=true --node-ip=172.28.0.4"\n'
+    )
     _, _, where, line, *_ = shlex.split(file.partition(": ")[2])
     assert where == "lab-worker-1"
     shell.run(["bash", "-c", line.replace(KUBELET_FLAGS, str(flags))])
-    assert flags.read_text() == 'KUBELET_KUBEADM_ARGS="--feature-gates=Stays=true --node-ip=172.28.0.4"\n'
+    assert (
+        flags.read_text()
+        == 'KUBELET_KUBEADM_ARGS="--feature-gates=Stays=true --node-ip=172.28.0.4"\n'
+    )

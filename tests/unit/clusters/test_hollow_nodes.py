@@ -34,8 +34,12 @@ class TestParts:
         (node,) = json.loads(hollow_parts.nodes([7]))["items"]
         assert node["metadata"]["name"] == "hollow-7"
         assert node["metadata"]["labels"][hollow_parts.LABEL] == "true"
-        assert "kubernetes.io/os" not in node["metadata"]["labels"], "kube-proxy and flannel select by it"
-        assert node["spec"]["taints"] == [{"key": hollow_parts.LABEL, "value": "true", "effect": "NoSchedule"}]
+        assert "kubernetes.io/os" not in node["metadata"]["labels"], (
+            "kube-proxy and flannel select by it"
+        )
+        assert node["spec"]["taints"] == [
+            {"key": hollow_parts.LABEL, "value": "true", "effect": "NoSchedule"}
+        ]
 
     def test_the_stages_are_of_nodes_and_pods(self) -> None:
         options, *stages = yaml.safe_load_all(hollow_parts.stages("v1.37.2"))
@@ -46,7 +50,12 @@ class TestParts:
             "podPlayStageParallelism",
             "podsOnNodeSyncParallelism",
         }
-        assert [stage["spec"]["resourceRef"]["kind"] for stage in stages] == ["Node", "Pod", "Pod", "Pod"]
+        assert [stage["spec"]["resourceRef"]["kind"] for stage in stages] == [
+            "Node",
+            "Pod",
+            "Pod",
+            "Pod",
+        ]
         template = stages[0]["spec"]["next"]["statusTemplate"]
         assert "kubeletVersion: v1.37.2" in template
         assert (
@@ -65,12 +74,17 @@ class TestParts:
             for one in yaml.safe_load_all(hollow_parts.stages("v1"))
             if one.get("metadata", {}).get("name") == "pod-is-ready-again"
         ]
-        (ready,) = (one for one in stage["spec"]["selector"]["matchExpressions"] if "Ready" in one["key"])
+        (ready,) = (
+            one for one in stage["spec"]["selector"]["matchExpressions"] if "Ready" in one["key"]
+        )
         assert (ready["operator"], ready["values"]) == ("NotIn", ["True"])
         assert "podIP" not in stage["spec"]["next"]["statusTemplate"], "a pod keeps its address"
 
     def test_kwok_plays_those_that_are_not_silenced(self) -> None:
-        assert f"--manage-nodes-with-label-selector={hollow_parts.PLAYED}=runs" in hollow_parts.unit("/kwok")
+        assert (
+            f"--manage-nodes-with-label-selector={hollow_parts.PLAYED}=runs"
+            in hollow_parts.unit("/kwok")
+        )
 
     def test_kwok_may_not_read_secrets_or_delete_nodes(self) -> None:
         objects = list(yaml.safe_load_all(hollow_parts.rights()))
@@ -105,20 +119,28 @@ class FakeApi:
 def kwok(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """A kwok that is built."""
     (tmp_path / "kwok").write_text("#!/bin/sh\n")
-    monkeypatch.setattr(hollow_nodes.loaded.components, "build", lambda name, compiler, say: tmp_path)
-    monkeypatch.setattr(hollow_nodes.loaded.components, "go_version", lambda: "go version go1 linux/amd64")
+    monkeypatch.setattr(
+        hollow_nodes.loaded.components, "build", lambda name, compiler, say: tmp_path
+    )
+    monkeypatch.setattr(
+        hollow_nodes.loaded.components, "go_version", lambda: "go version go1 linux/amd64"
+    )
     return tmp_path
 
 
 def world(api: FakeApi, control_planes: int = 1) -> FakeProvider:
     def answer(node: FakeNode, call: Call) -> Result | None:
         if call.argv[:2] == ("kubectl", "create"):
-            api.found |= {item["metadata"]["name"]: False for item in json.loads(call.stdin or "")["items"]}
+            api.found |= {
+                item["metadata"]["name"]: False for item in json.loads(call.stdin or "")["items"]
+            }
         return Result(0, "", "")
 
     provider = FakeProvider(script=answer)
     provider.create_network("lab", NetworkSpec("172.28.0.0/24", {}))
-    roles: list[tuple[str, Role]] = [(f"control-plane-{n}", "control-plane") for n in range(1, control_planes + 1)]
+    roles: list[tuple[str, Role]] = [
+        (f"control-plane-{n}", "control-plane") for n in range(1, control_planes + 1)
+    ]
     roles += [("load-balancer", "load-balancer")] if control_planes > 1 else []
     for last, (key, role) in enumerate([*roles, ("worker-1", "worker")], 10):
         provider.create_node("lab", NodeSpec(f"lab-{key}", role, f"172.28.0.{last}", "an image"))
@@ -132,7 +154,9 @@ def add(api: FakeApi, count: int, control_planes: int = 1) -> FakeProvider:
     return provider
 
 
-def test_what_it_took_does_not_count_the_build_of_kwok(kwok: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_what_it_took_does_not_count_the_build_of_kwok(
+    kwok: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     clock = [0.0]
 
     def build(*_: object) -> Path:
@@ -177,7 +201,9 @@ class TestAdd:
     def test_behind_a_balancer_kwok_runs_on_it(self, kwok: Path) -> None:
         provider = add(FakeApi(0), 3, control_planes=3)
         assert f"systemctl restart {hollow_parts.UNIT}" in lines(provider, "lab-load-balancer")
-        assert f"systemctl restart {hollow_parts.UNIT}" not in lines(provider, "lab-control-plane-1")
+        assert f"systemctl restart {hollow_parts.UNIT}" not in lines(
+            provider, "lab-control-plane-1"
+        )
         assert hollow_parts.UNIT_PATH in provider.node("lab-load-balancer").disk
 
 
@@ -209,7 +235,9 @@ def pod(name: str, node: str, *, ready: bool = True, deleting: bool = False) -> 
 
 
 class Dying:
-    """A lab in which pods of dead nodes are replaced once they are not tolerated any more; time passes in waits."""
+    """A lab in which pods of dead nodes are replaced once they are not tolerated any more;
+    time passes in waits.
+    """
 
     def __init__(self, count: int) -> None:
         self.nodes = [hollow_parts.name(number) for number in range(1, count + 1)]
@@ -220,8 +248,14 @@ class Dying:
         self.met: list[bool] = []
         spec = SimpleNamespace(hollow=count)
         self.cluster = SimpleNamespace(spec=spec)
-        self.api = SimpleNamespace(hollow=lambda: {name: name not in self.dead for name in self.nodes})
-        self.api.items, self.cluster.spec.extra_args, self.note = lambda *_, **__: [], {}, lambda _: None
+        self.api = SimpleNamespace(
+            hollow=lambda: {name: name not in self.dead for name in self.nodes}
+        )
+        self.api.items, self.cluster.spec.extra_args, self.note = (
+            lambda *_, **__: [],
+            {},
+            lambda _: None,
+        )
 
     def apply(self, *objects: Any) -> None:
         """The Deployment tells how long pods stay."""
@@ -230,7 +264,9 @@ class Dying:
             for one in objects
             if one["kind"] == "Deployment" and one["metadata"]["name"] == "many"
         ):
-            self.stays = next(one["tolerationSeconds"] for one in tolerations if "tolerationSeconds" in one)
+            self.stays = next(
+                one["tolerationSeconds"] for one in tolerations if "tolerationSeconds" in one
+            )
 
     def pods(self, name: str) -> list[PodSnapshot]:
         """One on each node; those of dead ones move when their time is over."""
@@ -291,11 +327,17 @@ class TestDrill:
         made: Any = drill.many(10, 5)
         spec = made["spec"]["template"]["spec"]
         assert spec["nodeSelector"] == {hollow_parts.LABEL: "true"}
-        assert {one["key"] for one in spec["tolerations"]} >= {hollow_parts.LABEL, "node.kubernetes.io/unreachable"}
+        assert {one["key"] for one in spec["tolerations"]} >= {
+            hollow_parts.LABEL,
+            "node.kubernetes.io/unreachable",
+        }
 
     def test_pods_on_dead_nodes_do_not_count(self) -> None:
         pods = [pod("a", "hollow-1"), pod("b", "hollow-2"), pod("c", "hollow-3", deleting=True)]
-        assert drill._elsewhere(pods, ["hollow-1"], 1) == (True, "1 of 1 pods run on nodes that live")
+        assert drill._elsewhere(pods, ["hollow-1"], 1) == (
+            True,
+            "1 of 1 pods run on nodes that live",
+        )
         assert not drill._elsewhere(pods, ["hollow-1"], 2)[0]
 
     def test_others_must_stay_ready(self) -> None:

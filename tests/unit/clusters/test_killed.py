@@ -1,4 +1,6 @@
-"""`add-node` and `remove-node` that are killed at each of their steps: the same command continues."""
+"""`add-node` and `remove-node` that are killed at each of their steps:
+the same command continues.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +21,9 @@ class Killed(BaseException):
 
 
 class Life:
-    """The life of a process that changes a cluster: it ends before one of its commands or changes."""
+    """The life of a process that changes a cluster:
+    it ends before one of its commands or changes.
+    """
 
     def __init__(self, world: World, monkeypatch: pytest.MonkeyPatch, steps: int) -> None:
         self.left, self.last, self._lock = steps, "", threading.Lock()
@@ -60,9 +64,20 @@ def two(world: World) -> None:
         (two, lambda world: world.add(control_plane=True), (3, 1)),
         (lambda world: world.up(workers=2), lambda world: world.remove("worker-2"), (1, 1)),
         (two, lambda world: world.remove("control-plane-2"), (1, 1)),
-        (lambda world: world.up(control_planes=3), lambda world: world.remove("control-plane-3"), (2, 2)),
+        (
+            lambda world: world.up(control_planes=3),
+            lambda world: world.remove("control-plane-3"),
+            (2, 2),
+        ),
     ],
-    ids=["add worker", "add second plane", "add third plane", "remove worker", "remove second", "remove third"],
+    ids=[
+        "add worker",
+        "add second plane",
+        "add third plane",
+        "remove worker",
+        "remove second",
+        "remove third",
+    ],
 )
 def test_killed_anywhere(
     begin: Callable[[World], object],
@@ -90,7 +105,9 @@ def test_killed_anywhere(
             stuck.append(f"{life.last}: {error}")
             continue
         there = world.there
-        assert (there.spec.control_planes, there.spec.workers, there.unfinished) == (*size, {}), life.last
+        assert (there.spec.control_planes, there.spec.workers, there.unfinished) == (*size, {}), (
+            life.last
+        )
         assert len(there.nodes) == there.spec.computers(), life.last
         assert kubeconfig.server(kubeconfig.path(), "lab") == there.server, life.last
     assert not stuck, "\n".join(stuck)

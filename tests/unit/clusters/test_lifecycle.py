@@ -1,4 +1,6 @@
-"""A whole cluster off and on: who goes down when, what counts as whole again, and what is said to other tasks."""
+"""A whole cluster off and on: who goes down when, what counts as whole again,
+and what is said to other tasks.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +28,11 @@ from kubedrill.system.shell import Result
 from kubedrill.terminal.console import Console
 
 world = whole_world.world  # a fixture
-WORKERS, PLANES, BALANCER = {"worker-1", "worker-2"}, {f"control-plane-{n}" for n in (1, 2, 3)}, {"load-balancer"}
+WORKERS, PLANES, BALANCER = (
+    {"worker-1", "worker-2"},
+    {f"control-plane-{n}" for n in (1, 2, 3)},
+    {"load-balancer"},
+)
 
 
 def test_slow_nodes_get_more_time_to_answer(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -72,9 +78,12 @@ class TestOrder:
         planes = [
             (event[0], event[1].removeprefix("lab-control-plane-"))
             for event in world.provider.events
-            if "control-plane" in event[1] and (event[0] == "start" or (event[0] == "run" and "2381" in event[-1]))
+            if "control-plane" in event[1]
+            and (event[0] == "start" or (event[0] == "run" and "2381" in event[-1]))
         ]
-        assert [one for one, before in zip(planes, [("", ""), *planes], strict=False) if one != before] == [
+        assert [
+            one for one, before in zip(planes, [("", ""), *planes], strict=False) if one != before
+        ] == [
             ("start", "1"),
             ("run", "1"),
             ("start", "2"),
@@ -82,7 +91,9 @@ class TestOrder:
             ("start", "3"),
         ]
 
-    def test_one_that_cannot_does_not_keep_the_others(self, world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_one_that_cannot_does_not_keep_the_others(
+        self, world: World, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         stop = FakeNode.stop
 
         def refuse(node: FakeNode) -> None:
@@ -95,11 +106,17 @@ class TestOrder:
             lifecycle.stop(world.cluster, Console())
         assert caught.value.evidence == ("lab-worker-1: it will not",)
         assert world.happened("stop") == [("stop", "worker-2")], "nobody pulls the root away then"
-        started = [event[1] for event in world.provider.events if event[-1] == "systemctl start kubelet"]
+        started = [
+            event[1] for event in world.provider.events if event[-1] == "systemctl start kubelet"
+        ]
         assert set(started) == {"lab-worker-1"}, "it runs on, so its kubelet does"
 
-    def test_coredns_need_not_serve_for_its_five_seconds_where_all_go_off(self, world: World) -> None:
-        """The kubelet, which would start it again, goes first; a node that answers nothing is stopped all the same."""
+    def test_coredns_need_not_serve_for_its_five_seconds_where_all_go_off(
+        self, world: World
+    ) -> None:
+        """The kubelet, which would start it again, goes first;
+        a node that answers nothing is stopped all the same.
+        """
 
         def answer(node: FakeNode, call: Call) -> Result | None:
             if "coredns" in call.line and node.name == "lab-worker-2":
@@ -109,11 +126,15 @@ class TestOrder:
         world.provider.script = answer
         lifecycle.stop(world.cluster, Console())
         of_one = [
-            event for event in world.provider.events if event[1] == "lab-worker-1" and event[0] in ("run", "stop")
+            event
+            for event in world.provider.events
+            if event[1] == "lab-worker-1" and event[0] in ("run", "stop")
         ]
         assert [event[0] for event in of_one] == ["run", "stop"]
         assert of_one[0][-1].index("stop kubelet") < of_one[0][-1].index("-x coredns")
-        assert "lab-load-balancer" not in [event[1] for event in world.provider.events if "coredns" in event[-1]]
+        assert "lab-load-balancer" not in [
+            event[1] for event in world.provider.events if "coredns" in event[-1]
+        ]
         assert world.states() == {"stopped"}
 
     def test_a_cluster_that_lacks_nodes_is_not_started(self, world: World) -> None:
@@ -133,7 +154,9 @@ class TestWhole:
         assert lifecycle.is_whole(whole_as_of(101), self.NAMES, self.NAMES, since=100.7)[0]
 
     def test_a_pod_s_second_is_the_one_of_the_start(self) -> None:
-        """Kubernetes knows whole seconds only: what started 0.2 s after the boot is dated 0.7 s before it."""
+        """Kubernetes knows whole seconds only:
+        what started 0.2 s after the boot is dated 0.7 s before it.
+        """
         seen = replace(whole_as_of(100), heartbeats=dict.fromkeys(self.NAMES, 101.0))
         assert lifecycle.is_whole(seen, self.NAMES, self.NAMES, since=100.7)[0]
 
@@ -143,26 +166,43 @@ class TestWhole:
         seen = replace(
             seen,
             heartbeats={**seen.heartbeats, "lab-worker-1": 101},
-            pods=tuple(replace(pod, started=101) if pod.node == "lab-worker-1" else pod for pod in seen.pods),
+            pods=tuple(
+                replace(pod, started=101) if pod.node == "lab-worker-1" else pod
+                for pod in seen.pods
+            ),
         )
         assert lifecycle.is_whole(seen, self.NAMES, ("lab-worker-1",), since=100)[0]
         assert not lifecycle.is_whole(seen, self.NAMES, ("lab-worker-2",), since=100)[0]
 
     def test_a_node_that_was_paused_is_heard_of_again_but_what_runs_in_it_goes_on(self) -> None:
         seen = replace(whole_as_of(1), leaders=dict.fromkeys(whole_as_of(1).leaders, 101.0))
-        ok, why = lifecycle.is_whole(seen, self.NAMES, (), 100, ("lab-worker-1", "lab-load-balancer"))
+        ok, why = lifecycle.is_whole(
+            seen, self.NAMES, (), 100, ("lab-worker-1", "lab-load-balancer")
+        )
         assert (ok, why) == (False, "no new heartbeat: lab-worker-1")
         seen = replace(seen, heartbeats={**seen.heartbeats, "lab-worker-1": 101})
-        assert lifecycle.is_whole(seen, self.NAMES, (), 100, ("lab-worker-1", "lab-load-balancer"))[0]
-        assert not lifecycle.is_whole(seen, self.NAMES, ("lab-worker-1",), 100)[0], "one that was off has started them"
+        assert lifecycle.is_whole(seen, self.NAMES, (), 100, ("lab-worker-1", "lab-load-balancer"))[
+            0
+        ]
+        assert not lifecycle.is_whole(seen, self.NAMES, ("lab-worker-1",), 100)[0], (
+            "one that was off has started them"
+        )
 
     def test_after_a_pause_somebody_must_lead(self) -> None:
-        """One that was frozen for longer than its lease allows ends itself: nobody schedules until another leads."""
-        seen = replace(whole_as_of(101), leaders={"kube-controller-manager": 101.0, "kube-scheduler": 99.0})
+        """One that was frozen for longer than its lease allows ends itself:
+        nobody schedules until another leads.
+        """
+        seen = replace(
+            whole_as_of(101), leaders={"kube-controller-manager": 101.0, "kube-scheduler": 99.0}
+        )
         ok, why = lifecycle.is_whole(seen, self.NAMES, (), 100, self.NAMES)
         assert (ok, why) == (False, "no new leader: kube-scheduler")
-        assert lifecycle.is_whole(seen, self.NAMES, self.NAMES, 100)[0], "no start waits for a lease to run out"
-        assert lifecycle.is_whole(replace(seen, leaders={}), self.NAMES, (), 100, self.NAMES)[0], "they elect none"
+        assert lifecycle.is_whole(seen, self.NAMES, self.NAMES, 100)[0], (
+            "no start waits for a lease to run out"
+        )
+        assert lifecycle.is_whole(replace(seen, leaders={}), self.NAMES, (), 100, self.NAMES)[0], (
+            "they elect none"
+        )
 
     @pytest.mark.parametrize(
         ("change", "ok"),
@@ -175,7 +215,9 @@ class TestWhole:
             ({"owner": "Node/x", "started": 99.0}, False),
         ],
     )
-    def test_each_pod_of_the_system_must_be_ready_unless_it_has_ended(self, change: dict[str, Any], ok: bool) -> None:
+    def test_each_pod_of_the_system_must_be_ready_unless_it_has_ended(
+        self, change: dict[str, Any], ok: bool
+    ) -> None:
         seen = whole_as_of(101)
         first, *others = seen.pods
         seen = replace(seen, pods=(replace(first, **change), *others))
@@ -198,16 +240,23 @@ class TestWhole:
         with pytest.raises(TimedOut, match="connection refused"):
             lifecycle.start_and_wait(world.cluster, Console(), within=0.05)
 
-    def test_a_resume_after_which_all_is_only_remembered_says_what_is_missing(self, world: World) -> None:
+    def test_a_resume_after_which_all_is_only_remembered_says_what_is_missing(
+        self, world: World
+    ) -> None:
         """Also where `start` and `up` find a node that is paused."""
         world.seen = whole_as_of(1)
-        missing = "no new heartbeat: lab-control-plane-1, .*; no new leader: kube-controller-manager, kube-sch"
+        missing = (
+            "no new heartbeat: lab-control-plane-1, .*; no new leader: "
+            "kube-controller-manager, kube-sch"
+        )
         for go_on in (lifecycle.whole_after_pause, lifecycle.whole):
             lifecycle.pause(world.cluster, Console())
             with pytest.raises(TimedOut, match=missing):
                 go_on(world.cluster, Console(), within=0.05)
             assert world.states() == {"running"}
-        assert not lifecycle.whole_after_pause(world.cluster, Console(), within=0.05), "nothing was paused"
+        assert not lifecycle.whole_after_pause(world.cluster, Console(), within=0.05), (
+            "nothing was paused"
+        )
 
     def test_what_was_said_before_the_resume_does_not_count(
         self, world: World, monkeypatch: pytest.MonkeyPatch
@@ -225,10 +274,17 @@ class TestWhole:
 
     @pytest.mark.parametrize("behind", [0.0, 3600.0])
     def test_the_nodes_own_clock_counts(self, world: World, behind: float) -> None:
-        """An engine's other computer may be an hour behind. What its nodes say then is new all the same."""
+        """An engine's other computer may be an hour behind.
+
+        What its nodes say then is new all the same.
+        """
 
         def answer(node: FakeNode, call: Call) -> Result | None:
-            return Result(0, f"{time.time() - behind}\n", "") if call.line.startswith("date ") else None
+            return (
+                Result(0, f"{time.time() - behind}\n", "")
+                if call.line.startswith("date ")
+                else None
+            )
 
         world.provider.script = answer
         away = replace(world.cluster, proxy="http://lab:secret@192.0.2.7:4000")
@@ -250,7 +306,12 @@ class TestTasks:
         assert world.states() == {"running"}
         operations.start(Console(), "lab")
         said = capsys.readouterr().out
-        for text in ("lab is stopped; start it with: invoke start", "already stopped", "up again", "already running"):
+        for text in (
+            "lab is stopped; start it with: invoke start",
+            "already stopped",
+            "up again",
+            "already running",
+        ):
             assert text in said
 
     def test_pause_and_resume(self, world: World) -> None:
@@ -264,7 +325,9 @@ class TestTasks:
     def test_what_is_stopped_is_neither_paused_nor_resumed(self, world: World) -> None:
         operations.stop(Console(), "lab")
         for task in (operations.pause, operations.resume):
-            with pytest.raises(KubedrillError, match=r"the cluster lab is stopped(\n.*)*invoke start --name lab"):
+            with pytest.raises(
+                KubedrillError, match=r"the cluster lab is stopped(\n.*)*invoke start --name lab"
+            ):
                 task(Console(), "lab")
         assert world.states() == {"stopped"}
 
@@ -308,7 +371,9 @@ class TestTasks:
             return SimpleNamespace(url="http://172.28.0.2:5001", upstream="https://docker.io")
 
         monkeypatch.setattr(registry, "mirror", meanwhile)
-        monkeypatch.setattr(load, "found", lambda *_: contextlib.nullcontext(load.Archive(Path("x"), ("a:1",))))
+        monkeypatch.setattr(
+            load, "found", lambda *_: contextlib.nullcontext(load.Archive(Path("x"), ("a:1",)))
+        )
         monkeypatch.setattr(load, "distribute", lambda *given: meanwhile(*given) and "")
         operations.run_registry(Console(), "lab", "docker.io", "")
         operations.load(Console(), "lab", "an-image", registry=True)
@@ -333,7 +398,9 @@ class TestTasks:
     ) -> None:
         asked: list[tuple[str, str]] = []
 
-        def found(_docker: object, image: str, new_name: str) -> contextlib.nullcontext[load.Archive]:
+        def found(
+            _docker: object, image: str, new_name: str
+        ) -> contextlib.nullcontext[load.Archive]:
             asked.append((image, new_name))
             return contextlib.nullcontext(load.Archive(Path("x"), (name,)))
 
@@ -343,9 +410,13 @@ class TestTasks:
         assert asked == [("an-image", "other")]
         printed = capsys.readouterr().out
         assert f"loaded {name} {said}" in printed
-        assert ("imagePullPolicy: IfNotPresent" in printed) == (name.endswith(":latest") and not to_registry)
+        assert ("imagePullPolicy: IfNotPresent" in printed) == (
+            name.endswith(":latest") and not to_registry
+        )
 
-    @pytest.mark.parametrize(("off", "back"), [(operations.stop, "start"), (operations.pause, "resume")])
+    @pytest.mark.parametrize(
+        ("off", "back"), [(operations.stop, "start"), (operations.pause, "resume")]
+    )
     def test_other_tasks_say_what_to_do(self, world: World, off: Any, back: str) -> None:
         off(Console(), "lab")
         for task in (
@@ -366,7 +437,12 @@ class TestTasks:
         ],
     )
     def test_status(
-        self, world: World, capsys: pytest.CaptureFixture[str], off: Any, states: set[str], told: str
+        self,
+        world: World,
+        capsys: pytest.CaptureFixture[str],
+        off: Any,
+        states: set[str],
+        told: str,
     ) -> None:
         off(Console(), "lab")
         capsys.readouterr()
@@ -377,6 +453,9 @@ class TestTasks:
 
     def test_status_where_only_the_entrance_is_off(self, world: World) -> None:
         world.provider.node("lab-load-balancer").stop()
-        assert status.cluster_status(world.cluster).api == "lab-load-balancer is stopped (run: invoke start --name lab)"
+        assert (
+            status.cluster_status(world.cluster).api
+            == "lab-load-balancer is stopped (run: invoke start --name lab)"
+        )
         world.provider.node("lab-load-balancer").start()
         assert status.cluster_status(world.cluster).healthy

@@ -33,7 +33,12 @@ class FakeEngine:
 
     def _identity(self, tag: str) -> str | None:
         return next(
-            (one for one, names in self.images.items() if tag.partition("@")[0] in (one, f"sha256:{one}", *names)), None
+            (
+                one
+                for one, names in self.images.items()
+                if tag.partition("@")[0] in (one, f"sha256:{one}", *names)
+            ),
+            None,
         )
 
     def has_image(self, tag: str) -> bool:
@@ -83,7 +88,9 @@ class Imports:
         if "tag" in call.argv:
             self.pinned.update(call.argv[8:])
             return Result(0, "", "")
-        assert call.line.startswith("ctr --namespace k8s.io images import --local --platform linux/amd64 ")
+        assert call.line.startswith(
+            "ctr --namespace k8s.io images import --local --platform linux/amd64 "
+        )
         self.before(node)
         if node.name in self.failing:
             return Result(1, "", "ctr: no space left on device")
@@ -108,8 +115,12 @@ def nodes(imports: Imports) -> list[FakeNode]:
     """A balancer, a control plane and a worker."""
     provider = FakeProvider(script=imports)
     provider.create_network("lab", NetworkSpec("172.28.0.0/24", {}))
-    provider.create_node("lab", NodeSpec("lab-load-balancer", "load-balancer", "172.28.0.2", "image"))
-    provider.create_node("lab", NodeSpec("lab-control-plane-1", "control-plane", "172.28.0.11", "image"))
+    provider.create_node(
+        "lab", NodeSpec("lab-load-balancer", "load-balancer", "172.28.0.2", "image")
+    )
+    provider.create_node(
+        "lab", NodeSpec("lab-control-plane-1", "control-plane", "172.28.0.11", "image")
+    )
     provider.create_node("lab", NodeSpec("lab-worker-1", "worker", "172.28.0.101", "image"))
     return cast("list[FakeNode]", provider.nodes("lab"))
 
@@ -127,7 +138,9 @@ def on_both(*names: str) -> dict[str, Images]:
 
 
 @pytest.mark.parametrize("kind", ["archive", "compressed", "layout"])
-def test_a_file_or_a_folder(tmp_path: Path, nodes: list[FakeNode], imports: Imports, kind: str) -> None:
+def test_a_file_or_a_folder(
+    tmp_path: Path, nodes: list[FakeNode], imports: Imports, kind: str
+) -> None:
     source = tmp_path / "app"
     if kind == "layout":
         files, entry = saved.oci(Built())
@@ -162,7 +175,9 @@ def test_an_image_of_the_engine(
     assert [path for path in (tmp_path / "cache").rglob("*") if path.is_file()] == []
 
 
-def test_an_image_keeps_the_digests_that_docker_knows(nodes: list[FakeNode], imports: Imports) -> None:
+def test_an_image_keeps_the_digests_that_docker_knows(
+    nodes: list[FakeNode], imports: Imports
+) -> None:
     run("app:1", nodes)
     assert f"docker.io/library/app@{DIGEST}" in imports.pinned
 
@@ -185,14 +200,19 @@ def test_an_image_keeps_the_digests_of_its_index_and_its_manifest(
 
 
 @pytest.mark.parametrize(("digest", "is_proven"), [(DIGEST, True), ("sha256:" + 64 * "e", False)])
-def test_a_digest_that_only_the_user_gives_is_unproven(imports: Imports, digest: str, is_proven: bool) -> None:
+def test_a_digest_that_only_the_user_gives_is_unproven(
+    imports: Imports, digest: str, is_proven: bool
+) -> None:
     with load.found(cast(Docker, FakeEngine()), "app:1", f"me/app@{digest}") as archive:
         assert archive.unproven_names() == ([] if is_proven else [f"docker.io/me/app@{digest}"])
 
 
 @pytest.mark.parametrize("name", [DIGEST, "app@sha256:abc", f"app@{DIGEST.upper()}"])
 def test_a_wrong_digest_gets_a_hint(imports: Imports, name: str) -> None:
-    with pytest.raises(InvalidSpec, match="NAME@sha256"), load.found(cast(Docker, FakeEngine()), "app:1", name):
+    with (
+        pytest.raises(InvalidSpec, match="NAME@sha256"),
+        load.found(cast(Docker, FakeEngine()), "app:1", name),
+    ):
         pass
 
 
@@ -219,7 +239,9 @@ def test_an_image_that_the_kubelet_never_sees(
 ) -> None:
     imports.unseen = 1000
     monkeypatch.setattr(load, "_SEEN", 0)
-    with pytest.raises(KubedrillError, match=r"the kubelet sees docker\.io/library/app:1: not within 0 s"):
+    with pytest.raises(
+        KubedrillError, match=r"the kubelet sees docker\.io/library/app:1: not within 0 s"
+    ):
         run("app:1", nodes)
 
 
@@ -240,7 +262,9 @@ def test_a_registry_takes_one_name(tmp_path: Path, nodes: list[FakeNode]) -> Non
 
 
 def truncated() -> bytes:
-    whole = gzip.compress(tar_of_texts({"index.json": "{}", "blob": "".join(map(str, range(60_000)))}))
+    whole = gzip.compress(
+        tar_of_texts({"index.json": "{}", "blob": "".join(map(str, range(60_000)))})
+    )
     return whole[: len(whole) // 2]
 
 
@@ -283,7 +307,9 @@ def test_a_node_that_refuses_is_named(nodes: list[FakeNode], imports: Imports) -
 
 
 @pytest.mark.parametrize("fate", ["kill", "remove", "pause"])
-def test_a_node_that_dies_meanwhile_is_named(nodes: list[FakeNode], imports: Imports, fate: str) -> None:
+def test_a_node_that_dies_meanwhile_is_named(
+    nodes: list[FakeNode], imports: Imports, fate: str
+) -> None:
     def dies(node: FakeNode) -> None:
         if node.name == "lab-worker-1":
             getattr(node, fate)()

@@ -1,4 +1,6 @@
-"""Logs come from every node, whatever became of it, and what a node wrote cannot leave the folder."""
+"""Logs come from every node, whatever became of it,
+and what a node wrote cannot leave the folder.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +21,9 @@ from kubedrill.system import shell
 from kubedrill.system.shell import Result
 
 
-def entry(name: str, kind: bytes = tarfile.REGTYPE, target: str = "", mode: int = 0o644) -> tarfile.TarInfo:
+def entry(
+    name: str, kind: bytes = tarfile.REGTYPE, target: str = "", mode: int = 0o644
+) -> tarfile.TarInfo:
     found = tarfile.TarInfo(name)
     found.type, found.linkname, found.mode = kind, target, mode
     return found
@@ -35,9 +39,13 @@ class TestUnpack:
         assert (tmp_path / "pods" / "a" / "0.log").read_text() == "x"
         assert below(tmp_path) == ["pods", "pods/a", "pods/a/0.log", "pods/b"]
 
-    @pytest.mark.parametrize("name", ["../evil", "pods/../../evil", "pods/../../../../../../../tmp/evil"])
+    @pytest.mark.parametrize(
+        "name", ["../evil", "pods/../../evil", "pods/../../../../../../../tmp/evil"]
+    )
     def test_nothing_leaves_the_folder(self, tmp_path: Path, name: str) -> None:
-        """It is refused by one of our errors: clean-up expects those alone, and any other would hide the cause."""
+        """It is refused by one of our errors: clean-up expects those alone,
+        and any other would hide the cause.
+        """
         with pytest.raises(KubedrillError):
             logs.unpack(tar_bytes([(entry(name), b"x")]), tmp_path / "node")
         assert [path for path in below(tmp_path) if "evil" in path] == []
@@ -59,7 +67,10 @@ class TestUnpack:
         ],
     )
     def test_links_and_devices_are_left_out(self, tmp_path: Path, link: tarfile.TarInfo) -> None:
-        logs.unpack(tar_bytes([(entry("pods/log"), b"x"), (link, b""), (entry("pods/next"), b"y")]), tmp_path)
+        logs.unpack(
+            tar_bytes([(entry("pods/log"), b"x"), (link, b""), (entry("pods/next"), b"y")]),
+            tmp_path,
+        )
         assert below(tmp_path) == ["pods", "pods/log", "pods/next"]
 
     def test_a_file_behind_a_link_does_not_follow_it(self, tmp_path: Path) -> None:
@@ -112,7 +123,9 @@ class TestCollect:
 
         made = FakeProvider(script=script)
         made.create_network("lab", NetworkSpec("172.28.0.0/24", {}))
-        made.create_node("lab", NodeSpec("lab-control-plane-1", "control-plane", "172.28.0.11", "image"))
+        made.create_node(
+            "lab", NodeSpec("lab-control-plane-1", "control-plane", "172.28.0.11", "image")
+        )
         made.create_node("lab", NodeSpec("lab-worker-1", "worker", "172.28.0.101", "image"))
         return made
 
@@ -137,11 +150,15 @@ class TestCollect:
         assert "boot 1" in (there / "journal.txt").read_text()
         assert "boot 1" in (tmp_path / "lab-worker-1" / "journal.txt").read_text()
         assert "boot 1" in (tmp_path / "lab-worker-1" / "console.txt").read_text()
-        assert not (tmp_path / "lab-worker-1" / "processes.txt").exists(), "a dead node runs nothing"
+        assert not (tmp_path / "lab-worker-1" / "processes.txt").exists(), (
+            "a dead node runs nothing"
+        )
         kept = "".join(path.read_text() for path in tmp_path.rglob("*") if path.is_file())
         assert "a key" not in kept
 
-    def test_what_cannot_be_had_is_said_and_the_rest_is_kept(self, provider: FakeProvider, tmp_path: Path) -> None:
+    def test_what_cannot_be_had_is_said_and_the_rest_is_kept(
+        self, provider: FakeProvider, tmp_path: Path
+    ) -> None:
         [good, _] = provider.nodes("lab")
         spec = NodeSpec("lab-worker-2", "worker", "172.28.0.102", "image")
         broken: Node = provider.create_node("lab", spec)
@@ -153,7 +170,9 @@ class TestCollect:
         assert "boot 1" in (tmp_path / "lab-worker-2" / "console.txt").read_text()
 
     @pytest.mark.skipif(sys.platform != "linux", reason="the script needs GNU tools, as nodes have")
-    def test_a_running_node_packs_its_own_logs(self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_a_running_node_packs_its_own_logs(
+        self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         (tmp_path / "pods" / "etcd").mkdir(parents=True)
         (tmp_path / "pods" / "etcd" / "0.log").write_bytes(b"\xff from etcd")
         (tmp_path / "config.yaml").write_text("kind: KubeletConfiguration")
@@ -165,7 +184,9 @@ class TestCollect:
 
         provider = FakeProvider(script=on_this_machine)
         provider.create_network("lab", NetworkSpec("172.28.0.0/24", {}))
-        node = provider.create_node("lab", NodeSpec("lab-worker-1", "worker", "172.28.0.101", "image"))
+        node = provider.create_node(
+            "lab", NodeSpec("lab-worker-1", "worker", "172.28.0.101", "image")
+        )
         assert logs.collect([node], tmp_path / "out") == []
         kept = tmp_path / "out" / node.name
         assert (kept / "pods" / "etcd" / "0.log").read_bytes() == b"\xff from etcd"
@@ -194,4 +215,6 @@ def test_a_tree_of_a_fake_node_is_a_tar_as_docker_sends_it() -> None:
 
 def test_other_users_cannot_read_the_logs(tmp_path: Path) -> None:
     logs.collect(FakeProvider().lab(1).nodes, tmp_path)
-    assert [one.stat().st_mode & 0o777 for one in tmp_path.iterdir() if one.name.startswith("lab-")] == [0o700]
+    assert [
+        one.stat().st_mode & 0o777 for one in tmp_path.iterdir() if one.name.startswith("lab-")
+    ] == [0o700]

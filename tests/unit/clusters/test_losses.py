@@ -26,7 +26,9 @@ def made(world: World) -> list[str]:
 
 
 class TestMajority:
-    @pytest.mark.parametrize("lost", ["control-plane-1", "control-plane-2", "control-plane-3", "worker-1"])
+    @pytest.mark.parametrize(
+        "lost", ["control-plane-1", "control-plane-2", "control-plane-3", "worker-1"]
+    )
     def test_one_lost_node_is_replaced(self, world: World, lost: str) -> None:
         world.up(THREE)
         world.provider.lose(f"lab-{lost}")
@@ -36,15 +38,25 @@ class TestMajority:
         assert world.happened("remove", "network") == [], "nothing that is left is removed"
         assert JOINED in world.provider.node(f"lab-{lost}").disk
         assert list(world.provider.aside) == [f"lab-{lost}"], "its old disk is kept"
-        forgotten = [event[1] for event in world.happened("run") if event[2].startswith("kubectl delete node")]
-        assert forgotten == ["lab-control-plane-2" if lost == "control-plane-1" else "lab-control-plane-1"]
+        forgotten = [
+            event[1]
+            for event in world.happened("run")
+            if event[2].startswith("kubectl delete node")
+        ]
+        assert forgotten == [
+            "lab-control-plane-2" if lost == "control-plane-1" else "lab-control-plane-1"
+        ]
 
     def test_only_its_system_pods_are_deleted(self, world: World) -> None:
         world.up(THREE)
         world.provider.lose("lab-worker-1")
         world.mended()
         world.up(THREE)
-        deleted = [event[2].split() for event in world.happened("run") if event[2].startswith("kubectl delete pods")]
+        deleted = [
+            event[2].split()
+            for event in world.happened("run")
+            if event[2].startswith("kubectl delete pods")
+        ]
         assert [words[-1] for words in deleted] == ["kube-system", "kube-flannel"]
         assert all("--field-selector=spec.nodeName=lab-worker-1" in words for words in deleted)
 
@@ -57,12 +69,19 @@ class TestMajority:
         ran = [event[2] for event in world.happened("run") if event[1] == "lab-control-plane-1"]
         assert any(line.startswith("kubeadm join") for line in ran)
         assert not any(line.startswith("kubeadm init") for line in ran)
-        [upload] = [call for call in world.provider.node("lab-control-plane-2").calls if "upload-certs" in call.argv]
-        assert "advertiseAddress: 172.28.0.12" in (upload.stdin or ""), "it asks its own API server, not the lost one"
+        [upload] = [
+            call
+            for call in world.provider.node("lab-control-plane-2").calls
+            if "upload-certs" in call.argv
+        ]
+        assert "advertiseAddress: 172.28.0.12" in (upload.stdin or ""), (
+            "it asks its own API server, not the lost one"
+        )
 
     def test_also_if_that_is_cut_off_half_way(self, world: World) -> None:
         world.up(THREE)
-        for number in (2, 3):  # made by a revision in which the first one alone knew that there was a cluster
+        # Made by a revision in which the first one alone knew that there was a cluster.
+        for number in (2, 3):
             del world.provider.node(f"lab-control-plane-{number}").disk[READY]
         world.provider.lose("lab-control-plane-1")
         world.breaks("kubeadm join", "control-plane-1")
@@ -115,10 +134,14 @@ class TestNoMajority:
             cluster.attach(world.provider, "lab")
 
     def test_the_second_of_two(self, world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-        """Alone the first one is no majority; only etcd can tell that from a second one that never joined."""
+        """Alone the first one is no majority;
+        only etcd can tell that from a second one that never joined.
+        """
         monkeypatch.setattr(losses, "_QUORUM", 0.05)
         world.up()
-        two = ClusterSpec.from_json(ClusterSpec().model_copy(update={"control_planes": 2}).to_json())
+        two = ClusterSpec.from_json(
+            ClusterSpec().model_copy(update={"control_planes": 2}).to_json()
+        )
         world.breaks("sh -c crictl exec")
         node = {"lab-control-plane-1": world.provider.node("lab-control-plane-1")}
         with pytest.raises(KubedrillError, match="invoke remove-node control-plane-2 --name lab"):
@@ -127,7 +150,9 @@ class TestNoMajority:
         losses.require_quorum(world.provider, two, node)
 
 
-def test_a_cluster_whose_disks_went_with_its_nodes_is_not_taken_for_an_interrupted_run(world: World) -> None:
+def test_a_cluster_whose_disks_went_with_its_nodes_is_not_taken_for_an_interrupted_run(
+    world: World,
+) -> None:
     """Pods take their disks along, so the cluster's metadata remember that it was ready."""
     spec = ClusterSpec(workers=1)
     world.up(spec)
@@ -159,7 +184,9 @@ class TestEvidence:
             world.up()
         assert world.provider.events == []
 
-    def test_a_vm_that_somebody_removed_is_made_anew(self, world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_a_vm_that_somebody_removed_is_made_anew(
+        self, world: World, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         world.up()
         monkeypatch.setattr(FakeNode, "state", _gone("lab-worker-2", FakeNode.state))
         world.mended()
@@ -203,7 +230,10 @@ class TestEnd:
         monkeypatch.setattr(kubeconfig, "merge_into", locked)
         with pytest.raises(KubedrillError, match="lab is up, but") as caught:
             world.up()
-        assert caught.value.todo == ("remove the lock", "then: invoke kubeconfig --merge --name lab")
+        assert caught.value.todo == (
+            "remove the lock",
+            "then: invoke kubeconfig --merge --name lab",
+        )
         assert READY in world.provider.node("lab-control-plane-1").disk
 
 

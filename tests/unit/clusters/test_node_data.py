@@ -59,24 +59,42 @@ class TestRemoveNode:
     @pytest.mark.parametrize(
         ("item", "file", "named"),
         [
-            (volume("pv-1", LAST), FILE, "pv-1 of the PersistentVolumeClaim shop/data (Bound, Delete)"),
+            (
+                volume("pv-1", LAST),
+                FILE,
+                "pv-1 of the PersistentVolumeClaim shop/data (Bound, Delete)",
+            ),
             (volume("pv-1", LAST, phase="Released", **RETAIN), FILE, "(Released, Retain)"),
             (volume("pv-1", LAST, "", phase="Available"), FILE, "pv-1 (Available"),
             (volume("pv-1", "", **ON_NODE), "/srv/data/file", "shop/data"),
             (volume("pv-1", LAST, csi={"driver": "lvm"}), "/other", "shop/data"),
-            (pod("shop/db", LAST, ON_NODE), "/srv/data/file", "hostPath volume of pod shop/db: /srv/data"),
+            (
+                pod("shop/db", LAST, ON_NODE),
+                "/srv/data/file",
+                "hostPath volume of pod shop/db: /srv/data",
+            ),
             (pod("shop/site", LAST, ON_NODE, read_only=True), "/srv/data/file", "shop/site"),
-            (pod("shop/db", LAST, {"hostPath": {"path": "/etc/shop"}}), "/etc/shop/file", "/etc/shop"),
+            (
+                pod("shop/db", LAST, {"hostPath": {"path": "/etc/shop"}}),
+                "/etc/shop/file",
+                "/etc/shop",
+            ),
             (
                 pod("shop/db", LAST, {"hostPath": {"path": "/usr/share/nginx"}}),
                 "/usr/share/nginx/a",
                 "/usr/share/nginx",
             ),
             (pod("shop/moved", "lab-worker-1", ON_NODE), "/srv/data/file", "shop/moved"),
-            (pod("shop/db", LAST, {"emptyDir": {}}), in_empty_dir("db"), "emptyDir 'data' of pod shop/db"),
+            (
+                pod("shop/db", LAST, {"emptyDir": {}}),
+                in_empty_dir("db"),
+                "emptyDir 'data' of pod shop/db",
+            ),
         ],
     )
-    def test_data_stops_it(self, world: World, state: str, item: Item, file: str, named: str) -> None:
+    def test_data_stops_it(
+        self, world: World, state: str, item: Item, file: str, named: str
+    ) -> None:
         world.up()
         store(world, [item], file)
         node = world.provider.node(LAST)
@@ -84,7 +102,9 @@ class TestRemoveNode:
         with pytest.raises(DataInTheWay) as caught:
             world.remove(LAST)
         assert named in caught.value.evidence[0]
-        assert caught.value.todo[-1].endswith("invoke remove-node worker-2 --name lab --delete-data")
+        assert caught.value.todo[-1].endswith(
+            "invoke remove-node worker-2 --name lab --delete-data"
+        )
         assert world.order("kubectl drain", "kubectl delete") == []
         assert node.text(file) == "orders"
 
@@ -96,7 +116,10 @@ class TestRemoveNode:
             (volume("pv-1", "", **ON_NODE), "/other"),
             (volume("pv-1", "", nfs={"path": "/srv/data"}), "/srv/data/file"),
             (pod("shop/agent", LAST, {"hostPath": {"path": "/etc"}}), "/etc/passwd"),
-            (pod("shop/db", LAST, {"hostPath": {"path": "/etc/ssl/certs"}}, read_only=True), "/etc/ssl/certs/ca.pem"),
+            (
+                pod("shop/db", LAST, {"hostPath": {"path": "/etc/ssl/certs"}}, read_only=True),
+                "/etc/ssl/certs/ca.pem",
+            ),
             (pod("shop/agent", LAST, {"hostPath": {"path": "/var/log"}}), "/var/log/syslog"),
             (pod("kube-system/cni", LAST, ON_NODE, owner="DaemonSet"), "/srv/data/file"),
             (pod("shop/db", LAST, {"emptyDir": {}}), "/other"),
@@ -115,8 +138,14 @@ class TestRemoveNode:
         assert "deleted PersistentVolume: /var/local-path/pv-1" in said
         assert "pod shop/debug" in said
 
-    def test_a_volume_on_the_host_survives(self, world: World, capsys: Capture, tmp_path: Any) -> None:
-        world.up(nodes={"worker-2": {"mounts": [{"hostPath": str(tmp_path), "nodePath": "/var/local-path"}]}})
+    def test_a_volume_on_the_host_survives(
+        self, world: World, capsys: Capture, tmp_path: Any
+    ) -> None:
+        world.up(
+            nodes={
+                "worker-2": {"mounts": [{"hostPath": str(tmp_path), "nodePath": "/var/local-path"}]}
+            }
+        )
         store(world, [volume("pv-1", LAST)], FILE)
         world.remove(LAST)
         assert f"{tmp_path}/pv-1" in capsys.readouterr().out
@@ -142,14 +171,24 @@ class TestRemoveNode:
             world.remove("control-plane-2")
         assert not world.majority
 
-    def test_the_flag_allows_it_and_the_claim_stays_named(self, world: World, capsys: Capture) -> None:
+    def test_the_flag_allows_it_and_the_claim_stays_named(
+        self, world: World, capsys: Capture
+    ) -> None:
         world.up()
         claimed = pod("shop/db-0", LAST, {"persistentVolumeClaim": {"claimName": "data"}})
-        store(world, [volume("pv-1", LAST), volume("pv-2", LAST, "shop/old", **ON_NODE), claimed], FILE, "/srv/data/a")
+        store(
+            world,
+            [volume("pv-1", LAST), volume("pv-2", LAST, "shop/old", **ON_NODE), claimed],
+            FILE,
+            "/srv/data/a",
+        )
         assert lost(world) == {}
         remove(world)
         said = capsys.readouterr().out
-        assert "kubectl --context kubedrill-lab --namespace shop delete --wait=false pvc/data pod/db-0" in said
+        assert (
+            "kubectl --context kubedrill-lab --namespace shop delete --wait=false pvc/data pod/db-0"
+            in said
+        )
         world.add()
         store(world, [], "/srv/data/new")
         assert lost(world).keys() == {"shop/data", "shop/old"}
@@ -162,11 +201,16 @@ class TestRemoveNode:
         world.provider.lose(LAST)
         with pytest.raises(DataInTheWay, match="invoke up --name lab") as caught:
             world.remove(LAST)
-        assert [line.split()[0] for line in caught.value.evidence] == ["PersistentVolume", "hostPath"]
+        assert [line.split()[0] for line in caught.value.evidence] == [
+            "PersistentVolume",
+            "hostPath",
+        ]
         remove(world)
         assert list(lost(world)) == ["shop/data"]
 
-    def test_a_removal_that_was_interrupted_after_the_disk_names_the_claim(self, world: World, capsys: Capture) -> None:
+    def test_a_removal_that_was_interrupted_after_the_disk_names_the_claim(
+        self, world: World, capsys: Capture
+    ) -> None:
         world.up()
         store(world, [volume("pv-1", LAST)])
         world.provider.node(LAST).remove()
@@ -204,7 +248,9 @@ class TestUp:
     def test_a_replaced_node_gets_the_volumes_of_its_kept_disk(
         self, world: World, monkeypatch: pytest.MonkeyPatch, capsys: Capture
     ) -> None:
-        def copy_back(_docker: object, _cluster: str, node: str, _kept: str, paths: Sequence[str]) -> list[str]:
+        def copy_back(
+            _docker: object, _cluster: str, node: str, _kept: str, paths: Sequence[str]
+        ) -> list[str]:
             store(world, [], *(f"{path}/file" for path in paths), node=node)
             return list(paths)
 
@@ -221,18 +267,26 @@ class TestUp:
 
 class TestDrills:
     @pytest.mark.parametrize("fault", [Drain(LAST), Taint(LAST, "a=b:NoExecute")])
-    @pytest.mark.parametrize("item", [pod("shop/db", LAST, {"emptyDir": {}}), pod("shop/db", LAST, {}, owner="")])
+    @pytest.mark.parametrize(
+        "item", [pod("shop/db", LAST, {"emptyDir": {}}), pod("shop/db", LAST, {}, owner="")]
+    )
     def test_no_fault_evicts_data_of_others(self, world: World, fault: Fault, item: Item) -> None:
         world.up()
         store(world, [item], in_empty_dir("db"))
-        with pytest.raises(FaultRefused, match="shop/db"), inject(fault, world.there, Journal.of("lab")):
+        with (
+            pytest.raises(FaultRefused, match="shop/db"),
+            inject(fault, world.there, Journal.of("lab")),
+        ):
             pass
         assert Journal.of("lab").is_empty()
 
     def test_a_drills_own_data_does_not_count(self, world: World) -> None:
         world.up()
         store(
-            world, [pod("drill/db", LAST, {"emptyDir": {}}), volume("pv-1", LAST, "drill/a")], in_empty_dir("db"), FILE
+            world,
+            [pod("drill/db", LAST, {"emptyDir": {}}), volume("pv-1", LAST, "drill/a")],
+            in_empty_dir("db"),
+            FILE,
         )
         assert user_data.evicted(world.there, LAST) == user_data.stored(world.there) == []
         assert not Drain(LAST, delete_data=True).plan(LAST).evicts
@@ -272,7 +326,9 @@ class TestLoadedImages:
     )
 
     def add(self, world: World, export: Result) -> list[str]:
-        """Add a node to a cluster whose nodes have these images, and return those that were exported."""
+        """Add a node to a cluster whose nodes have these images,
+        and return those that were exported.
+        """
         exported = []
 
         def answer(node: FakeNode, call: Call) -> Result | None:
@@ -296,9 +352,11 @@ class TestLoadedImages:
         began = time.monotonic()
         assert self.add(world, Result(0, "aa\nab\n", "")) == ["docker.io/library/shop:1"]
         assert time.monotonic() - began < 30, "a large piece must not take quadratic time"
-        assert [node.name for node in world.there.nodes if "import" in str(world.provider.node(node.name).calls)] == [
-            LAST
-        ]
+        assert [
+            node.name
+            for node in world.there.nodes
+            if "import" in str(world.provider.node(node.name).calls)
+        ] == [LAST]
 
     def test_a_failed_copy_says_how_to_load_it(self, world: World, capsys: Capture) -> None:
         self.add(world, Result(1, "", "no space"))

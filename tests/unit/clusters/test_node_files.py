@@ -188,7 +188,9 @@ class TestLargeVolume:
         pack = f"tar -cC {tmp_path}/root volumes"
         script = f'case "$*" in *"tar --create"*) {pack};; *) echo stopped;; esac'
         monkeypatch.setenv("SAYS", script)
-        lab = ClusterLocation(HostCluster("big", (tmp_path / "config",)), "kubedrill-lab", "172.28.0.0/24")
+        lab = ClusterLocation(
+            HostCluster("big", (tmp_path / "config",)), "kubedrill-lab", "172.28.0.0/24"
+        )
         node = PodNode(lab, "lab-worker-1", "worker", "", lambda *_: None)
         assert self.peak_memory(node, "/volumes") < 4 * MIB
 

@@ -59,7 +59,9 @@ def test_a_member_that_ends_again_and_again_says_why(world: World) -> None:
     assert "invoke exec --name lab lab-control-plane-1" in found.todo[0]
 
 
-@pytest.mark.parametrize(("kubelet", "waits"), [("0\n59\n", True), ("0\n61\n", False), ("3\n2\n", False)])
+@pytest.mark.parametrize(
+    ("kubelet", "waits"), [("0\n59\n", True), ("0\n61\n", False), ("3\n2\n", False)]
+)
 def test_a_member_may_still_start_if_its_kubelet_was_started_a_moment_ago(
     world: World, kubelet: str, waits: bool
 ) -> None:
@@ -67,7 +69,11 @@ def test_a_member_may_still_start_if_its_kubelet_was_started_a_moment_ago(
     usual = world.provider.script
 
     def answer(node: FakeNode, call: Call) -> Result:
-        return Result(0, kubelet, "") if "NRestarts" in call.line and "uptime" in call.line else usual(node, call)
+        return (
+            Result(0, kubelet, "")
+            if "NRestarts" in call.line and "uptime" in call.line
+            else usual(node, call)
+        )
 
     world.provider.script = answer
     assert (outage.why(world.cluster) is None) == waits
@@ -119,7 +125,10 @@ def test_tasks_that_need_the_api_say_so_at_once(world: World, task: str) -> None
 def test_status_says_it_in_its_first_line(world: World) -> None:
     silent(world, expired="apiserver.crt")
     told = status.cluster_status(world.cluster).api
-    assert told == f"certificates of lab have expired, the first one on {SINCE}; renew them: invoke start --name lab"
+    assert told == (
+        f"certificates of lab have expired, the first one on {SINCE}; renew them: "
+        "invoke start --name lab"
+    )
 
 
 def test_tasks_that_need_all_nodes_name_the_majority_first(world: World) -> None:
@@ -129,5 +138,7 @@ def test_tasks_that_need_all_nodes_name_the_majority_first(world: World) -> None
         lifecycle.require_running(world.cluster)
     for number in (2, 3):
         world.provider.node(f"lab-control-plane-{number}").stop()
-    with pytest.raises(KubedrillError, match=r"^etcd of lab has no quorum: 1 of 3(.*\n)*.*invoke start --name lab"):
+    with pytest.raises(
+        KubedrillError, match=r"^etcd of lab has no quorum: 1 of 3(.*\n)*.*invoke start --name lab"
+    ):
         lifecycle.require_running(world.cluster)

@@ -47,21 +47,27 @@ def mirror(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
         yield
 
 
-def test_the_list_is_stored_and_tells_trends_apart(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_list_is_stored_and_tells_trends_apart(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(build, "ensure", lambda *_, **__: built(CONDA))
     assert world.up().parts == CONDA
     (line,) = history.read()
     assert line.cluster == f"1+2 docker iptables parts={parts.fingerprint(CONDA)}"
 
 
-def test_a_record_without_a_list_opens_and_gets_none(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_record_without_a_list_opens_and_gets_none(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
     world.up()
     monkeypatch.setattr(build, "ensure", lambda *_, **__: built(CONDA))
     assert world.up().parts == ()
     assert record.PARTS not in record.stored(world.provider, "lab")
 
 
-def test_an_existing_cluster_prefers_its_source(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_existing_cluster_prefers_its_source(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
     preferred: list[str] = []
 
     def ensure(*_: object, prefer: str, **__: object) -> build.Built:
@@ -88,7 +94,9 @@ def test_components_shows_the_list(
     assert "etcd 3.5.30 debian sha256:" in " ".join(capsys.readouterr().out.split())
 
 
-def test_only_parts_that_are_there_get_a_manifest(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_only_parts_that_are_there_get_a_manifest(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(build, "ensure", lambda *_, **__: built(WITHOUT_GO, "packages"))
     world.up()
     world.up()
@@ -100,7 +108,9 @@ def test_only_parts_that_are_there_get_a_manifest(world: World, monkeypatch: pyt
 
 def test_docker_in_a_vm_needs_the_proxy(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(surroundings.daemon_host, "is_away", lambda _: True)
-    monkeypatch.setattr(surroundings.daemon_host, "locate", lambda _: type("Place", (), {"why": "in a VM"}))
+    monkeypatch.setattr(
+        surroundings.daemon_host, "locate", lambda _: type("Place", (), {"why": "in a VM"})
+    )
     surroundings.require_proxy(world.lab.engine, ClusterSpec(), OFFICIAL)
     with pytest.raises(MissingPrerequisite, match="only reachable through a proxy"):
         surroundings.require_proxy(world.lab.engine, ClusterSpec(), WITHOUT_GO)
@@ -122,19 +132,31 @@ class TestUpgrade:
         there = made(make, 1, 1)
         text = f"{upgrade_world.CONFIGURATION}etcd: {{local: {{imageTag: {tag}}}}}\n"
         monkeypatch.setattr(upgrade_world, "CONFIGURATION", text)
-        monkeypatch.setattr(build, "upgrade_bundle", lambda *_, **__: pytest.fail("built something"))
+        monkeypatch.setattr(
+            build, "upgrade_bundle", lambda *_, **__: pytest.fail("built something")
+        )
         before = there.metadata()
-        with pytest.raises(InvalidSpec, match=f"has etcd {tag}, which Kubernetes {NEW} cannot start; nothing was"):
+        with pytest.raises(
+            InvalidSpec, match=f"has etcd {tag}, which Kubernetes {NEW} cannot start; nothing was"
+        ):
             there.run()
         assert there.metadata() == before
         upgrade_parts.require_etcd_serves(there.there, "1.35")
 
-    def test_official_images_are_not_replaced_by_others(self, make: type[upgrade_world.World]) -> None:
+    def test_official_images_are_not_replaced_by_others(
+        self, make: type[upgrade_world.World]
+    ) -> None:
         official = replace(made(make, 1, 1).there, parts=OFFICIAL)
         with pytest.raises(KubedrillError, match="runs the official images"):
             upgrade_parts.require_official(official, built(CONDA), "invoke upgrade")
 
     def test_the_list_follows_what_kubeadm_replaces(self) -> None:
         new = built(tuple(replace(part, version="new") for part in OFFICIAL))
-        for before, names in ((CONDA, ["kubernetes"]), (OFFICIAL, ["kubernetes", "etcd", "coredns"]), ((), [])):
-            assert [part.name for part in upgrade_parts.after(before, new) if part.version == "new"] == names
+        for before, names in (
+            (CONDA, ["kubernetes"]),
+            (OFFICIAL, ["kubernetes", "etcd", "coredns"]),
+            ((), []),
+        ):
+            assert [
+                part.name for part in upgrade_parts.after(before, new) if part.version == "new"
+            ] == names

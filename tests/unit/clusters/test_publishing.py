@@ -1,4 +1,6 @@
-"""The user's kubeconfigs while clusters come and go: several files, and files that cannot be changed."""
+"""The user's kubeconfigs while clusters come and go: several files,
+and files that cannot be changed.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +22,9 @@ world = cluster_world.world  # a fixture
 
 def of_user(name: str, current: str = "") -> str:
     """A kubeconfig with one context."""
-    return f"contexts:\n- name: {name}\n  context: {{namespace: shop}}\ncurrent-context: '{current}'\n"
+    return (
+        f"contexts:\n- name: {name}\n  context: {{namespace: shop}}\ncurrent-context: '{current}'\n"
+    )
 
 
 @pytest.fixture
@@ -41,7 +45,9 @@ def lock(world: World, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 class TestSeveralFiles:
-    def test_a_new_entry_goes_to_the_first_file_and_comes_out_again(self, two: tuple[Path, Path]) -> None:
+    def test_a_new_entry_goes_to_the_first_file_and_comes_out_again(
+        self, two: tuple[Path, Path]
+    ) -> None:
         first, second = two
         before = second.read_text()
         assert publishing.add("lab", ADMIN, SERVER) == first
@@ -57,7 +63,9 @@ class TestSeveralFiles:
     def test_an_entry_is_changed_in_the_file_that_has_it(self, two: tuple[Path, Path]) -> None:
         first, second = two
         kubeconfig.merge_into(second, "lab", ADMIN, "https://127.0.0.1:1")
-        second.write_text(second.read_text().replace("current-context: kubedrill-lab", "current-context: other"))
+        second.write_text(
+            second.read_text().replace("current-context: kubedrill-lab", "current-context: other")
+        )
         assert publishing.add("lab", ADMIN, SERVER) == second
         assert kubeconfig.server(second, "lab") == SERVER
         assert read(second.read_text())["current-context"] == "other"
@@ -92,7 +100,9 @@ class TestUp:
         lock.unlink()
         assert len(world.up().nodes) == 3
 
-    def test_a_lock_that_appears_during_the_work_costs_no_cluster(self, world: World, lock: Path) -> None:
+    def test_a_lock_that_appears_during_the_work_costs_no_cluster(
+        self, world: World, lock: Path
+    ) -> None:
         world.provider.before_create = lambda _: lock.touch()
         with pytest.raises(KubedrillError, match=r"lab is up, but .*locked") as caught:
             world.up()
@@ -119,7 +129,9 @@ class TestDown:
     def test_a_locked_kubeconfig_keeps_no_node(self, world: World, lock: Path) -> None:
         world.up()
         lock.touch()
-        with pytest.raises(KubedrillError, match="nodes of lab are removed, but not its kubeconfig entry") as caught:
+        with pytest.raises(
+            KubedrillError, match="nodes of lab are removed, but not its kubeconfig entry"
+        ) as caught:
             down.down(world.provider, "lab", world.console)
         assert caught.value.todo[-1] == "then: invoke down --name lab"
         assert world.provider.clusters() == []
@@ -152,7 +164,9 @@ class TestRestore:
         return world.folder / "kubeconfig"
 
     def test_the_users_context_stays(self, world: World, config: Path) -> None:
-        config.write_text(config.read_text().replace("current-context: kubedrill-lab", "current-context: work"))
+        config.write_text(
+            config.read_text().replace("current-context: kubedrill-lab", "current-context: work")
+        )
         there = checkpoints.restore(world.provider, "lab", "clean", world.console)
         assert kubeconfig.server(config, "lab") == there.server
         assert read(config.read_text())["current-context"] == "work"

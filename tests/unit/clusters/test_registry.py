@@ -1,4 +1,6 @@
-"""Registries of a lab: what they are told, who asks them, and that a drill leaves nothing of them."""
+"""Registries of a lab: what they are told, who asks them,
+and that a drill leaves nothing of them.
+"""
 
 from __future__ import annotations
 
@@ -50,18 +52,32 @@ class TestTexts:
     def test_nodes_ask_the_lab_first_then_the_cache(self) -> None:
         text = registry.hosts("docker.io", LAB, CACHE)
         assert tomllib.loads(text)["host"] == {
-            "http://172.28.0.2:5000/v2/docker.io": {"capabilities": ["pull", "resolve"], "override_path": True},
+            "http://172.28.0.2:5000/v2/docker.io": {
+                "capabilities": ["pull", "resolve"],
+                "override_path": True,
+            },
             "http://172.28.0.2:5001": {"capabilities": ["pull", "resolve"]},
         }
         assert text.index(":5000") < text.index(":5001")
 
     def test_one_of_both(self) -> None:
-        assert list(tomllib.loads(registry.hosts("a.b", None, CACHE))["host"]) == ["http://172.28.0.2:5001"]
-        assert list(tomllib.loads(registry.hosts("a.b", LAB, None))["host"]) == ["http://172.28.0.2:5000/v2/a.b"]
+        assert list(tomllib.loads(registry.hosts("a.b", None, CACHE))["host"]) == [
+            "http://172.28.0.2:5001"
+        ]
+        assert list(tomllib.loads(registry.hosts("a.b", LAB, None))["host"]) == [
+            "http://172.28.0.2:5000/v2/a.b"
+        ]
 
     @pytest.mark.parametrize(
         ("name", "upstream"),
-        [("A", ""), ("a b", ""), ("../x", ""), ("a", "ftp://x"), ("a", "https://x/y"), ("a", "https://u:p@x")],
+        [
+            ("A", ""),
+            ("a b", ""),
+            ("../x", ""),
+            ("a", "ftp://x"),
+            ("a", "https://x/y"),
+            ("a", "https://u:p@x"),
+        ],
     )
     def test_names_end_up_in_paths(self, name: str, upstream: str) -> None:
         with pytest.raises(InvalidSpec):
@@ -75,7 +91,9 @@ class World:
         self.provider = FakeProvider(script=self.answer)
         self.provider.create_network("lab", NetworkSpec("172.28.0.0/24", {}))
         for number, (role, name) in enumerate(roles, 10):
-            self.provider.create_node("lab", NodeSpec(f"lab-{name}", role, f"172.28.0.{number}", "an image"))
+            self.provider.create_node(
+                "lab", NodeSpec(f"lab-{name}", role, f"172.28.0.{number}", "an image")
+            )
         self.nodes = cast("Sequence[Node]", self.provider.nodes("lab"))
         self.lines: list[str] = []
 
@@ -96,7 +114,9 @@ class World:
     def hosts(self, node: str, source: str) -> list[str]:
         """Whom a node asks for images of a registry."""
         return list(
-            tomllib.loads(self.provider.node(f"lab-{node}").text(f"{registry.CERTS}/{source}/hosts.toml"))["host"]
+            tomllib.loads(
+                self.provider.node(f"lab-{node}").text(f"{registry.CERTS}/{source}/hosts.toml")
+            )["host"]
         )
 
 
@@ -120,7 +140,11 @@ def nobody(_: str) -> None:
 class TestServing:
     @pytest.fixture
     def world(self) -> World:
-        return World(("load-balancer", "load-balancer"), ("control-plane", "control-plane-1"), ("worker", "worker-1"))
+        return World(
+            ("load-balancer", "load-balancer"),
+            ("control-plane", "control-plane-1"),
+            ("worker", "worker-1"),
+        )
 
     def test_where(self, world: World) -> None:
         assert registry.host(world.nodes).name == "lab-load-balancer"
@@ -132,8 +156,8 @@ class TestServing:
         balancer = world.provider.node("lab-load-balancer")
         assert balancer.text("/usr/local/lib/kubedrill/registry-0badcafe") == "a program"
         assert (
-            "ExecStart=/usr/local/lib/kubedrill/registry-0badcafe serve /etc/kubedrill/registry/%i.yml"
-            in balancer.text(registry.UNIT)
+            "ExecStart=/usr/local/lib/kubedrill/registry-0badcafe serve "
+            "/etc/kubedrill/registry/%i.yml" in balancer.text(registry.UNIT)
         )
         assert "load-balancer: systemctl restart kubedrill-registry@lab.service" in world.lines
         assert "load-balancer: systemctl enable kubedrill-registry@lab.service" in world.lines
@@ -154,7 +178,10 @@ class TestServing:
         assert [line for line in world.lines if "systemctl restart" in line]
 
     def test_the_users_entries_stay_behind_ours(self, world: World) -> None:
-        path, node = f"{registry.CERTS}/docker.io/hosts.toml", world.provider.node(world.nodes[-1].name)
+        path, node = (
+            f"{registry.CERTS}/docker.io/hosts.toml",
+            world.provider.node(world.nodes[-1].name),
+        )
         theirs = 'server = "https://a.example"\n\n[host."https://b.example"]\n  ca = "/etc/b.crt"\n'
         node.write([File(path, theirs)])
         registry.point([node], "docker.io", LAB, None)
@@ -166,23 +193,35 @@ class TestServing:
         assert node.text(path) == theirs
 
     def test_caches_have_ports_of_their_own_and_keep_them(self, world: World) -> None:
-        made = [registry.mirror(world.nodes, source, "", nobody) for source in ("docker.io", "quay.io", "docker.io")]
+        made = [
+            registry.mirror(world.nodes, source, "", nobody)
+            for source in ("docker.io", "quay.io", "docker.io")
+        ]
         assert [one.port for one in made] == [5001, 5002, 5001]
         assert [one.upstream for one in made] == [
             "https://registry-1.docker.io",
             "https://quay.io",
             "https://registry-1.docker.io",
         ]
-        assert registry.mirror(world.nodes, "quay.io", "http://172.28.0.9:5000", nobody).port == 5002
-        assert registry.registries_on(registry.host(world.nodes))[1].upstream == "http://172.28.0.9:5000"
+        assert (
+            registry.mirror(world.nodes, "quay.io", "http://172.28.0.9:5000", nobody).port == 5002
+        )
+        assert (
+            registry.registries_on(registry.host(world.nodes))[1].upstream
+            == "http://172.28.0.9:5000"
+        )
 
     def test_all_nodes_ask_it_but_the_balancer(self, world: World) -> None:
         cache = registry.mirror(world.nodes, "docker.io", "", nobody)
         for node in ("control-plane-1", "worker-1"):
             assert world.hosts(node, "docker.io") == [cache.url]
-        assert not [path for path in world.provider.node("lab-load-balancer").disk if "certs.d" in path]
+        assert not [
+            path for path in world.provider.node("lab-load-balancer").disk if "certs.d" in path
+        ]
 
-    def test_an_image_is_brought(self, world: World, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_an_image_is_brought(
+        self, world: World, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         pushed: list[tuple[str, str, str]] = []
         monkeypatch.setattr(push, "push", lambda _archive, *words: pushed.append(words[:3]))
         cache = registry.mirror(world.nodes, "docker.io", "", nobody)
@@ -199,7 +238,9 @@ class TestServing:
             registry.mirror(world.nodes, "docker.io/library", "", nobody)
         assert not [line for line in world.lines if "systemctl" in line]
 
-    def test_a_cache_that_does_not_start_says_why(self, world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_a_cache_that_does_not_start_says_why(
+        self, world: World, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         def late(*_: Any, **__: Any) -> None:
             raise TimedOut("the registry", evidence=["refused"])
 
@@ -208,21 +249,32 @@ class TestServing:
             registry.mirror(world.nodes, "docker.io", "", nobody)
         assert "panic: connection refused" in str(caught.value)
         assert "curl https://registry-1.docker.io/v2/" in str(caught.value)
-        assert not [path for path in world.provider.node("lab-worker-1").disk if "certs.d" in path], "nobody asks it"
+        assert not [
+            path for path in world.provider.node("lab-worker-1").disk if "certs.d" in path
+        ], "nobody asks it"
         assert registry.registries_on(registry.host(world.nodes)) == ()
-        assert world.lines[-2] == "load-balancer: systemctl disable --now kubedrill-registry@docker.io.service"
+        assert (
+            world.lines[-2]
+            == "load-balancer: systemctl disable --now kubedrill-registry@docker.io.service"
+        )
 
 
 @pytest.mark.usefixtures("answering")
 class TestClustersThatGrow:
     def test_registries_stay_where_they_are_when_a_balancer_comes(self) -> None:
-        world = World(("load-balancer", "load-balancer"), ("control-plane", "control-plane-1"), ("worker", "worker-1"))
+        world = World(
+            ("load-balancer", "load-balancer"),
+            ("control-plane", "control-plane-1"),
+            ("worker", "worker-1"),
+        )
         first = registry.lab_registry(world.nodes[1:], nobody)
         assert registry.host(world.nodes).name == "lab-control-plane-1"
         assert registry.lab_registry(world.nodes, nobody) == first
 
     def test_a_node_that_comes_later_asks_whom_the_others_ask(self) -> None:
-        world = World(("control-plane", "control-plane-1"), ("worker", "worker-1"), ("etcd", "etcd-1"))
+        world = World(
+            ("control-plane", "control-plane-1"), ("worker", "worker-1"), ("etcd", "etcd-1")
+        )
         plane, *new = world.nodes
         cache = registry.mirror([plane], "docker.io", "", nobody)
         registry.point_like(plane, new)
@@ -244,7 +296,9 @@ class TestVisitingRegistry:
         monkeypatch.setattr(services, "PROGRAMS", f"{tmp_path}/programs")
         world = World(("control-plane", "control-plane-1"), ("worker", "worker-1"))
         cluster = Cluster(ClusterSpec(workers=1), tuple(world.nodes), 1)
-        fault = VisitingRegistry("control-plane-1", ("up", "cache"), ("control-plane-1", "worker-1"), "kubedrill.test")
+        fault = VisitingRegistry(
+            "control-plane-1", ("up", "cache"), ("control-plane-1", "worker-1"), "kubedrill.test"
+        )
         (made,) = fault.plans(cluster, "0badcafe")
         return made
 
@@ -262,7 +316,10 @@ class TestVisitingRegistry:
 
     def do(self, root: Path, *actions: object) -> list[int]:
         path = {"PATH": f"{root}:/usr/bin:/bin"}
-        return [shell.run(list(cast(Command, one).argv), env=path, check=False).status for one in actions]
+        return [
+            shell.run(list(cast(Command, one).argv), env=path, check=False).status
+            for one in actions
+        ]
 
     def left(self, root: Path) -> list[str]:
         kept = sorted(str(path.relative_to(root)) for path in root.rglob("*"))
@@ -280,7 +337,9 @@ class TestVisitingRegistry:
     def test_a_registry_of_somebody_else_stays(self, tmp_path: Path, plan: Plan) -> None:
         self.put(tmp_path, "up", "cache", "lab")
         self.do(tmp_path, *plan.undo)
-        assert {"folder/lab.yml", "data/lab", "unit", "programs/registry-0badcafe"} <= set(self.left(tmp_path))
+        assert {"folder/lab.yml", "data/lab", "unit", "programs/registry-0badcafe"} <= set(
+            self.left(tmp_path)
+        )
         assert set(self.do(tmp_path, *plan.healed)) == {0}
 
     def test_where_nothing_was_put_nothing_is_wrong(self, tmp_path: Path, plan: Plan) -> None:
@@ -295,7 +354,9 @@ class TestVisitingRegistry:
         for action in (*plan.undo, *plan.healed, *plan.before):
             assert from_data(json.loads(json.dumps(to_data(action)))) == action
 
-    @pytest.mark.parametrize(("names", "source"), [(("a b",), "x.y"), (("a",), "x;y"), (("../a",), "x.y")])
+    @pytest.mark.parametrize(
+        ("names", "source"), [(("a b",), "x.y"), (("a",), "x;y"), (("../a",), "x.y")]
+    )
     def test_names_end_up_in_command_lines(self, names: tuple[str, ...], source: str) -> None:
         with pytest.raises(ValueError, match="is no name of a registry"):
             VisitingRegistry("worker-1", names, ("worker-1",), source)

@@ -1,4 +1,6 @@
-"""A checkpoint that is put back, and cut off anywhere: what every task says then, and that doing it again ends it."""
+"""A checkpoint that is put back, and cut off anywhere: what every task says then,
+and that doing it again ends it.
+"""
 
 from __future__ import annotations
 
@@ -109,7 +111,9 @@ class TestKubeconfig:
         """Then what is kept with the cluster says already what the file does not."""
         operations.checkpoint(Console(), "clean", "lab", listing=False, remove="")
         right = world.cluster.server
-        world.provider.change("lab", {**metadata.metadata(world.provider, "lab"), "api-port": "7777"})
+        world.provider.change(
+            "lab", {**metadata.metadata(world.provider, "lab"), "api-port": "7777"}
+        )
         kubeconfig.merge_into(config, "lab", ADMIN, world.cluster.server)
 
         def kill(*_: object) -> None:

@@ -1,4 +1,6 @@
-"""A cluster that grows and shrinks: what is refused, in which order things happen, and what is kept with it."""
+"""A cluster that grows and shrinks: what is refused, in which order things happen,
+and what is kept with it.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +30,11 @@ class TestWorkers:
     def test_one_more(self, world: World) -> None:
         world.up(workers=1)
         there = world.add()
-        assert [node.name for node in there.nodes] == ["lab-control-plane-1", "lab-worker-1", "lab-worker-2"]
+        assert [node.name for node in there.nodes] == [
+            "lab-control-plane-1",
+            "lab-worker-1",
+            "lab-worker-2",
+        ]
         assert there.spec.workers == world.there.spec.workers == 2
         steps = ["kubeadm token create", "create lab-worker-2", "lab-worker-2 kubeadm join"]
         assert sorted(world.order(*steps)) == sorted(steps), "with a token of its own"
@@ -45,16 +51,22 @@ class TestWorkers:
         assert "lab-worker-2" in world.kubernetes.registered
 
     @pytest.mark.parametrize("control_plane", [False, True])
-    def test_adding_it_again_finishes_it_and_adds_no_other(self, world: World, control_plane: bool) -> None:
+    def test_adding_it_again_finishes_it_and_adds_no_other(
+        self, world: World, control_plane: bool
+    ) -> None:
         world.up(workers=1)
         world.fails = "kubeadm join"
         with pytest.raises(KubedrillError, match="it broke"):
             world.add(control_plane=control_plane)
         world.fails = ""
         there = world.add(control_plane=control_plane)
-        assert (there.spec.control_planes, there.spec.workers) == ((2, 1) if control_plane else (1, 2))
+        assert (there.spec.control_planes, there.spec.workers) == (
+            (2, 1) if control_plane else (1, 2)
+        )
         assert len(there.nodes) == there.spec.computers()
-        assert {node.name for node in there.nodes} - {"lab-load-balancer"} == world.kubernetes.registered
+        assert {node.name for node in there.nodes} - {
+            "lab-load-balancer"
+        } == world.kubernetes.registered
 
     def test_one_whose_join_was_cut_off_can_go_again(self, world: World) -> None:
         world.up(workers=1)
@@ -66,7 +78,9 @@ class TestWorkers:
         assert left.spec.workers == 1
         assert world.order("kubectl drain") == []
 
-    @pytest.mark.parametrize("step", ["kubectl delete pods", "rollout status", "kubectl delete node"])
+    @pytest.mark.parametrize(
+        "step", ["kubectl delete pods", "rollout status", "kubectl delete node"]
+    )
     def test_a_removal_that_was_cut_off_goes_on(self, world: World, step: str) -> None:
         world.up(workers=1)
         before = world.metadata()
@@ -132,7 +146,9 @@ class TestControlPlanes:
         second = world.add(control_plane=True)
         assert second.spec.control_planes == 2
         assert second.api_port != int(before["api-port"])
-        assert world.provider.node("lab-load-balancer").spec.publish == {(6443, "tcp"): second.api_port}
+        assert world.provider.node("lab-load-balancer").spec.publish == {
+            (6443, "tcp"): second.api_port
+        }
         assert world.behind() == ["lab-control-plane-1", "lab-control-plane-2"]
         steps = [
             "create lab-load-balancer",
@@ -164,9 +180,16 @@ class TestControlPlanes:
         world.provider.events.clear()
         balanced: list[list[str]] = []
         last = world.remove("control-plane-2", lambda: balanced.append(world.behind()))
-        assert balanced == [["lab-control-plane-1"]], "it serves until it goes, and sends nobody to one that is gone"
-        steps = [f"write lab-load-balancer {loadbalancer.CONFIG_PATH}", "manifests/kube-apiserver.yaml"]
-        assert world.order(*steps) == steps, "who leaves is out of the load balancer before its API server ends"
+        assert balanced == [["lab-control-plane-1"]], (
+            "it serves until it goes, and sends nobody to one that is gone"
+        )
+        steps = [
+            f"write lab-load-balancer {loadbalancer.CONFIG_PATH}",
+            "manifests/kube-apiserver.yaml",
+        ]
+        assert world.order(*steps) == steps, (
+            "who leaves is out of the load balancer before its API server ends"
+        )
         steps = [
             "rollout restart daemonset kube-proxy",
             "remove lab-control-plane-2",
@@ -175,7 +198,9 @@ class TestControlPlanes:
             "rollout status daemonset kube-flannel-ds",
             "remove lab-load-balancer",
         ]
-        assert world.order(*steps) == steps, "nobody goes through the load balancer any more when it ends"
+        assert world.order(*steps) == steps, (
+            "nobody goes through the load balancer any more when it ends"
+        )
         assert [node.name for node in last.nodes] == ["lab-control-plane-1", "lab-worker-1"]
         assert {**world.metadata(), "spec": ""} == {**before, "spec": ""}
         assert last.spec == ClusterSpec(workers=1)
@@ -186,14 +211,18 @@ class TestControlPlanes:
         world.up(workers=1, network="none")
         assert world.add(control_plane=True).spec.control_planes == 2
         assert world.remove("control-plane-2").spec.control_planes == 1
-        assert world.order("restart daemonset kube-proxy", "status daemonset kube-proxy", "flannel") == [
+        assert world.order(
+            "restart daemonset kube-proxy", "status daemonset kube-proxy", "flannel"
+        ) == [
             "restart daemonset kube-proxy",
             "restart daemonset kube-proxy",
             "status daemonset kube-proxy",
         ]
 
     @pytest.mark.parametrize("lost", ["remove", "kill"])
-    def test_a_dead_second_one_of_two_can_go(self, world: World, monkeypatch: pytest.MonkeyPatch, lost: str) -> None:
+    def test_a_dead_second_one_of_two_can_go(
+        self, world: World, monkeypatch: pytest.MonkeyPatch, lost: str
+    ) -> None:
         """Without it etcd has no majority, so the member that is left forms a new cluster first."""
         monkeypatch.setattr(removal, "_ELECTION_SECONDS", 0.02)
         world.up(workers=1)
@@ -235,12 +264,15 @@ class TestControlPlanes:
         world.provider.node(gone).remove()
         world.provider.events.clear()
         with pytest.raises(
-            KubedrillError, match=rf"nothing was changed(.|\n)*missing: {gone}(.|\n)*invoke up --name lab"
+            KubedrillError,
+            match=rf"nothing was changed(.|\n)*missing: {gone}(.|\n)*invoke up --name lab",
         ):
             world.remove("control-plane-3")
         assert world.provider.events == []
 
-    def test_two_are_said_to_bear_the_loss_of_none(self, world: World, capsys: pytest.CaptureFixture[str]) -> None:
+    def test_two_are_said_to_bear_the_loss_of_none(
+        self, world: World, capsys: pytest.CaptureFixture[str]
+    ) -> None:
         world.up(workers=1)
         capsys.readouterr()
         world.add(control_plane=True)
@@ -249,7 +281,9 @@ class TestControlPlanes:
         assert "tolerates no failure" not in capsys.readouterr().out
 
     def test_nobody_is_sent_to_one_that_does_not_run_yet(self, world: World) -> None:
-        """HAProxy takes it for a good one for a second, and then closes the connections that it sent there."""
+        """HAProxy takes it for a good one for a second,
+        and then closes the connections that it sent there.
+        """
         world.up(workers=0)
         world.reloading = 2
         closed = list[str]()
@@ -257,7 +291,9 @@ class TestControlPlanes:
         def script(node: FakeNode, call: Call) -> Result | None:
             if call.argv[:2] == ("systemctl", "reload-or-restart"):
                 text = node.text(loadbalancer.CONFIG_PATH)
-                closed.extend(line.split()[1] for line in text.splitlines() if line.endswith(" disabled"))
+                closed.extend(
+                    line.split()[1] for line in text.splitlines() if line.endswith(" disabled")
+                )
             return world.answer(node, call)
 
         world.kubernetes.answers = script
@@ -271,7 +307,9 @@ class TestControlPlanes:
         )
         assert closed == ["lab-control-plane-2"]
         balancer = world.provider.node("lab-load-balancer")
-        assert "disabled" not in balancer.text(loadbalancer.CONFIG_PATH), "where it starts again it asks its checks"
+        assert "disabled" not in balancer.text(loadbalancer.CONFIG_PATH), (
+            "where it starts again it asks its checks"
+        )
         world.provider.events.clear()
         world.add(control_plane=True)
         assert world.order("control-plane-1 health down", "control-plane-2 health down") == []
@@ -326,7 +364,12 @@ class TestControlPlanes:
 def test_kubeadm_s_configuration_with_another_endpoint() -> None:
     changed = yaml.safe_load(endpoint.with_endpoint(CONFIGURATION, "172.28.0.2"))
     assert changed["controlPlaneEndpoint"] == "172.28.0.2:6443"
-    assert changed["apiServer"]["certSANs"] == ["127.0.0.1", "172.28.0.11", "172.28.0.2", "localhost"]
+    assert changed["apiServer"]["certSANs"] == [
+        "127.0.0.1",
+        "172.28.0.11",
+        "172.28.0.2",
+        "localhost",
+    ]
     assert changed["apiServer"]["extraArgs"] == [{"name": "v", "value": "4"}]
     again = endpoint.with_endpoint(yaml.safe_dump(changed), "172.28.0.2")
     assert yaml.safe_load(again) == changed

@@ -45,7 +45,9 @@ class TestAdd:
                 world.add(control_plane=plane)
         there = world.add(control_plane=plane)
         assert (there.spec.control_planes, there.spec.workers) == ((2, 1) if plane else (1, 2))
-        assert {node.text(HOSTS) for node in world.provider.nodes("lab") if node.role != "load-balancer"} == {"x"}
+        assert {
+            node.text(HOSTS) for node in world.provider.nodes("lab") if node.role != "load-balancer"
+        } == {"x"}
         assert world.add().spec.workers == there.spec.workers + 1, "now it adds another one"
 
     def test_one_after_the_other_with_the_same_handle(self, world: World) -> None:
@@ -59,7 +61,11 @@ class TestAdd:
     def test_the_current_context_stays(self, world: World) -> None:
         world.up(workers=1)
         path = kubeconfig.path()
-        path.write_text(path.read_text().replace("current-context: kubedrill-lab", "current-context: production"))
+        path.write_text(
+            path.read_text().replace(
+                "current-context: kubedrill-lab", "current-context: production"
+            )
+        )
         there = world.add(control_plane=True)
         assert "current-context: production" in path.read_text()
         assert kubeconfig.server(path, "lab") == there.server
@@ -68,14 +74,21 @@ class TestAdd:
         self, world: World, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         world.up(workers=1)
-        newer = replace(scaling_world.STORE, volume="newer-store", kubernetes="v1.37.3", flannel_image="flannel:y")
+        newer = replace(
+            scaling_world.STORE,
+            volume="newer-store",
+            kubernetes="v1.37.3",
+            flannel_image="flannel:y",
+        )
         monkeypatch.setattr(build, "ensure", lambda *_, **__: Built("kubedrill/node:y", newer))
         world.add()
         assert world.provider.node("lab-worker-2").spec.stores == {"v1.37.2": "a-store"}
 
 
 class TestRemove:
-    def test_after_its_load_balancer_is_gone(self, world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_after_its_load_balancer_is_gone(
+        self, world: World, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         world.up(workers=1)
         port = world.add(control_plane=True).api_port
 
@@ -116,7 +129,9 @@ class TestRemove:
         world.add(control_plane=True)
         lab = registry.Registry("lab", world.provider.node("lab-load-balancer").address, 5000)
         registry.point(world.there.nodes, "docker.io", lab, None)
-        registry.point(world.there.nodes, "quay.io", None, registry.Registry("quay.io", "172.28.0.11", 5001))
+        registry.point(
+            world.there.nodes, "quay.io", None, registry.Registry("quay.io", "172.28.0.11", 5001)
+        )
         world.remove("control-plane-2")
         assert ("run", "lab-worker-1", f"rm -f {HOSTS}") in world.provider.events
 
@@ -133,7 +148,9 @@ class TestUp:
 
         return command
 
-    def test_a_lost_node_of_any_cluster_comes_back(self, world: World, up: Callable[..., None]) -> None:
+    def test_a_lost_node_of_any_cluster_comes_back(
+        self, world: World, up: Callable[..., None]
+    ) -> None:
         up(control_planes="3", workers="1")
         world.provider.node("lab-worker-1").remove()
         up()

@@ -31,7 +31,9 @@ class TestRefused:
             ({"control_planes": 3}, "load-balancer", "goes with the second control plane"),
         ],
     )
-    def test_nodes_that_cannot_go(self, world: World, settings: dict[str, int], node: str, why: str) -> None:
+    def test_nodes_that_cannot_go(
+        self, world: World, settings: dict[str, int], node: str, why: str
+    ) -> None:
         world.up(**settings)
         with pytest.raises(InvalidSpec, match=why):
             world.remove(node)
@@ -63,7 +65,9 @@ class TestRefused:
         with pytest.raises(NotFound, match=f"no node '{name}'"):
             world.remove(name)
 
-    def test_clusters_that_keep_their_size_lose_nothing(self, world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_clusters_that_keep_their_size_lose_nothing(
+        self, world: World, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         def refused(*_: object) -> None:
             raise KubedrillError("keep their size")
 
@@ -100,7 +104,11 @@ class TestSettings:
                 True,
                 "host port 8080 is published by control-plane-1 and by control-plane-2",
             ),
-            ({"podSubnet": "10.244.0.0/22", "workers": 3}, False, "room for 4 nodes .a /24 each., not 5"),
+            (
+                {"podSubnet": "10.244.0.0/22", "workers": 3},
+                False,
+                "room for 4 nodes .a /24 each., not 5",
+            ),
         ],
     )
     def test_one_more_for_which_they_have_no_room_is_refused_before_anything_changes(
@@ -108,7 +116,9 @@ class TestSettings:
     ) -> None:
         world.up(**{"workers": 1, **settings})
         before = world.metadata()
-        with pytest.raises(InvalidSpec, match=rf"leave no room for another(.|\n)*{why}(.|\n)*invoke up --config"):
+        with pytest.raises(
+            InvalidSpec, match=rf"leave no room for another(.|\n)*{why}(.|\n)*invoke up --config"
+        ):
             world.add(control_plane=control_plane)
         assert world.provider.events == []
         assert world.metadata() == before
@@ -124,6 +134,8 @@ class TestSettings:
         assert again.spec.settings("worker-2").taints == ()
 
     def test_those_of_a_control_plane_go_with_it(self, world: World) -> None:
-        world.up(control_planes=3, workers=1, nodes={"control-plane-3": {"labels": {"disk": "ssd"}}})
+        world.up(
+            control_planes=3, workers=1, nodes={"control-plane-3": {"labels": {"disk": "ssd"}}}
+        )
         assert world.remove("control-plane-3").spec.nodes == {}
         assert world.there.spec.control_planes == 2

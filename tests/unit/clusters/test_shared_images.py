@@ -77,7 +77,13 @@ def test_deleted_files_are_marked(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    "flaw", [{"kind": "+zstd"}, {"diff_ids": [oci.digest(b"other")]}, {"diff_ids": ["../x"]}, {"diff_ids": [1, 2]}]
+    "flaw",
+    [
+        {"kind": "+zstd"},
+        {"diff_ids": [oci.digest(b"other")]},
+        {"diff_ids": ["../x"]},
+        {"diff_ids": [1, 2]},
+    ],
 )
 def test_unusual_images_are_left_to_containerd(tmp_path: Path, flaw: dict[str, object]) -> None:
     assert shared_images.read_images(archive_of(tmp_path, layer("a"), **flaw)) == []
@@ -87,7 +93,9 @@ def test_a_damaged_blob_is_refused(tmp_path: Path) -> None:
     files, descriptor = saved.oci(Built())
     name = next(name for name, data in files.items() if data.startswith(b"\x1f\x8b"))
     files[name] = gzip.compress(layer("other"))
-    source = saved.folder({**files, **saved.layout([saved.called(descriptor, "me/app:1")])}, tmp_path / "app")
+    source = saved.folder(
+        {**files, **saved.layout([saved.called(descriptor, "me/app:1")])}, tmp_path / "app"
+    )
     with pytest.raises(InvalidSpec) as caught:
         archives.convert(source, tmp_path / "image.tar", "linux/amd64")
     assert "is damaged" in str(caught.value)
@@ -104,7 +112,9 @@ def make_snapshot(place: Path, chain: str) -> None:
 
 
 @needs_gnu_tar
-def test_links_are_listed_while_snapshots_are_removed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_links_are_listed_while_snapshots_are_removed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(shared_images, "_SNAPSHOTS", str(tmp_path))
     assert shared_images.list_linked(LocalNode()) == set()
     (tmp_path / "own" / "fs").mkdir(parents=True)

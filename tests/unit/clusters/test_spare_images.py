@@ -29,7 +29,9 @@ def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A machine whose modules are in a folder of the test."""
     (tmp_path / "test/images/agnhost").mkdir(parents=True)
     (tmp_path / "test/images/agnhost/VERSION").write_text("2.66\n")
-    monkeypatch.setattr(shell, "run", lambda *_, **__: shell.Result(0, f'{{"Dir": "{tmp_path}"}}', ""))
+    monkeypatch.setattr(
+        shell, "run", lambda *_, **__: shell.Result(0, f'{{"Dir": "{tmp_path}"}}', "")
+    )
     monkeypatch.setattr(spare_images.go_toolchain, "go_command", lambda: (["go"], {}))
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
     monkeypatch.chdir(tmp_path)
@@ -59,7 +61,9 @@ def test_a_file_of_that_name_comes_first(tmp_path: Path) -> None:
 
 
 def test_an_image_of_the_user_needs_no_go(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(spare_images.go_toolchain, "go_command", lambda: pytest.fail("Go was asked"))
+    monkeypatch.setattr(
+        spare_images.go_toolchain, "go_command", lambda: pytest.fail("Go was asked")
+    )
     assert spare_images.named("mine/agnhost:1", "1.37", FakeEngine()) is None  # type: ignore[arg-type]
 
 
@@ -88,7 +92,11 @@ def cluster(source: str, **has: bool) -> Any:
     ],
 )
 def test_only_nodes_that_lack_it_get_it(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, source: str, has: dict[str, bool], get: list[str]
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    source: str,
+    has: dict[str, bool],
+    get: list[str],
 ) -> None:
     (tmp_path / "agnhost").write_text("a program")
     built, brought = list[str](), list[str]()

@@ -32,9 +32,15 @@ class World:
     def __init__(self, hollow: int, **settings: str) -> None:
         self.provider = FakeProvider()
         spec = load(None, {"workers": 0, "hollow": hollow, **settings})
-        self.provider.create_network("lab", NetworkSpec("172.28.0.0/24", {"spec": spec.to_json(), "api-port": "1"}))
-        self.provider.create_node("lab", NodeSpec("lab-control-plane-1", "control-plane", "172.28.0.11", "an image"))
-        self.provider.node("lab-control-plane-1").disk["/etc/kubernetes/admin.conf"] = Stored(ADMIN.encode(), 0o600)
+        self.provider.create_network(
+            "lab", NetworkSpec("172.28.0.0/24", {"spec": spec.to_json(), "api-port": "1"})
+        )
+        self.provider.create_node(
+            "lab", NodeSpec("lab-control-plane-1", "control-plane", "172.28.0.11", "an image")
+        )
+        self.provider.node("lab-control-plane-1").disk["/etc/kubernetes/admin.conf"] = Stored(
+            ADMIN.encode(), 0o600
+        )
         self.ready = {f"hollow-{number}": True for number in range(1, hollow + 1)}
         self.answers = True
         self.asked: list[str] = []
@@ -48,7 +54,11 @@ class World:
     def nodes(self) -> tuple[NodeSnapshot, ...]:
         """Those that are computers."""
         self.asked.append("nodes")
-        return (NodeSnapshot("lab-control-plane-1", True, "", True, False, (), "172.28.0.11", "v1.37.2"),)
+        return (
+            NodeSnapshot(
+                "lab-control-plane-1", True, "", True, False, (), "172.28.0.11", "v1.37.2"
+            ),
+        )
 
     def plugin(self) -> Plugin | None:
         """The user's network plugin."""
@@ -82,7 +92,10 @@ def world_of(monkeypatch: pytest.MonkeyPatch, hollow: int, **settings: str) -> W
     made = World(hollow, **settings)
     monkeypatch.setattr(status, "Kube", made.api)
     monkeypatch.setattr(applications, "Kube", made.api)
-    monkeypatch.setattr("kubedrill.clusters.cluster.local_platform", lambda _: SimpleNamespace(provider=made.provider))
+    monkeypatch.setattr(
+        "kubedrill.clusters.cluster.local_platform",
+        lambda _: SimpleNamespace(provider=made.provider),
+    )
     return made
 
 
@@ -105,7 +118,10 @@ def test_some_are_not_as_where_kwok_is_dead(world: World, silent: int) -> None:
     found = world.status()
     assert not found.healthy
     assert found.hollow_ready == 1000 - silent
-    assert f"{1000 - silent} of 1000 are Ready; to restart kwok, run the same `invoke up` again" in found.summary
+    assert (
+        f"{1000 - silent} of 1000 are Ready; to restart kwok, run the same `invoke up` again"
+        in found.summary
+    )
 
 
 def test_one_that_is_gone_is_not_ready(world: World) -> None:
@@ -128,12 +144,17 @@ def test_a_cluster_without_them_is_not_asked(monkeypatch: pytest.MonkeyPatch) ->
     assert world.asked == ["nodes"]
 
 
-def test_a_cordoned_node_is_named_with_the_way_back(monkeypatch: pytest.MonkeyPatch, capsys: Capture) -> None:
+def test_a_cordoned_node_is_named_with_the_way_back(
+    monkeypatch: pytest.MonkeyPatch, capsys: Capture
+) -> None:
     world = world_of(monkeypatch, 0)
     nodes = tuple(replace(node, unschedulable=True) for node in world.nodes())
     monkeypatch.setattr(world, "nodes", lambda: nodes)
     assert clusters.status(Console(), "lab", as_json=False) == 0
-    assert "takes no new pods; to change that: kubectl uncordon lab-control-plane-1\n" in capsys.readouterr().out
+    assert (
+        "takes no new pods; to change that: kubectl uncordon lab-control-plane-1\n"
+        in capsys.readouterr().out
+    )
 
 
 def test_printed(world: World, capsys: Capture) -> None:
@@ -162,7 +183,10 @@ def test_a_cluster_whose_user_has_yet_to_install_a_network_plugin(
     node = replace(world.nodes()[0], ready=False)
     monkeypatch.setattr(World, "nodes", lambda _: (replace(node, why=why[0]),))
     assert clusters.status(Console(), "lab", as_json=False) == 0
-    assert "until you install a network plugin; set its subnet for pods to 10.9.0.0/16\n" in capsys.readouterr().out
+    assert (
+        "until you install a network plugin; set its subnet for pods to 10.9.0.0/16\n"
+        in capsys.readouterr().out
+    )
     assert (usual.status().healthy, usual.status().waits) == (False, ""), "flannel should be there"
     why[0] = "PLEG is not healthy"
     assert (world.status().healthy, world.status().waits) == (False, "")
@@ -171,24 +195,42 @@ def test_a_cluster_whose_user_has_yet_to_install_a_network_plugin(
 
 def test_services_that_wait_for_an_address_are_named(monkeypatch: pytest.MonkeyPatch) -> None:
     world = world_of(monkeypatch, 0)
-    addresses: dict[str, Any] = {"web": {}, "api": {"loadBalancer": {"ingress": [{"ip": "172.28.0.200"}]}}}
+    addresses: dict[str, Any] = {
+        "web": {},
+        "api": {"loadBalancer": {"ingress": [{"ip": "172.28.0.200"}]}},
+    }
     world.services = [
-        {"metadata": {"namespace": "shop", "name": name}, "spec": {"type": "LoadBalancer"}, "status": found}
+        {
+            "metadata": {"namespace": "shop", "name": name},
+            "spec": {"type": "LoadBalancer"},
+            "status": found,
+        }
         for name, found in addresses.items()
     ]
     assert applications.without_address(cluster.attach(world.provider, "lab")) == ["shop/web"]
 
 
 def test_an_api_that_refuses_gets_advice(capsys: pytest.CaptureFixture[str]) -> None:
-    seen = status.ClusterStatus("shop", "v1.34.3", "https://127.0.0.1:1", "/api/v1/nodes returned 403", False, ())
+    seen = status.ClusterStatus(
+        "shop", "v1.34.3", "https://127.0.0.1:1", "/api/v1/nodes returned 403", False, ()
+    )
     status_command._print(Console(), seen, [])
     assert capsys.readouterr().out.endswith("repair it: invoke up --name shop\n")
 
 
-def test_a_cluster_is_healthy_only_if_the_pods_of_its_plugin_are(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_cluster_is_healthy_only_if_the_pods_of_its_plugin_are(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     world = world_of(monkeypatch, 0, network={"chart": "oci://charts.test/cilium"})
-    assert (world.status().healthy, world.status().summary) == (False, "the network plugin is missing")
-    world.network_plugin = Plugin("Cilium", "1.20.6", (PluginWorkload("n", "cilium", 1, 0, is_agent=True),))
+    assert (world.status().healthy, world.status().summary) == (
+        False,
+        "the network plugin is missing",
+    )
+    world.network_plugin = Plugin(
+        "Cilium", "1.20.6", (PluginWorkload("n", "cilium", 1, 0, is_agent=True),)
+    )
     assert (world.status().healthy, world.status().summary) == (False, "cilium: 0 of 1 pods ready")
-    world.network_plugin = Plugin("Cilium", "1.20.6", (PluginWorkload("n", "cilium", 1, 1, is_agent=True),))
+    world.network_plugin = Plugin(
+        "Cilium", "1.20.6", (PluginWorkload("n", "cilium", 1, 1, is_agent=True),)
+    )
     assert (world.status().healthy, world.status().plugin) == (True, "Cilium 1.20.6")

@@ -1,4 +1,6 @@
-"""Clusters that released versions created: the strings that they stored, as their own code wrote them."""
+"""Clusters that released versions created: the strings that they stored,
+as their own code wrote them.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +18,9 @@ from kubedrill.providers import record
 from kubedrill.providers.base import NetworkSpec
 from kubedrill.system.paths import repository
 
-STORED: dict[str, dict[str, str]] = json.loads((repository() / "tests/data/stored-clusters.json").read_text())
+STORED: dict[str, dict[str, str]] = json.loads(
+    (repository() / "tests/data/stored-clusters.json").read_text()
+)
 
 
 def opened(stored: dict[str, str]) -> cluster.Cluster:
@@ -30,7 +34,10 @@ def opened(stored: dict[str, str]) -> cluster.Cluster:
 def test_they_can_be_opened(which: str) -> None:
     stored = STORED[which]
     there, spec = opened(stored), json.loads(stored["spec"])
-    assert (there.spec.control_planes, there.spec.workers) == (spec["controlPlanes"], spec["workers"])
+    assert (there.spec.control_planes, there.spec.workers) == (
+        spec["controlPlanes"],
+        spec["workers"],
+    )
     assert there.spec.version() == stored["version"]
     assert there.server == f"https://{stored.get('api-host', '127.0.0.1')}:{stored['api-port']}"
     assert there.proxy == stored.get("api-proxy", "")
@@ -41,14 +48,22 @@ def test_they_can_be_opened(which: str) -> None:
 
 @pytest.mark.parametrize("which", STORED)
 def test_only_what_changes_is_stored_anew(which: str) -> None:
-    """A released version must still be able to read the rest, and keys that this version does not know stay."""
+    """A released version must still be able to read the rest,
+    and keys that this version does not know stay.
+    """
     stored = {**STORED[which], "of-a-provider": "its own"}
     known = record.read(stored)
     assert record.changed(stored, known, known) == stored
     larger = known.spec.model_copy(update={"workers": 3})
-    grown = record.changed(stored, known, replace(known, spec=larger, unfinished={"add-node": "worker-3"}))
+    grown = record.changed(
+        stored, known, replace(known, spec=larger, unfinished={"add-node": "worker-3"})
+    )
     assert {**grown, "spec": "", "adding": ""} == {
-        **{key: value for key, value in stored.items() if key not in ("upgrading", "restoring", "removing")},
+        **{
+            key: value
+            for key, value in stored.items()
+            if key not in ("upgrading", "restoring", "removing")
+        },
         "spec": "",
         "adding": "",
     }

@@ -55,10 +55,15 @@ def machine(monkeypatch: pytest.MonkeyPatch) -> Machine:
 def test_a_good_one(machine: Machine) -> None:
     rows = machine.rows()
     assert [row[0] for row in rows.values()] == ["ok"] * 3
-    assert rows["addresses"][1:] == ("nodes 172.28.0.0/24, pods 10.244.0.0/16, Services 10.96.0.0/16", "")
+    assert rows["addresses"][1:] == (
+        "nodes 172.28.0.0/24, pods 10.244.0.0/16, Services 10.96.0.0/16",
+        "",
+    )
 
 
-def test_an_engine_that_refuses_or_is_elsewhere(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_engine_that_refuses_or_is_elsewhere(
+    machine: Machine, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(trial, "refusal", lambda *_: "403 Forbidden")
     monkeypatch.setattr(docker_check, "locate", lambda *_: OUT_OF_REACH)
     rows = machine.rows()
@@ -80,10 +85,15 @@ def test_addresses_that_cannot_work(machine: Machine, monkeypatch: pytest.Monkey
     assert machine.rows()["addresses"][0] == "fail"
     machine.told = {}
     monkeypatch.setattr(facts, "upstream_nameservers", lambda: ["10.250.0.53"])
-    assert machine.rows(load_mapping({"podSubnet": "10.250.0.0/16"}, source="a"))["addresses"][0] == "fail"
+    assert (
+        machine.rows(load_mapping({"podSubnet": "10.250.0.0/16"}, source="a"))["addresses"][0]
+        == "fail"
+    )
 
 
-def test_a_silent_engine_has_a_row_elsewhere(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_silent_engine_has_a_row_elsewhere(
+    machine: Machine, monkeypatch: pytest.MonkeyPatch
+) -> None:
     def silent() -> Sequence[Mapping[str, Any]]:
         raise DaemonUnavailable("no response")
 
@@ -91,20 +101,30 @@ def test_a_silent_engine_has_a_row_elsewhere(machine: Machine, monkeypatch: pyte
     assert machine.rows() == {}
 
 
-def test_a_cluster_out_of_reach_is_not_started(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_cluster_out_of_reach_is_not_started(
+    machine: Machine, monkeypatch: pytest.MonkeyPatch
+) -> None:
     provider = FakeProvider()
-    provider.create_network("lab", NetworkSpec("172.28.0.0/24", {"spec": ClusterSpec().to_json(), "api-port": "1"}))
-    monkeypatch.setattr(cluster, "local_platform", lambda _: Platform(machine, provider, frozenset()))
+    provider.create_network(
+        "lab", NetworkSpec("172.28.0.0/24", {"spec": ClusterSpec().to_json(), "api-port": "1"})
+    )
+    monkeypatch.setattr(
+        cluster, "local_platform", lambda _: Platform(machine, provider, frozenset())
+    )
     monkeypatch.setattr(docker_check, "locate", lambda *_: OUT_OF_REACH)
     monkeypatch.setattr(lifecycle, "start_and_wait", lambda *_: pytest.fail("waited in vain"))
     with pytest.raises(MissingPrerequisite, match="could not be reached"):
         operations.start(Console(), "lab")
 
 
-def test_an_empty_engine_elsewhere_gets_the_rootfs(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_empty_engine_elsewhere_gets_the_rootfs(
+    machine: Machine, monkeypatch: pytest.MonkeyPatch
+) -> None:
     made: list[str] = []
     monkeypatch.setattr(
-        daemon_host, "locate", lambda _: docker_check.DockerLocation("Docker runs in a VM", "127.0.0.1")
+        daemon_host,
+        "locate",
+        lambda _: docker_check.DockerLocation("Docker runs in a VM", "127.0.0.1"),
     )
     monkeypatch.setattr(rootfs, "choose", lambda: rootfs.Suite("debian", "bookworm", "", ""))
     monkeypatch.setattr(node_image, "ensure_rootfs", lambda *_: made.append("rootfs"))

@@ -63,11 +63,23 @@ def in_the_way(cluster: SimpleNamespace, objects: list[Item], *paths: str) -> li
             "PersistentVolume pv (Released, Retain): /var/local-path/pv",
         ),
         ([pod("shop/db", OTHER, SRV)], "/srv/a", "hostPath volume of pod shop/db: /srv"),
-        ([pod("shop/db", WORKER, SRV, owner="DaemonSet")], "/srv/a", "hostPath volume of pod shop/db: /srv"),
-        ([pod("kube-system/db", WORKER, SRV)], "/srv/a", "hostPath volume of pod kube-system/db: /srv"),
+        (
+            [pod("shop/db", WORKER, SRV, owner="DaemonSet")],
+            "/srv/a",
+            "hostPath volume of pod shop/db: /srv",
+        ),
+        (
+            [pod("kube-system/db", WORKER, SRV)],
+            "/srv/a",
+            "hostPath volume of pod kube-system/db: /srv",
+        ),
         ([controller("Deployment")], "/srv/a", "hostPath volume of deployment shop/db: /srv"),
         ([controller("StatefulSet")], "/srv/a", "hostPath volume of statefulset shop/db: /srv"),
-        ([pod("drill/a", WORKER, SRV), controller("CronJob")], "/srv/a", "hostPath volume of cronjob shop/db: /srv"),
+        (
+            [pod("drill/a", WORKER, SRV), controller("CronJob")],
+            "/srv/a",
+            "hostPath volume of cronjob shop/db: /srv",
+        ),
         ([pod("shop/db", WORKER, EMPTY_DIR)], in_empty_dir("db"), IN_POD),
     ],
 )
@@ -120,7 +132,10 @@ def test_on_a_stopped_node_all_that_is_in_use_counts(cluster) -> None:
     cluster.worker.status = "stopped"
     elsewhere = pod("shop/web", OTHER, {"hostPath": {"path": "/web"}})
     objects = [volume("pv", WORKER), pod("shop/db", WORKER, SRV), elsewhere]
-    assert in_the_way(cluster, objects) == [f"{BOUND}: /var/local-path/pv", "hostPath volume of pod shop/db: /srv"]
+    assert in_the_way(cluster, objects) == [
+        f"{BOUND}: /var/local-path/pv",
+        "hostPath volume of pod shop/db: /srv",
+    ]
 
 
 def test_leftovers_and_bare_pods_are_only_named(cluster) -> None:
@@ -133,7 +148,10 @@ def test_leftovers_and_bare_pods_are_only_named(cluster) -> None:
 
 
 def test_directories_of_the_host_survive(cluster) -> None:
-    mounts = [{"hostPath": "/a", "nodePath": "/var/local-path"}, {"hostPath": "/b", "nodePath": "/var/local-path/pv"}]
+    mounts = [
+        {"hostPath": "/a", "nodePath": "/var/local-path"},
+        {"hostPath": "/b", "nodePath": "/var/local-path/pv"},
+    ]
     cluster.spec = spec.load(None, {"nodes": {"worker-1": {"mounts": mounts}}})
     assert in_the_way(cluster, [volume("pv", WORKER)], FILE) == []
     assert node_data.on_disk(cluster.spec, cluster.worker, None) == []
@@ -142,7 +160,11 @@ def test_directories_of_the_host_survive(cluster) -> None:
 
 
 def test_a_restore_names_only_the_users_data(cluster) -> None:
-    cluster.objects += [volume("pv", WORKER), volume("own", WORKER, "drill/a"), pod("drill/a", WORKER, SRV)]
+    cluster.objects += [
+        volume("pv", WORKER),
+        volume("own", WORKER, "drill/a"),
+        pod("drill/a", WORKER, SRV),
+    ]
     cluster.worker.paths += [FILE, "/var/local-path/own/a", "/var/local-path/old/a", "/srv/a"]
     assert user_data.stored(cluster) == [f"{WORKER}: {BOUND}: /var/local-path/pv"]
 
@@ -171,7 +193,9 @@ def test_a_bare_pod_beside_a_volume_does_not_permit_the_deletion() -> None:
     console = SimpleNamespace(say=said.append)
     data = [Data("a pod", stops=False), Data("a volume", "/srv/\x1b")]
     with pytest.raises(DataInTheWay, match="removing it would delete data") as refused:
-        node_data.require_allowed(data, "removing it", "remove", console, allowed=False, todo=["copy"])
+        node_data.require_allowed(
+            data, "removing it", "remove", console, allowed=False, todo=["copy"]
+        )
     assert list(refused.value.evidence) == ["a pod", "a volume: /srv/ "]
     assert list(refused.value.todo) == ["copy", "to delete the data: remove --delete-data"]
     node_data.require_allowed(data[:1], "removing it", "remove", console, allowed=False)
@@ -180,6 +204,8 @@ def test_a_bare_pod_beside_a_volume_does_not_permit_the_deletion() -> None:
     assert len(said) == 3
 
 
-@pytest.mark.parametrize(("status", "first"), [("running", "invoke exec"), ("stopped", "invoke start")])
+@pytest.mark.parametrize(
+    ("status", "first"), [("running", "invoke exec"), ("stopped", "invoke start")]
+)
 def test_a_copy_needs_a_running_node(status: str, first: str) -> None:
     assert first in node_data.how_to_copy("lab", Node(WORKER, status=status))[0]

@@ -1,4 +1,6 @@
-"""A cluster with an interrupted task: a command continues it, works all the same, or names the one that continues."""
+"""A cluster with an interrupted task: a command continues it, works all the same,
+or names the one that continues.
+"""
 
 from __future__ import annotations
 
@@ -73,7 +75,9 @@ def test_status_says_so(world: whole_world.World, task: tuple[str, str, str]) ->
 
 
 @pytest.mark.parametrize("task", [UPGRADING, REMOVING, ADDING])
-def test_a_stopped_cluster_is_saved_as_it_is(world: whole_world.World, task: tuple[str, str, str]) -> None:
+def test_a_stopped_cluster_is_saved_as_it_is(
+    world: whole_world.World, task: tuple[str, str, str]
+) -> None:
     begun(world, task)
     operations.stop(Console(), "lab")
     COMMANDS["checkpoint"]()
@@ -93,18 +97,25 @@ def test_start_and_resume_after_an_interrupted_removal(
     assert world.states() == {"running"}
 
 
-def test_up_of_a_half_upgraded_cluster_says_so(small: scaling_world.World, capsys: pytest.CaptureFixture[str]) -> None:
+def test_up_of_a_half_upgraded_cluster_says_so(
+    small: scaling_world.World, capsys: pytest.CaptureFixture[str]
+) -> None:
     small.up(workers=1)
     small.provider.change("lab", {**small.metadata(), "upgrading": "1.38"})
     up.up(small.place, small.there.spec, Console())
-    assert "lab has an unfinished upgrade to Kubernetes 1.38 (continue: invoke upgrade" in capsys.readouterr().out
+    assert (
+        "lab has an unfinished upgrade to Kubernetes 1.38 (continue: invoke upgrade"
+        in capsys.readouterr().out
+    )
     small.provider.node("lab-worker-1").remove()
     with pytest.raises(KubedrillError, match="unfinished upgrade"):
         up.up(small.place, small.there.spec, Console())
     assert small.provider.names() == ["lab-control-plane-1"]
 
 
-def test_a_load_balancer_that_is_half_built(small: scaling_world.World, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_load_balancer_that_is_half_built(
+    small: scaling_world.World, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Its cluster has a single control plane by its settings, so only `add-node` can continue."""
     small.up(workers=1)
     with monkeypatch.context() as patch:

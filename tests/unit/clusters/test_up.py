@@ -43,7 +43,9 @@ class TestUp:
         assert network.subnet == "172.28.0.0/24"
         assert ClusterSpec.from_json(network.metadata["spec"]) == spec
         assert int(network.metadata["api-port"]) == found.api_port
-        assert world.provider.node("lab-load-balancer").spec.publish == {(6443, "tcp"): found.api_port}
+        assert world.provider.node("lab-load-balancer").spec.publish == {
+            (6443, "tcp"): found.api_port
+        }
         assert world.contexts() == ["lab"]
         assert found.server in (world.folder / "kubeconfig").read_text()
         assert (world.folder / "kubeconfig").stat().st_mode & 0o777 == 0o600
@@ -56,7 +58,9 @@ class TestUp:
         assert (record.name, record.cluster) == ("bring-up", "3+1 docker iptables")
         assert 0 <= record.figures["took"] < 60
 
-    def test_how_busy_the_computer_was_is_recorded_too(self, world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_how_busy_the_computer_was_is_recorded_too(
+        self, world: World, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         watch = cpu.Stopwatch
         cores = iter([CpuTime(100, 50, 0), CpuTime(300, 100, 20)])
         monkeypatch.setattr(cpu, "Stopwatch", lambda: watch(read=lambda: next(cores)))
@@ -64,7 +68,9 @@ class TestUp:
         (record,) = history.read()
         assert (record.busy, record.stolen) == (0.75, 0.1)
 
-    def test_hollow_nodes_are_a_figure_of_their_own(self, world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_hollow_nodes_are_a_figure_of_their_own(
+        self, world: World, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         monkeypatch.setattr(bring_up, "Kube", lambda *_, **__: None)
         monkeypatch.setattr(hollow_nodes, "add", lambda *_: cpu.Taken(20.44, 0.9, 0.01))
         world.up(ClusterSpec(hollow=20))
@@ -74,8 +80,14 @@ class TestUp:
         assert (added.name, added.cluster) == ("hollow nodes", "1+2 docker iptables hollow=20")
         assert (added.figures, added.stolen) == ({"took": 20.4}, 0.01)
 
-    def test_what_no_spec_says_is_in_the_kind_of_cluster(self, world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-        monkeypatch.setattr(build, "ensure", lambda *_, **__: build.Built("an-image", cluster_world.STORE, "packages"))
+    def test_what_no_spec_says_is_in_the_kind_of_cluster(
+        self, world: World, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
+        monkeypatch.setattr(
+            build,
+            "ensure",
+            lambda *_, **__: build.Built("an-image", cluster_world.STORE, "packages"),
+        )
         world.provider.slow = 17
         found = world.up()
         assert found.made == ("emulated", "packages")
@@ -87,7 +99,11 @@ class TestUp:
         self, world: World, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
     ) -> None:
         made = bringup.NodeImages(
-            "/cache/x.box", {"v1.37.2": "/pool/x.img"}, "flannel:x", kubeadm_config.NodeFacts(2, None, None), ()
+            "/cache/x.box",
+            {"v1.37.2": "/pool/x.img"},
+            "flannel:x",
+            kubeadm_config.NodeFacts(2, None, None),
+            (),
         )
         monkeypatch.setattr(node_specs, "of_vms", lambda *_: made)
         world.provider.slow = 17
@@ -110,13 +126,19 @@ class TestUp:
         monkeypatch.setattr("kubedrill.host.vms.vm_drivers.choose", lambda _: later)
         assert bring_up.ensure_node_images(world.lab, spec, world.console) == first
 
-    @pytest.mark.parametrize("missing", [frozenset(), frozenset({"SYS_RESOURCE"}), frozenset({"SYS_TIME"})])
-    def test_what_the_engine_lacks_is_in_the_configuration(self, world: World, missing: frozenset[str]) -> None:
+    @pytest.mark.parametrize(
+        "missing", [frozenset(), frozenset({"SYS_RESOURCE"}), frozenset({"SYS_TIME"})]
+    )
+    def test_what_the_engine_lacks_is_in_the_configuration(
+        self, world: World, missing: frozenset[str]
+    ) -> None:
         lab = replace(world.lab, missing=missing)
         made = bring_up.ensure_node_images(lab, ClusterSpec(), world.console)
         assert made.machine.can_lower_oom_score is ("SYS_RESOURCE" not in missing)
 
-    def test_its_subnet_overlaps_nothing(self, world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_its_subnet_overlaps_nothing(
+        self, world: World, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         monkeypatch.setattr(facts, "host_networks", lambda: [IPv4Network("172.28.0.0/24")])
         world.provider.create_network("other", NetworkSpec("172.28.1.0/24", {}))
         world.up(ClusterSpec(pod_subnet="172.28.4.0/22", service_subnet="172.29.0.0/20"))
@@ -127,17 +149,25 @@ class TestUp:
     def test_pods_and_services_keep_away_from_this_computers_networks(
         self, world: World, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
     ) -> None:
-        monkeypatch.setattr(facts, "host_networks", lambda: [IPv4Network("10.0.0.0/8"), IPv4Network("172.16.0.0/12")])
+        monkeypatch.setattr(
+            facts,
+            "host_networks",
+            lambda: [IPv4Network("10.0.0.0/8"), IPv4Network("172.16.0.0/12")],
+        )
         monkeypatch.setattr(facts, "upstream_nameservers", lambda: ["10.244.0.53"])
         found = world.up()
         assert found.spec.pod_subnet.startswith("198.19.")
         assert not any(node.address.startswith(("10.", "172.")) for node in found.nodes)
-        assert "10.244.0.0/16 is in use here: the name server 10.244.0.53" in capsys.readouterr().out
+        assert (
+            "10.244.0.0/16 is in use here: the name server 10.244.0.53" in capsys.readouterr().out
+        )
         world.mended()
         assert world.up().spec == found.spec
         assert world.happened("create", "remove", "network") == []
 
-    def test_nodes_get_addresses_of_the_engines_pools(self, world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_nodes_get_addresses_of_the_engines_pools(
+        self, world: World, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         pools = {"DefaultAddressPools": [{"Base": "10.200.0.0/16", "Size": 24}]}
         monkeypatch.setattr(world.lab.engine, "info", lambda: pools)
         assert {node.address.rpartition(".")[0] for node in world.up().nodes} == {"10.200.0"}
@@ -151,8 +181,12 @@ class TestUp:
             world.up()
         assert world.provider.events == []
 
-    def test_a_full_disk_is_told_before_the_work(self, world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-        monkeypatch.setattr(system_errors, "problem_with", lambda folder: f"{folder}: No space left on device")
+    def test_a_full_disk_is_told_before_the_work(
+        self, world: World, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
+        monkeypatch.setattr(
+            system_errors, "problem_with", lambda folder: f"{folder}: No space left on device"
+        )
         monkeypatch.setattr(build, "ensure", lambda *_, **__: pytest.fail("built in vain"))
         with pytest.raises(MissingPrerequisite, match="cannot write"):
             world.up()
@@ -187,7 +221,9 @@ class TestUp:
         """And looked at with care: its API still remembers how all was before."""
         waited: list[list[str]] = []
         monkeypatch.setattr(
-            lifecycle, "wait_until_whole", lambda _cluster, _console, booted, *_, **__: waited.append(booted)
+            lifecycle,
+            "wait_until_whole",
+            lambda _cluster, _console, booted, *_, **__: waited.append(booted),
         )
         world.up()
         assert waited == []

@@ -1,4 +1,6 @@
-"""Nodes on which a learner runs kubeadm: `up --bare` creates them, and no other task removes them."""
+"""Nodes on which a learner runs kubeadm: `up --bare` creates them,
+and no other task removes them.
+"""
 
 from __future__ import annotations
 

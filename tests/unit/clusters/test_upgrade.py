@@ -57,11 +57,20 @@ class TestRefused:
     def test_files_in_an_empty_dir_need_the_flag(self, make: type[World]) -> None:
         world = made(make, 1, 1)
         world.objects.append(stored_data.pod("shop/redis", "lab-worker-1", {"emptyDir": {}}))
-        world.provider.node("lab-worker-1").write([File(stored_data.in_empty_dir("redis"), "orders")])
-        with pytest.raises(KubedrillError, match=rf"shop/redis(.|\n)*upgrade --to {NEW} --name lab --delete-data"):
+        world.provider.node("lab-worker-1").write(
+            [File(stored_data.in_empty_dir("redis"), "orders")]
+        )
+        with pytest.raises(
+            KubedrillError, match=rf"shop/redis(.|\n)*upgrade --to {NEW} --name lab --delete-data"
+        ):
             world.run()
         assert not world.there.upgrading
-        assert upgrade.upgrade(world.place, world.there, NEW, Console(), delete_data=True).spec.version() == AFTER
+        assert (
+            upgrade.upgrade(
+                world.place, world.there, NEW, Console(), delete_data=True
+            ).spec.version()
+            == AFTER
+        )
 
     @pytest.mark.parametrize(
         ("what", "to", "why"),
@@ -72,8 +81,17 @@ class TestRefused:
             ("unready", NEW, "not ready for an upgrade"),
             ("bare", NEW, "a-bare-pod"),
             ("gate", NEW, r"refuses feature gates that lab sets: Gone; nothing was changed"),
-            ("quota", NEW, r"^the API refuses new pods: exceeded quota: tight(.|\n)*delete resourcequota tight"),
-            ("budget", NEW, r"lab-worker-2 cannot be drained: PodDisruptionBudget shop/shop allows no eviction"),
+            (
+                "quota",
+                NEW,
+                r"^the API refuses new pods: exceeded quota: tight(.|\n"
+                r")*delete resourcequota tight",
+            ),
+            (
+                "budget",
+                NEW,
+                r"lab-worker-2 cannot be drained: PodDisruptionBudget shop/shop allows no eviction",
+            ),
         ],
     )
     def test_it_changes_nothing(self, make: type[World], what: str, to: str, why: str) -> None:
@@ -85,9 +103,13 @@ class TestRefused:
         if what == "bare":
             world.bare = "a-bare-pod"
         if what == "quota":
-            world.denied = "Error from server (Forbidden): exceeded quota: tight, requested: pods=1\n"
+            world.denied = (
+                "Error from server (Forbidden): exceeded quota: tight, requested: pods=1\n"
+            )
         if what == "gate":
-            world.config_maps = {"kubelet-config": {"kubelet": "featureGates: {Gone: true, Stays: true}"}}
+            world.config_maps = {
+                "kubelet-config": {"kubelet": "featureGates: {Gone: true, Stays: true}"}
+            }
             world.refuses["kubelet Gone=true"] = "unrecognized feature gate: Gone"
         if what == "budget":
             world.pods.append(pod("shop/shop-1", "lab-worker-2", app="shop"))
@@ -100,7 +122,12 @@ class TestRefused:
         assert [event for event in world.provider.events if event[0] in ("write", "send")] == []
         assert world.closed == set()
         assert (
-            world.order("kubeadm upgrade", f"--timeout={upgrade_kubelet.DRAIN}s", "kubectl apply", "kubectl delete")
+            world.order(
+                "kubeadm upgrade",
+                f"--timeout={upgrade_kubelet.DRAIN}s",
+                "kubectl apply",
+                "kubectl delete",
+            )
             == []
         )
 
@@ -109,10 +136,20 @@ class TestRefused:
     ) -> None:
         world = made(make, 1, 1)
         known = record.load(world.provider, "lab")
-        record.save(world.provider, known, replace(known, spec=known.spec.model_copy(update={"network": "none"})))
-        nodes = [replace(one, ready=False, why="container runtime network not ready") for one in world.nodes()]
+        record.save(
+            world.provider,
+            known,
+            replace(known, spec=known.spec.model_copy(update={"network": "none"})),
+        )
+        nodes = [
+            replace(one, ready=False, why="container runtime network not ready")
+            for one in world.nodes()
+        ]
         monkeypatch.setattr(world, "nodes", lambda: nodes)
-        with pytest.raises(KubedrillError, match=r"not ready for an upgrade(.|\n)*until you install a network plugin"):
+        with pytest.raises(
+            KubedrillError,
+            match=r"not ready for an upgrade(.|\n)*until you install a network plugin",
+        ):
             world.run()
 
     def test_what_is_there_already(self, make: type[World]) -> None:
@@ -189,10 +226,18 @@ class TestOrder:
             "own": "kept",
         }
 
-    def test_control_planes_are_out_of_the_balancer_one_after_another(self, make: type[World]) -> None:
+    def test_control_planes_are_out_of_the_balancer_one_after_another(
+        self, make: type[World]
+    ) -> None:
         world = made(make, 3, 1)
         world.run()
-        order = world.order("state drain", "state ready", "upgrade apply", "upgrade node", "rollout status daemonset")
+        order = world.order(
+            "state drain",
+            "state ready",
+            "upgrade apply",
+            "upgrade node",
+            "rollout status daemonset",
+        )
         balancer = "load-balancer"
         ready, out = f"{balancer}: state ready", f"{balancer}: state drain"
         assert order == [
@@ -213,7 +258,9 @@ class TestOrder:
         ]
 
     def test_no_api_server_goes_on_without_its_etcd(self, make: type[World]) -> None:
-        """It would answer nothing, and the kubelet beside it waits for an answer before it starts the next etcd."""
+        """It would answer nothing, and the kubelet beside it waits for an answer before it starts
+        the next etcd.
+        """
         world = made(make, 3, 1)
         world.run()
         follows = world.order("systemd-run", "upgrade apply", "upgrade node")
@@ -238,7 +285,9 @@ class TestOrder:
         world = made(make, 1, 2)
         world.images = {"lab-worker-2": {PROXY}}
         world.run()
-        assert world.order("images import") == ["control-plane-1: images import"] * 2 + ["worker-1: images import"]
+        assert world.order("images import") == ["control-plane-1: images import"] * 2 + [
+            "worker-1: images import"
+        ]
 
     def test_images_that_are_not_made_here_are_pulled(self, make: type[World]) -> None:
         world = made(make, 1, 1)
@@ -269,7 +318,8 @@ class TestBudgets:
         assert (
             len(
                 world.order(
-                    "create poddisruptionbudget kubedrill-upgrade --selector k8s-app=kube-dns --max-unavailable 1"
+                    "create poddisruptionbudget kubedrill-upgrade --selector k8s-app=kube-dns "
+                    "--max-unavailable 1"
                 )
             )
             == 1
@@ -281,7 +331,9 @@ class TestBudgets:
         assert world.run().spec.kubernetes == NEW
         assert world.order("create poddisruptionbudget") == []
 
-    def test_one_that_lets_no_pod_go_now_is_named_and_the_same_command_goes_on(self, make: type[World]) -> None:
+    def test_one_that_lets_no_pod_go_now_is_named_and_the_same_command_goes_on(
+        self, make: type[World]
+    ) -> None:
         world = made(make, 1, 1)
         world.pods.append(pod("shop/shop-1", "lab-worker-1", app="shop"))
         world.budgets = [budget("shop/shop", 1, 2, app="shop")]
@@ -289,7 +341,10 @@ class TestBudgets:
         status.update(disruptionsAllowed=0, currentHealthy=1)  # the second pod is not ready
         with pytest.raises(KubedrillError) as caught:
             world.run()
-        assert caught.value.what == "lab-worker-1 cannot be drained: PodDisruptionBudget shop/shop allows no eviction"
+        assert (
+            caught.value.what
+            == "lab-worker-1 cannot be drained: PodDisruptionBudget shop/shop allows no eviction"
+        )
         assert caught.value.evidence == (
             "shop/shop-1: shop/shop needs 1 healthy pods, and has 1 of 2",
             "lab-worker-1 stays cordoned",
@@ -320,14 +375,19 @@ class TestAddOnManager:
     def test_without_one_none_comes(self, make: type[World]) -> None:
         world = made(make, 1, 1)
         world.run()
-        assert all(manifests.DIRECTORY not in path for path in world.provider.node("lab-control-plane-1").disk)
+        assert all(
+            manifests.DIRECTORY not in path
+            for path in world.provider.node("lab-control-plane-1").disk
+        )
 
 
 def test_gates_that_were_taken_out_are_not_recorded_any_more(make: type[World]) -> None:
     """A node that joins later gets the kubelet's flags from what is recorded."""
     world = made(make, 1, 1)
     arguments = {"kubelet": {"feature-gates": "Gone=true,Stays=true", "v": "2"}}
-    spec = world.spec.model_copy(update={"feature_gates": {"Gone": True, "Stays": False}, "extra_args": arguments})
+    spec = world.spec.model_copy(
+        update={"feature_gates": {"Gone": True, "Stays": False}, "extra_args": arguments}
+    )
     metadata.change(world.provider, "lab", {**world.metadata(), "spec": spec.to_json()})
     world.refuses["kubelet Gone=true"] = "unrecognized feature gate: Gone"
     after = world.run().spec

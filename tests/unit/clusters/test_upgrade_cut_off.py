@@ -44,7 +44,9 @@ class TestCutOff:
             assert world.there.upgrading == ""
             assert world.metadata()["version"] == AFTER
             assert len(world.order("kubeadm upgrade apply")) <= applied + 1
-            assert all(upgrade.CORDONED not in world.provider.node(name).disk for name in world.kubelets)
+            assert all(
+                upgrade.CORDONED not in world.provider.node(name).disk for name in world.kubelets
+            )
         assert last > 40, "most commands cut it off"
 
     def test_what_is_done_is_not_done_twice(self, make: type[World]) -> None:
@@ -60,15 +62,21 @@ class TestCutOff:
         ]
         world.provider.events.clear()
         done: list[str] = []
-        upgrade.upgrade(world.place, world.there, NEW, Console(), done=lambda node: done.append(node.name))
-        assert world.order("kubeadm upgrade apply", "restart kubelet", "lab-control-plane-1 --ignore") == [
+        upgrade.upgrade(
+            world.place, world.there, NEW, Console(), done=lambda node: done.append(node.name)
+        )
+        assert world.order(
+            "kubeadm upgrade apply", "restart kubelet", "lab-control-plane-1 --ignore"
+        ) == [
             "control-plane-2: restart kubelet",
             "control-plane-3: restart kubelet",
             "worker-1: restart kubelet",
         ]
         assert done == list(world.kubelets)
 
-    def test_a_kubeadm_that_it_left_ends_first(self, make: type[World], capsys: pytest.CaptureFixture[str]) -> None:
+    def test_a_kubeadm_that_it_left_ends_first(
+        self, make: type[World], capsys: pytest.CaptureFixture[str]
+    ) -> None:
         """Docker does not end what runs in a node when the one who began it is killed."""
         world = made(make, 3, 1)
         world.run_cut_off()
@@ -77,9 +85,15 @@ class TestCutOff:
         world.run()
         order = world.order("pgrep", "kubeadm upgrade")
         nodes = ["control-plane-1"] * 4 + ["control-plane-2", "control-plane-3", "worker-1"]
-        assert order[:8] == [*(f"{node}: pgrep" for node in nodes), "control-plane-1: kubeadm upgrade"]
+        assert order[:8] == [
+            *(f"{node}: pgrep" for node in nodes),
+            "control-plane-1: kubeadm upgrade",
+        ]
         said = capsys.readouterr().out
-        assert "lab-control-plane-1: kubeadm still runs there, of a run that was cut off: 412 kubeadm upgrade" in said
+        assert (
+            "lab-control-plane-1: kubeadm still runs there, of a run that was cut off: "
+            "412 kubeadm upgrade" in said
+        )
         assert "lab-control-plane-2: kubeadm still runs" not in said
 
     def test_one_that_does_not_end_is_told_and_nothing_changed(
@@ -139,7 +153,10 @@ class TestCutOff:
         metadata.change(world.provider, "lab", {**world.metadata(), UPGRADING: NEW})
         seen = status.cluster_status(world.there)
         assert not seen.healthy
-        assert f"on its way to {NEW} (continue: invoke upgrade --to {NEW} --name lab)" in seen.kubernetes
+        assert (
+            f"on its way to {NEW} (continue: invoke upgrade --to {NEW} --name lab)"
+            in seen.kubernetes
+        )
         with pytest.raises(KubedrillError, match="invoke upgrade --to"):
             scaling.add(world.place, world.there, Console())
         with pytest.raises(KubedrillError, match="invoke upgrade --to"):

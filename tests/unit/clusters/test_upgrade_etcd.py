@@ -1,4 +1,6 @@
-"""An upgrade where etcd has computers of its own: they get their kubelets one after another, and never are two away."""
+"""An upgrade where etcd has computers of its own: they get their kubelets one after another,
+and never are two away.
+"""
 
 from __future__ import annotations
 
@@ -30,20 +32,31 @@ class TestOrder:
     def test_they_come_last_one_after_another(self, world: World) -> None:
         world.etcd.lingers = 3  # right after the restart all looks well
         assert world.run().spec.kubernetes == NEW
-        parts = ("mv -f /usr/bin/.kubeadm-", "mv -f /usr/bin/.kubelet-", "restart kubelet", "images import")
+        parts = (
+            "mv -f /usr/bin/.kubeadm-",
+            "mv -f /usr/bin/.kubelet-",
+            "restart kubelet",
+            "images import",
+        )
         order = [line for line in world.order(*parts) if line.startswith("etcd-")]
-        assert order == [f"etcd-{number}: {part}" for number in (1, 2, 3) for part in parts[:3]], "they need no images"
+        assert order == [f"etcd-{number}: {part}" for number in (1, 2, 3) for part in parts[:3]], (
+            "they need no images"
+        )
         assert world.order("restart kubelet")[-4:] == ["worker-1: restart kubelet", *order[2::3]]
         assert set(world.etcd.kubelets.values()) == {AFTER}
         assert set(world.etcd.containers.values()) == {"0b"}
 
-    def test_members_that_their_kubelet_leaves_as_they_are(self, world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_members_that_their_kubelet_leaves_as_they_are(
+        self, world: World, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         monkeypatch.setattr(upgrade_etcd, "_LOOKS", 0.02)
         world.etcd.stays = True
         world.run()
         assert set(world.etcd.kubelets.values()) == {AFTER}
 
-    def test_one_that_does_not_come_back_ends_it(self, world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_one_that_does_not_come_back_ends_it(
+        self, world: World, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         monkeypatch.setattr(upgrade_etcd, "_SERVES", 0.05)
         world.etcd.lingers = 10**6
         with pytest.raises(KubedrillError, match="etcd on lab-etcd-1"):
@@ -52,12 +65,24 @@ class TestOrder:
         assert world.there.upgrading == NEW
 
     def test_who_was_upgraded_is_counted(
-        self, world: World, make: type[World], monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+        self,
+        world: World,
+        make: type[World],
+        monkeypatch: pytest.MonkeyPatch,
+        capsys: pytest.CaptureFixture[str],
     ) -> None:
-        for one, told in ((world, "2 nodes, 3 etcd nodes, API"), (made(make, 3, 1), "4 nodes, API")):
-            monkeypatch.setattr("kubedrill.clusters.cluster.local_platform", lambda _, one=one: one.place)
+        for one, told in (
+            (world, "2 nodes, 3 etcd nodes, API"),
+            (made(make, 3, 1), "4 nodes, API"),
+        ):
+            monkeypatch.setattr(
+                "kubedrill.clusters.cluster.local_platform", lambda _, one=one: one.place
+            )
             upgrade_world.Api.world = one
-            monkeypatch.setattr("kubedrill.images.build.upgrade_bundle", lambda *_, one=one, **__: (BUILT, one.cargo))
+            monkeypatch.setattr(
+                "kubedrill.images.build.upgrade_bundle",
+                lambda *_, one=one, **__: (BUILT, one.cargo),
+            )
             operations.upgrade(Console(), NEW, "lab")
             assert f"lab now has Kubernetes {AFTER}: {told}" in capsys.readouterr().out
 
@@ -74,7 +99,9 @@ class TestRefused:
             world.provider.node(MEMBERS[1]).remove()
         before = world.metadata()
         world.provider.events.clear()
-        with pytest.raises(KubedrillError, match=r"not ready for an upgrade; nothing was changed(.|\n)*2 of 3"):
+        with pytest.raises(
+            KubedrillError, match=r"not ready for an upgrade; nothing was changed(.|\n)*2 of 3"
+        ):
             world.run()
         assert world.metadata() == before
         assert [event for event in world.provider.events if event[0] in ("write", "send")] == []
@@ -82,7 +109,9 @@ class TestRefused:
 
 class TestCutOff:
     @pytest.mark.slow
-    def test_anywhere_it_is_taken_up_again(self, make: type[World], monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_anywhere_it_is_taken_up_again(
+        self, make: type[World], monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         monkeypatch.setattr(upgrade_etcd, "_LOOKS", 0.01)
         whole = made(make, 1, 0, "external")
         whole.run()

@@ -1,4 +1,6 @@
-"""What an upgrade is made of: pods that settle, plans, configuration, programs that stay, its cargo."""
+"""What an upgrade is made of: pods that settle, plans, configuration, programs that stay,
+its cargo.
+"""
 
 from __future__ import annotations
 
@@ -28,8 +30,13 @@ from kubedrill.kube.components import loadbalancer
         ({"a": "new"}, 60, False),
     ],
 )
-def test_a_new_kubelet_starts_all_static_pods_anew_or_none(now: dict[str, str], passed: float, settled: bool) -> None:
-    pods = [static(name, "lab", known.split(",")[0], ready="away" not in known) for name, known in now.items()]
+def test_a_new_kubelet_starts_all_static_pods_anew_or_none(
+    now: dict[str, str], passed: float, settled: bool
+) -> None:
+    pods = [
+        static(name, "lab", known.split(",")[0], ready="away" not in known)
+        for name, known in now.items()
+    ]
     others = [static("a", "other", "old"), replace(static("c", "lab", "x"), owner="DaemonSet/c")]
     assert upgrade.settled([*pods, *others], "lab", {"a": "old", "b": "old"}, passed)[0] is settled
 
@@ -77,4 +84,6 @@ def test_cargo_makes_an_archive_once(tmp_path: Path) -> None:
 
 
 def test_the_balancer_s_words() -> None:
-    assert loadbalancer.set_state("lab-control-plane-1", "drain")[-1].endswith(f"socat -t 5 - {loadbalancer.SOCKET}")
+    assert loadbalancer.set_state("lab-control-plane-1", "drain")[-1].endswith(
+        f"socat -t 5 - {loadbalancer.SOCKET}"
+    )

@@ -16,7 +16,9 @@ def node(**said: Result) -> FakeNode:
 
     provider = FakeProvider(script=answer)
     provider.create_network("lab", NetworkSpec("172.28.0.0/24", {}))
-    provider.create_node("lab", NodeSpec("lab-control-plane-1", "control-plane", "172.28.0.11", "an image"))
+    provider.create_node(
+        "lab", NodeSpec("lab-control-plane-1", "control-plane", "172.28.0.11", "an image")
+    )
     return provider.node("lab-control-plane-1")
 
 

@@ -31,7 +31,9 @@ def apply(monkeypatch: pytest.MonkeyPatch, error: str, failures: int) -> None:
 
     clock = SimpleNamespace(monotonic=lambda: 20 * len(attempts), sleep=lambda _: None)
     monkeypatch.setattr(user_manifests, "until", functools.partial(until, clock=clock))
-    node = SimpleNamespace(name="lab-control-plane-1", role="control-plane", run=run, write=lambda _: None)
+    node = SimpleNamespace(
+        name="lab-control-plane-1", role="control-plane", run=run, write=lambda _: None
+    )
     cluster = SimpleNamespace(nodes=[node], limit=float, spec=SimpleNamespace(name="lab"))
     user_manifests.UserManifests([ManifestFile("a", json.dumps(CRD))], Console()).finish(cluster)
 

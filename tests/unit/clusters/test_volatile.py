@@ -32,7 +32,9 @@ POD = {
     "metadata": {"name": "db", "namespace": "shop", "uid": "0a"},
     "spec": {
         "nodeName": "lab-worker-1",
-        "containers": [{"volumeMounts": [{"name": name, "readOnly": name == "read"} for name in VOLUMES]}],
+        "containers": [
+            {"volumeMounts": [{"name": name, "readOnly": name == "read"} for name in VOLUMES]}
+        ],
         "volumes": [{"name": name, **source} for name, source in VOLUMES.items()],
     },
 }
@@ -45,7 +47,9 @@ MOUNTS = [
 def full(node: FakeNode, call: Call) -> Result:
     """On the first worker, every path but /dev/shm has data that a boot removes."""
     asked = call.argv[4:] if volatile.LOOK in call.argv and node.name == "lab-worker-1" else ()
-    return Result(0, "".join(f"{number}\n" for number, path in enumerate(asked) if path != "/dev/shm"), "")
+    return Result(
+        0, "".join(f"{number}\n" for number, path in enumerate(asked) if path != "/dev/shm"), ""
+    )
 
 
 def test_each_loss_is_named_with_its_owner(world: World) -> None:
@@ -70,16 +74,25 @@ def test_nothing_is_said_without_a_loss_and_a_silent_api_is_admitted(world: Worl
     assert [line.startswith("not examined") for line in said] == [True]
 
 
-def test_checkpoint_and_restore_name_what_they_leave_out(world: World, capsys: pytest.CaptureFixture[str]) -> None:
+def test_checkpoint_and_restore_name_what_they_leave_out(
+    world: World, capsys: pytest.CaptureFixture[str]
+) -> None:
     mounted = spec.load(None, {"controlPlanes": 3, "nodes": {"worker": {"mounts": MOUNTS}}})
-    world.provider.change("lab", {**metadata.metadata(world.provider, "lab"), "spec": mounted.to_json()})
+    world.provider.change(
+        "lab", {**metadata.metadata(world.provider, "lab"), "spec": mounted.to_json()}
+    )
     world.objects, world.provider.script = {"/api/v1/pods": [POD]}, full
     operations.checkpoint(Console(), "clean", "lab", listing=False, remove="")
-    world.provider.create_node("lab", replace(world.nodes[-1].spec, name="lab-worker-3", address="172.28.0.103"))
+    world.provider.create_node(
+        "lab", replace(world.nodes[-1].spec, name="lab-worker-3", address="172.28.0.103")
+    )
     operations.restore(Console(), "clean", "lab")
     said = " ".join(capsys.readouterr().out.split())
     assert said.index("volume run of pod shop/db") < said.index(": stopped")
-    assert "not in the checkpoint: the mount /keep (in nodes: /var/local-path), with the data of Persistent" in said
+    assert (
+        "not in the checkpoint: the mount /keep (in nodes: "
+        "/var/local-path), with the data of Persistent" in said
+    )
     assert "not restored, and left as it is: the mount /keep" in said
     assert "added after the checkpoint, with their disks: lab-worker-3" in said
     assert "/src" not in said
@@ -90,5 +103,11 @@ def test_the_script_finds_files_in_memory() -> None:
     with tempfile.TemporaryDirectory(dir="/dev/shm") as folder:
         for name, text in (("with $pace", "data"), ("empty", "")):
             Path(folder, name).write_text(text)
-        paths = [f"{folder}/missing", f"{folder}/empty", "/proc/version", f"{folder}/with $pace", folder]
+        paths = [
+            f"{folder}/missing",
+            f"{folder}/empty",
+            "/proc/version",
+            f"{folder}/with $pace",
+            folder,
+        ]
         assert shell.run(["sh", "-c", volatile.LOOK, "sh", *paths]).stdout.split() == ["3", "4"]

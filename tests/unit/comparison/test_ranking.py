@@ -67,7 +67,9 @@ def test_luck_wins_in_at_most_one_of_twenty_ways_to_label_the_runs(runs: int, fi
         labels = ["a" if number in first else "b" for number in range(2 * runs)]
         pairs = zip(labels, measured, strict=True)
         results.append(rank("ab", [Attempt(name, "passed", figures=got) for name, got in pairs]))
-    assert sum(bool(result.leads) for result in results) / len(results) == pytest.approx(results[0].chance)
+    assert sum(bool(result.leads) for result in results) / len(results) == pytest.approx(
+        results[0].chance
+    )
     assert sum(result.is_decided for result in results) / len(results) <= 0.05
 
 

@@ -52,7 +52,9 @@ def play(pytester: pytest.Pytester, fakes: Fakes, monkeypatch: pytest.MonkeyPatc
         monkeypatch.setattr(runner, "run", run)
         monkeypatch.setattr(runner, "runs", lambda: pytester.path)
         write(pytester, scenarios__a=drills(one="a title"))
-        result = pytester.runpytest("-s", "-p", "kubedrill.cli.drill_series", *flags, no_reraise_ctrlc=True)
+        result = pytester.runpytest(
+            "-s", "-p", "kubedrill.cli.drill_series", *flags, no_reraise_ctrlc=True
+        )
         return result, json.loads(next(pytester.path.glob("*/comparison.json")).read_text())
 
     return series
@@ -62,7 +64,9 @@ def test_variants_take_turns_and_one_cluster_runs_at_a_time(play: Play, fakes: F
     result, saved = play(["passed"] * 8, "--drill-compare=workers=2,3", "--drill-repeat=4")
     assert [run["figures"]["fault: workers"] for run in saved["runs"]] == [2, 3] * 4
     assert fakes.closed == 8
-    result.stdout.fnmatch_lines(["run 1 of 8, workers=2; about * minutes left", "2 is better than 3 in 1 figure"])
+    result.stdout.fnmatch_lines(
+        ["run 1 of 8, workers=2; about * minutes left", "2 is better than 3 in 1 figure"]
+    )
 
 
 @pytest.mark.parametrize(
@@ -132,7 +136,9 @@ def test_a_slip_in_compare_is_named(
     assert said in capsys.readouterr().err
 
 
-def test_a_cluster_that_cannot_be_used_is_refused_once(pytester: pytest.Pytester, fakes: Fakes) -> None:
+def test_a_cluster_that_cannot_be_used_is_refused_once(
+    pytester: pytest.Pytester, fakes: Fakes
+) -> None:
     write(pytester, scenarios__a=drills(one="no cluster"))
     result = pytester.runpytest("-s", "-p", "kubedrill.cli.drill_series", "--drill-repeat=3")
     assert (result.ret, str(result.stdout).count("cannot be used")) == (3, 1)
@@ -156,7 +162,10 @@ def test_ctrl_c_keeps_the_finished_runs(play: Play, fakes: Fakes) -> None:
         ({"compare": "wrokers=2,3", "cluster": "mine"}, "unknown key"),
         ({"compare": "workers=2,1"}, "needs workers 2 or more"),
         ({"compare": "workers=2,3", "cluster": "mine"}, "leave out --name"),
-        ({"compare": "control-planes=3,5", "settings": ["controlPlanes=3"]}, "both set and compared"),
+        (
+            {"compare": "control-planes=3,5", "settings": ["controlPlanes=3"]},
+            "both set and compared",
+        ),
     ],
 )
 def test_a_mistake_is_refused_before_the_first_run(
@@ -201,7 +210,9 @@ def test_a_flag_joins_those_of_the_drill_and_is_never_ignored() -> None:
 
 
 def test_pauses_follow_from_the_seed_and_cover_the_slowest_check(tmp_path: Path) -> None:
-    endpoint = SimpleNamespace(swapped=layout.arrange(directory.read(variant("slow-checks", tmp_path))))
+    endpoint = SimpleNamespace(
+        swapped=layout.arrange(directory.read(variant("slow-checks", tmp_path)))
+    )
 
     def list_pauses(seed: int | None) -> list[float]:
         pauses: list[float] = []

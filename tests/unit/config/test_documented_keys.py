@@ -12,7 +12,13 @@ from kubedrill.config import spec
 from kubedrill.system import paths
 
 PODS = "provider: kubernetes\n"
-VM = {"driver": "auto", "controlPlaneMemory": 0, "controlPlaneCpus": 0, "workerMemory": 0, "workerCpus": 0}
+VM = {
+    "driver": "auto",
+    "controlPlaneMemory": 0,
+    "controlPlaneCpus": 0,
+    "workerMemory": 0,
+    "workerCpus": 0,
+}
 NODE = {
     "labels": {"a": "true"},
     "taints": ["a=b:NoSchedule"],
@@ -25,7 +31,10 @@ VALUES: dict[str, dict[str, Any]] = {
     "provider": {name: name for name in ("docker", "vagrant", "kubernetes")},
     "hostCluster": {
         "{context: big}": {"context": "big", "image": ""},
-        "{context: big, image: 'registry.example/node:1'}": {"context": "big", "image": "registry.example/node:1"},
+        "{context: big, image: 'registry.example/node:1'}": {
+            "context": "big",
+            "image": "registry.example/node:1",
+        },
     },
     "controlPlanes": {"1": 1, "3": 3, "5": 5},
     "workers": {"0": 0, "2": 2, "99": 99},
@@ -48,13 +57,18 @@ VALUES: dict[str, dict[str, Any]] = {
     "extraVolumes": {"{scheduler: []}": {"scheduler": []}},
     "patches": {},  # they need files: test_kubeadm_files.py
     "vm": {
-        **{f"{{driver: {one}}}": {**VM, "driver": one} for one in ("auto", "kvm", "emulation", "virtualbox")},
+        **{
+            f"{{driver: {one}}}": {**VM, "driver": one}
+            for one in ("auto", "kvm", "emulation", "virtualbox")
+        },
         **{f"{{{size}: 2}}": {**VM, size: 2} for size in VM if size != "driver"},
     },
     "nodes": {
         "{worker-1: {labels: {a: true}, taints: ['a=b:NoSchedule'],"
         " mounts: [{hostPath: /a, nodePath: /b, readOnly: true}],"
-        " ports: [{nodePort: 30080, hostPort: 8080, protocol: udp, listenAddress: 127.0.0.1}]}}": {"worker-1": NODE}
+        " ports: [{nodePort: 30080, hostPort: 8080, protocol: udp, listenAddress: 127.0.0.1}]}}": {
+            "worker-1": NODE
+        }
     },
 }
 # Lines without which a value is invalid.
@@ -75,17 +89,26 @@ def table() -> dict[str, str]:
 
 
 def test_the_table_the_spec_and_this_test_have_the_same_keys() -> None:
-    assert set(table()) == set(VALUES) == {spec.key_of(field) for field in spec.ClusterSpec.model_fields} - {"imported"}
+    assert (
+        set(table())
+        == set(VALUES)
+        == {spec.key_of(field) for field in spec.ClusterSpec.model_fields} - {"imported"}
+    )
 
 
 @pytest.mark.parametrize("key", VALUES)
 def test_every_value_in_the_table_is_tried(key: str) -> None:
     row = re.sub(r"\]\([^)]*\)", "", table()[key])
-    named = {*re.findall(r"`([^`]+)`", row), *re.findall(r"(?<![\w./`:])\d+(?:\.\d+)?(?![\w./`])", row)}
+    named = {
+        *re.findall(r"`([^`]+)`", row),
+        *re.findall(r"(?<![\w./`:])\d+(?:\.\d+)?(?![\w./`])", row),
+    }
     assert named - NO_VALUES <= set(VALUES[key])
 
 
-@pytest.mark.parametrize(("key", "typed"), [(key, typed) for key, values in VALUES.items() for typed in values])
+@pytest.mark.parametrize(
+    ("key", "typed"), [(key, typed) for key, values in VALUES.items() for typed in values]
+)
 def test_a_file_sets_it(key: str, typed: str, tmp_path: Path) -> None:
     file = tmp_path / "lab.yaml"
     file.write_text(f"{NEEDS.get((key, typed), '')}{key}: {typed}\n")

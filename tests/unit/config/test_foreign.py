@@ -33,7 +33,11 @@ class Reader:
     def __call__(self, text: str, **flags: object) -> ClusterSpec:
         Path("cluster.yaml").write_text(text)
         self.said = []
-        return load(Path("cluster.yaml"), flags, lambda line: self.said.append(line.removeprefix("cluster.yaml, ")))
+        return load(
+            Path("cluster.yaml"),
+            flags,
+            lambda line: self.said.append(line.removeprefix("cluster.yaml, ")),
+        )
 
 
 def ports(spec: ClusterSpec, node: str) -> list[tuple[int, int, str]]:
@@ -43,10 +47,18 @@ def ports(spec: ClusterSpec, node: str) -> list[tuple[int, int, str]]:
 @seeds(30)
 def test_the_files_of_all_tools_for_one_cluster_give_that_cluster(seed: int, read: Reader) -> None:
     rng = random.Random(seed)
-    planes, workers, version = rng.choice((1, 3, 5)), rng.randrange(4), rng.choice(versions.kubernetes_minors())
+    planes, workers, version = (
+        rng.choice((1, 3, 5)),
+        rng.randrange(4),
+        rng.choice(versions.kubernetes_minors()),
+    )
     pods, services = f"10.{rng.randrange(99)}.0.0/16", f"10.{rng.randrange(99, 200)}.0.0/16"
     keys = {"control-plane": range(1, planes + 1), "worker": range(1, workers + 1)}
-    labels = {f"{role}-{number}": f"v{rng.random()}" for role, numbers in keys.items() for number in numbers}
+    labels = {
+        f"{role}-{number}": f"v{rng.random()}"
+        for role, numbers in keys.items()
+        for number in numbers
+    }
     exact, flag = versions.kubernetes_version(version), ("v", str(rng.randrange(9)))
     left = {role: iter(numbers) for role, numbers in keys.items()}
     roles = rng.sample([key.rpartition("-")[0] for key in labels], len(labels))
@@ -57,12 +69,22 @@ def test_the_files_of_all_tools_for_one_cluster_give_that_cluster(seed: int, rea
         "networking": {"podSubnet": pods, "serviceSubnet": services},
         "kubeadmConfigPatches": [json.dumps(patch)],
         "nodes": [
-            {"role": role, "image": f"kindest/node:{exact}", "labels": {"x": labels[f"{role}-{next(left[role])}"]}}
+            {
+                "role": role,
+                "image": f"kindest/node:{exact}",
+                "labels": {"x": labels[f"{role}-{next(left[role])}"]},
+            }
             for role in roles
         ],
     }
-    filters = [key.replace("control-plane-", "server:").replace("worker-", "agent:") for key in labels]
-    flags = [f"--kube-apiserver-arg={'='.join(flag)}", f"--cluster-cidr={pods}", f"--service-cidr={services}"]
+    filters = [
+        key.replace("control-plane-", "server:").replace("worker-", "agent:") for key in labels
+    ]
+    flags = [
+        f"--kube-apiserver-arg={'='.join(flag)}",
+        f"--cluster-cidr={pods}",
+        f"--service-cidr={services}",
+    ]
     k3s = {
         "extraArgs": [{"arg": one} for one in flags],
         "nodeLabels": [
@@ -70,24 +92,37 @@ def test_the_files_of_all_tools_for_one_cluster_give_that_cluster(seed: int, rea
             for one, label in zip(filters, labels.values(), strict=True)
         ],
     }
-    k3d = {"apiVersion": "k3d.io/v1alpha5", "metadata": {"name": "app"}, "servers": planes, "agents": workers}
+    k3d = {
+        "apiVersion": "k3d.io/v1alpha5",
+        "metadata": {"name": "app"},
+        "servers": planes,
+        "agents": workers,
+    }
     options = [("apiserver", *flag), ("kubeadm", "pod-network-cidr", pods)]
     minikube = {
         "Name": "app",
         "KubernetesConfig": {
             "KubernetesVersion": exact,
             "ServiceCIDR": services,
-            "ExtraOptions": [dict(zip(("Component", "Key", "Value"), one, strict=True)) for one in options],
+            "ExtraOptions": [
+                dict(zip(("Component", "Key", "Value"), one, strict=True)) for one in options
+            ],
         },
         "Nodes": [{"ControlPlane": role == "control-plane"} for role in roles],
     }
-    for file in (kind, k3d | {"image": f"rancher/k3s:{exact}-k3s1", "options": {"k3s": k3s}}, minikube):
+    for file in (
+        kind,
+        k3d | {"image": f"rancher/k3s:{exact}-k3s1", "options": {"k3s": k3s}},
+        minikube,
+    ):
         found = read(json.dumps(file))
         assert (found.name, found.control_planes, found.workers) == ("app", planes, workers)
         assert found.kubernetes == f"~{versions.exact(version)}"
         assert (found.pod_subnet, found.service_subnet) == (pods, services)
         assert found.extra_args == {"apiserver": dict([flag])}
-        assert file is minikube or {key: found.settings(key).labels["x"] for key in labels} == labels
+        assert (
+            file is minikube or {key: found.settings(key).labels["x"] for key in labels} == labels
+        )
         assert len(read.said) == 1, "nothing is left out"
 
 
@@ -122,7 +157,10 @@ class TestKind:
         ]
         assert found.settings("worker-1") == found.settings("control-plane-1")
         assert read.said[1:] == [
-            "line 12: if Docker runs on this machine, other hosts do not reach published ports (127.0.0.1)",
+            (
+                "line 12: if Docker runs on this machine, "
+                "other hosts do not reach published ports (127.0.0.1)"
+            ),
             "line 13: left out nodes.2.extraPortMappings.2: write a hostPort for port 30081",
         ]
 
@@ -138,9 +176,15 @@ networking:
   kubeProxyMode: nftables
 """
         )
-        assert (found.pod_subnet, found.service_subnet, found.proxy_mode) == ("10.1.0.0/16", "10.2.0.0/16", "nftables")
+        assert (found.pod_subnet, found.service_subnet, found.proxy_mode) == (
+            "10.1.0.0/16",
+            "10.2.0.0/16",
+            "nftables",
+        )
         assert found.feature_gates == {"ContextualLogging": True}
-        assert found.extra_args == {"apiserver": {"runtime-config": "api/alpha=false,api/beta=true"}}
+        assert found.extra_args == {
+            "apiserver": {"runtime-config": "api/alpha=false,api/beta=true"}
+        }
         assert (found.pod_subnets(), read.said[1:]) == (("10.1.0.0/16", "fd00:10:244::/56"), [])
         assert found.network == "flannel"
 
@@ -150,16 +194,26 @@ networking:
 
     def test_the_version_comes_from_the_image(self, read: Reader) -> None:
         nodes = "nodes:\n- image: kindest/node:{}@sha256:{}\n"
-        assert read(KIND + nodes.format(versions.kubernetes_version("1.36"), "0" * 64)).kubernetes == "~1.36.5"
+        assert (
+            read(KIND + nodes.format(versions.kubernetes_version("1.36"), "0" * 64)).kubernetes
+            == "~1.36.5"
+        )
         assert read(KIND + nodes.format("v1.34.3", "0" * 64)).kubernetes == "~1.34.3"
-        with pytest.raises(InvalidSpec, match=r"line 4: kubernetes: Kubernetes 1\.20\.7 is too old") as caught:
+        with pytest.raises(
+            InvalidSpec, match=r"line 4: kubernetes: Kubernetes 1\.20\.7 is too old"
+        ) as caught:
             read(KIND + nodes.format("v1.20.7", "0" * 64))
         assert f"--kubernetes {NEWEST}" in caught.value.todo[-1]
-        assert read(KIND + nodes.format("v1.20.7", "0" * 64), kubernetes="1.36").kubernetes == "1.36"
+        assert (
+            read(KIND + nodes.format("v1.20.7", "0" * 64), kubernetes="1.36").kubernetes == "1.36"
+        )
 
     def test_the_port_of_a_registry_is_no_version(self, read: Reader) -> None:
         image = f"10.0.0.5:5000/kindest/node:v{NEWEST}.0@sha256:{'a' * 64}"
-        assert read(f"{KIND}nodes:\n- role: control-plane\n  image: {image}\n").kubernetes == f"~{NEWEST}.0"
+        assert (
+            read(f"{KIND}nodes:\n- role: control-plane\n  image: {image}\n").kubernetes
+            == f"~{NEWEST}.0"
+        )
 
     def test_flags_go_with_the_files_that_they_name(self, read: Reader) -> None:
         found = read(f"""{KIND}kubeadmConfigPatches:
@@ -221,13 +275,16 @@ kubeadmConfigPatches:
         ]
 
     def test_patches_of_a_node(self, read: Reader) -> None:
-        patch = "  kubeadmConfigPatches:\n  - |\n    kind: InitConfiguration\n    nodeRegistration:\n"
+        patch = (
+            "  kubeadmConfigPatches:\n  - |\n    kind: InitConfiguration\n    nodeRegistration:\n"
+        )
         patch += '      kubeletExtraArgs:\n        node-labels: "ingress-ready=true"\n'
         found = read(f"{KIND}nodes:\n- role: control-plane\n{patch}- role: worker\n{patch}")
         assert found.settings("control-plane-1").labels == {"ingress-ready": "true"}
         assert not found.settings("worker-1").labels
         assert read.said[1:] == [
-            "line 13: left out nodes.1.kubeadmConfigPatches.0: kubeadm reads no InitConfiguration on worker-1"
+            "line 13: left out nodes.1.kubeadmConfigPatches.0: "
+            "kubeadm reads no InitConfiguration on worker-1"
         ]
 
     @pytest.mark.parametrize(
@@ -235,13 +292,20 @@ kubeadmConfigPatches:
         [
             ("nodes: [worker]\n", "line 3: nodes.0: write keys and values below it, not 'worker'"),
             ("nodes:\n- role: master\n", "line 4: nodes: 'master-1' is neither a role"),
-            ("nodes:\n- role: control-plane\n- role: control-plane\n", "line 3: controlPlanes: 2 control planes"),
+            (
+                "nodes:\n- role: control-plane\n- role: control-plane\n",
+                "line 3: controlPlanes: 2 control planes",
+            ),
             (
                 "nodes:\n- extraPortMappings:\n  - {containerPort: 1,\n     hostPort: x}\n",
                 "line 6: nodes.control-plane-1",
             ),
             ("kubeadmConfigPatches:\n- 'a: ['\n", "line 4: kubeadmConfigPatches.0: while parsing"),
-            ("kubeadmConfigPatches:\n- |\n  kind: ClusterConfiguration\n  apiServer: {extraArgs: [v=4]}\n", "line 4: "),
+            (
+                "kubeadmConfigPatches:\n- |\n  kind: ClusterConfiguration\n"
+                "  apiServer: {extraArgs: [v=4]}\n",
+                "line 4: ",
+            ),
         ],
     )
     def test_errors_name_the_line_of_the_file(self, text: str, reason: str, read: Reader) -> None:
@@ -251,7 +315,9 @@ kubeadmConfigPatches:
 
 
 class TestK3d:
-    def test_the_whole_file(self, read: Reader, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_the_whole_file(
+        self, read: Reader, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         monkeypatch.setenv("DATA", str(tmp_path))
         found = read(
             f"""apiVersion: k3d.io/v1alpha5
@@ -279,12 +345,25 @@ options:
     - arg: --tls-san=example.org
 """
         )
-        assert (found.name, found.control_planes, found.workers, found.kubernetes) == ("edge", 1, 3, f"~{EXACT[1:]}")
-        assert (found.pod_subnet, found.extra_args) == ("10.1.0.0/16", {"kubelet": {"max-pods": "50"}})
+        assert (found.name, found.control_planes, found.workers, found.kubernetes) == (
+            "edge",
+            1,
+            3,
+            f"~{EXACT[1:]}",
+        )
+        assert (found.pod_subnet, found.extra_args) == (
+            "10.1.0.0/16",
+            {"kubelet": {"max-pods": "50"}},
+        )
         assert [len(found.settings(key).mounts) for key in found.node_keys()] == [0, 1, 0, 1]
         assert found.settings("worker-1").mounts[0].host_path == str(tmp_path / "a")
         assert found.settings("worker-1").mounts[0].read_only
-        assert [found.settings(key).labels.get("zone") for key in found.node_keys()] == ["a", None, "a", "a"]
+        assert [found.settings(key).labels.get("zone") for key in found.node_keys()] == [
+            "a",
+            None,
+            "a",
+            "a",
+        ]
         assert found.settings("worker-1").taints == ("a=b:NoExecute",)
         assert ports(found, "control-plane-1") == [(8080, 80, "tcp")]
         assert ports(found, "worker-2") == [(5353, 53, "udp")]
@@ -298,14 +377,24 @@ options:
 
     def test_a_file_of_an_old_version(self, read: Reader) -> None:
         label = "options: {k3s: {nodeLabels: [{label: a=b, nodeFilters: ['agent[1:2]']}]}}\n"
-        found = read(f"apiVersion: k3d.io/v1alpha3\nkind: Simple\nname: old\nservers: 3\nagents: 4\n{label}")
+        found = read(
+            f"apiVersion: k3d.io/v1alpha3\nkind: Simple\nname: old\nservers: 3\nagents: 4\n{label}"
+        )
         assert (found.name, found.control_planes, found.workers) == ("old", 3, 4)
-        assert [key for key in found.node_keys() if found.settings(key).labels] == ["worker-2", "worker-3"]
+        assert [key for key in found.node_keys() if found.settings(key).labels] == [
+            "worker-2",
+            "worker-3",
+        ]
 
     def test_another_backend_of_flannel_and_a_role_are_left_out(self, read: Reader) -> None:
-        k3s = "{extraArgs: [{arg: --flannel-backend=wireguard-native}], nodeLabels: [{label: kubernetes.io/role=a}]}"
+        k3s = (
+            "{extraArgs: [{arg: --flannel-backend=wireguard-native}], nodeLabels: [{label: "
+            "kubernetes.io/role=a}]}"
+        )
         assert read(f"{K3D}agents: 1\noptions: {{k3s: {k3s}}}\n").network == "flannel"
-        assert ["flannel is vxlan or" in line or "a kubelet may not set" in line for line in read.said] == [
+        assert [
+            "flannel is vxlan or" in line or "a kubelet may not set" in line for line in read.said
+        ] == [
             False,
             True,
             True,
@@ -313,7 +402,9 @@ options:
 
     def test_no_flannel_means_no_network_policies_either(self, read: Reader) -> None:
         policies = "{arg: --disable-network-policy, nodeFilters: ['server:*']}"
-        found = read(f"{K3D}options: {{k3s: {{extraArgs: [{policies}, {{arg: --flannel-backend=none}}]}}}}\n")
+        found = read(
+            f"{K3D}options: {{k3s: {{extraArgs: [{policies}, {{arg: --flannel-backend=none}}]}}}}\n"
+        )
         assert (found.network, read.said[1:]) == ("none", [])
         assert read(f"{K3D}options: {{k3s: {{extraArgs: [{policies}]}}}}\n").network == "flannel"
         assert "--disable-network-policy is a flag of k3s" in read.said[1]
@@ -321,10 +412,13 @@ options:
 
 class TestMinikube:
     @pytest.mark.parametrize(
-        ("plugin", "network", "told"), [("false", "none", 0), ("calico", "flannel", 1), ("", "flannel", 0)]
+        ("plugin", "network", "told"),
+        [("false", "none", 0), ("calico", "flannel", 1), ("", "flannel", 0)],
     )
     def test_its_network_plugin(self, plugin: str, network: str, told: int, read: Reader) -> None:
-        found = read(json.dumps({"Name": "a", "KubernetesConfig": {"NetworkPlugin": "cni", "CNI": plugin}}))
+        found = read(
+            json.dumps({"Name": "a", "KubernetesConfig": {"NetworkPlugin": "cni", "CNI": plugin}})
+        )
         assert (found.network, len(read.said) - 1) == (network, told)
 
     def test_settings_of_minikube_config(self, read: Reader) -> None:
@@ -334,7 +428,9 @@ class TestMinikube:
 
     def test_a_file_with_a_single_setting(self, read: Reader) -> None:
         assert read('{"driver": "kvm2"}').workers == 0
-        assert read.said[1:] == ["line 1: left out driver: nodes are containers; for VMs: --provider vagrant"]
+        assert read.said[1:] == [
+            "line 1: left out driver: nodes are containers; for VMs: --provider vagrant"
+        ]
         assert read('{"memory": "4g"}').workers == 0
         with pytest.raises(InvalidSpec, match="invalid cluster configuration"):
             read("name: lab\ndriver: kvm\n")
@@ -348,7 +444,12 @@ class TestMinikube:
             "APIServerIPs": ["10.0.0.9"],
             "ImageRepository": "mirror.example",
         }
-        profile = {"Name": "a", "Memory": 4000, "MountString": "/a:/b", "Addons": {"storage-provisioner": True}}
+        profile = {
+            "Name": "a",
+            "Memory": 4000,
+            "MountString": "/a:/b",
+            "Addons": {"storage-provisioner": True},
+        }
         found = read(json.dumps({**profile, "KubernetesConfig": config}, indent=1))
         assert found.feature_gates == {"A": True, "B": False}
         assert found.settings("control-plane-1").memory == 4000
@@ -368,13 +469,17 @@ K3D = "apiVersion: k3d.io/v1alpha5\nkind: Simple\n"
 
 @pytest.mark.parametrize("version", ["eksctl.io/v1alpha5", "v1"])
 def test_a_file_of_another_program(version: str, read: Reader) -> None:
-    with pytest.raises(InvalidSpec, match=r"cluster\.yaml is not a file of kubedrill, kubeadm, kind, k3d or") as caught:
+    with pytest.raises(
+        InvalidSpec, match=r"cluster\.yaml is not a file of kubedrill, kubeadm, kind, k3d or"
+    ) as caught:
         read(f"kind: ClusterConfig\napiVersion: {version}\n")
     assert caught.value.evidence == (f"line 2: apiVersion: {version}",)
 
 
 def test_a_file_of_kubedrill_stays_one(read: Reader) -> None:
-    with pytest.raises(InvalidSpec, match="line 2: nodes: write keys and values below it, not a list"):
+    with pytest.raises(
+        InvalidSpec, match="line 2: nodes: write keys and values below it, not a list"
+    ):
         read("workers: 1\nnodes: [{role: worker}]\n")
     assert read("workers: 1\n").workers == 1
     assert read.said == []
@@ -382,28 +487,44 @@ def test_a_file_of_kubedrill_stays_one(read: Reader) -> None:
 
 class TestSizesAndFamilies:
     def test_k3d_keeps_its_memory(self, read: Reader) -> None:
-        found = read(f"{K3D}agents: 1\noptions: {{runtime: {{serversMemory: 2g, agentsMemory: 512M}}}}\n")
+        found = read(
+            f"{K3D}agents: 1\noptions: {{runtime: {{serversMemory: 2g, agentsMemory: 512M}}}}\n"
+        )
         assert [found.settings(key).memory for key in found.node_keys()] == [2048, 512]
         assert not read.said[1:]
 
     def test_a_size_in_which_no_node_runs_is_left_out(self, read: Reader) -> None:
         found = read(f"{K3D}options: {{runtime: {{serversMemory: 512m}}}}\n")
         assert found.settings("control-plane-1").memory == 0
-        assert "left out options.runtime.serversMemory: a control-plane needs at least 1024Mi" in read.said[1]
+        assert (
+            "left out options.runtime.serversMemory: a control-plane needs at least 1024Mi"
+            in read.said[1]
+        )
 
-    @pytest.mark.parametrize(("memory", "cpus", "size"), [("4g", "2", (4096, 2)), ("max", "no-limit", (0, 0))])
-    def test_minikube_keeps_its_size(self, read: Reader, memory: str, cpus: str, size: tuple[int, int]) -> None:
-        found = read(json.dumps({"driver": "docker", "memory": memory, "cpus": cpus})).settings("control-plane-1")
+    @pytest.mark.parametrize(
+        ("memory", "cpus", "size"), [("4g", "2", (4096, 2)), ("max", "no-limit", (0, 0))]
+    )
+    def test_minikube_keeps_its_size(
+        self, read: Reader, memory: str, cpus: str, size: tuple[int, int]
+    ) -> None:
+        found = read(json.dumps({"driver": "docker", "memory": memory, "cpus": cpus})).settings(
+            "control-plane-1"
+        )
         assert ((found.memory, found.cpus), read.said[1:]) == (size, [])
 
     def test_kind_keeps_ipv6_without_published_ports(self, read: Reader) -> None:
         ports = "nodes:\n- extraPortMappings: [{containerPort: 80, hostPort: 8080}]\n"
         found = read(f"{KIND}networking: {{ipFamily: ipv6, podSubnet: 'fd00:1::/56'}}\n{ports}")
-        assert (found.pod_subnets(), found.service_subnets()) == (("fd00:1::/56",), ("fd00:10:96::/112",))
+        assert (found.pod_subnets(), found.service_subnets()) == (
+            ("fd00:1::/56",),
+            ("fd00:10:96::/112",),
+        )
         assert "use ipFamily: dual" in read.said[1]
 
     def test_ipv4_stays_the_primary_family(self, read: Reader) -> None:
-        found = read(f"{KIND}networking: {{ipFamily: dual, serviceSubnet: 'fd00:2::/112,10.9.0.0/16'}}\n")
+        found = read(
+            f"{KIND}networking: {{ipFamily: dual, serviceSubnet: 'fd00:2::/112,10.9.0.0/16'}}\n"
+        )
         assert found.service_subnets() == ("10.9.0.0/16", "fd00:2::/112")
         assert "IPv4 is the primary family" in read.said[1]
 
@@ -413,7 +534,9 @@ def k3d_with(*arguments: str) -> str:
     return f"apiVersion: k3d.io/v1alpha5\nkind: Simple\noptions:\n  k3s:\n    extraArgs:\n{listed}"
 
 
-@pytest.mark.parametrize(("subnets", "family"), [("10.1.0.0/16,fd00:1::/56", "dual"), ("fd00:1::/56", "ipv6")])
+@pytest.mark.parametrize(
+    ("subnets", "family"), [("10.1.0.0/16,fd00:1::/56", "dual"), ("fd00:1::/56", "ipv6")]
+)
 def test_subnets_of_k3d_give_the_ip_families(read: Reader, subnets: str, family: str) -> None:
     found = read(k3d_with(f"--cluster-cidr={subnets}"))
     assert (found.ip_family, found.pod_subnet_v6) == (family, "fd00:1::/56")

@@ -55,13 +55,21 @@ def test_a_hardened_file_keeps_its_settings() -> None:
     spec = load(HARDENED, {"controlPlanes": 3})
     documents = render(spec)
     cluster, kubelet = documents["ClusterConfiguration"], documents["KubeletConfiguration"]
-    assert (cluster["networking"]["dnsDomain"], kubelet["clusterDomain"]) == ("shop.internal", "shop.internal")
+    assert (cluster["networking"]["dnsDomain"], kubelet["clusterDomain"]) == (
+        "shop.internal",
+        "shop.internal",
+    )
     assert (kubelet["serverTLSBootstrap"], kubelet["maxPods"]) == (True, 60)
     assert kubelet["evictionHard"]["nodefs.available"] == "0%"
-    assert {"name": "leader-elect-lease-duration", "value": "60s"} in cluster["scheduler"]["extraArgs"]
+    assert {"name": "leader-elect-lease-duration", "value": "60s"} in cluster["scheduler"][
+        "extraArgs"
+    ]
     assert len(cluster["apiServer"]["extraVolumes"]) == 3
     contents = spec.imported.contents
-    assert contents[f"{SECURITY}/pod-security.yaml"] == (HARDENED.parent / "pod-security.yaml").read_text()
+    assert (
+        contents[f"{SECURITY}/pod-security.yaml"]
+        == (HARDENED.parent / "pod-security.yaml").read_text()
+    )
     assert "team: shop" in contents["/etc/kubernetes/patches/kube-apiserver-user+strategic.yaml"]
 
 
@@ -77,15 +85,23 @@ def test_no_server_of_the_real_cluster_reaches_a_node() -> None:
 def test_each_change_is_said_with_its_line_and_stored() -> None:
     said: list[str] = []
     spec = load(HARDENED, {}, said.append)
-    line = HARDENED.read_text().splitlines().index("    - {name: oidc-client-id, value: kubernetes}") + 1
-    assert f"hardened.yaml, line {line}: left out oidc-client-id of apiserver: {production.SERVERS}" in said
+    line = (
+        HARDENED.read_text().splitlines().index("    - {name: oidc-client-id, value: kubernetes}")
+        + 1
+    )
+    assert (
+        f"hardened.yaml, line {line}: left out oidc-client-id of apiserver: {production.SERVERS}"
+        in said
+    )
     assert list(ClusterSpec.from_json(spec.to_json()).imported.changes) == said[1:]
 
 
 def test_keys_and_tokens_are_neither_said_nor_stored() -> None:
     said: list[str] = []
     spec = load(HARDENED, {}, said.append)
-    public = " ".join([*said, spec.to_json(), json.dumps(spec.model_dump(by_alias=True)), repr(spec)])
+    public = " ".join(
+        [*said, spec.to_json(), json.dumps(spec.model_dump(by_alias=True)), repr(spec)]
+    )
     assert "0123456789abcdef" not in public
     assert "b25seS1mb3It" not in public
 
@@ -116,13 +132,17 @@ def test_a_changed_file_makes_another_cluster_and_a_moved_line_does_not(tmp_path
 
 @pytest.mark.parametrize("in_a_list", [False, True])
 def test_config_maps_as_kubectl_prints_them(tmp_path: Path, *, in_a_list: bool) -> None:
-    inside = textwrap.indent(f"{CLUSTER}etcd:\n  local:\n    extraArgs: {{election-timeout: '5000'}}\ndsn: x", "    ")
+    inside = textwrap.indent(
+        f"{CLUSTER}etcd:\n  local:\n    extraArgs: {{election-timeout: '5000'}}\ndsn: x", "    "
+    )
     text = f"apiVersion: v1\ndata:\n  ClusterConfiguration: |\n{inside}\nkind: ConfigMap\n"
     if in_a_list:
         text = f"apiVersion: v1\nkind: List\nitems:\n- {textwrap.indent(text, '  ').lstrip()}"
     line = [line.strip() for line in text.splitlines()].index("dsn: x") + 1
     assert f"line {line}: kubeadm has no field ClusterConfiguration.dsn" in refuse(tmp_path, text)
-    assert read(tmp_path, text.replace("dsn: x", "dns: {}")).extra_args == {"etcd": {"election-timeout": "5000"}}
+    assert read(tmp_path, text.replace("dsn: x", "dns: {}")).extra_args == {
+        "etcd": {"election-timeout": "5000"}
+    }
 
 
 @pytest.mark.parametrize(
@@ -132,11 +152,20 @@ def test_config_maps_as_kubectl_prints_them(tmp_path: Path, *, in_a_list: bool) 
         (f"{CLUSTER}podSubnet: 10.0.0.0/16", "it belongs at another place"),
         (CLUSTER.replace("v1beta3", "v1beta2"), "reads only v1beta3 and v1beta4"),
         (f"{CLUSTER}---\n{CLUSTER}", "'ClusterConfiguration' appears twice"),
-        (f"{CLUSTER}---\napiVersion: kubelet.config.k8s.io/v1beta1\nkind: KubeletConfig", "did you mean 'KubeletConf"),
+        (
+            f"{CLUSTER}---\napiVersion: kubelet.config.k8s.io/v1beta1\nkind: KubeletConfig",
+            "did you mean 'KubeletConf",
+        ),
         (f"{CLUSTER}---\nmaxPods: 3", "this document has no kind"),
-        (CLUSTER.replace("Cluster", "Kubelet"), "line 1: KubeletConfiguration belongs to kubelet.config.k8s.io"),
+        (
+            CLUSTER.replace("Cluster", "Kubelet"),
+            "line 1: KubeletConfiguration belongs to kubelet.config.k8s.io",
+        ),
         ("controlPlaneEndpoint: api:6443", "is a key of kubeadm"),
-        (f"{CLUSTER}apiServer: {{extraVolumes: [{{name: a, hostPath: b, mountPath: /b}}]}}", "line 3"),
+        (
+            f"{CLUSTER}apiServer: {{extraVolumes: [{{name: a, hostPath: b, mountPath: /b}}]}}",
+            "line 3",
+        ),
     ],
 )
 def test_mistakes_are_refused(tmp_path: Path, text: str, expected: str) -> None:
@@ -144,21 +173,35 @@ def test_mistakes_are_refused(tmp_path: Path, text: str, expected: str) -> None:
 
 
 def test_no_plugin_makes_nodes_pull_our_images(tmp_path: Path) -> None:
-    spec = read(tmp_path, with_flags(enable_admission_plugins="AlwaysPullImages,NodeRestriction,ImagePolicyWebhook"))
+    spec = read(
+        tmp_path,
+        with_flags(enable_admission_plugins="AlwaysPullImages,NodeRestriction,ImagePolicyWebhook"),
+    )
     assert spec.extra_args["apiserver"] == {"enable-admission-plugins": "NodeRestriction"}
     assert "left out AlwaysPullImages" in str(spec.imported)
 
 
 @pytest.mark.parametrize(
     ("version", "flags", "is_told"),
-    [("3", "{v: 2}", False), ("4", "{v: 2}", True), ("3", "[{name: v, value: 2}]", True), ("4", "[]", False)],
+    [
+        ("3", "{v: 2}", False),
+        ("4", "{v: 2}", True),
+        ("3", "[{name: v, value: 2}]", True),
+        ("4", "[]", False),
+    ],
 )
-def test_flags_in_the_form_of_another_version(tmp_path: Path, version: str, flags: str, is_told: bool) -> None:
-    spec = read(tmp_path, f"{CLUSTER.replace('beta3', f'beta{version}')}scheduler: {{extraArgs: {flags}}}")
+def test_flags_in_the_form_of_another_version(
+    tmp_path: Path, version: str, flags: str, is_told: bool
+) -> None:
+    spec = read(
+        tmp_path, f"{CLUSTER.replace('beta3', f'beta{version}')}scheduler: {{extraArgs: {flags}}}"
+    )
     assert ("line 3: kubeadm itself would refuse" in str(spec.imported)) == is_told
 
 
-@pytest.mark.parametrize("line", ["   token: abcdef.0123", "\ttoken: abcdef.0123", "token:abcdef.0123\nttl: 1"])
+@pytest.mark.parametrize(
+    "line", ["   token: abcdef.0123", "\ttoken: abcdef.0123", "token:abcdef.0123\nttl: 1"]
+)
 def test_a_mistake_in_yaml_shows_no_token(tmp_path: Path, line: str) -> None:
     said = refuse(tmp_path, f"{CLUSTER}{line}\n")
     assert re.search(r"line [34]: ", said)
@@ -166,19 +209,26 @@ def test_a_mistake_in_yaml_shows_no_token(tmp_path: Path, line: str) -> None:
 
 
 def test_all_missing_files_are_named_and_the_hosts_own_are_never_read(tmp_path: Path) -> None:
-    error = refuse(tmp_path, with_flags(audit_policy_file="/etc/passwd", encryption_provider_config="/etc/keys.yaml"))
+    error = refuse(
+        tmp_path,
+        with_flags(audit_policy_file="/etc/passwd", encryption_provider_config="/etc/keys.yaml"),
+    )
     assert "config.yaml, line 5: /etc/passwd is missing" in error
     assert "config.yaml, line 6: /etc/keys.yaml is missing" in error
 
 
 @pytest.mark.parametrize("path", ["/proc/sys/x.yaml", "/sys/x.yaml", "/var/lib/etcd/x.yaml"])
 def test_no_file_goes_where_the_kernel_or_the_node_keeps_its_own(tmp_path: Path, path: str) -> None:
-    assert "belongs to the node itself" in refuse(tmp_path, with_flags(audit_policy_file=path), x="rules: []")
+    assert "belongs to the node itself" in refuse(
+        tmp_path, with_flags(audit_policy_file=path), x="rules: []"
+    )
 
 
 def test_the_real_clusters_certificate_authority_is_not_copied(tmp_path: Path) -> None:
     (tmp_path / "ca.key").write_text("the key of production")
-    flags = with_flags(client_ca_file="/etc/kubernetes/pki/ca.crt", service_account_signing_key_file="/srv/ca.key")
+    flags = with_flags(
+        client_ca_file="/etc/kubernetes/pki/ca.crt", service_account_signing_key_file="/srv/ca.key"
+    )
     spec = read(tmp_path, flags)
     assert (list(spec.extra_args["apiserver"]), spec.imported.contents) == (["client-ca-file"], {})
 
@@ -194,7 +244,12 @@ def test_the_real_clusters_certificate_authority_is_not_copied(tmp_path: Path) -
         ("apiserver", "a-flag-of-tomorrow", "https://collector.example.com/traces", False),
         ("apiserver", "bind-address", "127.0.0.1", False),
         ("apiserver", "service-account-issuer", "https://issuer.example.com", False),
-        ("apiserver", "service-account-issuer", "https://kubernetes.default.svc.shop.internal", True),
+        (
+            "apiserver",
+            "service-account-issuer",
+            "https://kubernetes.default.svc.shop.internal",
+            True,
+        ),
         ("apiserver", "api-audiences", "https://kubernetes.default.svc,istio-ca", True),
         ("apiserver", "api-audiences", "https://kubernetes.default.svc,vault.example.com", False),
         ("apiserver", "cors-allowed-origins", "//shop.example.com$", False),
@@ -214,8 +269,18 @@ def test_the_real_clusters_certificate_authority_is_not_copied(tmp_path: Path) -
         ("kubeletConfig", "staticPodURL", '"x"', False),
         ("kubeletConfig", "systemReserved", '{"cpu": "64"}', False),
         ("kubeletConfig", "readOnlyPort", "0", True),
-        ("kubeletConfig", "authentication", '{"x509": {"clientCAFile": "/etc/kubernetes/pki/ca.crt"}}', True),
-        ("kubeletConfig", "authentication", '{"x509": {"clientCAFile": "/etc/ssl/company.crt"}}', False),
+        (
+            "kubeletConfig",
+            "authentication",
+            '{"x509": {"clientCAFile": "/etc/kubernetes/pki/ca.crt"}}',
+            True,
+        ),
+        (
+            "kubeletConfig",
+            "authentication",
+            '{"x509": {"clientCAFile": "/etc/ssl/company.crt"}}',
+            False,
+        ),
     ],
 )
 def test_flags_and_fields(component: str, name: str, value: str, *, is_kept: bool) -> None:
@@ -263,9 +328,16 @@ def test_a_webhook_leaves_the_lists_that_switch_it_on(tmp_path: Path) -> None:
 
 
 def test_what_cannot_run_here_is_mapped_or_left_out(tmp_path: Path) -> None:
-    text = "kubernetesVersion: v1.24.0\netcd: {external: {endpoints: [a]}}\nnetworking: {podSubnet: 10.1.0.0/24}"
+    text = (
+        "kubernetesVersion: v1.24.0\netcd: {external: {endpoints: [a]}}\n"
+        "networking: {podSubnet: 10.1.0.0/24}"
+    )
     spec = read(tmp_path, CLUSTER + text)
-    assert (spec.etcd, spec.wanted_kubernetes(), spec.pod_subnet) == ("external", "1.32", "10.244.0.0/16")
+    assert (spec.etcd, spec.wanted_kubernetes(), spec.pod_subnet) == (
+        "external",
+        "1.32",
+        "10.244.0.0/16",
+    )
     assert len(spec.imported.changes) == 3
     assert read(tmp_path, f"{CLUSTER}kubernetesVersion: v1.34.1").kubernetes == "~1.34.1"
 
@@ -279,7 +351,9 @@ def test_what_cannot_run_here_is_mapped_or_left_out(tmp_path: Path) -> None:
         ("10.1.0.0/16,fd00:8::/64", ["10.1.0.0/16"], "only 10.1.0.0/16 stays"),
     ],
 )
-def test_subnets_stay_if_they_have_room(tmp_path: Path, subnets: str, kept: list[str], named: str) -> None:
+def test_subnets_stay_if_they_have_room(
+    tmp_path: Path, subnets: str, kept: list[str], named: str
+) -> None:
     spec = read(tmp_path, f"{CLUSTER}networking:\n  podSubnet: {subnets}")
     assert list(spec.pod_subnets()) == kept
     assert [named in change for change in spec.imported.changes] == [True] * bool(named)
@@ -298,7 +372,9 @@ def test_an_empty_file_does_not_pass_for_the_users_settings(tmp_path: Path) -> N
 def test_our_own_file_brings_volumes_and_patches(tmp_path: Path) -> None:
     (tmp_path / "mine").mkdir()
     (tmp_path / "mine" / "etcd0+merge.yaml").write_text("metadata: {labels: {a: b}}")
-    (tmp_path / "mine" / "kubeletconfiguration.yaml").write_text("maxPods: 50\ncgroupDriver: systemd")
+    (tmp_path / "mine" / "kubeletconfiguration.yaml").write_text(
+        "maxPods: 50\ncgroupDriver: systemd"
+    )
     text = """
         patches: mine
         extraArgs: {scheduler: {config: /in/profile.yaml, master: "https://as-the-user-wants"}}
@@ -308,20 +384,33 @@ def test_our_own_file_brings_volumes_and_patches(tmp_path: Path) -> None:
             - {name: time, hostPath: /etc/localtime, mountPath: /etc/localtime, pathType: File}
     """
     spec = read(tmp_path, textwrap.dedent(text), profile="profiles: []")
-    assert spec.imported.files.keys() == {"/etc/kubernetes/patches/etcd-user0+merge.yaml", "/srv/profile.yaml"}
+    assert spec.imported.files.keys() == {
+        "/etc/kubernetes/patches/etcd-user0+merge.yaml",
+        "/srv/profile.yaml",
+    }
     types = [(volume.name, volume.path_type) for volume in spec.extra_volumes["scheduler"]]
     assert types == [("profile", ""), ("time", "File")]
-    assert (spec.extra_args["kubeletConfig"], len(spec.extra_args["scheduler"])) == ({"maxPods": "50"}, 2)
+    assert (spec.extra_args["kubeletConfig"], len(spec.extra_args["scheduler"])) == (
+        {"maxPods": "50"},
+        2,
+    )
 
 
 def test_a_mount_over_the_patches_is_refused(tmp_path: Path) -> None:
-    mount = "nodes: {control-plane: {mounts: [{hostPath: /srv, nodePath: /etc/kubernetes/patches}]}}"
+    mount = (
+        "nodes: {control-plane: {mounts: [{hostPath: /srv, nodePath: /etc/kubernetes/patches}]}}"
+    )
     assert "the key `patches`" in refuse(tmp_path, mount)
 
 
-@pytest.mark.parametrize("given", [{"kubeletConfig": {"clusterDomain": "a.b"}}, {"kubelet": {"cluster-domain": "a.b"}}])
+@pytest.mark.parametrize(
+    "given", [{"kubeletConfig": {"clusterDomain": "a.b"}}, {"kubelet": {"cluster-domain": "a.b"}}]
+)
 def test_the_kubelets_domain_is_that_of_the_cluster(given: dict[str, Any]) -> None:
-    assert render(load(None, {"extraArgs": given}))["ClusterConfiguration"]["networking"]["dnsDomain"] == "a.b"
+    assert (
+        render(load(None, {"extraArgs": given}))["ClusterConfiguration"]["networking"]["dnsDomain"]
+        == "a.b"
+    )
 
 
 def list_anonymous_paths(spec: ClusterSpec) -> list[str]:
@@ -334,7 +423,11 @@ def test_without_anonymous_requests_only_health_stays_open(tmp_path: Path) -> No
     assert list(spec.extra_args["apiserver"]) == ["authentication-config"]
     assert list_anonymous_paths(spec) == ["/livez", "/readyz", "/healthz"]
     flags = with_flags(authentication_config="/etc/kubernetes/pki/login.yaml")
-    spec = read(tmp_path, flags, login="anonymous: {enabled: true, conditions: [{path: /readyz}, {path: /version}]}")
+    spec = read(
+        tmp_path,
+        flags,
+        login="anonymous: {enabled: true, conditions: [{path: /readyz}, {path: /version}]}",
+    )
     assert list_anonymous_paths(spec) == ["/readyz", "/version", "/livez", "/healthz"]
     assert not read(tmp_path, flags, login="anonymous: {enabled: true}").imported.changes
 
@@ -354,9 +447,14 @@ def test_a_flag_that_would_kill_the_api_server_is_refused_if_it_cannot_be_replac
 
 def test_a_drill_decides_the_nodes_and_the_file_all_else(tmp_path: Path) -> None:
     tuned = {"controllerManager": {"node-monitor-grace-period": "20s"}}
-    drill = scenario(control_planes=3, workers=1, extraArgs=tuned, prefers=["extraArgs"])(lambda lab: None).lenient()
+    drill = scenario(control_planes=3, workers=1, extraArgs=tuned, prefers=["extraArgs"])(
+        lambda lab: None
+    ).lenient()
     drill = drill.within(settings.read_file(HARDENED, drill.needs))
-    spec, direct = drill.spec("new"), load(HARDENED, {"name": "new", "controlPlanes": 3, "workers": 1})
+    spec, direct = (
+        drill.spec("new"),
+        load(HARDENED, {"name": "new", "controlPlanes": 3, "workers": 1}),
+    )
     assert spec == direct.model_copy(update={"patches": ""})
     assert spec.imported.contents == direct.imported.contents
     assert drill.misfits(ClusterSpec.from_json(spec.to_json())) == []

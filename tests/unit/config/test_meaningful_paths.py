@@ -22,7 +22,11 @@ def load(tmp_path: Path, content: dict[str, object]) -> tuple[list[tuple[str, st
 
 def k3d(*volumes: str, argument: str = "--disable=traefik") -> dict[str, object]:
     options = {"k3s": {"extraArgs": [{"arg": argument}]}}
-    return {"apiVersion": "k3d.io/v1alpha5", "volumes": [{"volume": one} for one in volumes], "options": options}
+    return {
+        "apiVersion": "k3d.io/v1alpha5",
+        "volumes": [{"volume": one} for one in volumes],
+        "options": options,
+    }
 
 
 def kind(target: str) -> dict[str, object]:
@@ -39,7 +43,9 @@ def kind(target: str) -> dict[str, object]:
         (k3d("/keep:/data", argument="--default-local-storage-path=/data"), "/data"),
     ],
 )
-def test_volumes_go_to_the_hosts_directory(tmp_path: Path, content: dict[str, object], original: str) -> None:
+def test_volumes_go_to_the_hosts_directory(
+    tmp_path: Path, content: dict[str, object], original: str
+) -> None:
     mounts, said = load(tmp_path, content)
     assert mounts == [("/keep", original), ("/keep", VOLUMES)]
     assert f"/keep is also mounted at {VOLUMES}" in said
@@ -57,7 +63,10 @@ def test_volumes_go_to_the_hosts_directory(tmp_path: Path, content: dict[str, ob
         (k3d("named:k3s-storage"), f"unless a directory is mounted at {VOLUMES}"),
         (kind("/var/lib/containerd"), "containerd's images"),
         (kind("/var"), f"unless a directory is mounted at {VOLUMES}"),
-        ({"KubernetesConfig": {}, "ContainerVolumeMounts": ["/keep:/var/hostpath-provisioner"]}, VOLUMES),
+        (
+            {"KubernetesConfig": {}, "ContainerVolumeMounts": ["/keep:/var/hostpath-provisioner"]},
+            VOLUMES,
+        ),
     ],
 )
 def test_what_is_left_out(tmp_path: Path, content: dict[str, object], advice: str) -> None:
@@ -69,7 +78,11 @@ def test_what_is_left_out(tmp_path: Path, content: dict[str, object], advice: st
 
 @pytest.mark.parametrize(
     ("target", "line"),
-    [("/var/lib/rancher/k3s", "`invoke down` deletes"), ("/etc/rancher/x", "no meaning"), ("/tmp", "")],
+    [
+        ("/var/lib/rancher/k3s", "`invoke down` deletes"),
+        ("/etc/rancher/x", "no meaning"),
+        ("/tmp", ""),
+    ],
 )
 def test_what_is_mounted_as_it_is(tmp_path: Path, target: str, line: str) -> None:
     mounts, said = load(tmp_path, k3d(f"/keep:{target}"))

@@ -25,22 +25,40 @@ def read(directory: Path, text: str, **flags: str) -> ClusterSpec:
     [
         (CLUSTER + "kubernetesVersion: {{ kube_version }}", "is a template"),
         (CLUSTER + "{% if ha %}\ncontrolPlaneEndpoint: a\n{% endif %}", "is a template"),
-        (CLUSTER + "etcd: {local: {extraArgs: [{name: election-timeout, value: '{{ ms }}'}]}}", "is a template"),
+        (
+            CLUSTER + "etcd: {local: {extraArgs: [{name: election-timeout, value: '{{ ms }}'}]}}",
+            "is a template",
+        ),
         (CLUSTER + "scheduler:\n  extraArgs:\n  - name: v\n    value: ${LEVEL}", "is a template"),
-        ("apiVersion: cluster.x-k8s.io/v1beta1\nkind: Cluster\n---\nkind: KubeadmControlPlane", "of Cluster API"),
-        ("apiVersion: controlplane.cluster.x-k8s.io/v1beta2\nkind: KubeadmControlPlane", "of Cluster API"),
-        ("kind: Service\nmetadata: {}\n---\nkind: Deployment\nmetadata: {}", "manifests (Service, Deployment)"),
+        (
+            "apiVersion: cluster.x-k8s.io/v1beta1\nkind: Cluster\n---\nkind: KubeadmControlPlane",
+            "of Cluster API",
+        ),
+        (
+            "apiVersion: controlplane.cluster.x-k8s.io/v1beta2\nkind: KubeadmControlPlane",
+            "of Cluster API",
+        ),
+        (
+            "kind: Service\nmetadata: {}\n---\nkind: Deployment\nmetadata: {}",
+            "manifests (Service, Deployment)",
+        ),
     ],
 )
-def test_a_refusal_names_the_kind_of_file_and_points_to_like(tmp_path: Path, text: str, what: str) -> None:
+def test_a_refusal_names_the_kind_of_file_and_points_to_like(
+    tmp_path: Path, text: str, what: str
+) -> None:
     with pytest.raises(InvalidSpec) as raised:
         read(tmp_path, text)
     assert what in raised.value.what
     assert "--like CONTEXT" in str(raised.value)
 
 
-def test_a_placeholder_in_a_comment_or_in_a_field_that_is_left_out_does_no_harm(tmp_path: Path) -> None:
-    spec = read(tmp_path, f"# {{{{ ansible_managed }}}}\n{CLUSTER}controlPlaneEndpoint: '{{{{ vip }}}}'")
+def test_a_placeholder_in_a_comment_or_in_a_field_that_is_left_out_does_no_harm(
+    tmp_path: Path,
+) -> None:
+    spec = read(
+        tmp_path, f"# {{{{ ansible_managed }}}}\n{CLUSTER}controlPlaneEndpoint: '{{{{ vip }}}}'"
+    )
     assert spec.imported.is_kubeadms
 
 
@@ -52,7 +70,10 @@ def test_the_configuration_does_not_stand_in_for_a_missing_file(tmp_path: Path) 
 
 def test_one_file_does_not_stand_for_two(tmp_path: Path) -> None:
     (tmp_path / "a.yaml").write_text("rules: []")
-    flags = "{name: audit-policy-file, value: /audit/a.yaml}, {name: admission-control-config-file, value: /x/a.yaml}"
+    flags = (
+        "{name: audit-policy-file, value: /audit/a.yaml}, {name: "
+        "admission-control-config-file, value: /x/a.yaml}"
+    )
     with pytest.raises(InvalidSpec, match="fits both"):
         read(tmp_path, CLUSTER + f"apiServer: {{extraArgs: [{flags}]}}")
 
@@ -86,16 +107,24 @@ def test_an_untested_version_is_taken_from_a_file_as_from_a_flag(tmp_path: Path)
     of_file = read(tmp_path, CLUSTER + f"kubernetesVersion: v{UNTESTED}.0").wanted_kubernetes()
     assert of_file == f"~{UNTESTED}.0"
     assert versions.warn_if_untested(of_file) == versions.warn_if_untested(UNTESTED) != []
-    assert versions.warn_if_untested(versions.newest_minor()) == versions.warn_if_untested(versions.DEFAULT) == []
+    assert (
+        versions.warn_if_untested(versions.newest_minor())
+        == versions.warn_if_untested(versions.DEFAULT)
+        == []
+    )
 
 
 @pytest.mark.parametrize(("version", "is_warned"), [("1.36.1", False), ("1.37.2", True)])
-def test_a_format_that_kubeadm_has_removed(tmp_path: Path, version: str, *, is_warned: bool) -> None:
+def test_a_format_that_kubeadm_has_removed(
+    tmp_path: Path, version: str, *, is_warned: bool
+) -> None:
     spec = read(tmp_path, CLUSTER.replace("v1beta4", "v1beta3") + f"kubernetesVersion: v{version}")
     assert ("would refuse v1beta3" in str(spec.imported.changes)) == is_warned
 
 
 @pytest.mark.parametrize(("period", "is_warned"), [("30s", False), ("31s", True), ("1m", True)])
-def test_a_shutdown_that_servers_may_not_wait_for(tmp_path: Path, period: str, *, is_warned: bool) -> None:
+def test_a_shutdown_that_servers_may_not_wait_for(
+    tmp_path: Path, period: str, *, is_warned: bool
+) -> None:
     spec = read(tmp_path, KUBELET + f"shutdownGracePeriod: {period}")
     assert ("systemd-inhibit --list" in str(spec.imported.changes)) == is_warned

@@ -1,4 +1,6 @@
-"""Mounts that clash with a node's own paths, or with each other, are refused when the file is read."""
+"""Mounts that clash with a node's own paths, or with each other,
+are refused when the file is read.
+"""
 
 from __future__ import annotations
 
@@ -15,14 +17,38 @@ from kubedrill.providers.metadata import JOINED
 
 
 def at(*targets: str) -> dict[str, Any]:
-    return {"mounts": [{"hostPath": f"/host/{number}", "nodePath": one} for number, one in enumerate(targets)]}
+    return {
+        "mounts": [
+            {"hostPath": f"/host/{number}", "nodePath": one} for number, one in enumerate(targets)
+        ]
+    }
 
 
 @pytest.mark.parametrize(
     "target",
     [
-        *("/", "//", "/run", "/var/run", "/var", "/var/", "/data/../var", "/var/lib", "/etc", "/usr", "/opt", "/sys"),
-        *("/proc/x", "/var/lib/etcd", "/var/lib/kubelet", "/etc/kubernetes", "/etc/machine-id", "/opt/cni/bin"),
+        *(
+            "/",
+            "//",
+            "/run",
+            "/var/run",
+            "/var",
+            "/var/",
+            "/data/../var",
+            "/var/lib",
+            "/etc",
+            "/usr",
+            "/opt",
+            "/sys",
+        ),
+        *(
+            "/proc/x",
+            "/var/lib/etcd",
+            "/var/lib/kubelet",
+            "/etc/kubernetes",
+            "/etc/machine-id",
+            "/opt/cni/bin",
+        ),
         *(STORES, JOINED),
     ],
 )
@@ -34,17 +60,37 @@ def test_a_path_that_the_node_needs(target: str) -> None:
 @pytest.mark.parametrize(
     "target",
     [
-        *("/tmp", "/tmp/data", "/variable", "/var/data", "/run/udev", "/var/run/docker.sock", "/lib/modules"),
-        *("/var/lib/kubelet/config.json", "/etc/kubernetes/manifests/own.yaml", "/etc/containerd/certs.d", "/a:b"),
+        *(
+            "/tmp",
+            "/tmp/data",
+            "/variable",
+            "/var/data",
+            "/run/udev",
+            "/var/run/docker.sock",
+            "/lib/modules",
+        ),
+        *(
+            "/var/lib/kubelet/config.json",
+            "/etc/kubernetes/manifests/own.yaml",
+            "/etc/containerd/certs.d",
+            "/a:b",
+        ),
         storage.FOLDER,
     ],
 )
 def test_a_path_that_is_free(target: str) -> None:
-    assert spec.load(None, {"nodes": {"worker": at(target)}}).settings("worker-1").mounts[0].node_path == target
+    assert (
+        spec.load(None, {"nodes": {"worker": at(target)}}).settings("worker-1").mounts[0].node_path
+        == target
+    )
 
 
 def test_another_network_plugin_may_bring_its_binaries() -> None:
-    assert spec.load(None, {"network": "none", "nodes": {"worker": at("/opt/cni/bin")}}).settings("worker-1").mounts
+    assert (
+        spec.load(None, {"network": "none", "nodes": {"worker": at("/opt/cni/bin")}})
+        .settings("worker-1")
+        .mounts
+    )
 
 
 @pytest.mark.parametrize(

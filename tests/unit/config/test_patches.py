@@ -9,7 +9,10 @@ import yaml
 
 from kubedrill.config.spec import ClusterSpec, load
 
-INIT = "apiVersion: kubeadm.k8s.io/v1beta4\nkind: InitConfiguration\npatches: {directory: /etc/kubernetes/patches}\n"
+INIT = (
+    "apiVersion: kubeadm.k8s.io/v1beta4\nkind: InitConfiguration\n"
+    "patches: {directory: /etc/kubernetes/patches}\n"
+)
 KUBELET = "---\napiVersion: kubelet.config.k8s.io/v1beta1\nkind: KubeletConfiguration\n"
 CONTAINER = "/spec/containers/0"
 
@@ -30,10 +33,16 @@ def pod(*containers: dict[str, object]) -> dict[str, object]:
     return {"spec": {"containers": list(containers)}}
 
 
-@pytest.mark.parametrize("name", ["S3_SECRET_KEY", "K8S_TOKEN", "ETCDCTL_USER", "HTTPS_PROXY", "ANYTHING"])
+@pytest.mark.parametrize(
+    "name", ["S3_SECRET_KEY", "K8S_TOKEN", "ETCDCTL_USER", "HTTPS_PROXY", "ANYTHING"]
+)
 def test_only_harmless_variables_stay(tmp_path: Path, name: str) -> None:
     harmless = {"name": "GOMAXPROCS", "value": "2"}
-    spec = read(tmp_path, "etcd", pod({"name": "etcd", "env": [{"name": name, "value": "planted"}, harmless]}))
+    spec = read(
+        tmp_path,
+        "etcd",
+        pod({"name": "etcd", "env": [{"name": name, "value": "planted"}, harmless]}),
+    )
     assert copied(spec) == pod({"name": "etcd", "env": [harmless]})
     assert f"left out the variable {name} of etcd.yaml" in spec.imported.changes[0]
 
@@ -72,7 +81,10 @@ def test_a_sidecar_goes_as_a_whole(tmp_path: Path) -> None:
 
 
 def test_the_workers_patches_do_not_replace_those_of_control_planes(tmp_path: Path) -> None:
-    join = "---\napiVersion: kubeadm.k8s.io/v1beta4\nkind: JoinConfiguration\npatches: {directory: /etc/workers}"
+    join = (
+        "---\napiVersion: kubeadm.k8s.io/v1beta4\nkind: JoinConfiguration\n"
+        "patches: {directory: /etc/workers}"
+    )
     patch = pod({"name": "etcd", "workingDir": "/"})
     spec = read(tmp_path, "etcd", patch, join)
     assert copied(spec) == patch
@@ -80,12 +92,23 @@ def test_the_workers_patches_do_not_replace_those_of_control_planes(tmp_path: Pa
 
 
 def test_a_kubelets_patch_is_merged_into_maps(tmp_path: Path) -> None:
-    spec = read(tmp_path, "kubeletconfiguration", {"featureGates": {"B": True}}, KUBELET + "featureGates: {A: false}")
-    assert yaml.safe_load(str(spec.extra_args["kubeletConfig"]["featureGates"])) == {"A": False, "B": True}
+    spec = read(
+        tmp_path,
+        "kubeletconfiguration",
+        {"featureGates": {"B": True}},
+        KUBELET + "featureGates: {A: false}",
+    )
+    assert yaml.safe_load(str(spec.extra_args["kubeletConfig"]["featureGates"])) == {
+        "A": False,
+        "B": True,
+    }
 
 
 def test_a_patch_that_turns_anonymous_requests_off_keeps_health_readable(tmp_path: Path) -> None:
     operation = {"op": "add", "path": f"{CONTAINER}/command/-", "value": "--anonymous-auth=false"}
     spec = read(tmp_path, "kube-apiserver+json", [operation])
     assert "anonymous-auth" not in str(spec.imported.contents)
-    assert "/readyz" in spec.imported.contents[str(spec.extra_args["apiserver"]["authentication-config"])]
+    assert (
+        "/readyz"
+        in spec.imported.contents[str(spec.extra_args["apiserver"]["authentication-config"])]
+    )

@@ -1,4 +1,6 @@
-"""Zones, sizes, versions of workers and IP families in a configuration, and what nodes get for them."""
+"""Zones, sizes, versions of workers and IP families in a configuration,
+and what nodes get for them.
+"""
 
 from __future__ import annotations
 
@@ -38,7 +40,9 @@ def spec_of(**keys: Any) -> ClusterSpec:
 
 
 def kubelet_flags(spec: ClusterSpec, key: str) -> dict[str, str]:
-    config = yaml.safe_load(kubeadm_config.join_config(spec, key, ADDRESSES, MACHINE, kubeadm_config.new_secrets()))
+    config = yaml.safe_load(
+        kubeadm_config.join_config(spec, key, ADDRESSES, MACHINE, kubeadm_config.new_secrets())
+    )
     return {flag["name"]: flag["value"] for flag in config["nodeRegistration"]["kubeletExtraArgs"]}
 
 
@@ -53,7 +57,9 @@ def test_without_the_new_keys_a_cluster_is_stored_and_named_as_in_earlier_releas
     spec = spec_of(nodes={"worker": {"labels": {"disk": "fast"}}})
     stored = json.loads(spec.to_json())
     assert not stored.keys() & {"zones", "ipFamily", "podSubnetV6", "serviceSubnetV6"}
-    assert stored["nodes"] == {"worker": {"labels": {"disk": "fast"}, "taints": [], "ports": [], "mounts": []}}
+    assert stored["nodes"] == {
+        "worker": {"labels": {"disk": "fast"}, "taints": [], "ports": [], "mounts": []}
+    }
     assert history.kind_of_cluster(spec) == "1+2 docker iptables nodes=9a0c6120"
 
 
@@ -61,7 +67,11 @@ def test_without_the_new_keys_a_cluster_is_stored_and_named_as_in_earlier_releas
 def test_each_role_stays_balanced_at_any_size(workers: int) -> None:
     spec = spec_of(controlPlanes=3, workers=workers, zones=3, etcd="external")
     for role in ("control-plane", "etcd"):
-        assert [spec.zone_of(f"lab-{role}-{number}") for number in (1, 2, 3)] == ["zone-a", "zone-b", "zone-c"]
+        assert [spec.zone_of(f"lab-{role}-{number}") for number in (1, 2, 3)] == [
+            "zone-a",
+            "zone-b",
+            "zone-c",
+        ]
     counts = Counter(spec.zone_of(f"worker-{number + 1}") for number in range(workers))
     assert max(counts.values()) - min(counts[f"zone-{letter}"] for letter in "abc") <= 1
     assert spec.zone_of("lab-load-balancer") == ""
@@ -69,16 +79,26 @@ def test_each_role_stays_balanced_at_any_size(workers: int) -> None:
 
 def test_a_zone_of_the_users_wins() -> None:
     spec = spec_of(zones=2, nodes={"worker-2": {"labels": {ZONE: "eu-1c"}}})
-    assert kubelet_flags(spec, "worker-2")["node-labels"] == f"topology.kubernetes.io/region=kubedrill,{ZONE}=eu-1c"
+    assert (
+        kubelet_flags(spec, "worker-2")["node-labels"]
+        == f"topology.kubernetes.io/region=kubedrill,{ZONE}=eu-1c"
+    )
 
 
 @pytest.mark.parametrize(
     ("memory", "cpus", "size"),
-    [("2Gi", "2", (2048, 2)), ("1.5g", "500m", (1536, 0.5)), ("512MB", 1.5, (512, 1.5)), (2048, 1, (2048, 1))],
+    [
+        ("2Gi", "2", (2048, 2)),
+        ("1.5g", "500m", (1536, 0.5)),
+        ("512MB", 1.5, (512, 1.5)),
+        (2048, 1, (2048, 1)),
+    ],
 )
 def test_sizes_as_people_write_them(memory: object, cpus: object, size: tuple[int, float]) -> None:
     spec = spec_of(nodes={"worker": {"memory": memory, "cpus": cpus}})
-    made = node_specs.node_spec(ClusterSpec.from_json(spec.to_json()), "worker-1", ADDRESSES, MADE, None)
+    made = node_specs.node_spec(
+        ClusterSpec.from_json(spec.to_json()), "worker-1", ADDRESSES, MADE, None
+    )
     assert (made.memory, made.cpus) == size
 
 
@@ -112,7 +132,10 @@ def test_limits_have_no_swap_and_end_at_the_size_of_the_host() -> None:
         ({"hollow": 5, "ipFamily": "ipv6"}, "does not go with hollow nodes"),
         ({"ipFamily": "dual", "podSubnetV6": "fd00::/63"}, "room for 2 nodes"),
         ({"ipFamily": "dual", "serviceSubnetV6": "fd00:10:244::/112"}, "overlap"),
-        ({"ipFamily": "ipv6", "nodes": {"worker-1": {"ports": EVERY_SETTING["ports"]}}}, "use ipFamily: dual"),
+        (
+            {"ipFamily": "ipv6", "nodes": {"worker-1": {"ports": EVERY_SETTING["ports"]}}},
+            "use ipFamily: dual",
+        ),
     ],
 )
 def test_what_cannot_work_is_refused(keys: dict[str, Any], reason: str) -> None:
@@ -132,7 +155,9 @@ def test_what_cannot_work_is_refused(keys: dict[str, Any], reason: str) -> None:
         ("1.32", "previous", False),
     ],
 )
-def test_a_kubelet_is_never_newer_and_at_most_three_versions_older(cluster: str, kubelet: str, allowed: bool) -> None:
+def test_a_kubelet_is_never_newer_and_at_most_three_versions_older(
+    cluster: str, kubelet: str, allowed: bool
+) -> None:
     spec = spec_of(nodes={"worker-2": {"kubernetes": kubelet}})
     if allowed:
         require_supported_skew(spec, cluster)
@@ -143,7 +168,11 @@ def test_a_kubelet_is_never_newer_and_at_most_three_versions_older(cluster: str,
 
 @pytest.mark.parametrize(
     ("family", "addresses"),
-    [("ipv4", "172.28.0.101"), ("dual", "172.28.0.101,fd6b:6472:ac1c::1:101"), ("ipv6", "fd6b:6472:ac1c::1:101")],
+    [
+        ("ipv4", "172.28.0.101"),
+        ("dual", "172.28.0.101,fd6b:6472:ac1c::1:101"),
+        ("ipv6", "fd6b:6472:ac1c::1:101"),
+    ],
 )
 def test_a_node_has_an_address_in_each_family(family: str, addresses: str) -> None:
     assert kubelet_flags(spec_of(ipFamily=family), "worker-1")["node-ip"] == addresses
@@ -154,17 +183,29 @@ def test_clusters_have_different_ipv6_subnets() -> None:
 
 
 def test_a_users_flag_ends_no_other_setting() -> None:
-    flags = {"kubelet": {"eviction-hard": "nodefs.available<1%"}, "scheduler": {"feature-gates": "B=true"}}
+    flags = {
+        "kubelet": {"eviction-hard": "nodefs.available<1%"},
+        "scheduler": {"feature-gates": "B=true"},
+    }
     spec = spec_of(nodes={"worker": {"memory": "1Gi"}}, featureGates={"A": True}, extraArgs=flags)
-    assert kubelet_flags(spec, "worker-1")["eviction-hard"] == "nodefs.available<1%,memory.available<100Mi"
-    assert "A=true,B=true" in kubeadm_config.init_config(spec, ADDRESSES, MACHINE, kubeadm_config.new_secrets())
+    assert (
+        kubelet_flags(spec, "worker-1")["eviction-hard"]
+        == "nodefs.available<1%,memory.available<100Mi"
+    )
+    assert "A=true,B=true" in kubeadm_config.init_config(
+        spec, ADDRESSES, MACHINE, kubeadm_config.new_secrets()
+    )
 
 
 def test_a_refused_change_names_the_one_setting() -> None:
-    small, large = (spec_of(nodes={"worker": {"cpus": 2, "memory": size}}) for size in ("1Gi", "1500Mi"))
+    small, large = (
+        spec_of(nodes={"worker": {"cpus": 2, "memory": size}}) for size in ("1Gi", "1500Mi")
+    )
     assert large.differences(small) == ["nodes.worker.memory: 1Gi now, 1500Mi requested"]
     labelled = spec_of(nodes={"worker": {"labels": {"a": ""}}})
-    assert labelled.differences(spec_of()) == ["nodes.worker.labels.a: not set now, empty requested"]
+    assert labelled.differences(spec_of()) == [
+        "nodes.worker.labels.a: not set now, empty requested"
+    ]
 
 
 @pytest.mark.parametrize("zones", [0, 1, 2])

@@ -42,8 +42,14 @@ BAD: dict[str, tuple[dict[str, Any], list[str]]] = {
     "name for a shell": ({"name": "a;reboot"}, ["'a;reboot'", "DNS label"]),
     "name too long": ({"name": "a" * 41}, ["a" * 41, "up to 40"]),
     "name a number": ({"name": 5}, ["name", "string", "5"]),
-    "2 control planes": ({"controlPlanes": 2}, ["2 control planes", "quorum", "no more failures than 1", "3"]),
-    "4 control planes": ({"controlPlanes": 4}, ["4 control planes", "quorum", "no more failures than 3", "5"]),
+    "2 control planes": (
+        {"controlPlanes": 2},
+        ["2 control planes", "quorum", "no more failures than 1", "3"],
+    ),
+    "4 control planes": (
+        {"controlPlanes": 4},
+        ["4 control planes", "quorum", "no more failures than 3", "5"],
+    ),
     "no control plane": ({"controlPlanes": 0}, ["controlPlanes", "0 control planes", "1, 3 or 5"]),
     "-1 control planes": ({"controlPlanes": -1}, ["-1 control planes", "1, 3 or 5"]),
     "500 control planes": ({"controlPlanes": 500}, ["500 control planes", "1, 3 or 5"]),
@@ -57,26 +63,71 @@ BAD: dict[str, tuple[dict[str, Any], list[str]]] = {
         {"podSubnet": "10.0.0.0/16", "serviceSubnet": "10.0.0.0/16"},
         ["podSubnet", "serviceSubnet", "10.0.0.0/16", "overlap"],
     ),
-    "pods in the default services": ({"podSubnet": "10.0.0.0/8"}, ["podSubnet", "10.96.0.0/16", "overlap"]),
-    "services in the default pods": ({"serviceSubnet": "10.244.4.0/22"}, ["serviceSubnet", "10.244.0.0/16", "overlap"]),
+    "pods in the default services": (
+        {"podSubnet": "10.0.0.0/8"},
+        ["podSubnet", "10.96.0.0/16", "overlap"],
+    ),
+    "services in the default pods": (
+        {"serviceSubnet": "10.244.4.0/22"},
+        ["serviceSubnet", "10.244.0.0/16", "overlap"],
+    ),
     "pod subnet too small": (
         {"podSubnet": "10.1.0.0/22", "workers": 4},
         ["podSubnet", "10.1.0.0/22", "room for 4 nodes", "not 5"],
     ),
     "subnet /23": ({"podSubnet": "10.1.0.0/23"}, ["10.1.0.0/23", "/8 to /22"]),
-    "subnet with host bits": ({"podSubnet": "10.1.0.1/16"}, ["podSubnet", "10.1.0.1/16", "host bits"]),
-    "subnet IPv6": ({"serviceSubnet": "fd00::/112"}, ["serviceSubnet", "fd00::/112", "needs ipFamily: dual or ipv6"]),
-    "subnet of Services /11": ({"serviceSubnet": "10.0.0.0/11"}, ["serviceSubnet", "10.0.0.0/11", "/12 to /22"]),
-    "subnet of Services /23": ({"serviceSubnet": "10.1.0.0/23"}, ["serviceSubnet", "10.1.0.0/23", "to /22"]),
-    "flag with nothing below": ({"extraArgs": {"apiserver": {"v": None}}}, ["apiserver.v", "a string", "not None"]),
-    "flag without a value": ({"extraArgs": {"apiserver": {"v": []}}}, ["extraArgs.apiserver.v", "a string", "not []"]),
-    "flag of lists": ({"extraArgs": {"etcd": {"v": ["1", []]}}}, ["extraArgs.etcd.v", "list of strings", "['1', []]"]),
-    "flag without dashes in a list": ({"extraArgs": {"etcd": ["v=4"]}}, ["extraArgs.etcd", "such as 'v: 4'", "'v=4'"]),
-    "gate without a value": ({"featureGates": "A=true,B"}, ["featureGates.B", "boolean", "not None"]),
-    "gate that may be on": ({"featureGates": {"A": "maybe"}}, ["featureGates.A", "boolean", "'maybe'"]),
-    "nodes that are a text": ({"nodes": "worker"}, ["nodes: write keys and values below it", "'worker'"]),
-    "unknown version": ({"kubernetes": "1.2"}, ["Kubernetes 1.2 is too old", versions.OLDEST_MINOR]),
-    "no version": ({"kubernetes": "new"}, ["'new' is not a Kubernetes version", "1.34.3 or latest"]),
+    "subnet with host bits": (
+        {"podSubnet": "10.1.0.1/16"},
+        ["podSubnet", "10.1.0.1/16", "host bits"],
+    ),
+    "subnet IPv6": (
+        {"serviceSubnet": "fd00::/112"},
+        ["serviceSubnet", "fd00::/112", "needs ipFamily: dual or ipv6"],
+    ),
+    "subnet of Services /11": (
+        {"serviceSubnet": "10.0.0.0/11"},
+        ["serviceSubnet", "10.0.0.0/11", "/12 to /22"],
+    ),
+    "subnet of Services /23": (
+        {"serviceSubnet": "10.1.0.0/23"},
+        ["serviceSubnet", "10.1.0.0/23", "to /22"],
+    ),
+    "flag with nothing below": (
+        {"extraArgs": {"apiserver": {"v": None}}},
+        ["apiserver.v", "a string", "not None"],
+    ),
+    "flag without a value": (
+        {"extraArgs": {"apiserver": {"v": []}}},
+        ["extraArgs.apiserver.v", "a string", "not []"],
+    ),
+    "flag of lists": (
+        {"extraArgs": {"etcd": {"v": ["1", []]}}},
+        ["extraArgs.etcd.v", "list of strings", "['1', []]"],
+    ),
+    "flag without dashes in a list": (
+        {"extraArgs": {"etcd": ["v=4"]}},
+        ["extraArgs.etcd", "such as 'v: 4'", "'v=4'"],
+    ),
+    "gate without a value": (
+        {"featureGates": "A=true,B"},
+        ["featureGates.B", "boolean", "not None"],
+    ),
+    "gate that may be on": (
+        {"featureGates": {"A": "maybe"}},
+        ["featureGates.A", "boolean", "'maybe'"],
+    ),
+    "nodes that are a text": (
+        {"nodes": "worker"},
+        ["nodes: write keys and values below it", "'worker'"],
+    ),
+    "unknown version": (
+        {"kubernetes": "1.2"},
+        ["Kubernetes 1.2 is too old", versions.OLDEST_MINOR],
+    ),
+    "no version": (
+        {"kubernetes": "new"},
+        ["'new' is not a Kubernetes version", "1.34.3 or latest"],
+    ),
     "version a number": ({"kubernetes": 1.37}, ["write it in quotes", 'kubernetes: "1.37"']),
     "version a whole number": ({"kubernetes": 2}, ["write it in quotes", 'kubernetes: "2"']),
     "unknown provider": ({"provider": "podman"}, ["provider", "'docker'", "'podman'"]),
@@ -85,19 +136,40 @@ BAD: dict[str, tuple[dict[str, Any], list[str]]] = {
         ["worker-1: ports", "this machine reaches all their ports"],
     ),
     "mounts of VMs": (
-        {"provider": "vagrant", **of_nodes("worker", mounts=[{"hostPath": "/a", "nodePath": "/b"}])},
+        {
+            "provider": "vagrant",
+            **of_nodes("worker", mounts=[{"hostPath": "/a", "nodePath": "/b"}]),
+        },
         ["worker: mounts", "cannot mount directories of this machine"],
     ),
     "unknown driver of VMs": ({"vm": {"driver": "xen"}}, ["vm.driver", "'emulation'", "'xen'"]),
-    "misspelt setting of VMs": ({"vm": {"workerCpu": 2}}, ["vm.workerCpu", "did you mean 'workerCpus'?"]),
+    "misspelt setting of VMs": (
+        {"vm": {"workerCpu": 2}},
+        ["vm.workerCpu", "did you mean 'workerCpus'?"],
+    ),
     "VMs of negative size": ({"vm": {"workerMemory": -1}}, ["vm.workerMemory", "-1"]),
     "unknown proxy mode": ({"proxyMode": "ipvs"}, ["proxyMode", "nftables", "'ipvs'"]),
-    "a network plugin that kubedrill does not install": ({"network": "calico"}, ["network", "chart", "'calico'"]),
-    "misspelt key": ({"controlPlane": 3}, ["unknown key 'controlPlane'", "did you mean 'controlPlanes'?"]),
-    "misspelt key by case": ({"podsubnet": "10.1.0.0/16"}, ["'podsubnet'", "did you mean 'podSubnet'?"]),
+    "a network plugin that kubedrill does not install": (
+        {"network": "calico"},
+        ["network", "chart", "'calico'"],
+    ),
+    "misspelt key": (
+        {"controlPlane": 3},
+        ["unknown key 'controlPlane'", "did you mean 'controlPlanes'?"],
+    ),
+    "misspelt key by case": (
+        {"podsubnet": "10.1.0.0/16"},
+        ["'podsubnet'", "did you mean 'podSubnet'?"],
+    ),
     "unknown key": ({"zzzzzz": 1}, ["unknown key 'zzzzzz'", "known: name, controlPlanes, workers"]),
-    "misspelt component": ({"extraArgs": {"api-server": {}}}, ["'api-server'", "did you mean 'apiserver'?"]),
-    "misspelt key of a node": (of_nodes("worker-1", label={}), ["nodes.worker-1.label'", "did you mean 'labels'?"]),
+    "misspelt component": (
+        {"extraArgs": {"api-server": {}}},
+        ["'api-server'", "did you mean 'apiserver'?"],
+    ),
+    "misspelt key of a node": (
+        of_nodes("worker-1", label={}),
+        ["nodes.worker-1.label'", "did you mean 'labels'?"],
+    ),
     "misspelt key of a port": (
         of_nodes("worker-1", ports=[{**PORT, "protocl": "tcp"}]),
         ["nodes.worker-1.ports.0.protocl'", "did you mean 'protocol'?"],
@@ -106,18 +178,42 @@ BAD: dict[str, tuple[dict[str, Any], list[str]]] = {
         of_nodes("worker-1", mounts=[{"hostPath": "/a", "nodePath": "/b", "readonly": True}]),
         ["nodes.worker-1.mounts.0.readonly'", "did you mean 'readOnly'?"],
     ),
-    "missing key of a port": (of_nodes("worker-1", ports=[{"hostPort": 1}]), ["ports.0.nodePort", "required"]),
-    "port 0": (of_nodes("worker-1", ports=[{**PORT, "hostPort": 0}]), ["ports.0.hostPort", "0 is not a port"]),
-    "port 65536": (of_nodes("worker-1", ports=[{**PORT, "nodePort": 65536}]), ["ports.0.nodePort", "65536"]),
+    "missing key of a port": (
+        of_nodes("worker-1", ports=[{"hostPort": 1}]),
+        ["ports.0.nodePort", "required"],
+    ),
+    "port 0": (
+        of_nodes("worker-1", ports=[{**PORT, "hostPort": 0}]),
+        ["ports.0.hostPort", "0 is not a port"],
+    ),
+    "port 65536": (
+        of_nodes("worker-1", ports=[{**PORT, "nodePort": 65536}]),
+        ["ports.0.nodePort", "65536"],
+    ),
     "relative mount": (
         of_nodes("worker-1", mounts=[{"hostPath": "a", "nodePath": "/b"}]),
         ["nodes.worker-1.mounts.0", "'a'", "absolute"],
     ),
-    "taint without effect": (of_nodes("worker", taints=["a=b"]), ["worker.taints.0", "'a=b'", "key=value:Effect"]),
-    "taint without key": (of_nodes("worker", taints=["=b:NoExecute"]), ["'=b:NoExecute'", "key=value:Effect"]),
-    "taint with a wrong effect": (of_nodes("worker", taints=["a:noSchedule"]), ["'a:noSchedule'", "NoSchedule, "]),
-    "label with a space": (of_nodes("worker", labels={"a b": "c"}), ["worker.labels", "'a b' is not a label"]),
-    "label of two prefixes": (of_nodes("worker", labels={"a/b/c": "d"}), ["'a/b/c' is not a label"]),
+    "taint without effect": (
+        of_nodes("worker", taints=["a=b"]),
+        ["worker.taints.0", "'a=b'", "key=value:Effect"],
+    ),
+    "taint without key": (
+        of_nodes("worker", taints=["=b:NoExecute"]),
+        ["'=b:NoExecute'", "key=value:Effect"],
+    ),
+    "taint with a wrong effect": (
+        of_nodes("worker", taints=["a:noSchedule"]),
+        ["'a:noSchedule'", "NoSchedule, "],
+    ),
+    "label with a space": (
+        of_nodes("worker", labels={"a b": "c"}),
+        ["worker.labels", "'a b' is not a label"],
+    ),
+    "label of two prefixes": (
+        of_nodes("worker", labels={"a/b/c": "d"}),
+        ["'a/b/c' is not a label"],
+    ),
     "label without a name": (of_nodes("worker", labels={"a/": "d"}), ["'a/' is not a label"]),
     "label's value": (of_nodes("worker", labels={"a": "c d"}), ["'c d' is not a label's value"]),
     "label that only others may give": (
@@ -128,7 +224,10 @@ BAD: dict[str, tuple[dict[str, Any], list[str]]] = {
         {"nodes": {"worker-1": {"ports": [PORT]}, "control-plane-1": {"ports": [PORT]}}},
         ["nodes", "host port 8080", "control-plane-1", "worker-1"],
     ),
-    "host port twice, one role": (of_nodes("worker", ports=[PORT]), ["host port 8080", "worker-1", "worker-2"]),
+    "host port twice, one role": (
+        of_nodes("worker", ports=[PORT]),
+        ["host port 8080", "worker-1", "worker-2"],
+    ),
     "host port twice, one node": (
         of_nodes("worker-1", ports=[PORT, {**PORT, "nodePort": 30081}]),
         ["host port 8080", "twice by worker-1"],
@@ -140,7 +239,10 @@ BAD: dict[str, tuple[dict[str, Any], list[str]]] = {
     "no such worker": (of_nodes("worker-3"), ["nodes", "there is no 'worker-3'"]),
     "no such control plane": (of_nodes("control-plane-2"), ["there is no 'control-plane-2'"]),
     "a node numbered 0": (of_nodes("worker-0"), ["'worker-0'", "neither a role"]),
-    "a role misspelt": (of_nodes("master"), ["'master'", "neither a role", "control-plane, worker"]),
+    "a role misspelt": (
+        of_nodes("master"),
+        ["'master'", "neither a role", "control-plane, worker"],
+    ),
 }
 
 
@@ -156,15 +258,34 @@ def test_a_bad_input_is_one_clear_reason(given: dict[str, Any], words: list[str]
     ("given", "words"),
     [
         (
-            {"name": "A", "controlPlanes": 2, "workers": 500, "kubernetes": "9", "wrkers": 1, "podSubnet": "x"},
+            {
+                "name": "A",
+                "controlPlanes": 2,
+                "workers": 500,
+                "kubernetes": "9",
+                "wrkers": 1,
+                "podSubnet": "x",
+            },
             ["'A'", "2 control", "500 workers", "'9'", "'wrkers'", "'x'"],
         ),
         ({"name": "A", "podSubnet": "10.0.0.0/8"}, ["'A'", "overlap"]),
-        ({"name": "A", "nodes": {"worker-9": {}, "foo": {}, "bar": {}}}, ["'A'", "'worker-9'", "'foo'", "'bar'"]),
+        (
+            {"name": "A", "nodes": {"worker-9": {}, "foo": {}, "bar": {}}},
+            ["'A'", "'worker-9'", "'foo'", "'bar'"],
+        ),
         ({"kubernetes": "9", "nodes": {"worker": {"ports": [PORT]}}}, ["'9'", "host port 8080"]),
-        ({"name": "A", "extraArgs": {"x": {}, "y": {}}}, ["'A'", "no component 'x'", "no component 'y'"]),
-        ({"nodes": {"worker": {"taints": ["a", "b"], "port": 1}}}, ["'a' is not", "'b' is not", "worker.port"]),
-        ({"podSubnet": "10.0.0.0/8", "extraArgs": {"x": {}}, "nodes": {"foo": {}}}, ["overlap", "'x'", "'foo'"]),
+        (
+            {"name": "A", "extraArgs": {"x": {}, "y": {}}},
+            ["'A'", "no component 'x'", "no component 'y'"],
+        ),
+        (
+            {"nodes": {"worker": {"taints": ["a", "b"], "port": 1}}},
+            ["'a' is not", "'b' is not", "worker.port"],
+        ),
+        (
+            {"podSubnet": "10.0.0.0/8", "extraArgs": {"x": {}}, "nodes": {"foo": {}}},
+            ["overlap", "'x'", "'foo'"],
+        ),
     ],
 )
 def test_several_bad_inputs_are_reported_at_once(given: dict[str, Any], words: list[str]) -> None:
@@ -176,7 +297,9 @@ def test_several_bad_inputs_are_reported_at_once(given: dict[str, Any], words: l
 
 def test_a_refused_count_does_not_blame_the_nodes_too() -> None:
     assert len(reasons({"controlPlanes": 2, "nodes": {"control-plane-2": {}}})) == 1
-    assert len(reasons({"workers": 500, "nodes": {"worker-7": {}}, "podSubnet": "10.1.0.0/22"})) == 1
+    assert (
+        len(reasons({"workers": 500, "nodes": {"worker-7": {}}, "podSubnet": "10.1.0.0/22"})) == 1
+    )
 
 
 LABELS = ("a.b_c-d", "example.org/disk", "node.kubernetes.io/disk", "topology.kubernetes.io/zone")
@@ -201,7 +324,11 @@ GOOD: list[tuple[dict[str, Any], str, object]] = [
     ({"hollow": "101"}, "pod_subnet", "10.240.0.0/12"),
     ({"featureGates": {"A": "Yes", "B": "off"}}, "feature_gates", {"A": True, "B": False}),
     ({"featureGates": "A=true, B=False"}, "feature_gates", {"A": True, "B": False}),
-    ({"extraArgs": {"apiserver": None, "etcd": ["--x"]}}, "extra_args", {"apiserver": {}, "etcd": {"x": "true"}}),
+    (
+        {"extraArgs": {"apiserver": None, "etcd": ["--x"]}},
+        "extra_args",
+        {"apiserver": {}, "etcd": {"x": "true"}},
+    ),
     ({}, "kubernetes", versions.newest_minor()),
 ]
 
@@ -213,16 +340,28 @@ def test_good_input_is_taken(given: dict[str, Any], field: str, value: object) -
 
 @seeds(50)
 def test_flags_come_back_from_every_form(seed: int) -> None:
-    """Once or several times, with dashes or without, as a list of words, as kubeadm writes them, and as JSON."""
+    """Once or several times, with dashes or without, as a list of words, as kubeadm writes them,
+    and as JSON.
+    """
     rng = random.Random(seed)
     names = rng.sample(["v", "a-b", "service-account-issuer", "1", "on"], rng.randrange(5))
     typed: dict[str, Any] = {
-        name: rng.sample([4, True, "a=b", "", "https://c", 1.5], rng.randrange(1, 4)) for name in names
+        name: rng.sample([4, True, "a=b", "", "https://c", 1.5], rng.randrange(1, 4))
+        for name in names
     }
-    texts = {name: [str(one).lower() if one is True else str(one) for one in values] for name, values in typed.items()}
+    texts = {
+        name: [str(one).lower() if one is True else str(one) for one in values]
+        for name, values in typed.items()
+    }
     wanted = {name: values if len(values) > 1 else values[0] for name, values in texts.items()}
     words = [f"--{name}={value}" for name, values in texts.items() for value in values]
-    rng.shuffle(forms := [{f"--{name}": one for name, one in typed.items()}, words, component_flags.flags(wanted)])
+    rng.shuffle(
+        forms := [
+            {f"--{name}": one for name, one in typed.items()},
+            words,
+            component_flags.flags(wanted),
+        ]
+    )
     args = dict(zip(("apiserver", "etcd", "kubelet"), forms, strict=True))
     made = load_mapping({"extraArgs": args}, source="a test")
     assert ClusterSpec.from_json(made.to_json()) == made
@@ -239,22 +378,40 @@ def test_one_host_port_may_serve_two_protocols() -> None:
 def test_values_of_nodes_as_people_type_them() -> None:
     """Numbers and truth values are texts in labels, and one taint or port needs no list."""
     port = {"nodePort": "53", "hostPort": 5353, "protocol": "UDP"}
-    given = of_nodes("worker-1", labels={"a": 5, "b": True, "c": None, **GOOD_LABELS}, taints="a:NoExecute", ports=port)
+    given = of_nodes(
+        "worker-1",
+        labels={"a": 5, "b": True, "c": None, **GOOD_LABELS},
+        taints="a:NoExecute",
+        ports=port,
+    )
     found = load_mapping({**given, "vm": {"workerCpus": "2"}}, source="a")
     node = found.settings("worker-1")
-    assert (node.labels, node.taints) == ({"a": "5", "b": "true", "c": "", **GOOD_LABELS}, ("a:NoExecute",))
-    assert [(one.node_port, one.host_port, one.protocol) for one in node.ports] == [(53, 5353, "udp")]
+    assert (node.labels, node.taints) == (
+        {"a": "5", "b": "true", "c": "", **GOOD_LABELS},
+        ("a:NoExecute",),
+    )
+    assert [(one.node_port, one.host_port, one.protocol) for one in node.ports] == [
+        (53, 5353, "udp")
+    ]
     assert found.vm.worker_cpus == 2
-    assert load_mapping({"nodes": {"worker": None}}, source="a").settings("worker-1") == NodeSettings()
+    assert (
+        load_mapping({"nodes": {"worker": None}}, source="a").settings("worker-1") == NodeSettings()
+    )
 
 
-@pytest.mark.parametrize("taint", ["a:NoSchedule", "a=b:NoExecute", "example.com/a=:PreferNoSchedule"])
+@pytest.mark.parametrize(
+    "taint", ["a:NoSchedule", "a=b:NoExecute", "example.com/a=:PreferNoSchedule"]
+)
 def test_good_taints(taint: str) -> None:
-    assert load_mapping(of_nodes("worker", taints=[taint]), source="a").settings("worker-1").taints == (taint,)
+    assert load_mapping(of_nodes("worker", taints=[taint]), source="a").settings(
+        "worker-1"
+    ).taints == (taint,)
 
 
 def test_the_exact_version_comes_from_go_mod() -> None:
-    assert load_mapping({"kubernetes": "1.36"}, source="a").version() == versions.kubernetes_version("1.36")
+    assert load_mapping(
+        {"kubernetes": "1.36"}, source="a"
+    ).version() == versions.kubernetes_version("1.36")
 
 
 def test_a_spec_cannot_be_changed() -> None:
@@ -276,8 +433,16 @@ def test_settings_of_a_node_are_laid_over_those_of_its_role() -> None:
     found = load_mapping(
         {
             "nodes": {
-                "worker": {"labels": {"a": "role", "b": "role"}, "taints": ["r:NoExecute"], "mounts": [mount]},
-                "worker-2": {"labels": {"b": "node", "c": "node"}, "taints": ["n:NoExecute"], "ports": [PORT]},
+                "worker": {
+                    "labels": {"a": "role", "b": "role"},
+                    "taints": ["r:NoExecute"],
+                    "mounts": [mount],
+                },
+                "worker-2": {
+                    "labels": {"b": "node", "c": "node"},
+                    "taints": ["n:NoExecute"],
+                    "ports": [PORT],
+                },
                 "control-plane": {"labels": {"cp": "yes"}},
             }
         },
@@ -310,7 +475,9 @@ FULL: dict[str, Any] = {
     "network": "none",
     "flannelBackend": "host-gw",
     "featureGates": {"A": True},
-    "extraArgs": {"apiserver": {"a" * 1100: "", "v": "1e3", "x": "on", "y": "\u7f8e\U0001f600\x7f"}},
+    "extraArgs": {
+        "apiserver": {"a" * 1100: "", "v": "1e3", "x": "on", "y": "\u7f8e\U0001f600\x7f"}
+    },
     "nodes": {
         "worker-1": {
             "labels": {"a": "2024-01-01"},
@@ -320,7 +487,9 @@ FULL: dict[str, Any] = {
         }
     },
     "vm": {"driver": "emulation", "controlPlaneMemory": 4096, "workerCpus": 2},
-    "extraVolumes": {"apiserver": [{"name": "a", "hostPath": "/a", "mountPath": "/b", "readOnly": True}]},
+    "extraVolumes": {
+        "apiserver": [{"name": "a", "hostPath": "/a", "mountPath": "/b", "readOnly": True}]
+    },
     "imported": {"kubeadm": True, "files": {"/a": "0badcafe"}, "changes": ["left out b"]},
 }
 VMS = {
@@ -328,7 +497,10 @@ VMS = {
     "vm": {"driver": "kvm"},
     "nodes": {"worker": {"labels": {"a": "b"}, "taints": ["a:NoExecute"]}},
 }
-IN_PODS = {"provider": "kubernetes", "hostCluster": {"context": "big", "image": "registry.example/node:1"}}
+IN_PODS = {
+    "provider": "kubernetes",
+    "hostCluster": {"context": "big", "image": "registry.example/node:1"},
+}
 
 
 @pytest.mark.parametrize(
@@ -359,12 +531,19 @@ def test_the_full_spec_differs_from_the_default_in_every_key() -> None:
     """Else the round trip would not notice a key that is lost."""
     full = load_mapping(FULL, source="a").model_dump()
     same = [key for key, value in ClusterSpec().model_dump().items() if full[key] == value]
-    # Neither VMs nor pods have ports or mounts, and only the cluster itself tells whether it has a load balancer.
+    # Neither VMs nor pods have ports or mounts, and only the cluster itself tells whether it has a
+    # load balancer.
     # Hollow nodes have no IPv6.
     of_ipv6 = ["ip_family", "pod_subnet_v6", "service_subnet_v6"]
     assert same == ["provider", "host_cluster", "load_balancer", "zones", *of_ipv6]
     newer = load_mapping(
-        {"zones": 2, "ipFamily": "dual", "podSubnetV6": "fd01::/56", "serviceSubnetV6": "fd02::/112"}, source="a"
+        {
+            "zones": 2,
+            "ipFamily": "dual",
+            "podSubnetV6": "fd01::/56",
+            "serviceSubnetV6": "fd02::/112",
+        },
+        source="a",
     )
     assert ClusterSpec.from_json(newer.to_json()).model_dump() == newer.model_dump()
     assert load_mapping(IN_PODS, source="a").host_cluster.context == "big"
@@ -373,16 +552,24 @@ def test_the_full_spec_differs_from_the_default_in_every_key() -> None:
 
 def test_a_flag_of_the_host_cluster_leaves_the_others_of_the_file(tmp_path: Path) -> None:
     (tmp_path / "lab.yaml").write_text("provider: kubernetes\nhostCluster: {context: big}\n")
-    found = load(tmp_path / "lab.yaml", {"host_cluster": {"image": "registry.example/node:1"}}).host_cluster
+    found = load(
+        tmp_path / "lab.yaml", {"host_cluster": {"image": "registry.example/node:1"}}
+    ).host_cluster
     assert (found.context, found.image) == ("big", "registry.example/node:1")
 
 
 def test_sizes_of_vms_go_by_role() -> None:
     made = load_mapping({"vm": {"controlPlaneMemory": 4096, "workerCpus": 2}}, source="a").vm
-    assert [made.size(key) for key in ("control-plane-3", "worker-1", "load-balancer")] == [(4096, 0), (0, 2), (0, 0)]
+    assert [made.size(key) for key in ("control-plane-3", "worker-1", "load-balancer")] == [
+        (4096, 0),
+        (0, 2),
+        (0, 0),
+    ]
 
 
-@pytest.mark.parametrize("text", ["", "{", "null", "[]", "5", '"x"', '{"workers": 1, "fromTheFuture": 2}'])
+@pytest.mark.parametrize(
+    "text", ["", "{", "null", "[]", "5", '"x"', '{"workers": 1, "fromTheFuture": 2}']
+)
 def test_json_of_something_else_is_refused(text: str) -> None:
     with pytest.raises(InvalidSpec, match="settings of an existing cluster"):
         ClusterSpec.from_json(text)

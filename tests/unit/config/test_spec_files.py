@@ -17,8 +17,15 @@ from kubedrill.system.paths import repository
 def test_a_file_with_flags_over_it(tmp_path: Path) -> None:
     config = tmp_path / "cluster.yaml"
     config.write_text("name: school\nworkers: 3\npodSubnet: 10.1.0.0/16\n")
-    found = load(config, {"workers": 1, "name": None, "pod_subnet": "10.2.0.0/16", "controlPlanes": 3})
-    assert (found.name, found.workers, found.pod_subnet, found.control_planes) == ("school", 1, "10.2.0.0/16", 3)
+    found = load(
+        config, {"workers": 1, "name": None, "pod_subnet": "10.2.0.0/16", "controlPlanes": 3}
+    )
+    assert (found.name, found.workers, found.pod_subnet, found.control_planes) == (
+        "school",
+        1,
+        "10.2.0.0/16",
+        3,
+    )
 
 
 @pytest.mark.parametrize("written", ["controlPlanes", "control_planes"])
@@ -54,13 +61,22 @@ def test_the_error_names_the_file_or_the_flags(tmp_path: Path) -> None:
         ("- a\n- b\n", ["does not contain keys and values", "list"]),
         ("just words\n", ["does not contain keys and values", "str"]),
         ("workers: 1\nname: a\nworkers: 300\n", ["is not YAML", "the key 'workers' appears twice"]),
-        ("nodes:\n  worker:\n    taints: []\n    taints: []\n", ["is not YAML", "'taints' appears twice", "line 3"]),
+        (
+            "nodes:\n  worker:\n    taints: []\n    taints: []\n",
+            ["is not YAML", "'taints' appears twice", "line 3"],
+        ),
         ("1: a\n", ["line 1: unknown key '1'"]),
         ("name: a\n---\nname: b\n", ["is not YAML", "line 3: a second configuration begins here"]),
         ("~: a\n", ["does not contain keys and values"]),
-        ("name: lab\nworkers:3\n", ["is not YAML", "line 2: write a colon and a space: 'workers: 3'"]),
+        (
+            "name: lab\nworkers:3\n",
+            ["is not YAML", "line 2: write a colon and a space: 'workers: 3'"],
+        ),
         ("workers：3\n", ["does not contain", "line 1: write a colon and a space: 'workers: 3'"]),
-        ("name: lab\n  workers: 3\n", ["is not YAML", "line 2: mapping values are not allowed here: workers: 3"]),
+        (
+            "name: lab\n  workers: 3\n",
+            ["is not YAML", "line 2: mapping values are not allowed here: workers: 3"],
+        ),
         ("nodes:\n\tworker: {}\n", ["is not YAML", "line 2: indent with spaces, not with a tab"]),
         ("name: lab\nworkers: !!int x\n", ["is not YAML"]),
         ("[" * 1000, ["is not YAML"]),
@@ -88,7 +104,9 @@ def test_a_file_without_any_key_leaves_all_as_it_is(content: str, tmp_path: Path
 
 def test_a_mapping_may_be_merged_and_something_of_it_replaced(tmp_path: Path) -> None:
     config = tmp_path / "cluster.yaml"
-    config.write_text("nodes:\n  worker-1: &one {labels: {a: b}}\n  worker-2: {<<: *one, labels: {c: d}}\n")
+    config.write_text(
+        "nodes:\n  worker-1: &one {labels: {a: b}}\n  worker-2: {<<: *one, labels: {c: d}}\n"
+    )
     assert load(config, {}).settings("worker-2").labels == {"c": "d"}
 
 
@@ -101,7 +119,9 @@ def test_a_file_that_is_no_text(tmp_path: Path) -> None:
     assert caught.value.todo == ("save the file as UTF-8 in your editor",)
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32"])
+@pytest.mark.parametrize(
+    "encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32"]
+)
 @pytest.mark.parametrize("end", ["\n", "\r\n", "\r"])
 def test_any_unicode_encoding_and_line_end(encoding: str, end: str, tmp_path: Path) -> None:
     config = tmp_path / "cluster.yaml"
@@ -118,7 +138,13 @@ def test_values_stay_as_they_are_written(tmp_path: Path) -> None:
         "extraArgs: {apiserver: {--v: 010, x: [1.0, no]}}\n"
     )
     found = load(config, {})
-    assert found.settings("worker-1").labels == {"a": "1.10", "b": "0755", "c": "on", "d": "2024-01-01", "5": "1e3"}
+    assert found.settings("worker-1").labels == {
+        "a": "1.10",
+        "b": "0755",
+        "c": "on",
+        "d": "2024-01-01",
+        "5": "1e3",
+    }
     assert found.extra_args == {"apiserver": {"v": "010", "x": ["1.0", "no"]}}
 
 
@@ -180,9 +206,15 @@ def test_files_are_read_alike_in_any_locale(tmp_path: Path) -> None:
     config.write_text("workers: 5  # 五个\n", encoding="utf-8")
     program = (
         "import locale, pathlib, sys; from kubedrill import course, spec\n"
-        "print(locale.getencoding(), spec.load(pathlib.Path(sys.argv[1]), {}).workers, len(course.lessons()) > 1)"
+        "print(locale.getencoding(), spec.load(pathlib.Path(sys.argv[1]), {}).workers, "
+        "len(course.lessons()) > 1)"
     )
-    env = {"LC_ALL": "C", "PYTHONCOERCECLOCALE": "0", "PYTHONUTF8": "0", "PYTHONPATH": str(repository())}
+    env = {
+        "LC_ALL": "C",
+        "PYTHONCOERCECLOCALE": "0",
+        "PYTHONUTF8": "0",
+        "PYTHONPATH": str(repository()),
+    }
     said = shell.run([sys.executable, "-c", program, str(config)], env=env).stdout.split()
     assert said == ["ANSI_X3.4-1968", "5", "True"]
 

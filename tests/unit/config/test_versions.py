@@ -39,7 +39,9 @@ def components(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
         folder.mkdir()
         (folder / "go.mod").write_text(f"module x\n\nrequire k8s.io/kubernetes {patch}\n")
     (tmp_path / "etcd").mkdir()
-    (tmp_path / "etcd" / "go.mod").write_text("module y\n\nrequire (\n\tgo.etcd.io/etcd/server/v3 v3.9.1\n)\n")
+    (tmp_path / "etcd" / "go.mod").write_text(
+        "module y\n\nrequire (\n\tgo.etcd.io/etcd/server/v3 v3.9.1\n)\n"
+    )
     monkeypatch.setattr(versions, "components_dir", lambda: tmp_path)
     return tmp_path
 
@@ -76,17 +78,31 @@ def test_required_version(module: str, version: str, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    "module", ["k8s.io/none", "k8s.io/ap", "8s.io/api", "k8s.io/replaced", "k8s.io/other", "example.com/dot", "go"]
+    "module",
+    [
+        "k8s.io/none",
+        "k8s.io/ap",
+        "8s.io/api",
+        "k8s.io/replaced",
+        "k8s.io/other",
+        "example.com/dot",
+        "go",
+    ],
 )
-def test_a_module_that_is_not_required_is_an_error_with_the_file(module: str, tmp_path: Path) -> None:
+def test_a_module_that_is_not_required_is_an_error_with_the_file(
+    module: str, tmp_path: Path
+) -> None:
     (tmp_path / "go.mod").write_text(GO_MOD)
-    with pytest.raises(KubedrillError, match=re.escape(f"{tmp_path / 'go.mod'} does not require {module}")) as caught:
+    with pytest.raises(
+        KubedrillError, match=re.escape(f"{tmp_path / 'go.mod'} does not require {module}")
+    ) as caught:
         versions.required_version(tmp_path / "go.mod", module)
     assert caught.value.todo
 
 
 @pytest.mark.parametrize(
-    ("version", "minor"), [("v1.37.2", "1.37"), ("1.37.2", "1.37"), ("v1.37", "1.37"), ("v1.37.0-rc.1", "1.37")]
+    ("version", "minor"),
+    [("v1.37.2", "1.37"), ("1.37.2", "1.37"), ("v1.37", "1.37"), ("v1.37.0-rc.1", "1.37")],
 )
 def test_minor_of(version: str, minor: str) -> None:
     assert versions.minor_of(version) == minor
@@ -124,7 +140,9 @@ def test_versions_are_written_as_people_know_them(written: str, meant: str) -> N
     assert versions.parse(written) == meant
 
 
-@pytest.mark.parametrize("written", ["1.31", "v1.31.4", "1.2", "0.99", "2.0", "1.34.3.1", "1.34-rc", "", "new", "1,34"])
+@pytest.mark.parametrize(
+    "written", ["1.31", "v1.31.4", "1.2", "0.99", "2.0", "1.34.3.1", "1.34-rc", "", "new", "1,34"]
+)
 def test_others_are_refused(written: str) -> None:
     with pytest.raises(ValueError, match=r"too old|is not a Kubernetes version"):
         versions.parse(written)

@@ -25,7 +25,9 @@ def read(query: str = "", **fields: object) -> ApiRequest | None:
 
 def test_a_watch_without_an_agent_or_a_status() -> None:
     request = read("labelSelector=b%3D1&fieldSelector=a%3D1&timeoutSeconds=10&resourceVersion=7")
-    assert request == ApiRequest("shop/web-1", "", "watch", "pods", "shop", "db", 7, 60, 69, "a=1,b=1", 10, 500)
+    assert request == ApiRequest(
+        "shop/web-1", "", "watch", "pods", "shop", "db", 7, 60, 69, "a=1,b=1", 10, 500
+    )
     assert request.has_timed_out
     assert not read("timeoutSeconds=11").has_timed_out
 

@@ -17,7 +17,8 @@ from kubedrill.scenario.controllers.watches import Interruption, PodsAtFault, Wa
 from kubedrill.scenario.controllers.workloads import ContainerRun
 from kubedrill.system import paths, shell
 
-# The clock at the fault, and the seconds until controllers could watch again. A log goes on for 33 s more.
+# The clock at the fault, and the seconds until controllers could watch again. A log goes on for 33
+# s more.
 MOMENTS = {
     "silent-connections": (1798757173.6, 1.5),
     "api-outage": (1798757305.8, 66.5),
@@ -32,10 +33,15 @@ def read_lines(drill: str) -> list[str]:
 @pytest.mark.parametrize("drill", TRUTH)
 def test_each_shape_gets_its_true_verdict(drill: str) -> None:
     clock, zero = MOMENTS[drill]
-    requests = sorted(api_requests.parse(read_lines(drill), "n", clock).values(), key=lambda request: request.start)
+    requests = sorted(
+        api_requests.parse(read_lines(drill), "n", clock).values(),
+        key=lambda request: request.start,
+    )
     pods = {request.client: request.client.rsplit("-", 2)[0] for request in requests}
     pods["default/late-1"] = "default/late"
-    comparison = WatchComparison(requests, PodsAtFault(0, pods, {}), pods, Interruption(1.5, zero), zero + 33)
+    comparison = WatchComparison(
+        requests, PodsAtFault(0, pods, {}), pods, Interruption(1.5, zero), zero + 33
+    )
     verdicts = controllers.list_verdicts(map(controllers.as_requirement, comparison.list_rows(30)))
     assert {row.name.removeprefix("default/"): state for row, state in verdicts} == TRUTH[drill]
     loops = [row.name for row, _ in verdicts if "410 Gone" in row.describe()]
@@ -58,17 +64,25 @@ class TestReader:
         def run(words: list[str], **_: object) -> shell.Result:
             return shell.run([word.replace("date +%s.%N", f"echo {self.CLOCK}") for word in words])
 
-        node = SimpleNamespace(name="n", run=run, write=lambda files: Path(files[0].path).write_text(files[0].content))
+        node = SimpleNamespace(
+            name="n", run=run, write=lambda files: Path(files[0].path).write_text(files[0].content)
+        )
         (watch,) = api_requests.parse(self.LINES, "n", 0).values()
         starts = {"kube-system/kube-apiserver-n": server, watch.client: pod}
         containers = [ContainerRun(name, "main", 0, start, True) for name, start in starts.items()]
-        return audit_log.AuditLog(SimpleNamespace(now=lambda: 0, control_planes=lambda: [node]), containers)
+        return audit_log.AuditLog(
+            SimpleNamespace(now=lambda: 0, control_planes=lambda: [node]), containers
+        )
 
     def test_a_watch_ends_with_its_server_or_an_earlier_fault(self) -> None:
         assert [(watch.end, watch.is_cut) for watch in self.open_log().read()] == [(None, False)]
-        assert [(watch.end, watch.is_cut) for watch in self.open_log(server=5).read()] == [(5, True)]
+        assert [(watch.end, watch.is_cut) for watch in self.open_log(server=5).read()] == [
+            (5, True)
+        ]
         self.open_log().mark_cut(7)
-        assert [(watch.end, watch.is_cut) for watch in self.open_log(server=5).read()] == [(7, True)]
+        assert [(watch.end, watch.is_cut) for watch in self.open_log(server=5).read()] == [
+            (7, True)
+        ]
 
     def test_a_new_container_owes_only_what_is_still_open(self) -> None:
         assert self.open_log(pod=3).read()
@@ -87,4 +101,6 @@ class TestReader:
 
 def test_a_new_cluster_keeps_the_users_own_audit_flags() -> None:
     assert audit_log.as_files(spec.load(None, {}))
-    assert not audit_log.as_files(spec.load(None, {"extraArgs": {"apiserver": {"audit-log-path": "-"}}}))
+    assert not audit_log.as_files(
+        spec.load(None, {"extraArgs": {"apiserver": {"audit-log-path": "-"}}})
+    )

@@ -9,7 +9,14 @@ import pytest
 from controller_lab import FIRST, SECOND, watch
 
 from kubedrill.judge import controllers
-from kubedrill.judge.controllers import ControllerRow, DeafPod, NoEvidence, ReactionTime, RestartCount, Unmeasured
+from kubedrill.judge.controllers import (
+    ControllerRow,
+    DeafPod,
+    NoEvidence,
+    ReactionTime,
+    RestartCount,
+    Unmeasured,
+)
 from kubedrill.judge.words.controller_advice import Symptom, find_remedy
 from kubedrill.kube.client import PodSnapshot
 from kubedrill.scenario.controllers import api_requests, leaders, watches, workloads
@@ -21,14 +28,19 @@ FAULT = Interruption(since=100, zero=160, is_silent=True)
 
 
 def judge(
-    before: list[ApiRequest], after: list[ApiRequest], fault: Interruption = FAULT, pods: dict[str, str] = WORKLOADS
+    before: list[ApiRequest],
+    after: list[ApiRequest],
+    fault: Interruption = FAULT,
+    pods: dict[str, str] = WORKLOADS,
 ) -> list[ControllerRow | Unmeasured]:
     at_fault = PodsAtFault(100, WORKLOADS, {"configmaps": "ConfigMaps"})
     return WatchComparison([*before, *after], at_fault, pods, fault, now=300).list_rows(90)
 
 
 def lists(*starts: float) -> list[ApiRequest]:
-    return [watch(FIRST, start, start, verb="list", resource="nodes", revision=0) for start in starts]
+    return [
+        watch(FIRST, start, start, verb="list", resource="nodes", revision=0) for start in starts
+    ]
 
 
 def wait(name: str, start: float, end: float | None = None, **fields: object) -> ApiRequest:
@@ -44,11 +56,23 @@ SHAPES = {
     "between two watches": ([watch(FIRST, 1, 61, timeout=60)], None),
     "timed out long ago": ([OLD, watch(FIRST, 0, 10, resource="pods", timeout=10), NEW], 10),
     "between two that it ends itself": ([watch(FIRST, 70, 72), watch(FIRST, 90, 92)], None),
-    "short by its own timer": ([watch(FIRST, 70, 72), watch(FIRST, 90, 92), watch(FIRST, 170, 171)], 10),
-    "much shorter than usual": ([watch(FIRST, 70, 72), watch(FIRST, 90, 92), watch(FIRST, 170, 170.9)], None),
-    "short by the server's timer": ([watch(FIRST, 99, 102, timeout=3), watch(FIRST, 170, 173, timeout=3)], 10),
+    "short by its own timer": (
+        [watch(FIRST, 70, 72), watch(FIRST, 90, 92), watch(FIRST, 170, 171)],
+        10,
+    ),
+    "much shorter than usual": (
+        [watch(FIRST, 70, 72), watch(FIRST, 90, 92), watch(FIRST, 170, 170.9)],
+        None,
+    ),
+    "short by the server's timer": (
+        [watch(FIRST, 99, 102, timeout=3), watch(FIRST, 170, 173, timeout=3)],
+        10,
+    ),
     "cut by an earlier restart": ([watch(FIRST, 1, 50, is_cut=True)], None),
-    "cut, and another leads since": ([watch(FIRST, 1, 50, is_cut=True), watch(SECOND, 60), watch(SECOND, 170)], 10),
+    "cut, and another leads since": (
+        [watch(FIRST, 1, 50, is_cut=True), watch(SECOND, 60), watch(SECOND, 170)],
+        10,
+    ),
     "closed long ago": ([OLD, watch(FIRST, 2, 9, resource="pods"), NEW], 10),
     "a finished wait": ([OLD, wait("a", 90, 95), NEW], 10),
     "the next wait": ([wait("a", 90, 95), wait("b", 96), wait("c", 170, 171)], 10),
@@ -70,14 +94,20 @@ SHAPES = {
     "a late starter": ([NEW], NoEvidence.LATE),
     "no permission": ([watch(FIRST, 1, 1, status=403)], NoEvidence.FORBIDDEN),
     "only writes": ([watch(FIRST, 1, 1, verb="patch")], NoEvidence.NO_REQUEST),
-    "its pod in its user agent": ([watch(FIRST, 1, agent="mirror-1"), watch(SECOND, 170, agent="mirror-2")], 10),
+    "its pod in its user agent": (
+        [watch(FIRST, 1, agent="mirror-1"), watch(SECOND, 170, agent="mirror-2")],
+        10,
+    ),
 }
 
 
 @pytest.mark.parametrize(("requests", "wanted"), SHAPES.values(), ids=SHAPES)
 def test_each_shape(requests: list[ApiRequest], wanted: object) -> None:
     (row,) = judge(requests, [])
-    assert (row.name, row.reason if isinstance(row, Unmeasured) else row.after) == ("shop/mirror", wanted)
+    assert (row.name, row.reason if isinstance(row, Unmeasured) else row.after) == (
+        "shop/mirror",
+        wanted,
+    )
 
 
 @pytest.mark.parametrize(
@@ -87,16 +117,30 @@ def test_each_shape(requests: list[ApiRequest], wanted: object) -> None:
         ([OLD, *[watch(FIRST, 170, 170.1)] * 3], FAULT, "fix: list again after 410"),
         ([OLD, *[watch(FIRST, 170, 170, status=410)] * 3], FAULT, "fix: list again after 410"),
         ([watch(FIRST, 1, 50, is_cut=True)], FAULT, "fix: open a watch again"),
-        (lists(60, 80), FAULT, "no longer lists nodes (waited: 90 s); fix: give each request a timeout"),
+        (
+            lists(60, 80),
+            FAULT,
+            "no longer lists nodes (waited: 90 s); fix: give each request a timeout",
+        ),
         (lists(60, 80, 180), FAULT, "shop/mirror listed again after 20 s"),
         ([OLD], replace(FAULT, frozen=(FIRST,)), "fix: run two pods"),
-        ([OLD], replace(FAULT, frozen=("other/pod",)), "shop/mirror was not measured: it holds no Lease"),
+        (
+            [OLD],
+            replace(FAULT, frozen=("other/pod",)),
+            "shop/mirror was not measured: it holds no Lease",
+        ),
         ([OLD, watch(FIRST, 260)], FAULT, "(allowed: 90 s); fix: upgrade kopf"),
         ([OLD, watch(FIRST, 260)], Interruption(100, 160), "fix: shorten its pauses"),
-        ([watch(FIRST, 1, selectors="a=b")], FAULT, "no longer watches ConfigMaps with a=b (waited"),
+        (
+            [watch(FIRST, 1, selectors="a=b")],
+            FAULT,
+            "no longer watches ConfigMaps with a=b (waited",
+        ),
     ],
 )
-def test_the_advice_follows_from_the_log(requests: list[ApiRequest], fault: Interruption, words: str) -> None:
+def test_the_advice_follows_from_the_log(
+    requests: list[ApiRequest], fault: Interruption, words: str
+) -> None:
     assert words in judge(requests, [], fault)[0].describe()
 
 
@@ -124,7 +168,9 @@ def test_a_row_has_the_time_of_its_last_watch() -> None:
 def test_these_are_no_watch_again(after: list[ApiRequest]) -> None:
     (row,) = judge([watch(FIRST, 1)], after)
     assert row.list_cells()[2] == "never"
-    assert row.describe().startswith("shop/mirror-1 no longer watches ConfigMaps (waited: 90 s); fix: upgrade kopf")
+    assert row.describe().startswith(
+        "shop/mirror-1 no longer watches ConfigMaps (waited: 90 s); fix: upgrade kopf"
+    )
 
 
 def test_a_late_watch_fails() -> None:
@@ -157,27 +203,44 @@ def test_a_standby_that_watches_already_has_taken_over_from_a_frozen_leader() ->
     ("after", "is_ok"),
     [
         pytest.param([watch(FIRST, 170)], False, id="it goes on from the lost history"),
-        pytest.param([watch(FIRST, 170), watch(FIRST, 180, 180, verb="list")], False, id="it lists only later"),
+        pytest.param(
+            [watch(FIRST, 170), watch(FIRST, 180, 180, verb="list")],
+            False,
+            id="it lists only later",
+        ),
         pytest.param([watch(FIRST, 99, 99, verb="list"), watch(FIRST, 170)], False, id="too old"),
-        pytest.param([watch(FIRST, 169, 169, verb="list"), watch(FIRST, 170)], True, id="it lists first"),
+        pytest.param(
+            [watch(FIRST, 169, 169, verb="list"), watch(FIRST, 170)], True, id="it lists first"
+        ),
         pytest.param([watch(FIRST, 170, revision=0)], True, id="its watch begins with all objects"),
-        pytest.param([watch(FIRST, 170, revision=400)], True, id="it knows nothing after the snapshot"),
+        pytest.param(
+            [watch(FIRST, 170, revision=400)], True, id="it knows nothing after the snapshot"
+        ),
     ],
 )
 def test_after_a_restore_a_cache_must_be_new(after: list[ApiRequest], is_ok: bool) -> None:
     (row,) = judge([watch(FIRST, 1)], after, replace(FAULT, restored=400))
     assert row.is_ok == is_ok
-    assert is_ok or "kept its cache of ConfigMaps from before the restore; fix: restore etcd with" in row.describe()
+    assert (
+        is_ok
+        or "kept its cache of ConfigMaps from before the restore; fix: restore etcd with"
+        in row.describe()
+    )
 
 
-def entry(user: str, stage: str = "ResponseStarted", *, pod: str = "", code: int = 200, agent: str = "x") -> str:
+def entry(
+    user: str, stage: str = "ResponseStarted", *, pod: str = "", code: int = 200, agent: str = "x"
+) -> str:
     return json.dumps(
         {
             "auditID": user,
             "stage": stage,
             "requestURI": "/apis/apps/v1/deployments?resourceVersion=7&watch=true",
             "verb": "watch",
-            "user": {"username": user, "extra": {"authentication.kubernetes.io/pod-name": [pod]} if pod else {}},
+            "user": {
+                "username": user,
+                "extra": {"authentication.kubernetes.io/pod-name": [pod]} if pod else {},
+            },
             "userAgent": agent,
             "objectRef": {"resource": "deployments", "apiGroup": "apps"},
             "responseStatus": {"code": code},
@@ -210,15 +273,24 @@ def test_the_log_names_pods_kubelets_and_static_pods() -> None:
 
 def test_pods_are_named_by_their_workloads() -> None:
     def pod(name: str, owner: str, phase: str = "Running") -> PodSnapshot:
-        return PodSnapshot("a", name, "n", "", phase, True, 0, False, {"pod-template-hash": "5f"}, owner=owner)
+        return PodSnapshot(
+            "a", name, "n", "", phase, True, 0, False, {"pod-template-hash": "5f"}, owner=owner
+        )
 
-    pods = [pod("web-5f-x", "ReplicaSet/web-5f"), pod("etcd-n", "Node/n"), pod("db-0", "StatefulSet/db")]
+    pods = [
+        pod("web-5f-x", "ReplicaSet/web-5f"),
+        pod("etcd-n", "Node/n"),
+        pod("db-0", "StatefulSet/db"),
+    ]
     pods += [pod("alone", ""), pod("done", "Job/once", "Succeeded")]
     assert list(workloads.name_workloads(pods).values()) == ["a/web", "a/etcd", "a/db", "a/alone"]
 
 
 def test_kinds_are_spelled_as_in_manifests() -> None:
-    listed = "networkpolicies netpol networking.k8s.io/v1 true NetworkPolicy\nendpoints ep v1 true Endpoints\n"
+    listed = (
+        "networkpolicies netpol networking.k8s.io/v1 true NetworkPolicy\n"
+        "endpoints ep v1 true Endpoints\n"
+    )
     kinds = {"networkpolicies.networking.k8s.io": "NetworkPolicies", "endpoints": "Endpoints"}
     assert watches.read_kinds(listed) == kinds
 
@@ -226,7 +298,10 @@ def test_kinds_are_spelled_as_in_manifests() -> None:
 def test_the_leader_is_the_last_pod_that_wrote_the_lease() -> None:
     about = {"namespace": "shop", "name": "mirror"}
     lease = {"metadata": about, "spec": {"holderIdentity": "4f1c", "leaseDurationSeconds": 15}}
-    writes = [watch(pod, 1, 1, verb="update", resource="leases.coordination.k8s.io", **about) for pod in WORKLOADS]
+    writes = [
+        watch(pod, 1, 1, verb="update", resource="leases.coordination.k8s.io", **about)
+        for pod in WORKLOADS
+    ]
     assert leaders.match_leaders([lease], writes, WORKLOADS) == [
         leaders.Leader("shop/mirror", SECOND, "4f1c", 15, (FIRST,))
     ]
@@ -252,7 +327,9 @@ def test_the_remedy_is_that_of_the_library(agent: str, word: str) -> None:
 def test_an_open_watch_alone_does_not_prove_that_a_controller_acts() -> None:
     rows = [ControllerRow("a/b", ("Pods",), 9, 150)]
     assert "no reaction of a/b was tested" in controllers.describe_unproven(rows, [])
-    assert "every request a timeout" in controllers.describe_unproven(rows, [ReactionTime("c", 1, None, 150)])
+    assert "every request a timeout" in controllers.describe_unproven(
+        rows, [ReactionTime("c", 1, None, 150)]
+    )
     assert controllers.describe_unproven(rows, [ReactionTime("c", 1, 9, 150)]) == ""
 
 
@@ -264,6 +341,9 @@ def test_a_report_stores_the_values() -> None:
     ]
     requirements = [controllers.as_requirement(observation) for observation in observations]
     assert not any(requirement.ok for requirement in requirements)
-    stored = [replace(requirement, rule=json.loads(json.dumps(requirement.rule))) for requirement in requirements]
+    stored = [
+        replace(requirement, rule=json.loads(json.dumps(requirement.rule)))
+        for requirement in requirements
+    ]
     assert stored == requirements
     assert controllers.read(stored) == observations

@@ -35,13 +35,21 @@ def deaf(kinds: str, pods: int = 1) -> ControllerRow:
             "known",
             "a/b watched again after 9 s (allowed: 5 s, or 12 s by the baseline)",
         ),
-        (deaf("ABC", 2), "failed", "a/b-1 no longer watches A, B and C, like 1 more of a/b (waited: 9 s)"),
+        (
+            deaf("ABC", 2),
+            "failed",
+            "a/b-1 no longer watches A, B and C, like 1 more of a/b (waited: 9 s)",
+        ),
         (deaf("ABCD"), "failed", "a/b-1 no longer watches A, B, C and 1 more (waited: 9 s)"),
         (RestartCount("a/b", 1, 1), "ok", "a/b restarted once (allowed: 1)"),
         (RestartCount("a/b", 2, 1), "failed", "a/b restarted 2 times (allowed: 1)"),
         (ReactionTime("r", 1, 9, 9), "ok", '"r" took 9 s (allowed: 9 s)'),
         (ReactionTime("r", 1, None, 9), "failed", '"r" did not happen within 9 s'),
-        (Unmeasured("a/b", NoEvidence.RARE), "not measured", "a/b was not measured: it reads too rarely"),
+        (
+            Unmeasured("a/b", NoEvidence.RARE),
+            "not measured",
+            "a/b was not measured: it reads too rarely",
+        ),
     ],
 )
 def test_an_observation(observation: Observation, state: str, text: str) -> None:
@@ -65,7 +73,10 @@ def test_the_tables_mark_what_failed() -> None:
             ["a/c", "A and 1 more", "never: FAIL", ""],
             ["a/d", "(it reads too rarely)", "not measured", ""],
         ],
-        controllers.REACTION_COLUMNS: [["r", "1 s", "10 s: FAIL"], ["s", "", "not measured: UNDECIDED"]],
+        controllers.REACTION_COLUMNS: [
+            ["r", "1 s", "10 s: FAIL"],
+            ["s", "", "not measured: UNDECIDED"],
+        ],
     }
     later = controllers.list_tables(measured({}, later_controllers={"outage": requirements}))
     assert [columns[0] for columns, _ in later] == ["controller in outage", "reaction in outage"]

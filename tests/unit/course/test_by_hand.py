@@ -1,4 +1,6 @@
-"""Which step of an installation comes next, and what makes a finished one a cluster like any other."""
+"""Which step of an installation comes next, and what makes a finished one a cluster
+like any other.
+"""
 
 from __future__ import annotations
 
@@ -43,7 +45,9 @@ def told(planes: int, *broken: str) -> list[tuple[str, bool]]:
 
     seen: list[tuple[str, bool]] = []
     there = FakeProvider(script).lab(planes, 2, balancer=planes > 1)
-    works = by_hand.check(there, lambda question, found: seen.append((question.says["en"], found[0])))
+    works = by_hand.check(
+        there, lambda question, found: seen.append((question.says["en"], found[0]))
+    )
     assert works is all(good for _, good in seen)
     assert Journal.of("lab").is_empty(), "nothing is left of the check"
     return seen
@@ -82,11 +86,15 @@ def test_a_cluster_like_any_other(world: World, monkeypatch: pytest.MonkeyPatch)
             node.write([File("/etc/kubernetes/kubelet.conf", "of the learner's kubeadm")])
         if node.role == "control-plane":
             node.write([File("/etc/kubernetes/admin.conf", ADMIN)])
-    world.kubernetes.answers = lambda _node, call: Result(0, "", "") if call.argv[0] in ("cp", "kubeadm") else None
+    world.kubernetes.answers = lambda _node, call: (
+        Result(0, "", "") if call.argv[0] in ("cp", "kubeadm") else None
+    )
     now = by_hand.take_in(world.lab, there, world.console)
     assert now.unfinished == {}
     assert "host.kubedrill.internal" in world.kubernetes.corefile
     assert world.contexts() == ["lab"]
-    assert world.provider.node("lab-control-plane-2").text("/etc/kubernetes/patches/corednsdeployment+strategic.yaml")
+    assert world.provider.node("lab-control-plane-2").text(
+        "/etc/kubernetes/patches/corednsdeployment+strategic.yaml"
+    )
     fresh, existing = find_existing(world.provider, spec, world.console)
     assert (fresh, len(existing)) == (False, 5)

@@ -24,8 +24,17 @@ def test_a_lab(repair: Repair) -> None:
     assert repair.docs, "its solution links to the documentation"
     assert repair.find, "its solution must show how the cause is found"
     assert repair.checkpoint or "packages" not in repair.tools
-    assert not repair.drill or (paths.repository() / "scenarios" / f"{repair.drill.replace('-', '_')}.py").exists()
-    told = [repair.title, repair.report, repair.teaches, *repair.hints, *(question.says for question in repair.ask)]
+    assert (
+        not repair.drill
+        or (paths.repository() / "scenarios" / f"{repair.drill.replace('-', '_')}.py").exists()
+    )
+    told = [
+        repair.title,
+        repair.report,
+        repair.teaches,
+        *repair.hints,
+        *(question.says for question in repair.ask),
+    ]
     assert all(text.keys() == set(LANGUAGES) for text in told)
     assert all(re.search(r"[\u4e00-\u9fff]", text["zh"]) for text in told)
     assert repair.wrong, "its test needs a tempting wrong repair"
@@ -41,14 +50,23 @@ def test_the_test_of_a_lab_runs_each_command_that_a_hint_names(repair: Repair) -
     checked = [command for command, _ in (*repair.find, *repair.promised, *repair.promised_later)]
     programs = "(?:kubectl|kubeadm|crictl|etcdctl|helm|systemctl|sysctl)"
     for hint in repair.hints:
-        for quoted, plain in re.findall(rf"`({programs} [^`]+)`|: ({programs} .+?)(?:\. |\.?$)", hint["en"]):
+        for quoted, plain in re.findall(
+            rf"`({programs} [^`]+)`|: ({programs} .+?)(?:\. |\.?$)", hint["en"]
+        ):
             words = [re.escape(word) for word in (quoted or plain).split() if word != "NAME"]
             in_order = r"(?<!\S)" + r"(?: \S+)*? ".join(words) + r"(?![\w.-])"
-            assert any(re.search(in_order, line) for line in (*checked, *repair.solution)), quoted or plain
+            assert any(re.search(in_order, line) for line in (*checked, *repair.solution)), (
+                quoted or plain
+            )
 
 
 def test_names_are_those_of_no_lesson() -> None:
-    names = [*(one.name for one in (*REPAIRS, *lessons())), *curriculum.domains(), overview.LESSONS, exam.NAME]
+    names = [
+        *(one.name for one in (*REPAIRS, *lessons())),
+        *curriculum.domains(),
+        overview.LESSONS,
+        exam.NAME,
+    ]
     assert len(names) == len(set(names))
 
 
@@ -58,7 +76,11 @@ def test_names_are_those_of_no_lesson() -> None:
         ('zh = "任何', 'xx = "任何', "missing in zh"),
         ('covers = ["components"]', 'covers = ["component"]', "did you mean 'components'"),
         ("level = 1", "level = 9", "level"),
-        ("kubernetes.io/docs/concepts", "blog.example/concepts", "the exam allows only pages below"),
+        (
+            "kubernetes.io/docs/concepts",
+            "blog.example/concepts",
+            "the exam allows only pages below",
+        ),
         ("minutes = 5", "minuts = 5", "minuts"),
     ],
 )
@@ -70,7 +92,10 @@ def test_a_mistake_in_a_lab(old: str, new: str, says: str) -> None:
 
 @pytest.mark.parametrize(
     ("old", "new", "says"),
-    [('kind = "ChangeFile"', 'kind = "Chang"', "no fault 'Chang'"), ("gone = true", "gone = 7", "gone")],
+    [
+        ('kind = "ChangeFile"', 'kind = "Chang"', "no fault 'Chang'"),
+        ("gone = true", "gone = 7", "gone"),
+    ],
 )
 def test_a_mistake_in_a_fault(old: str, new: str, says: str) -> None:
     with pytest.raises(ValueError, match=says):
@@ -78,8 +103,12 @@ def test_a_mistake_in_a_fault(old: str, new: str, says: str) -> None:
 
 
 def test_the_lab_of_the_manual() -> None:
-    (text,) = re.findall(r"```toml\n(.*?)```", (DOCS / "writing-a-lab.md").read_text("utf-8"), flags=re.DOTALL)
-    assert [str(fault) for fault in catalogue.read("idle-node", text).faults("lab")] == ["cordon worker-1"]
+    (text,) = re.findall(
+        r"```toml\n(.*?)```", (DOCS / "writing-a-lab.md").read_text("utf-8"), flags=re.DOTALL
+    )
+    assert [str(fault) for fault in catalogue.read("idle-node", text).faults("lab")] == [
+        "cordon worker-1"
+    ]
 
 
 def test_an_unknown_lab() -> None:

@@ -27,7 +27,8 @@ LOGS = 'Error from server: Get "https://10.0.0.3:10250/containerLogs/a/b/c": con
     ("errors", "seen"),
     [
         (
-            "The connection to the server lab:6443 was refused - did you specify the right host or port?",
+            "The connection to the server lab:6443 was refused - did you specify the right "
+            "host or port?",
             SILENT,
         ),
         (
@@ -84,7 +85,9 @@ def saw(directory: Path, lab: str, number: int) -> str:
         (52, "Empty reply from server", "failed: Empty reply from server"),
     ],
 )
-def test_a_failed_request_is_named_without_its_token(tmp_path: Path, status: int, error: str, seen: str) -> None:
+def test_a_failed_request_is_named_without_its_token(
+    tmp_path: Path, status: int, error: str, seen: str
+) -> None:
     curl = f"curl() {{ echo 'curl: ({status}) {error}' >&2; return {status}; }}"
     headers = "--header 'Host: a.example' --header 'X-Canary: ' --header 'Authorization: secret'"
     result = run(tmp_path, f"{curl}; fetch {headers} http://node/orders")
@@ -126,7 +129,9 @@ LOST = (
         ({"nfs": {"server": "files", "path": "/tmp"}}, {}, ""),
     ],
 )
-def test_data_must_outlive_the_pod(tmp_path: Path, volume: dict[str, Any], pod: dict[str, Any], seen: str) -> None:
+def test_data_must_outlive_the_pod(
+    tmp_path: Path, volume: dict[str, Any], pod: dict[str, Any], seen: str
+) -> None:
     labels = [
         {HOSTNAME: "control-plane-1", "node-role.kubernetes.io/control-plane": ""},
         {HOSTNAME: "worker-1", "kubernetes.io/os": "linux"},
@@ -158,7 +163,9 @@ def test_data_must_outlive_the_pod(tmp_path: Path, volume: dict[str, Any], pod: 
         ("", "prices", ""),
     ],
 )
-def test_a_stale_cache_is_told_from_a_missing_restore(tmp_path: Path, stored: str, listed: str, seen: str) -> None:
+def test_a_stale_cache_is_told_from_a_missing_restore(
+    tmp_path: Path, stored: str, listed: str, seen: str
+) -> None:
     everything = {"items": [{"metadata": {"name": listed}}]}
     fake(tmp_path, "kubectl", {"configmap mistake": stored, "configmaps": everything})
     found = saw(tmp_path, "etcd-restore", 2)
@@ -172,7 +179,8 @@ def test_a_stale_cache_is_told_from_a_missing_restore(tmp_path: Path, stored: st
     [
         (
             "2.097152e+06",
-            "writes work for now, but etcd will soon be full again: it uses 696 kB, and its quota is 2097 kB",
+            "writes work for now, but etcd will soon be full again: "
+            "it uses 696 kB, and its quota is 2097 kB",
         ),
         ("2.147483648e+09", ""),
         ("-1", ""),

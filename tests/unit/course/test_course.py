@@ -1,4 +1,6 @@
-"""The course: every lesson whole in both languages, its commands such as there are, and how it is shown."""
+"""The course: every lesson whole in both languages, its commands such as there are,
+and how it is shown.
+"""
 
 from __future__ import annotations
 
@@ -48,7 +50,12 @@ def test_commands_name_tasks_and_drills_that_there_are(command: course.LessonCom
 
 def test_chinese_is_chinese() -> None:
     for lesson in LESSONS:
-        said = [lesson.title, lesson.question, lesson.answer, *(command.see for command in lesson.commands)]
+        said = [
+            lesson.title,
+            lesson.question,
+            lesson.answer,
+            *(command.see for command in lesson.commands),
+        ]
         for texts in said:
             assert re.search(r"[\u4e00-\u9fff]", texts["zh"]), texts
             assert not re.search(r"[\u4e00-\u9fff]", texts["en"]), texts
@@ -58,7 +65,11 @@ def test_chinese_is_chinese() -> None:
 def test_a_lesson_shows_question_commands_and_answer(language: str) -> None:
     lesson = course.lesson("up")
     text = "\n".join(page.lesson_page(lesson, language))
-    for part in (lesson.question[language], lesson.answer[language], *(one.run for one in lesson.commands)):
+    for part in (
+        lesson.question[language],
+        lesson.answer[language],
+        *(one.run for one in lesson.commands),
+    ):
         assert part in text
 
 
@@ -120,7 +131,9 @@ def test_a_topic_points_to_its_labs() -> None:
 
 def test_a_check_without_a_cluster_advises_a_lab(monkeypatch: pytest.MonkeyPatch) -> None:
     provider = SimpleNamespace(check=lambda: None, clusters=list)
-    monkeypatch.setattr(commands.cluster, "local_platform", lambda _: SimpleNamespace(provider=provider))
+    monkeypatch.setattr(
+        commands.cluster, "local_platform", lambda _: SimpleNamespace(provider=provider)
+    )
     monkeypatch.setattr(commands.practice, "current", lambda _: None)
     with pytest.raises(KubedrillError, match="no lab is open") as caught:
         commands.check(Console(), "cka", "en")

@@ -55,9 +55,14 @@ def test_labs_of_exams_name_different_deployments() -> None:
 
 def result(solved: range, seconds: float = 600, gaps: list[Gap] | None = None) -> Mapping[str, Any]:
     """The first check of every lab passes, as guards do."""
-    found = [[(GUARD, (True, "")), (GUARD, (number in solved, "replicas: 1"))] for number in range(len(LABS))]
+    found = [
+        [(GUARD, (True, "")), (GUARD, (number in solved, "replicas: 1"))]
+        for number in range(len(LABS))
+    ]
     given = Exam("class-a", [lab.name for lab in LABS], {})
-    return exam.graded("lab", given, Practice("exam", 1000, solved=1000 + seconds), found, gaps).result
+    return exam.graded(
+        "lab", given, Practice("exam", 1000, solved=1000 + seconds), found, gaps
+    ).result
 
 
 def answers(checks: str) -> exam.Answers:
@@ -100,7 +105,11 @@ def test_repairs_add_up_their_points_and_only_the_time_of_their_tasks() -> None:
         ended = Practice("exam", 1000 * number, solved=1000 * number + 600)
         given = exam.graded("lab", given, ended, [answers(checks)], [])
     assert [task["score"] for task in given.result["tasks"]] == [25, 25, 12.5, 0]
-    assert (given.result["score"], given.result["seconds"], given.result["passed"]) == (62.5, 2400, False)
+    assert (given.result["score"], given.result["seconds"], given.result["passed"]) == (
+        62.5,
+        2400,
+        False,
+    )
     assert given.result["began"] == "1970-01-01T00:16:40Z"
     assert list(exam_pages.verdicts(given.result, "lab", "en"))[2:5] == [
         "PART   3. runtime-lost  12.5 of 25 points",
@@ -111,11 +120,15 @@ def test_repairs_add_up_their_points_and_only_the_time_of_their_tasks() -> None:
 
 def store(since: float, **fields: object) -> None:
     practice.note("lab", Practice("exam", since))
-    practice.exam_file("lab").write_text(json.dumps({"seed": "1", "labs": REPAIRS, "result": {}, **fields}))
+    practice.exam_file("lab").write_text(
+        json.dumps({"seed": "1", "labs": REPAIRS, "result": {}, **fields})
+    )
 
 
 @pytest.mark.parametrize(("done", "is_open"), [([], False), ([{"name": REPAIRS[0]}], True)])
-def test_an_interrupted_preparation_keeps_an_exam_with_graded_tasks(done: list[object], is_open: bool) -> None:
+def test_an_interrupted_preparation_keeps_an_exam_with_graded_tasks(
+    done: list[object], is_open: bool
+) -> None:
     store(0, form="repairs", done=done)
     assert (exam.current("lab") is not None) == is_open
 
@@ -123,9 +136,17 @@ def test_an_interrupted_preparation_keeps_an_exam_with_graded_tasks(done: list[o
 def test_the_result_of_an_older_version_opens() -> None:
     checks = [{"says": "a check that is gone", "passed": False, "seen": "replicas: 1"}]
     old = {
-        **{"format": 1, "seed": "1", "began": "2026-01-01T00:00:00Z", "seconds": 60, "limit_seconds": 5400},
+        **{
+            "format": 1,
+            "seed": "1",
+            "began": "2026-01-01T00:00:00Z",
+            "seconds": 60,
+            "limit_seconds": 5400,
+        },
         **{"score": 15.0, "pass_mark": 66, "passed": False, "downtime_seconds": 0},
-        "domains": [{"name": "troubleshooting", "weight": 30, "tasks": 2, "solved": 1, "score": 15.0}],
+        "domains": [
+            {"name": "troubleshooting", "weight": 30, "tasks": 2, "solved": 1, "score": 15.0}
+        ],
         "tasks": [
             {"name": "log-lines", "domain": "troubleshooting", "solved": True, "checks": []},
             {"name": "logs-fail", "domain": "troubleshooting", "solved": False, "checks": checks},
@@ -147,7 +168,9 @@ def test_a_number_names_a_task(capsys: pytest.CaptureFixture[str]) -> None:
     store(1000)
     program().run(["kubedrill", "course", "--exam", "2", "--name", "lab"])
     shown = capsys.readouterr().out
-    assert [name for name in REPAIRS if catalogue.find(name).report["en"][:20] in shown] == [REPAIRS[1]]
+    assert [name for name in REPAIRS if catalogue.find(name).report["en"][:20] in shown] == [
+        REPAIRS[1]
+    ]
     assert "from 1 to 4" in refused("--exam 5", capsys)
     assert "an exam is running" in refused("--solution 2", capsys)
     store(1000, form="repairs")

@@ -1,4 +1,7 @@
-"""ssh and nano in the nodes of the course. tests/cluster/course/test_node_ssh.py logs in for real."""
+"""ssh and nano in the nodes of the course.
+
+tests/cluster/course/test_node_ssh.py logs in for real.
+"""
 
 from __future__ import annotations
 

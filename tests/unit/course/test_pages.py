@@ -69,8 +69,22 @@ def test_the_list_has_each_lab_once_and_what_is_solved() -> None:
 @pytest.mark.parametrize(
     ("language", "lines"),
     [
-        ("en", ["PASS  lab-worker-1 runs", "FAIL  expected: lab-worker-1 runs", "      saw:      Pending"]),
-        ("zh", ["PASS  lab-worker-1 在运行", "FAIL  期望： lab-worker-1 在运行", "      实际： Pending"]),
+        (
+            "en",
+            [
+                "PASS  lab-worker-1 runs",
+                "FAIL  expected: lab-worker-1 runs",
+                "      saw:      Pending",
+            ],
+        ),
+        (
+            "zh",
+            [
+                "PASS  lab-worker-1 在运行",
+                "FAIL  期望： lab-worker-1 在运行",
+                "      实际： Pending",
+            ],
+        ),
     ],
 )
 def test_a_failed_check_labels_both_halves(language: str, lines: list[str]) -> None:
@@ -87,7 +101,11 @@ def test_a_solution_ends_with_its_documentation() -> None:
 @pytest.mark.parametrize(("variable", "is_named"), [("cka", False), ("", True)])
 @pytest.mark.parametrize("page", ["no-room", "drain"])
 def test_commands_name_the_cluster_unless_the_variable_does(
-    page: str, variable: str, is_named: bool, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+    page: str,
+    variable: str,
+    is_named: bool,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
 ) -> None:
     monkeypatch.setenv("KUBEDRILL_NAME", variable)
     program().run(["kubedrill", "course", page, "--name", "cka"])
@@ -120,7 +138,10 @@ def test_the_manual_maps_each_of_the_27_topics_to_its_labs() -> None:
     section = REFERENCE.read_text("utf-8").partition("## Topics")[2].partition("\n## ")[0]
     rows = re.findall(r"^\|[^|]*\| ([^|]+) \| (`.*`) \|$", section, flags=re.MULTILINE)
     wanted = [
-        (domain.topics[topic]["en"], ", ".join(f"`{lab.name}`" for lab in LABS if topic in lab.covers))
+        (
+            domain.topics[topic]["en"],
+            ", ".join(f"`{lab.name}`" for lab in LABS if topic in lab.covers),
+        )
         for topic, domain in curriculum.topics().items()
     ]
     assert rows == wanted

@@ -46,7 +46,10 @@ class TestAsk:
         [
             (Result(1, "first\nreplicas: 2\n", ""), "replicas: 2"),
             (Result(1, "replicas: none\n", "Error: not found\n"), "Error: not found"),
-            (Result(7, "", "curl: refused\ncommand terminated with exit code 7\n"), "curl: refused"),
+            (
+                Result(7, "", "curl: refused\ncommand terminated with exit code 7\n"),
+                "curl: refused",
+            ),
             (Result(1, "a\x1b[2Jb", ""), "a [2Jb"),
             (Result(3, "", ""), "the check ended with exit status 3"),
         ],
@@ -76,7 +79,10 @@ class TestAsk:
 
         world.before = answer
         question = Question(says=SAYS, pods=["worker-1", "worker-2"])
-        assert told(world, question) == (False, "a new pod for lab-worker-2 does not start (Pending)")
+        assert told(world, question) == (
+            False,
+            "a new pod for lab-worker-2 does not start (Pending)",
+        )
         second[:] = ["Running", *3 * ["Pending ContainerCreating"]]
         assert told(world, question)[0], "a kubelet that works on a pod gets more time"
         assert "kubectl delete " in world.lines()[-1]
@@ -111,7 +117,11 @@ def test_what_the_repair_cost() -> None:
         "The shop was down for 4.2 s while you worked.",
     ]
     assert "The shop's customers noticed nothing." in list(pages.end(REPAIR, 60, 0, [], "en"))
-    assert list(pages.end(REPAIR, 60, 0, None, "en"))[:3] == ["Solved in 1 min. Hints used: 0.", "", "Next:"]
+    assert list(pages.end(REPAIR, 60, 0, None, "en"))[:3] == [
+        "Solved in 1 min. Hints used: 0.",
+        "",
+        "Next:",
+    ]
 
 
 @pytest.mark.parametrize(("third", "calls"), [(REPAIR.ask[0], 4), (practice.UNNOTICED, 3)])
@@ -119,11 +129,17 @@ def test_patient_checks_end_with_success_or_with_downtime(
     monkeypatch: pytest.MonkeyPatch, third: Question, calls: int
 ) -> None:
     failing = [REPAIR.ask[0], REPAIR.ask[0], third]
-    answers = [*([(question, (False, "no"))] for question in failing), [(REPAIR.ask[0], (True, ""))]]
+    answers = [
+        *([(question, (False, "no"))] for question in failing),
+        [(REPAIR.ask[0], (True, ""))],
+    ]
     given = iter(answers)
     monkeypatch.setattr(practice, "check", lambda *_: next(given))
     monkeypatch.setattr(time, "sleep", lambda _: None)
-    assert practice.check_patiently(cast(Cluster, SimpleNamespace(limit=float)), REPAIR) == answers[calls - 1]
+    assert (
+        practice.check_patiently(cast(Cluster, SimpleNamespace(limit=float)), REPAIR)
+        == answers[calls - 1]
+    )
 
 
 def test_hints_come_one_after_another() -> None:
@@ -147,35 +163,65 @@ def test_the_lab_of_an_older_version_opens() -> None:
 
 @pytest.mark.parametrize(
     ("lab", "downtime", "advice"),
-    [("shop-closed", False, ""), ("api-refuses", False, "up to 2 min"), ("drain-waits", True, "--break drain-waits")],
+    [
+        ("shop-closed", False, ""),
+        ("api-refuses", False, "up to 2 min"),
+        ("drain-waits", True, "--break drain-waits"),
+    ],
 )
 def test_advice_fits_what_failed(lab: str, downtime: bool, advice: str) -> None:
     repair = catalogue.find(lab)
-    said = "".join(pages.advice(repair, [(practice.UNNOTICED if downtime else repair.ask[0], (False, ""))], "en"))
+    said = "".join(
+        pages.advice(
+            repair, [(practice.UNNOTICED if downtime else repair.ask[0], (False, ""))], "en"
+        )
+    )
     assert advice in said
     assert bool(said) == bool(advice)
 
 
 def test_the_changes_of_an_edit() -> None:
-    step = "vim a.yaml\n#   spec:\n# +   paused: true\n# ...\n# - port: 80\n# + port: 8080\n# ...\n# - gone"
-    assert steps.changes(step) == [("spec:", "spec:\n  paused: true"), ("port: 80", "port: 8080"), ("gone", "")]
+    step = (
+        "vim a.yaml\n#   spec:\n# +   paused: true\n# ...\n# - port: 80\n# + port: 8080\n"
+        "# ...\n# - gone"
+    )
+    assert steps.changes(step) == [
+        ("spec:", "spec:\n  paused: true"),
+        ("port: 80", "port: 8080"),
+        ("gone", ""),
+    ]
     assert steps.changes("kubectl get pods # - all") == []
 
 
 @pytest.mark.parametrize(
     ("outcomes", "noticed"),
-    [("ok unknown unknown ok", False), ("ok failed ok", True), (12 * "ok unknown ", True), ("ok", False)],
+    [
+        ("ok unknown unknown ok", False),
+        ("ok failed ok", True),
+        (12 * "ok unknown ", True),
+        ("ok", False),
+    ],
 )
 def test_what_customers_notice(world: World, outcomes: str, noticed: bool) -> None:
     samples = [
-        {"lane": "web", "start": 100 + number / 5, "end": 100.1 + number / 5, "outcome": outcome, "detail": ""}
+        {
+            "lane": "web",
+            "start": 100 + number / 5,
+            "end": 100.1 + number / 5,
+            "outcome": outcome,
+            "detail": "",
+        }
         for number, outcome in enumerate([*outcomes.split(), *20 * ["ok"]])
     ]
-    world.before = lambda _node, _call: Result(0, "".join(f"- stdout F {json.dumps(one)}\n" for one in samples), "")
+    world.before = lambda _node, _call: Result(
+        0, "".join(f"- stdout F {json.dumps(one)}\n" for one in samples), ""
+    )
     assert bool(shop.missed(world.cluster, "control-plane-1", 100, samples[-1]["end"])) == noticed
 
 
-def test_a_tool_is_announced_until_it_is_compiled(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_a_tool_is_announced_until_it_is_compiled(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
     offline = cast(Cluster, SimpleNamespace(pulls=False))
     labs = [REPAIR, catalogue.find("autoscale")]

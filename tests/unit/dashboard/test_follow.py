@@ -28,11 +28,16 @@ def lines(*samples: Sample) -> bytes:
 
 
 def sampled(begin: float, end: float, outcome: Outcome = "ok") -> list[Sample]:
-    return [Sample(n / 10, n / 10 + 0.05, outcome, outcome) for n in range(int(begin * 10), int(end * 10))]
+    return [
+        Sample(n / 10, n / 10 + 0.05, outcome, outcome)
+        for n in range(int(begin * 10), int(end * 10))
+    ]
 
 
 def test_a_strip_shows_the_worst_of_each_half_second_and_what_was_not_asked() -> None:
-    shown = letters([*sampled(58, 59), Sample(58.6, 58.7, "unknown"), Sample(58.7, 58.8, "failed")], 59.9)
+    shown = letters(
+        [*sampled(58, 59), Sample(58.6, 58.7, "unknown"), Sample(58.7, 58.8, "failed")], 59.9
+    )
     assert len(shown) == 120
     assert shown.endswith(" of  ")
     assert shown.strip() == "of"
@@ -41,7 +46,8 @@ def test_a_strip_shows_the_worst_of_each_half_second_and_what_was_not_asked() ->
 def test_an_open_gap_counts_and_a_closed_one_is_only_the_longest() -> None:
     tail = ProbeTail()
     data = lines(*sampled(0, 10), *sampled(10, 13, "failed"))
-    for piece in (data[:100], data[100:101], data[101:]):  # a write may be seen in the middle of a line
+    # A write may be seen in the middle of a line.
+    for piece in (data[:100], data[100:101], data[101:]):
         tail.take(piece)
     now = tail.now(13.0)
     assert (now.gap, now.longest, now.counts, now.detail) == (3.0, 3.0, (100, 30, 0), "failed")
@@ -80,7 +86,9 @@ def look(one: Follower, now: float = 1005.0) -> Any:
     return one.look(now)["run"]
 
 
-def test_a_drill_is_followed_from_its_first_line_to_its_verdict(tmp_path: Path, journal: Journal) -> None:
+def test_a_drill_is_followed_from_its_first_line_to_its_verdict(
+    tmp_path: Path, journal: Journal
+) -> None:
     folder, one = tmp_path / "20261124-hello", follower(tmp_path, journal)
     folder.mkdir()
     assert look(one) is None
@@ -93,7 +101,11 @@ def test_a_drill_is_followed_from_its_first_line_to_its_verdict(tmp_path: Path, 
         tell()
         run.write_samples(sampled(0, 4), folder, "api-read")
         seen = look(one)
-        assert (seen["phase"], seen["waiting"], seen["steps"][0]["text"]) == ("baseline", "a pod: not there", "line 39")
+        assert (seen["phase"], seen["waiting"], seen["steps"][0]["text"]) == (
+            "baseline",
+            "a pod: not there",
+            "line 39",
+        )
         assert seen["lanes"][0]["counts"] == (40, 0, 0)
         with (folder / "samples/api-read.jsonl").open("ab") as file:
             file.write(lines(*sampled(4, 5, "failed")))
@@ -106,12 +118,16 @@ def test_a_drill_is_followed_from_its_first_line_to_its_verdict(tmp_path: Path, 
 
 def test_a_drill_of_another_cluster_is_none_of_ours(tmp_path: Path, journal: Journal) -> None:
     (tmp_path / "run").mkdir()
-    with live.going_on(tmp_path / "run", replace(ABOUT, cluster="other"), lambda: Present("fault", [], "", [])) as tell:
+    with live.going_on(
+        tmp_path / "run", replace(ABOUT, cluster="other"), lambda: Present("fault", [], "", [])
+    ) as tell:
         tell()
         assert look(follower(tmp_path, journal)) is None
 
 
-def test_a_drill_whose_process_was_killed_does_not_run_for_ever(tmp_path: Path, journal: Journal) -> None:
+def test_a_drill_whose_process_was_killed_does_not_run_for_ever(
+    tmp_path: Path, journal: Journal
+) -> None:
     (tmp_path / "run").mkdir()
     file, one = tmp_path / "run" / live.FILE, follower(tmp_path, journal)
     file.write_text(json.dumps(asdict(ABOUT)))
@@ -121,7 +137,9 @@ def test_a_drill_whose_process_was_killed_does_not_run_for_ever(tmp_path: Path, 
     assert look(follower(tmp_path, journal)) is None
 
 
-def test_what_is_broken_now_is_told_apart_from_what_a_killed_run_left(tmp_path: Path, journal: Journal) -> None:
+def test_what_is_broken_now_is_told_apart_from_what_a_killed_run_left(
+    tmp_path: Path, journal: Journal
+) -> None:
     journal.write(journal.entry("aaaaaaaa", "stop the kubelet", "", (), ()))
     dead = Journal(journal.folder, DEAD)
     dead.write(dead.entry("bbbbbbbb", "kill the node", "", (), ()))

@@ -70,17 +70,24 @@ def test_what_to_do_names_the_program_that_was_called(
     script = ask(server, "GET", "/page.js").read().decode()
     assert f"Undo it with: {name} heal" in script
     assert f"Restart the dashboard with: {name} dashboard" in script
-    assert event(ask(server, "GET", "/changes")) == ("drill", {"reason": f"refused\n  -> run: {name} heal"})
+    assert event(ask(server, "GET", "/changes")) == (
+        "drill",
+        {"reason": f"refused\n  -> run: {name} heal"},
+    )
 
 
-@pytest.mark.parametrize("method", ["POST", "PUT", "DELETE", "PATCH", "OPTIONS", "HEAD", "TRACE", "BREW"])
+@pytest.mark.parametrize(
+    "method", ["POST", "PUT", "DELETE", "PATCH", "OPTIONS", "HEAD", "TRACE", "BREW"]
+)
 def test_only_get_is_allowed(server: Server, method: str) -> None:
     answer = ask(server, method, "/")
     assert (answer.status, answer.headers["Allow"]) == (405, "GET")
 
 
 @pytest.mark.parametrize("path", ["/", "/changes"])
-@pytest.mark.parametrize("host", ["evil.example", "127.0.0.1", "127.0.0.1:1", "127.0.0.1.evil.example:80"])
+@pytest.mark.parametrize(
+    "host", ["evil.example", "127.0.0.1", "127.0.0.1:1", "127.0.0.1.evil.example:80"]
+)
 def test_a_host_that_is_not_ours_is_refused(server: Server, path: str, host: str) -> None:
     assert ask(server, "GET", path, host).status == 403
 
@@ -113,11 +120,16 @@ def test_a_stream_ends_with_the_dashboard(server: Server, hub: Hub) -> None:
 
 def test_nothing_new_still_shows_that_the_connection_lives() -> None:
     assert framed({}) == b": nothing new\n\n"
-    assert framed({"pods": '["x"]', "nodes": "[]"}) == b'event: pods\ndata: ["x"]\n\nevent: nodes\ndata: []\n\n'
+    assert (
+        framed({"pods": '["x"]', "nodes": "[]"})
+        == b'event: pods\ndata: ["x"]\n\nevent: nodes\ndata: []\n\n'
+    )
 
 
 def test_a_port_that_is_taken_is_said_so(server: Server, hub: Hub) -> None:
-    with pytest.raises(KubedrillError, match=f"the port {server.server_port} of 127.0.0.1 is taken"):
+    with pytest.raises(
+        KubedrillError, match=f"the port {server.server_port} of 127.0.0.1 is taken"
+    ):
         Server(hub, server.server_port)
 
 

@@ -31,7 +31,8 @@ def drill() -> ModuleType:
     ("text", "answer"),
     [
         (
-            "HTTP/2 403 \r\naudit-id: 1-2\r\ncontent-type: application/json\r\n\r\n" + json.dumps(REFUSED),
+            "HTTP/2 403 \r\naudit-id: 1-2\r\ncontent-type: application/json\r\n\r\n"
+            + json.dumps(REFUSED),
             (403, "1-2", REFUSED["message"]),
         ),
         ("HTTP/1.1 200 OK\nAudit-Id: 3-4\n\nok", (200, "3-4", "")),
@@ -56,7 +57,9 @@ def test_the_audit_log_is_read(drill: ModuleType) -> None:
 
 
 def test_an_answer_without_an_audit_id_is_in_no_log(drill: ModuleType) -> None:
-    provider = FakeProvider(script=lambda _node, _call: Result(0, '{"user": {"username": "somebody else"}}\n', ""))
+    provider = FakeProvider(
+        script=lambda _node, _call: Result(0, '{"user": {"username": "somebody else"}}\n', "")
+    )
     (plane,) = provider.lab(planes=1).nodes
     assert drill._audit(plane, "1-2")
     assert drill._audit(plane, "") == {}
@@ -96,16 +99,22 @@ def test_only_the_control_binds_all_nodes(drill: ModuleType) -> None:
 
 class TestPutFolder:
     def test_it_is_there_and_gone_again(self) -> None:
-        fault = PutFolder("worker-1", "/etc/kubernetes/kubedrill-audit", (("policy.yaml", "a: 1\n"),))
+        fault = PutFolder(
+            "worker-1", "/etc/kubernetes/kubedrill-audit", (("policy.yaml", "a: 1\n"),)
+        )
         (made,) = fault.plans(FakeProvider().lab(workers=1), "0badcafe")
         assert [one.argv for one in made.undo if isinstance(one, Command)] == [
             ("rm", "-rf", "/etc/kubernetes/kubedrill-audit")
         ]
-        assert made.healed[0] in made.before, "a directory that is there already is not this fault's to remove"
+        assert made.healed[0] in made.before, (
+            "a directory that is there already is not this fault's to remove"
+        )
         writes = [one for one in made.inject if isinstance(one, Command) and one.stdin]
         assert [one.stdin for one in writes] == ["a: 1\n"]
 
-    @pytest.mark.parametrize("folder", ["/etc/kubernetes", "/", "/etc/kubernetes/kubedrill-x/..", "kubedrill-audit"])
+    @pytest.mark.parametrize(
+        "folder", ["/etc/kubernetes", "/", "/etc/kubernetes/kubedrill-x/..", "kubedrill-audit"]
+    )
     def test_no_other_folder_is_ever_removed(self, folder: str) -> None:
         with pytest.raises(ValueError, match="is not a directory for drills"):
             PutFolder("worker-1", folder, ())

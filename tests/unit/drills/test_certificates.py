@@ -1,4 +1,6 @@
-"""The drill of certificates: its faults' scripts are run for real, with real certificates in a folder of the test's."""
+"""The drill of certificates: its faults' scripts are run for real,
+with real certificates in a folder of the test's.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +36,9 @@ def plan(cluster: Cluster, fault: Fault) -> Plan:
 
 
 @pytest.mark.parametrize("fault", [RENEW, KUBELET, JoinToken("control-plane-1")])
-def test_a_plan_can_be_written_to_disk_and_says_when_it_is_healed(cluster: Cluster, fault: Fault) -> None:
+def test_a_plan_can_be_written_to_disk_and_says_when_it_is_healed(
+    cluster: Cluster, fault: Fault
+) -> None:
     made = plan(cluster, fault)
     assert made.before
     assert made.undo
@@ -83,14 +87,22 @@ class Node:
     def renew(self, days: int) -> None:
         for file in ("pki/apiserver.crt", "pki/etcd/peer.crt"):
             (self.root / file).write_text(self.certificate(days))
-        user = {"user": {"client-certificate-data": base64.b64encode(self.certificate(days).encode()).decode()}}
+        user = {
+            "user": {
+                "client-certificate-data": base64.b64encode(
+                    self.certificate(days).encode()
+                ).decode()
+            }
+        }
         (self.root / "admin.conf").write_text(yaml.safe_dump({"users": [user]}, width=1000000))
 
     def do(self, action: object) -> int:
         """Carry out a command; its status."""
         assert isinstance(action, Command)
         argv = [
-            word.replace("/etc/kubernetes", str(self.root)).replace("/var/lib/kubelet", f"{self.root}/kubelet")
+            word.replace("/etc/kubernetes", str(self.root)).replace(
+                "/var/lib/kubelet", f"{self.root}/kubelet"
+            )
             for word in action.argv
         ]
         env = {"PATH": f"{self.root}/bin:/usr/bin:/bin"}
@@ -107,21 +119,32 @@ def node(tmp_path: Path) -> Node:
 
 
 class TestRenewCertificates:
-    def test_what_ends_soon_is_refused_as_broken_already(self, node: Node, cluster: Cluster) -> None:
+    def test_what_ends_soon_is_refused_as_broken_already(
+        self, node: Node, cluster: Cluster
+    ) -> None:
         check = plan(cluster, RENEW).before[1]
         node.renew(30)
         assert node.do(check) == 0
         (node.root / "pki" / "etcd" / "peer.crt").write_text(node.certificate(1))
         assert node.do(check) == 1
         node.renew(30)
-        user = {"user": {"client-certificate-data": base64.b64encode(node.certificate(1).encode()).decode()}}
+        user = {
+            "user": {
+                "client-certificate-data": base64.b64encode(node.certificate(1).encode()).decode()
+            }
+        }
         (node.root / "admin.conf").write_text(yaml.safe_dump({"users": [user]}, width=1000000))
         assert node.do(check) == 1, "certificates in kubeconfigs count"
 
-    def test_short_ones_are_put_back_and_the_static_pods_started_again(self, node: Node, cluster: Cluster) -> None:
+    def test_short_ones_are_put_back_and_the_static_pods_started_again(
+        self, node: Node, cluster: Cluster
+    ) -> None:
         made = plan(cluster, RENEW)
         node.renew(30)
-        before = {name: node.text(name) for name in ("pki/apiserver.crt", "pki/etcd/peer.crt", "admin.conf")}
+        before = {
+            name: node.text(name)
+            for name in ("pki/apiserver.crt", "pki/etcd/peer.crt", "admin.conf")
+        }
         assert node.do(made.inject[1]) == 0
         node.renew(1)
         assert node.do(made.undo[0]) == 0
@@ -143,7 +166,9 @@ class TestRenewCertificates:
         assert not node.text("crictl.log")
         assert not (node.root / "kubedrill-removed").exists()
 
-    def test_an_undo_that_was_cut_off_while_it_put_back_goes_on(self, node: Node, cluster: Cluster) -> None:
+    def test_an_undo_that_was_cut_off_while_it_put_back_goes_on(
+        self, node: Node, cluster: Cluster
+    ) -> None:
         made = plan(cluster, RENEW)
         node.renew(30)
         node.do(made.inject[1])
@@ -196,7 +221,9 @@ class TestShortKubeletCertificate:
         assert node.text("systemctl.log") == "restart kubelet\n"
         assert node.do(made.healed[0]) == 0
 
-    def test_one_that_the_kubelet_got_itself_stays(self, node: Node, cluster: Cluster, pki: Path) -> None:
+    def test_one_that_the_kubelet_got_itself_stays(
+        self, node: Node, cluster: Cluster, pki: Path
+    ) -> None:
         made = plan(cluster, KUBELET)
         node.do(made.inject[0])
         self.shorten(node, pki, 30)
@@ -234,7 +261,9 @@ class TestDrill:
         assert module().residuals(json.dumps(told)) == {"admin.conf": 31535999, "apiserver": -3}
 
     def test_a_join_pins_the_ca(self) -> None:
-        text = module().join_file("lab-worker-1", "https://172.28.0.2:6443", "abcdef.0123456789abcdef", "00ff")
+        text = module().join_file(
+            "lab-worker-1", "https://172.28.0.2:6443", "abcdef.0123456789abcdef", "00ff"
+        )
         discovery = yaml.safe_load(text)["discovery"]["bootstrapToken"]
         assert discovery == {
             "apiServerEndpoint": "172.28.0.2:6443",

@@ -1,4 +1,6 @@
-"""The drill of a cold restart: what it compares before and after, its limits, and the engine that it stops."""
+"""The drill of a cold restart: what it compares before and after, its limits,
+and the engine that it stops.
+"""
 
 from __future__ import annotations
 
@@ -23,19 +25,30 @@ from kubedrill.providers.base import Node
 from kubedrill.system import shell
 from kubedrill.system.shell import Result
 
-NODES = ["lab-load-balancer", "lab-etcd-1", "lab-control-plane-1", "lab-control-plane-2", "lab-worker-1"]
+NODES = [
+    "lab-load-balancer",
+    "lab-etcd-1",
+    "lab-control-plane-1",
+    "lab-control-plane-2",
+    "lab-worker-1",
+]
 SERVER = "https://127.0.0.1:6443"
 
 
 class FakeLab(DrillLab):
-    """A cluster of every role, and what the drill asks of a lab; whatever it waits for is there at once."""
+    """A cluster of every role, and what the drill asks of a lab;
+    whatever it waits for is there at once.
+    """
 
     def __init__(self, planes: int) -> None:
         self.changed: dict[str, str] = {}
         several = planes > 1
-        super().__init__(FakeProvider(script=self.answer).lab(planes, 1, etcd=int(several), balancer=several))
+        super().__init__(
+            FakeProvider(script=self.answer).lab(planes, 1, etcd=int(several), balancer=several)
+        )
         self.api = SimpleNamespace(
-            nodes=lambda: [self.snapshot(node) for node in self.nodes("control-plane", "worker")], readyz=lambda: "ok"
+            nodes=lambda: [self.snapshot(node) for node in self.nodes("control-plane", "worker")],
+            readyz=lambda: "ok",
         )
         self.monitor = SimpleNamespace(silent_for=lambda lane: 0.1, names=lambda: ["api-read"])
         self.happened: list[str] = []
@@ -45,9 +58,15 @@ class FakeLab(DrillLab):
         """An address of its own and one of flannel's; certificates that are its own."""
         if call.argv[0] == "ip":
             address = self.changed.get(f"address of {node.name}", node.address)
-            lines = ("1: lo    inet 127.0.0.1/8", f"2: eth0    inet {address}/24", "3: flannel.1    inet 10.244.0.0/32")
+            lines = (
+                "1: lo    inet 127.0.0.1/8",
+                f"2: eth0    inet {address}/24",
+                "3: flannel.1    inet 10.244.0.0/32",
+            )
             return Result(0, "\n".join(lines), "")
-        return Result(0, self.changed.get(f"certificates of {node.name}", f"0123  {node.name}.crt\n"), "")
+        return Result(
+            0, self.changed.get(f"certificates of {node.name}", f"0123  {node.name}.crt\n"), ""
+        )
 
     def snapshot(self, node: Node) -> NodeSnapshot:
         """What the API tells of a node."""
@@ -96,7 +115,9 @@ def lab(drill: ModuleType, monkeypatch: pytest.MonkeyPatch) -> FakeLab:
 
 @pytest.fixture
 def engine(drill: ModuleType, lab: FakeLab, monkeypatch: pytest.MonkeyPatch) -> dict[str, str]:
-    """The containers of an engine that is ours, with their states; those of the cluster are among them."""
+    """The containers of an engine that is ours, with their states;
+    those of the cluster are among them.
+    """
     containers = dict.fromkeys(NODES, "running")
 
     def rows() -> list[dict[str, object]]:
@@ -110,11 +131,17 @@ def engine(drill: ModuleType, lab: FakeLab, monkeypatch: pytest.MonkeyPatch) -> 
 
 
 class TestIdentity:
-    def test_it_is_of_every_node_and_of_the_published_api(self, drill: ModuleType, lab: FakeLab) -> None:
+    def test_it_is_of_every_node_and_of_the_published_api(
+        self, drill: ModuleType, lab: FakeLab
+    ) -> None:
         found = drill._identity(lab)
         assert {f"address of {name}" for name in NODES} <= found.keys()
-        assert {one.removeprefix("certificates of ") for one in found if "certificates" in one} == {*NODES[1:]}
-        assert {one for one in found if SERVER in one} == {f"address of {name} at {SERVER}" for name in NODES[2:]}
+        assert {one.removeprefix("certificates of ") for one in found if "certificates" in one} == {
+            *NODES[1:]
+        }
+        assert {one for one in found if SERVER in one} == {
+            f"address of {name} at {SERVER}" for name in NODES[2:]
+        }
         assert found["address of lab-load-balancer"] == "172.28.0.2"
         assert all(found.values())
 
@@ -130,7 +157,9 @@ class TestIdentity:
     def test_what_is_another_one_afterwards_is_noticed(
         self, drill: ModuleType, lab: FakeLab, monkeypatch: pytest.MonkeyPatch, what: str
     ) -> None:
-        monkeypatch.setattr(drill.lifecycle, "start", lambda *_: lab.changed.update({what: "another"}))
+        monkeypatch.setattr(
+            drill.lifecycle, "start", lambda *_: lab.changed.update({what: "another"})
+        )
         drill.run(lab)
         assert lab.unmet == [f"addresses and certificates are the same: changed: {what}"]
 
@@ -144,12 +173,20 @@ class TestIdentity:
             drill.run(lab)
         assert lab.faults == []
 
-    def test_the_script_reads_what_there_is_of_a_role(self, drill: ModuleType, tmp_path: Path) -> None:
+    def test_the_script_reads_what_there_is_of_a_role(
+        self, drill: ModuleType, tmp_path: Path
+    ) -> None:
         def read() -> Result:
-            return shell.run(["sh", "-c", drill.CERTIFICATES.replace("cd /", f"cd {tmp_path}", 1)], check=False)
+            return shell.run(
+                ["sh", "-c", drill.CERTIFICATES.replace("cd /", f"cd {tmp_path}", 1)], check=False
+            )
 
         assert (read().status, read().stdout) == (0, "")
-        for name in ("etc/kubernetes/pki/ca.crt", "etc/kubernetes/pki/ca.key", "var/lib/kubelet/pki/client.pem"):
+        for name in (
+            "etc/kubernetes/pki/ca.crt",
+            "etc/kubernetes/pki/ca.key",
+            "var/lib/kubelet/pki/client.pem",
+        ):
             (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
             (tmp_path / name).write_text(name)
         before = read()
@@ -191,18 +228,30 @@ class TestEngine:
         assert lab.faults == []
 
     def test_one_that_came_meanwhile_is_seen_before_it_is_stopped(
-        self, drill: ModuleType, lab: FakeLab, engine: dict[str, str], monkeypatch: pytest.MonkeyPatch
+        self,
+        drill: ModuleType,
+        lab: FakeLab,
+        engine: dict[str, str],
+        monkeypatch: pytest.MonkeyPatch,
     ) -> None:
-        monkeypatch.setattr(drill.lifecycle, "start", lambda *_: engine.update({"somebody-s": "running"}))
+        monkeypatch.setattr(
+            drill.lifecycle, "start", lambda *_: engine.update({"somebody-s": "running"})
+        )
         with pytest.raises(Inconclusive, match="somebody-s"):
             drill.run(lab, docker=True)
         assert "stopped" not in lab.happened
 
     def test_an_engine_that_is_not_ours(
-        self, drill: ModuleType, lab: FakeLab, engine: dict[str, str], monkeypatch: pytest.MonkeyPatch
+        self,
+        drill: ModuleType,
+        lab: FakeLab,
+        engine: dict[str, str],
+        monkeypatch: pytest.MonkeyPatch,
     ) -> None:
         def refuse() -> int:
-            raise MissingPrerequisite("it was not started by `invoke setup`", evidence=["systemd did"])
+            raise MissingPrerequisite(
+                "it was not started by `invoke setup`", evidence=["systemd did"]
+            )
 
         monkeypatch.setattr(dockerd, "find_own_docker", refuse)
         assert drill.why_not(lab.cluster) == "it was not started by `invoke setup`; systemd did"
@@ -211,7 +260,11 @@ class TestEngine:
         assert lab.faults == []
 
     def test_it_runs_again_before_the_undo_whatever_happens(
-        self, drill: ModuleType, lab: FakeLab, engine: dict[str, str], monkeypatch: pytest.MonkeyPatch
+        self,
+        drill: ModuleType,
+        lab: FakeLab,
+        engine: dict[str, str],
+        monkeypatch: pytest.MonkeyPatch,
     ) -> None:
         def stop() -> None:
             lab.happened.append("stopped")

@@ -1,4 +1,6 @@
-"""The drill of a drain beside the user's pods: which node it takes, and that all its changes are faults."""
+"""The drill of a drain beside the user's pods: which node it takes,
+and that all its changes are faults.
+"""
 
 from __future__ import annotations
 
@@ -27,9 +29,14 @@ class FakeLab(DrillLab):
 
     def __init__(self, aimed: str = "", tolerations: list[dict[str, Any]] | None = None) -> None:
         super().__init__(FakeProvider().lab(planes=1, workers=2))
-        redis = {"metadata": {"namespace": "shop", "name": "redis-0"}, "spec": {"tolerations": tolerations}}
+        redis = {
+            "metadata": {"namespace": "shop", "name": "redis-0"},
+            "spec": {"tolerations": tolerations},
+        }
         nodes = [NodeSnapshot(name, True, "", False, False, (), "", "") for name in (ONE, TWO)]
-        self.api = SimpleNamespace(nodes=lambda: nodes, items=lambda *_, **__: [] if tolerations is None else [redis])
+        self.api = SimpleNamespace(
+            nodes=lambda: nodes, items=lambda *_, **__: [] if tolerations is None else [redis]
+        )
         self.aimed = aimed
         self.monitor = SimpleNamespace(own=["shop/till"] if aimed else [])
         self.lines: list[str] = []
@@ -45,7 +52,10 @@ class FakeLab(DrillLab):
         self.notes.append(text)
 
     def pods(self, name: str) -> list[PodSnapshot]:
-        return [PodSnapshot("drill", name, node, "", "Running", True, 0, False, {}) for node in (ONE, TWO)]
+        return [
+            PodSnapshot("drill", name, node, "", "Running", True, 0, False, {})
+            for node in (ONE, TWO)
+        ]
 
     def kubectl(self, *arguments: str, **_: Any) -> Result:
         self.lines.append(" ".join(arguments))
@@ -75,10 +85,15 @@ def drained(lab: FakeLab) -> FakeLab:
 
 def test_each_change_of_a_node_is_a_fault_that_heal_can_undo() -> None:
     lab = drained(FakeLab())
-    taints = [f"taint {ONE} with drill=yes:{effect}" for effect in ("NoSchedule", "NoExecute", "PreferNoSchedule")]
+    taints = [
+        f"taint {ONE} with drill=yes:{effect}"
+        for effect in ("NoSchedule", "NoExecute", "PreferNoSchedule")
+    ]
     assert lab.faults == [f"drain {ONE}", f"cordon {ONE}", *taints]
     (line,) = lab.lines
-    assert "--pod-selector=app=hello,app.kubernetes.io/managed-by=kubedrill" in line, "users name pods hello, too"
+    assert "--pod-selector=app=hello,app.kubernetes.io/managed-by=kubedrill" in line, (
+        "users name pods hello, too"
+    )
 
 
 def test_with_a_watched_service_it_only_drains_the_node_of_its_pods() -> None:
@@ -91,7 +106,9 @@ def test_it_avoids_a_node_with_data(data_on: list[str]) -> None:
 
 
 @pytest.mark.parametrize(("aimed", "nodes"), [(ONE, [ONE]), ("", [ONE, TWO])])
-def test_it_names_the_data_that_it_cannot_avoid(data_on: list[str], aimed: str, nodes: list[str]) -> None:
+def test_it_names_the_data_that_it_cannot_avoid(
+    data_on: list[str], aimed: str, nodes: list[str]
+) -> None:
     data_on += nodes
     lab = FakeLab(aimed)
     with pytest.raises(Inconclusive, match=DATA):

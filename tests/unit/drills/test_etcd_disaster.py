@@ -37,7 +37,9 @@ def node(tmp_path: Path) -> Node:
 
 
 @pytest.mark.parametrize("fault", [EtcdSnapshot(ONE), LoseMember(THREE), QUORUM])
-def test_a_plan_can_be_written_to_disk_and_says_when_it_is_healed(cluster: Cluster, fault: Fault) -> None:
+def test_a_plan_can_be_written_to_disk_and_says_when_it_is_healed(
+    cluster: Cluster, fault: Fault
+) -> None:
     made = plan(cluster, fault)
     assert made.before
     assert made.undo
@@ -47,13 +49,17 @@ def test_a_plan_can_be_written_to_disk_and_says_when_it_is_healed(cluster: Clust
 
 
 class TestRejoin:
-    def test_a_member_that_was_never_touched_is_left_alone(self, node: Node, cluster: Cluster) -> None:
+    def test_a_member_that_was_never_touched_is_left_alone(
+        self, node: Node, cluster: Cluster
+    ) -> None:
         node.put("answers-172.28.0.13")
         assert node.do(*rejoin(cluster, THREE)) == [0, 0, 0, 0]
         assert (node.text("etcd/member/db"), node.text("changes")) == ("old", "-")
         assert node.text("kubernetes/manifests/etcd.yaml") == ALONE
 
-    def test_one_that_is_slow_for_a_moment_is_left_alone_too(self, node: Node, cluster: Cluster) -> None:
+    def test_one_that_is_slow_for_a_moment_is_left_alone_too(
+        self, node: Node, cluster: Cluster
+    ) -> None:
         node.put("answers-172.28.0.13")
         (node.root / "healthy").unlink()
         first, replace, back, healthy = rejoin(cluster, THREE)
@@ -66,18 +72,29 @@ class TestRejoin:
         assert node.do(inject) == [0]
         assert node.text("etcd/member/db") == node.text("kubernetes/manifests/etcd.yaml") == "-"
         assert node.do(*rejoin(cluster, THREE)) == [0, 0, 0, 0]
-        assert node.text("changes") == f"a3 removed\nadded {THREE} --peer-urls=https://172.28.0.13:2380\n"
+        assert (
+            node.text("changes")
+            == f"a3 removed\nadded {THREE} --peer-urls=https://172.28.0.13:2380\n"
+        )
         assert node.text("kubernetes/manifests/etcd.yaml") == JOINS
         assert not (node.root / "kubernetes" / "kubedrill-removed").exists()
 
-    def test_a_manifest_with_an_older_list_gets_the_new_one(self, node: Node, cluster: Cluster) -> None:
-        node.put("kubernetes/manifests/etcd.yaml", JOINS.replace("77=https://172.28.0.12:2380,", ""))
+    def test_a_manifest_with_an_older_list_gets_the_new_one(
+        self, node: Node, cluster: Cluster
+    ) -> None:
+        node.put(
+            "kubernetes/manifests/etcd.yaml", JOINS.replace("77=https://172.28.0.12:2380,", "")
+        )
         node.do(*plan(cluster, LoseMember(THREE)).inject)
         assert node.do(*rejoin(cluster, THREE)) == [0, 0, 0, 0]
         assert node.text("kubernetes/manifests/etcd.yaml") == JOINS
 
-    def test_no_member_starts_with_a_list_that_is_out_of_date(self, node: Node, cluster: Cluster) -> None:
-        """A peer that lags behind still has the member that was removed: with its ID the new one would end for good."""
+    def test_no_member_starts_with_a_list_that_is_out_of_date(
+        self, node: Node, cluster: Cluster
+    ) -> None:
+        """A peer that lags behind still has the member that was removed:
+        with its ID the new one would end for good.
+        """
         node.do(*plan(cluster, LoseMember(THREE)).inject)
         node.put("peers-172.28.0.12", peers(replaced=False))
         back = rejoin(cluster, THREE)[2]
@@ -91,11 +108,17 @@ class TestRejoin:
         ("own", "known"),
         [
             pytest.param(listed(3), listed(1, 2), id="a second cluster"),
-            pytest.param(listed(3), listed(1, 2, 3), id="a second cluster, and the first remembers the member"),
+            pytest.param(
+                listed(3),
+                listed(1, 2, 3),
+                id="a second cluster, and the first remembers the member",
+            ),
             pytest.param(listed(1, 2), listed(1, 2), id="not started"),
         ],
     )
-    def test_a_member_is_healed_once_others_know_it(self, node: Node, cluster: Cluster, own: str, known: str) -> None:
+    def test_a_member_is_healed_once_others_know_it(
+        self, node: Node, cluster: Cluster, own: str, known: str
+    ) -> None:
         (belongs, _) = plan(cluster, LoseMember(THREE)).healed
         assert node.do(belongs) == [0]
         node.put("members", own)
@@ -103,12 +126,15 @@ class TestRejoin:
         assert node.do(belongs, rejoin(cluster, THREE)[3]) == [1, 1]
 
     @pytest.mark.parametrize(
-        ("runs", "manifest", "begins"), [(True, True, "-"), (False, True, "restart kubelet\n"), (False, False, "-")]
+        ("runs", "manifest", "begins"),
+        [(True, True, "-"), (False, True, "restart kubelet\n"), (False, False, "-")],
     )
     def test_its_api_server_need_not_wait(
         self, node: Node, cluster: Cluster, runs: bool, manifest: bool, begins: str
     ) -> None:
-        """The kubelet starts one that ended often up to 5 minutes later; a computer for etcd alone has none."""
+        """The kubelet starts one that ended often up to 5 minutes later;
+        a computer for etcd alone has none.
+        """
         if manifest:
             node.put("kubernetes/manifests/kube-apiserver.yaml")
         if runs:
@@ -116,7 +142,9 @@ class TestRejoin:
         assert node.do(rejoin(cluster, THREE)[3]) == [0]
         assert node.text("systemctl") == begins
 
-    def test_an_undo_that_was_cut_off_begins_again_with_no_data(self, node: Node, cluster: Cluster) -> None:
+    def test_an_undo_that_was_cut_off_begins_again_with_no_data(
+        self, node: Node, cluster: Cluster
+    ) -> None:
         node.do(*plan(cluster, LoseMember(THREE)).inject)
         first, replace, back, healthy = rejoin(cluster, THREE)
         node.do(first, replace, back)
@@ -133,8 +161,12 @@ class TestRejoin:
         assert node.do(replace, back, healthy) == [0, 0, 0]
         assert node.text("kubernetes/manifests/etcd.yaml") == JOINS
 
-    def test_one_that_was_added_and_never_started_is_started(self, node: Node, cluster: Cluster) -> None:
-        """It has a vote: beside one other there is no majority until it starts, and nothing can be changed before."""
+    def test_one_that_was_added_and_never_started_is_started(
+        self, node: Node, cluster: Cluster
+    ) -> None:
+        """It has a vote: beside one other there is no majority until it starts,
+        and nothing can be changed before.
+        """
         node.do(*plan(cluster, LoseMember(THREE)).inject)
         node.put("members", listed(1) + "d4, unstarted, , https://172.28.0.13:2380, , false\n")
         (node.root / "healthy").unlink()
@@ -155,7 +187,9 @@ class TestRejoin:
         assert node.text("changes") == "-"
 
 
-@pytest.mark.parametrize(("members", "healthy", "status"), [(3, 3, 0), (3, 2, 1), (2, 2, 1), (1, 1, 1), (5, 4, 0)])
+@pytest.mark.parametrize(
+    ("members", "healthy", "status"), [(3, 3, 0), (3, 2, 1), (2, 2, 1), (1, 1, 1), (5, 4, 0)]
+)
 def test_a_member_without_which_there_is_no_majority_cannot_be_lost(
     node: Node, cluster: Cluster, members: int, healthy: int, status: int
 ) -> None:
@@ -200,7 +234,9 @@ class TestRestore:
         command = restore(cluster, ONE, (TWO, THREE))[0]
         assert lost.do(command) == [0]
         assert lost.text("etcd/member/db") == "restored\n"
-        (line,) = [line for line in lost.text("crictl.log").splitlines() if "snapshot restore" in line]
+        (line,) = [
+            line for line in lost.text("crictl.log").splitlines() if "snapshot restore" in line
+        ]
         assert f"--initial-cluster {ONE}=https://172.28.0.11:2380 " in line
         assert "--bump-revision 1000000000 --mark-compacted" in line
         assert sorted(path.name for path in (lost.root / "etcd").iterdir()) == ["member"]
@@ -210,13 +246,17 @@ class TestRestore:
 
     def test_by_the_etcdutl_of_the_node(self, lost: Node, cluster: Cluster) -> None:
         """The official image of etcd has none; the container would fail."""
-        own = lost.put("bin/etcdutl", f'#!/bin/sh\nexec {lost.root}/bin/crictl exec the-node etcdutl "$@"\n')
+        own = lost.put(
+            "bin/etcdutl", f'#!/bin/sh\nexec {lost.root}/bin/crictl exec the-node etcdutl "$@"\n'
+        )
         own.chmod(0o755)
         assert lost.do(restore(cluster, ONE, (TWO, THREE))[0]) == [0]
         assert lost.text("etcd/member/db") == "restored\n"
         assert lost.text("crictl.log").count("exec the-node etcdutl snapshot restore") == 1
 
-    def test_where_another_member_answers_there_is_a_majority(self, lost: Node, cluster: Cluster) -> None:
+    def test_where_another_member_answers_there_is_a_majority(
+        self, lost: Node, cluster: Cluster
+    ) -> None:
         lost.put("answers-172.28.0.13")
         assert lost.do(restore(cluster, ONE, (TWO, THREE))[0]) == [0]
         assert lost.text("etcd/member/db") == "old"
@@ -234,7 +274,9 @@ class TestRestore:
         assert lost.do(restore(cluster, ONE, (TWO, THREE))[0]) != [0]
         assert lost.text("etcd/member/db") == "old"
 
-    def test_one_that_was_cut_off_goes_on_with_what_it_had_restored(self, lost: Node, cluster: Cluster) -> None:
+    def test_one_that_was_cut_off_goes_on_with_what_it_had_restored(
+        self, lost: Node, cluster: Cluster
+    ) -> None:
         lost.put("bin/pgrep", "#!/bin/sh\nkill -KILL $PPID\n")
         command = restore(cluster, ONE, (TWO, THREE))[0]
         assert lost.do(command) != [0]
@@ -245,7 +287,11 @@ class TestRestore:
 
     def test_the_process_is_stopped_before_its_data_is_changed(self, cluster: Cluster) -> None:
         script = restore(cluster, ONE, (TWO, THREE))[0].argv[-1]
-        assert script.index("kill -STOP") < script.index("rm -rf /var/lib/etcd/member") < script.index("kill -KILL")
+        assert (
+            script.index("kill -STOP")
+            < script.index("rm -rf /var/lib/etcd/member")
+            < script.index("kill -KILL")
+        )
 
 
 def test_the_members_in_a_manifest() -> None:

@@ -1,4 +1,6 @@
-"""The last lines of `sick-node` and `lost-heartbeats` claim no harm that their samples do not show."""
+"""The last lines of `sick-node` and `lost-heartbeats` claim no harm that their
+samples do not show.
+"""
 
 from __future__ import annotations
 
@@ -14,9 +16,14 @@ from kubedrill.scenario.sampling import fault_effects
 
 
 def lab_with(outcomes: str = "", outages: tuple[tuple[float, float], ...] = ()) -> SimpleNamespace:
-    samples = [Sample(time, time, "ok" if mark == "." else "unknown") for time, mark in enumerate(outcomes, 68)]
+    samples = [
+        Sample(time, time, "ok" if mark == "." else "unknown")
+        for time, mark in enumerate(outcomes, 68)
+    ]
     monitor = SimpleNamespace(samples=lambda: {"pod-service": samples})
-    return SimpleNamespace(monitor=monitor, doubts=[], figures=lambda _: SimpleNamespace(windows=outages))
+    return SimpleNamespace(
+        monitor=monitor, doubts=[], figures=lambda _: SimpleNamespace(windows=outages)
+    )
 
 
 def sum_up_sickness(lab: SimpleNamespace, *, is_routed: bool) -> str:
@@ -49,7 +56,9 @@ def test_a_dead_pod_in_use_that_nobody_noticed_is_no_pass(outcomes: str) -> None
 def test_the_outage_of_lost_heartbeats_is_the_one_that_lasted_until_the_thaw() -> None:
     lab = lab_with(outages=((20, 21), (62, 75)))
     summary = loading.drill("lost_heartbeats").sum_up(lab, (10, 70), 5)
-    assert summary.startswith("every request failed from 52 s after the kubelets hung until 5 s after they went on")
+    assert summary.startswith(
+        "every request failed from 52 s after the kubelets hung until 5 s after they went on"
+    )
     assert lab.doubts == []
 
 

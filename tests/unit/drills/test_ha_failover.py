@@ -42,7 +42,9 @@ def test_unbalanced_is_the_negative_control(monkeypatch: pytest.MonkeyPatch) -> 
     assert lab.mock_calls == []
 
 
-def test_no_kubectl_is_polled_while_a_controller_manager_takes_over(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_no_kubectl_is_polled_while_a_controller_manager_takes_over(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     drill, lab = play(monkeypatch, is_external=False)
     drill.targets.reset_mock()
     waits = {call.args[0]: call.args[1:] for call in lab.expect.call_args_list}

@@ -30,7 +30,9 @@ def drill() -> ModuleType:
 
 @pytest.fixture
 def plan() -> Plan:
-    (made,) = VisitingImage(("worker-1", "worker-2"), NEW).plans(FakeProvider().lab(workers=2), "0badcafe")
+    (made,) = VisitingImage(("worker-1", "worker-2"), NEW).plans(
+        FakeProvider().lab(workers=2), "0badcafe"
+    )
     return made
 
 
@@ -61,7 +63,9 @@ def test_pods_are_read(drill: ModuleType) -> None:
 
 
 class CacheLab(DrillLab):
-    """A lab whose nodes pull from the cache, if they are pointed at it, and the cache from upstream, while it runs."""
+    """A lab whose nodes pull from the cache, if they are pointed at it,
+    and the cache from upstream, while it runs.
+    """
 
     def __init__(self, drill: ModuleType, monkeypatch: pytest.MonkeyPatch) -> None:
         self.told: list[str] = []
@@ -72,13 +76,23 @@ class CacheLab(DrillLab):
         self.having: set[str] = set()
         self.upstream_runs = True
         monkeypatch.setattr(
-            drill.registry, "serve", lambda node, one, _: self.told.append(f"serve {one.name} {one.url}")
+            drill.registry,
+            "serve",
+            lambda node, one, _: self.told.append(f"serve {one.name} {one.url}"),
         )
-        monkeypatch.setattr(drill.registry, "point", lambda nodes, source, lab, cache: self.point(cache.url))
         monkeypatch.setattr(
-            drill.push, "catalog", lambda url, *_: self.held["cache" if url.endswith("5011") else "upstream"]
+            drill.registry, "point", lambda nodes, source, lab, cache: self.point(cache.url)
         )
-        monkeypatch.setattr(drill.push, "push", lambda archive, url, path, tag, *_: self.held["upstream"].append(path))
+        monkeypatch.setattr(
+            drill.push,
+            "catalog",
+            lambda url, *_: self.held["cache" if url.endswith("5011") else "upstream"],
+        )
+        monkeypatch.setattr(
+            drill.push,
+            "push",
+            lambda archive, url, path, tag, *_: self.held["upstream"].append(path),
+        )
 
     def point(self, url: str) -> None:
         self.told.append(f"point {url}")
@@ -118,28 +132,41 @@ class CacheLab(DrillLab):
         self.told += map(str, faults)
         return contextlib.nullcontext()
 
-    def expect(self, what: str, read: Callable[[], Any], check: Callable[[Any], tuple[bool, str]], **_: Any) -> None:
+    def expect(
+        self, what: str, read: Callable[[], Any], check: Callable[[Any], tuple[bool, str]], **_: Any
+    ) -> None:
         self.required[what] = check(read())[0]
 
 
 class TestPullThrough:
     def drilled(
-        self, drill: ModuleType, monkeypatch: pytest.MonkeyPatch, *, pointed: bool, keeps: bool = True
+        self,
+        drill: ModuleType,
+        monkeypatch: pytest.MonkeyPatch,
+        *,
+        pointed: bool,
+        keeps: bool = True,
     ) -> CacheLab:
         lab = CacheLab(drill, monkeypatch)
         if not keeps:
-            monkeypatch.setattr(lab, "pull", lambda node: lab.upstream_runs and not lab.having.add(node))
+            monkeypatch.setattr(
+                lab, "pull", lambda node: lab.upstream_runs and not lab.having.add(node)
+            )
         drill._pulled_through(lab, lab.cluster.nodes, pointed=pointed)
         return lab
 
-    def test_the_cache_gets_it_and_keeps_it(self, drill: ModuleType, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_the_cache_gets_it_and_keeps_it(
+        self, drill: ModuleType, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         lab = self.drilled(drill, monkeypatch, pointed=True)
         assert [line for line in lab.told if not line.startswith("let ")] == [
             "serve upstream http://172.28.0.11:5010",
             "serve cache http://172.28.0.11:5011",
             "point http://172.28.0.11:5011",
         ]
-        assert lab.told[0] == "let lab-control-plane-1 run the registries upstream, cache for a while"
+        assert (
+            lab.told[0] == "let lab-control-plane-1 run the registries upstream, cache for a while"
+        )
         assert len(lab.required) == 5
         assert [text for text, ok in lab.required.items() if not ok] == []
         assert lab.having == {"lab-worker-1", "lab-control-plane-1"}
@@ -150,23 +177,34 @@ class TestPullThrough:
         lab = self.drilled(drill, monkeypatch, pointed=False)
         assert not lab.required["the version that no node had is rolled out"]
 
-    def test_a_cache_that_keeps_nothing_is_noticed(self, drill: ModuleType, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_a_cache_that_keeps_nothing_is_noticed(
+        self, drill: ModuleType, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         lab = self.drilled(drill, monkeypatch, pointed=True, keeps=False)
         assert lab.required["the version that no node had is rolled out"]
         assert [text for text, ok in lab.required.items() if not ok] == [
             "the cache has the image now",
-            "lab-control-plane-1 pulls the image from the cache while the upstream registry is down",
+            (
+                "lab-control-plane-1 pulls the image from the cache while the upstream "
+                "registry is down"
+            ),
         ]
 
 
 class TestVisitingImage:
     def node(self, root: Path, images: str) -> None:
-        """A node's runtime that knows these images; as containerd's, its CRI knows no filter of them."""
+        """A node's runtime that knows these images; as containerd's,
+        its CRI knows no filter of them.
+        """
         (root / "images").write_text(images)
-        ctr = f'#!/bin/sh\ntest "$3 $4 $5" = "images list --quiet" && grep -x "${{6#name==}}" {root}/images || true\n'
+        ctr = (
+            f'#!/bin/sh\ntest "$3 $4 $5" = "images list --quiet" && grep -x "${{6#name==}}" '
+            f"{root}/images || true\n"
+        )
         crictl = (
             f'#!/bin/sh\ncase "$1" in images) cat {root}/images;; '
-            f'rmi) [ "$2" != "" ] && grep -v -x "$2" {root}/images >{root}/new; mv {root}/new {root}/images;; esac\n'
+            f'rmi) [ "$2" != "" ] && grep -v -x "$2" {root}/images >{root}/new; '
+            f"mv {root}/new {root}/images;; esac\n"
         )
         for name, script in (("ctr", ctr), ("crictl", crictl)):
             (root / name).write_text(script)
@@ -174,9 +212,13 @@ class TestVisitingImage:
 
     def do(self, root: Path, action: object) -> int:
         assert isinstance(action, Command)
-        return shell.run(list(action.argv), env={"PATH": f"{root}:/usr/bin:/bin"}, check=False).status
+        return shell.run(
+            list(action.argv), env={"PATH": f"{root}:/usr/bin:/bin"}, check=False
+        ).status
 
-    def test_it_is_taken_out_of_every_node_and_nothing_else_is(self, tmp_path: Path, plan: Plan) -> None:
+    def test_it_is_taken_out_of_every_node_and_nothing_else_is(
+        self, tmp_path: Path, plan: Plan
+    ) -> None:
         self.node(tmp_path, f"old\n{NEW}\n")
         assert self.do(tmp_path, plan.healed[0]) == 1
         assert self.do(tmp_path, plan.undo[0]) == self.do(tmp_path, plan.undo[0]) == 0

@@ -1,4 +1,6 @@
-"""The drill of partitions, on a lab that does what a test says: whom it cuts off, and what it will not let pass."""
+"""The drill of partitions, on a lab that does what a test says: whom it cuts off,
+and what it will not let pass.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +27,10 @@ REFUSED = Result(1, "", "Error from server (Forbidden): configmaps is forbidden"
 
 
 class Etcd:
-    """Three members as `crictl exec ... etcdctl` and kubectl show them; `cut` is the one that is cut off."""
+    """Three members as `crictl exec ...
+
+    etcdctl` and kubectl show them; `cut` is the one that is cut off.
+    """
 
     def __init__(self) -> None:
         self.leader = PLANES[1]
@@ -44,7 +49,11 @@ class Etcd:
         if "endpoint status" in call.line:
             leader = 0 if alone else PLANES.index(self.leader) + 1
             header = {"member_id": PLANES.index(node.name) + 1}
-            return Result(0, json.dumps([{"Endpoint": "", "Status": {"header": header, "leader": leader}}]), "")
+            return Result(
+                0,
+                json.dumps([{"Endpoint": "", "Status": {"header": header, "leader": leader}}]),
+                "",
+            )
         if "--consistency=l" in call.line:
             return Result(0, "key", "") if self.tells_what_is_so or not alone else UNANSWERED
         if call.argv[0] == "kubectl" and "create" in call.argv:
@@ -64,7 +73,9 @@ class FakeLab(DrillLab):
     def __init__(self, drill: ModuleType) -> None:
         self.etcd = Etcd()
         super().__init__(FakeProvider(script=self.etcd.answer).lab(planes=3))
-        self.monitor = SimpleNamespace(silent_for=lambda lane: 0.1, names=lambda: ["api-read", "cp-1", "cp-2", "cp-3"])
+        self.monitor = SimpleNamespace(
+            silent_for=lambda lane: 0.1, names=lambda: ["api-read", "cp-1", "cp-2", "cp-3"]
+        )
         self.monitor.find_probe = lambda _: SimpleNamespace(interval=0.1)
         self.recoveries: list[tuple[str, float, object]] = []
         self.api = SimpleNamespace(nodes=lambda: [], items=lambda *_, **__: [])
@@ -85,10 +96,14 @@ class FakeLab(DrillLab):
 
         return during()
 
-    def require_downtime(self, lane: str, at_most: float, *, between: object = None, when: str = "") -> None:
+    def require_downtime(
+        self, lane: str, at_most: float, *, between: object = None, when: str = ""
+    ) -> None:
         self.downtimes.append((lane, at_most, between))
 
-    def require_recovery(self, lane: str, at_most: float, *, between: object = None, when: str = "") -> None:
+    def require_recovery(
+        self, lane: str, at_most: float, *, between: object = None, when: str = ""
+    ) -> None:
         self.recoveries.append((lane, at_most, between))
 
     def pods(self, name: str) -> list[object]:
@@ -114,13 +129,17 @@ def drill() -> ModuleType:
 def lab(drill: ModuleType, monkeypatch: pytest.MonkeyPatch) -> FakeLab:
     made = FakeLab(drill)
     monkeypatch.setattr(targets, "etcd_leader", lambda _: Target(made.etcd.leader, "etcd leader"))
-    monkeypatch.setattr(targets, "behind_balancer", lambda _: tuple(Target(name, "behind") for name in PLANES))
+    monkeypatch.setattr(
+        targets, "behind_balancer", lambda _: tuple(Target(name, "behind") for name in PLANES)
+    )
     monkeypatch.setattr(drill, "ControllerProbes", create_autospec(ControllerProbes))
     monkeypatch.setattr(etcd, "healthy", lambda _: PLANES)
     return made
 
 
-def test_the_leader_of_the_moment_is_cut_off_from_all_others_in_each_way(drill: ModuleType, lab: FakeLab) -> None:
+def test_the_leader_of_the_moment_is_cut_off_from_all_others_in_each_way(
+    drill: ModuleType, lab: FakeLab
+) -> None:
     drill.partition.body(lab)
     cuts = [fault for fault in lab.faults if isinstance(fault, Partition)]
     assert [cut.direction for cut in cuts] == ["both", "out", "in"]
@@ -131,11 +150,17 @@ def test_the_leader_of_the_moment_is_cut_off_from_all_others_in_each_way(drill: 
     assert all(lab.required.values())
 
 
-def test_a_write_is_tried_on_the_smaller_side_past_the_balancer(drill: ModuleType, lab: FakeLab) -> None:
+def test_a_write_is_tried_on_the_smaller_side_past_the_balancer(
+    drill: ModuleType, lab: FakeLab
+) -> None:
     drill.partition.body(lab)
     each = drill.TRIES + 1  # one of them before the cut
     assert len({named(line) for line in lab.etcd.created}) == len(lab.etcd.created) == 3 * each
-    assert [number for number, line in enumerate(lab.etcd.created) if named(line).startswith(drill.UNCUT)] == [
+    assert [
+        number
+        for number, line in enumerate(lab.etcd.created)
+        if named(line).startswith(drill.UNCUT)
+    ] == [
         0,
         each,
         2 * each,
@@ -144,7 +169,9 @@ def test_a_write_is_tried_on_the_smaller_side_past_the_balancer(drill: ModuleTyp
         assert f"--server=https://172.28.0.{last}:6443" in line
 
 
-def test_only_the_first_cut_is_made_longer(drill: ModuleType, lab: FakeLab, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_only_the_first_cut_is_made_longer(
+    drill: ModuleType, lab: FakeLab, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """After a longer one-way cut, TCP's next repeat comes later than the limit for watches."""
     held = []
     monkeypatch.setattr(drill.recovery, "await_requests", lambda _: held.append(len(lab.faults)))
@@ -155,7 +182,11 @@ def test_only_the_first_cut_is_made_longer(drill: ModuleType, lab: FakeLab, monk
 def test_watches_from_pods_are_judged_in_each_cut(drill: ModuleType, lab: FakeLab) -> None:
     drill.partition.body(lab)
     probes = drill.ControllerProbes.return_value
-    assert [call.kwargs["between"] for call in probes.require_resumed.mock_calls] == [(10, 15), (20, 25), (30, 35)]
+    assert [call.kwargs["between"] for call in probes.require_resumed.mock_calls] == [
+        (10, 15),
+        (20, 25),
+        (30, 35),
+    ]
     probes.require_ready_workers.assert_called_once()
 
 
@@ -163,13 +194,17 @@ def named(line: str) -> str:
     return line.split("configmap ")[1].split()[0]
 
 
-def test_an_api_server_that_never_takes_a_write_shows_nothing(drill: ModuleType, lab: FakeLab) -> None:
+def test_an_api_server_that_never_takes_a_write_shows_nothing(
+    drill: ModuleType, lab: FakeLab
+) -> None:
     lab.etcd.takes_nothing = True
     drill.partition.body(lab)
     assert unmet(lab) == ["the same writes are acknowledged while nothing is cut"]
 
 
-def test_in_its_other_control_the_majority_acknowledges_what_is_tried(drill: ModuleType, lab: FakeLab) -> None:
+def test_in_its_other_control_the_majority_acknowledges_what_is_tried(
+    drill: ModuleType, lab: FakeLab
+) -> None:
     drill.partition.body(lab, minority=False)
     assert unmet(lab) == ["the minority acknowledged no write"]
 
@@ -204,11 +239,15 @@ def unmet(lab: FakeLab) -> list[str]:
     return [text for text, ok in lab.required.items() if not ok]
 
 
-def test_an_unanswered_write_may_come_to_be_after_the_heal_and_is_told(drill: ModuleType, lab: FakeLab) -> None:
+def test_an_unanswered_write_may_come_to_be_after_the_heal_and_is_told(
+    drill: ModuleType, lab: FakeLab
+) -> None:
     lab.etcd.there = {name: ["minority-in-2"] for name in PLANES}
     drill.partition.body(lab)
     assert unmet(lab) == []
-    assert lab.facts == {"of the writes that the minority was sent": "1 were done after the heal: minority-in-2"}
+    assert lab.facts == {
+        "of the writes that the minority was sent": "1 were done after the heal: minority-in-2"
+    }
 
 
 def test_a_refused_write_that_comes_to_be_is_noticed(drill: ModuleType, lab: FakeLab) -> None:
@@ -218,7 +257,9 @@ def test_a_refused_write_that_comes_to_be_is_noticed(drill: ModuleType, lab: Fak
     assert unmet(lab) == ["no write that the minority refused was done later"]
 
 
-def test_control_planes_that_tell_different_stories_are_noticed(drill: ModuleType, lab: FakeLab) -> None:
+def test_control_planes_that_tell_different_stories_are_noticed(
+    drill: ModuleType, lab: FakeLab
+) -> None:
     lab.etcd.there = {PLANES[1]: ["minority-in-2"]}
     drill.partition.body(lab)
     assert unmet(lab) == ["every control plane reports the same of these writes"]
@@ -227,8 +268,16 @@ def test_control_planes_that_tell_different_stories_are_noticed(drill: ModuleTyp
 @pytest.mark.parametrize(
     ("said", "refused"),
     [
-        ('Post "https://172.28.0.11:6443/api": net/http: request canceled (Client.Timeout exceeded', False),
-        ("https://172.28.0.12:6443/api/v1/namespaces/drill/configmaps?timeout=3s: context deadline exceeded", False),
+        (
+            'Post "https://172.28.0.11:6443/api": net/http: '
+            "request canceled (Client.Timeout exceeded",
+            False,
+        ),
+        (
+            "https://172.28.0.12:6443/api/v1/namespaces/drill/configmaps?timeout=3s: "
+            "context deadline exceeded",
+            False,
+        ),
         ("Error from server: etcdserver: request timed out", False),
         ("The connection to the server 172.28.0.11:6443 was refused", False),
         ("Error from server (Forbidden): configmaps is forbidden", True),
@@ -240,7 +289,9 @@ def test_only_what_was_answered_is_refused(drill: ModuleType, said: str, refused
     assert not drill.Try("x", True, said).refused
 
 
-def test_nobody_elected_is_noticed_although_the_old_leader_may_think_it_leads(drill: ModuleType, lab: FakeLab) -> None:
+def test_nobody_elected_is_noticed_although_the_old_leader_may_think_it_leads(
+    drill: ModuleType, lab: FakeLab
+) -> None:
     lab.etcd.elects = False
     drill.partition.body(lab)
     assert "the others have elected another leader" in lab.unmet
@@ -260,7 +311,10 @@ def test_in_its_control_the_network_stays_as_it_is(drill: ModuleType, lab: FakeL
         "[{}]",
         "no json",
         # As etcd 3.7 says it while there is no leader.
-        '[{"Status": {"header": {"member_id": 3, "revision": 9}, "raftTerm": 2, "errors": ["etcdserver: no leader"]}}]',
+        (
+            '[{"Status": {"header": {"member_id": 3, "revision": 9}, "raftTerm": 2, "errors": '
+            '["etcdserver: no leader"]}}]'
+        ),
     ],
 )
 def test_a_member_that_cannot_be_asked_does_not_lead(said: str) -> None:

@@ -1,4 +1,6 @@
-"""The drill that scales: what it adds and removes, and that it comes back to where it began whatever happens."""
+"""The drill that scales: what it adds and removes,
+and that it comes back to where it began whatever happens.
+"""
 
 from __future__ import annotations
 
@@ -29,12 +31,20 @@ class World(DrillLab):
     """Nodes as scaling adds and removes them, and a lab that looks at each expectation once."""
 
     def __init__(self, control_planes: int = 1, workers: int = 1, members: int = 0) -> None:
-        self.provider = FakeProvider(script=lambda _node, _call: Result(0 if self.proxies else 7, "", ""))
+        self.provider = FakeProvider(
+            script=lambda _node, _call: Result(0 if self.proxies else 7, "", "")
+        )
         self.proxies = True
         self.provider.create_network("lab", NetworkSpec("172.28.0.0/24", {}))
         counts = {"control_planes": control_planes, "workers": workers}
-        self.spec = ClusterSpec(name="lab", etcd="external" if members else "stacked").model_copy(update=counts)
-        made: list[tuple[Role, int]] = [("control-plane", control_planes), ("worker", workers), ("etcd", members)]
+        self.spec = ClusterSpec(name="lab", etcd="external" if members else "stacked").model_copy(
+            update=counts
+        )
+        made: list[tuple[Role, int]] = [
+            ("control-plane", control_planes),
+            ("worker", workers),
+            ("etcd", members),
+        ]
         for role, count in made:
             for number in range(1, count + 1):
                 self.make(role, number)
@@ -43,7 +53,9 @@ class World(DrillLab):
         self.breaks_at = ""
         self.gaps: list[tuple[str, float, tuple[float, float] | None]] = []
         self.lanes: list[str] = []
-        self.monitor = SimpleNamespace(add=self.lane, end=lambda name: self.lanes.append(f"-{name}"))
+        self.monitor = SimpleNamespace(
+            add=self.lane, end=lambda name: self.lanes.append(f"-{name}")
+        )
         self.whole: Whole | None = None
         self.time = 0.0
         super().__init__(self.there())
@@ -51,17 +63,25 @@ class World(DrillLab):
 
     def make(self, role: Role, number: int) -> None:
         last = number + {"control-plane": 10, "etcd": 20}.get(role, 100)
-        self.provider.create_node("lab", NodeSpec(f"lab-{role}-{number}", role, f"172.28.0.{last}", "an image"))
+        self.provider.create_node(
+            "lab", NodeSpec(f"lab-{role}-{number}", role, f"172.28.0.{last}", "an image")
+        )
 
     def there(self, *_: object) -> Cluster:
         """The cluster as it is recorded."""
-        return Cluster(self.spec, tuple(self.provider.nodes("lab")), 6443 if self.spec.control_planes == 1 else 7000)
+        return Cluster(
+            self.spec,
+            tuple(self.provider.nodes("lab")),
+            6443 if self.spec.control_planes == 1 else 7000,
+        )
 
     def lane(self, name: str, _title: str, server: str) -> None:
         self.steps.append("lane")
         self.lanes.append(f"+{name} {server}")
 
-    def add(self, _place: object, cluster: Cluster, _console: object, *, control_plane: bool = False) -> Cluster:
+    def add(
+        self, _place: object, cluster: Cluster, _console: object, *, control_plane: bool = False
+    ) -> Cluster:
         """One more; where it breaks, the node is there and the cluster's record names it."""
         assert cluster.spec == self.spec
         role: Role = "control-plane" if control_plane else "worker"
@@ -96,16 +116,26 @@ class World(DrillLab):
         return self.there()
 
     def registered(self) -> list[NodeSnapshot]:
-        return [NodeSnapshot(node.name, True, "", False, False, (), node.address, "v1") for node in self.cluster.nodes]
+        return [
+            NodeSnapshot(node.name, True, "", False, False, (), node.address, "v1")
+            for node in self.cluster.nodes
+        ]
 
     def pods(self, _name: str) -> list[PodSnapshot]:
         """Six, spread over the workers."""
         pod = PodSnapshot("drill", "hello", "", "10.244.0.2", "Running", True, 0, False, {})
         workers = self.workers()
-        return [replace(pod, name=f"hello-{n}", node=workers[n % len(workers)].name) for n in range(6)]
+        return [
+            replace(pod, name=f"hello-{n}", node=workers[n % len(workers)].name) for n in range(6)
+        ]
 
     def require_downtime(
-        self, lane: str, at_most: float, *, between: tuple[float, float] | None = None, when: str = ""
+        self,
+        lane: str,
+        at_most: float,
+        *,
+        between: tuple[float, float] | None = None,
+        when: str = "",
     ) -> None:
         self.gaps.append((lane, at_most, between))
 
@@ -143,10 +173,15 @@ def make(monkeypatch: pytest.MonkeyPatch) -> Make:
         monkeypatch.setattr(scaling, "add", made.add)
         monkeypatch.setattr(scaling, "remove", made.remove)
         monkeypatch.setattr(
-            "kubedrill.clusters.cluster.local_platform", lambda _: SimpleNamespace(provider=made.provider)
+            "kubedrill.clusters.cluster.local_platform",
+            lambda _: SimpleNamespace(provider=made.provider),
         )
         monkeypatch.setattr("kubedrill.clusters.cluster.attach", made.there)
-        monkeypatch.setattr(etcd, "healthy", lambda _: [node.address for node in etcd.etcd_nodes(made.cluster.nodes)])
+        monkeypatch.setattr(
+            etcd,
+            "healthy",
+            lambda _: [node.address for node in etcd.etcd_nodes(made.cluster.nodes)],
+        )
         return made
 
     return of
@@ -171,7 +206,9 @@ def test_it_grows_to_three_and_three_and_shrinks_back(drill: ModuleType, world: 
     assert world.whole == ShrinkBack(1, 1)
 
 
-def test_the_balancer_is_asked_from_its_control_plane_on_until_it_goes(drill: ModuleType, world: World) -> None:
+def test_the_balancer_is_asked_from_its_control_plane_on_until_it_goes(
+    drill: ModuleType, world: World
+) -> None:
     drill.scale.body(world)
     assert world.lanes == ["+api-balancer https://127.0.0.1:7000", "-api-balancer"]
     *_, whole, leaving = world.gaps
@@ -182,7 +219,9 @@ def test_the_balancer_is_asked_from_its_control_plane_on_until_it_goes(drill: Mo
     assert between[0] < between[1]
 
 
-def test_its_control_cuts_a_control_plane_off_before_it_leaves_the_balancer(drill: ModuleType, world: World) -> None:
+def test_its_control_cuts_a_control_plane_off_before_it_leaves_the_balancer(
+    drill: ModuleType, world: World
+) -> None:
     drill.scale.body(world, balanced=False)
     cut = [step for step in world.steps if "control-plane" in step][2:]
     assert cut == [
@@ -219,7 +258,9 @@ def test_a_member_of_etcd_that_is_left_behind_is_noticed(
     }
 
 
-def test_with_several_control_planes_only_workers_come_and_no_lane_is_added(drill: ModuleType, make: Make) -> None:
+def test_with_several_control_planes_only_workers_come_and_no_lane_is_added(
+    drill: ModuleType, make: Make
+) -> None:
     world = make(control_planes=3)
     drill.scale.body(world)
     assert world.steps == ["+worker-2", "+worker-3", "-worker-3", "-worker-2"]
@@ -227,7 +268,9 @@ def test_with_several_control_planes_only_workers_come_and_no_lane_is_added(dril
     assert [lane for lane, _, _ in world.gaps] == ["api-read", "api-write"]
 
 
-def test_with_two_control_planes_the_lanes_go_through_the_balancer(drill: ModuleType, make: Make) -> None:
+def test_with_two_control_planes_the_lanes_go_through_the_balancer(
+    drill: ModuleType, make: Make
+) -> None:
     world = make(control_planes=2)
     drill.scale.body(world)
     assert world.lanes == []
@@ -237,7 +280,9 @@ def test_with_two_control_planes_the_lanes_go_through_the_balancer(drill: Module
 
 def test_where_nothing_can_be_added_it_says_nothing(drill: ModuleType, make: Make) -> None:
     world = make(control_planes=3, workers=3)
-    with pytest.raises(Inconclusive, match=r"3\+3; on another cluster: invoke scenario scale --fresh"):
+    with pytest.raises(
+        Inconclusive, match=r"3\+3; on another cluster: invoke scenario scale --fresh"
+    ):
         drill.scale.body(world)
     assert world.steps == []
 

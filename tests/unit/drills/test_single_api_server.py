@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import loading
 
-# Seconds, from Kubernetes' source: the pod's grace period, and the longest pause of the kubelet between two checks
-# whether the next static pod may start. The API server's own start comes on top.
+# Seconds, from Kubernetes' source: the pod's grace period, and the longest pause of the kubelet
+# between two checks whether the next static pod may start. The API server's own start comes on top.
 OLD_ONE_ENDS, KUBELET_NOTICES, NEW_ONE_STARTS = 30, 15, 5
 
 

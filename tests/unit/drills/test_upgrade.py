@@ -1,4 +1,6 @@
-"""The drill that upgrades: its way back is on disk before anything changes, and never leads to another's checkpoint."""
+"""The drill that upgrades: its way back is on disk before anything changes,
+and never leads to another's checkpoint.
+"""
 
 from __future__ import annotations
 
@@ -86,7 +88,9 @@ def test_a_way_back_that_fails_is_left_for_heal(drill: ModuleType, told: Told) -
 def test_a_checkpoint_that_is_there_is_nobody_s_to_remove(
     drill: ModuleType, told: Told, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(checkpoints, "listed", lambda *_: [Checkpoint("before-upgrade", 0.0, (), 0)])
+    monkeypatch.setattr(
+        checkpoints, "listed", lambda *_: [Checkpoint("before-upgrade", 0.0, (), 0)]
+    )
     with pytest.raises(Inconclusive) as caught:
         drill.upgrade.body(told.world.lab)
     assert "invoke restore before-upgrade --name lab" in str(caught.value)
@@ -95,7 +99,9 @@ def test_a_checkpoint_that_is_there_is_nobody_s_to_remove(
     assert told.world.journal.is_empty()
 
 
-def test_it_rolls_back_no_data_of_the_user(drill: ModuleType, told: Told, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_it_rolls_back_no_data_of_the_user(
+    drill: ModuleType, told: Told, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(user_data, "stored", lambda _: ["the volume of shop/data"])
     with pytest.raises(Inconclusive, match="the volume of shop/data"):
         drill.upgrade.body(told.world.lab)
@@ -104,7 +110,9 @@ def test_it_rolls_back_no_data_of_the_user(drill: ModuleType, told: Told, monkey
 
 def test_pods_have_no_way_back(drill: ModuleType, told: Told) -> None:
     lab = told.world.lab
-    lab.cluster = replace(lab.cluster, spec=lab.cluster.spec.model_copy(update={"provider": "kubernetes"}))
+    lab.cluster = replace(
+        lab.cluster, spec=lab.cluster.spec.model_copy(update={"provider": "kubernetes"})
+    )
     with pytest.raises(Inconclusive, match="pods, which have no checkpoints"):
         drill.upgrade.body(lab)
     assert told.did == []

@@ -1,4 +1,6 @@
-"""The verdict on failovers, who held the address, and the way back to the cluster's own endpoint."""
+"""The verdict on failovers, who held the address,
+and the way back to the cluster's own endpoint.
+"""
 
 from __future__ import annotations
 
@@ -52,14 +54,18 @@ def lab(make: lab_world.Make, monkeypatch: pytest.MonkeyPatch) -> Lab:
     monitor = lab.monitor
     monitor.count, monitor.failure = 1000, "refused"
     monitor.names = lambda: list(failovers.PROBES)
-    monitor.samples_so_far = lambda name: [item for item in monitor.samples()[name] if item.end <= lab.now()]
+    monitor.samples_so_far = lambda name: [
+        item for item in monitor.samples()[name] if item.end <= lab.now()
+    ]
     monitor.is_calm = lambda _: not any(start < lab.now() < end + 3 for start, end in monitor.gaps)
     for wait in ("await_apis", "await_members"):
         monkeypatch.setattr(recovery, wait, lambda *_, **__: None)
     return lab
 
 
-def play(lab: Lab, outages: Sequence[tuple[float, float]], *, overlap: float = 0, is_limited: bool = True) -> Run:
+def play(
+    lab: Lab, outages: Sequence[tuple[float, float]], *, overlap: float = 0, is_limited: bool = True
+) -> Run:
     """The proxy dies at 6 s, and the address moves at the end of the first outage."""
     lab.monitor.gaps = tuple(outages)
     moved = outages[0][1]
@@ -107,13 +113,17 @@ def test_bounds_are_stored_and_a_report_without_them_opens(lab: Lab, tmp_path: P
 def test_a_blind_time_after_an_undo_widens_the_bounds() -> None:
     moments = [tenth / 10 for tenth in range(400) if not 100 <= tenth < 300]
     samples = [Sample(moment, moment + 0.01, "ok") for moment in moments]
-    figure = failovers.measure_return(ProbeInfo("api-read", "", 0.1, "read", "new"), samples, (0, 40))
+    figure = failovers.measure_return(
+        ProbeInfo("api-read", "", 0.1, "read", "new"), samples, (0, 40)
+    )
     assert (figure.value, figure.at_least, round(figure.at_most)) == (0, 0, 20)
 
 
 def test_a_slow_one_fails_with_its_cause(lab: Lab) -> None:
     run = play(lab, [(6, 38)])
-    assert sentences.headline(run).startswith("FAILED: API reads kept failing for 32.0 s when the proxy")
+    assert sentences.headline(run).startswith(
+        "FAILED: API reads kept failing for 32.0 s when the proxy"
+    )
     (cause,) = sentences.details(run)
     assert "10 failed checks, 3 s apart, take 30 s" in cause
     assert verdicts(run) == ["FAIL", "PASS"]
@@ -140,7 +150,9 @@ def test_an_outage_that_outlasts_the_undo_fails(lab: Lab) -> None:
 @pytest.mark.parametrize(
     ("end", "row", "verdict"), [(10, "4.0 s: PASS", "inconclusive"), (38, "32.0 s: FAIL", "failed")]
 )
-def test_a_row_is_printed_at_once_and_survives_ctrl_c(lab: Lab, end: float, row: str, verdict: str) -> None:
+def test_a_row_is_printed_at_once_and_survives_ctrl_c(
+    lab: Lab, end: float, row: str, verdict: str
+) -> None:
     lab.monitor.gaps, lab.endpoint.holders = ((6, end),), [Holder(FIRST, 0, 100)]
     said: list[str] = []
     lab.say = said.append
@@ -182,13 +194,20 @@ def test_two_holders_are_excused_only_during_a_cut() -> None:
 def test_a_dead_node_holds_no_address() -> None:
     added = "2: eth0    inet 172.28.0.2/32 scope global eth0"
     other = added.replace(".2/", ".20/")
-    log = f"1000 boot\n1001 {other}\n1002 {added}\n1030 boot\n1040 {added}\n1045 Deleted {added}\n1047 {added}\n1050\n"
+    log = (
+        f"1000 boot\n1001 {other}\n1002 {added}\n1030 boot\n1040 {added}\n1045 Deleted {added}\n"
+        f"1047 {added}\n1050\n"
+    )
     found = parse_holder("a", log, "172.28.0.2", 50, hits=[5, 10, 42])
     assert [(holder.start, holder.end) for holder in found] == [(2, 10), (40, 45), (47, 50)]
 
 
-@pytest.mark.parametrize(("direction", "nodes"), [("in", [FIRST]), ("out", [SECOND]), ("both", [FIRST, SECOND])])
-def test_a_cut_is_made_at_the_receivers(world: faulty_world.World, direction: str, nodes: list[str]) -> None:
+@pytest.mark.parametrize(
+    ("direction", "nodes"), [("in", [FIRST]), ("out", [SECOND]), ("both", [FIRST, SECOND])]
+)
+def test_a_cut_is_made_at_the_receivers(
+    world: faulty_world.World, direction: str, nodes: list[str]
+) -> None:
     (plan,) = CutLinks(FIRST, (SECOND,), direction).plans(world.cluster, "0badcafe")
     assert [action.node for action in plan.inject] == [action.node for action in plan.undo] == nodes
 
@@ -202,23 +221,32 @@ def test_heal_reaches_each_node_wherever_the_swap_was_killed(tmp_path: Path) -> 
         with contextlib.suppress(faulty_world.Killed), inject(swap, place.cluster, place.journal):
             break
         place.mended()
-        changed = {line.partition(":")[0] for line in place.lines() if f"mkdir {node_files.HOME}" in line}
+        changed = {
+            line.partition(":")[0] for line in place.lines() if f"mkdir {node_files.HOME}" in line
+        }
         heal(place.cluster, place.later())
-        assert changed <= {line.partition(":")[0] for line in place.lines() if f"rm -rf {node_files.HOME}" in line}
+        assert changed <= {
+            line.partition(":")[0] for line in place.lines() if f"rm -rf {node_files.HOME}" in line
+        }
     assert len(changed) == len(place.cluster.nodes)
 
 
 def test_nothing_starts_or_stops_if_a_file_is_rejected(world: faulty_world.World) -> None:
     world.fails("haproxy -c", "control-plane-3")
     swap = SwapEndpoint(world.cluster, KUBEADM, None)
-    with pytest.raises(FaultRefused, match="haproxy rejects"), inject(swap, world.cluster, world.journal):
+    with (
+        pytest.raises(FaultRefused, match="haproxy rejects"),
+        inject(swap, world.cluster, world.journal),
+    ):
         pass
     assert not [line for line in world.lines() if node_files.start_script() in line]
     assert world.journal.is_empty()
 
 
 def test_a_keepalived_of_the_users_is_left_alone(world: faulty_world.World) -> None:
-    world.before = lambda _, call: Result(0, "keepalived\n", "") if "systemctl cat" in call.line else None
+    world.before = lambda _, call: (
+        Result(0, "keepalived\n", "") if "systemctl cat" in call.line else None
+    )
     with pytest.raises(FaultRefused, match="has a keepalived of its own"):
         SwapEndpoint(world.cluster, KUBEADM, None).plans(world.cluster, "0badcafe")
 
@@ -235,6 +263,13 @@ def test_the_guard_drops_whatever_no_rule_accepts() -> None:
 
 def test_the_load_balancer_serves_again_after_the_undo() -> None:
     balancer = layout.Host(layout.BALANCER, {}, None)
-    assert any("dnat to 172.28.0.40:8443" in str(file) for file in node_files.list_files(KUBEADM, balancer, ""))
+    assert any(
+        "dnat to 172.28.0.40:8443" in str(file)
+        for file in node_files.list_files(KUBEADM, balancer, "")
+    )
     undo = node_files.undo_script(KUBEADM, balancer)
-    assert undo.index("delete table ip kubedrill_endpoint") < undo.index("conntrack") < undo.index("start haproxy")
+    assert (
+        undo.index("delete table ip kubedrill_endpoint")
+        < undo.index("conntrack")
+        < undo.index("start haproxy")
+    )

@@ -1,4 +1,6 @@
-"""Faults of static pods and of configuration: their scripts are run for real, in a folder that stands for the node."""
+"""Faults of static pods and of configuration: their scripts are run for real,
+in a folder that stands for the node.
+"""
 
 from __future__ import annotations
 
@@ -34,12 +36,17 @@ def plan(cluster: Cluster, fault: Fault) -> Plan:
 
 
 def perform(root: Path, actions: tuple[Any, ...]) -> list[int]:
-    """Run the commands of an own node with `root` for /etc/kubernetes and its bin/ first in PATH; their statuses."""
+    """Run the commands of an own node with `root` for /etc/kubernetes and its bin/ first in PATH;
+    their statuses.
+    """
     env = {"PATH": f"{root}/bin:/usr/bin:/bin"}
     mine = [one for one in actions if isinstance(one, Command) and one.node != ANY_CONTROL_PLANE]
     return [
         shell.run(
-            [word.replace("/etc/kubernetes", str(root)) for word in one.argv], stdin=one.stdin, env=env, check=False
+            [word.replace("/etc/kubernetes", str(root)) for word in one.argv],
+            stdin=one.stdin,
+            env=env,
+            check=False,
         ).status
         for one in mine
     ]
@@ -61,7 +68,9 @@ def files(root: Path) -> dict[str, str]:
 
 
 class TestStaticPod:
-    def test_a_folder_that_was_not_there_is_gone_again(self, tmp_path: Path, cluster: Cluster) -> None:
+    def test_a_folder_that_was_not_there_is_gone_again(
+        self, tmp_path: Path, cluster: Cluster
+    ) -> None:
         made = plan(cluster, POD)
         assert perform(tmp_path, made.inject) == [0, 0]
         assert files(tmp_path)["manifests/by-file.yaml"] == "kind: Pod\n"
@@ -97,7 +106,9 @@ class TestStaticPod:
         program(tmp_path, "crictl", "exit 0")
         assert perform(tmp_path, made.healed) == [0, 0]
         program(tmp_path, "crictl", "exit 1")
-        assert perform(tmp_path, made.healed) == [0, 1], "a runtime that does not respond says nothing"
+        assert perform(tmp_path, made.healed) == [0, 1], (
+            "a runtime that does not respond says nothing"
+        )
 
 
 @pytest.mark.parametrize(("namespace", "healed"), [("kube-system", 1), ("other", 0)])
@@ -113,9 +124,9 @@ def test_a_killed_pod_is_gone_if_only_another_namespace_has_its_name(
         *) echo 1234 ;;
     esac""",
     )
-    assert perform(tmp_path, plan(cluster, KillPod("worker-1", "kube-system", "coredns-1", "coredns")).healed) == [
-        healed
-    ]
+    assert perform(
+        tmp_path, plan(cluster, KillPod("worker-1", "kube-system", "coredns-1", "coredns")).healed
+    ) == [healed]
 
 
 class TestReconfigure:
@@ -137,7 +148,9 @@ class TestReconfigure:
 
 
 @pytest.mark.parametrize(
-    ("there", "status"), [(COREFILE, 0), (COREFILE.rstrip(), 1), ("", 1)], ids=["the same", "no last line end", "empty"]
+    ("there", "status"),
+    [(COREFILE, 0), (COREFILE.rstrip(), 1), ("", 1)],
+    ids=["the same", "no last line end", "empty"],
 )
 def test_a_config_map_that_is_not_as_expected_is_refused(
     tmp_path: Path, cluster: Cluster, there: str, status: int
@@ -149,15 +162,21 @@ def test_a_config_map_that_is_not_as_expected_is_refused(
     assert perform(tmp_path, (Command("lab-worker-1", check.argv),)) == [status]
 
 
-@pytest.mark.parametrize(("taints", "held"), [("", 0), ("drill:NoExecute", 0), ("a:b\ndrill:NoSchedule", 1)])
-def test_a_taint_that_is_there_is_refused(tmp_path: Path, cluster: Cluster, taints: str, held: int) -> None:
+@pytest.mark.parametrize(
+    ("taints", "held"), [("", 0), ("drill:NoExecute", 0), ("a:b\ndrill:NoSchedule", 1)]
+)
+def test_a_taint_that_is_there_is_refused(
+    tmp_path: Path, cluster: Cluster, taints: str, held: int
+) -> None:
     program(tmp_path, "kubectl", f"printf '{taints}'")
     (check,) = plan(cluster, Taint("worker-1", "drill=yes:NoSchedule")).before
     assert isinstance(check, Command)
     assert perform(tmp_path, (Command("lab-worker-1", check.argv),)) == [held]
 
 
-@pytest.mark.parametrize("taint", ["drill", "drill=yes", "drill=yes:Never", "a b:NoSchedule", "$(x):NoSchedule"])
+@pytest.mark.parametrize(
+    "taint", ["drill", "drill=yes", "drill=yes:Never", "a b:NoSchedule", "$(x):NoSchedule"]
+)
 def test_what_is_no_taint(taint: str) -> None:
     with pytest.raises(ValueError, match="not a taint"):
         Taint("worker-1", taint)
@@ -165,18 +184,32 @@ def test_what_is_no_taint(taint: str) -> None:
 
 class TestArguments:
     def test_flags_join_those_that_are_there(self) -> None:
-        before = "apiServer:\n  certSANs: [a]\n  extraArgs:\n  - {name: v, value: '4'}\nkind: ClusterConfiguration\n"
-        after = yaml.safe_load(kubeadm_config.with_arguments(before, "apiServer", {"event-ttl": "2h", "v": "5"}))
+        before = (
+            "apiServer:\n  certSANs: [a]\n  extraArgs:\n  - {name: v, value: '4'}\n"
+            "kind: ClusterConfiguration\n"
+        )
+        after = yaml.safe_load(
+            kubeadm_config.with_arguments(before, "apiServer", {"event-ttl": "2h", "v": "5"})
+        )
         assert after["kind"] == "ClusterConfiguration"
         assert after["apiServer"]["certSANs"] == ["a"]
-        assert after["apiServer"]["extraArgs"] == [{"name": "v", "value": "5"}, {"name": "event-ttl", "value": "2h"}]
+        assert after["apiServer"]["extraArgs"] == [
+            {"name": "v", "value": "5"},
+            {"name": "event-ttl", "value": "2h"},
+        ]
 
     def test_a_gate_joins_those_that_are_there(self) -> None:
         before = "scheduler:\n  extraArgs:\n  - {name: feature-gates, value: A=true}\n"
-        after = yaml.safe_load(kubeadm_config.with_arguments(before, "scheduler", {"feature-gates": "B=false"}))
-        assert after["scheduler"]["extraArgs"] == [{"name": "feature-gates", "value": "A=true,B=false"}]
+        after = yaml.safe_load(
+            kubeadm_config.with_arguments(before, "scheduler", {"feature-gates": "B=false"})
+        )
+        assert after["scheduler"]["extraArgs"] == [
+            {"name": "feature-gates", "value": "A=true,B=false"}
+        ]
 
-    @pytest.mark.parametrize("before", ["scheduler: {}\n", "kind: ClusterConfiguration\n", "scheduler: null\n"])
+    @pytest.mark.parametrize(
+        "before", ["scheduler: {}\n", "kind: ClusterConfiguration\n", "scheduler: null\n"]
+    )
     def test_a_part_without_any(self, before: str) -> None:
         after = yaml.safe_load(kubeadm_config.with_arguments(before, "scheduler", {"v": "2"}))
         assert after["scheduler"]["extraArgs"] == [{"name": "v", "value": "2"}]
@@ -193,7 +226,8 @@ class TestArguments:
 def test_gates_are_read_from_metrics() -> None:
     metrics = (
         "# TYPE kubernetes_feature_enabled gauge\n"
-        'kubernetes_feature_enabled{name="A",stage="ALPHA"} 0\nkubernetes_feature_enabled{name="B",stage=""} 1\n'
+        'kubernetes_feature_enabled{name="A",stage="ALPHA"} 0\n'
+        'kubernetes_feature_enabled{name="B",stage=""} 1\n'
         'apiserver_x{name="C"} 1\n'
     )
     assert loading.drill("configuration_change").feature_gates(metrics) == {"A": 0, "B": 1}

@@ -83,7 +83,9 @@ class TestSignals:
             signal.signal(number, handler)
 
     @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
-    def test_one_while_it_heals_waits(self, world: World, handled: list[int], number: signal.Signals) -> None:
+    def test_one_while_it_heals_waits(
+        self, world: World, handled: list[int], number: signal.Signals
+    ) -> None:
         def press(_node: FakeNode, call: Call) -> Result | None:
             if "while iptables" in call.line:
                 assert handled == []
@@ -96,7 +98,9 @@ class TestSignals:
         assert not world.broken
         assert world.journal.is_empty()
 
-    def test_one_while_a_command_breaks_something_waits_for_it(self, world: World, handled: list[int]) -> None:
+    def test_one_while_a_command_breaks_something_waits_for_it(
+        self, world: World, handled: list[int]
+    ) -> None:
         """In a node the command would go on, perhaps beside its undo."""
         ended: list[str] = []
 
@@ -124,7 +128,9 @@ class TestSignals:
 
     def test_twice(self, world: World, handled: list[int]) -> None:
         def press() -> None:
-            world.before = lambda _, call: signal.raise_signal(signal.SIGINT) if "while" in call.line else None
+            world.before = lambda _, call: (
+                signal.raise_signal(signal.SIGINT) if "while" in call.line else None
+            )
             signal.raise_signal(signal.SIGINT)
 
         with pytest.raises(KeyboardInterrupt):
@@ -175,10 +181,14 @@ class TestEndings:
         assert not world.broken
 
     def test_output_that_is_lost_while_it_heals(self, world: World) -> None:
-        """The first line that cannot be written is one of the heal's own, and two faults are left."""
+        """The first line that cannot be written is one of the heal's own,
+        and two faults are left.
+        """
         for fault in (BOTH, KillNode("worker-1")):
             (plan, *_) = fault.plans(world.cluster, "0badcafe")
-            world.journal.write(world.journal.entry("0badcafe", str(fault), "", plan.undo, plan.healed))
+            world.journal.write(
+                world.journal.entry("0badcafe", str(fault), "", plan.undo, plan.healed)
+            )
         world.later()
         world.cluster.node("worker-1").kill()
         with unread(), endings.heeded(), pytest.raises(KeyboardInterrupt):

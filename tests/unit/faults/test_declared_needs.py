@@ -96,7 +96,9 @@ def test_an_event(name: str, world: World) -> None:
     event = EVENTS[name]
     assert list_undeclared(event.play, set(event.kernel), world) == ONLY_COMPARED.get(name, set())
     for need in event.kernel:
-        assert list_undeclared(event.play, set(event.kernel) - {need}, world), f"no fault needs {need}"
+        assert list_undeclared(event.play, set(event.kernel) - {need}, world), (
+            f"no fault needs {need}"
+        )
 
 
 @pytest.mark.parametrize("name", DRILLS)
@@ -105,7 +107,9 @@ def test_a_drill(name: str, world: World) -> None:
     undeclared = list_undeclared(drill.body, list_given(drill), world)
     assert undeclared == ONLY_IN_CONTROLS.get(name, set())
     for need in set(drill.kernel) - {"nfqueue"}:  # that one is for network policies
-        assert list_undeclared(drill.body, list_given(drill) - {need}, world), f"no fault needs {need}"
+        assert list_undeclared(drill.body, list_given(drill) - {need}, world), (
+            f"no fault needs {need}"
+        )
 
 
 def test_a_fault_is_found_behind_a_helper_and_a_module(world: World) -> None:

@@ -1,4 +1,6 @@
-"""What holds for every fault: its undo is on disk, complete, and repairs a run that was killed at any point."""
+"""What holds for every fault: its undo is on disk, complete,
+and repairs a run that was killed at any point.
+"""
 
 from __future__ import annotations
 
@@ -29,14 +31,18 @@ def as_case(fault: Fault) -> object:
 
 
 def test_no_fault_is_missing_here() -> None:
-    found = {getattr(api, name).__name__ for name in api.__all__ if hasattr(getattr(api, name), "plans")}
+    found = {
+        getattr(api, name).__name__ for name in api.__all__ if hasattr(getattr(api, name), "plans")
+    }
     assert {type(fault).__name__ for fault in FAULTS} == found - {"Fault", "NotUndone", "OnNode"}
 
 
 @each
 def test_its_plans(world: World, fault: Fault) -> None:
     plans = fault.plans(world.cluster, "0badcafe")
-    assert [event for event in world.provider.events if text_files.READ not in event[-1]] == [], "a plan only reads"
+    assert [event for event in world.provider.events if text_files.READ not in event[-1]] == [], (
+        "a plan only reads"
+    )
     assert fault.subject in str(fault)
     for plan in plans:
         assert plan.before
@@ -47,7 +53,9 @@ def test_its_plans(world: World, fault: Fault) -> None:
 
 
 @pytest.mark.parametrize("fault", list(map(as_case, FAULTS)))
-def test_a_run_that_is_killed_at_any_command(world: World, fault: Fault, no_heal: None, tmp_path: Path) -> None:
+def test_a_run_that_is_killed_at_any_command(
+    world: World, fault: Fault, no_heal: None, tmp_path: Path
+) -> None:
     for point in count():
         place = World(tmp_path / str(point))
         place.dies_at(point)
@@ -64,7 +72,12 @@ def test_a_run_that_is_killed_at_any_command(world: World, fault: Fault, no_heal
         assert not place.broken
         assert {node.state() for node in place.cluster.nodes} == {"running"}
         ran = " | ".join(place.lines()[before:])
-        assert all(" ".join(one.argv) in ran for entry in entries for one in entry.undo if isinstance(one, Command))
+        assert all(
+            " ".join(one.argv) in ran
+            for entry in entries
+            for one in entry.undo
+            if isinstance(one, Command)
+        )
         if done:
             assert entries
             break

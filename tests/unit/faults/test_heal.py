@@ -188,7 +188,9 @@ class TestCommand:
         with pytest.raises(NotFound, match="labb"):
             drills.heal(Console(), "labb")
 
-    def test_what_a_killed_run_left(self, place: World, no_heal: None, capsys: pytest.CaptureFixture[str]) -> None:
+    def test_what_a_killed_run_left(
+        self, place: World, no_heal: None, capsys: pytest.CaptureFixture[str]
+    ) -> None:
         with inject(KillNode("worker-1"), place.cluster, place.journal):
             pass
         place.later()
@@ -198,7 +200,12 @@ class TestCommand:
 
     @pytest.mark.parametrize("name", ["lab", ""])
     def test_an_engine_that_a_killed_run_left_off_is_started_first(
-        self, place: World, no_heal: None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str
+        self,
+        place: World,
+        no_heal: None,
+        tmp_path: Path,
+        monkeypatch: pytest.MonkeyPatch,
+        name: str,
     ) -> None:
         """By `invoke setup`, as heal and status say; what is to be undone is kept until then."""
         with inject(StopDocker(("worker-1", "worker-2")), place.cluster, place.journal):
@@ -220,7 +227,9 @@ class TestCommand:
         assert place.provider.node("lab-worker-1").state() == "running"
         assert place.journal.is_empty()
 
-    def test_a_cluster_that_is_gone(self, place: World, no_heal: None, capsys: pytest.CaptureFixture[str]) -> None:
+    def test_a_cluster_that_is_gone(
+        self, place: World, no_heal: None, capsys: pytest.CaptureFixture[str]
+    ) -> None:
         with inject(KillNode("worker-1"), place.cluster, place.journal):
             pass
         place.provider.remove_cluster("lab")

@@ -1,4 +1,6 @@
-"""Faults are injected once their undo is on disk, or refused with a reason, and healed however the block ends."""
+"""Faults are injected once their undo is on disk, or refused with a reason,
+and healed however the block ends.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +38,9 @@ world = faulty_world.world  # a fixture
 
 
 class TestInject:
-    @pytest.mark.parametrize("fault", [KillNode("worker-1"), StopNode("worker-1"), PauseNode("worker-1")])
+    @pytest.mark.parametrize(
+        "fault", [KillNode("worker-1"), StopNode("worker-1"), PauseNode("worker-1")]
+    )
     def test_computers(self, world: World, fault: Fault) -> None:
         node = world.provider.node("lab-worker-1")
         with inject(fault, world.cluster, world.journal) as entry:
@@ -45,9 +49,14 @@ class TestInject:
         assert node.state() == "running"
         assert world.journal.is_empty()
 
-    def test_no_fault_begins_after_the_command_has_ended(self, world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_no_fault_begins_after_the_command_has_ended(
+        self, world: World, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         monkeypatch.setattr(endings, "_is_requested", True)
-        with pytest.raises(KeyboardInterrupt), inject(KillNode("worker-1"), world.cluster, world.journal):
+        with (
+            pytest.raises(KeyboardInterrupt),
+            inject(KillNode("worker-1"), world.cluster, world.journal),
+        ):
             pytest.fail("the node was killed")
         assert world.journal.is_empty()
 
@@ -61,7 +70,12 @@ class TestInject:
         world.before = look
         with inject(StopUnit("worker-1", "kubelet"), world.cluster, world.journal):
             pass
-        assert seen == [("systemctl", True), ("systemctl", False), ("systemctl", False), ("systemctl", False)]
+        assert seen == [
+            ("systemctl", True),
+            ("systemctl", False),
+            ("systemctl", False),
+            ("systemctl", False),
+        ]
         assert world.lines() == [
             "worker-1: systemctl is-active kubelet",
             "worker-1: systemctl stop kubelet",
@@ -77,12 +91,19 @@ class TestInject:
             raise OSError(28, "No space left on device")
 
         monkeypatch.setattr(os, "fsync", full)
-        with pytest.raises(OSError, match="No space"), inject(KillNode("worker-1"), world.cluster, world.journal):
+        with (
+            pytest.raises(OSError, match="No space"),
+            inject(KillNode("worker-1"), world.cluster, world.journal),
+        ):
             pytest.fail("injected")
         assert world.happened() == []
 
-    @pytest.mark.parametrize("error", [ValueError("mine"), KeyboardInterrupt(), SystemExit(143), Killed()])
-    def test_whatever_ends_the_block_goes_on_its_way(self, world: World, error: BaseException) -> None:
+    @pytest.mark.parametrize(
+        "error", [ValueError("mine"), KeyboardInterrupt(), SystemExit(143), Killed()]
+    )
+    def test_whatever_ends_the_block_goes_on_its_way(
+        self, world: World, error: BaseException
+    ) -> None:
         seen: list[int] = []
         with pytest.raises(type(error)) as caught:
             broken_while(world, BOTH, lambda: seen.append(len(world.broken)), error)
@@ -136,7 +157,9 @@ class TestRefused:
 
     def test_a_need_that_the_node_lacks(self, world: World) -> None:
         world.before = lambda _, call: (
-            Result(2, "", "Error: Specified qdisc kind is unknown.") if "unshare" in call.line else None
+            Result(2, "", "Error: Specified qdisc kind is unknown.")
+            if "unshare" in call.line
+            else None
         )
         why = self.refused(world, PacketLoss("worker-1", 5))
         assert "netem on lab-worker-1" in why
@@ -162,7 +185,9 @@ class TestRefused:
             (Cordon("worker-1"), "unschedulable"),
         ],
     )
-    def test_what_is_broken_already_is_not_ours_to_mend(self, world: World, fault: Fault, fails: str) -> None:
+    def test_what_is_broken_already_is_not_ours_to_mend(
+        self, world: World, fault: Fault, fails: str
+    ) -> None:
         world.fails(fails)
         assert "broken already" in self.refused(world, fault)
 
@@ -202,7 +227,10 @@ class TestAnyControlPlane:
     def test_none_runs(self, world: World) -> None:
         for number in (1, 2, 3):
             world.provider.node(f"lab-control-plane-{number}").kill()
-        with pytest.raises(FaultRefused, match="cordon"), inject(Cordon("worker-1"), world.cluster, world.journal):
+        with (
+            pytest.raises(FaultRefused, match="cordon"),
+            inject(Cordon("worker-1"), world.cluster, world.journal),
+        ):
             pytest.fail("injected")
         with pytest.raises(perform.NoControlPlane):
             perform.perform(world.cluster, Command(ANY_CONTROL_PLANE, ("true",)))
@@ -211,6 +239,8 @@ class TestAnyControlPlane:
 def test_a_fault_whose_undo_could_never_end_is_refused(world: World) -> None:
     world.fails("never")
     with pytest.raises(FaultRefused, match=r"(?s)could not be undone.*test -e /never.*--fresh"):
-        broken_while(world, Script("worker-1", "touch /a", "rm -f /a", "test -e /never"), lambda: None)
+        broken_while(
+            world, Script("worker-1", "touch /a", "rm -f /a", "test -e /never"), lambda: None
+        )
     assert not any("touch" in line for line in world.lines())
     assert world.journal.is_empty()

@@ -1,4 +1,6 @@
-"""What must be undone, on disk: written whole or not at all, read back exactly, and never read past."""
+"""What must be undone, on disk: written whole or not at all, read back exactly,
+and never read past.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +19,9 @@ from kubedrill.system.locks import Owner
 
 ME = Owner(100, 5000, "boot-1")
 UNDO = (
-    Command("lab-worker-1", ("nft", "-f", "-"), stdin="table x {\n}\n", timeout=5.5, until_boot=True),
+    Command(
+        "lab-worker-1", ("nft", "-f", "-"), stdin="table x {\n}\n", timeout=5.5, until_boot=True
+    ),
     Power("lab-worker-1", "start"),
 )
 HEALED = (StateIs("lab-worker-1", "running"), Command("@control-plane", ("true",)))
@@ -32,7 +36,9 @@ def notes(tmp_path: Path) -> Journal:
     return Journal(tmp_path / "journal" / "lab", ME)
 
 
-def process(proc: Path, pid: int, state: str = "S", started: int = 5000, name: str = "python3") -> Path:
+def process(
+    proc: Path, pid: int, state: str = "S", started: int = 5000, name: str = "python3"
+) -> Path:
     """A process in a procfs of our own."""
     folder = proc / str(pid)
     folder.mkdir(parents=True, exist_ok=True)
@@ -60,24 +66,32 @@ class TestFiles:
     def test_entries_are_numbered_in_their_order(self, notes: Journal) -> None:
         for number in range(12):
             notes.write(entry_of(notes, f"fault {number}", f"{99 - number:08x}"))
-        assert [entry.fault for entry in notes.read()[0]] == [f"fault {number}" for number in range(12)]
+        assert [entry.fault for entry in notes.read()[0]] == [
+            f"fault {number}" for number in range(12)
+        ]
         notes.remove(notes.read()[0][0])
         assert entry_of(notes).number == 13
 
-    def test_it_is_on_disk_before_it_has_its_name(self, notes: Journal, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_it_is_on_disk_before_it_has_its_name(
+        self, notes: Journal, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         synced: list[str] = []
         real = os.fsync
 
         def fsync(handle: int) -> None:
             target = Path(f"/proc/self/fd/{handle}").readlink()
-            synced.append("folder" if target.is_dir() else f"file, named yet: {not notes.is_empty()}")
+            synced.append(
+                "folder" if target.is_dir() else f"file, named yet: {not notes.is_empty()}"
+            )
             real(handle)
 
         monkeypatch.setattr(os, "fsync", fsync)
         notes.write(entry_of(notes))
         assert synced == ["file, named yet: False", "folder", "folder"]
 
-    def test_a_write_that_fails_leaves_nothing(self, notes: Journal, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_a_write_that_fails_leaves_nothing(
+        self, notes: Journal, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         def full(_: int) -> None:
             raise OSError(28, "No space left on device")
 
@@ -105,11 +119,15 @@ class TestFiles:
             lambda text: json.dumps({**json.loads(text), "undo": "all"}),
             lambda text: json.dumps({**json.loads(text), "undo": json.loads(text)["healed"]}),
             lambda text: json.dumps({**json.loads(text), "healed": json.loads(text)["undo"]}),
-            lambda text: json.dumps({**json.loads(text), "undo": [{"kind": "Power", "do": "start"}]}),
+            lambda text: json.dumps(
+                {**json.loads(text), "undo": [{"kind": "Power", "do": "start"}]}
+            ),
             lambda text: json.dumps({**json.loads(text), "owner": None}),
         ],
     )
-    def test_a_broken_file_is_told_and_the_others_are_read(self, notes: Journal, spoil: object) -> None:
+    def test_a_broken_file_is_told_and_the_others_are_read(
+        self, notes: Journal, spoil: object
+    ) -> None:
         first, second = entry_of(notes), entry_of(notes)
         notes.write(first)
         second = entry_of(notes, "the other")

@@ -93,7 +93,9 @@ def test_edits_that_cannot_be_told_apart(before: str, written: str, current: str
 
 
 def test_a_volume_of_the_faults_goes_whole_although_it_was_edited() -> None:
-    edited = WRITTEN.replace("{name: log, path: /x}", "{name: log, path: /x, type: DirectoryOrCreate}")
+    edited = WRITTEN.replace(
+        "{name: log, path: /x}", "{name: log, path: /x, type: DirectoryOrCreate}"
+    )
     assert take_back(BEFORE, WRITTEN, edited) == BEFORE
 
 

@@ -30,12 +30,18 @@ def test_the_api_may_be_down_by_a_fault_of_this_run(world: World, error: str) ->
 
 def test_it_must_not_be_down_before_the_first_fault(world: World) -> None:
     let_kubectl_fail(world, REFUSED)
-    with pytest.raises(FaultRefused, match="could not be undone"), inject(POD, world.cluster, world.journal):
+    with (
+        pytest.raises(FaultRefused, match="could not be undone"),
+        inject(POD, world.cluster, world.journal),
+    ):
         pass
 
 
 def test_any_other_failure_of_the_check_still_refuses(world: World) -> None:
     with inject(StopUnit("worker-2", "kubelet"), world.cluster, world.journal):
         let_kubectl_fail(world, "Forbidden")
-        with pytest.raises(FaultRefused, match="could not be undone"), inject(POD, world.cluster, world.journal):
+        with (
+            pytest.raises(FaultRefused, match="could not be undone"),
+            inject(POD, world.cluster, world.journal),
+        ):
             pass

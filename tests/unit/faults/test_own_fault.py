@@ -67,7 +67,9 @@ class Quiet(OnNode):
         return (Plan(inject=(), undo=(), healed=()),)
 
 
-@pytest.mark.parametrize("fault", [Freeze("worker-1", "kube-proxy"), OldFreeze("worker-1", "kube-proxy")])
+@pytest.mark.parametrize(
+    "fault", [Freeze("worker-1", "kube-proxy"), OldFreeze("worker-1", "kube-proxy")]
+)
 def test_both_forms_do_the_same(world: World, fault: Fault) -> None:
     broken_while(world, fault, lambda: None)
     assert [line for line in world.lines() if "pkill" in line] == [

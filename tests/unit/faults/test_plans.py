@@ -50,7 +50,8 @@ def words(actions: tuple[object, ...]) -> list[str]:
 DRAIN = "@control-plane # kubectl drain lab-worker-1 --ignore-daemonsets"
 UNCORDON = (
     "@control-plane # sh -c kubectl --request-timeout=10s uncordon lab-worker-1 && found=$(kubectl "
-    '--request-timeout=10s get node lab-worker-1 -o jsonpath={.spec.unschedulable}) && test -z "$found"'
+    "--request-timeout=10s get node lab-worker-1 -o jsonpath={.spec.unschedulable}) && "
+    'test -z "$found"'
 )
 
 
@@ -61,7 +62,10 @@ class TestPlans:
     ) -> None:
         (only,) = plans(world, Cordon("worker-1"))
         kubectl = f'kubectl() {{ [ "$2" = uncordon ] || echo {unschedulable}; }}'
-        assert shell.run(["sh", "-c", f"{kubectl}; {only.undo[0].argv[-1]}"], check=False).status == status
+        assert (
+            shell.run(["sh", "-c", f"{kubectl}; {only.undo[0].argv[-1]}"], check=False).status
+            == status
+        )
 
     def test_a_shutdown_goes_through_logind_before_the_node_is_stopped(self, world: World) -> None:
         (only,) = plans(world, StopNode("worker-1"))
@@ -82,30 +86,48 @@ class TestPlans:
                 ["worker-1 # systemctl --quiet disable kubelet"],
                 ["worker-1 # systemctl --quiet enable --now kubelet"],
             ),
-            (KillProcess("control-plane-1", "etcd"), ["control-plane-1 # pkill -KILL -f ^([^ ]*/)?etcd( |$)"], []),
+            (
+                KillProcess("control-plane-1", "etcd"),
+                ["control-plane-1 # pkill -KILL -f ^([^ ]*/)?etcd( |$)"],
+                [],
+            ),
             (
                 RemoveStaticPod("control-plane-1", "etcd"),
                 [
                     "control-plane-1 # sh -c mkdir -p /etc/kubernetes/kubedrill-removed && "
-                    "mv /etc/kubernetes/manifests/etcd.yaml /etc/kubernetes/kubedrill-removed/etcd.yaml"
+                    "mv /etc/kubernetes/manifests/etcd.yaml "
+                    "/etc/kubernetes/kubedrill-removed/etcd.yaml"
                 ],
                 [
-                    "keep later edits of /etc/kubernetes/manifests/etcd.yaml on lab-control-plane-1",
-                    "control-plane-1 # sh -c if test -e /etc/kubernetes/kubedrill-removed/etcd.yaml; then "
-                    "mv /etc/kubernetes/kubedrill-removed/etcd.yaml /etc/kubernetes/manifests/etcd.yaml; fi",
+                    (
+                        "keep later edits of /etc/kubernetes/manifests/etcd.yaml on "
+                        "lab-control-plane-1"
+                    ),
+                    "control-plane-1 # sh -c if test -e "
+                    "/etc/kubernetes/kubedrill-removed/etcd.yaml; then "
+                    "mv /etc/kubernetes/kubedrill-removed/etcd.yaml "
+                    "/etc/kubernetes/manifests/etcd.yaml; fi",
                 ],
             ),
             (
                 Partition("worker-1", ("worker-2",)),
                 ["worker-1 # nft -f -"],
-                ["worker-1 # nft add table inet kubedrill_0badcafe; delete table inet kubedrill_0badcafe"],
+                [
+                    "worker-1 # nft add table inet kubedrill_0badcafe; "
+                    "delete table inet kubedrill_0badcafe"
+                ],
             ),
             (
                 DropForward(("worker-1",)),
-                ["worker-1 # iptables -w -I FORWARD -m comment --comment kubedrill-0badcafe -j DROP"],
                 [
-                    "worker-1 # sh -c while iptables -w -C FORWARD -m comment --comment kubedrill-0badcafe -j DROP "
-                    "2>/dev/null; do iptables -w -D FORWARD -m comment --comment kubedrill-0badcafe -j DROP; done"
+                    "worker-1 # iptables -w -I FORWARD -m comment --comment "
+                    "kubedrill-0badcafe -j DROP"
+                ],
+                [
+                    "worker-1 # sh -c while iptables -w -C FORWARD -m comment --comment "
+                    "kubedrill-0badcafe -j DROP "
+                    "2>/dev/null; do iptables -w -D FORWARD -m comment --comment "
+                    "kubedrill-0badcafe -j DROP; done"
                 ],
             ),
             (
@@ -116,7 +138,8 @@ class TestPlans:
             (
                 Drain("worker-1", limit=30),
                 [
-                    "@control-plane # kubectl drain lab-worker-1 --ignore-daemonsets --delete-emptydir-data --force "
+                    "@control-plane # kubectl drain lab-worker-1 --ignore-daemonsets "
+                    "--delete-emptydir-data --force "
                     "--pod-selector=app!=kubedrill-probe --timeout=30s"
                 ],
                 [
@@ -131,26 +154,46 @@ class TestPlans:
             ),
         ],
     )
-    def test_what_is_done_and_undone(self, world: World, fault: Fault, injected: list[str], undone: list[str]) -> None:
+    def test_what_is_done_and_undone(
+        self, world: World, fault: Fault, injected: list[str], undone: list[str]
+    ) -> None:
         made = plan(world, fault)
         assert words(made.inject) == injected
         assert words(made.undo) == undone
 
     @pytest.mark.parametrize(("orderly", "do"), [(True, "stop"), (False, "kill")])
     def test_the_power_of_many(self, world: World, orderly: bool, do: str) -> None:
-        """Group after group, each at once; the undo is written to disk, so it is made of single steps."""
+        """Group after group, each at once; the undo is written to disk,
+        so it is made of single steps.
+        """
         fault = PowerOff((("worker-1", "worker-2"), ("load-balancer",)), orderly=orderly)
         made = plan(world, fault)
-        assert words(made.inject) == [f"{do} lab-worker-1, {do} lab-worker-2", f"{do} lab-load-balancer"]
-        assert words(made.undo) == ["start lab-load-balancer", "start lab-worker-2", "start lab-worker-1"]
+        assert words(made.inject) == [
+            f"{do} lab-worker-1, {do} lab-worker-2",
+            f"{do} lab-load-balancer",
+        ]
+        assert words(made.undo) == [
+            "start lab-load-balancer",
+            "start lab-worker-2",
+            "start lab-worker-1",
+        ]
         states: list[str] = []
-        broken_while(world, fault, lambda: states.extend(node.state() for node in world.provider.nodes("lab")))
+        broken_while(
+            world,
+            fault,
+            lambda: states.extend(node.state() for node in world.provider.nodes("lab")),
+        )
         assert states == ["stopped", "running", "running", "running", "stopped", "stopped"]
         assert {node.state() for node in world.provider.nodes("lab")} == {"running"}
-        assert [event for event in world.happened() if event[0] == do][2] == (do, "lab-load-balancer")
+        assert [event for event in world.happened() if event[0] == do][2] == (
+            do,
+            "lab-load-balancer",
+        )
 
     def test_the_engine_under_all(self, world: World) -> None:
-        """No node can stop it: what is on disk is that they are to run, and the undo starts those that do not."""
+        """No node can stop it: what is on disk is that they are to run,
+        and the undo starts those that do not.
+        """
         nodes = list(world.provider.nodes("lab"))
         fault = StopDocker(tuple(node.name for node in nodes))
         made = plan(world, fault)
@@ -159,7 +202,9 @@ class TestPlans:
         # Those that the engine brought back are left alone.
         broken_while(world, fault, world.provider.node("lab-worker-1").kill)
         assert {node.state() for node in world.provider.nodes("lab")} == {"running"}
-        assert [event for event in world.happened() if event[0] == "start"] == [("start", "lab-worker-1")]
+        assert [event for event in world.happened() if event[0] == "start"] == [
+            ("start", "lab-worker-1")
+        ]
 
     @pytest.mark.parametrize(
         ("direction", "rules", "need"),
@@ -167,7 +212,10 @@ class TestPlans:
             ("in", ["ip saddr { 172.28.0.102, 172.28.0.11 } drop"], "nftables"),
             (
                 "out",
-                ["ip daddr { 172.28.0.102, 172.28.0.11 } drop", "rt ip nexthop { 172.28.0.102, 172.28.0.11 } drop"],
+                [
+                    "ip daddr { 172.28.0.102, 172.28.0.11 } drop",
+                    "rt ip nexthop { 172.28.0.102, 172.28.0.11 } drop",
+                ],
                 "nft_rt",
             ),
             (
@@ -181,13 +229,19 @@ class TestPlans:
             ),
         ],
     )
-    def test_a_partition_s_rules(self, world: World, direction: Any, rules: list[str], need: str) -> None:
-        made = plan(world, Partition("worker-1", ("worker-1", "worker-2", "control-plane-1"), direction))
+    def test_a_partition_s_rules(
+        self, world: World, direction: Any, rules: list[str], need: str
+    ) -> None:
+        made = plan(
+            world, Partition("worker-1", ("worker-1", "worker-2", "control-plane-1"), direction)
+        )
         (only,) = made.inject
         assert isinstance(only, Command)
         drops = [line.strip() for line in only.stdin.splitlines() if "drop" in line]
         assert [line for line in drops if "ip6" not in line] == rules
-        of_ipv6 = [rule.replace("ip ", "ip6 ").replace("172.28.0.", "fd6b:6472:ac1c::1:") for rule in rules]
+        of_ipv6 = [
+            rule.replace("ip ", "ip6 ").replace("172.28.0.", "fd6b:6472:ac1c::1:") for rule in rules
+        ]
         assert [line for line in drops if "ip6" in line] == of_ipv6
         assert made.needs == (("lab-worker-1", need),)
 

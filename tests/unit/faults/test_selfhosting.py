@@ -1,4 +1,6 @@
-"""Selfhosting: the DaemonSets, what is saved and put back, and the checkpoint's script with stand-ins around it."""
+"""Selfhosting: the DaemonSets, what is saved and put back,
+and the checkpoint's script with stand-ins around it.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +14,14 @@ import yaml
 from rendering import Golden
 
 from kubedrill.faults.control_plane import selfhosting
-from kubedrill.faults.control_plane.selfhosting_manifests import COMPONENTS, GATE, LABEL, SHARE, daemon_set, flags
+from kubedrill.faults.control_plane.selfhosting_manifests import (
+    COMPONENTS,
+    GATE,
+    LABEL,
+    SHARE,
+    daemon_set,
+    flags,
+)
 from kubedrill.kube.network import to_yaml
 from kubedrill.system import paths, shell
 from kubedrill.system.paths import repository
@@ -21,7 +30,9 @@ from kubedrill.system.shell import Result
 DATA = repository() / "tests" / "data"
 
 # As kubeadm v1.37.2 wrote them, on the first of three control planes.
-MANIFESTS = {component: (DATA / f"static_pods/{component}.yaml").read_text() for component in COMPONENTS}
+MANIFESTS = {
+    component: (DATA / f"static_pods/{component}.yaml").read_text() for component in COMPONENTS
+}
 
 
 def shared(component: str) -> str:
@@ -39,7 +50,9 @@ def test_daemon_sets(golden: Golden, component: str) -> None:
 @pytest.mark.parametrize("component", COMPONENTS)
 def test_nothing_of_one_node_is_in_a_daemon_set(component: str) -> None:
     text = to_yaml([daemon_set(shared(component))])
-    address = yaml.safe_load(MANIFESTS["kube-apiserver"])["spec"]["containers"][0]["livenessProbe"]["httpGet"]["host"]
+    address = yaml.safe_load(MANIFESTS["kube-apiserver"])["spec"]["containers"][0]["livenessProbe"][
+        "httpGet"
+    ]["host"]
     assert address.count(".") == 3
     assert address not in text
     assert GATE in text
@@ -62,7 +75,9 @@ class Place:
         for component, text in MANIFESTS.items():
             (folder / f"etc/manifests/{component}.yaml").write_text(text)
         (folder / "etc/kubelet.conf").write_text("    server: https://10.0.0.2:6443\n")
-        (folder / "etc/admin.conf").write_text("    client-certificate-data: YQ==\n    client-key-data: Yg==\n")
+        (folder / "etc/admin.conf").write_text(
+            "    client-certificate-data: YQ==\n    client-key-data: Yg==\n"
+        )
         for name in ("systemctl", "crictl", "ss", "curl", "hostname"):
             self.program(name, "exit 1")
         self.program("hostname", "echo cp-1")
@@ -75,7 +90,9 @@ class Place:
 
     def run(self, script: str) -> Result:
         """Run a script that was written for a node here."""
-        moved = script.replace("/etc/kubernetes", f"{self.folder}/etc").replace("/run/", f"{self.folder}/run/")
+        moved = script.replace("/etc/kubernetes", f"{self.folder}/etc").replace(
+            "/run/", f"{self.folder}/run/"
+        )
         path = f"{self.programs}:{os.environ['PATH']}"
         return shell.run(["sh", "-c", moved], env={"PATH": path}, check=False)
 
@@ -121,7 +138,9 @@ class TestCheckpoint:
         assert place.manifests() == {"kube-apiserver", "kube-controller-manager"}
 
     def test_with_an_api_the_cluster_gets_9_seconds_to_replace_it(self, place: Place) -> None:
-        place.program("curl", 'case "$*" in *readyz*) printf ok ;; *) echo "{\\"items\\": []}" ;; esac')
+        place.program(
+            "curl", 'case "$*" in *readyz*) printf ok ;; *) echo "{\\"items\\": []}" ;; esac'
+        )
         place.program("pgrep", 'case "$*" in *"^kube-apiserver "*) ;; *) exit 1 ;; esac')
         assert place.run(AGENT).status == 0
         assert place.manifests() == set()
@@ -131,15 +150,28 @@ class TestCheckpoint:
         assert place.manifests() == {"kube-scheduler"}
 
     def serving(self, place: Place, *, listens: bool, told: str = "") -> None:
-        """An API server of the DaemonSet with the container 0123 runs, while a checkpoint stands in for it."""
-        (place.folder / "etc/manifests/kube-apiserver.yaml").write_text("kubedrill.local/checkpoint")
+        """An API server of the DaemonSet with the container 0123 runs,
+        while a checkpoint stands in for it.
+        """
+        (place.folder / "etc/manifests/kube-apiserver.yaml").write_text(
+            "kubedrill.local/checkpoint"
+        )
         condition = [{"type": GATE, "status": "True", "message": told}] if told else []
         pod: dict[str, Any] = {
-            "metadata": {"name": "self-hosted-kube-apiserver-abc", "labels": {LABEL: "kube-apiserver"}},
-            "spec": {"nodeName": "cp-1", "containers": [{"name": "kube-apiserver"}], "readinessGates": []},
+            "metadata": {
+                "name": "self-hosted-kube-apiserver-abc",
+                "labels": {LABEL: "kube-apiserver"},
+            },
+            "spec": {
+                "nodeName": "cp-1",
+                "containers": [{"name": "kube-apiserver"}],
+                "readinessGates": [],
+            },
             "status": {
                 "conditions": condition,
-                "containerStatuses": [{"state": {"running": {}}, "containerID": "containerd://0123"}],
+                "containerStatuses": [
+                    {"state": {"running": {}}, "containerID": "containerd://0123"}
+                ],
             },
         }
         answers = place.folder / "answers"
@@ -148,11 +180,14 @@ class TestCheckpoint:
         place.program(
             "curl",
             f'echo "$*" >>{answers}/asked\n'
-            f'case "$*" in *PATCH*) exit 0 ;; *readyz*) printf ok ;; *pods?label*) cat {answers}/pods ;; esac',
+            'case "$*" in *PATCH*) exit 0 ;; *readyz*) printf ok ;; '
+            f"*pods?label*) cat {answers}/pods ;; esac",
         )
         place.program("crictl", 'case "$1" in inspect) echo 42 ;; esac')
         place.program("pgrep", "exit 0")
-        place.program("ss", f"echo 'LISTEN users:((\"kube-apiserver\",pid={42 if listens else 7},fd=3))'")
+        place.program(
+            "ss", f"echo 'LISTEN users:((\"kube-apiserver\",pid={42 if listens else 7},fd=3))'"
+        )
 
     def test_it_steps_aside_when_the_process_itself_listens(self, place: Place) -> None:
         self.serving(place, listens=True)
@@ -160,7 +195,9 @@ class TestCheckpoint:
         assert result.status == 0, result.output
         assert place.manifests() == set()
         assert '"status":"True","message":"0123"' in (place.folder / "answers/asked").read_text()
-        saved = json.loads((place.folder / "etc/selfhosted/checkpoint/kube-apiserver.json").read_text())
+        saved = json.loads(
+            (place.folder / "etc/selfhosted/checkpoint/kube-apiserver.json").read_text()
+        )
         assert saved["kind"] == "Pod"
         assert saved["spec"] == {"containers": [{"name": "kube-apiserver"}]}
 
@@ -168,7 +205,10 @@ class TestCheckpoint:
         self.serving(place, listens=True)
         saved = place.folder / "etc/selfhosted/checkpoint/kube-apiserver.json"
         first = place.run(AGENT)
-        assert "saved self-hosted-kube-apiserver-abc as the checkpoint of kube-apiserver" in first.output
+        assert (
+            "saved self-hosted-kube-apiserver-abc as the checkpoint of kube-apiserver"
+            in first.output
+        )
         saved.write_text(saved.read_text() + " ")
         content = saved.read_text()
         assert "saved" not in place.run(AGENT).output
@@ -178,7 +218,9 @@ class TestCheckpoint:
         assert "saved self-hosted-kube-apiserver-def" in place.run(AGENT).output
         assert "apiserver-def" in saved.read_text()
 
-    def test_where_only_the_pods_cannot_be_had_the_cluster_still_gets_its_9_seconds(self, place: Place) -> None:
+    def test_where_only_the_pods_cannot_be_had_the_cluster_still_gets_its_9_seconds(
+        self, place: Place
+    ) -> None:
         place.program("curl", 'case "$*" in *readyz*) printf ok ;; *) exit 22 ;; esac')
         assert place.run(AGENT).status == 0
         assert place.manifests() == set()

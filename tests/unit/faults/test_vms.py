@@ -8,13 +8,27 @@ import pytest
 from fake_node import Call, FakeNode
 from faulty_world import NO, World
 
-from kubedrill.faults import Fault, FaultRefused, FillDisk, KernelPanic, PowerCut, SkewClock, inject, needs
+from kubedrill.faults import (
+    Fault,
+    FaultRefused,
+    FillDisk,
+    KernelPanic,
+    PowerCut,
+    SkewClock,
+    inject,
+    needs,
+)
 from kubedrill.faults.model import Command, Power
 from kubedrill.faults.node import vms
 from kubedrill.system import shell
 from kubedrill.system.shell import Result
 
-ALL = [SkewClock("worker-1", 3600), FillDisk("worker-1"), PowerCut("worker-1"), KernelPanic("worker-1")]
+ALL = [
+    SkewClock("worker-1", 3600),
+    FillDisk("worker-1"),
+    PowerCut("worker-1"),
+    KernelPanic("worker-1"),
+]
 
 
 @pytest.fixture
@@ -44,7 +58,9 @@ def test_a_clock_jumps_and_is_set_by_the_hardware_clock(world: World) -> None:
     assert "rtc0/since_epoch" in lines[1]
 
 
-@pytest.mark.parametrize(("skew", "right"), [(0, True), (4, True), (-4, True), (60, False), (-86400, False)])
+@pytest.mark.parametrize(
+    ("skew", "right"), [(0, True), (4, True), (-4, True), (60, False), (-86400, False)]
+)
 def test_whether_a_clock_is_right(tmp_path: Path, skew: int, right: bool) -> None:
     clock = int(shell.run(["date", "+%s"]).stdout) - skew
     (tmp_path / "since_epoch").write_text(f"{clock}\n")
@@ -61,10 +77,22 @@ def test_a_disk_is_filled_to_the_last_piece(tmp_path: Path) -> None:
     script = vms._FILL.format(file="/nowhere/x")
     done = shell.run(["sh", "-c", script], env={"PATH": f"{tmp_path}:/usr/bin:/bin"}, check=False)
     assert done.status == 0
-    given = [tuple(map(int, line.split())) for line in (tmp_path / "given").read_text().splitlines()]
-    assert given == [(0, 1073741824), (1073741824, 67108864), (1140850688, 4096), (1140854784, 4096)]
+    given = [
+        tuple(map(int, line.split())) for line in (tmp_path / "given").read_text().splitlines()
+    ]
+    assert given == [
+        (0, 1073741824),
+        (1073741824, 67108864),
+        (1140850688, 4096),
+        (1140854784, 4096),
+    ]
     tool.write_text("#!/bin/sh\nexit 1\n")
-    assert shell.run(["sh", "-c", script], env={"PATH": f"{tmp_path}:/usr/bin:/bin"}, check=False).status != 0
+    assert (
+        shell.run(
+            ["sh", "-c", script], env={"PATH": f"{tmp_path}:/usr/bin:/bin"}, check=False
+        ).status
+        != 0
+    )
 
 
 @pytest.mark.parametrize("folder", ["var", "/var; rm -rf /", "", "/"])
@@ -103,7 +131,9 @@ def test_the_trial_holds_where_there_is_no_container(tmp_path: Path) -> None:
         tool.write_text(f"#!/bin/sh\necho {said}\nexit {status}\n")
         tool.chmod(0o755)
         result = shell.run(
-            ["sh", "-c", needs.TRIALS["own_machine"]], env={"PATH": f"{tmp_path}:/usr/bin:/bin"}, check=False
+            ["sh", "-c", needs.TRIALS["own_machine"]],
+            env={"PATH": f"{tmp_path}:/usr/bin:/bin"},
+            check=False,
         )
         assert (result.status == 0) == (status == 1)
         assert ("this fault needs a VM" in result.stdout) == (status == 0)

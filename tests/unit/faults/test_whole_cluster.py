@@ -1,4 +1,6 @@
-"""The way back of a cluster that was changed as a whole: on disk before, gone afterwards, and gone by `invoke heal`."""
+"""The way back of a cluster that was changed as a whole: on disk before, gone afterwards,
+and gone by `invoke heal`.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +38,9 @@ class World:
         self.provider = FakeProvider(
             script=lambda node, call: stored_data.answer([], node, call) or succeeds(node, call)
         )
-        self.provider.create_network("lab", NetworkSpec("172.28.0.0/24", {"spec": "", "api-port": "6443"}))
+        self.provider.create_network(
+            "lab", NetworkSpec("172.28.0.0/24", {"spec": "", "api-port": "6443"})
+        )
         self.resize(control_planes=1, workers=1)
         self.make("control-plane", 1)
         self.make("worker", 1)
@@ -60,7 +64,9 @@ class World:
         name = "lab-load-balancer" if role == "load-balancer" else f"lab-{role}-{number}"
         self.provider.create_node("lab", NodeSpec(name, role, f"172.28.0.{last}", "an image"))
 
-    def add(self, _place: object, there: Cluster, _console: object, *, control_plane: bool = False) -> Cluster:
+    def add(
+        self, _place: object, there: Cluster, _console: object, *, control_plane: bool = False
+    ) -> Cluster:
         assert control_plane
         self.steps.append("+control-plane-2")
         self.resize(control_planes=2, workers=there.spec.workers)
@@ -76,7 +82,9 @@ class World:
         sizes["control_planes" if key.startswith("control-plane") else "workers"] -= 1
         self.resize(**sizes)
         gone = [node for node in self.provider.nodes("lab") if node.name == f"lab-{key}"]
-        gone += [node for node in self.provider.nodes("lab") if node.role == "load-balancer"] * (key[-2:] == "-2")
+        gone += [node for node in self.provider.nodes("lab") if node.role == "load-balancer"] * (
+            key[-2:] == "-2"
+        )
         for node in gone:
             node.remove()
         return self.there
@@ -103,7 +111,10 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> World:
     monkeypatch.setattr(scaling, "add", made.add)
     monkeypatch.setattr(scaling, "remove", made.remove)
     monkeypatch.setattr(lifecycle, "start_and_wait", made.started)
-    monkeypatch.setattr("kubedrill.clusters.cluster.local_platform", lambda _: SimpleNamespace(provider=made.provider))
+    monkeypatch.setattr(
+        "kubedrill.clusters.cluster.local_platform",
+        lambda _: SimpleNamespace(provider=made.provider),
+    )
     return made
 
 
@@ -128,7 +139,9 @@ def keep(world: World, name: str = "before") -> None:
         ((3, 1), (3, 1), ""),
     ],
 )
-def test_workers_go_first_and_nothing_beyond_the_size(there: tuple[int, int], size: tuple[int, int], key: str) -> None:
+def test_workers_go_first_and_nothing_beyond_the_size(
+    there: tuple[int, int], size: tuple[int, int], key: str
+) -> None:
     spec = ClusterSpec().model_copy(update={"control_planes": there[0], "workers": there[1]})
     assert whole_cluster.surplus(spec, *size) == key
 
@@ -171,7 +184,9 @@ class TestPutBack:
         assert not notes.is_empty(), "until all of it is done the way back stays in the journal"
 
     @pytest.mark.usefixtures("world")
-    def test_one_that_cannot_start_keeps_its_checkpoint(self, world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_one_that_cannot_start_keeps_its_checkpoint(
+        self, world: World, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         def late(*_: object) -> bool:
             raise TimedOut("the API: not within 300 s")
 
@@ -181,7 +196,9 @@ class TestPutBack:
             whole_cluster.cluster_undo("lab", Console())(PutBack("before"))
         assert [one.name for one in checkpoints.listed(world.provider, "lab")] == ["before"]
 
-    def test_where_it_was_cut_off_before_there_was_one_the_cluster_is_started(self, world: World) -> None:
+    def test_where_it_was_cut_off_before_there_was_one_the_cluster_is_started(
+        self, world: World
+    ) -> None:
         world.provider.node("lab-worker-1").stop()
         whole_cluster.cluster_undo("lab", Console())(PutBack("before"))
         assert {node.state() for node in world.there.nodes} == {"running"}
@@ -210,7 +227,10 @@ class TestBlock:
     def test_an_error_goes_on_its_way_once_it_is_back(self, world: World) -> None:
         notes, mine = Journal.of("lab"), KeyboardInterrupt()
         went: list[str] = []
-        with pytest.raises(KeyboardInterrupt) as caught, going_back(ShrinkBack(1, 1), notes, lambda: went.append("")):
+        with (
+            pytest.raises(KeyboardInterrupt) as caught,
+            going_back(ShrinkBack(1, 1), notes, lambda: went.append("")),
+        ):
             raise mine
         assert caught.value is mine
         assert len(went) == 1
@@ -251,7 +271,9 @@ class TestHeal:
         assert world.steps == ["-worker-2"]
         assert notes.is_empty()
 
-    def test_a_cluster_that_was_half_upgraded(self, world: World, capsys: pytest.CaptureFixture[str]) -> None:
+    def test_a_cluster_that_was_half_upgraded(
+        self, world: World, capsys: pytest.CaptureFixture[str]
+    ) -> None:
         keep(world)
         known = world.provider.network("lab")
         assert known is not None

@@ -22,7 +22,10 @@ def test_without_a_proc(tmp_path: Path) -> None:
 
 
 def test_what_passed_between_two_moments() -> None:
-    assert cpu.between(CpuTime(100, 50, 0), CpuTime(300, 100, 20)) == "75% busy, 10% taken by the hypervisor"
+    assert (
+        cpu.between(CpuTime(100, 50, 0), CpuTime(300, 100, 20))
+        == "75% busy, 10% taken by the hypervisor"
+    )
     assert cpu.between(CpuTime(100, 50, 0), CpuTime(100, 50, 0)) == ""
 
 
@@ -89,11 +92,16 @@ class TestDiary:
 
     def test_what_went_wrong_while_the_host_took_the_cores(self) -> None:
         assert self.diary().excuse([(10.4, 12.9)]) == (
-            "just then 60% or more of the host's CPU was taken by the hypervisor: too busy for a verdict on this"
+            "just then 60% or more of the host's CPU was taken by the hypervisor: "
+            "too busy for a verdict on this"
         )
 
-    @pytest.mark.parametrize("moments", [[], [(4.0, 7.5)], [(10.4, 12.9), (16.2, 16.4)], [(0.1, 0.2)], [(18.5, 30.0)]])
-    def test_one_moment_without_an_excuse_is_enough(self, moments: list[tuple[float, float]]) -> None:
+    @pytest.mark.parametrize(
+        "moments", [[], [(4.0, 7.5)], [(10.4, 12.9), (16.2, 16.4)], [(0.1, 0.2)], [(18.5, 30.0)]]
+    )
+    def test_one_moment_without_an_excuse_is_enough(
+        self, moments: list[tuple[float, float]]
+    ) -> None:
         assert self.diary().excuse(moments) == ""
 
     def test_without_a_proc(self) -> None:
@@ -103,7 +111,10 @@ class TestDiary:
 
     def test_full_cores_excuse_it_whenever_it_was(self) -> None:
         times = iter([CpuTime(100, 50, 0), CpuTime(300, 65, 8)])
-        assert "92% busy, 4% taken by the hypervisor" in CpuLog(lambda: 0.0, lambda: next(times)).excuse()
+        assert (
+            "92% busy, 4% taken by the hypervisor"
+            in CpuLog(lambda: 0.0, lambda: next(times)).excuse()
+        )
 
     def test_whether_they_are_at_rest_is_told_by_what_they_did_since_a_moment(self) -> None:
         second = [0]

@@ -40,7 +40,8 @@ def served(path: Path, answer: Callable[[socket.socket], None]) -> Iterator[None
 
 
 @pytest.mark.parametrize(
-    ("line", "expected"), [(b"HTTP/1.0 200 OK\r\n\r\nOK", "answers"), (b"HTTP/1.0 500 no\r\n\r\n", "silent")]
+    ("line", "expected"),
+    [(b"HTTP/1.0 200 OK\r\n\r\nOK", "answers"), (b"HTTP/1.0 500 no\r\n\r\n", "silent")],
 )
 def test_asking_a_socket(tmp_path: Path, line: bytes, expected: str) -> None:
     path = tmp_path / "s"

@@ -92,7 +92,12 @@ NO_GO = Choice("nothing")
         ({"engine": {"SecurityOptions": ["name=rootless"]}}, False, "engine", "fail"),
         ({"engine": {"SecurityOptions": ["name=userns"]}}, False, "engine", "fail"),
         ({"engine": {"BuildahVersion": "1.28.2"}}, False, "engine", "warn"),
-        ({"engine": {"KernelVersion": "6.12.5-linuxkit", "Architecture": "aarch64"}}, False, "engine", "ok"),
+        (
+            {"engine": {"KernelVersion": "6.12.5-linuxkit", "Architecture": "aarch64"}},
+            False,
+            "engine",
+            "ok",
+        ),
         ({"missing_capabilities": None}, False, "capabilities", "ok"),
         ({"missing_capabilities": ("SYS_RESOURCE",)}, False, "capabilities", "ok"),
         ({"missing_capabilities": ("SYS_ADMIN",)}, False, "capabilities", "fail"),
@@ -124,12 +129,18 @@ def test_one_thing_amiss(change: dict[str, Any], built: bool, name: str, verdict
 
 
 def test_a_cluster_without_vxlan_needs_no_vxlan() -> None:
-    findings = doctor.judge(spec(flannelBackend="host-gw"), replace(GOOD, features=without("vxlan")))
+    findings = doctor.judge(
+        spec(flannelBackend="host-gw"), replace(GOOD, features=without("vxlan"))
+    )
     assert doctor.exit_code(findings) == 0
 
 
 def test_a_kernel_that_cannot_enforce_policies_is_named() -> None:
-    (row,) = [one for one in doctor.judge(spec(), replace(GOOD, features=without("nfqueue"))) if one.name == "kernel"]
+    (row,) = [
+        one
+        for one in doctor.judge(spec(), replace(GOOD, features=without("nfqueue")))
+        if one.name == "kernel"
+    ]
     assert "network policies are not enforced" in row.follows
 
 
@@ -147,9 +158,15 @@ def proc_with(root: Path, instances: int, watches: int = 524288) -> Path:
     return root
 
 
-def check(proc: Path, *, memory: int = 8000, disk: int = 50_000, root: bool = False, **given: Any) -> None:
+def check(
+    proc: Path, *, memory: int = 8000, disk: int = 50_000, root: bool = False, **given: Any
+) -> None:
     capacity.preflight(
-        spec(**given), proc=proc, root=root, memory=lambda: host.Memory(16000, memory), free_disk=lambda _: disk
+        spec(**given),
+        proc=proc,
+        root=root,
+        memory=lambda: host.Memory(16000, memory),
+        free_disk=lambda _: disk,
     )
 
 
@@ -228,7 +245,9 @@ def test_what_is_added_needs_room_for_itself_alone(tmp_path: Path) -> None:
 
     with pytest.raises(MissingPrerequisite) as refused:
         one_more(50)
-    assert list(refused.value.evidence) == [f"memory: {capacity.WORKER_MIB} MiB more are needed, 50 MiB are available"]
+    assert list(refused.value.evidence) == [
+        f"memory: {capacity.WORKER_MIB} MiB more are needed, 50 MiB are available"
+    ]
     one_more(capacity.WORKER_MIB)
 
 

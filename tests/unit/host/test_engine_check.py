@@ -1,4 +1,6 @@
-"""An engine that answers may still be unusable: its users are mapped, or its ports are published elsewhere."""
+"""An engine that answers may still be unusable: its users are mapped,
+or its ports are published elsewhere.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +21,8 @@ GATEWAYS = ["172.17.0.1", "172.28.0.1"]
     [
         ({}, GATEWAYS, ["127.0.0.1", "172.17.0.1"], "", ""),
         ({}, GATEWAYS, ["127.0.0.1", "172.28.0.1"], "", ""),
-        ({}, GATEWAYS, ["127.0.0.1", "172.17.0.5"], "", "network of its own"),  # a CI job with the engine's socket
+        # A CI job with the engine's socket.
+        ({}, GATEWAYS, ["127.0.0.1", "172.17.0.5"], "", "network of its own"),
         ({"KernelVersion": platform.release()}, GATEWAYS, ["172.17.0.5"], "", "network of its own"),
         ({}, GATEWAYS, ["172.17.0.5"], "docker", "docker"),  # docker:dind beside the job
         ({}, GATEWAYS, ["127.0.0.1", "localhost", "172.17.0.1"], "localhost", ""),
@@ -44,13 +47,20 @@ def test_own_addresses() -> None:
 
 @pytest.mark.parametrize(
     ("where", "host"),
-    [("", ""), ("unix:///var/run/docker.sock", ""), ("tcp://docker:2375", "docker"), ("ssh://me@far", "far")],
+    [
+        ("", ""),
+        ("unix:///var/run/docker.sock", ""),
+        ("tcp://docker:2375", "docker"),
+        ("ssh://me@far", "far"),
+    ],
 )
 def test_the_host_of_the_engine(where: str, host: str) -> None:
     assert docker_socket.remote_host({"DOCKER_HOST": where}) == host
 
 
-@pytest.mark.parametrize("info", [{"SecurityOptions": ["name=seccomp", "name=userns"]}, {"OSType": "windows"}])
+@pytest.mark.parametrize(
+    "info", [{"SecurityOptions": ["name=seccomp", "name=userns"]}, {"OSType": "windows"}]
+)
 def test_an_engine_that_cannot_run_nodes_is_refused(info: dict[str, Any]) -> None:
     with pytest.raises(MissingPrerequisite, match="cannot run nodes") as caught:
         docker_check.require_usable(info, [])
@@ -66,15 +76,32 @@ DESKTOP = {"OperatingSystem": "Docker Desktop"}
     [
         ({"Name": NAME}, ["172.17.0.1"], "", False, "", DockerLocation()),
         ({"Name": NAME}, ["localhost", "172.17.0.1"], "localhost", False, "", DockerLocation()),
-        ({"Name": "lima"}, ["172.17.0.1"], "", False, "", VM),  # both have an engine and the same kernel
+        # Both have an engine and the same kernel.
+        ({"Name": "lima"}, ["172.17.0.1"], "", False, "", VM),
         ({"Name": "lima"}, [], "", False, "", VM),
         ({"KernelVersion": "6.12.5-linuxkit"}, ["172.17.0.1"], "", False, "", VM),
         ({"OperatingSystem": "Docker Desktop"}, ["172.17.0.1"], "", False, "", VM),
-        ({}, ["172.17.0.5"], "docker", True, "", ("on docker", "docker", "0.0.0.0")),  # docker:dind beside a job
-        ({"Name": "host"}, ["172.17.0.1"], "", True, "", DockerLocation()),  # a container in the host's network
-        ({"Name": "host"}, ["172.17.0.5"], "", True, "172.17.0.1", ("a container", "172.17.0.1", "172.17.0.1")),
+        # docker:dind beside a job.
+        ({}, ["172.17.0.5"], "docker", True, "", ("on docker", "docker", "0.0.0.0")),
+        # A container in the host's network.
+        ({"Name": "host"}, ["172.17.0.1"], "", True, "", DockerLocation()),
+        (
+            {"Name": "host"},
+            ["172.17.0.5"],
+            "",
+            True,
+            "172.17.0.1",
+            ("a container", "172.17.0.1", "172.17.0.1"),
+        ),
         ({"Name": "host"}, ["10.0.0.5"], "", True, "", ("a container", "", "127.0.0.1")),
-        (DESKTOP, ["172.17.0.5"], "", True, "172.17.0.1", ("a container", "host.docker.internal", "127.0.0.1")),
+        (
+            DESKTOP,
+            ["172.17.0.5"],
+            "",
+            True,
+            "172.17.0.1",
+            ("a container", "host.docker.internal", "127.0.0.1"),
+        ),
         (
             DESKTOP,
             ["172.17.0.1"],

@@ -45,9 +45,20 @@ def test_tcp(engine: http.server.ThreadingHTTPServer, monkeypatch: pytest.Monkey
 @pytest.fixture
 def certificates(tmp_path: Path) -> Path:
     """Return a folder with one certificate for the engine and its clients."""
-    made = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes"]
+    made = [
+        "openssl",
+        "req",
+        "-x509",
+        "-newkey",
+        "ec",
+        "-pkeyopt",
+        "ec_paramgen_curve:prime256v1",
+        "-nodes",
+    ]
     names = ["-subj", "/CN=localhost", "-addext", "subjectAltName=DNS:localhost"]
-    shell.run([*made, *names, "-keyout", str(tmp_path / "key.pem"), "-out", str(tmp_path / "cert.pem")])
+    shell.run(
+        [*made, *names, "-keyout", str(tmp_path / "key.pem"), "-out", str(tmp_path / "cert.pem")]
+    )
     (tmp_path / "ca.pem").write_text((tmp_path / "cert.pem").read_text())
     return tmp_path
 
@@ -61,7 +72,9 @@ def of_server(certificates: Path) -> ssl.SSLContext:
     return tls
 
 
-def test_tls(engine: http.server.ThreadingHTTPServer, certificates: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_tls(
+    engine: http.server.ThreadingHTTPServer, certificates: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     engine.socket = of_server(certificates).wrap_socket(engine.socket, server_side=True)
     monkeypatch.setenv("DOCKER_HOST", f"tcp://localhost:{engine.server_port}")
     monkeypatch.setenv("DOCKER_TLS_VERIFY", "1")
@@ -70,14 +83,20 @@ def test_tls(engine: http.server.ThreadingHTTPServer, certificates: Path, monkey
 
 
 @pytest.mark.parametrize("encrypted", [False, True])
-def test_much_at_once_in_both_directions_and_an_answer_after_the_end(certificates: Path, encrypted: bool) -> None:
+def test_much_at_once_in_both_directions_and_an_answer_after_the_end(
+    certificates: Path, encrypted: bool
+) -> None:
     """As `cat FILE | invoke exec NODE cat` does."""
     text = b"0123456789abcdef" * 200_000
     with socket.create_server(("127.0.0.1", 0)) as listening:
 
         def echo() -> None:
             plain, _ = listening.accept()
-            with of_server(certificates).wrap_socket(plain, server_side=True) if encrypted else plain as client:
+            with (
+                of_server(certificates).wrap_socket(plain, server_side=True)
+                if encrypted
+                else plain as client
+            ):
                 size = 0
                 while size < len(text):
                     piece = client.recv(1 << 16)
@@ -121,7 +140,9 @@ def test_nobody_is_there(monkeypatch: pytest.MonkeyPatch) -> None:
     assert not docker_socket.docker_responds()
 
 
-@pytest.mark.parametrize("address", ["npipe:////./pipe/docker_engine", "fd://", "tcp://", "tcp://host:port"])
+@pytest.mark.parametrize(
+    "address", ["npipe:////./pipe/docker_engine", "fd://", "tcp://", "tcp://host:port"]
+)
 def test_other_kinds_of_address(address: str) -> None:
     with pytest.raises(DaemonUnavailable) as raised:
         relay.opened(address)
@@ -132,8 +153,14 @@ def test_other_kinds_of_address(address: str) -> None:
 def test_ssh(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, works: bool) -> None:
     """A program in place of ssh forwards the socket, or ends with an error."""
     program = tmp_path / "ssh"
-    serve = 'for last; do case $last in *:/var/run/docker.sock) touch "${last%%:*}";; esac; done; exec cat'
-    program.write_text(f'#!/bin/sh\necho "$@" >{tmp_path}/given\n{serve if works else "echo no route >&2; exit 255"}\n')
+    serve = (
+        'for last; do case $last in *:/var/run/docker.sock) touch "${last%%:*}";; esac; '
+        "done; exec cat"
+    )
+    program.write_text(
+        f'#!/bin/sh\necho "$@" >{tmp_path}/given\n'
+        f"{serve if works else 'echo no route >&2; exit 255'}\n"
+    )
     program.chmod(0o755)
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
     address = f"ssh://me@far{'' if works else '2'}:2222"
@@ -148,13 +175,16 @@ def test_ssh(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, works: bool) -> No
 
 
 @pytest.mark.parametrize(
-    ("path", "forwarded"), [("/", "/var/run/docker.sock"), ("/run/other%20one.sock", "/run/other one.sock")]
+    ("path", "forwarded"),
+    [("/", "/var/run/docker.sock"), ("/run/other%20one.sock", "/run/other one.sock")],
 )
 def test_ssh_with_the_path_of_a_socket(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, path: str, forwarded: str
 ) -> None:
     program = tmp_path / "ssh"
-    program.write_text('#!/bin/sh\nfor last; do case $last in /*:/*) echo "forward ${last#*:}" >&2;; esac; done\n')
+    program.write_text(
+        '#!/bin/sh\nfor last; do case $last in /*:/*) echo "forward ${last#*:}" >&2;; esac; done\n'
+    )
     program.chmod(0o755)
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
     with pytest.raises(DaemonUnavailable) as raised:

@@ -27,7 +27,10 @@ def put(root: Path, **files: str) -> Path:
 
 
 def test_memory_is_in_mib(tmp_path: Path) -> None:
-    put(tmp_path, meminfo="MemTotal:       24683864 kB\nMemFree:  1 kB\nMemAvailable:   23363000 kB\n")
+    put(
+        tmp_path,
+        meminfo="MemTotal:       24683864 kB\nMemFree:  1 kB\nMemAvailable:   23363000 kB\n",
+    )
     assert facts.memory(proc=tmp_path) == facts.Memory(24105, 22815)
 
 
@@ -49,17 +52,27 @@ def test_cgroup_version(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("text", "expected", "has_apt"),
     [
-        ('ID=debian\nVERSION_CODENAME=bookworm\nNAME="Debian GNU/Linux"\n', ("debian", (), "bookworm"), True),
+        (
+            'ID=debian\nVERSION_CODENAME=bookworm\nNAME="Debian GNU/Linux"\n',
+            ("debian", (), "bookworm"),
+            True,
+        ),
         (
             'ID=linuxmint\nID_LIKE="ubuntu debian"\nVERSION_CODENAME=wilma\n',
             ("linuxmint", ("ubuntu", "debian"), "wilma"),
             True,
         ),
-        ("ID=\"rocky\"\nID_LIKE='rhel centos fedora'\n", ("rocky", ("rhel", "centos", "fedora"), ""), False),
+        (
+            "ID=\"rocky\"\nID_LIKE='rhel centos fedora'\n",
+            ("rocky", ("rhel", "centos", "fedora"), ""),
+            False,
+        ),
         ("", ("", (), ""), False),
     ],
 )
-def test_distribution(tmp_path: Path, text: str, expected: tuple[str, tuple[str, ...], str], has_apt: bool) -> None:
+def test_distribution(
+    tmp_path: Path, text: str, expected: tuple[str, tuple[str, ...], str], has_apt: bool
+) -> None:
     found = facts.distribution(os_release=put(tmp_path, release=text) / "release")
     assert found == facts.Distribution(*expected)
     assert found.has_apt is has_apt
@@ -95,21 +108,30 @@ def test_inotify_limits_that_may_not_be_raised_name_the_command(tmp_path: Path) 
 def test_inotify_limits_are_kept_for_later_boots_as_sysctl_reads_them(tmp_path: Path) -> None:
     file = tmp_path / "sysctl.d" / "99-kubedrill.conf"
     facts.keep_inotify_limits(facts.Inotify(512, 524288), file)
-    assert file.read_text() == "fs.inotify.max_user_instances = 512\nfs.inotify.max_user_watches = 524288\n"
+    assert (
+        file.read_text()
+        == "fs.inotify.max_user_instances = 512\nfs.inotify.max_user_watches = 524288\n"
+    )
 
 
 @pytest.mark.parametrize(
     ("own", "resolved", "expected"),
     [
         ("nameserver 10.0.0.53\nnameserver 127.0.0.1\n", None, ("10.0.0.53",)),
-        ("# nameserver 8.8.8.8\nnameserver 127.0.0.53\noptions edns0\n", "nameserver 192.168.1.1\n", ("192.168.1.1",)),
+        (
+            "# nameserver 8.8.8.8\nnameserver 127.0.0.53\noptions edns0\n",
+            "nameserver 192.168.1.1\n",
+            ("192.168.1.1",),
+        ),
         ("nameserver 127.0.0.11\n", None, ()),
         ("nameserver ::1\nnameserver fe80::1%eth0\nnameserver 2001:db8::1\n", None, ()),
         ("nameserver 0.0.0.0\nnameserver 169.254.1.1\nnameserver\n", None, ()),
         (None, None, ()),
     ],
 )
-def test_upstream_nameservers(tmp_path: Path, own: str | None, resolved: str | None, expected: tuple[str]) -> None:
+def test_upstream_nameservers(
+    tmp_path: Path, own: str | None, resolved: str | None, expected: tuple[str]
+) -> None:
     files = {"own": own, "resolved": resolved}
     put(tmp_path, **{name: text for name, text in files.items() if text is not None})
     found = facts.upstream_nameservers(resolv_conf=tmp_path / "own", resolved=tmp_path / "resolved")
@@ -120,7 +142,9 @@ def hexadecimal(address: str) -> str:
     return f"{int.from_bytes(ipaddress.IPv4Address(address).packed, sys.byteorder):08X}"
 
 
-def route(interface: str, network: str, gateway: str = "0.0.0.0", flags: int = 1, metric: int = 0) -> str:
+def route(
+    interface: str, network: str, gateway: str = "0.0.0.0", flags: int = 1, metric: int = 0
+) -> str:
     net = ipaddress.IPv4Network(network)
     columns = [
         interface,
@@ -148,8 +172,13 @@ def test_routes(tmp_path: Path) -> None:
         route("*", "203.0.113.0/24", flags=0x201),
     ]
     proc = put(tmp_path, net__route="\n".join(lines) + "\n")
-    assert [str(network) for network in facts.host_networks(proc=proc)] == ["192.0.2.0/24", "172.17.0.0/16"]
-    assert facts.default_route(proc=proc) == facts.DefaultRoute("eth0", ipaddress.IPv4Address("192.0.2.1"))
+    assert [str(network) for network in facts.host_networks(proc=proc)] == [
+        "192.0.2.0/24",
+        "172.17.0.0/16",
+    ]
+    assert facts.default_route(proc=proc) == facts.DefaultRoute(
+        "eth0", ipaddress.IPv4Address("192.0.2.1")
+    )
 
 
 def test_routes_of_a_vpn_with_a_table_of_its_own(tmp_path: Path) -> None:
@@ -173,7 +202,10 @@ Local:
      /8 host LOCAL
 """
     proc = put(tmp_path, net__fib_trie=trie)
-    assert [str(network) for network in facts.host_networks(proc=proc)] == ["10.3.0.0/24", "10.244.0.0/16"]
+    assert [str(network) for network in facts.host_networks(proc=proc)] == [
+        "10.3.0.0/24",
+        "10.244.0.0/16",
+    ]
 
 
 def test_no_routes(tmp_path: Path) -> None:
@@ -194,7 +226,9 @@ def test_kvm_without_the_device(tmp_path: Path) -> None:
         (None, facts.Kvm(False, "a tiny machine did not end within 10 s")),
     ],
 )
-def test_kvm_is_what_the_probe_says(tmp_path: Path, result: Result | None, expected: facts.Kvm) -> None:
+def test_kvm_is_what_the_probe_says(
+    tmp_path: Path, result: Result | None, expected: facts.Kvm
+) -> None:
     def run(argv: Sequence[str], **_: Any) -> Result:
         assert list(argv[1:]) == ["-m", "kubedrill.host.vms.kvm_probe"]
         if result is None:
@@ -225,8 +259,12 @@ def status(bounding: str) -> str:
         ("000001ffffffffff", "41", ("CAP_41",)),
     ],
 )
-def test_missing_capabilities(tmp_path: Path, bounding: str, last: str, expected: tuple[str]) -> None:
-    proc = put(tmp_path, **{"7__status": status(bounding), "sys__kernel__cap_last_cap": f"{last}\n"})
+def test_missing_capabilities(
+    tmp_path: Path, bounding: str, last: str, expected: tuple[str]
+) -> None:
+    proc = put(
+        tmp_path, **{"7__status": status(bounding), "sys__kernel__cap_last_cap": f"{last}\n"}
+    )
     assert capabilities.missing_capabilities(7, proc=proc) == expected
 
 
@@ -256,7 +294,8 @@ def engine_proc(root: Path) -> Path:
     ("peer", "pid_file", "expected"),
     [
         (7, "none.pid", ("SYS_RESOURCE",)),
-        (1, "good.pid", ("SYS_RESOURCE",)),  # socket activation: the listener is systemd, not the engine
+        # Socket activation: the listener is systemd, not the engine.
+        (1, "good.pid", ("SYS_RESOURCE",)),
         (1, "stale.pid", None),
         (1, "bad.pid", None),
         (None, "good.pid", None),

@@ -11,7 +11,11 @@ from kubedrill.system.shell import Result
 
 pytestmark = pytest.mark.thorough
 # As components.build compiles: what these tests compile is compiled for the build, too.
-LIKE_THE_BUILD = {"GOFLAGS": "-trimpath '-gcflags=all=-dwarf=false -l'", "CGO_ENABLED": "0", "GOWORK": "off"}
+LIKE_THE_BUILD = {
+    "GOFLAGS": "-trimpath '-gcflags=all=-dwarf=false -l'",
+    "CGO_ENABLED": "0",
+    "GOWORK": "off",
+}
 
 
 def go(component: str, *arguments: str) -> Result:

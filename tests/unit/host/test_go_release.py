@@ -12,7 +12,10 @@ from kubedrill.errors import BuildFailed, CommandFailed, MissingPrerequisite
 from kubedrill.host.go import go_release, go_toolchain
 from kubedrill.system.shell import Result
 
-LISTED = [{"version": version, "url": f"u/{version}", "sha256": "00"} for version in ("1.9.7", "1.26.3", "1.26.1")]
+LISTED = [
+    {"version": version, "url": f"u/{version}", "sha256": "00"}
+    for version in ("1.9.7", "1.26.3", "1.26.1")
+]
 
 
 class Channel:

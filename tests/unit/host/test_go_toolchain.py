@@ -47,7 +47,13 @@ def go(minor: int, path: str = "/go") -> Toolchain:
         ([go(22)], {"golang-go": (1, 27, 0)}, True, "package", "golang-go"),
         ([go(22)], {"golang-go": (1, 27, 0)}, False, "fetches", ""),
         ([go(22)], {"golang-go": (1, 19, 0)}, True, "fetches", ""),
-        ([go(19)], {"golang-go": (1, 19, 0), "golang-1.24-go": (1, 24, 4)}, True, "package", "golang-1.24-go"),
+        (
+            [go(19)],
+            {"golang-go": (1, 19, 0), "golang-1.24-go": (1, 24, 4)},
+            True,
+            "package",
+            "golang-1.24-go",
+        ),
         ([go(19)], {"golang-go": (1, 19, 0)}, True, "fetches", ""),
         ([], {"golang-go": (1, 19, 0)}, True, "package", "golang-go"),
         ([go(12)], {"golang-go": (1, 11, 0)}, True, "nothing", ""),
@@ -55,7 +61,11 @@ def go(minor: int, path: str = "/go") -> Toolchain:
     ],
 )
 def test_where_go_comes_from(
-    found: list[Toolchain], offered: dict[str, go_toolchain.Version], may_install: bool, kind: str, package: str
+    found: list[Toolchain],
+    offered: dict[str, go_toolchain.Version],
+    may_install: bool,
+    kind: str,
+    package: str,
 ) -> None:
     choice = go_toolchain.choose(NEED, found, offered, may_install=may_install)
     assert (choice.kind, choice.package) == (kind, package)
@@ -66,7 +76,10 @@ def test_a_go_command_is_asked_once_and_again_where_it_became_another(tmp_path: 
 
     def install_go(release: str) -> None:
         program.unlink(missing_ok=True)
-        program.write_text(f"#!/bin/sh\necho $GOTOOLCHAIN $PWD >>{asked}\necho go version go{release} linux/amd64\n")
+        program.write_text(
+            f"#!/bin/sh\necho $GOTOOLCHAIN $PWD >>{asked}\n"
+            f"echo go version go{release} linux/amd64\n"
+        )
         program.chmod(0o755)
 
     install_go("1.25.1")
@@ -80,12 +93,20 @@ def test_a_go_command_is_asked_once_and_again_where_it_became_another(tmp_path: 
     install_go("1.26.8")
     assert go_toolchain.answer(str(program)) == "go version go1.26.8 linux/amd64"
     program.unlink()
-    assert all(toolchain.path != str(program) for toolchain in go_toolchain.installed([str(program)]))
+    assert all(
+        toolchain.path != str(program) for toolchain in go_toolchain.installed([str(program)])
+    )
 
 
 def test_the_go_command() -> None:
-    assert go_toolchain.command_for(Choice("enough", go(27)), NEED) == (["/go"], {"GOTOOLCHAIN": "local"})
-    assert go_toolchain.command_for(Choice("fetches", go(22)), NEED) == (["/go"], {"GOTOOLCHAIN": "go1.26.6+auto"})
+    assert go_toolchain.command_for(Choice("enough", go(27)), NEED) == (
+        ["/go"],
+        {"GOTOOLCHAIN": "local"},
+    )
+    assert go_toolchain.command_for(Choice("fetches", go(22)), NEED) == (
+        ["/go"],
+        {"GOTOOLCHAIN": "go1.26.6+auto"},
+    )
     with pytest.raises(MissingPrerequisite, match=r"Go 1\.26\.6"):
         go_toolchain.command_for(Choice("nothing", go(12)), NEED)
 
@@ -111,7 +132,9 @@ def test_a_go_that_is_older_than_toolchains_fetches_one_as_a_module(
     chosen = Choice("fetches", go(19, str(program)))
     wanted = ([str(modules / "bin" / "go")], {"GOTOOLCHAIN": "local"})
     assert go_toolchain.command_for(chosen, NEED) == wanted
-    modes = {file.name: file.stat().st_mode & 0o777 for file in modules.rglob("*") if file.is_file()}
+    modes = {
+        file.name: file.stat().st_mode & 0o777 for file in modules.rglob("*") if file.is_file()
+    }
     assert modes == {"go": 0o755, "compile": 0o755, "VERSION": 0o444}
 
 
@@ -125,14 +148,20 @@ def test_a_toolchain_that_cannot_be_fetched_is_an_error(tmp_path: Path) -> None:
 
 def test_candidates_of_apt() -> None:
     text = (
-        "golang-go:\n  Installed: (none)\n  Candidate: 2:1.19~1\n  Version table:\n     2:1.19~1 500\n"
+        "golang-go:\n  Installed: (none)\n  Candidate: 2:1.19~1\n  Version table:\n"
+        "     2:1.19~1 500\n"
         "golang-1.24-go:\n  Installed: (none)\n  Candidate: 1.24.4-1~bpo12+1\n"
         "golang-1.15-go:\n  Installed: (none)\n  Candidate: (none)\n"
     )
-    assert go_toolchain.parse_policy(text) == {"golang-go": (1, 19, 0), "golang-1.24-go": (1, 24, 4)}
+    assert go_toolchain.parse_policy(text) == {
+        "golang-go": (1, 19, 0),
+        "golang-1.24-go": (1, 24, 4),
+    }
 
 
-def test_apt_is_asked_in_a_language_that_is_understood(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_apt_is_asked_in_a_language_that_is_understood(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """In others it has no word 'Candidate'."""
     apt = tmp_path / "apt-cache"
     apt.write_text("""#!/bin/sh

@@ -22,7 +22,9 @@ def put(root: Path, **files: str) -> Path:
     return root
 
 
-def state_of(name: str, tmp_path: Path, try_out: Callable[[Sequence[str]], Result] | None = None) -> kernel.Feature:
+def state_of(
+    name: str, tmp_path: Path, try_out: Callable[[Sequence[str]], Result] | None = None
+) -> kernel.Feature:
     found = kernel.kernel_features(
         proc=tmp_path / "proc",
         modules=tmp_path / "modules",
@@ -54,12 +56,17 @@ def test_a_feature_by_the_kernels_configuration(tmp_path: Path, config: str, exp
 
 def test_a_feature_that_is_a_module_needs_the_module(tmp_path: Path) -> None:
     write_config(tmp_path, "CONFIG_NET_SCH_NETEM=m\nCONFIG_DUMMY=m\n")
-    put(tmp_path / "modules/6.1", **{"modules.dep": "kernel/net/sched/sch_netem.ko.xz:\n", "modules.builtin": ""})
+    put(
+        tmp_path / "modules/6.1",
+        **{"modules.dep": "kernel/net/sched/sch_netem.ko.xz:\n", "modules.builtin": ""},
+    )
     assert state_of("netem", tmp_path).state == "present"
     assert state_of("dummy", tmp_path).state == "absent"
 
 
-def test_without_the_configuration_a_list_of_modules_proves_no_absence_of_what_is_built_in(tmp_path: Path) -> None:
+def test_without_the_configuration_a_list_of_modules_proves_no_absence_of_what_is_built_in(
+    tmp_path: Path,
+) -> None:
     put(tmp_path / "modules/6.1", **{"modules.dep": ""})
     assert state_of("nft_ct", tmp_path).state == "unknown"
     put(tmp_path / "modules/6.1", **{"modules.builtin": ""})
@@ -70,7 +77,10 @@ def test_without_the_configuration_a_list_of_modules_proves_no_absence_of_what_i
 def test_a_feature_by_what_is_loaded_built_in_or_active(tmp_path: Path) -> None:
     put(tmp_path / "proc", modules="vxlan 155648 0 - Live 0x0\n")
     put(tmp_path / "proc", **{"sys__net__bridge__bridge-nf-call-iptables": "1\n"})
-    put(tmp_path / "modules/6.1", **{"modules.builtin": "kernel/net/sched/sch-tbf.ko\n", "modules.dep": ""})
+    put(
+        tmp_path / "modules/6.1",
+        **{"modules.builtin": "kernel/net/sched/sch-tbf.ko\n", "modules.dep": ""},
+    )
     for name in ("vxlan", "br_netfilter", "tbf"):
         assert state_of(name, tmp_path).state == "present", name
     assert state_of("wireguard", tmp_path).state == "absent"
@@ -99,6 +109,8 @@ def test_a_feature_is_tried_out_where_nothing_on_disk_tells(
     assert state_of("br_netfilter", tmp_path, try_out).state == "unknown"
 
 
-def test_a_feature_is_unknown_without_the_program_to_try_it(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_feature_is_unknown_without_the_program_to_try_it(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(kernel.shutil, "which", lambda program: None)
     assert state_of("dummy", tmp_path).state == "unknown"

@@ -30,7 +30,9 @@ def build(folder: str, age: int = 0) -> Path:
     return file
 
 
-@pytest.mark.parametrize("folder", ["components/kubernetes-1.37-0a", "packages/debian-x/bin", "packages/conda-forge-1"])
+@pytest.mark.parametrize(
+    "folder", ["components/kubernetes-1.37-0a", "packages/debian-x/bin", "packages/conda-forge-1"]
+)
 def test_each_source_of_nodes_has_one(tmp_path: Path, folder: str) -> None:
     build("components/kubernetes-1.36-0b", age=9)
     newest = build(folder)

@@ -26,7 +26,9 @@ class Machine:
         self.own, self.rest = self.own + 2 * seconds * own, self.rest + 2 * seconds * rest
         micro = int(self.container * 1e6)
         self.file.write_text(
-            f"usage_usec {micro}\nuser_usec 0\n" if self.file.name == "cpu.stat" else f"{micro * 1000}\n"
+            f"usage_usec {micro}\nuser_usec 0\n"
+            if self.file.name == "cpu.stat"
+            else f"{micro * 1000}\n"
         )
 
     def read(self) -> CpuTime:
@@ -34,11 +36,14 @@ class Machine:
         return CpuTime(total, total - int(100 * (self.lab + self.own + self.rest)), 0)
 
     def log(self) -> CpuLog:
-        return CpuLog(lambda: self.at, others.reader(self.read, cgroups=self.folder, own=lambda: self.own))
+        return CpuLog(
+            lambda: self.at, others.reader(self.read, cgroups=self.folder, own=lambda: self.own)
+        )
 
 
 @pytest.mark.parametrize(
-    "file", ["cpuacct/docker/cpuacct.usage", "docker/cpu.stat", "system.slice/docker-12ab.scope/cpu.stat"]
+    "file",
+    ["cpuacct/docker/cpuacct.usage", "docker/cpu.stat", "system.slice/docker-12ab.scope/cpu.stat"],
 )
 def test_only_time_of_others_excuses_a_late_result(tmp_path: Path, file: str) -> None:
     machine = Machine(tmp_path, file)

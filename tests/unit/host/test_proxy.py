@@ -36,7 +36,10 @@ def unset(monkeypatch: pytest.MonkeyPatch) -> None:
     ],
 )
 def test_variables(
-    monkeypatch: pytest.MonkeyPatch, environment: dict[str, str], direct: tuple[str, ...], told: dict[str, str]
+    monkeypatch: pytest.MonkeyPatch,
+    environment: dict[str, str],
+    direct: tuple[str, ...],
+    told: dict[str, str],
 ) -> None:
     for name, value in environment.items():
         monkeypatch.setenv(name, value)

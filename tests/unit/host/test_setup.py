@@ -60,7 +60,9 @@ def test_plan(machine: Machine, kinds: list[str]) -> None:
 def test_all_packages_are_installed_in_one_go() -> None:
     machine = replace(READY, packages=("curl", "iptables"), lists_fresh=True)
     (step,) = setup.plan(machine)
-    line = "DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=120 install -y --no-remove"
+    line = (
+        "DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=120 install -y --no-remove"
+    )
     assert step.line(root=True) == f"{line} --no-install-recommends curl iptables"
     assert step.line(root=False).startswith("sudo DEBIAN_FRONTEND=noninteractive apt-get")
 
@@ -86,7 +88,11 @@ def test_inotify_limits_are_not_lowered_by_the_command() -> None:
     ],
 )
 def test_lacking(
-    engine: setup.DockerState, unprivileged: bool, programs: str, files: bool, expected: tuple[str, ...]
+    engine: setup.DockerState,
+    unprivileged: bool,
+    programs: str,
+    files: bool,
+    expected: tuple[str, ...],
 ) -> None:
     found = setup.lacking(
         engine=engine,
@@ -101,7 +107,11 @@ def test_lacking(
 @pytest.mark.parametrize("offered", [True, False])
 def test_docker_s_client_is_a_package_of_its_own_on_debian_13_alone(offered: bool) -> None:
     found = setup.lacking(
-        engine="silent", unprivileged=False, which=lambda _: None, exists=lambda _: True, offers=lambda _: offered
+        engine="silent",
+        unprivileged=False,
+        which=lambda _: None,
+        exists=lambda _: True,
+        offers=lambda _: offered,
     )
     assert ("docker-cli" in found) == offered
     assert "docker.io" in found
@@ -125,7 +135,9 @@ class Recorder:
 def test_setup_does_the_steps_in_order_and_says_so() -> None:
     recorder = Recorder()
     machine = replace(READY, packages=("docker.io",), engine="silent")
-    done = setup.setup(lambda: False, look=lambda _: machine, run=recorder.run, start_engine=recorder.start_engine)
+    done = setup.setup(
+        lambda: False, look=lambda _: machine, run=recorder.run, start_engine=recorder.start_engine
+    )
     assert [line.split()[3] for line in recorder.lines[:2]] == ["update", "install"]
     assert recorder.lines[2] == "ENGINE"
     assert done[:3] == ["updated apt's lists", "installed docker.io", "started"]
@@ -141,14 +153,23 @@ def test_setup_twice_is_harmless() -> None:
 
 def test_setup_looks_again_once_the_lists_are_fresh() -> None:
     recorder = Recorder()
-    machines = iter([replace(READY, packages=("curl",)), replace(READY, packages=("curl", "docker-cli"))])
+    machines = iter(
+        [replace(READY, packages=("curl",)), replace(READY, packages=("curl", "docker-cli"))]
+    )
     done = setup.setup(lambda: True, look=lambda _: next(machines), run=recorder.run)
     assert recorder.lines[1].endswith("docker-cli")
     assert done[1] == "installed curl, docker-cli"
 
 
 def test_setup_of_a_user_who_is_not_root_gives_the_commands() -> None:
-    machine = replace(READY, root=False, systemd=True, packages=("curl",), engine="silent", inotify=facts.Inotify(1, 1))
+    machine = replace(
+        READY,
+        root=False,
+        systemd=True,
+        packages=("curl",),
+        engine="silent",
+        inotify=facts.Inotify(1, 1),
+    )
     with pytest.raises(MissingPrerequisite) as raised:
         setup.setup(lambda: False, look=lambda _: machine)
     line, then = raised.value.todo
@@ -169,14 +190,22 @@ def test_setup_without_systemd_gives_a_line_that_a_shell_takes() -> None:
 
 def test_setup_on_a_distribution_without_apt_names_the_engine() -> None:
     machine = replace(
-        READY, distribution=facts.Distribution("rocky", ("rhel",)), packages=("docker.io",), engine="silent"
+        READY,
+        distribution=facts.Distribution("rocky", ("rhel",)),
+        packages=("docker.io",),
+        engine="silent",
     )
     with pytest.raises(MissingPrerequisite) as raised:
         setup.setup(lambda: False, look=lambda _: machine)
-    assert raised.value.todo[0] == "install with this distribution's package manager (Debian's names): docker.io"
+    assert (
+        raised.value.todo[0]
+        == "install with this distribution's package manager (Debian's names): docker.io"
+    )
 
 
-@pytest.mark.parametrize(("root", "system"), [(False, "ID=debian\n"), (True, "ID=fedora\n"), (False, "")])
+@pytest.mark.parametrize(
+    ("root", "system"), [(False, "ID=debian\n"), (True, "ID=fedora\n"), (False, "")]
+)
 def test_nothing_but_an_engine_is_asked_for(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, root: bool, system: str
 ) -> None:
@@ -188,12 +217,14 @@ def test_nothing_but_an_engine_is_asked_for(
     monkeypatch.setattr(setup, "lacking", lambda **_: ("mmdebstrap", "curl"))
     machine = setup.look(lambda: True)
     assert machine.packages == ()
-    assert setup.setup(lambda: True, look=lambda _: replace(machine, load_bridge_filter=False))[0].startswith(
-        "packages"
-    )
+    assert setup.setup(lambda: True, look=lambda _: replace(machine, load_bridge_filter=False))[
+        0
+    ].startswith("packages")
 
 
-def test_a_mac_without_an_engine_is_told_which_ones_there_are(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_mac_without_an_engine_is_told_which_ones_there_are(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr(facts, "is_linux", lambda: False)
     with pytest.raises(MissingPrerequisite) as raised:
         setup.setup(lambda: False, look=lambda _: replace(READY, engine="silent"))
@@ -278,14 +309,17 @@ def test_only_root_starts_the_engine(tmp_path: Path) -> None:
     assert raised.value.todo == ("sudo systemctl start docker",)
 
 
-def test_a_remote_engine_is_not_ours_to_start(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_remote_engine_is_not_ours_to_start(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv("DOCKER_HOST", "tcp://elsewhere:2376")
     with pytest.raises(DaemonUnavailable, match="DOCKER_HOST"):
         ensure(FakeEngine(), tmp_path)
 
 
 @pytest.mark.parametrize(
-    ("process", "removed", "alive"), [("dockerd\n", False, True), ("bash\n", True, False), (None, True, False)]
+    ("process", "removed", "alive"),
+    [("dockerd\n", False, True), ("bash\n", True, False), (None, True, False)],
 )
 def test_pid_files(tmp_path: Path, process: str | None, removed: bool, alive: bool) -> None:
     file = tmp_path / "docker.pid"
@@ -298,8 +332,12 @@ def test_pid_files(tmp_path: Path, process: str | None, removed: bool, alive: bo
     assert file.exists() is not removed
 
 
-@pytest.mark.parametrize(("state", "alive"), [("S (sleeping)", True), ("Z (zombie)", False), ("X (dead)", False)])
-def test_a_dockerd_that_is_dead_but_not_reaped_is_not_alive(tmp_path: Path, state: str, alive: bool) -> None:
+@pytest.mark.parametrize(
+    ("state", "alive"), [("S (sleeping)", True), ("Z (zombie)", False), ("X (dead)", False)]
+)
+def test_a_dockerd_that_is_dead_but_not_reaped_is_not_alive(
+    tmp_path: Path, state: str, alive: bool
+) -> None:
     """Whoever killed it may never ask for its status; its name stands in /proc until then."""
     file = tmp_path / "docker.pid"
     file.write_text("77")
@@ -310,7 +348,9 @@ def test_a_dockerd_that_is_dead_but_not_reaped_is_not_alive(tmp_path: Path, stat
     assert dockerd.clear_pid_files({file: "dockerd"}, proc=tmp_path)[1] is alive
 
 
-def test_a_dockerd_that_goes_down_is_followed_by_a_new_one(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_dockerd_that_goes_down_is_followed_by_a_new_one(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Killed a moment ago, it still has its name; once it is gone, one is started."""
     looks = iter([True, True, False])
     monkeypatch.setattr(dockerd, "clear_pid_files", lambda files: ([], next(looks, False)))
@@ -321,7 +361,12 @@ def test_a_dockerd_that_goes_down_is_followed_by_a_new_one(tmp_path: Path, monke
         return lambda: None
 
     said = dockerd.ensure_docker(
-        lambda: bool(started), start=start, systemd=False, root=True, pid_files={}, log=tmp_path / "log"
+        lambda: bool(started),
+        start=start,
+        systemd=False,
+        root=True,
+        pid_files={},
+        log=tmp_path / "log",
     )
     assert started == [["dockerd"]]
     assert said.startswith("started dockerd")
@@ -342,13 +387,17 @@ def test_a_process_that_is_no_dockerd_is_not_stopped(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("ends", [True, False])
-def test_a_dockerd_is_told_to_end_and_waited_for(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, ends: bool) -> None:
+def test_a_dockerd_is_told_to_end_and_waited_for(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, ends: bool
+) -> None:
     sent: list[tuple[int, int]] = []
     file = tmp_path / "docker.pid"
     file.write_text("4711\n")
     monkeypatch.delenv("DOCKER_HOST", raising=False)
     monkeypatch.setattr(os, "kill", lambda pid, number: sent.append((pid, number)))
-    monkeypatch.setattr(capabilities, "process_name", lambda pid: None if sent and ends else "dockerd")
+    monkeypatch.setattr(
+        capabilities, "process_name", lambda pid: None if sent and ends else "dockerd"
+    )
     monkeypatch.setattr(facts, "is_root", lambda: False)
     with pytest.raises(MissingPrerequisite, match="only root"):
         dockerd.stop_docker(pid_file=file, systemd=False, within=0.05)
@@ -372,7 +421,9 @@ class TestContext:
         meta = folder / "contexts" / "meta" / hashlib.sha256(b"desktop-linux").hexdigest()
         meta.mkdir(parents=True)
         (folder / "config.json").write_text('{"currentContext": "desktop-linux"}')
-        (meta / "meta.json").write_text(json.dumps({"Endpoints": {"docker": {"Host": self.ADDRESS}}}))
+        (meta / "meta.json").write_text(
+            json.dumps({"Endpoints": {"docker": {"Host": self.ADDRESS}}})
+        )
         monkeypatch.setenv("HOME", str(tmp_path))
         for variable in ("DOCKER_HOST", "DOCKER_CONTEXT", "DOCKER_CONFIG"):
             monkeypatch.delenv(variable, raising=False)
@@ -381,7 +432,9 @@ class TestContext:
     def test_another_engine_is_named_and_none_is_installed(self, home: Path) -> None:
         recorder = Recorder()
         with pytest.raises(MissingPrerequisite, match="desktop-linux") as raised:
-            setup.setup(lambda: False, look=lambda _: replace(READY, engine="elsewhere"), run=recorder.run)
+            setup.setup(
+                lambda: False, look=lambda _: replace(READY, engine="elsewhere"), run=recorder.run
+            )
         assert self.ADDRESS in raised.value.evidence[0]
         assert recorder.lines == []
 
@@ -390,27 +443,43 @@ class TestContext:
         [("linux", "answers", None), ("linux", "silent", ADDRESS), ("darwin", "answers", ADDRESS)],
     )
     def test_its_engine_is_used_if_linux_has_none_of_its_own(
-        self, home: Path, monkeypatch: pytest.MonkeyPatch, system: str, own_engine: str, wanted: str | None
+        self,
+        home: Path,
+        monkeypatch: pytest.MonkeyPatch,
+        system: str,
+        own_engine: str,
+        wanted: str | None,
     ) -> None:
         docker_socket._unless_here.cache_clear()
         monkeypatch.setattr(docker_socket.sys, "platform", system)
         monkeypatch.setattr(docker_socket, "ask", lambda _: own_engine)
-        assert docker_socket.address({"HOME": str(home)}) == (wanted or "unix:///var/run/docker.sock")
+        assert docker_socket.address({"HOME": str(home)}) == (
+            wanted or "unix:///var/run/docker.sock"
+        )
 
     @pytest.mark.parametrize(
-        "settings", [{"DOCKER_HOST": "unix:///x"}, {"DOCKER_CONTEXT": "default"}, {"DOCKER_CONFIG": "/nowhere"}]
+        "settings",
+        [
+            {"DOCKER_HOST": "unix:///x"},
+            {"DOCKER_CONTEXT": "default"},
+            {"DOCKER_CONFIG": "/nowhere"},
+        ],
     )
     def test_the_default_context_is_none(self, home: Path, settings: dict[str, str]) -> None:
         assert docker_socket.context({"HOME": str(home)}) == ("desktop-linux", self.ADDRESS)
         assert docker_socket.context({"HOME": str(home), **settings}) is None
 
 
-def test_root_gets_mmdebstrap_even_if_a_base_image_is_available(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_root_gets_mmdebstrap_even_if_a_base_image_is_available(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """That image may fail, and mmdebstrap is the last base."""
     from kubedrill.host.docker import base_images
 
     monkeypatch.setattr(base_images, "usable", lambda: base_images.UBUNTU)
     monkeypatch.setattr(facts, "is_root", lambda: True)
     monkeypatch.setattr(facts, "distribution", lambda: facts.Distribution("debian", (), "bookworm"))
-    monkeypatch.setattr(prerequisites.Prerequisite, "installed", lambda self, *_: self.package != "mmdebstrap")
+    monkeypatch.setattr(
+        prerequisites.Prerequisite, "installed", lambda self, *_: self.package != "mmdebstrap"
+    )
     assert setup.look(lambda: True).packages == ("mmdebstrap",)

@@ -18,7 +18,9 @@ from kubedrill.images.nodes.store import Store
 from kubedrill.system import paths
 from kubedrill.system.shell import Result
 
-STORE = Store("kubedrill-store-v1.37.2-abc", "v1.37.2", "3.7.3", "v1.15.0", "flannel:x", "pause:x", ())
+STORE = Store(
+    "kubedrill-store-v1.37.2-abc", "v1.37.2", "3.7.3", "v1.15.0", "flannel:x", "pause:x", ()
+)
 
 
 @pytest.fixture(autouse=True)
@@ -35,7 +37,10 @@ class Machine:
 
     def run(self, argv: list[str], *, check: bool = True, **_: Any) -> Result:
         self.lines.append(" ".join(argv))
-        found = next((answer for word, answer in self.answers.items() if word in argv), Result(0, "running", ""))
+        found = next(
+            (answer for word, answer in self.answers.items() if word in argv),
+            Result(0, "running", ""),
+        )
         if check and found.status:
             raise CommandFailed(" ".join(argv), found.status, found.output, "this machine")
         return found
@@ -55,18 +60,29 @@ class TestUnavailable:
 
     def told(self, *, vagrant: str, libvirt: str, apt: bool = True) -> str:
         found = {"vagrant": vagrant, "libvirt-clients": libvirt}
-        text = "".join(self.POLICY.format(name, candidate) for name, candidate in found.items() if candidate)
+        text = "".join(
+            self.POLICY.format(name, candidate) for name, candidate in found.items() if candidate
+        )
         wanted = tuple(item for item in setup_vms.PREREQUISITES if item.package in found)
-        return setup_vms.unavailable(missing=lambda: wanted, run=lambda *_, **__: Result(0, text, ""), has_apt=apt)
+        return setup_vms.unavailable(
+            missing=lambda: wanted, run=lambda *_, **__: Result(0, text, ""), has_apt=apt
+        )
 
-    @pytest.mark.parametrize("candidate", ["(none)", ""], ids=["of another package alone", "of none"])
+    @pytest.mark.parametrize(
+        "candidate", ["(none)", ""], ids=["of another package alone", "of none"]
+    )
     def test_one_that_there_is_not_is_told(self, candidate: str) -> None:
         said = self.told(vagrant=candidate, libvirt="9.0.0-4")
         assert said == "this machine's distribution has no package vagrant"
 
     @pytest.mark.parametrize(
         ("vagrant", "libvirt", "apt"),
-        [("2.3.4+dfsg-1", "9.0.0-4", True), ("", "", True), ("(none)", "(none)", True), ("", "9.0.0-4", False)],
+        [
+            ("2.3.4+dfsg-1", "9.0.0-4", True),
+            ("", "", True),
+            ("(none)", "(none)", True),
+            ("", "9.0.0-4", False),
+        ],
         ids=["all can be installed", "apt has no lists", "nor any version", "no apt"],
     )
     def test_else_it_may_be_tried(self, vagrant: str, libvirt: str, apt: bool) -> None:
@@ -79,7 +95,9 @@ class TestUnavailable:
 def test_it_is_installed_and_started() -> None:
     machine = Machine()
     wanted = setup_vms.PREREQUISITES[:2]
-    said = setup_vms.setup(missing=lambda: wanted, run=machine.run, start=lambda: "started", root=True, has_apt=True)
+    said = setup_vms.setup(
+        missing=lambda: wanted, run=machine.run, start=lambda: "started", root=True, has_apt=True
+    )
     assert said == ["installed vagrant, vagrant-libvirt", "started"]
     asked = [re.findall(r"update|policy|install ", line)[0] for line in machine.lines]
     assert asked == ["update", "policy", "install "]
@@ -93,8 +111,15 @@ class TestNoPackage:
         policy = TestUnavailable.POLICY.format("libvirt-daemon-system", "10.0.0-2ubuntu8")
         machine = Machine(policy=Result(0, policy, ""))
         with pytest.raises(MissingPrerequisite, match="cannot run VMs") as caught:
-            setup_vms.setup(missing=lambda: setup_vms.PREREQUISITES[:3], run=machine.run, root=root, has_apt=True)
-        assert caught.value.evidence == ("this machine's distribution has no package vagrant, vagrant-libvirt",)
+            setup_vms.setup(
+                missing=lambda: setup_vms.PREREQUISITES[:3],
+                run=machine.run,
+                root=root,
+                has_apt=True,
+            )
+        assert caught.value.evidence == (
+            "this machine's distribution has no package vagrant, vagrant-libvirt",
+        )
         assert "https://developer.hashicorp.com/vagrant/install" in caught.value.todo[0]
         assert "vagrant plugin install vagrant-libvirt" in caught.value.todo[1]
         assert not [line for line in machine.lines if " install " in line]
@@ -103,7 +128,9 @@ class TestNoPackage:
     def test_one_from_its_maker_is_taken(self, tmp_path: Path) -> None:
         """The program is on PATH, and its plugin where `vagrant plugin install` puts it."""
         (tmp_path / "gems/3.3.8/gems/vagrant-libvirt-0.12.2").mkdir(parents=True)
-        (pattern,) = [file for file in setup_vms.PREREQUISITES[1].files if str(setup_vms.VAGRANT_HOME) in file]
+        (pattern,) = [
+            file for file in setup_vms.PREREQUISITES[1].files if str(setup_vms.VAGRANT_HOME) in file
+        ]
         mine = pattern.replace(str(setup_vms.VAGRANT_HOME), str(tmp_path))
         assert prerequisites.path_exists(mine)
         there = (pattern, "/usr/lib/grub/i386-pc/boot.img")
@@ -119,7 +146,9 @@ def test_nothing_is_installed_twice() -> None:
 @pytest.mark.parametrize(("root", "apt"), [(False, True), (True, False)])
 def test_who_may_not_is_told_the_command(root: bool, apt: bool) -> None:
     with pytest.raises(MissingPrerequisite) as caught:
-        setup_vms.setup(missing=lambda: setup_vms.PREREQUISITES[:1], run=Machine().run, root=root, has_apt=apt)
+        setup_vms.setup(
+            missing=lambda: setup_vms.PREREQUISITES[:1], run=Machine().run, root=root, has_apt=apt
+        )
     assert ("sudo apt-get install" in caught.value.todo[0]) == apt
     assert "vagrant" in caught.value.todo[0]
 
@@ -154,13 +183,17 @@ class TestLibvirtd:
 
         (tmp_path / "qemu.conf").write_text("#user = 'x'\n")
         run = self.silent(started)
-        said = libvirtd.ensure(run, start=start, systemd=False, root=True, conf=tmp_path / "qemu.conf")
+        said = libvirtd.ensure(
+            run, start=start, systemd=False, root=True, conf=tmp_path / "qemu.conf"
+        )
         assert said.startswith("started libvirtd")
         text = (tmp_path / "qemu.conf").read_text()
         assert text.startswith("#user = 'x'\n")
         assert 'security_driver = "none"' in text
 
-    def test_one_that_ends_is_told_with_its_log(self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_one_that_ends_is_told_with_its_log(
+        self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         monkeypatch.setattr(paths, "state", lambda: tmp_path)
 
         def start(argv: list[str], log: Path) -> Callable[[], int | None]:
@@ -168,7 +201,9 @@ class TestLibvirtd:
             return lambda: 1
 
         with pytest.raises(DaemonUnavailable, match="ended with status 1") as caught:
-            libvirtd.ensure(self.silent([]), start=start, systemd=False, root=True, conf=tmp_path / "qemu.conf")
+            libvirtd.ensure(
+                self.silent([]), start=start, systemd=False, root=True, conf=tmp_path / "qemu.conf"
+            )
         assert "cannot read qemu.conf" in caught.value.evidence
 
     def test_systemd_starts_it_where_it_runs(self, tmp_path: Path) -> None:
@@ -180,7 +215,9 @@ class TestLibvirtd:
                 started.append(True)
             return silent(argv, **settings)
 
-        assert "systemctl" in libvirtd.ensure(run, systemd=True, root=True, conf=tmp_path / "qemu.conf")
+        assert "systemctl" in libvirtd.ensure(
+            run, systemd=True, root=True, conf=tmp_path / "qemu.conf"
+        )
         assert not (tmp_path / "qemu.conf").exists()
 
     def test_others_than_root_are_told_what_to_do(self) -> None:
@@ -221,12 +258,16 @@ class TestStoreDisk:
         said: list[str] = []
 
         def ensure() -> Path:
-            return store_disk.ensure(STORE, lambda _: tmp_path / "volume", lambda: refreshed.append(True), said.append)
+            return store_disk.ensure(
+                STORE, lambda _: tmp_path / "volume", lambda: refreshed.append(True), said.append
+            )
 
         disk = ensure()
         assert disk == tmp_path / "kubedrill-store-v1.37.2-abc.img"
         assert b"v1.37.2" in disk.read_bytes()[1024:2048], "the label is in the superblock"
-        assert disk.stat().st_mode & 0o777 == 0o644, "QEMU opens it for writing, maybe as a user of its own"
+        assert disk.stat().st_mode & 0o777 == 0o644, (
+            "QEMU opens it for writing, maybe as a user of its own"
+        )
         assert ensure() == disk
         assert (len(refreshed), len(said)) == (1, 1)
 
@@ -244,7 +285,9 @@ def test_vms_need_the_memory_that_they_are_given() -> None:
     from kubedrill.host import capacity
 
     small = capacity.needs(ClusterSpec(provider="vagrant", workers=1), built=True)
-    large = capacity.needs(ClusterSpec(provider="vagrant", workers=1, vm={"workerMemory": 4096}), built=True)
+    large = capacity.needs(
+        ClusterSpec(provider="vagrant", workers=1, vm={"workerMemory": 4096}), built=True
+    )
     assert small[0] == 3072 + 1536 + 2 * capacity.VM_MIB + capacity.HOST_MIB
     assert large[0] - small[0] == 4096 - 1536
     assert small[0] > capacity.needs(ClusterSpec(workers=1), built=True)[0]

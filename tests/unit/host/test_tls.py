@@ -1,4 +1,6 @@
-"""Every TLS client accepts a CA without keyUsage, as docker and kubectl do, and refuses a stranger's."""
+"""Every TLS client accepts a CA without keyUsage, as docker and kubectl do,
+and refuses a stranger's.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +34,7 @@ $new -x509 -subj /CN=ca -keyout ca-key.pem -out ca.pem
 $new -x509 -subj /CN=stranger -keyout stranger-key.pem -out stranger.pem
 echo subjectAltName=DNS:localhost >names
 $new -subj /CN=localhost -keyout key.pem | openssl x509 -req -CA ca.pem -CAkey ca-key.pem -extfile names -out cert.pem
-"""
+"""  # noqa: E501
 
 
 class Ok(http.server.BaseHTTPRequestHandler):
@@ -60,7 +62,10 @@ def strict(monkeypatch: pytest.MonkeyPatch) -> None:
 
         return made
 
-    for module, name in ((ssl, "create_default_context"), (urllib3.connection, "create_urllib3_context")):
+    for module, name in (
+        (ssl, "create_default_context"),
+        (urllib3.connection, "create_urllib3_context"),
+    ):
         monkeypatch.setattr(module, name, stricter(getattr(module, name)))
     for name in ("https_proxy", "HTTPS_PROXY", "DOCKER_HOST", "DOCKER_CONTEXT"):
         monkeypatch.delenv(name, raising=False)
@@ -90,14 +95,18 @@ def trusted(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
     return tmp_path / request.param
 
 
-def test_docker(server: ssl.SSLContext, address: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_docker(
+    server: ssl.SSLContext, address: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     server.verify_mode = ssl.CERT_REQUIRED
     monkeypatch.setenv("DOCKER_HOST", f"tcp://{address}")
     monkeypatch.setenv("DOCKER_CERT_PATH", str(tmp_path))
     assert docker_socket.docker_responds()
 
 
-def test_the_error_of_the_handshake_is_shown(address: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_error_of_the_handshake_is_shown(
+    address: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     shutil.copy(tmp_path / "stranger.pem", tmp_path / "ca.pem")
     monkeypatch.setenv("DOCKER_HOST", f"tcp://{address}")
     monkeypatch.setenv("DOCKER_CERT_PATH", str(tmp_path))
@@ -105,7 +114,9 @@ def test_the_error_of_the_handshake_is_shown(address: str, tmp_path: Path, monke
         Docker().ping()
     with pytest.raises(MissingPrerequisite, match="certificate is not trusted"):
         setup.setup()
-    assert "certificate is not trusted" in str(doctor.examine(None, engine_info=lambda: None, network=False))
+    assert "certificate is not trusted" in str(
+        doctor.examine(None, engine_info=lambda: None, network=False)
+    )
 
 
 @pytest.mark.parametrize(
@@ -118,10 +129,18 @@ def test_the_error_of_the_handshake_is_shown(address: str, tmp_path: Path, monke
     ],
 )
 def test_a_context_of_docker(
-    address: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, skip: bool, files: dict[str, str], responds: bool
+    address: str,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    skip: bool,
+    files: dict[str, str],
+    responds: bool,
 ) -> None:
     key = hashlib.sha256(b"far").hexdigest()
-    meta, certificates = tmp_path / "contexts/meta" / key, tmp_path / "contexts/tls" / key / "docker"
+    meta, certificates = (
+        tmp_path / "contexts/meta" / key,
+        tmp_path / "contexts/tls" / key / "docker",
+    )
     meta.mkdir(parents=True)
     endpoint = {"Host": f"tcp://{address}", "SkipTLSVerify": skip}
     (meta / "meta.json").write_text(json.dumps({"Endpoints": {"docker": endpoint}}))
@@ -134,9 +153,14 @@ def test_a_context_of_docker(
     assert docker_socket.docker_responds() is responds
 
 
-def test_a_cluster_that_others_made(server: ssl.SSLContext, address: str, trusted: Path, tmp_path: Path) -> None:
+def test_a_cluster_that_others_made(
+    server: ssl.SSLContext, address: str, trusted: Path, tmp_path: Path
+) -> None:
     server.verify_mode = ssl.CERT_REQUIRED
-    user = {"client-certificate": str(tmp_path / "cert.pem"), "client-key": str(tmp_path / "key.pem")}
+    user = {
+        "client-certificate": str(tmp_path / "cert.pem"),
+        "client-key": str(tmp_path / "key.pem"),
+    }
     config = login(user, server=f"https://{address}", **{"certificate-authority": str(trusted)})
     pools = Credentials(config).client().rest_client.pool_manager
     if trusted.name == "ca.pem":
@@ -163,6 +187,8 @@ def test_a_company_s_mirror(address: str, trusted: Path, monkeypatch: pytest.Mon
 
 
 def test_no_module_takes_the_defaults() -> None:
-    defaults = re.compile(r"create_default_context|SSLContext\(|\burlopen\(|\brequests\.(get|head|post|put|Session)\(")
+    defaults = re.compile(
+        r"create_default_context|SSLContext\(|\burlopen\(|\brequests\.(get|head|post|put|Session)\("
+    )
     modules = (paths.repository() / "kubedrill").rglob("*.py")
     assert [module.name for module in modules if defaults.search(module.read_text())] == ["tls.py"]

@@ -1,4 +1,6 @@
-"""Which image nodes are made from, how Docker gets it, and what of the host reaches the container."""
+"""Which image nodes are made from, how Docker gets it,
+and what of the host reaches the container.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +28,9 @@ from kubedrill.system import shell
 DIGEST = f"sha256:{'ab' * 32}"
 RESPONDS = base_images.archive_responds.__wrapped__
 # As on GitHub's runners and Debian's cloud images. No container has that file.
-MIRROR_LIST = "Types: deb\nURIs: mirror+file:/etc/apt/apt-mirrors.txt\nSuites: bookworm\nComponents: main\n"
+MIRROR_LIST = (
+    "Types: deb\nURIs: mirror+file:/etc/apt/apt-mirrors.txt\nSuites: bookworm\nComponents: main\n"
+)
 
 
 @dataclass
@@ -43,13 +47,23 @@ class World:
     pulled: list[str] = field(default_factory=list)
     runs: list[dict[str, Any]] = field(default_factory=list)
 
-    def call(self, _socket: Path, _method: str, request: str, **_: object) -> tuple[int, dict[str, Any]]:
+    def call(
+        self, _socket: Path, _method: str, request: str, **_: object
+    ) -> tuple[int, dict[str, Any]]:
         kind, _slash, name = request.removesuffix("/json")[1:].partition("/")
         if kind == "images":
-            return (200, {"Architecture": self.images[name], "Id": "sha256:1d"}) if name in self.images else (404, {})
+            return (
+                (200, {"Architecture": self.images[name], "Id": "sha256:1d"})
+                if name in self.images
+                else (404, {})
+            )
         self.asked.append(name)
         platforms = [{"architecture": one} for one in ("amd64", "arm64")]
-        return (200, {"Descriptor": {"digest": DIGEST}, "Platforms": platforms}) if name in self.registry else (500, {})
+        return (
+            (200, {"Descriptor": {"digest": DIGEST}, "Platforms": platforms})
+            if name in self.registry
+            else (500, {})
+        )
 
     def pull(self, name: str) -> None:
         if not self.registry:
@@ -57,9 +71,15 @@ class World:
         self.pulled.append(name)
         self.images.setdefault(name, "arm64")
 
-    def run_once(self, image: str, argv: list[str], *, into: Path, **more: Any) -> tuple[shell.Result, bytes]:
+    def run_once(
+        self, image: str, argv: list[str], *, into: Path, **more: Any
+    ) -> tuple[shell.Result, bytes]:
         with tarfile.open(fileobj=io.BytesIO(more["archives"][0][1])) as tar:
-            files = {one.name.lstrip("/"): tar.extractfile(one).read().decode() for one in tar if one.isfile()}
+            files = {
+                one.name.lstrip("/"): tar.extractfile(one).read().decode()
+                for one in tar
+                if one.isfile()
+            }
         self.runs.append({"image": image, "argv": argv, "files": files, "host": more["host"]})
         into.write_text("a tar")
         return shell.Result(self.status, "", "E: Unable to locate package nmap"), b""
@@ -78,8 +98,12 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[World]:
     monkeypatch.setattr(docker_socket, "call", made.call)
     monkeypatch.setattr(processor, "of_nodes", lambda: "arm64")
     monkeypatch.setattr(processor, "is_the_same", lambda: True)
-    monkeypatch.setattr(base_images, "archive_responds", lambda base: base.distribution in made.archives)
-    monkeypatch.setattr(workshop, "reaches_archive", lambda image: image.partition(":")[0] in made.archives)
+    monkeypatch.setattr(
+        base_images, "archive_responds", lambda base: base.distribution in made.archives
+    )
+    monkeypatch.setattr(
+        workshop, "reaches_archive", lambda image: image.partition(":")[0] in made.archives
+    )
     monkeypatch.setattr(workshop, "has_mmdebstrap", lambda: made.mmdebstrap)
     monkeypatch.setattr(daemon_host, "is_away", lambda _: False)
     monkeypatch.setattr(rootfs, "UBUNTU_KEYRINGS", ())
@@ -103,7 +127,14 @@ BOTH = f"{UBUNTU.image} {DEBIAN.image}"
     [
         (BOTH, {}, "ubuntu debian", True, "ubuntu:24.04", "the default"),
         (BOTH, {}, "debian", True, "debian:bookworm", "Ubuntu's archive does not respond"),
-        ("", {DEBIAN.image: "arm64"}, "ubuntu debian", True, "debian:bookworm", "ubuntu:24.04 is not available"),
+        (
+            "",
+            {DEBIAN.image: "arm64"},
+            "ubuntu debian",
+            True,
+            "debian:bookworm",
+            "ubuntu:24.04 is not available",
+        ),
         ("", {UBUNTU.image: "amd64"}, "ubuntu debian", True, "", "no base image is usable"),
         ("", {}, "ubuntu debian", True, "", "no base image is usable"),
         (BOTH, {}, "", True, "", "no base image is usable"),
@@ -113,9 +144,19 @@ BOTH = f"{UBUNTU.image} {DEBIAN.image}"
     ],
 )
 def test_the_order(
-    world: World, registry: str, local: dict[str, str], archives: str, mmdebstrap: bool, image: str, why: str
+    world: World,
+    registry: str,
+    local: dict[str, str],
+    archives: str,
+    mmdebstrap: bool,
+    image: str,
+    why: str,
 ) -> None:
-    world.registry, world.images, world.archives = set(registry.split()), local, set(archives.split())
+    world.registry, world.images, world.archives = (
+        set(registry.split()),
+        local,
+        set(archives.split()),
+    )
     world.mmdebstrap = mmdebstrap
     suite = world.choose()
     assert suite.image == image
@@ -125,7 +166,9 @@ def test_the_order(
 
 @pytest.mark.parametrize("image", ["debian:bookworm", ""])
 @pytest.mark.parametrize("by_another_user", [False, True])
-def test_what_is_built_stays_and_no_registry_is_asked(world: World, image: str, by_another_user: bool) -> None:
+def test_what_is_built_stays_and_no_registry_is_asked(
+    world: World, image: str, by_another_user: bool
+) -> None:
     built = rootfs.Suite("debian", "bookworm", "", "", image)
     if by_another_user:
         world.images[node_image.rootfs_image(built)] = "arm64"
@@ -141,15 +184,22 @@ def test_vms_get_mmdebstrap(world: World, monkeypatch: pytest.MonkeyPatch) -> No
     of_vms = rootfs.choose(etc=online(world).etc, extra=lambda _: ["openssh-server"])
     assert (of_vms.image, of_vms.sources) == ("", MIRROR_LIST)
     monkeypatch.setattr(rootfs, "of_mmdebstrap", lambda **_: of_vms)
-    assert vagrant_box.key(world.choose(), "go", "x86_64") == vagrant_box.key(of_vms, "go", "x86_64")
+    assert vagrant_box.key(world.choose(), "go", "x86_64") == vagrant_box.key(
+        of_vms, "go", "x86_64"
+    )
 
 
 @pytest.mark.parametrize("own", [{}, {UBUNTU.image: "amd64"}])
-def test_the_pull_moves_no_tag_and_the_digest_is_recorded(world: World, own: dict[str, str]) -> None:
+def test_the_pull_moves_no_tag_and_the_digest_is_recorded(
+    world: World, own: dict[str, str]
+) -> None:
     online(world).images = dict(own)
     said: list[str] = []
     rootfs.build(world.choose(), said.append)
-    assert said[:2] == ["building the rootfs from the image ubuntu:24.04 (the default)", "pulling ubuntu:24.04"]
+    assert said[:2] == [
+        "building the rootfs from the image ubuntu:24.04 (the default)",
+        "pulling ubuntu:24.04",
+    ]
     assert world.pulled == [f"ubuntu@{DIGEST}"]
     (run,) = world.runs
     assert run["image"] == f"ubuntu@{DIGEST}"
@@ -177,10 +227,19 @@ def test_each_failure_is_one_of_the_base(world: World) -> None:
 
 @pytest.mark.parametrize(
     ("proxy", "away", "network", "passed"),
-    [("proxy.test", False, "bridge", True), ("127.0.0.1", False, "host", True), ("127.0.0.1", True, "bridge", False)],
+    [
+        ("proxy.test", False, "bridge", True),
+        ("127.0.0.1", False, "host", True),
+        ("127.0.0.1", True, "bridge", False),
+    ],
 )
 def test_of_the_host_only_its_proxy_reaches_the_container(
-    world: World, monkeypatch: pytest.MonkeyPatch, proxy: str, away: bool, network: str, passed: bool
+    world: World,
+    monkeypatch: pytest.MonkeyPatch,
+    proxy: str,
+    away: bool,
+    network: str,
+    passed: bool,
 ) -> None:
     line = f'Acquire::http::Proxy "http://{proxy}:3142";\n'
     dump = f'Acquire "";\n{line}Acquire::http::Proxy-Auto-Detect "/usr/bin/auto-apt-proxy";\n'
@@ -197,7 +256,9 @@ def test_of_the_host_only_its_proxy_reaches_the_container(
 def test_the_archive_is_asked_through_the_proxy_of_apt(monkeypatch: pytest.MonkeyPatch) -> None:
     class Proxy(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
-            self.send_response(200 if self.path == "http://ports.test/dists/noble/InRelease" else 403)
+            self.send_response(
+                200 if self.path == "http://ports.test/dists/noble/InRelease" else 403
+            )
             self.end_headers()
 
     with HTTPServer(("127.0.0.1", 0), Proxy) as server:
@@ -214,11 +275,18 @@ def test_the_archive_is_asked_through_the_proxy_of_apt(monkeypatch: pytest.Monke
     assert not RESPONDS(base)
 
 
-def test_every_base_has_a_turn_down_to_that_of_the_tests(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_every_base_has_a_turn_down_to_that_of_the_tests(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
     own = rootfs.Suite("ubuntu", "plucky", "deb x", "its own")
     monkeypatch.setattr(rootfs, "of_mmdebstrap", lambda **_: own)
     online(world)
     titles = [bases.title(suite) for suite in bases.in_order()]
-    assert titles == [UBUNTU.image, DEBIAN.image, "ubuntu plucky by mmdebstrap", "debian bookworm by mmdebstrap"]
+    assert titles == [
+        UBUNTU.image,
+        DEBIAN.image,
+        "ubuntu plucky by mmdebstrap",
+        "debian bookworm by mmdebstrap",
+    ]
     world.mmdebstrap, world.archives = False, {"ubuntu"}
     assert [bases.title(suite) for suite in bases.in_order()] == [UBUNTU.image]

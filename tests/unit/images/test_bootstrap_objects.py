@@ -1,4 +1,6 @@
-"""What an API server makes for itself, as a list, and the script of the node image that makes it."""
+"""What an API server makes for itself, as a list,
+and the script of the node image that makes it.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +25,10 @@ ROLE = {
 CLASS = {"kind": "PriorityClass", "metadata": {"name": "b"}, "value": 2000001000}
 LINES = "".join(
     json.dumps({"path": path, "object": one}) + "\n"
-    for path, one in (("/apis/rbac/clusterroles", ROLE), ("/apis/scheduling/priorityclasses", CLASS))
+    for path, one in (
+        ("/apis/rbac/clusterroles", ROLE),
+        ("/apis/scheduling/priorityclasses", CLASS),
+    )
 )
 
 
@@ -37,7 +42,9 @@ class TestList:
             assert 'cacert = "/etc/kubernetes/pki/ca.crt"\n' in each
 
     def test_data_is_the_object(self) -> None:
-        [line] = [line for line in bootstrap_objects.requests(LINES).splitlines() if "system:a" in line]
+        [line] = [
+            line for line in bootstrap_objects.requests(LINES).splitlines() if "system:a" in line
+        ]
         assert json.loads(json.loads(line.partition(" = ")[2])) == ROLE
 
     def test_it_comes_from_the_program(self, tmp_path: Path) -> None:
@@ -51,7 +58,11 @@ class TestList:
 def test_every_kubernetes_version_has_the_same_program(minor: str) -> None:
     """Of its own code: it is built in that version's module."""
     sources = [
-        versions.components_dir() / f"kubernetes-{each}" / "cmd" / bootstrap_objects.PROGRAM / "main.go"
+        versions.components_dir()
+        / f"kubernetes-{each}"
+        / "cmd"
+        / bootstrap_objects.PROGRAM
+        / "main.go"
         for each in (minor, versions.newest_minor())
     ]
     assert sources[0].read_text() == sources[1].read_text()
@@ -80,7 +91,9 @@ class TestScript:
         keeps = f"cp -p {node}/run/kubedrill-rights.pem {node}/rights"
         curl.write_text(f'#!/bin/sh\necho "$@" >{node}/asked\n{keeps}\nprintf "{answers}"\n')
         curl.chmod(0o755)
-        text = (paths.repository() / "images/files/usr/local/sbin/kubedrill-bootstrap-objects").read_text()
+        text = (
+            paths.repository() / "images/files/usr/local/sbin/kubedrill-bootstrap-objects"
+        ).read_text()
         for here, there in (
             ("/usr/bin/kubeadm", "kubeadm"),
             ("/etc/kubernetes/", "etc/kubernetes/"),
@@ -97,14 +110,19 @@ class TestScript:
         )
 
     def test_it_puts_its_rights_where_the_list_says(self) -> None:
-        text = (paths.repository() / "images/files/usr/local/sbin/kubedrill-bootstrap-objects").read_text()
+        text = (
+            paths.repository() / "images/files/usr/local/sbin/kubedrill-bootstrap-objects"
+        ).read_text()
         assert f"\nrights={bootstrap_objects.RIGHTS}\n" in text
 
     def test_what_follows_runs_once_all_are_there(self, node: Path) -> None:
         result = self.run(node, "201\\n409\\n201\\n")
         assert (result.status, result.stdout.split()) == (0, ["2", "201", "1", "409"])
         assert (node / "went on").exists()
-        assert (node / "asked").read_text().split()[-2:] == ["--config", f"{node}/store/bootstrap-objects"]
+        assert (node / "asked").read_text().split()[-2:] == [
+            "--config",
+            f"{node}/store/bootstrap-objects",
+        ]
 
     def test_the_rights_are_for_root_alone_and_do_not_stay(self, node: Path) -> None:
         self.run(node, "201\\n")

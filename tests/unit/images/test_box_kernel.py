@@ -27,7 +27,9 @@ def root(tmp_path: Path) -> Path:
     modules.mkdir(parents=True)
     (root / "lib").symlink_to("usr/lib")
     (modules / "modules.builtin").write_text("kernel/drivers/block/virtio_blk.ko\n")
-    (modules / "modules.dep").write_text("kernel/net/bridge/br_netfilter.ko.zst: kernel/net/bridge/bridge.ko.zst\n")
+    (modules / "modules.dep").write_text(
+        "kernel/net/bridge/br_netfilter.ko.zst: kernel/net/bridge/bridge.ko.zst\n"
+    )
     (root / "boot").mkdir()
     for name in ("vmlinuz", "initrd.img"):
         (root / f"boot/{name}-{VERSION}").write_text(name)
@@ -52,7 +54,9 @@ def test_the_newest_of_two_kernels(root: Path) -> None:
     assert box_kernel.find(root).version == "6.8.0-100-generic"
 
 
-@pytest.mark.parametrize(("name", "why"), [("vmlinuz", "no kernel"), ("initrd.img", "no initramfs")])
+@pytest.mark.parametrize(
+    ("name", "why"), [("vmlinuz", "no kernel"), ("initrd.img", "no initramfs")]
+)
 @pytest.mark.parametrize("is_empty", [False, True])
 def test_a_missing_file_is_named(root: Path, name: str, why: str, is_empty: bool) -> None:
     file = root / f"boot/{name}-{VERSION}"
@@ -101,10 +105,14 @@ def test_the_build_fails_before_it_compiles_and_keeps_no_such_rootfs(
 
 
 @pytest.mark.parametrize("is_missing", [True, False])
-def test_a_kernel_that_was_set_up_without_an_initramfs_gets_one(root: Path, tmp_path: Path, is_missing: bool) -> None:
+def test_a_kernel_that_was_set_up_without_an_initramfs_gets_one(
+    root: Path, tmp_path: Path, is_missing: bool
+) -> None:
     if is_missing:
         (root / f"boot/initrd.img-{VERSION}").unlink()
-    (hook,) = [hook for hook in vagrant_box._initramfs_hooks() if hook.startswith("--customize-hook=")]
+    (hook,) = [
+        hook for hook in vagrant_box._initramfs_hooks() if hook.startswith("--customize-hook=")
+    ]
     script = f'chroot() {{ shift; echo "$@"; }}\n{hook.partition("=")[2]}'
     said = shell.run(["sh", "-c", script, "sh", str(root)]).stdout
     assert said == (f"update-initramfs -c -k {VERSION}\n" if is_missing else "")

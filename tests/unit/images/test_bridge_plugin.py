@@ -1,4 +1,6 @@
-"""Who writes the CNI configuration, and the plugin that waits for flannel's lease: scripts of the node image."""
+"""Who writes the CNI configuration, and the plugin that waits for flannel's lease:
+scripts of the node image.
+"""
 
 from __future__ import annotations
 
@@ -14,14 +16,22 @@ import pytest
 from kubedrill.system import paths, shell
 
 Run = Callable[..., shell.Result]
-LEASE = "FLANNEL_NETWORK=10.244.0.0/16\nFLANNEL_SUBNET=10.244.1.1/24\nFLANNEL_MTU=1450\nFLANNEL_IPMASQ=true\n"
-LEASE6 = "FLANNEL_IPV6_NETWORK=fd00:10:244::/56\nFLANNEL_IPV6_SUBNET=fd00:10:244:1::1/64\nFLANNEL_MTU=1430\n"
+LEASE = (
+    "FLANNEL_NETWORK=10.244.0.0/16\nFLANNEL_SUBNET=10.244.1.1/24\nFLANNEL_MTU=1450\n"
+    "FLANNEL_IPMASQ=true\n"
+)
+LEASE6 = (
+    "FLANNEL_IPV6_NETWORK=fd00:10:244::/56\nFLANNEL_IPV6_SUBNET=fd00:10:244:1::1/64\n"
+    "FLANNEL_MTU=1430\n"
+)
 LIBRARY = paths.repository() / "images/files/usr/local/lib"
 
 
 @pytest.fixture
 def plugin(tmp_path: Path) -> Run:
-    """Starts the script; the bridge that it becomes repeats what it is told, and kube-proxy answers at once."""
+    """Starts the script; the bridge that it becomes repeats what it is told,
+    and kube-proxy answers at once.
+    """
     text = (paths.repository() / "images/files/opt/cni/bin/kubedrill-bridge").read_text()
     for path, instead in {
         "/opt/cni/bin/bridge": tmp_path / "bridge",
@@ -41,7 +51,11 @@ def plugin(tmp_path: Path) -> Run:
         (tmp_path / name).chmod(0o755)
 
     def run(command: str, tenths: int, told: str = "the configuration") -> shell.Result:
-        env = {"PATH": f"{tmp_path}:{os.environ['PATH']}", "CNI_COMMAND": command, "TENTHS": str(tenths)}
+        env = {
+            "PATH": f"{tmp_path}:{os.environ['PATH']}",
+            "CNI_COMMAND": command,
+            "TENTHS": str(tenths),
+        }
         script = [str(tmp_path / "kubedrill-bridge")]
         return shell.run(script, env=env, stdin=told, check=False, timeout=20)
 
@@ -90,16 +104,25 @@ def write(tmp_path: Path) -> Callable[[], dict[str, Any] | None]:
 
     def run() -> dict[str, Any] | None:
         shell.run(["sh", str(script)], timeout=20)
-        assert [path.name for path in there.parent.iterdir()] == [there.name], "nothing else that a runtime would read"
+        assert [path.name for path in there.parent.iterdir()] == [there.name], (
+            "nothing else that a runtime would read"
+        )
         return json.loads(there.read_text())  # type: ignore[no-any-return]
 
     return run
 
 
 def as_told(configuration: dict[str, Any]) -> str:
-    """One plugin's part, as the runtime gives it: compact, with what the list says of all of them."""
+    """One plugin's part, as the runtime gives it: compact,
+    with what the list says of all of them.
+    """
     first = configuration["plugins"][0]
-    told = {**first, "name": configuration["name"], "cniVersion": configuration["cniVersion"], "prevResult": {"mtu": 0}}
+    told = {
+        **first,
+        "name": configuration["name"],
+        "cniVersion": configuration["cniVersion"],
+        "prevResult": {"mtu": 0},
+    }
     return json.dumps(told, separators=(",", ":"), sort_keys=True)
 
 
@@ -124,10 +147,18 @@ class TestConfiguration:
         (tmp_path / "subnet.env").write_text(dual * LEASE + LEASE6)
         became = json.loads(plugin("ADD", 0, early).stdout.partition(" ")[2])
         assert became == json.loads(as_told(write()))
-        assert became["ipam"]["ranges"] == [*dual * [[{"subnet": "10.244.1.0/24"}]], [{"subnet": "fd00:10:244:1::/64"}]]
-        assert became["ipam"]["routes"] == [*dual * [{"dst": "10.244.0.0/16"}], {"dst": "fd00:10:244::/56"}]
+        assert became["ipam"]["ranges"] == [
+            *dual * [[{"subnet": "10.244.1.0/24"}]],
+            [{"subnet": "fd00:10:244:1::/64"}],
+        ]
+        assert became["ipam"]["routes"] == [
+            *dual * [{"dst": "10.244.0.0/16"}],
+            {"dst": "fd00:10:244::/56"},
+        ]
 
-    def test_a_pod_that_never_got_anything_is_removed(self, write: Callable[[], dict[str, Any]], plugin: Run) -> None:
+    def test_a_pod_that_never_got_anything_is_removed(
+        self, write: Callable[[], dict[str, Any]], plugin: Run
+    ) -> None:
         result = plugin("DEL", 0, as_told(write()))
         assert (result.status, result.stdout) == (0, "")
 
@@ -146,14 +177,18 @@ class TestConfiguration:
         (tmp_path / "subnet.env").unlink()
         assert write() == with_lease
 
-    def test_another_lease_is_taken(self, write: Callable[[], dict[str, Any]], tmp_path: Path) -> None:
+    def test_another_lease_is_taken(
+        self, write: Callable[[], dict[str, Any]], tmp_path: Path
+    ) -> None:
         (tmp_path / "subnet.env").write_text(LEASE)
         write()
         (tmp_path / "subnet.env").write_text(LEASE.replace("10.244.1.1", "10.244.7.1"))
         assert write()["plugins"][0]["ipam"]["ranges"] == [[{"subnet": "10.244.7.0/24"}]]
 
 
-def test_a_bridge_that_fails_fails(plugin: Run, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_bridge_that_fails_fails(
+    plugin: Run, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv("ENDS", "7")
     (tmp_path / "subnet.env").write_text(LEASE)
     assert plugin("ADD", 0).status == 7

@@ -87,7 +87,9 @@ def test_the_quickest_source_that_has_the_version_is_taken(
     assert (built.source, built.store.kubernetes) == (chosen, version)
 
 
-def test_an_untested_version_of_a_file_gets_the_nearest_but_that_of_a_flag_does_not(machine: Machine) -> None:
+def test_an_untested_version_of_a_file_gets_the_nearest_but_that_of_a_flag_does_not(
+    machine: Machine,
+) -> None:
     machine.conda = ["1.34.9", "1.37.1"]
     assert machine.ensure("~1.99.1", "conda-forge", sites=False).store.kubernetes == "v1.37.1"
     assert machine.said[0].startswith("warning: kubedrill is tested with")
@@ -96,7 +98,9 @@ def test_an_untested_version_of_a_file_gets_the_nearest_but_that_of_a_flag_does_
 
 
 def test_a_version_that_nobody_has_is_refused(machine: Machine) -> None:
-    with pytest.raises(InvalidSpec, match=r"Kubernetes 1\.32 is not available here(.|\n)*invoke build --list"):
+    with pytest.raises(
+        InvalidSpec, match=r"Kubernetes 1\.32 is not available here(.|\n)*invoke build --list"
+    ):
         machine.ensure("1.32", sites=False)
 
 
@@ -108,14 +112,19 @@ def test_arm64_without_the_official_sites_compiles_and_says_so(machine: Machine)
 
 @pytest.mark.parametrize("wanted", [DEFAULT, "1.34", "1.34.3"])
 @pytest.mark.parametrize("source", ["packages", "conda-forge", "modules"])
-def test_what_is_built_is_found_without_go_or_a_request(machine: Machine, wanted: str, source: str) -> None:
+def test_what_is_built_is_found_without_go_or_a_request(
+    machine: Machine, wanted: str, source: str
+) -> None:
     assert not build.is_built(machine.engine, wanted)
     before = machine.ensure("1.34.3", source)
     machine.go, machine.conda = False, None
     assert build.is_built(machine.engine, wanted)
     assert build.is_built(machine.engine, wanted, "modules") == (source == "modules")
     assert machine.ensure(wanted) == before
-    assert (machine.got, machine.said[0]) == ([], f"the nodes' software comes from {source}: built already")
+    assert (machine.got, machine.said[0]) == (
+        [],
+        f"the nodes' software comes from {source}: built already",
+    )
     assert before.store.volume in build.wanted(machine.engine, None), "so `invoke prune` keeps it"
 
 
@@ -128,7 +137,9 @@ def test_a_store_without_its_node_image_is_not_built(machine: Machine) -> None:
 def test_an_existing_cluster_keeps_its_source(machine: Machine) -> None:
     machine.ensure(DEFAULT, "packages")
     assert machine.ensure("1.34.3", prefer="conda-forge").source == "conda-forge"
-    assert machine.ensure("1.37", prefer="conda-forge", sites=True).source == "packages", "conda-forge lacks it"
+    assert machine.ensure("1.37", prefer="conda-forge", sites=True).source == "packages", (
+        "conda-forge lacks it"
+    )
 
 
 @pytest.mark.parametrize("source", ["packages", "conda-forge", "modules"])
@@ -202,7 +213,9 @@ def test_auto_takes_the_next_source_and_says_why(machine: Machine, failing: str)
 
 def test_an_upgrade_takes_the_next_source_too(machine: Machine) -> None:
     machine.fails = {"official kubernetes"}
-    made, _ = build.upgrade_bundle(machine.engine, "1.37", frozenset(), lambda _: None, reachable=lambda: True)
+    made, _ = build.upgrade_bundle(
+        machine.engine, "1.37", frozenset(), lambda _: None, reachable=lambda: True
+    )
     assert made.source == "modules"
 
 
@@ -219,7 +232,9 @@ def test_a_package_that_debian_has_removed_is_compiled(machine: Machine) -> None
     built = machine.ensure(PREVIOUS, "conda-forge")
     origins = {part.name: part.origin for part in built.store.parts}
     assert (origins["containerd"], origins["etcd"]) == ("compiled", "debian")
-    assert machine.said[1].startswith("the nodes' software comes from conda-forge with containerd 2.")
+    assert machine.said[1].startswith(
+        "the nodes' software comes from conda-forge with containerd 2."
+    )
     assert "(compiled) instead: debian containerd failed: 404" in machine.said[1]
     assert machine.ensure(PREVIOUS) == built
     assert machine.got == []
@@ -232,7 +247,9 @@ def test_both_fixed_versions_outlive_all_packages_of_debian(machine: Machine, wa
     assert (built.source, built.store.kubernetes) == ("conda-forge", f"v{versions.FIXED[wanted]}")
     assert "compiled etcd-3.5" in machine.got
     machine.go, machine.conda = False, None
-    assert (machine.ensure(wanted), machine.got) == (built, []), "found again without Go or a request"
+    assert (machine.ensure(wanted), machine.got) == (built, []), (
+        "found again without Go or a request"
+    )
 
 
 def test_without_a_c_compiler_modules_take_the_runc_of_conda_forge(machine: Machine) -> None:
@@ -244,7 +261,10 @@ def test_without_a_c_compiler_modules_take_the_runc_of_conda_forge(machine: Mach
 def test_modules_need_no_conda_forge_and_say_what_that_costs(machine: Machine) -> None:
     machine.fails = {"compiled runc", "conda-forge runc"}
     machine.ensure("1.37", "modules")
-    assert machine.said[-1] == "nodes have the runc of their distribution: pods with `hostUsers: false` may not start"
+    assert (
+        machine.said[-1]
+        == "nodes have the runc of their distribution: pods with `hostUsers: false` may not start"
+    )
 
 
 class TestWithoutGo:
@@ -281,7 +301,9 @@ class TestTask:
         made: list[str] = []
         lab = SimpleNamespace(docker="it", missing=frozenset())
         monkeypatch.setattr(host.cluster, "local_platform", lambda _: lab)
-        monkeypatch.setattr(build, "ensure", lambda *_, **__: build.Built("node-image", record("store")))
+        monkeypatch.setattr(
+            build, "ensure", lambda *_, **__: build.Built("node-image", record("store"))
+        )
         monkeypatch.setattr(components, "build", lambda name, compiler, say: made.append(name))
         return made
 
@@ -294,7 +316,9 @@ class TestTask:
         drills = discovery.drills(paths.repository() / "scenarios")
         assert {name for drill in drills for name in drill.builds} <= {*built}
 
-    def test_without_go_there_is_what_packages_give(self, built: list[str], monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_without_go_there_is_what_packages_give(
+        self, built: list[str], monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         monkeypatch.setattr(go_toolchain, "is_at_hand", lambda: False)
         host.build(Console(), None, "packages", box=False)
         assert built == []

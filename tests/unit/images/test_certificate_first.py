@@ -1,4 +1,6 @@
-"""What a worker's kubelet does before its first start: a script of the node image, and the word it may wait for."""
+"""What a worker's kubelet does before its first start: a script of the node image,
+and the word it may wait for.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +18,10 @@ from kubedrill.system.wait import until
 
 Run = Callable[[], shell.Result]
 FLAGS = ["--bootstrap-kubeconfig=b", "--config=c"]
-FETCHES = "--bootstrap-kubeconfig=b --config=c --rotate-certificates=false --container-runtime-endpoint=none:\n"
+FETCHES = (
+    "--bootstrap-kubeconfig=b --config=c --rotate-certificates=false "
+    "--container-runtime-endpoint=none:\n"
+)
 
 
 def put(folder: Path, name: str) -> None:
@@ -50,7 +55,10 @@ def script(tmp_path: Path) -> Run:
 def word(folder: Path) -> None:
     """Says that it may go on, as `up` does."""
     shell.run(
-        [text.replace(" /", f" {folder}/").replace(">/", f">{folder}/") for text in join_phases.RELEASE_KUBELET],
+        [
+            text.replace(" /", f" {folder}/").replace(">/", f">{folder}/")
+            for text in join_phases.RELEASE_KUBELET
+        ],
         timeout=20,
     )
 
@@ -78,7 +86,13 @@ def test_it_waits_where_it_is_held(script: Run, tmp_path: Path) -> None:
     with ThreadPoolExecutor(1) as pool:
         running = pool.submit(script)
         with pytest.raises(TimedOut):
-            until(running.done, lambda ended: (ended, "it waits"), within=0.3, every=0.05, what="its end")
+            until(
+                running.done,
+                lambda ended: (ended, "it waits"),
+                within=0.3,
+                every=0.05,
+                what="its end",
+            )
         word(tmp_path)
         assert running.result(timeout=10).stdout == FETCHES
     assert not turn.exists()
@@ -94,9 +108,16 @@ def test_a_word_that_comes_before_is_heard_too(script: Run, tmp_path: Path) -> N
 
 def test_the_pipe_is_there_from_boot_on_and_the_unit_calls_the_script() -> None:
     files = paths.repository() / "images/files/etc"
-    assert "p /run/kubedrill-turn 0600" in (files / "tmpfiles.d/kubedrill.conf").read_text().splitlines()
+    assert (
+        "p /run/kubedrill-turn 0600"
+        in (files / "tmpfiles.d/kubedrill.conf").read_text().splitlines()
+    )
     unit = (files / "systemd/system/kubelet.service").read_text().splitlines()
     *_, before = (line for line in unit if line.startswith("ExecStartPre="))
-    assert before.startswith("ExecStartPre=-/usr/local/sbin/kubedrill-certificate "), "where it fails, all is as ever"
+    assert before.startswith("ExecStartPre=-/usr/local/sbin/kubedrill-certificate "), (
+        "where it fails, all is as ever"
+    )
     [start] = [line for line in unit if line.startswith("ExecStart=")]
-    assert set(before.split()[1:]) < set(start.split()), "with the flags that say who it is and whom it asks"
+    assert set(before.split()[1:]) < set(start.split()), (
+        "with the flags that say who it is and whom it asks"
+    )

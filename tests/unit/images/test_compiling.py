@@ -47,7 +47,12 @@ def test_what_go_has_written_is_said_while_it_runs_and_taken_away(tmp_path: Path
     log.write_text("a\nb\nc\n")  # of a build before
     with compiling.shown("it", WORK, log, said.append):
         log.write_text("a\n")
-        until(lambda: "".join(said), lambda text: ("1 of 3" in text, text), within=60, what="the progress")
+        until(
+            lambda: "".join(said),
+            lambda text: ("1 of 3" in text, text),
+            within=60,
+            what="the progress",
+        )
     assert said[-2:] == ["building it: 1 of 3 packages", ""]
     assert "building it: 3 of 3 packages, linking" not in said
     assert all(isinstance(line, Passing) for line in said)
@@ -82,7 +87,10 @@ class TestChanges:
 
     @pytest.fixture
     def component(self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-        """A component that adds a file to a module. The module is read-only, as all are in Go's cache."""
+        """A component that adds a file to a module.
+
+        The module is read-only, as all are in Go's cache.
+        """
         module, component = tmp_path / "cache" / "big@v1", tmp_path / "component"
         added = component / "changed" / "example.test" / "big" / "clients"
         for folder in (module / "clients" / "all", module / "used", added):
@@ -95,7 +103,9 @@ class TestChanges:
         (component / "go.mod").write_text("module x\n")
         run = shell.run
 
-        def fetched(argv: list[str], *, cwd: Path | None = None, env: dict[str, str] | None = None) -> shell.Result:
+        def fetched(
+            argv: list[str], *, cwd: Path | None = None, env: dict[str, str] | None = None
+        ) -> shell.Result:
             if argv[:3] == ["go", "mod", "download"]:
                 return shell.Result(0, json.dumps({"Path": argv[-1], "Dir": str(module)}), "")
             return run(argv, cwd=cwd, env=env)
@@ -103,11 +113,15 @@ class TestChanges:
         monkeypatch.setattr(shell, "run", fetched)
         return component
 
-    def test_the_component_is_compiled_with_a_changed_copy(self, component: Path, tmp_path: Path) -> None:
+    def test_the_component_is_compiled_with_a_changed_copy(
+        self, component: Path, tmp_path: Path
+    ) -> None:
         place = tmp_path / "place"
         place.mkdir()
         changed = {"example.test/big": ["clients", "used/heavy.go"]}
-        folder = compiling.with_changes(component, changed, place, ["go"], {"GOFLAGS": "", "GOWORK": "off"})
+        folder = compiling.with_changes(
+            component, changed, place, ["go"], {"GOFLAGS": "", "GOWORK": "off"}
+        )
         copy = place / "example.test" / "big"
         files = sorted(str(path.relative_to(copy)) for path in copy.rglob("*") if path.is_file())
         assert files == ["clients/few.go", "used/used.go"]
@@ -119,4 +133,6 @@ class TestChanges:
 
     def test_a_file_that_the_module_no_longer_has(self, component: Path, tmp_path: Path) -> None:
         with pytest.raises(CommandFailed, match=r"gone\.go"):
-            compiling.with_changes(component, {"example.test/big": ["gone.go"]}, tmp_path / "place", ["go"], {})
+            compiling.with_changes(
+                component, {"example.test/big": ["gone.go"]}, tmp_path / "place", ["go"], {}
+            )

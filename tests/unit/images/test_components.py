@@ -26,8 +26,10 @@ def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     (found / "go.sum").write_text("example.test/thing v1.36.5 h1:x\n")
     (found / "cmd" / "main.go").write_text("package main\n")
     (found / "build.toml").write_text(
-        'version-of = "example.test/thing"\nldflags = """-X a={version}\n-X b={major} -X c={minor}"""\n'
-        'tags = ["netgo", "osusergo"]\ncgo = true\npackages = ["./cmd/..."]\nrename = { thing = "thingd" }\n'
+        'version-of = "example.test/thing"\nldflags = """-X a={version}\n'
+        '-X b={major} -X c={minor}"""\n'
+        'tags = ["netgo", "osusergo"]\ncgo = true\npackages = ["./cmd/..."]\n'
+        'rename = { thing = "thingd" }\n'
     )
     monkeypatch.setattr(versions, "components_dir", lambda: found.parent)
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
@@ -51,7 +53,14 @@ class TestLoad:
     def test_no_settings(self, folder: Path) -> None:
         (folder / "build.toml").write_text("")
         found = components.load("thing")
-        assert (found.version, found.packages, found.tags, found.cgo, found.ldflags, found.rename) == (
+        assert (
+            found.version,
+            found.packages,
+            found.tags,
+            found.cgo,
+            found.ldflags,
+            found.rename,
+        ) == (
             "",
             ("tool",),
             (),
@@ -60,7 +69,9 @@ class TestLoad:
             (),
         )
 
-    @pytest.mark.parametrize("name", sorted(path.name for path in versions.components_dir().iterdir() if path.is_dir()))
+    @pytest.mark.parametrize(
+        "name", sorted(path.name for path in versions.components_dir().iterdir() if path.is_dir())
+    )
     def test_the_real_ones(self, name: str) -> None:
         """Every folder can be read, and says which version it builds."""
         found = components.load(name)
@@ -80,7 +91,9 @@ class TestCommand:
         assert command[-3:] == ["-o", "/out/", "./cmd/..."]
         assert {"-trimpath", "-mod=readonly", "-buildvcs=false"} <= set(command)
 
-    @pytest.mark.parametrize(("name", "inlined"), [("kubernetes-1.37", True), ("etcd-3.5", True), ("coredns", False)])
+    @pytest.mark.parametrize(
+        ("name", "inlined"), [("kubernetes-1.37", True), ("etcd-3.5", True), ("coredns", False)]
+    )
     def test_only_busy_servers_are_worth_inlining(self, name: str, inlined: bool) -> None:
         command = components.load(name).command(["go"], Path("/out"))
         assert ("-gcflags=all=-dwarf=false -l" not in command) == inlined
@@ -97,7 +110,9 @@ class TestApart:
     """A program of a component that few need."""
 
     def test_it_is_built_alone(self, folder: Path) -> None:
-        (folder / "build.toml").write_text('packages = ["a", "b"]\napart = { rare = "example.test/rare" }\n')
+        (folder / "build.toml").write_text(
+            'packages = ["a", "b"]\napart = { rare = "example.test/rare" }\n'
+        )
         assert components.load("thing").packages == ("a", "b")
         assert components.load("thing+rare").packages == ("example.test/rare",)
         assert components.load("thing+rare").folder == folder

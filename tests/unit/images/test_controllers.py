@@ -23,7 +23,12 @@ ALL = "cpuset cpu io memory pids"
 def test_processes_in_the_topmost_cgroup_are_moved(
     kind: str | None, given: str, expected: tuple[str, str] | None, tmp_path: Path
 ) -> None:
-    files = {"cgroup.type": kind, "cgroup.controllers": ALL, "cgroup.subtree_control": given, "cgroup.procs": "7\n9"}
+    files = {
+        "cgroup.type": kind,
+        "cgroup.controllers": ALL,
+        "cgroup.subtree_control": given,
+        "cgroup.procs": "7\n9",
+    }
     for name, text in files.items():
         if text is not None:
             (tmp_path / name).write_text(f"{text}\n")

@@ -16,7 +16,10 @@ from kubedrill.errors import InvalidSpec
 from kubedrill.images.saved import loaded
 
 PINNED = versions.exact("1.37")
-OUT_OF_SUPPORT = "Kubernetes 1.34.3 has been out of support since 2026-10-27; for newer ones, see: invoke build --list"
+OUT_OF_SUPPORT = (
+    "Kubernetes 1.34.3 has been out of support since 2026-10-27; for newer ones, see: "
+    "invoke build --list"
+)
 
 
 @pytest.fixture
@@ -45,7 +48,9 @@ def version_for(machine: Machine, written: str | None, *, sites: bool | None = T
         (f"v{PINNED}", PINNED),
     ],
 )
-def test_the_official_sites_give_the_newest_patch(machine: Machine, written: str | None, version: str) -> None:
+def test_the_official_sites_give_the_newest_patch(
+    machine: Machine, written: str | None, version: str
+) -> None:
     assert version_for(machine, written) == version
     assert not any("support" in line for line in machine.said)
     machine.official = {}
@@ -53,7 +58,9 @@ def test_the_official_sites_give_the_newest_patch(machine: Machine, written: str
 
 
 @pytest.mark.parametrize(("has", "version"), [({"1.36": "v1.36.1"}, "1.36.1"), ({}, "1.34.3")])
-def test_a_mirror_gives_the_newest_that_it_has(machine: Machine, has: dict[str, str], version: str) -> None:
+def test_a_mirror_gives_the_newest_that_it_has(
+    machine: Machine, has: dict[str, str], version: str
+) -> None:
     machine.official = has
     assert version_for(machine, None) == version
 
@@ -90,7 +97,9 @@ def test_compiling_another_version_does_not_change_the_default(machine: Machine)
     assert version_for(machine, None, sites=None) == "1.34.3"
 
 
-@pytest.mark.parametrize(("version", "is_default"), [("v1.37.40", True), ("v1.34.3", True), ("v1.33.4", False)])
+@pytest.mark.parametrize(
+    ("version", "is_default"), [("v1.37.40", True), ("v1.34.3", True), ("v1.33.4", False)]
+)
 def test_a_loaded_default_stays_the_default(version: str, is_default: bool) -> None:
     assert loaded.is_wanted(DEFAULT, version) == is_default
 
@@ -137,6 +146,10 @@ def test_a_worker_that_no_default_suits_is_refused() -> None:
     ("there", "asked", "step"),
     [("v1.34.3", "latest", "1.35"), ("v1.34.3", "1.35.2", "1.35.2"), (f"v{PINNED}", "1.37.1", "")],
 )
-def test_the_advice_for_an_existing_cluster_is_an_upgrade_that_is_allowed(there: str, asked: str, step: str) -> None:
-    ways = existing._suggest_commands(spec.load(None, {"kubernetes": asked}), spec.load(None, {}).with_version(there))
+def test_the_advice_for_an_existing_cluster_is_an_upgrade_that_is_allowed(
+    there: str, asked: str, step: str
+) -> None:
+    ways = existing._suggest_commands(
+        spec.load(None, {"kubernetes": asked}), spec.load(None, {}).with_version(there)
+    )
     assert [way.partition("--to ")[2].split()[0] for way in ways] == step.split()

@@ -175,7 +175,9 @@ class TestFirstCluster:
         assert up(machine, Refused("port is already allocated")) == (USUAL, "")
         assert up(machine)[0] == USUAL
 
-    def test_a_loaded_build_is_not_blamed(self, machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_a_loaded_build_is_not_blamed(
+        self, machine: Machine, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         monkeypatch.setattr(loaded, "names", lambda: list(machine.stores))
         assert up(machine, TimedOut("no API")) == (USUAL, "")
 
@@ -183,7 +185,9 @@ class TestFirstCluster:
         _, advice = up(machine, TimedOut("no API"), **FLAG)
         assert advice.startswith("if your settings are not the cause")
         assert up(machine, TimedOut("no API"), **FLAG) == (LAST, "")
-        assert up(machine, TimedOut("no API"), **FLAG) == (LAST, ""), "nothing is compiled for a typo"
+        assert up(machine, TimedOut("no API"), **FLAG) == (LAST, ""), (
+            "nothing is compiled for a typo"
+        )
         assert up(machine)[0] == USUAL
 
     def test_if_every_source_has_failed_one_is_tried_again(self, machine: Machine) -> None:

@@ -1,7 +1,8 @@
 """fetch.sh and pull.sh, run for real against stand-ins for curl, dpkg and containerd.
 
-What the sites serve follows their release scripts: hack/release.sh of kubernetes-sigs/cri-tools, scripts/release.sh of
-containernetworking/plugins and of etcd-io/etcd; containerd's docs/getting-started.md; and for dl.k8s.io
+What the sites serve follows their release scripts: hack/release.sh of kubernetes-sigs/cri-tools,
+scripts/release.sh of containernetworking/plugins and of etcd-io/etcd; containerd's
+docs/getting-started.md; and for dl.k8s.io
 https://kubernetes.io/docs/tasks/tools/install-kubectl-linux/.
 """
 
@@ -20,12 +21,19 @@ from kubedrill.system import paths, shell
 
 IMAGES = paths.repository() / "images"
 KUBERNETES = "dl.k8s.io/release/v1.37.2/bin/linux/amd64"
-CONTAINERD = "github.com/containerd/containerd/releases/download/v2.4.2/containerd-2.4.2-linux-amd64.tar.gz"
-CRICTL = "github.com/kubernetes-sigs/cri-tools/releases/download/v1.37.0/crictl-v1.37.0-linux-amd64.tar.gz"
-CNI = "github.com/containernetworking/plugins/releases/download/v1.9.1/cni-plugins-linux-amd64-v1.9.1.tgz"
+CONTAINERD = (
+    "github.com/containerd/containerd/releases/download/v2.4.2/containerd-2.4.2-linux-amd64.tar.gz"
+)
+CRICTL = "github.com/kubernetes-sigs/cri-tools/releases/download/v1.37.0/crictl-v1.37.0-linux-amd64.tar.gz"  # noqa: E501
+CNI = "github.com/containernetworking/plugins/releases/download/v1.9.1/cni-plugins-linux-amd64-v1.9.1.tgz"  # noqa: E501
 ETCD = "github.com/etcd-io/etcd/releases/download/v3.7.0"
 RUNC = "github.com/opencontainers/runc/releases/download/v1.4.1"
-RUNTIME = (("containerd", "v2.4.2"), ("cri-tools", "v1.37.0"), ("cni-plugins", "v1.9.1"), ("runc", "v1.4.1"))
+RUNTIME = (
+    ("containerd", "v2.4.2"),
+    ("cri-tools", "v1.37.0"),
+    ("cni-plugins", "v1.9.1"),
+    ("runc", "v1.4.1"),
+)
 # runc's checksums are signed in the clear.
 SIGNED = """-----BEGIN PGP SIGNED MESSAGE-----
 Hash: SHA256
@@ -46,7 +54,8 @@ echo registry.k8s.io/etcd:3.7.0-0
 """
 PAUSE = "registry.k8s.io/pause:3.10.2"
 STUBS = {
-    # Answers from $WEB/index: "address file"; curl's own status for an answer of 400 and more is 22.
+    # Answers from $WEB/index: "address file"; curl's own status for an answer of 400 and more is
+    # 22.
     "curl": """
 for last; do :; done
 case "$*" in *" --retry 3 --retry-all-errors "*) ;; *) exit 64 ;; esac
@@ -64,7 +73,7 @@ cp "$WEB/$file" "$2"
 [ "$1 $3 $5 $7" = "--root --state --address --log-level" ] || exit 64
 echo "started" >>"$LOG/containerd"
 exec python3 -c 'import signal, socket, sys; socket.socket(socket.AF_UNIX).bind(sys.argv[1]); signal.pause()' "$6"
-""",
+""",  # noqa: E501
     "ctr": """
 [ "$1 $3 $4 $5 $6" = "--address --namespace pull --connect-timeout 60s" ] || exit 64
 [ -S "$2" ] || exit 65
@@ -79,7 +88,7 @@ case "$*" in
     "images export --local --platform linux/amd64 "*) echo "$7" >"$6" ;;
     *) exit 64 ;;
 esac
-""",
+""",  # noqa: E501
 }
 
 
@@ -97,7 +106,9 @@ def archive(*names: str, plain: tuple[str, ...] = ()) -> bytes:
 def web(base: str = "https://") -> dict[str, bytes]:
     """What the official sites serve."""
     files = {
-        CONTAINERD: archive("bin/containerd", "bin/containerd-shim-runc-v2", "bin/containerd-stress", "bin/ctr"),
+        CONTAINERD: archive(
+            "bin/containerd", "bin/containerd-shim-runc-v2", "bin/containerd-stress", "bin/ctr"
+        ),
         CRICTL: archive("crictl"),
         f"{RUNC}/runc.amd64": b"runc",
         CNI: archive("./bridge", "./portmap", plain=("./LICENSE",)),
@@ -109,15 +120,23 @@ def web(base: str = "https://") -> dict[str, bytes]:
         f"{KUBERNETES}/kubectl": b"kubectl",
     }
     sums = {address: hashlib.sha256(content).hexdigest() for address, content in files.items()}
-    lines = {address: f"{digest}  {address.rpartition('/')[2]}\n" for address, digest in sums.items()}
+    lines = {
+        address: f"{digest}  {address.rpartition('/')[2]}\n" for address, digest in sums.items()
+    }
     checksums = {
         f"{CONTAINERD}.sha256sum": lines[CONTAINERD],
         f"{CRICTL}.sha256": sums[CRICTL],
         f"{CNI}.sha256": lines[CNI],
-        f"{RUNC}/runc.sha256sum": SIGNED.format(lines=lines[f"{RUNC}/runc.amd64"] + f"{'0' * 64}  runc.arm64\n"),
+        f"{RUNC}/runc.sha256sum": SIGNED.format(
+            lines=lines[f"{RUNC}/runc.amd64"] + f"{'0' * 64}  runc.arm64\n"
+        ),
         f"{ETCD}/SHA256SUMS": f"{'0' * 64}  etcd-v3.7.0-linux-arm64.tar.gz\n"
         + lines[f"{ETCD}/etcd-v3.7.0-linux-amd64.tar.gz"],
-        **{f"{address}.sha256": sums[address] for address in files if address.startswith(KUBERNETES)},
+        **{
+            f"{address}.sha256": sums[address]
+            for address in files
+            if address.startswith(KUBERNETES)
+        },
     }
     served = {**files, **{address: text.encode() for address, text in checksums.items()}}
     return {f"{base}{address}": content for address, content in served.items()}
@@ -150,9 +169,15 @@ class Machine:
         }
         return shell.run(["sh", str(script), *arguments], env=env, check=False, timeout=60)
 
-    def fetch(self, *arguments: str, mirror: str = "", serves: Mapping[str, bytes] | None = None) -> shell.Result:
+    def fetch(
+        self, *arguments: str, mirror: str = "", serves: Mapping[str, bytes] | None = None
+    ) -> shell.Result:
         return self.run(
-            IMAGES / "fetch.sh", str(self.target), mirror, *arguments, serves=web() if serves is None else serves
+            IMAGES / "fetch.sh",
+            str(self.target),
+            mirror,
+            *arguments,
+            serves=web() if serves is None else serves,
         )
 
     def log(self, name: str) -> str:
@@ -160,7 +185,9 @@ class Machine:
         return path.read_text() if path.exists() else ""
 
     def made(self) -> list[str]:
-        return sorted(str(path.relative_to(self.target)) for path in self.target.rglob("*") if path.is_file())
+        return sorted(
+            str(path.relative_to(self.target)) for path in self.target.rglob("*") if path.is_file()
+        )
 
 
 @pytest.fixture
@@ -168,7 +195,9 @@ def machine(tmp_path: Path) -> Machine:
     return Machine(tmp_path)
 
 
-@pytest.mark.parametrize("script", ["fetch.sh", "pull.sh", "store.sh", "collect.sh", "debian-packages.sh"])
+@pytest.mark.parametrize(
+    "script", ["fetch.sh", "pull.sh", "store.sh", "collect.sh", "debian-packages.sh"]
+)
 def test_syntax(script: str) -> None:
     shell.run(["sh", "-n", str(IMAGES / script)])
 
@@ -188,7 +217,11 @@ def test_kubernetes(machine: Machine) -> None:
     assert machine.made() == ["bin/etcdutl", "bin/kubeadm", "bin/kubectl", "bin/kubelet", "images"]
     assert all(path.stat().st_mode & 0o111 for path in (machine.target / "bin").iterdir())
     listed = (machine.target / "images").read_text().split()
-    assert listed == ["registry.k8s.io/kube-apiserver:v1.37.2", PAUSE, "registry.k8s.io/etcd:3.7.0-0"]
+    assert listed == [
+        "registry.k8s.io/kube-apiserver:v1.37.2",
+        PAUSE,
+        "registry.k8s.io/etcd:3.7.0-0",
+    ]
 
 
 @pytest.mark.parametrize("mirror", ["http://mirror:8080", "https://mirror/sites"])
@@ -210,7 +243,9 @@ ARTIFACTS = [
 
 @pytest.mark.parametrize(("arguments", "artifact", "checksums"), ARTIFACTS)
 class TestWhatCannotBeVerifiedEndsIt:
-    def test_missing(self, machine: Machine, arguments: tuple[str, ...], artifact: str, checksums: str) -> None:
+    def test_missing(
+        self, machine: Machine, arguments: tuple[str, ...], artifact: str, checksums: str
+    ) -> None:
         for address in (artifact, checksums):
             served = web()
             del served[f"https://{address}"]
@@ -219,14 +254,23 @@ class TestWhatCannotBeVerifiedEndsIt:
             assert "error: 404" in result.stderr
             assert result.stderr.endswith(f"could not fetch https://{address}\n")
 
-    def test_changed(self, machine: Machine, arguments: tuple[str, ...], artifact: str, checksums: str) -> None:
-        result = machine.fetch(*arguments, serves={**web(), f"https://{artifact}": archive("another")})
+    def test_changed(
+        self, machine: Machine, arguments: tuple[str, ...], artifact: str, checksums: str
+    ) -> None:
+        result = machine.fetch(
+            *arguments, serves={**web(), f"https://{artifact}": archive("another")}
+        )
         assert result.status != 0, checksums
         assert "did NOT match" in result.stderr
 
     @pytest.mark.parametrize("text", [b"", b"<html>", f"{'0' * 64}  another.tar.gz\n".encode()])
     def test_no_checksum(
-        self, machine: Machine, arguments: tuple[str, ...], artifact: str, checksums: str, text: bytes
+        self,
+        machine: Machine,
+        arguments: tuple[str, ...],
+        artifact: str,
+        checksums: str,
+        text: bytes,
     ) -> None:
         result = machine.fetch(*arguments, serves={**web(), f"https://{checksums}": text})
         assert result.status != 0, artifact
@@ -235,19 +279,29 @@ class TestWhatCannotBeVerifiedEndsIt:
 
 @pytest.fixture
 def pull(machine: Machine) -> Callable[..., shell.Result]:
-    """Run pull.sh, its absolute paths moved into the machine's folder; a stand-in for store.sh lists what it finds."""
+    """Run pull.sh, its absolute paths moved into the machine's folder;
+    a stand-in for store.sh lists what it finds.
+    """
     build = machine.folder / "build"
     build.mkdir()
     (machine.folder / "run").mkdir()
     filler = machine.folder / "store.sh"
-    filler.write_text(f'#!/bin/sh\nset -e\nls {build} >"$LOG/store"\ncat {build}/*.tar >"$LOG/archives"\n')
+    filler.write_text(
+        f'#!/bin/sh\nset -e\nls {build} >"$LOG/store"\ncat {build}/*.tar >"$LOG/archives"\n'
+    )
     filler.chmod(0o755)
     text = (IMAGES / "pull.sh").read_text()
     (machine.folder / "store").mkdir()
     for path in ("/build", "/run/", "/store.sh"):
-        text = text.replace(f" {path}", f" {machine.folder}{path}").replace(f">{path}", f">{machine.folder}{path}")
-        text = text.replace(f"<{path}", f"<{machine.folder}{path}").replace(f'"{path}', f'"{machine.folder}{path}')
-    (machine.folder / "pull.sh").write_text(text.replace("hosts=/store/", f"hosts={machine.folder}/store/"))
+        text = text.replace(f" {path}", f" {machine.folder}{path}").replace(
+            f">{path}", f">{machine.folder}{path}"
+        )
+        text = text.replace(f"<{path}", f"<{machine.folder}{path}").replace(
+            f'"{path}', f'"{machine.folder}{path}'
+        )
+    (machine.folder / "pull.sh").write_text(
+        text.replace("hosts=/store/", f"hosts={machine.folder}/store/")
+    )
 
     def run(*images: str) -> shell.Result:
         (build / "pull").write_text("".join(f"{image}\n" for image in images))
@@ -260,7 +314,10 @@ def test_pull(machine: Machine, pull: Callable[..., shell.Result]) -> None:
     result = pull(PAUSE, "ghcr.io/flannel-io/flannel:v0.28.10")
     assert result.status == 0, result.output
     asked = machine.log("ctr").splitlines()
-    fetch = f"content fetch --hosts-dir {machine.folder}/store/certs.d --skip-metadata --platform linux/amd64"
+    fetch = (
+        f"content fetch --hosts-dir {machine.folder}/store/certs.d --skip-metadata "
+        "--platform linux/amd64"
+    )
     assert sorted(asked) == [
         f"{fetch} ghcr.io/flannel-io/flannel:v0.28.10",
         f"{fetch} {PAUSE}",
@@ -273,12 +330,19 @@ def test_pull(machine: Machine, pull: Callable[..., shell.Result]) -> None:
     assert list((machine.folder / "store").iterdir()) == []
 
 
-def test_pull_from_a_mirror_that_the_store_remembers(machine: Machine, pull: Callable[..., shell.Result]) -> None:
+def test_pull_from_a_mirror_that_the_store_remembers(
+    machine: Machine, pull: Callable[..., shell.Result]
+) -> None:
     at = "http://mirror:8080"
-    result = pull(f"{PAUSE} {at}/registry.k8s.io/v2", f"ghcr.io/flannel-io/flannel:v0.28.10 {at}/ghcr.io/v2")
+    result = pull(
+        f"{PAUSE} {at}/registry.k8s.io/v2", f"ghcr.io/flannel-io/flannel:v0.28.10 {at}/ghcr.io/v2"
+    )
     assert result.status == 0, result.output
     assert machine.log("archives").split() == [PAUSE, "ghcr.io/flannel-io/flannel:v0.28.10"]
-    hosts = {file.parent.name: tomllib.loads(file.read_text()) for file in machine.folder.glob("store/certs.d/*/*")}
+    hosts = {
+        file.parent.name: tomllib.loads(file.read_text())
+        for file in machine.folder.glob("store/certs.d/*/*")
+    }
     assert hosts == {
         registry: {"server": f"{at}/{registry}/v2", "override_path": True}
         for registry in ("registry.k8s.io", "ghcr.io")
@@ -291,13 +355,17 @@ def test_pulls_overlap(machine: Machine, pull: Callable[..., shell.Result]) -> N
     assert machine.log("ctr").count("content fetch") == 2
 
 
-def test_each_image_is_tried_three_times(machine: Machine, pull: Callable[..., shell.Result]) -> None:
+def test_each_image_is_tried_three_times(
+    machine: Machine, pull: Callable[..., shell.Result]
+) -> None:
     result = pull("registry.k8s.io/cut-twice:1", PAUSE)
     assert result.status == 0, result.output
     assert machine.log("archives").split() == ["registry.k8s.io/cut-twice:1", PAUSE]
 
 
-def test_pull_says_which_image_it_could_not_have(machine: Machine, pull: Callable[..., shell.Result]) -> None:
+def test_pull_says_which_image_it_could_not_have(
+    machine: Machine, pull: Callable[..., shell.Result]
+) -> None:
     result = pull("registry.k8s.io/missing:1", PAUSE)
     assert result.status == 1
     assert "could not pull registry.k8s.io/missing:1" in result.stderr

@@ -1,4 +1,6 @@
-"""Scripts of a node that make the lines of installation guides work, and keep them from changing the host."""
+"""Scripts of a node that make the lines of installation guides work,
+and keep them from changing the host.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +16,10 @@ IMPORT = "/etc/containerd/conf.d/*.toml"
 
 
 def typed(folder: Path, script: str, line: str) -> tuple[int, str]:
-    """Run a line with a script as its command. Return the status, and what reached a fake of the real command."""
+    """Run a line with a script as its command.
+
+    Return the status, and what reached a fake of the real command.
+    """
     name, *words = line.split()
     text = (SCRIPTS / script).read_text().replace("/usr/sbin/", f"{folder}/real-")
     for place in ("/proc/", "/sys/module"):
@@ -57,7 +62,9 @@ def test_the_hosts_swap_is_only_shown(tmp_path: Path, line: str, expected: tuple
         ("rmmod overlay", (1, "")),
     ],
 )
-def test_modules_are_loaded_if_missing_and_never_unloaded(tmp_path: Path, line: str, expected: tuple[int, str]) -> None:
+def test_modules_are_loaded_if_missing_and_never_unloaded(
+    tmp_path: Path, line: str, expected: tuple[int, str]
+) -> None:
     for folder in ("proc/sys/net/bridge", "sys/module/nf_conntrack"):
         (tmp_path / folder).mkdir(parents=True)
     (tmp_path / "proc/filesystems").write_text("nodev\toverlay\n")
@@ -75,11 +82,17 @@ def test_modules_are_loaded_if_missing_and_never_unloaded(tmp_path: Path, line: 
         ("[debug]\nlevel = 'info'\n", {"imports": [IMPORT], "debug": {"level": "info"}}),
     ],
 )
-def test_containerd_keeps_the_nodes_settings(tmp_path: Path, before: str | None, after: dict[str, object]) -> None:
+def test_containerd_keeps_the_nodes_settings(
+    tmp_path: Path, before: str | None, after: dict[str, object]
+) -> None:
     config = tmp_path / "config.toml"
     if before is not None:
         config.write_text(before)
-    script = (SCRIPTS / "kubedrill-containerd-imports").read_text().replace("/etc/containerd/config.toml", str(config))
+    script = (
+        (SCRIPTS / "kubedrill-containerd-imports")
+        .read_text()
+        .replace("/etc/containerd/config.toml", str(config))
+    )
     for _ in range(2):
         shell.run(["sh", "-c", script])
         assert tomllib.loads(config.read_text()) == after

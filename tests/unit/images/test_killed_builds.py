@@ -12,7 +12,13 @@ from kubedrill.providers.docker.docker_client import BUILDER, Docker
 from kubedrill.system.shell import Result
 
 STORE = store.Store(
-    "kubedrill-store-v1.37.2-0123456789abcdef", "v1.37.2", "3.7.3", "v1.15.0", "flannel:x", "pause:x", ()
+    "kubedrill-store-v1.37.2-0123456789abcdef",
+    "v1.37.2",
+    "3.7.3",
+    "v1.15.0",
+    "flannel:x",
+    "pause:x",
+    (),
 )
 
 

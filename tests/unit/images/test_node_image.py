@@ -38,10 +38,14 @@ def connect(monkeypatch: pytest.MonkeyPatch, api: object) -> None:
 
 
 def test_a_node_gets_no_proxy_of_the_user_s(monkeypatch: Any) -> None:
-    """`docker` gives each container that of ~/.docker/config.json: nodes would ask it for each other."""
+    """`docker` gives each container that of ~/.docker/config.json:
+    nodes would ask it for each other.
+    """
     api = Api()
     connect(monkeypatch, api)
-    Docker().create_container("lab-worker-1", "image", host={}, network="net", address="172.28.0.101", labels={})
+    Docker().create_container(
+        "lab-worker-1", "image", host={}, network="net", address="172.28.0.101", labels={}
+    )
     assert (api.asked["image"], api.asked["use_config_proxy"]) == ("image", False)
 
 

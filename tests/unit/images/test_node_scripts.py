@@ -22,7 +22,9 @@ class Node:
     def __init__(self, folder: Path) -> None:
         self.folder = folder
         self.store = folder / "opt/kubedrill/stores/v1.37.2"
-        self.snapshots = folder / "var/lib/containerd/io.containerd.snapshotter.v1.overlayfs/snapshots"
+        self.snapshots = (
+            folder / "var/lib/containerd/io.containerd.snapshotter.v1.overlayfs/snapshots"
+        )
         for name in ("usr/bin", "opt/kubedrill/stores/v1.37.2/bin"):
             (folder / name).mkdir(parents=True)
         for number in (1, 2, 10):
@@ -31,7 +33,8 @@ class Node:
         (self.store / "containerd/metadata/meta.db").write_text("metadata")
         for program in ("kubeadm", "kubelet", "kubectl"):
             (self.store / "bin" / program).write_text(program)
-        (self.store / "sandbox-image").write_text("registry.k8s.io/pause:3.10.2")  # as the builder writes it
+        # As the builder writes it.
+        (self.store / "sandbox-image").write_text("registry.k8s.io/pause:3.10.2")
 
     def boot(self, version: str = "v1.37.2") -> shell.Result:
         text = (SCRIPTS / "kubedrill-store").read_text()
@@ -50,7 +53,9 @@ def node(tmp_path: Path) -> Node:
 
 def test_a_store_is_opened(node: Node) -> None:
     assert node.boot() == shell.Result(0, "", "")
-    assert node.links() == {name: f"{node.store}/containerd/snapshots/{name}" for name in ("1", "2", "10")}
+    assert node.links() == {
+        name: f"{node.store}/containerd/snapshots/{name}" for name in ("1", "2", "10")
+    }
     assert (node.folder / "var/lib/containerd/meta.db").read_text() == "metadata"
     assert (node.folder / "usr/bin/kubelet").read_text() == "kubelet"
     settings = (node.folder / "etc/containerd/conf.d/10-node.toml").read_text()
@@ -62,7 +67,9 @@ def test_every_program_of_the_store_is_linked(node: Node) -> None:
     (node.store / "bin" / "etcdutl").write_text("etcdutl")
     node.boot()
     links = {link.name: str(link.readlink()) for link in (node.folder / "usr/bin").iterdir()}
-    assert links == {name: f"{node.store}/bin/{name}" for name in ("kubeadm", "kubelet", "kubectl", "etcdutl")}
+    assert links == {
+        name: f"{node.store}/bin/{name}" for name in ("kubeadm", "kubelet", "kubectl", "etcdutl")
+    }
 
 
 def test_a_node_pulls_where_its_store_came_from(node: Node) -> None:
@@ -83,7 +90,9 @@ def test_a_second_boot_changes_nothing(node: Node) -> None:
     (node.folder / "var/lib/containerd/meta.db").write_text("with what containerd has done since")
     (node.snapshots / "11").mkdir()
     assert node.boot() == shell.Result(0, "", "")
-    assert (node.folder / "var/lib/containerd/meta.db").read_text() == "with what containerd has done since"
+    assert (
+        node.folder / "var/lib/containerd/meta.db"
+    ).read_text() == "with what containerd has done since"
     assert {path.name for path in node.snapshots.iterdir()} == {"1", "2", "10", "11"}
 
 
@@ -91,7 +100,10 @@ def test_what_was_installed_by_an_upgrade_stays(node: Node) -> None:
     (node.folder / "usr/bin/kubeadm").write_text("new")
     (node.folder / "usr/bin/kubelet").symlink_to("an-older-store")
     assert node.boot() == shell.Result(0, "", "")
-    programs = {name: (node.folder / "usr/bin" / name).read_text() for name in ("kubeadm", "kubelet", "kubectl")}
+    programs = {
+        name: (node.folder / "usr/bin" / name).read_text()
+        for name in ("kubeadm", "kubelet", "kubectl")
+    }
     assert programs == {"kubeadm": "new", "kubelet": "kubelet", "kubectl": "kubectl"}
 
 
@@ -100,8 +112,12 @@ def test_a_boot_that_was_cut_off_is_done_again(node: Node) -> None:
     (node.folder / "var/lib/containerd/.kubedrill-seeded").unlink()
     (node.snapshots / "2").unlink()
     assert node.boot() == shell.Result(0, "", "")
-    assert node.links() == {name: f"{node.store}/containerd/snapshots/{name}" for name in ("1", "2", "10")}
-    assert [*(node.store / "containerd/snapshots/1").iterdir()] == [node.store / "containerd/snapshots/1/fs"]
+    assert node.links() == {
+        name: f"{node.store}/containerd/snapshots/{name}" for name in ("1", "2", "10")
+    }
+    assert [*(node.store / "containerd/snapshots/1").iterdir()] == [
+        node.store / "containerd/snapshots/1/fs"
+    ]
 
 
 def test_a_damaged_store_is_told_and_the_node_boots(node: Node) -> None:
@@ -129,7 +145,9 @@ def test_pods_ask_the_servers_that_the_engine_names_at_each_start(
     (tmp_path / "kubedrill").mkdir()
     (tmp_path / "resolv.conf").write_text(f"nameserver 127.0.0.11\n{written}\n")
     text = (SCRIPTS / "kubedrill-nameservers").read_text().replace("/etc/", f"{tmp_path}/")
-    assert shell.run(["sh", "-c", text], env={"KUBEDRILL_NAMESERVERS": known}) == shell.Result(0, "", "")
+    assert shell.run(["sh", "-c", text], env={"KUBEDRILL_NAMESERVERS": known}) == shell.Result(
+        0, "", ""
+    )
     found = (tmp_path / "kubedrill/resolv.conf").read_text()
     assert found.splitlines() == [f"nameserver {server}" for server in servers]
 
@@ -139,14 +157,18 @@ def test_a_computer_without_a_store(node: Node) -> None:
     assert not node.snapshots.exists()
 
 
-@pytest.mark.parametrize("left", [None, "", "\n", "0123", "0123\n", "0123456789abcdef0123456789abcdef\n"])
+@pytest.mark.parametrize(
+    "left", [None, "", "\n", "0123", "0123\n", "0123456789abcdef0123456789abcdef\n"]
+)
 def test_a_machine_id_is_kept_where_it_is_whole(tmp_path: Path, left: str | None) -> None:
     text = (SCRIPTS / "kubedrill-entrypoint").read_text()
     part = text[text.index("machine=\n") : text.index('echo "$machine" >/etc/machine-id')]
     kept = tmp_path / "machine-id"
     if left is not None:
         kept.write_text(left)
-    said = shell.run(["sh", "-euc", part.replace("/var/lib/kubedrill", str(tmp_path)) + "\necho $machine"]).stdout
+    said = shell.run(
+        ["sh", "-euc", part.replace("/var/lib/kubedrill", str(tmp_path)) + "\necho $machine"]
+    ).stdout
     assert said == kept.read_text()
     assert len(said) == 33
     assert (said == left) == (left is not None and len(left) == 33)
@@ -164,7 +186,11 @@ class TestServingCertificates:
 
     def made(self, folder: Path) -> dict[str, bytes]:
         """What is there, by its path."""
-        return {str(path.relative_to(folder)): path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+        return {
+            str(path.relative_to(folder)): path.read_bytes()
+            for path in folder.rglob("*")
+            if path.is_file()
+        }
 
     def test_a_control_plane_has_three_each_with_a_key_of_its_own(self, tmp_path: Path) -> None:
         assert self.boot(tmp_path, "control-plane") == shell.Result(0, "", "")
@@ -178,12 +204,14 @@ class TestServingCertificates:
         assert len(set(made.values())) == 6
         for pair, name in zip(pairs, (socket.gethostname(), "localhost", "localhost"), strict=True):
             assert (tmp_path / f"{pair}.key").stat().st_mode & 0o777 == 0o600
-            assert self.shown(tmp_path / f"{pair}.crt", tmp_path / f"{pair}.key", name) == {("DNS", name)} | (
-                {("IP Address", "127.0.0.1")} if name == "localhost" else set()
-            )
+            assert self.shown(tmp_path / f"{pair}.crt", tmp_path / f"{pair}.key", name) == {
+                ("DNS", name)
+            } | ({("IP Address", "127.0.0.1")} if name == "localhost" else set())
 
     def shown(self, certificate: Path, key: Path, name: str) -> set[tuple[str, str]]:
-        """For which names a server with these is believed, by who believes that certificate and asks for a name."""
+        """For which names a server with these is believed,
+        by who believes that certificate and asks for a name.
+        """
         server = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
         server.load_cert_chain(certificate, key)
         client = ssl.create_default_context(cafile=str(certificate))
@@ -201,7 +229,9 @@ class TestServingCertificates:
         alternatives: Any = told["subjectAltName"]
         return set(alternatives)
 
-    def test_the_kubelets_stays_and_the_others_last_as_long_as_the_node_runs(self, tmp_path: Path) -> None:
+    def test_the_kubelets_stays_and_the_others_last_as_long_as_the_node_runs(
+        self, tmp_path: Path
+    ) -> None:
         self.boot(tmp_path, "control-plane")
         before = self.made(tmp_path)
         self.boot(tmp_path, "control-plane")
@@ -215,7 +245,10 @@ class TestServingCertificates:
         self.boot(tmp_path, "worker")
         (tmp_path / "var/lib/kubelet/pki/kubelet.crt").unlink()
         self.boot(tmp_path, "worker")
-        assert set(self.made(tmp_path)) == {"var/lib/kubelet/pki/kubelet.crt", "var/lib/kubelet/pki/kubelet.key"}
+        assert set(self.made(tmp_path)) == {
+            "var/lib/kubelet/pki/kubelet.crt",
+            "var/lib/kubelet/pki/kubelet.key",
+        }
 
 
 @pytest.mark.parametrize(
@@ -236,7 +269,9 @@ class TestServingCertificates:
         ("join --config=flow.yaml", False),
     ],
 )
-def test_kubeadm_on_cgroup_v1_gets_a_flag_where_it_takes_one(tmp_path: Path, words: str, skips: bool) -> None:
+def test_kubeadm_on_cgroup_v1_gets_a_flag_where_it_takes_one(
+    tmp_path: Path, words: str, skips: bool
+) -> None:
     (tmp_path / "kubeadm").write_text('#!/bin/sh\necho "$@"')
     (tmp_path / "kubeadm").chmod(0o755)
     for name, checks in (("some", " [Mem]"), ("list", "\n- all"), ("flow", ' ["all"]')):

@@ -22,7 +22,11 @@ NAME = "registry.k8s.io:443/kube-apiserver:v1.37.2"
 def files(tmp_path: Path) -> dict[str, Path]:
     """Two programs."""
     found = {}
-    for path, content in {"/usr/local/bin/b": b"\x7fELF b", "/usr/local/bin/a": b"#!/bin/sh\n", "/c": b""}.items():
+    for path, content in {
+        "/usr/local/bin/b": b"\x7fELF b",
+        "/usr/local/bin/a": b"#!/bin/sh\n",
+        "/c": b"",
+    }.items():
         source = tmp_path / path.rpartition("/")[2]
         source.write_bytes(content)
         source.chmod(0o640)
@@ -50,7 +54,10 @@ def parts(archive: Path) -> tuple[dict[str, Any], dict[str, Any], list[bytes]]:
     held = read(archive)
     assert json.loads(held["oci-layout"]) == {"imageLayoutVersion": "1.0.0"}
     index = json.loads(held["index.json"])
-    assert (index["schemaVersion"], index["mediaType"]) == (2, "application/vnd.oci.image.index.v1+json")
+    assert (index["schemaVersion"], index["mediaType"]) == (
+        2,
+        "application/vnd.oci.image.index.v1+json",
+    )
     [entry] = index["manifests"]
     assert entry["mediaType"] == "application/vnd.oci.image.manifest.v1+json"
     manifest = json.loads(blob(held, entry))
@@ -58,7 +65,9 @@ def parts(archive: Path) -> tuple[dict[str, Any], dict[str, Any], list[bytes]]:
     assert manifest["config"]["mediaType"] == "application/vnd.oci.image.config.v1+json"
     config = json.loads(blob(held, manifest["config"]))
     layers = [blob(held, layer) for layer in manifest["layers"]]
-    assert {layer["mediaType"] for layer in manifest["layers"]} == {"application/vnd.oci.image.layer.v1.tar"}
+    assert {layer["mediaType"] for layer in manifest["layers"]} == {
+        "application/vnd.oci.image.layer.v1.tar"
+    }
     assert len(held) == 2 + 2 + len(set(layers)), "no blob that nothing points at"
     digests = ["sha256:" + hashlib.sha256(layer).hexdigest() for layer in layers]
     assert config["rootfs"] == {"type": "layers", "diff_ids": digests}
@@ -67,9 +76,14 @@ def parts(archive: Path) -> tuple[dict[str, Any], dict[str, Any], list[bytes]]:
 
 
 def test_an_image_from_scratch(files: dict[str, Path], tmp_path: Path) -> None:
-    oci.archive(oci.Image(NAME, files, ["/usr/local/bin/a", "--x"]), "x86_64", tmp_path / "image.tar")
+    oci.archive(
+        oci.Image(NAME, files, ["/usr/local/bin/a", "--x"]), "x86_64", tmp_path / "image.tar"
+    )
     entry, config, [layer] = parts(tmp_path / "image.tar")
-    assert entry["annotations"] == {"io.containerd.image.name": NAME, "org.opencontainers.image.ref.name": "v1.37.2"}
+    assert entry["annotations"] == {
+        "io.containerd.image.name": NAME,
+        "org.opencontainers.image.ref.name": "v1.37.2",
+    }
     assert (config["os"], config["architecture"]) == ("linux", "amd64")
     assert config["config"]["Entrypoint"] == ["/usr/local/bin/a", "--x"]
     assert any(value.startswith("PATH=") for value in config["config"]["Env"])
@@ -102,7 +116,9 @@ def test_an_image_over_a_base(files: dict[str, Path], tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("machine", "architecture"), [("x86_64", "amd64"), ("aarch64", "arm64"), ("riscv64", "riscv64")]
 )
-def test_architectures(files: dict[str, Path], tmp_path: Path, machine: str, architecture: str) -> None:
+def test_architectures(
+    files: dict[str, Path], tmp_path: Path, machine: str, architecture: str
+) -> None:
     oci.archive(oci.Image(NAME, files), machine, tmp_path / "image.tar")
     assert parts(tmp_path / "image.tar")[1]["architecture"] == architecture
 

@@ -1,4 +1,6 @@
-"""Source 'packages': what it asks of the engine, what it records, and what its content addresses depend on."""
+"""Source 'packages': what it asks of the engine, what it records,
+and what its content addresses depend on.
+"""
 
 from __future__ import annotations
 
@@ -43,7 +45,7 @@ def version(minor: str = "1.37") -> str:
 
 
 def flannel() -> str:
-    return f"ghcr.io/flannel-io/flannel:{versions.component_version('flannel', 'github.com/flannel-io/flannel')}"
+    return f"ghcr.io/flannel-io/flannel:{versions.component_version('flannel', 'github.com/flannel-io/flannel')}"  # noqa: E501
 
 
 # This project's own programs, by component.
@@ -85,7 +87,11 @@ class FakeEngine:
 
     def volumes(self, label: str) -> Sequence[Mapping[str, Any]]:
         key, _, value = label.partition("=")
-        return [{"Name": name} for name, labels in self.kept.items() if key in labels and value in ("", labels[key])]
+        return [
+            {"Name": name}
+            for name, labels in self.kept.items()
+            if key in labels and value in ("", labels[key])
+        ]
 
     def create_volume(self, name: str, labels: Mapping[str, str]) -> None:
         self.kept[name] = labels
@@ -113,12 +119,16 @@ class FakeEngine:
                 assert folder == "/store"
                 with tarfile.open(fileobj=io.BytesIO(cast("bytes", data))) as tar:
                     self.finished[volume] = tar.extractfile(store.FINISHED).read().decode()  # type: ignore[union-attr]
-            return Result(0 if volume in self.finished else 1, self.finished.get(volume, ""), ""), b""
+            return Result(
+                0 if volume in self.finished else 1, self.finished.get(volume, ""), ""
+            ), b""
         put: dict[str, bytes] = {}
         for folder, data in archives:
             assert folder == "/"
             with tarfile.open(fileobj=io.BytesIO(data) if isinstance(data, bytes) else data) as tar:
-                put |= {member.name: tar.extractfile(member).read() for member in tar if member.isfile()}  # type: ignore[union-attr]
+                put |= {
+                    member.name: tar.extractfile(member).read() for member in tar if member.isfile()
+                }  # type: ignore[union-attr]
         if labels["kubedrill.builder"] == "fetch":
             assert put["fetch.sh"] == (paths.repository() / "images" / "fetch.sh").read_bytes()
             assert (host, fetch) == ({"network_mode": "bridge"}, "/fetched")
@@ -161,7 +171,10 @@ def cache(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 def source(
-    engine: FakeEngine, kubernetes: str = "1.37", compiler: str | None = GO, say: Callable[[str], None] = lambda _: None
+    engine: FakeEngine,
+    kubernetes: str = "1.37",
+    compiler: str | None = GO,
+    say: Callable[[str], None] = lambda _: None,
 ) -> official_packages.Packages:
     return official_packages.Packages(engine, kubernetes, SUITE, compiler, frozenset(), say)  # type: ignore[arg-type]
 
@@ -169,7 +182,9 @@ def source(
 def test_node_image() -> None:
     engine = FakeEngine()
     tag = source(engine).node_image()
-    releases = {name: components.load(name).version for name in ("containerd", "cri-tools", "cni-plugins")}
+    releases = {
+        name: components.load(name).version for name in ("containerd", "cri-tools", "cni-plugins")
+    }
     assert sorted(run for run in engine.runs if "/collect.sh" not in run[1]) == sorted(
         (node_image.rootfs_image(SUITE), ["/bin/sh", "/fetch.sh", "/fetched", "", *release])
         for release in {**releases, "runc": "v1.5.2", "kubernetes": version()}.items()
@@ -184,13 +199,17 @@ def test_node_image() -> None:
         "bin/entrance",
         "cni/bridge",
     }
-    assert {"Dockerfile", "files/etc/crictl.yaml", "files/usr/local/sbin/runc"} <= set(engine.context)
+    assert {"Dockerfile", "files/etc/crictl.yaml", "files/usr/local/sbin/runc"} <= set(
+        engine.context
+    )
 
 
 def test_store() -> None:
     engine = FakeEngine()
     made = source(engine).image_store()
-    assert parts.find(made.parts, "etcd") == parts.NodePart("etcd", "3.7.0-0", "official"), "as kubeadm chose it"
+    assert parts.find(made.parts, "etcd") == parts.NodePart("etcd", "3.7.0-0", "official"), (
+        "as kubeadm chose it"
+    )
     assert replace(made, parts=()) == store.Store(
         volume=source(engine).store_name,
         kubernetes=version(),
@@ -202,11 +221,15 @@ def test_store() -> None:
     )
     argv = ["/bin/sh", "/fetch.sh", "/fetched", "", "kubernetes", version()]
     assert (node_image.rootfs_image(SUITE), argv) in engine.runs
-    assert engine.runs[-2:] == [(source(engine).node_name, argv) for argv in (["/pull.sh"], ["true"])]
+    assert engine.runs[-2:] == [
+        (source(engine).node_name, argv) for argv in (["/pull.sh"], ["true"])
+    ]
     assert engine.loaded["build/pull"].decode().splitlines() == [*LISTED, flannel(), *VOLUMES]
     assert engine.loaded["build/sandbox-image"].decode() == PAUSE
     assert engine.loaded["build/bin/kubelet"] == b"bin/kubelet"
-    assert {"pull.sh", "store.sh", "build/bin/kubeadm", "build/bin/etcdutl", "build/00.tar"} <= set(engine.loaded)
+    assert {"pull.sh", "store.sh", "build/bin/kubeadm", "build/bin/etcdutl", "build/00.tar"} <= set(
+        engine.loaded
+    )
     assert store.find(engine, made.volume) == made  # type: ignore[arg-type]
 
 
@@ -287,7 +310,9 @@ def test_a_failed_pull_leaves_no_store() -> None:
     assert engine.kept == {}
 
 
-@pytest.mark.parametrize(("image", "failed"), [(PAUSE, ["kubernetes"]), (VOLUMES[1], ["local-path-provisioner"])])
+@pytest.mark.parametrize(
+    ("image", "failed"), [(PAUSE, ["kubernetes"]), (VOLUMES[1], ["local-path-provisioner"])]
+)
 def test_a_failed_pull_is_the_failure_of_one_part(image: str, failed: list[str]) -> None:
     engine = FakeEngine()
     engine.fill = Result(1, "", f"429 Too Many Requests\ncould not pull {image}\n")
@@ -347,7 +372,10 @@ def test_content_addresses_follow_their_inputs(
 
 
 def test_names_do_not_depend_on_the_release_of_go() -> None:
-    it, with_other = source(FakeEngine()), source(FakeEngine(), compiler="go version go1.27.0 linux/amd64")
+    it, with_other = (
+        source(FakeEngine()),
+        source(FakeEngine(), compiler="go version go1.27.0 linux/amd64"),
+    )
     assert (it.node_name, it.store_name) == (with_other.node_name, with_other.store_name)
 
 
@@ -362,24 +390,37 @@ def test_unpack_takes_files_alone_and_keeps_them_inside(tmp_path: Path) -> None:
             ("fetched/../../outside", tarfile.REGTYPE, 0o644),
         ):
             entry = tarfile.TarInfo(name)
-            entry.type, entry.mode, entry.linkname = kind, mode, "/etc/passwd" if kind == tarfile.SYMTYPE else ""
+            entry.type, entry.mode, entry.linkname = (
+                kind,
+                mode,
+                "/etc/passwd" if kind == tarfile.SYMTYPE else "",
+            )
             tar.addfile(entry, io.BytesIO())
     target = tmp_path / "here" / "target"
     official_packages.unpack(buffer.getvalue(), target)
-    found = {str(path.relative_to(tmp_path / "here")): path for path in target.parent.rglob("*") if path.is_file()}
+    found = {
+        str(path.relative_to(tmp_path / "here")): path
+        for path in target.parent.rglob("*")
+        if path.is_file()
+    }
     modes = {name: path.stat().st_mode & 0o777 for name, path in found.items()}
     assert modes == {"target/bin/kubeadm": 0o755, "target/images": 0o644}
     assert not list(tmp_path.rglob("outside"))
 
 
-def test_a_mirror_stands_for_every_site_and_changes_no_name(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_mirror_stands_for_every_site_and_changes_no_name(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     before = (source(FakeEngine()).node_name, source(FakeEngine()).store_name)
     monkeypatch.setenv(official_packages.MIRROR, "http://mirror:8080/sites/")
     engine = FakeEngine()
     made = source(engine).image_store()
     assert (source(engine).node_name, made.volume) == before
     assert made.images[:4] == (*LISTED, flannel())
-    assert {argv[3] for _, argv in engine.runs if "/fetch.sh" in argv} == {"http://mirror:8080/sites"}
+    assert {argv[3] for _, argv in engine.runs if "/fetch.sh" in argv} == {
+        "http://mirror:8080/sites"
+    }
     assert engine.loaded["build/pull"].decode().splitlines() == [
-        f"{image} http://mirror:8080/sites/{image.split('/')[0]}/v2" for image in (*LISTED, flannel(), *VOLUMES)
+        f"{image} http://mirror:8080/sites/{image.split('/')[0]}/v2"
+        for image in (*LISTED, flannel(), *VOLUMES)
     ]

@@ -1,4 +1,6 @@
-"""Whether the official sites answer, directly, through a proxy or behind a mirror, and what they say is the newest."""
+"""Whether the official sites answer, directly, through a proxy or behind a mirror,
+and what they say is the newest.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +16,9 @@ import requests
 from kubedrill.errors import InvalidSpec
 from kubedrill.images.prebuilt import official_packages
 
-SITES = tuple(f"https://{site}" for site in ("dl.k8s.io", "registry.k8s.io", "github.com", "ghcr.io"))
+SITES = tuple(
+    f"https://{site}" for site in ("dl.k8s.io", "registry.k8s.io", "github.com", "ghcr.io")
+)
 
 
 @pytest.fixture(autouse=True)
@@ -26,7 +30,10 @@ def neither_mirror_nor_proxy(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def sites_answer(monkeypatch: pytest.MonkeyPatch, answers: Mapping[str, int]) -> list[str]:
-    """Let some URLs answer with a status, and others not at all. Return the list of those that will be asked."""
+    """Let some URLs answer with a status, and others not at all.
+
+    Return the list of those that will be asked.
+    """
     asked: list[str] = []
 
     def head(_: object, url: str, timeout: float) -> requests.Response:
@@ -54,7 +61,10 @@ def sites_answer(monkeypatch: pytest.MonkeyPatch, answers: Mapping[str, int]) ->
     ],
 )
 def test_reachable(
-    monkeypatch: pytest.MonkeyPatch, mirror: str, answers: Mapping[str, int], missing: tuple[str, ...]
+    monkeypatch: pytest.MonkeyPatch,
+    mirror: str,
+    answers: Mapping[str, int],
+    missing: tuple[str, ...],
 ) -> None:
     asked = sites_answer(monkeypatch, answers)
     monkeypatch.setenv(official_packages.MIRROR, mirror)
@@ -90,18 +100,27 @@ def test_sites_are_asked_through_the_proxy(tmp_path: Path, monkeypatch: pytest.M
 def test_newest_patch(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     folder = tmp_path / "dl.k8s.io" / "release"
     folder.mkdir(parents=True)
-    texts = {"1.34": "v1.34.9", "1.33": "v1.33.12\n", "1.3": "v1.34.9", "1.32": "<html>log in</html>"}
+    texts = {
+        "1.34": "v1.34.9",
+        "1.33": "v1.33.12\n",
+        "1.3": "v1.34.9",
+        "1.32": "<html>log in</html>",
+    }
     for minor, text in texts.items():
         (folder / f"stable-{minor}.txt").write_text(text)
     with official_sites.served(tmp_path, "127.0.0.1") as url:
         monkeypatch.setenv(official_packages.MIRROR, url)
-        found = {minor: official_packages.newest_patch(minor) for minor in ("1.34", "1.33", "1.3", "1.32", "1.99")}
+        found = {
+            minor: official_packages.newest_patch(minor)
+            for minor in ("1.34", "1.33", "1.3", "1.32", "1.99")
+        }
     assert found == {"1.34": "v1.34.9", "1.33": "v1.33.12", "1.3": None, "1.32": None, "1.99": None}
     assert official_packages.newest_patch("1.34") is None, "the server has ended"
 
 
 @pytest.mark.parametrize(
-    "url", ["mirror.example", "ftp://mirror", "https://", "https://a b", 'https://a/"', "https://a/$(b)"]
+    "url",
+    ["mirror.example", "ftp://mirror", "https://", "https://a b", 'https://a/"', "https://a/$(b)"],
 )
 def test_what_is_no_mirror(monkeypatch: pytest.MonkeyPatch, url: str) -> None:
     monkeypatch.setenv(official_packages.MIRROR, url)

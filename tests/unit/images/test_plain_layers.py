@@ -1,4 +1,7 @@
-"""Which layers tar may unpack. tests/cluster/operations/test_loaded_images.py holds the rule against containerd."""
+"""Which layers tar may unpack.
+
+tests/cluster/operations/test_loaded_images.py holds the rule against containerd.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +20,9 @@ from kubedrill.images.formats import oci, plain_layers
 def is_plain(*entries: Entry, is_lowest: bool = False) -> bool:
     layer = tar_bytes(entries)
     verdicts = {
-        plain_layers.is_plain(io.BytesIO(blob), oci.digest(layer), is_gzip=blob != layer, is_lowest=is_lowest)
+        plain_layers.is_plain(
+            io.BytesIO(blob), oci.digest(layer), is_gzip=blob != layer, is_lowest=is_lowest
+        )
         for blob in (layer, gzip.compress(layer))
     }
     (verdict,) = verdicts
@@ -66,7 +71,9 @@ def test_the_lowest_layer_deletes_nothing() -> None:
 
 
 @pytest.mark.parametrize(
-    "blob", [gzip.compress(tar_bytes([entry("other")])), b"\x1f\x8b broken"], ids=["other", "broken"]
+    "blob",
+    [gzip.compress(tar_bytes([entry("other")])), b"\x1f\x8b broken"],
+    ids=["other", "broken"],
 )
 def test_a_compressed_layer_must_have_its_digest(blob: bytes) -> None:
     wanted = oci.digest(tar_bytes([entry("x")]))

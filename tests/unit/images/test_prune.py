@@ -1,4 +1,6 @@
-"""Which builds can go: those whose content address is neither wanted nor in use; and where they are found."""
+"""Which builds can go: those whose content address is neither wanted nor in use;
+and where they are found.
+"""
 
 from __future__ import annotations
 
@@ -52,7 +54,10 @@ class FakeEngine:
     def volumes(self, label: str) -> list[dict[str, Any]]:
         """The stores, or what checkpoints consist of."""
         if label == "kubedrill.checkpoint":
-            return [{"Name": f"a copy {number}", "Labels": labels} for number, labels in enumerate(self.checkpoints)]
+            return [
+                {"Name": f"a copy {number}", "Labels": labels}
+                for number, labels in enumerate(self.checkpoints)
+            ]
         assert label == "kubedrill.store"
         return [{"Name": name} for name in self.stores]
 
@@ -103,13 +108,17 @@ class TestAddresses:
         builds = [Build("file", name, 1) for name in ("README", f"a-{OLD}", f"b-{NEW}")]
         assert prune.superseded(builds, {NEW}) == [builds[1]]
 
-    def test_checkpoints_use_what_their_nodes_were_made_of(self, engine: FakeEngine, tmp_path: Path) -> None:
+    def test_checkpoints_use_what_their_nodes_were_made_of(
+        self, engine: FakeEngine, tmp_path: Path
+    ) -> None:
         binds = [f"kubedrill-store-v1.36.5-{OLD}:/var/lib/kubedrill/stores/v1.36.5:ro"]
         index = json.dumps({"nodes": {"lab-worker-1": {"host": {"Binds": binds}}}})
         engine.checkpoints = [{"kubedrill.checkpoint": "a"}, {"kubedrill.checkpoint.index": index}]
         assert prune.in_use(real(engine), tmp_path) == {OLD}
 
-    def test_containers_and_vms_use_what_they_are_made_of(self, engine: FakeEngine, tmp_path: Path) -> None:
+    def test_containers_and_vms_use_what_they_are_made_of(
+        self, engine: FakeEngine, tmp_path: Path
+    ) -> None:
         mounts = [{"Name": f"kubedrill-store-v1.37.2-{OLD}"}, {"Source": "/lib"}]
         engine.running = [{"Image": f"kubedrill/node:{USED}", "Mounts": mounts}]
         (tmp_path / "lab").mkdir()
@@ -147,9 +156,14 @@ class TestShelves:
         for build in found.values():
             shelf.remove(build)
         assert heard == list(found.values())
-        assert sorted(path.name for path in tmp_path.iterdir()) == [f".etcd-{NEW}", f"etcd-{OLD}.lock"]
+        assert sorted(path.name for path in tmp_path.iterdir()) == [
+            f".etcd-{NEW}",
+            f"etcd-{OLD}.lock",
+        ]
 
-    def test_what_killed_builds_left(self, engine: FakeEngine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_what_killed_builds_left(
+        self, engine: FakeEngine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         """Not what may still be at work: its folder is old, what it writes into it is not."""
         monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
         long_ago = time.time() - 25 * 3600
@@ -161,9 +175,15 @@ class TestShelves:
             place = tmp_path / "kubedrill" / name
             (place / "bin").mkdir(parents=True)
             (place / "bin" / "etcd").write_bytes(b"x" * 3 * prune.MIB)
-            for path, when in ((place / "bin" / "etcd", age), (place / "bin", long_ago), (place, long_ago)):
+            for path, when in (
+                (place / "bin" / "etcd", age),
+                (place / "bin", long_ago),
+                (place, long_ago),
+            ):
                 os.utime(path, (when, when))
-        places = prune.shelves(real(engine), vagrant=tmp_path / "none", disks=tmp_path / "none", refresh=lambda: None)
+        places = prune.shelves(
+            real(engine), vagrant=tmp_path / "none", disks=tmp_path / "none", refresh=lambda: None
+        )
         looked, _ = prune.prune(places, (), dry=True)
         gone, refused = prune.prune(places, (), dry=False)
         assert looked == gone
@@ -175,7 +195,9 @@ class TestShelves:
         assert not refused
         assert [path.name for path in tmp_path.glob("kubedrill/**/.*")] == [".etcd-2b"]
 
-    def test_a_folder_that_is_moved_meanwhile_is_at_work(self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_a_folder_that_is_moved_meanwhile_is_at_work(
+        self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         (tmp_path / ".etcd-1a").mkdir()
         os.utime(tmp_path / ".etcd-1a", (0, 0))
         shelf = prune.Unfinished(tmp_path, "left")
@@ -204,7 +226,9 @@ class TestShelves:
         self, engine: FakeEngine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-        cached, disks, boxes = (tmp_path / part for part in ("cache/kubedrill/rootfs", "pool", "vagrant/boxes"))
+        cached, disks, boxes = (
+            tmp_path / part for part in ("cache/kubedrill/rootfs", "pool", "vagrant/boxes")
+        )
         for folder in (cached, disks, boxes):
             folder.mkdir(parents=True)
             (folder / f"kubedrill-{OLD}").write_text("")
@@ -213,7 +237,10 @@ class TestShelves:
         (disks / "kubedrill-lab-worker-1.img").write_text("")
         refreshed: list[int] = []
         places = prune.shelves(
-            real(engine), vagrant=tmp_path / "vagrant", disks=disks, refresh=lambda: refreshed.append(1)
+            real(engine),
+            vagrant=tmp_path / "vagrant",
+            disks=disks,
+            refresh=lambda: refreshed.append(1),
         )
         gone, refused = prune.prune(places, {NEW}, dry=False)
         assert [(build.kind, build.name) for build in gone] == [
@@ -234,7 +261,9 @@ class TestPrune:
         ]
         shelf = Stores(real(engine))
         gone, refused = prune.prune([shelf], {NEW}, dry=False)
-        assert [build.name for build in gone] == engine.removed == [f"kubedrill-store-v1.36.5-{OLD}"]
+        assert (
+            [build.name for build in gone] == engine.removed == [f"kubedrill-store-v1.36.5-{OLD}"]
+        )
         assert len(refused) == 1
         assert "volume is in use" in refused[0]
 
@@ -251,7 +280,9 @@ class TestPrune:
 
 
 class TestWanted:
-    def test_each_name_has_its_address(self, monkeypatch: pytest.MonkeyPatch, engine: FakeEngine) -> None:
+    def test_each_name_has_its_address(
+        self, monkeypatch: pytest.MonkeyPatch, engine: FakeEngine
+    ) -> None:
         monkeypatch.setattr(building.rootfs, "choose", lambda: SUITE)
         names = building.wanted(real(engine), GO)
         assert all(len(prune.addresses(name)) == 1 for name in names)
@@ -260,15 +291,26 @@ class TestWanted:
             assert text.count(part) >= 2, "of both sources"
 
     def test_what_was_just_built_stays(
-        self, monkeypatch: pytest.MonkeyPatch, engine: FakeEngine, capsys: pytest.CaptureFixture[str]
+        self,
+        monkeypatch: pytest.MonkeyPatch,
+        engine: FakeEngine,
+        capsys: pytest.CaptureFixture[str],
     ) -> None:
         monkeypatch.setattr(building, "compiler_or_none", lambda: GO)
         monkeypatch.setattr(building.rootfs, "choose", lambda: SUITE)
         monkeypatch.setattr(host.rootfs, "choose", lambda: SUITE)
-        monkeypatch.setattr(host.cluster, "local_platform", lambda _console: type("Lab", (), {"docker": engine}))
+        monkeypatch.setattr(
+            host.cluster, "local_platform", lambda _console: type("Lab", (), {"docker": engine})
+        )
         monkeypatch.setattr(prune, "shelves", lambda *_, **__: [Images(real(engine))])
-        current = next(name for name in building.wanted(real(engine), GO) if name.startswith("kubedrill/node:"))
-        stored = next(name for name in building.wanted(real(engine), GO) if name.startswith("kubedrill-store-"))
+        current = next(
+            name for name in building.wanted(real(engine), GO) if name.startswith("kubedrill/node:")
+        )
+        stored = next(
+            name
+            for name in building.wanted(real(engine), GO)
+            if name.startswith("kubedrill-store-")
+        )
         kind = host.image.name(stored, SUITE, GO)
         engine.tags = [[current], [f"kubedrill/node:{OLD}"], [kind]]
         assert host.prune(Console(), dry=False) == 0

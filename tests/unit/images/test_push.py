@@ -20,7 +20,9 @@ def archive(tmp_path: Path) -> Path:
     program = tmp_path / "program"
     program.write_bytes(b"\x7fELF" + bytes(range(256)) * 1000)
     made = tmp_path / "image.tar"
-    image = oci.Image("kubedrill.test/hello:3", {"/hello": program}, ["/hello"], base=tar_of_texts({"etc/x": "y"}))
+    image = oci.Image(
+        "kubedrill.test/hello:3", {"/hello": program}, ["/hello"], base=tar_of_texts({"etc/x": "y"})
+    )
     oci.archive(image, "x86_64", made)
     return made
 
@@ -48,7 +50,18 @@ class TestReference:
         assert str(Reference.of(name)) == full
 
     @pytest.mark.parametrize(
-        "name", ["", "A/b:1", "a.b/", "a.b/c:", "a.b/../c:1", "a.b/c:1 2", "a.b/c:$(x)", "a.b/c@sha256:0", "a;b.c/d"]
+        "name",
+        [
+            "",
+            "A/b:1",
+            "a.b/",
+            "a.b/c:",
+            "a.b/../c:1",
+            "a.b/c:1 2",
+            "a.b/c:$(x)",
+            "a.b/c@sha256:0",
+            "a;b.c/d",
+        ],
     )
     def test_what_is_no_name(self, name: str) -> None:
         with pytest.raises(InvalidSpec, match="is not the name of an image"):
@@ -60,7 +73,10 @@ class TestName:
         assert str(push.name_of(archive)) == "kubedrill.test/hello:3"
 
     def test_of_docker_save(self, tmp_path: Path) -> None:
-        assert str(push.name_of(saved_by_docker(tmp_path / "saved.tar", ["me/app:2"]))) == "docker.io/me/app:2"
+        assert (
+            str(push.name_of(saved_by_docker(tmp_path / "saved.tar", ["me/app:2"])))
+            == "docker.io/me/app:2"
+        )
 
     def test_what_is_none(self, tmp_path: Path) -> None:
         for name, content in {
@@ -80,7 +96,9 @@ class TestName:
             push.name_of(saved_by_docker(tmp_path / "saved.tar", tags))
 
     def test_without_one(self, tmp_path: Path) -> None:
-        (tmp_path / "oci.tar").write_bytes(tar_of_texts({"index.json": '{"manifests": [{"digest": "sha256:1"}]}'}))
+        (tmp_path / "oci.tar").write_bytes(
+            tar_of_texts({"index.json": '{"manifests": [{"digest": "sha256:1"}]}'})
+        )
         with pytest.raises(InvalidSpec, match="is not the name of an image"):
             push.name_of(tmp_path / "oci.tar")
 
@@ -96,19 +114,33 @@ class TestCrane:
         def run(argv: list[str], *, timeout: float, env: dict[str, str] | None) -> Result:
             source = Path(argv[2])
             inside = sorted(path.name for path in source.iterdir()) if source.is_dir() else []
-            lines.append([*(f"{key}={value}" for key, value in (env or {}).items()), *argv, *inside])
+            lines.append(
+                [*(f"{key}={value}" for key, value in (env or {}).items()), *argv, *inside]
+            )
             return Result(0, "b/c\na\n" if argv[1] == "catalog" else "", "")
 
-        monkeypatch.setattr(push.loaded.components, "go_version_here", lambda: "go version go1 linux/amd64")
-        monkeypatch.setattr(push.loaded.components, "build", lambda name, compiler, say: tmp_path / name)
+        monkeypatch.setattr(
+            push.loaded.components, "go_version_here", lambda: "go version go1 linux/amd64"
+        )
+        monkeypatch.setattr(
+            push.loaded.components, "build", lambda name, compiler, say: tmp_path / name
+        )
         monkeypatch.setattr(push.shell, "run", run)
         return lines
 
-    def test_what_docker_saved_is_taken_as_it_is(self, asked: list[list[str]], tmp_path: Path) -> None:
+    def test_what_docker_saved_is_taken_as_it_is(
+        self, asked: list[list[str]], tmp_path: Path
+    ) -> None:
         saved = saved_by_docker(tmp_path / "saved.tar", ["me/app:2"])
         push.push(saved, "http://172.28.0.2:5000", "docker.io/me/app", "2", str)
         assert asked == [
-            [f"{tmp_path}/registry/crane", "push", str(saved), "172.28.0.2:5000/docker.io/me/app:2", "--insecure"]
+            [
+                f"{tmp_path}/registry/crane",
+                "push",
+                str(saved),
+                "172.28.0.2:5000/docker.io/me/app:2",
+                "--insecure",
+            ]
         ]
 
     def test_a_lab_elsewhere_is_reached_through_its_proxy(self, asked: list[list[str]]) -> None:

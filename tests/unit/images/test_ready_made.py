@@ -1,4 +1,6 @@
-"""Ready-made programs: which releases conda-forge has, and that only published packages are taken."""
+"""Ready-made programs: which releases conda-forge has,
+and that only published packages are taken.
+"""
 
 from __future__ import annotations
 
@@ -48,16 +50,25 @@ def test_without_a_release_there_is_none() -> None:
 
 
 def package(name: str, version: str, build: int = 0) -> dict[str, str]:
-    return {"name": name, "version": version, "url": f"x/{name}-{version}-{build}.conda", "sha256": str(build) * 64}
+    return {
+        "name": name,
+        "version": version,
+        "url": f"x/{name}-{version}-{build}.conda",
+        "sha256": str(build) * 64,
+    }
 
 
 class TestChannel:
     @pytest.fixture(autouse=True)
     def answers(self, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-        """The channel has a release with two builds, one without all packages, and one that is too old."""
+        """The channel has a release with two builds, one without all packages,
+        and one that is too old.
+        """
         monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
         monkeypatch.setattr(conda_forge.processor, "of_nodes", lambda: "amd64")
-        listed = [package(name, "1.34.3", build) for build in (0, 1) for name in conda_forge.PACKAGES]
+        listed = [
+            package(name, "1.34.3", build) for build in (0, 1) for name in conda_forge.PACKAGES
+        ]
         listed += [package(name, "1.33.2") for name in conda_forge.PACKAGES[1:]]
         listed += [package(name, "1.31.4") for name in conda_forge.PACKAGES]
         fake_shell.answer(monkeypatch, {PYTHON: Result(0, json.dumps(listed), "")})
@@ -69,7 +80,9 @@ class TestChannel:
         assert {sha256 for _, sha256 in found["1.34.3"]} == {"1" * 64}
         assert conda_forge.known() == found
 
-    def test_one_out_of_reach_has_none_and_what_was_known_stays(self, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_one_out_of_reach_has_none_and_what_was_known_stays(
+        self, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         before = conda_forge.releases()
 
         fake_shell.answer(monkeypatch, {PYTHON: Result(1, "", "no route")})
@@ -79,9 +92,13 @@ class TestChannel:
         with pytest.raises(BuildFailed, match=r"has no Kubernetes 1\.33\.2, or does not respond"):
             conda_forge.programs("1.33.2", print)
 
-    def test_arm64_has_no_kubernetes_and_the_channel_is_not_asked(self, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_arm64_has_no_kubernetes_and_the_channel_is_not_asked(
+        self, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         monkeypatch.setattr(conda_forge.processor, "of_nodes", lambda: "arm64")
-        monkeypatch.setattr(conda_forge, "_client", lambda *_, **__: pytest.fail("asked the channel"))
+        monkeypatch.setattr(
+            conda_forge, "_client", lambda *_, **__: pytest.fail("asked the channel")
+        )
         assert releases.ready_made() == []
         assert releases.of_conda_forge(DEFAULT) is None
 
@@ -124,7 +141,7 @@ Components: main
 LINES = """\
 deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] http://mirror.example/debian bookworm main contrib
 deb http://mirror.example/debian-security bookworm-security main
-"""
+"""  # noqa: E501
 
 
 class TestDebian:
@@ -136,8 +153,12 @@ class TestDebian:
         return folder
 
     @pytest.mark.parametrize("sources", [DEB822, LINES])
-    def test_the_next_release_comes_from_the_same_archive(self, tmp_path: Path, sources: str) -> None:
-        found = debian_programs.sources(self.etc(tmp_path, "ID=debian\nVERSION_CODENAME=bookworm\n", sources))
+    def test_the_next_release_comes_from_the_same_archive(
+        self, tmp_path: Path, sources: str
+    ) -> None:
+        found = debian_programs.sources(
+            self.etc(tmp_path, "ID=debian\nVERSION_CODENAME=bookworm\n", sources)
+        )
         assert "http://mirror.example/debian" in found
         assert "debian-archive-keyring" in found
         assert debian_programs.RELEASE in found

@@ -34,7 +34,7 @@ deb http://debian.test/debian bookworm main
 deb [arch=amd64 signed-by=/k/debian-archive-keyring.gpg] http://debian.test/debian bookworm-updates main
 deb-src http://debian.test/debian bookworm main
 deb http://debian.test/debian bullseye main
-"""
+"""  # noqa: E501
 OTHER_SUITE = "Types: deb\nURIs: http://pg.test\nSuites: bookworm-pgdg\nComponents: main\n"
 SAME_SUITE = """\
 Types: deb
@@ -43,12 +43,17 @@ Suites: bookworm
 Components: stable
 Signed-By: /etc/apt/keyrings/vendor.asc
 """
-SAME_SUITE_LINE = "deb [signed-by=/etc/apt/keyrings/vendor.asc] http://vendor.test/debian bookworm stable\n"
+SAME_SUITE_LINE = (
+    "deb [signed-by=/etc/apt/keyrings/vendor.asc] http://vendor.test/debian bookworm stable\n"
+)
 
 
 def etc_of(folder: Path, release: str, sources: dict[str, str]) -> Path:
     etc = folder / "etc"
-    for name, text in {"os-release": release, **{f"apt/{name}": text for name, text in sources.items()}}.items():
+    for name, text in {
+        "os-release": release,
+        **{f"apt/{name}": text for name, text in sources.items()},
+    }.items():
         file = etc / name
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_text(text)
@@ -73,7 +78,9 @@ def never_asked() -> bool:
 
 
 class TestChoiceForMmdebstrap:
-    def test_ubuntu_where_it_can_be_reached_and_verified(self, tmp_path: Path, keyring: Callable[[bool], None]) -> None:
+    def test_ubuntu_where_it_can_be_reached_and_verified(
+        self, tmp_path: Path, keyring: Callable[[bool], None]
+    ) -> None:
         keyring(True)
         etc = etc_of(tmp_path, DEBIAN, {"sources.list": ONE_LINE})
         suite = rootfs.of_mmdebstrap(etc=etc, ubuntu_answers=lambda: True)
@@ -84,7 +91,10 @@ class TestChoiceForMmdebstrap:
 
     @pytest.mark.parametrize(
         ("processor", "archive"),
-        [("amd64", "http://archive.ubuntu.com/ubuntu"), ("arm64", "http://ports.ubuntu.com/ubuntu-ports")],
+        [
+            ("amd64", "http://archive.ubuntu.com/ubuntu"),
+            ("arm64", "http://ports.ubuntu.com/ubuntu-ports"),
+        ],
     )
     def test_other_processors_have_an_archive_of_their_own(
         self,
@@ -101,7 +111,9 @@ class TestChoiceForMmdebstrap:
         )
         assert {line.split()[2] for line in suite.sources.splitlines()} == {archive}
 
-    def test_debian_where_ubuntu_is_out_of_reach(self, tmp_path: Path, keyring: Callable[[bool], None]) -> None:
+    def test_debian_where_ubuntu_is_out_of_reach(
+        self, tmp_path: Path, keyring: Callable[[bool], None]
+    ) -> None:
         keyring(True)
         etc = etc_of(tmp_path, DEBIAN, {"sources.list.d/debian.sources": DEB822})
         suite = rootfs.of_mmdebstrap(etc=etc, ubuntu_answers=lambda: False)
@@ -109,7 +121,9 @@ class TestChoiceForMmdebstrap:
         assert "does not respond" in suite.why
         assert "http://debian.test/debian" in suite.sources
 
-    def test_debian_where_ubuntu_cannot_be_verified(self, tmp_path: Path, keyring: Callable[[bool], None]) -> None:
+    def test_debian_where_ubuntu_cannot_be_verified(
+        self, tmp_path: Path, keyring: Callable[[bool], None]
+    ) -> None:
         keyring(False)
         etc = etc_of(tmp_path, DEBIAN, {"sources.list": ONE_LINE})
         suite = rootfs.of_mmdebstrap(etc=etc, ubuntu_answers=never_asked)
@@ -129,14 +143,22 @@ class TestChoiceForMmdebstrap:
         monkeypatch.setattr(rootfs.paths, "cache", lambda: tmp_path)
         etc = etc_of(tmp_path, DEBIAN, {"sources.list": ONE_LINE})
         first = rootfs.of_mmdebstrap(etc=etc, ubuntu_answers=lambda: built == "ubuntu")
-        file = tmp_path / "rootfs" / f"{first.distribution}-{first.codename}-{rootfs.key(first)}.tar"
+        file = (
+            tmp_path / "rootfs" / f"{first.distribution}-{first.codename}-{rootfs.key(first)}.tar"
+        )
         file.parent.mkdir()
         file.touch()
         assert rootfs.of_mmdebstrap(etc=etc, ubuntu_answers=lambda: answers) == first
 
-    def test_on_ubuntu_its_own_release(self, tmp_path: Path, keyring: Callable[[bool], None]) -> None:
+    def test_on_ubuntu_its_own_release(
+        self, tmp_path: Path, keyring: Callable[[bool], None]
+    ) -> None:
         keyring(True)
-        etc = etc_of(tmp_path, UBUNTU, {"sources.list": "deb http://ubuntu.test/ubuntu noble main universe\n"})
+        etc = etc_of(
+            tmp_path,
+            UBUNTU,
+            {"sources.list": "deb http://ubuntu.test/ubuntu noble main universe\n"},
+        )
         suite = rootfs.of_mmdebstrap(etc=etc, ubuntu_answers=never_asked)
         assert (suite.distribution, suite.codename) == ("ubuntu", "noble")
         assert suite.sources == "deb http://ubuntu.test/ubuntu noble main universe\n"
@@ -157,10 +179,16 @@ class TestChoiceForMmdebstrap:
     ) -> None:
         keyring(False)
         monkeypatch.setattr(rootfs.processor, "of_nodes", lambda: "another")
-        etc = etc_of(tmp_path, UBUNTU, {"sources.list": "deb http://ubuntu.test/ubuntu noble main universe\n"})
+        etc = etc_of(
+            tmp_path,
+            UBUNTU,
+            {"sources.list": "deb http://ubuntu.test/ubuntu noble main universe\n"},
+        )
         assert rootfs.of_mmdebstrap(etc=etc).distribution == "debian"
 
-    def test_only_other_processors_are_in_the_address(self, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_only_other_processors_are_in_the_address(
+        self, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         suite = rootfs.Suite("debian", "bookworm", "", "")
         keys = {}
         for name in ("amd64", "arm64"):
@@ -168,14 +196,18 @@ class TestChoiceForMmdebstrap:
             keys[name] = rootfs.key(suite)
         assert keys["amd64"] != keys["arm64"]
         packages = rootfs.packages(rootfs.recipe().read_text())
-        assert keys["amd64"] == digest.content_address("debian", "bookworm", *packages), "older builds stay in use"
+        assert keys["amd64"] == digest.content_address("debian", "bookworm", *packages), (
+            "older builds stay in use"
+        )
 
 
 class TestSources:
     def test_deb822(self, tmp_path: Path) -> None:
         etc = etc_of(tmp_path, DEBIAN, {"sources.list.d/debian.sources": DEB822})
         first, second = rootfs.own_sources(etc, "bookworm").split("\n\n")
-        assert "Suites: bookworm bookworm-updates\nComponents: main\n" in first, "a comment must not end a stanza"
+        assert "Suites: bookworm bookworm-updates\nComponents: main\n" in first, (
+            "a comment must not end a stanza"
+        )
         assert "Suites: bookworm-security" in second
         assert "#" not in first + second
 
@@ -183,15 +215,23 @@ class TestSources:
         etc = etc_of(tmp_path, DEBIAN, {"sources.list": ONE_LINE})
         assert rootfs.own_sources(etc, "bookworm").splitlines() == [
             "deb http://debian.test/debian bookworm main",
-            "deb [arch=amd64 signed-by=/k/debian-archive-keyring.gpg] http://debian.test/debian bookworm-updates main",
+            (
+                "deb [arch=amd64 signed-by=/k/debian-archive-keyring.gpg] "
+                "http://debian.test/debian "
+                "bookworm-updates main"
+            ),
         ]
 
     def test_lines_in_the_folder(self, tmp_path: Path) -> None:
-        etc = etc_of(tmp_path, DEBIAN, {"sources.list.d/own.list": ONE_LINE, "sources.list": "# moved\n"})
+        etc = etc_of(
+            tmp_path, DEBIAN, {"sources.list.d/own.list": ONE_LINE, "sources.list": "# moved\n"}
+        )
         assert len(rootfs.own_sources(etc, "bookworm").splitlines()) == 2
 
     def test_never_both_forms(self, tmp_path: Path) -> None:
-        etc = etc_of(tmp_path, DEBIAN, {"sources.list.d/debian.sources": DEB822, "sources.list": ONE_LINE})
+        etc = etc_of(
+            tmp_path, DEBIAN, {"sources.list.d/debian.sources": DEB822, "sources.list": ONE_LINE}
+        )
         found = rootfs.own_sources(etc, "bookworm")
         assert "Types: deb" in found
         assert "\ndeb " not in found
@@ -206,10 +246,16 @@ class TestSources:
         ],
     )
     @pytest.mark.parametrize("own", ["debian.sources", "debian.list"])
-    def test_other_peoples_sources_are_left_out(self, tmp_path: Path, own: str, name: str, text: str) -> None:
+    def test_other_peoples_sources_are_left_out(
+        self, tmp_path: Path, own: str, name: str, text: str
+    ) -> None:
         ours = DEB822 if own.endswith(".sources") else ONE_LINE
-        alone = rootfs.own_sources(etc_of(tmp_path / "alone", DEBIAN, {f"sources.list.d/{own}": ours}), "bookworm")
-        etc = etc_of(tmp_path, DEBIAN, {f"sources.list.d/{own}": ours, f"sources.list.d/{name}": text})
+        alone = rootfs.own_sources(
+            etc_of(tmp_path / "alone", DEBIAN, {f"sources.list.d/{own}": ours}), "bookworm"
+        )
+        etc = etc_of(
+            tmp_path, DEBIAN, {f"sources.list.d/{own}": ours, f"sources.list.d/{name}": text}
+        )
         assert rootfs.own_sources(etc, "bookworm") == alone
 
     @pytest.mark.parametrize(
@@ -217,33 +263,58 @@ class TestSources:
         [
             (
                 "ppa.sources",
-                "Types: deb\nURIs: http://ppa.test/ubuntu\nSuites: noble\nComponents: main\nSigned-By:\n"
+                "Types: deb\nURIs: http://ppa.test/ubuntu\nSuites: noble\nComponents: main\n"
+                "Signed-By:\n"
                 " -----BEGIN PGP PUBLIC KEY BLOCK-----\n .\n mQINBF\n",
             ),
-            ("ppa.list", "deb [signed-by=/etc/apt/keyrings/git.gpg] http://ppa.test/ubuntu noble main\n"),
+            (
+                "ppa.list",
+                "deb [signed-by=/etc/apt/keyrings/git.gpg] http://ppa.test/ubuntu noble main\n",
+            ),
         ],
     )
     def test_ppas_are_left_out(self, tmp_path: Path, name: str, text: str) -> None:
         """A PPA has the distribution's suite and a component 'main', and a key of its own."""
         keyring = "/usr/share/keyrings/ubuntu-archive-keyring.gpg"
         own = {
-            "ppa.sources": f"Types: deb\nURIs: http://u.test/\nSuites: noble\nComponents: main\nSigned-By: {keyring}\n",
+            "ppa.sources": (
+                "Types: deb\nURIs: http://u.test/\nSuites: noble\nComponents: main\n"
+                f"Signed-By: {keyring}\n"
+            ),
             "ppa.list": f"deb [signed-by={keyring}] http://u.test/ noble main\n",
         }
-        etc = etc_of(tmp_path, UBUNTU, {f"sources.list.d/a-{name}": own[name], f"sources.list.d/{name}": text})
+        etc = etc_of(
+            tmp_path,
+            UBUNTU,
+            {f"sources.list.d/a-{name}": own[name], f"sources.list.d/{name}": text},
+        )
         assert rootfs.own_sources(etc, "noble") == own[name]
 
     def test_universe_on_lines_of_its_own_is_kept(self, tmp_path: Path) -> None:
         """The form of Ubuntu 22.04. nmap is in universe."""
-        kept = [f"deb http://u.test/ubuntu jammy {parts}" for parts in ("main restricted", "universe")]
+        kept = [
+            f"deb http://u.test/ubuntu jammy {parts}" for parts in ("main restricted", "universe")
+        ]
         text = "\n".join([*kept, "deb http://u.test/ubuntu jammy multiverse"])
-        assert rootfs.own_sources(etc_of(tmp_path, UBUNTU, {"sources.list": text}), "jammy").splitlines() == kept
+        assert (
+            rootfs.own_sources(
+                etc_of(tmp_path, UBUNTU, {"sources.list": text}), "jammy"
+            ).splitlines()
+            == kept
+        )
 
     def test_a_mirror_with_a_key_of_its_own_is_better_than_nothing(self, tmp_path: Path) -> None:
-        line = "deb [signed-by=/etc/apt/keyrings/company.gpg] http://mirror.test/debian bookworm main\n"
-        assert rootfs.own_sources(etc_of(tmp_path, DEBIAN, {"sources.list": line}), "bookworm") == line
+        line = (
+            "deb [signed-by=/etc/apt/keyrings/company.gpg] http://mirror.test/debian "
+            "bookworm main\n"
+        )
+        assert (
+            rootfs.own_sources(etc_of(tmp_path, DEBIAN, {"sources.list": line}), "bookworm") == line
+        )
 
-    @pytest.mark.parametrize("sources", [{}, {"sources.list": "deb http://debian.test/debian trixie main\n"}])
+    @pytest.mark.parametrize(
+        "sources", [{}, {"sources.list": "deb http://debian.test/debian trixie main\n"}]
+    )
     def test_none(self, tmp_path: Path, sources: dict[str, str]) -> None:
         with pytest.raises(MissingPrerequisite) as caught:
             rootfs.own_sources(etc_of(tmp_path, DEBIAN, sources), "bookworm")
@@ -253,7 +324,10 @@ class TestSources:
 
 class TestRecipe:
     def test_packages(self) -> None:
-        assert rootfs.packages("# what\n\nsystemd\n  curl  # diagnosis\n#jq\n") == ["systemd", "curl"]
+        assert rootfs.packages("# what\n\nsystemd\n  curl  # diagnosis\n#jq\n") == [
+            "systemd",
+            "curl",
+        ]
 
     def test_the_real_list(self) -> None:
         found = rootfs.packages(rootfs.recipe().read_text())
@@ -261,10 +335,14 @@ class TestRecipe:
         assert {"systemd", "iptables", "conntrack", "haproxy", "runc"} <= set(found)
         assert all(name == name.strip().lower() and " " not in name for name in found)
 
-    def test_the_key_follows_what_is_asked_for(self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_the_key_follows_what_is_asked_for(
+        self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         debian = rootfs.Suite("debian", "bookworm", "here", "why")
         before = rootfs.key(debian)
-        assert rootfs.key(rootfs.Suite("debian", "bookworm", "a mirror", "another reason")) == before
+        assert (
+            rootfs.key(rootfs.Suite("debian", "bookworm", "a mirror", "another reason")) == before
+        )
         assert rootfs.key(rootfs.Suite("debian", "trixie", "here", "why")) != before
         assert rootfs.key(rootfs.Suite("ubuntu", "bookworm", "here", "why")) != before
         other = tmp_path / "packages.txt"
@@ -274,7 +352,9 @@ class TestRecipe:
         other.write_text(other.read_text() + "cowsay\n")
         assert rootfs.key(debian) != before
 
-    def test_what_is_in_the_cache_is_not_made_again(self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_what_is_in_the_cache_is_not_made_again(
+        self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
         monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
         runs: list[list[str]] = []

@@ -46,7 +46,9 @@ def never(*_: object, **__: object) -> NoReturn:
 
 
 class TestLocations:
-    @pytest.mark.parametrize("text", ["build.tra", "builds.d/lab", "ghcr.io/me/kubedrill:1", "localhost/build", ""])
+    @pytest.mark.parametrize(
+        "text", ["build.tra", "builds.d/lab", "ghcr.io/me/kubedrill:1", "localhost/build", ""]
+    )
     def test_without_the_scheme_nothing_is_a_registry(self, text: str) -> None:
         with pytest.raises(InvalidSpec, match="there is no file"):
             saved_location.to_load(text, versions.DEFAULT)
@@ -75,7 +77,11 @@ class TestLocations:
 
     @pytest.mark.parametrize(
         ("text", "told"),
-        [(f"b.tar@{'ab' * 32}", f"write: b.tar@{DIGEST}"), (".", "is a directory"), ("", "there is no file ''")],
+        [
+            (f"b.tar@{'ab' * 32}", f"write: b.tar@{DIGEST}"),
+            (".", "is a directory"),
+            ("", "there is no file ''"),
+        ],
     )
     def test_usual_mistakes_are_named(self, text: str, told: str) -> None:
         with pytest.raises(InvalidSpec, match=told):
@@ -84,14 +90,20 @@ class TestLocations:
     def test_digests(self) -> None:
         Path("a@b").touch()
         assert saved_location.to_load(f"a@b@sha256:{'AB' * 32}", versions.DEFAULT).digest == DIGEST
-        assert saved_location.to_load(f"a@b@{DIGEST}", versions.DEFAULT) == BuildFile(Path("a@b"), DIGEST)
-        found = saved_location.to_load(f"oci://r.example:5000/Me/Builds:V1@{DIGEST}", versions.DEFAULT)
+        assert saved_location.to_load(f"a@b@{DIGEST}", versions.DEFAULT) == BuildFile(
+            Path("a@b"), DIGEST
+        )
+        found = saved_location.to_load(
+            f"oci://r.example:5000/Me/Builds:V1@{DIGEST}", versions.DEFAULT
+        )
         assert found == InRegistry("r.example:5000/me/builds", "V1", DIGEST)
         with pytest.raises(InvalidSpec, match="takes no digest"):
             saved_location.to_save(f"b.tar@{DIGEST}", versions.DEFAULT)
 
     @pytest.mark.parametrize(("kubernetes", "prefix"), [(versions.DEFAULT, ""), ("1.35", "1.35-")])
-    def test_the_usual_tag_fits_checkout_and_architecture(self, kubernetes: str, prefix: str) -> None:
+    def test_the_usual_tag_fits_checkout_and_architecture(
+        self, kubernetes: str, prefix: str
+    ) -> None:
         found = saved_location.to_load("oci://r.example/builds", kubernetes)
         assert str(found) == f"oci://r.example/builds:{prefix}{saved_build.recipes()}-amd64"
 
@@ -119,7 +131,9 @@ class TestRefusals:
             file.write_bytes(whole[:length])
             assert "is damaged" in self.refusal(file)
 
-    @pytest.mark.parametrize("text", [b"of node.tar", b"of store.tar", b"of programs.tar", b"flannel:1"])
+    @pytest.mark.parametrize(
+        "text", [b"of node.tar", b"of store.tar", b"of programs.tar", b"flannel:1"]
+    )
     def test_altered(self, file: Path, text: bytes) -> None:
         file.write_bytes(file.read_bytes().replace(text, text.upper(), 1))
         assert "does not match its checksum" in self.refusal(file)
@@ -130,7 +144,9 @@ class TestRefusals:
     def test_another_kubernetes(self, file: Path) -> None:
         assert "holds Kubernetes v1.34.3, not 1.33" in self.refusal(file, kubernetes="1.33")
 
-    @pytest.mark.parametrize("content", [b"", b"<html>Not Found</html>", tar_of_texts({"manifest.json": "[]"})])
+    @pytest.mark.parametrize(
+        "content", [b"", b"<html>Not Found</html>", tar_of_texts({"manifest.json": "[]"})]
+    )
     def test_foreign(self, file: Path, content: bytes) -> None:
         file.write_bytes(content)
         assert "is not a saved build" in self.refusal(file)
@@ -154,10 +170,14 @@ class TestRefusals:
         ],
     )
     def test_descriptions(self, fields: dict[str, Any], told: str) -> None:
-        assert told in self.refusal(saved_builds.write(Path("build.tar"), saved_builds.description(**fields)))
+        assert told in self.refusal(
+            saved_builds.write(Path("build.tar"), saved_builds.description(**fields))
+        )
 
 
-def test_only_real_changes_make_another_version(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_only_real_changes_make_another_version(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(paths, "repository", lambda: tmp_path)
     Path("images/files").mkdir(parents=True)
     before = saved_build.recipes()
@@ -167,7 +187,9 @@ def test_only_real_changes_make_another_version(tmp_path: Path, monkeypatch: pyt
     assert saved_build.recipes() != before
 
 
-@pytest.mark.parametrize("flags", ["--load a.tar --save b.tar", "--load a.tar --box", "--save a.tar --image b.tar"])
+@pytest.mark.parametrize(
+    "flags", ["--load a.tar --save b.tar", "--load a.tar --box", "--save a.tar --image b.tar"]
+)
 def test_no_flag_is_silently_ignored(flags: str) -> None:
     result = shell.run([sys.executable, "-m", "kubedrill", "build", *flags.split()], check=False)
     assert (result.status, "cannot be combined" in result.stderr) == (1, True)
@@ -175,7 +197,9 @@ def test_no_flag_is_silently_ignored(flags: str) -> None:
 
 def test_names_come_from_the_contents_and_not_from_the_description() -> None:
     described = saved_builds.description(saved_builds.built("postgres:17", "users-data"))
-    first, second = (loading._named_here(described, {saved_build.STORE: digit * 64}, "") for digit in "01")
+    first, second = (
+        loading._named_here(described, {saved_build.STORE: digit * 64}, "") for digit in "01"
+    )
     assert first.node_image.startswith("kubedrill/node:")
     assert first.store.volume.startswith("kubedrill-store-v1.34.3-")
     assert first.store.volume != second.store.volume
@@ -184,7 +208,9 @@ def test_names_come_from_the_contents_and_not_from_the_description() -> None:
 def test_a_loaded_node_image_gets_all_settings_of_the_dockerfile() -> None:
     lines = (paths.repository() / "images" / "Dockerfile").read_text().splitlines()
     words = {line.split()[0] for line in lines if line[:1].isupper()}
-    assert words <= {"ARG", "FROM", "COPY", "RUN", "ENV", "STOPSIGNAL", "ENTRYPOINT"}, "see loading.configuration"
+    assert words <= {"ARG", "FROM", "COPY", "RUN", "ENV", "STOPSIGNAL", "ENTRYPOINT"}, (
+        "see loading.configuration"
+    )
     assert "container=docker" in loading.configuration()["Env"]
 
 
@@ -219,7 +245,9 @@ class TestLoaded:
     def test_it_comes_before_go_and_sites(self) -> None:
         self.add("a")
         assert build.is_built(NO_DOCKER, versions.DEFAULT)
-        assert build.ensure(NO_DOCKER, "1.34", frozenset(), print, reachable=never).node_image == "a"
+        assert (
+            build.ensure(NO_DOCKER, "1.34", frozenset(), print, reachable=never).node_image == "a"
+        )
 
     def test_prune_all_keeps_it_for_a_cluster(self) -> None:
         used = self.add(f"store-{'1' * 16}")
@@ -230,7 +258,11 @@ class TestLoaded:
         self.add("a", "v1.34.1")
         self.add("b", "v1.34.2")
         assert [self.found(wanted) for wanted in ("1.34.1", "~1.34.1", "1.34")] == ["a", "a", "b"]
-        assert [self.found(wanted) for wanted in (versions.DEFAULT, "1.34.3", "1.33")] == [None, None, None]
+        assert [self.found(wanted) for wanted in (versions.DEFAULT, "1.34.3", "1.33")] == [
+            None,
+            None,
+            None,
+        ]
         assert [self.found("1.34", source) for source in ("modules", "packages")] == ["b", None]
 
     def test_the_last_loaded_counts_and_prune_keeps_only_that(self) -> None:
@@ -239,13 +271,17 @@ class TestLoaded:
         assert self.found(versions.DEFAULT) == "a"
         assert set(loaded.names()) == {"v1.34.3-a", "a"}
 
-    @pytest.mark.parametrize("fields", [{"recipes": "0123"}, {"architecture": "arm64"}, {"format": 2}])
+    @pytest.mark.parametrize(
+        "fields", [{"recipes": "0123"}, {"architecture": "arm64"}, {"format": 2}]
+    )
     def test_one_that_does_not_fit_is_left_out(self, fields: dict[str, Any]) -> None:
         self.add("a", programs=("kwok",), **fields)
         assert self.found(versions.DEFAULT) is None
         assert loaded.programs_of("kwok") is None
 
-    def test_an_outdated_build_is_named_before_another_is_made(self, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_an_outdated_build_is_named_before_another_is_made(
+        self, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         self.add("a", recipes="0123")
         monkeypatch.setattr(build.Attempts, "make", lambda *_: saved_builds.built("own", "own"))
         for wanted, count in (("1.34", 1), ("1.33", 0)):
@@ -260,9 +296,14 @@ class TestLoaded:
         self.add("a")
         monkeypatch.setattr(build.AvailableSources, "built", lambda *_: own_is_built)
         monkeypatch.setattr(build.Attempts, "make", lambda *_: saved_builds.built("own", "own"))
-        assert build.ensure(NO_DOCKER, "1.34.3", frozenset(), print, prefer="packages").node_image == taken
+        assert (
+            build.ensure(NO_DOCKER, "1.34.3", frozenset(), print, prefer="packages").node_image
+            == taken
+        )
 
-    def test_official_nodes_ask_no_site_for_what_was_loaded(self, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_official_nodes_ask_no_site_for_what_was_loaded(
+        self, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         self.add("a", programs=("kwok", "metallb"))
         official: Any = SimpleNamespace(pulls=True)
         monkeypatch.setattr(upstream, "official_downloads", None)
@@ -272,7 +313,9 @@ class TestLoaded:
     def test_setup_installs_nothing_for_a_build(self, monkeypatch: pytest.MonkeyPatch) -> None:
         machine = make_dataclass("Machine", ["packages"])(("mmdebstrap", "uidmap", "curl"))
         monkeypatch.setattr(host.install, "look", lambda _: machine)
-        monkeypatch.setattr(host.install, "setup", lambda look=host.install.look: list(look(never).packages))
+        monkeypatch.setattr(
+            host.install, "setup", lambda look=host.install.look: list(look(never).packages)
+        )
         assert host.set_up_containers() == ["mmdebstrap", "uidmap", "curl"]
         self.add("a")
         assert host.set_up_containers() == ["curl"]
@@ -284,7 +327,10 @@ class TestLoaded:
         monkeypatch.setattr(processor, "is_the_same", lambda: False)
         assert metallb.published_manifest() == "kind: Namespace"
         assert push.program("registry", print) == directory / "registry" / "registry"
-        for compiled in (lambda: push.program("crane", print), lambda: loaded.program("kwok", print)):
+        for compiled in (
+            lambda: push.program("crane", print),
+            lambda: loaded.program("kwok", print),
+        ):
             with pytest.raises(AssertionError, match="must not be needed"):
                 compiled()
 
@@ -321,7 +367,9 @@ class TestNewFile:
 
     def test_a_file_that_appears_meanwhile_stays(self) -> None:
         with pytest.raises(InvalidSpec, match="already exists"):
-            self.deliver(lambda file: (file.write_text("mine"), Path("out/image.tar").write_text("theirs")))
+            self.deliver(
+                lambda file: (file.write_text("mine"), Path("out/image.tar").write_text("theirs"))
+            )
         assert self.contents() == {"image.tar": "theirs"}
 
     def test_ctrl_c_keeps_the_old_file(self) -> None:

@@ -27,14 +27,22 @@ def amd64(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_the_parts_of_each_source() -> None:
     """If you change a part on purpose, change the golden file, too: trends begin anew then."""
-    lines = [f"{name}: {part.words()}" for name in sources.NAMES for part in sources.usual(name, DEFAULT, SUITE)]
+    lines = [
+        f"{name}: {part.words()}"
+        for name in sources.NAMES
+        for part in sources.usual(name, DEFAULT, SUITE)
+    ]
     assert lines == (paths.repository() / "tests/data/golden/parts.txt").read_text().splitlines()
 
 
 @pytest.mark.parametrize("version", versions.FIXED.values())
 def test_the_prebuilt_parts_of_the_fixed_versions_are_pinned(version: str) -> None:
     assert version in conda_forge.pinned_releases()
-    prebuilt = [one for one in sources.usual("conda-forge", version, SUITE) if one.origin in ("debian", "conda-forge")]
+    prebuilt = [
+        one
+        for one in sources.usual("conda-forge", version, SUITE)
+        if one.origin in ("debian", "conda-forge")
+    ]
     assert len(prebuilt) == 5
     assert all(re.fullmatch("sha256:[0-9a-f]{64}", one.digest) for one in prebuilt)
 
@@ -46,7 +54,9 @@ def test_the_pinned_manifest_of_metallb_is_of_the_version_that_is_compiled() -> 
 
 
 def test_previous_is_the_minor_version_before_the_default() -> None:
-    assert versions.next_minor(versions.minor_of(versions.FIXED[versions.PREVIOUS])) == versions.minor_of(DEFAULT)
+    assert versions.next_minor(
+        versions.minor_of(versions.FIXED[versions.PREVIOUS])
+    ) == versions.minor_of(DEFAULT)
 
 
 @pytest.mark.parametrize("source", sources.NAMES)
@@ -74,13 +84,20 @@ def test_the_workflows_get_a_runc_that_works_on_linux_6_17(source: str) -> None:
     ],
 )
 def test_no_list_has_an_etcd_that_kubeadm_cannot_start(kubernetes: str, wanted: set[str]) -> None:
-    found = [one for listed in sources.lists("conda-forge", kubernetes, SUITE) for one in listed if one.name == "etcd"]
+    found = [
+        one
+        for listed in sources.lists("conda-forge", kubernetes, SUITE)
+        for one in listed
+        if one.name == "etcd"
+    ]
     assert {f"{versions.minor_of(one.version)} {one.origin}" for one in found} == wanted
 
 
 def test_the_name_of_a_store_follows_every_part() -> None:
     listed = sources.usual("conda-forge", DEFAULT, SUITE)
-    others = [[replace(one, digest="other") if one == part else one for one in listed] for part in listed]
+    others = [
+        [replace(one, digest="other") if one == part else one for one in listed] for part in listed
+    ]
     assert len({store.name_of(DEFAULT, one) for one in (listed, *others)}) == len(listed) + 1
 
 
@@ -100,4 +117,6 @@ def test_a_list_is_read_as_it_was_written() -> None:
 def test_fingerprints_follow_versions_and_origins_alone() -> None:
     listed = sources.usual("conda-forge", DEFAULT, SUITE)
     assert parts.fingerprint(replace(one, digest="") for one in listed) == parts.fingerprint(listed)
-    assert len({parts.fingerprint(sources.usual(name, DEFAULT, SUITE)) for name in sources.NAMES}) == 3
+    assert (
+        len({parts.fingerprint(sources.usual(name, DEFAULT, SUITE)) for name in sources.NAMES}) == 3
+    )

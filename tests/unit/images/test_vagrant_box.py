@@ -30,7 +30,14 @@ def test_a_boot_loader_that_is_too_big_is_refused() -> None:
 
 def test_it_boots_the_file_system_by_its_label_without_a_menu() -> None:
     lines = vagrant_box.grub_script().splitlines()
-    assert [line.split()[0] for line in lines] == ["serial", "terminal_output", "set", "linux", "initrd", "boot"]
+    assert [line.split()[0] for line in lines] == [
+        "serial",
+        "terminal_output",
+        "set",
+        "linux",
+        "initrd",
+        "boot",
+    ]
     assert f"root=LABEL={vagrant_box.LABEL}" in lines[3]
     assert "console=ttyS0" in lines[3]
 
@@ -58,7 +65,11 @@ def test_a_missing_virtualbox_is_not_left_to_setup(monkeypatch: pytest.MonkeyPat
 
 
 def test_vagrant_is_told_what_it_is() -> None:
-    assert json.loads(vagrant_box.metadata()) == {"provider": "libvirt", "format": "qcow2", "virtual_size": 20}
+    assert json.loads(vagrant_box.metadata()) == {
+        "provider": "libvirt",
+        "format": "qcow2",
+        "virtual_size": 20,
+    }
 
 
 def test_equal_inputs_give_the_same_box(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

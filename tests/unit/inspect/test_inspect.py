@@ -1,4 +1,6 @@
-"""Components, from outputs of real nodes (tests/unit/anatomy: 1+1, 1.37.2, lists shortened) and from broken ones."""
+"""Components, from outputs of real nodes (tests/unit/anatomy: 1+1, 1.37.2,
+lists shortened) and from broken ones.
+"""
 
 from __future__ import annotations
 
@@ -43,12 +45,16 @@ def components(
     sections = recorded(f"{role}.txt")
     change(sections)
     name = CONTROL_PLANE if role == "control-plane" else WORKER
-    node = InspectedNode(name, "control-plane" if role == "control-plane" else "worker", sections, silent)
+    node = InspectedNode(
+        name, "control-plane" if role == "control-plane" else "worker", sections, silent
+    )
     facts = api or ApiFacts(recorded("api.txt"))
     return {
         one.name: one
         for kind in KINDS
-        for one in (describe.component(found, node, facts) for found in find.on_node(kind, node, facts))
+        for one in (
+            describe.component(found, node, facts) for found in find.on_node(kind, node, facts)
+        )
     }
 
 
@@ -79,7 +85,9 @@ def test_every_component_of_a_control_plane_is_found_and_how_it_is_started() -> 
     }
     found["coredns"] = components(role="worker")["coredns"]
     assert found["coredns"].healthy is True
-    assert {name: one.version for name, one in found.items() if not one.version.startswith("v1.37.2")} == {
+    assert {
+        name: one.version for name, one in found.items() if not one.version.startswith("v1.37.2")
+    } == {
         "containerd": "v2.4.2",
         "etcd": "v3.7.3",
         "flannel": "v0.28.10",
@@ -91,13 +99,21 @@ def test_gates_say_their_default_and_what_sets_them() -> None:
     found = components()
     scheduler = {gate.name: gate for gate in found["kube-scheduler"].gates}
     set_one = scheduler["ContextualLogging"]
-    assert (set_one.on, set_one.default, set_one.set_by, set_one.differs) == (False, True, "--feature-gates", True)
-    # The help names a second default, under another --min-compatibility-version: the first one holds.
+    assert (set_one.on, set_one.default, set_one.set_by, set_one.differs) == (
+        False,
+        True,
+        "--feature-gates",
+        True,
+    )
+    # The help names a second default, under another --min-compatibility-version: the first one
+    # holds.
     assert not scheduler["DRAFractionalCapacityRange"].differs
     assert scheduler["ImageVolume"].default is None
     kubelet = {gate.name: gate for gate in found["kubelet"].gates}
     assert kubelet["ContextualLogging"].set_by == "featureGates of its configuration"
-    assert {gate.name: gate.set_by for gate in found["etcd"].gates}["InitialCorruptCheck"] == "--feature-gates"
+    assert {gate.name: gate.set_by for gate in found["etcd"].gates}[
+        "InitialCorruptCheck"
+    ] == "--feature-gates"
 
 
 def test_a_file_says_whether_it_is_there_and_where() -> None:
@@ -178,7 +194,9 @@ def test_an_etcd_of_somebody_elses_is_not_the_clusters() -> None:
 
 @pytest.mark.parametrize("ended", [False, True])
 def test_a_pod_of_a_deployment_that_is_ending_has_been_replaced(ended: bool) -> None:
-    """So it is when CoreDNS was spread over the workers: the old pods linger 5 s, and are listed longer."""
+    """So it is when CoreDNS was spread over the workers: the old pods linger 5 s,
+    and are listed longer.
+    """
     change = without("coredns") if ended else (lambda _sections: None)
     api = recorded("api.txt")
     pods, status = api["list pods kube-system"].rsplit("\n", 1)
@@ -186,7 +204,9 @@ def test_a_pod_of_a_deployment_that_is_ending_has_been_replaced(ended: bool) -> 
     api["list pods kube-system"] = f"{json.dumps(there)}\n{status}"
     expected = "down" if ended else "running"
     assert components(change, role="worker", api=ApiFacts(api))["coredns"].state == expected
-    going = [{**pod, "ending": pod["name"].startswith(("coredns-", "kube-proxy-"))} for pod in there]
+    going = [
+        {**pod, "ending": pod["name"].startswith(("coredns-", "kube-proxy-"))} for pod in there
+    ]
     api["list pods kube-system"] = f"{json.dumps(going)}\n{status}"
     found = components(change, role="worker", api=ApiFacts(api))
     assert (found["coredns"].state, found["kube-proxy"].state) == ("absent", "running")
@@ -199,7 +219,9 @@ def test_a_kubelet_that_is_stopped_is_down_and_the_others_are_told() -> None:
         for state in running.splitlines():
             assert state in sections["unit kubelet"]
         sections["unit kubelet"] = (
-            sections["unit kubelet"].replace("ActiveState=active", "ActiveState=inactive").replace("=running", "=dead")
+            sections["unit kubelet"]
+            .replace("ActiveState=active", "ActiveState=inactive")
+            .replace("=running", "=dead")
         )
 
     found = components(change, role="worker")
@@ -239,25 +261,38 @@ def test_a_node_that_is_off_is_told_as_such() -> None:
     }
     shown = [one for one in found.values() if one.state != "absent"]
     (block,) = blocks(shown, detailed=False, explained=False)
-    assert block.lines == ("the node is stopped; state unknown: kubelet, containerd, kube-proxy, flannel",)
+    assert block.lines == (
+        "the node is stopped; state unknown: kubelet, containerd, kube-proxy, flannel",
+    )
 
 
 def test_an_endpoint_that_refuses_is_told_with_its_reason() -> None:
     def change(sections: dict[str, str]) -> None:
-        (pid,) = [line.split()[0] for line in sections["processes"].splitlines() if " kube-scheduler " in line]
-        refused = '{"kind": "Status", "message": "forbidden: User \\"x\\" cannot get path \\"/flagz\\"", "code": 403}'
+        (pid,) = [
+            line.split()[0]
+            for line in sections["processes"].splitlines()
+            if " kube-scheduler " in line
+        ]
+        refused = (
+            '{"kind": "Status", "message": "forbidden: '
+            'User \\"x\\" cannot get path \\"/flagz\\"", "code": 403}'
+        )
         sections[f"{pid} flagz"] = f"{refused}\n403 https://127.0.0.1:10259/flagz "
         sections[f"{pid} readyz"] = (
             "[+]ping ok\n[-]shutdown failed: reason withheld\n500 https://127.0.0.1:10259/readyz "
         )
         sections[f"{pid} livez"] = (
-            "000 https://127.0.0.1:10259/livez Failed to connect to 127.0.0.1 port 10259 after 0 ms: Couldn't connect"
+            "000 https://127.0.0.1:10259/livez Failed to connect to 127.0.0.1 port 10259 after 0 "
+            "ms: Couldn't connect"
         )
 
     found = components(change)["kube-scheduler"]
     flagz = found.source("flagz")
     assert flagz is not None
-    assert (flagz.answered, flagz.note) == (False, '403 forbidden: User "x" cannot get path "/flagz"')
+    assert (flagz.answered, flagz.note) == (
+        False,
+        '403 forbidden: User "x" cannot get path "/flagz"',
+    )
     assert {check.name: check.answer for check in found.checks} == {
         "livez": "Failed to connect to 127.0.0.1 port 10259",
         "readyz": "500 [-]shutdown failed: reason withheld",
@@ -272,12 +307,28 @@ def test_an_endpoint_that_refuses_is_told_with_its_reason() -> None:
         ("token", "abcdef.0123456789abcdef", redaction.HIDDEN),
         ("bootstrapToken", "x", redaction.HIDDEN),
         ("enable-bootstrap-token-auth", "true", "true"),
-        ("service-account-signing-key-file", "/etc/kubernetes/pki/sa.key", "/etc/kubernetes/pki/sa.key"),
+        (
+            "service-account-signing-key-file",
+            "/etc/kubernetes/pki/sa.key",
+            "/etc/kubernetes/pki/sa.key",
+        ),
         ("token-auth-file", "/etc/tokens.csv", "/etc/tokens.csv"),
-        ("etcd-servers", "https://root:geheim@10.0.0.1:2379", f"https://{redaction.HIDDEN}@10.0.0.1:2379"),
-        ("manifest-url-header", "Authorization: Bearer abcdefghijkl", f"Authorization: Bearer {redaction.HIDDEN}"),
+        (
+            "etcd-servers",
+            "https://root:geheim@10.0.0.1:2379",
+            f"https://{redaction.HIDDEN}@10.0.0.1:2379",
+        ),
+        (
+            "manifest-url-header",
+            "Authorization: Bearer abcdefghijkl",
+            f"Authorization: Bearer {redaction.HIDDEN}",
+        ),
         ("note", "eyJhbGciOiJSUzI1NiJ9.eyJzdWIiOiJ4In0.c2ln", redaction.HIDDEN),
-        ("plugins.io.containerd.cri", "registry.k8s.io/pause:3.10.2", "registry.k8s.io/pause:3.10.2"),
+        (
+            "plugins.io.containerd.cri",
+            "registry.k8s.io/pause:3.10.2",
+            "registry.k8s.io/pause:3.10.2",
+        ),
     ],
 )
 def test_secrets_are_not_told_and_paths_are(name: str, text: str, shown: str) -> None:
@@ -286,7 +337,9 @@ def test_secrets_are_not_told_and_paths_are(name: str, text: str, shown: str) ->
 
 def test_private_keys_in_any_text_are_hidden() -> None:
     key = "-----BEGIN EC PRIVATE KEY-----\nMHcCAQ==\n-----END EC PRIVATE KEY-----"
-    assert redaction.tree({"a": [f"before\n{key}\nafter"]}) == {"a": [f"before\n{redaction.HIDDEN}\nafter"]}
+    assert redaction.tree({"a": [f"before\n{key}\nafter"]}) == {
+        "a": [f"before\n{redaction.HIDDEN}\nafter"]
+    }
 
 
 def test_flags_in_all_their_forms() -> None:
@@ -309,20 +362,28 @@ def test_every_flag_of_the_recorded_nodes_is_explained() -> None:
 
 
 def test_every_flag_that_flannel_is_given_is_explained() -> None:
-    given = re.findall(r"- --([a-z-]+)", network.flannel_manifest(ClusterSpec(), "flannel:1", "172.28.0.2"))
+    given = re.findall(
+        r"- --([a-z-]+)", network.flannel_manifest(ClusterSpec(), "flannel:1", "172.28.0.2")
+    )
     assert len(given) > 4
     assert [flag for flag in given if not explain.flag("flannel", flag)] == []
 
 
 def test_fields_that_are_explained_are_fields_there_are() -> None:
-    """An explanation of a field that is called otherwise would never be shown; the recorded ones are a part of all."""
+    """An explanation of a field that is called otherwise would never be shown;
+    the recorded ones are a part of all.
+    """
     shown = {
-        name: [field for field in explain.fields(name) if explain.value(one.content, field) is not None]
+        name: [
+            field for field in explain.fields(name) if explain.value(one.content, field) is not None
+        ]
         for name, component in components().items()
         for one in [component.source("configz")]
         if one
     }
-    assert {"authentication.anonymous.enabled", "cgroupDriver", "staticPodPath"} <= set(shown["kubelet"])
+    assert {"authentication.anonymous.enabled", "cgroupDriver", "staticPodPath"} <= set(
+        shown["kubelet"]
+    )
     assert {"mode", "clientConnection.kubeconfig"} <= set(shown["kube-proxy"])
     nested = {"plugins": {"io.containerd.cri.v1.images": {"snapshotter": "overlayfs"}}}
     assert explain.value(nested, "plugins.io.containerd.cri.v1.images.snapshotter") == "overlayfs"
@@ -332,27 +393,40 @@ def test_a_line_a_component_fits_a_hundred_columns(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     console = printing.Console()
-    shown = {**components(without("kube-scheduler")), "coredns": components(role="worker")["coredns"]}
-    (block,) = blocks([replace(one, node="lab") for one in shown.values()], detailed=False, explained=False)
+    shown = {
+        **components(without("kube-scheduler")),
+        "coredns": components(role="worker")["coredns"],
+    }
+    (block,) = blocks(
+        [replace(one, node="lab") for one in shown.values()], detailed=False, explained=False
+    )
     console.table(block.columns, block.rows)
     lines = [line.rstrip() for line in capsys.readouterr().out.splitlines()]
     assert len(lines) == 1 + len(KINDS)
     assert max(map(len, lines)) <= 100
-    assert block.lines == ("  kube-scheduler: no process found; crictl says its container is running, restarts: 0",)
+    assert block.lines == (
+        "  kube-scheduler: no process found; crictl says its container is running, restarts: 0",
+    )
     assert not any("…" in line for line in lines)
 
 
 def test_json_has_everything_and_explanations_where_asked_for() -> None:
     one = components()["etcd"]
     plain, explained = as_data(one, explained=False), as_data(one, explained=True)
-    assert json.loads(json.dumps(plain))["flags"][0] == {"name": one.flags[0].name, "value": one.flags[0].value}
+    assert json.loads(json.dumps(plain))["flags"][0] == {
+        "name": one.flags[0].name,
+        "value": one.flags[0].value,
+    }
     assert all(flag["explanation"] for flag in explained["flags"])
 
 
 def test_details_name_where_each_piece_came_from() -> None:
     found = list(blocks([components()["kube-proxy"]], detailed=True, explained=True))
     text = "\n".join(
-        [*(" ".join(row) for block in found for row in block.rows), *(line for b in found for line in b.lines)]
+        [
+            *(" ".join(row) for block in found for row in block.rows),
+            *(line for b in found for line in b.lines),
+        ]
     )
     assert "http://127.0.0.1:10249/configz" in text
     assert "ownerReferences of the pod" in text
@@ -366,7 +440,9 @@ def test_the_scripts_parse() -> None:
         shell.run(["bash", "-n", str(folder / name)])
 
 
-def test_health_is_asked_before_what_costs_and_everything_with_the_least_weight(tmp_path: Path) -> None:
+def test_health_is_asked_before_what_costs_and_everything_with_the_least_weight(
+    tmp_path: Path,
+) -> None:
     library = (Path(gather.__file__).parent / "lib.sh").read_text()
     script = f"""
 mktemp() {{ command mktemp --directory --tmpdir={tmp_path}; }}
@@ -380,5 +456,11 @@ part weight nice
 finish
 """
     told = parse.sections(shell.run(["bash", "-c", script]).stdout, "MARK")
-    assert told == {"costly": "", "words": "a b|it's|$x|*|", "health": "", "weight": "19", "end": ""}
+    assert told == {
+        "costly": "",
+        "words": "a b|it's|$x|*|",
+        "health": "",
+        "weight": "19",
+        "end": "",
+    }
     assert [one.name for one in tmp_path.iterdir()] == ["meeting"]

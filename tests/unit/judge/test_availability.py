@@ -1,4 +1,6 @@
-"""Downtime, latency, stalls and lost writes: tables, and random histories against a slow reference."""
+"""Downtime, latency, stalls and lost writes: tables,
+and random histories against a slow reference.
+"""
 
 from __future__ import annotations
 
@@ -41,8 +43,16 @@ def test_a_lane_that_ended_before_the_others_is_not_late_since_then() -> None:
     ("rows", "windows"),
     [
         pytest.param([], [], id="nothing"),
-        pytest.param([(0, 1, "ok"), (2, 2, "failed"), (3, 4, "ok")], [(2, 4)], id="until-the-answer-not-the-question"),
-        pytest.param([(1, 1, "failed"), (1, 2, "ok"), (3, 4, "ok")], [(1, 4)], id="a-question-of-the-same-moment"),
+        pytest.param(
+            [(0, 1, "ok"), (2, 2, "failed"), (3, 4, "ok")],
+            [(2, 4)],
+            id="until-the-answer-not-the-question",
+        ),
+        pytest.param(
+            [(1, 1, "failed"), (1, 2, "ok"), (3, 4, "ok")],
+            [(1, 4)],
+            id="a-question-of-the-same-moment",
+        ),
         pytest.param([(100, 101, "failed")], [(100, 100)], id="after-the-end"),
     ],
 )
@@ -52,10 +62,14 @@ def test_windows(rows: list[tuple[float, float, str]], windows: list[tuple[float
 
 
 def reference(history: Sequence[Sample], run_end: float, moment: float) -> bool:
-    """Whether a moment is downtime: some unanswered question is older, and no answer to a later one has come yet."""
+    """Whether a moment is downtime: some unanswered question is older,
+    and no answer to a later one has come yet.
+    """
     return any(
         bad.start <= moment
-        and all(good.end > moment for good in history if good.outcome == "ok" and good.start > bad.start)
+        and all(
+            good.end > moment for good in history if good.outcome == "ok" and good.start > bad.start
+        )
         for bad in history
         if bad.outcome != "ok"
     )
@@ -81,14 +95,18 @@ def test_windows_agree_with_a_slow_reference(seed: int) -> None:
     windows = availability.downtime(history, end)
     for half in range(2 * end):
         moment = half / 2
-        assert any(start <= moment < stop for start, stop in windows) == reference(history, end, moment), moment
+        assert any(start <= moment < stop for start, stop in windows) == reference(
+            history, end, moment
+        ), moment
     assert all(before[1] < after[0] for before, after in pairwise(windows))
 
 
 @pytest.mark.parametrize("way", ["hangs", "refuses"])
 @seeds(200)
 def test_a_real_outage_is_understated_by_an_interval_at_most(seed: int, way: str) -> None:
-    """A service that is away for a while, asked at 10 Hz with a timeout of 1 s: the figure covers the truth."""
+    """A service that is away for a while, asked at 10 Hz with a timeout of 1 s:
+    the figure covers the truth.
+    """
     dice = random.Random(seed)
     gone, length = dice.uniform(2, 4), dice.uniform(1.2, 5)
     back = gone + length
@@ -121,7 +139,13 @@ def test_the_bounds_hold_what_was_measured(seed: int) -> None:
 
 def test_figures_of_a_fault() -> None:
     rows = [(n / 10, n / 10 + 0.01, "ok") for n in range(10)]
-    rows += [(1.0, 1.2, "ok"), (1.1, 1.1, "failed"), (1.2, 2.2, "unknown"), (1.3, 1.35, "ok"), (2.0, 2.02, "ok")]
+    rows += [
+        (1.0, 1.2, "ok"),
+        (1.1, 1.1, "failed"),
+        (1.2, 2.2, "unknown"),
+        (1.3, 1.35, "ok"),
+        (2.0, 2.02, "ok"),
+    ]
     found = availability.figures(LANE, samples(*rows), [(1.05, 1.5)], 2.1, overhead=0.03)
     assert (found.samples, found.failed, found.unknown) == (15, 1, 1)
     assert found.windows == ((1.1, 1.35),)
@@ -146,10 +170,14 @@ def test_figures_of_nothing() -> None:
 
 
 def test_a_sampler_that_dies_is_stalled_until_the_end_of_the_run() -> None:
-    assert availability.figures(LANE, samples((0, 0.1, "ok"), (0.1, 0.2, "ok")), [], 10).stalled == pytest.approx(9.8)
+    assert availability.figures(
+        LANE, samples((0, 0.1, "ok"), (0.1, 0.2, "ok")), [], 10
+    ).stalled == pytest.approx(9.8)
 
 
-@pytest.mark.parametrize(("percent", "expected"), [(50, 2), (51, 3), (95, 4), (100, 4), (1, 1), (25, 1), (75, 3)])
+@pytest.mark.parametrize(
+    ("percent", "expected"), [(50, 2), (51, 3), (95, 4), (100, 4), (1, 1), (25, 1), (75, 3)]
+)
 def test_percentiles_are_by_nearest_rank(percent: float, expected: float) -> None:
     assert availability.percentile([4, 1, 3, 2], percent) == expected
 
@@ -173,7 +201,10 @@ def test_refused_from_the_first_to_the_last_connection_before_the_next_answer() 
     found = availability.figures(LANE, seen, [], 3.0)
     assert found.refused == ((1.2, 1.9), (2.7, 2.7))
     assert found.first_bad == "1.2 s: connecting: connection refused"
-    assert availability.refused(asked((1.0, 1.1, "ok", ""), (1.2, 3.2, "unknown", "TLS: timed out"))) == ()
+    assert (
+        availability.refused(asked((1.0, 1.1, "ok", ""), (1.2, 3.2, "unknown", "TLS: timed out")))
+        == ()
+    )
 
 
 def test_this_is_what_a_port_where_nobody_listens_says() -> None:
@@ -207,7 +238,9 @@ def test_a_function_that_only_older_programs_call() -> None:
     assert not availability.judgeable(figures, LANE, 10, 0.5, 0.01)[0]
 
 
-def write(number: int, outcome: Outcome = "ok", revision: int | None = None, took: float = 0.5) -> Write:
+def write(
+    number: int, outcome: Outcome = "ok", revision: int | None = None, took: float = 0.5
+) -> Write:
     return Write(number, number, number + took, outcome, revision)
 
 
@@ -218,12 +251,32 @@ NOTHING = WritesCheck(0, (), (), 0, 0)
     ("ledger", "found", "expected"),
     [
         pytest.param([], {}, NOTHING, id="nothing"),
-        pytest.param([write(1), write(2)], {"a": [1], "b": [2]}, replace(NOTHING, acknowledged=2), id="all-there"),
-        pytest.param([write(1), write(2)], {"a": [1]}, replace(NOTHING, acknowledged=2, lost=(2,)), id="the-last-lost"),
-        pytest.param([write(1), write(2)], {"a": [2]}, replace(NOTHING, acknowledged=2, lost=(1,)), id="first-lost"),
-        pytest.param([write(1)], {"a": []}, replace(NOTHING, acknowledged=1, lost=(1,)), id="an-object-lost"),
         pytest.param(
-            [write(1), write(2)], {"a": [2, 1]}, replace(NOTHING, acknowledged=2, reordered=((1, 2),)), id="reordered"
+            [write(1), write(2)],
+            {"a": [1], "b": [2]},
+            replace(NOTHING, acknowledged=2),
+            id="all-there",
+        ),
+        pytest.param(
+            [write(1), write(2)],
+            {"a": [1]},
+            replace(NOTHING, acknowledged=2, lost=(2,)),
+            id="the-last-lost",
+        ),
+        pytest.param(
+            [write(1), write(2)],
+            {"a": [2]},
+            replace(NOTHING, acknowledged=2, lost=(1,)),
+            id="first-lost",
+        ),
+        pytest.param(
+            [write(1)], {"a": []}, replace(NOTHING, acknowledged=1, lost=(1,)), id="an-object-lost"
+        ),
+        pytest.param(
+            [write(1), write(2)],
+            {"a": [2, 1]},
+            replace(NOTHING, acknowledged=2, reordered=((1, 2),)),
+            id="reordered",
         ),
         pytest.param(
             [write(1), write(2)],
@@ -232,7 +285,10 @@ NOTHING = WritesCheck(0, (), (), 0, 0)
             id="twice",
         ),
         pytest.param(
-            [write(1, took=5), write(2)], {"a": [2, 1]}, replace(NOTHING, acknowledged=2), id="at-once-has-no-order"
+            [write(1, took=5), write(2)],
+            {"a": [2, 1]},
+            replace(NOTHING, acknowledged=2),
+            id="at-once-has-no-order",
         ),
         pytest.param(
             [write(1, "unknown"), write(2, "unknown"), write(3)],
@@ -263,7 +319,9 @@ NOTHING = WritesCheck(0, (), (), 0, 0)
         ),
     ],
 )
-def test_lost_writes(ledger: Iterable[Write], found: dict[str, list[int]], expected: WritesCheck) -> None:
+def test_lost_writes(
+    ledger: Iterable[Write], found: dict[str, list[int]], expected: WritesCheck
+) -> None:
     check = availability.lost_writes(ledger, found)
     assert check == expected
     assert check.intact == (not (expected.lost or expected.reordered or expected.undead))
@@ -272,17 +330,33 @@ def test_lost_writes(ledger: Iterable[Write], found: dict[str, list[int]], expec
 @pytest.mark.parametrize(
     ("found", "expected"),
     [
-        pytest.param([1, 2, 5], replace(NOTHING, acknowledged=5, rolled_back=(3, 4)), id="as-it-must-be"),
-        pytest.param([1, 5], replace(NOTHING, acknowledged=5, lost=(2,), rolled_back=(3, 4)), id="an-older-snapshot"),
-        pytest.param([1, 2], replace(NOTHING, acknowledged=5, lost=(5,), rolled_back=(3, 4)), id="lost-after-it"),
-        pytest.param([1, 2, 3, 5], replace(NOTHING, acknowledged=5, undead=(3,), rolled_back=(4,)), id="no-restore"),
+        pytest.param(
+            [1, 2, 5], replace(NOTHING, acknowledged=5, rolled_back=(3, 4)), id="as-it-must-be"
+        ),
+        pytest.param(
+            [1, 5],
+            replace(NOTHING, acknowledged=5, lost=(2,), rolled_back=(3, 4)),
+            id="an-older-snapshot",
+        ),
+        pytest.param(
+            [1, 2],
+            replace(NOTHING, acknowledged=5, lost=(5,), rolled_back=(3, 4)),
+            id="lost-after-it",
+        ),
+        pytest.param(
+            [1, 2, 3, 5],
+            replace(NOTHING, acknowledged=5, undead=(3,), rolled_back=(4,)),
+            id="no-restore",
+        ),
     ],
 )
 def test_a_store_that_was_restored(found: list[int], expected: WritesCheck) -> None:
     """Two writes are in the snapshot of revision 20, two came after it, one after the restore."""
     revisions = {1: 10, 2: 20, 3: 21, 4: 30, 5: 1000}
     ledger = [write(number, revision=revision) for number, revision in revisions.items()]
-    assert availability.lost_writes(ledger, {"a": found}, availability.Restored(20, 4.7)) == expected
+    assert (
+        availability.lost_writes(ledger, {"a": found}, availability.Restored(20, 4.7)) == expected
+    )
 
 
 def test_a_restored_store_that_counts_again_from_the_snapshot_is_found_out() -> None:
@@ -293,7 +367,9 @@ def test_a_restored_store_that_counts_again_from_the_snapshot_is_found_out() -> 
 
 @seeds(100)
 def test_a_store_that_goes_back_in_time_is_found_out(seed: int) -> None:
-    """A correct store of lists never alarms; one that forgets its latest acknowledged changes always does."""
+    """A correct store of lists never alarms;
+    one that forgets its latest acknowledged changes always does.
+    """
     dice = random.Random(seed)
     slots: dict[str, list[int]] = {"a": [], "b": [], "c": []}
     ledger, revision, lost = [], 10, set()

@@ -57,7 +57,9 @@ def samples(*rows: tuple[float, float, str]) -> list[Sample]:
 )
 def test_bounds(rows: list[tuple[float, float, str]], gaps: list[Gap]) -> None:
     found = outages.gaps(samples(*rows), 0.1, 2.2)
-    assert [tuple(vars(gap).values()) for gap in found] == [pytest.approx(tuple(vars(gap).values())) for gap in gaps]
+    assert [tuple(vars(gap).values()) for gap in found] == [
+        pytest.approx(tuple(vars(gap).values())) for gap in gaps
+    ]
 
 
 def test_a_lane_that_begins_after_the_first_fault_has_not_seen_its_beginning() -> None:
@@ -65,12 +67,18 @@ def test_a_lane_that_begins_after_the_first_fault_has_not_seen_its_beginning() -
     assert outages.figures(LANE, found, [(10, 11)], 9.2).gaps == ()
     (gap,) = outages.figures(LANE, found, [(5, 6)], 9.2).gaps
     assert (gap.since, gap.end, gap.bad) == (5, 9.01, 0)
-    (gap,) = outages.figures(LANE, samples((9, 9.01, "failed"), (9.1, 9.11, "ok")), [(5, 6)], 9.2).gaps
+    (gap,) = outages.figures(
+        LANE, samples((9, 9.01, "failed"), (9.1, 9.11, "ok")), [(5, 6)], 9.2
+    ).gaps
     assert (gap.since, gap.start, gap.end, gap.bad) == (5, 9, 9.11, 1)
 
 
-def sampled(dice: random.Random, interval: float, gone: float, back: float, way: str) -> list[Sample]:
-    """A service that is away for a while, asked by a sampler that is late now and then, with a timeout of 1 s."""
+def sampled(
+    dice: random.Random, interval: float, gone: float, back: float, way: str
+) -> list[Sample]:
+    """A service that is away for a while, asked by a sampler that is late now and then,
+    with a timeout of 1 s.
+    """
     history, start = [], dice.uniform(0, interval)
     while start < 30:
         took = dice.uniform(0.002, 0.01)
@@ -89,7 +97,9 @@ def sampled(dice: random.Random, interval: float, gone: float, back: float, way:
 @pytest.mark.parametrize("way", ["refuses", "hangs until it is back", "loses packets"])
 @seeds(300)
 def test_a_late_sampler_gives_no_false_verdict(seed: int, way: str) -> None:
-    """Whatever it missed, a limit that was kept is not missed, and one that was missed is not kept."""
+    """Whatever it missed, a limit that was kept is not missed,
+    and one that was missed is not kept.
+    """
     dice = random.Random(f"{seed} {way}")
     interval = dice.choice([0.1, 0.1, 0.3, 1.0])
     gone = dice.uniform(5, 20)
@@ -98,12 +108,19 @@ def test_a_late_sampler_gives_no_false_verdict(seed: int, way: str) -> None:
     found = outages.figures(replace(LANE, interval=interval), history, [(gone, back)], 30)
     for limit in (1, 2, 3, 5, 8):
         state = rules.gap("API", found, limit, None).state
-        assert state != ("met" if back - gone > limit else "not met"), (limit, back - gone, found.gaps)
+        assert state != ("met" if back - gone > limit else "not met"), (
+            limit,
+            back - gone,
+            found.gaps,
+        )
 
 
 @pytest.mark.parametrize("length", [0.5, 2.5, 4, 7])
 def test_a_sampler_in_time_leaves_nothing_undecided(length: float) -> None:
-    history = [sample(n / 10, n / 10 + 0.004, "failed" if 50 <= n < 50 + 10 * length else "ok") for n in range(200)]
+    history = [
+        sample(n / 10, n / 10 + 0.004, "failed" if 50 <= n < 50 + 10 * length else "ok")
+        for n in range(200)
+    ]
     found = outages.figures(LANE, history, [(5, 5 + length)], 20)
     states = [rules.gap("API", found, limit, None).state for limit in (1, 2, 3, 5, 8)]
     assert states == ["met" if length < limit else "not met" for limit in (1, 2, 3, 5, 8)]

@@ -17,6 +17,8 @@ def test_each_kind_of_limit_gets_each_state() -> None:
     """Bounds from 0 to infinity would always hold."""
     states = sum(map(known_truth.check_history, range(150)), Counter())
     for kind in ("downtime", "recovery-time", "failures", "latency"):
-        met, missed, undecided = (states[f"{kind}: {state}"] for state in ("met", "not met", "undecided"))
+        met, missed, undecided = (
+            states[f"{kind}: {state}"] for state in ("met", "not met", "undecided")
+        )
         assert min(met, missed, undecided) > 0, kind
         assert met + missed > undecided, kind

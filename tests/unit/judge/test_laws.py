@@ -1,4 +1,6 @@
-"""The laws of the judge as a drill calls it, and its agreement with a rehearsal, for random samples."""
+"""The laws of the judge as a drill calls it, and its agreement with a rehearsal,
+for random samples.
+"""
 
 from __future__ import annotations
 
@@ -23,16 +25,22 @@ LIMITS = [
     RequestLimit(RECOVERY_TIME, 10, WINDOW, 10.5),
     RequestLimit(RECOVERY_TIME, 10),
 ]
-each_limit = pytest.mark.parametrize("limit", LIMITS, ids=lambda limit: f"{limit.kind} {limit.at_most} {limit.window}")
+each_limit = pytest.mark.parametrize(
+    "limit", LIMITS, ids=lambda limit: f"{limit.kind} {limit.at_most} {limit.window}"
+)
 WORST_FIRST = ("not met", "undecided", "met")
 
 
 def rank(limit: RequestLimit, samples: list[Sample], busy: float = 0) -> int:
     load = waiting(busy).load
-    return WORST_FIRST.index(require(LANE, limit, samples, until=60, first_fault=10, load=load).state)
+    return WORST_FIRST.index(
+        require(LANE, limit, samples, until=60, first_fault=10, load=load).state
+    )
 
 
-def add_failures(samples: list[Sample], dice: random.Random, kinds: tuple[str, ...]) -> list[Sample]:
+def add_failures(
+    samples: list[Sample], dice: random.Random, kinds: tuple[str, ...]
+) -> list[Sample]:
     """Add an outage or scattered failures after the fault."""
     start = dice.uniform(10, 45)
     end = start + dice.choice((0.1, 0.3, 2, 6, 15))
@@ -40,12 +48,16 @@ def add_failures(samples: list[Sample], dice: random.Random, kinds: tuple[str, .
     changed = []
     for sample in samples:
         if sample.outcome == "ok" and start <= sample.start < end and dice.random() < share:
-            sample = Sample(sample.start, sample.start + (1 if kind == "timeout" else 0.01), "failed", "", kind)
+            sample = Sample(
+                sample.start, sample.start + (1 if kind == "timeout" else 0.01), "failed", "", kind
+            )
         changed.append(sample)
     return changed
 
 
-def make_samples(dice: random.Random, kinds: tuple[str, ...] = ("timeout", "refused", "404")) -> list[Sample]:
+def make_samples(
+    dice: random.Random, kinds: tuple[str, ...] = ("timeout", "refused", "404")
+) -> list[Sample]:
     samples = requests()
     for _ in range(dice.choice((0, 1, 1, 2))):
         samples = add_failures(samples, dice, kinds)
@@ -81,27 +93,37 @@ def test_less_evidence_never_gives_a_pass(limit: RequestLimit, seed: int) -> Non
 
 @each_limit
 @seeds(25)
-def test_a_busy_host_gives_no_pass_and_excuses_only_timeouts(limit: RequestLimit, seed: int) -> None:
+def test_a_busy_host_gives_no_pass_and_excuses_only_timeouts(
+    limit: RequestLimit, seed: int
+) -> None:
     samples = make_samples(random.Random(seed))
     assert (rank(limit, samples, 1) == 2) == (rank(limit, samples) == 2)
-    refused = [replace(sample, failure="refused") if sample.failure else sample for sample in samples]
+    refused = [
+        replace(sample, failure="refused") if sample.failure else sample for sample in samples
+    ]
     assert rank(limit, refused, 1) == rank(limit, refused)
 
 
 def states(text: str, samples: list[Sample]) -> tuple[str, str]:
     """Return the state of a limit of `--within` in a drill, and in a rehearsal."""
     given = Limit.within(f"api {text}")
-    in_drill = require(LANE, RequestLimit(given.kind or DOWNTIME, given.seconds, WINDOW, 10), samples, until=60)
+    in_drill = require(
+        LANE, RequestLimit(given.kind or DOWNTIME, given.seconds, WINDOW, 10), samples, until=60
+    )
     # A p99 adds to the default limit, so another limit must replace that.
     in_rehearsal = cell(samples, "rollout", within=["all 99%", f"all {text}"])
-    return in_drill.state, {"ok": "met", "failed": "not met"}.get(in_rehearsal.state, in_rehearsal.state)
+    return in_drill.state, {"ok": "met", "failed": "not met"}.get(
+        in_rehearsal.state, in_rehearsal.state
+    )
 
 
 @pytest.mark.parametrize(
     ("text", "samples", "state"),
     [
         pytest.param("p99 200ms", requests(range(0, 600, 2)), "not met", id="half are refused"),
-        pytest.param("1%", requests(unsent=range(130, 500)), "undecided", id="requests in 3 of 40 s"),
+        pytest.param(
+            "1%", requests(unsent=range(130, 500)), "undecided", id="requests in 3 of 40 s"
+        ),
     ],
 )
 def test_where_drills_and_rehearsals_differed(text: str, samples: list[Sample], state: str) -> None:
@@ -113,6 +135,9 @@ def test_where_drills_and_rehearsals_differed(text: str, samples: list[Sample], 
 def test_drills_and_rehearsals_agree(text: str, seed: int) -> None:
     samples = make_samples(random.Random(seed))
     # An event ends once requests succeed again.
-    samples = [sample if sample.start < 45 else Sample(sample.start, sample.start, "ok") for sample in samples]
+    samples = [
+        sample if sample.start < 45 else Sample(sample.start, sample.start, "ok")
+        for sample in samples
+    ]
     in_drill, in_rehearsal = states(text, samples)
     assert in_drill == in_rehearsal

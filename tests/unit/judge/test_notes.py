@@ -21,7 +21,17 @@ def passed(lane: str, drill: str = "node-failure", *, limited: bool = False) -> 
     """A run in which 17 requests of a lane had no response."""
     limit = Requirement("no outage longer than 5 s", "2.50 s", True, {"kind": "gap", "lane": lane})
     return replace(
-        Run(drill, "A title.", "passed", "1 requirement met", "2026-01-01T00:00:00", 9, {}, "v1.34.3", "a machine"),
+        Run(
+            drill,
+            "A title.",
+            "passed",
+            "1 requirement met",
+            "2026-01-01T00:00:00",
+            9,
+            {},
+            "v1.34.3",
+            "a machine",
+        ),
         lanes=(ProbeInfo(lane, "The title", 0.1, "service", "new"),),
         figures=(ProbeFigures(lane, 60, 0, 17, 2.5, 2.5, ((1, 3.5),)),),
         requirements=(limit,) if limited else (),
@@ -45,7 +55,10 @@ def test_which_lanes_are_named(run: Run, note: str) -> None:
 def test_the_figures_and_the_list_of_drills_have_them() -> None:
     run = notes.noted(passed("own-shop-cart"))
     assert dict(zip(figures.COLUMNS, figures.table(run)[0].cells, strict=True))["failed"] == "17"
-    assert summary([Line("drill", "passed", 9, "x " * 200, None, run.notes)])[1] == f"    {run.notes[0]}"
+    assert (
+        summary([Line("drill", "passed", 9, "x " * 200, None, run.notes)])[1]
+        == f"    {run.notes[0]}"
+    )
 
 
 def missed_limit(ending: Ending) -> Run:

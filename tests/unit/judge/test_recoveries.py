@@ -24,7 +24,16 @@ from kubedrill.report.summary import compose
 from kubedrill.report.summary.stored import Surroundings
 from kubedrill.results import history
 from kubedrill.results import run as saved
-from kubedrill.results.run import FaultSpan, Phase, ProbeInfo, Recovery, Requirement, Run, Sample, Step
+from kubedrill.results.run import (
+    FaultSpan,
+    Phase,
+    ProbeInfo,
+    Recovery,
+    Requirement,
+    Run,
+    Sample,
+    Step,
+)
 from kubedrill.scenario import rejudge
 from kubedrill.scenario.output import result_screen
 from kubedrill.system.paths import repository
@@ -42,13 +51,29 @@ def measure(failed: Collection[int], failure: str = "timeout", lane: ProbeInfo =
     return recoveries.measure(lane, requests(failed, failure=failure), FAULT)
 
 
-def limit(samples: list[Sample], seconds: float, lane: ProbeInfo = WEB, **more: object) -> Requirement:
-    return require(lane, RequestLimit(RECOVERY_TIME, seconds, (10, 55), 10), samples, "after the fault", **more)
+def limit(
+    samples: list[Sample], seconds: float, lane: ProbeInfo = WEB, **more: object
+) -> Requirement:
+    return require(
+        lane, RequestLimit(RECOVERY_TIME, seconds, (10, 55), 10), samples, "after the fault", **more
+    )
 
 
-def run_of(samples: list[Sample], *required: Requirement, lane: ProbeInfo = WEB, summary: str = "") -> Run:
+def run_of(
+    samples: list[Sample], *required: Requirement, lane: ProbeInfo = WEB, summary: str = ""
+) -> Run:
     judged = run_verdict.judge(run_verdict.Ending(), required, [])
-    run = Run("drain", "", judged.verdict, judged.reason, "2026-01-01T00:00:00+00:00", 60, {}, "v1.34.3", "")
+    run = Run(
+        "drain",
+        "",
+        judged.verdict,
+        judged.reason,
+        "2026-01-01T00:00:00+00:00",
+        60,
+        {},
+        "v1.34.3",
+        "",
+    )
     run = replace(
         run,
         lanes=(lane,),
@@ -96,13 +121,19 @@ def test_an_outage_that_ends_just_before_the_undo_has_a_figure_but_no_upper_boun
         pytest.param([500], "refused", 40.1, id="a refusal is never stray"),
     ],
 )
-def test_only_a_lone_timeout_is_no_part_of_a_recovery(later: Collection[int], failure: str, seconds: float) -> None:
+def test_only_a_lone_timeout_is_no_part_of_a_recovery(
+    later: Collection[int], failure: str, seconds: float
+) -> None:
     assert measure([*range(100, 110), *later], failure).seconds == pytest.approx(seconds, abs=0.02)
 
 
 @pytest.mark.parametrize(("lane", "seconds"), [(API, 1), (WEB, 40.1)])
-def test_a_load_balancer_closes_connections_when_its_own_check_times_out(lane: ProbeInfo, seconds: float) -> None:
-    assert measure([*range(100, 110), 500], "cut-off", lane).seconds == pytest.approx(seconds, abs=0.02)
+def test_a_load_balancer_closes_connections_when_its_own_check_times_out(
+    lane: ProbeInfo, seconds: float
+) -> None:
+    assert measure([*range(100, 110), 500], "cut-off", lane).seconds == pytest.approx(
+        seconds, abs=0.02
+    )
 
 
 @pytest.mark.parametrize(
@@ -112,8 +143,12 @@ def test_a_load_balancer_closes_connections_when_its_own_check_times_out(lane: P
         pytest.param(requests(EVERY_THIRD), 39, ("not met", ""), id="late"),
         pytest.param(requests(EVERY_THIRD), 39.95, ("undecided", "close"), id="between the bounds"),
         pytest.param(requests(NEVER), 10, ("not met", ""), id="never"),
-        pytest.param(requests(NEVER), 60, ("undecided", "unfinished"), id="undone before the limit"),
-        pytest.param(requests([100], unsent=range(300, 400)), 10, ("undecided", "late"), id="unseen"),
+        pytest.param(
+            requests(NEVER), 60, ("undecided", "unfinished"), id="undone before the limit"
+        ),
+        pytest.param(
+            requests([100], unsent=range(300, 400)), 10, ("undecided", "late"), id="unseen"
+        ),
         pytest.param(requests(range(550, 590)), 1, ("met", ""), id="the undo counts apart"),
         pytest.param(requests([100, 500], failure="timeout"), 3, ("met", ""), id="a stray timeout"),
     ],
@@ -126,7 +161,9 @@ def test_a_limit(samples: list[Sample], seconds: float, expected: tuple[str, str
 def test_a_short_total_outage_long_after_the_fault_counts() -> None:
     samples = requests(range(250, 269), failure="timeout")
     headline = sentences.headline(run_of(samples, limit(samples, 10, API), lane=API))
-    assert headline.startswith("FAILED: API reads kept failing for 16.9 s after the fault (allowed: 10 s)")
+    assert headline.startswith(
+        "FAILED: API reads kept failing for 16.9 s after the fault (allowed: 10 s)"
+    )
 
 
 def test_a_timeout_at_the_very_end_may_begin_an_outage() -> None:
@@ -136,8 +173,14 @@ def test_a_timeout_at_the_very_end_may_begin_an_outage() -> None:
 def test_a_lone_timeout_is_said_and_shown() -> None:
     samples = requests([250], failure="timeout")
     run = run_of(samples, limit(samples, 10))
-    assert "needed no recovery after the fault, apart from one lone timeout; 1 of 450" in sentences.headline(run)
-    assert key_figures.table(run)[0].cells[key_figures.COLUMNS.index("recovery")] == "0 s + 1 lone timeout"
+    assert (
+        "needed no recovery after the fault, apart from one lone timeout; 1 of 450"
+        in sentences.headline(run)
+    )
+    assert (
+        key_figures.table(run)[0].cells[key_figures.COLUMNS.index("recovery")]
+        == "0 s + 1 lone timeout"
+    )
 
 
 def test_a_blind_time_is_shown_beside_the_figure() -> None:
@@ -160,7 +203,11 @@ def test_without_a_fault_each_series_of_failures_counts_from_its_first() -> None
 
 
 def test_faults_that_are_undone_together_have_one_period_and_their_undo_another() -> None:
-    spans = [FaultSpan("kill", "a", "", 10, 22), FaultSpan("kill", "b", "", 30, 43), FaultSpan("kill", "c", "", 31, 43)]
+    spans = [
+        FaultSpan("kill", "a", "", 10, 22),
+        FaultSpan("kill", "b", "", 30, 43),
+        FaultSpan("kill", "c", "", 31, 43),
+    ]
     steps = [Step(time, "fault", "kill", "fault") for time in (11, 31, 32)]
     phases = [Phase("heal", 20, 22), Phase("heal", 40, 43)]
     assert recoveries.list_sampled(recoveries.list_periods(spans, steps, phases), 60) == [
@@ -171,8 +218,12 @@ def test_faults_that_are_undone_together_have_one_period_and_their_undo_another(
     ]
 
 
-@pytest.mark.parametrize(("in_place", "figures"), [(34, (1.89, 2.01, 2.11)), (30, (4.9, 5.01, 5.01))])
-def test_a_slow_injection_is_no_part_of_a_recovery(in_place: float, figures: tuple[float, ...]) -> None:
+@pytest.mark.parametrize(
+    ("in_place", "figures"), [(34, (1.89, 2.01, 2.11)), (30, (4.9, 5.01, 5.01))]
+)
+def test_a_slow_injection_is_no_part_of_a_recovery(
+    in_place: float, figures: tuple[float, ...]
+) -> None:
     """The kubelet may take 20 s to notice that a manifest is gone."""
     found = recoveries.measure(WEB, requests(range(330, 350)), Period(10, 55, in_place))
     assert (found.at_least, found.seconds, found.at_most) == pytest.approx(figures)
@@ -181,23 +232,33 @@ def test_a_slow_injection_is_no_part_of_a_recovery(in_place: float, figures: tup
 @pytest.mark.parametrize(
     ("failed", "headline"),
     [
-        (EVERY_THIRD, "kept failing for 40.0 s after the fault (allowed: 5 s); 134 of 450 requests failed then"),
+        (
+            EVERY_THIRD,
+            "kept failing for 40.0 s after the fault (allowed: 5 s); "
+            "134 of 450 requests failed then",
+        ),
         (
             NEVER,
-            "kept failing for 44.7 s after the fault, until the fault was undone (allowed: 5 s); 150 of 450 requests",
+            "kept failing for 44.7 s after the fault, until the fault was undone (allowed: 5 s); "
+            "150 of 450 requests",
         ),
     ],
 )
 def test_the_last_line_of_a_missed_limit(failed: range, headline: str) -> None:
     samples = requests(failed)
-    assert sentences.headline(run_of(samples, limit(samples, 5))).startswith(f"FAILED: shop/web {headline}")
+    assert sentences.headline(run_of(samples, limit(samples, 5))).startswith(
+        f"FAILED: shop/web {headline}"
+    )
 
 
 def test_a_pass_gives_the_drills_answer_and_does_not_hide_lasting_failures() -> None:
     samples = requests(EVERY_THIRD)
-    run = run_of(samples, require(WEB, RequestLimit(DOWNTIME, 5), samples), summary="the API went on")
+    run = run_of(
+        samples, require(WEB, RequestLimit(DOWNTIME, 5), samples), summary="the API went on"
+    )
     assert sentences.headline(run) == (
-        "PASSED: shop/web was down for 0.1 s (allowed: 5 s), but requests kept failing until 40.0 s "
+        "PASSED: shop/web was down for 0.1 s (allowed: "
+        "5 s), but requests kept failing until 40.0 s "
         "after the fault; 134 of 600 requests failed; the API went on"
     )
 
@@ -236,7 +297,12 @@ def test_junit_the_history_the_first_figure_and_the_report_have_it(tmp_path: Pat
     assert b'name="own-shop-web.recovery.fault.1" value="40.010"' in junit.xml(run)
     assert history.of_run(run).figures["recovery from fault 1: shop/web:80/ from pods"] == 40.01
     (row,) = compose.summarize(run, Surroundings()).rows
-    assert (row.mark, row.name, row.measured, row.allowed) == ("FAIL", "shop/web: time to recover", "40.0 s", "5 s")
+    assert (row.mark, row.name, row.measured, row.allowed) == (
+        "FAIL",
+        "shop/web: time to recover",
+        "40.0 s",
+        "5 s",
+    )
     saved.save(run, tmp_path)
     saved.write_samples(samples, tmp_path, WEB.name)
     assert saved.load(tmp_path) == run
@@ -244,7 +310,9 @@ def test_junit_the_history_the_first_figure_and_the_report_have_it(tmp_path: Pat
 
 
 def test_an_old_run_gets_it_from_its_samples_and_keeps_its_verdict(tmp_path: Path) -> None:
-    directory = shutil.copytree(repository() / "tests" / "data" / "old_runs" / "late", tmp_path / "run")
+    directory = shutil.copytree(
+        repository() / "tests" / "data" / "old_runs" / "late", tmp_path / "run"
+    )
     run, samples = rejudge.read(directory)
     page = report.write(run, samples, directory).read_text()
     assert "After F1 at" in page

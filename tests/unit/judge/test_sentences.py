@@ -29,11 +29,15 @@ def gap(lane: ProbeInfo, samples: Sequence[Sample], limit: float, *part: Any) ->
     return rules.gap(lane.title, figures, limit, *(part or [None]))
 
 
-def run_of(samples: dict[ProbeInfo, list[Sample]], *required: Requirement, ending: Ending | None = None) -> Run:
+def run_of(
+    samples: dict[ProbeInfo, list[Sample]], *required: Requirement, ending: Ending | None = None
+) -> Run:
     """Return a run as the runner judges and stores it."""
     ending = ending or Ending()
     judged = run_verdict.judge(ending, required, [])
-    figures = tuple(outages.figures(lane, of_lane, [(10, 50)], 60) for lane, of_lane in samples.items())
+    figures = tuple(
+        outages.figures(lane, of_lane, [(10, 50)], 60) for lane, of_lane in samples.items()
+    )
     run = Run("drain", "", judged.verdict, judged.reason, "", 60, {}, "", "", ended=ending.error)
     return notes.noted(replace(run, lanes=tuple(samples), figures=figures, requirements=required))
 
@@ -41,13 +45,26 @@ def run_of(samples: dict[ProbeInfo, list[Sample]], *required: Requirement, endin
 @pytest.mark.parametrize(
     ("samples", "required", "headline"),
     [
-        (DOWN, gap(WEB, DOWN, 0), "FAILED: default/web was down for 4.5 s (allowed: 0 s); 45 of 600 requests failed"),
-        (DOWN, gap(WEB, DOWN, 5), "PASSED: default/web was down for 4.5 s (allowed: 5 s); 45 of 600 requests failed"),
-        (requests(), gap(WEB, requests(), 0), "PASSED: default/web was never down; 0 of 600 requests failed"),
+        (
+            DOWN,
+            gap(WEB, DOWN, 0),
+            "FAILED: default/web was down for 4.5 s (allowed: 0 s); 45 of 600 requests failed",
+        ),
+        (
+            DOWN,
+            gap(WEB, DOWN, 5),
+            "PASSED: default/web was down for 4.5 s (allowed: 5 s); 45 of 600 requests failed",
+        ),
+        (
+            requests(),
+            gap(WEB, requests(), 0),
+            "PASSED: default/web was never down; 0 of 600 requests failed",
+        ),
         (
             requests([200]),
             gap(WEB, requests([200]), 0, (10, 50), "while a node is down"),
-            "FAILED: default/web was down for 0.1 s while a node was down (allowed: 0 s); 1 request failed then",
+            "FAILED: default/web was down for 0.1 s while a node was down (allowed: 0 s); "
+            "1 request failed then",
         ),
         (
             DOWN,
@@ -57,7 +74,8 @@ def run_of(samples: dict[ProbeInfo, list[Sample]], *required: Requirement, endin
         (
             DOWN,
             gap(WEB, DOWN, 4.55),
-            "INCONCLUSIVE: default/web was down for 4.5 s (allowed: 4.55 s), but the outage may have lasted from 4.40 "
+            "INCONCLUSIVE: default/web was down for 4.5 s (allowed: "
+            "4.55 s), but the outage may have lasted from 4.40 "
             "to 4.61 s",
         ),
         (
@@ -102,7 +120,9 @@ def run_of(samples: dict[ProbeInfo, list[Sample]], *required: Requirement, endin
         ),
     ],
 )
-def test_each_kind_of_requirement(samples: list[Sample], required: Requirement, headline: str) -> None:
+def test_each_kind_of_requirement(
+    samples: list[Sample], required: Requirement, headline: str
+) -> None:
     run = run_of({WEB: samples}, required)
     assert (sentences.headline(run), sentences.details(run)) == (headline, [])
 
@@ -110,12 +130,16 @@ def test_each_kind_of_requirement(samples: list[Sample], required: Requirement, 
 def test_the_users_service_comes_first_and_no_missed_limit_is_lost() -> None:
     run = run_of({WRITES: DOWN, WEB: DOWN}, gap(WRITES, DOWN, 1), gap(WEB, DOWN, 2))
     assert sentences.verdict(run).startswith("default/web was down")
-    assert sentences.details(run) == ["also: API writes were down for 4.5 s (allowed: 1 s); 45 of 600 requests failed"]
+    assert sentences.details(run) == [
+        "also: API writes were down for 4.5 s (allowed: 1 s); 45 of 600 requests failed"
+    ]
 
 
 def test_a_pass_names_the_outage_that_had_a_limit_and_not_one_on_purpose() -> None:
     samples = requests([*range(100, 110), *range(300, 470)])
-    stored = Requirement("every write is stored", "9 acknowledged, 0 lost", True, {"kind": "writes"})
+    stored = Requirement(
+        "every write is stored", "9 acknowledged, 0 lost", True, {"kind": "writes"}
+    )
     run = run_of({WRITES: samples}, gap(WRITES, samples, 6, (5, 20), "while one is down"), stored)
     down = "API writes were down for 1.0 s while one was down (allowed: 6 s)"
     assert sentences.headline(run) == f"PASSED: {down}, and no acknowledged write was lost"
@@ -129,7 +153,8 @@ def test_two_paths_of_one_service_keep_their_paths() -> None:
 def test_an_awaited_state_does_not_read_as_a_fact() -> None:
     """The reason is that of a stored report, with the errors of Python that it had."""
     reason = (
-        "the API responds: not within 60 s (waited 60.0 s); last seen: ApiUnavailable: the API does not respond\n"
+        "the API responds: not within 60 s (waited 60.0 s); last seen: ApiUnavailable: "
+        "the API does not respond\n"
         "    ('Connection aborted.', ConnectionResetError(104, 'Connection reset by peer'))"
     )
     run = run_of({}, ending=Ending(reason))
@@ -154,7 +179,12 @@ def test_a_rollback_that_inherits_an_outage_says_so() -> None:
 
 @pytest.mark.parametrize(
     ("wanted", "ending"),
-    [("1.34.3", ""), ("1.34", ""), ("1.34.30", "1.34.30 cannot run here)"), ("1.30.4", "1.30.4 cannot run here)")],
+    [
+        ("1.34.3", ""),
+        ("1.34", ""),
+        ("1.34.30", "1.34.30 cannot run here)"),
+        ("1.30.4", "1.30.4 cannot run here)"),
+    ],
 )
 def test_the_verdict_names_a_substitute_for_the_users_version(wanted: str, ending: str) -> None:
     plain = replace(run_of({}), kubernetes="v1.34.3")

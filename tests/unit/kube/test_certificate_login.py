@@ -1,4 +1,6 @@
-"""A login by certificate alone verifies the server, and leaves every other kubeconfig to the library."""
+"""A login by certificate alone verifies the server,
+and leaves every other kubeconfig to the library.
+"""
 
 from __future__ import annotations
 
@@ -35,11 +37,15 @@ def test_it_presents_its_certificate(keys: Path, server: Server) -> None:
 
 def test_a_server_of_another_authority_is_refused(keys: Path, server: Server) -> None:
     other = base64.b64encode((keys / "client.crt").read_bytes()).decode()
-    assert not reaches(changed(kubeconfig(keys, server.port), "cluster", certificate_authority_data=other), server)
+    assert not reaches(
+        changed(kubeconfig(keys, server.port), "cluster", certificate_authority_data=other), server
+    )
 
 
 def test_a_server_of_another_name_is_refused(keys: Path, server: Server) -> None:
-    assert not reaches(changed(kubeconfig(keys, server.port), "cluster", tls_server_name="kubernetes"), server)
+    assert not reaches(
+        changed(kubeconfig(keys, server.port), "cluster", tls_server_name="kubernetes"), server
+    )
 
 
 @pytest.mark.parametrize(
@@ -52,5 +58,7 @@ def test_a_server_of_another_name_is_refused(keys: Path, server: Server) -> None
         ("context", {"user": "another"}),
     ],
 )
-def test_anything_else_is_left_to_the_library(keys: Path, kind: str, entries: dict[str, Any]) -> None:
+def test_anything_else_is_left_to_the_library(
+    keys: Path, kind: str, entries: dict[str, Any]
+) -> None:
     assert CertificateLogin.of(changed(kubeconfig(keys, 1), kind, **entries)) is None

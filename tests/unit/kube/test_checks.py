@@ -9,7 +9,9 @@ import pytest
 from kubedrill.kube import checks
 from kubedrill.kube.client import ClusterSnapshot, NodeSnapshot, PodSnapshot, WorkloadSnapshot
 
-GOOD = NodeSnapshot("a", True, "kubelet is posting ready status", False, False, (), "172.28.0.11", "v1.37.2")
+GOOD = NodeSnapshot(
+    "a", True, "kubelet is posting ready status", False, False, (), "172.28.0.11", "v1.37.2"
+)
 A, B = GOOD, replace(GOOD, name="b")
 UNREADY = replace(B, ready=False, why="container runtime network not ready")
 POD = PodSnapshot("default", "p1", "a", "10.244.1.2", "Running", True, 0, False, {})
@@ -32,12 +34,25 @@ NODES = {
         True,
         [],
     ),
-    "a control plane's, and the one that goes last": ([A, replace(B, taints=(PLANE, GOES_LAST))], True, ["2 nodes"]),
+    "a control plane's, and the one that goes last": (
+        [A, replace(B, taints=(PLANE, GOES_LAST))],
+        True,
+        ["2 nodes"],
+    ),
     "the one that goes last": ([A, replace(B, taints=(GOES_LAST,))], False, ["tainted", "b"]),
-    "a control plane that is cordoned": ([A, replace(CORDONED, taints=(PLANE, *CORDONED.taints))], True, ["2 nodes"]),
+    "a control plane that is cordoned": (
+        [A, replace(CORDONED, taints=(PLANE, *CORDONED.taints))],
+        True,
+        ["2 nodes"],
+    ),
     "a worker that is cordoned": ([A, CORDONED], True, ["2 nodes"]),
     "one that is cordoned and not reachable yet": (
-        [A, replace(CORDONED, taints=("node.kubernetes.io/unreachable:NoSchedule", *CORDONED.taints))],
+        [
+            A,
+            replace(
+                CORDONED, taints=("node.kubernetes.io/unreachable:NoSchedule", *CORDONED.taints)
+            ),
+        ],
         False,
         ["tainted", "b"],
     ),
@@ -55,7 +70,11 @@ NODES = {
         True,
         ["2 nodes"],
     ),
-    "no network yet": ([A, replace(B, taints=("node.kubernetes.io/network-unavailable:NoSchedule",))], False, ["b"]),
+    "no network yet": (
+        [A, replace(B, taints=("node.kubernetes.io/network-unavailable:NoSchedule",))],
+        False,
+        ["b"],
+    ),
     "none registered": ([], False, ["not registered", "a, b"]),
     "one not registered": ([A], False, ["not registered", "b"]),
     "one not Ready": ([A, UNREADY], False, ["b is not Ready", "network not ready"]),
@@ -96,10 +115,26 @@ def test_available(found: WorkloadSnapshot | None, at_least: int, wanted: bool, 
 
 
 CLUSTERS = {
-    "ready": (ClusterSnapshot((A, B), workload(2, 2), workload(2, 2)), True, ["2 nodes", "flannel", "CoreDNS"]),
-    "without flannel": (ClusterSnapshot((A, B), workload(2, 2), None), False, ["flannel does not exist"]),
-    "flannel on one node": (ClusterSnapshot((A, B), workload(2, 2), workload(1, 1)), False, ["flannel: 1 of 2"]),
-    "without CoreDNS": (ClusterSnapshot((A, B), None, workload(2, 2)), False, ["CoreDNS does not exist"]),
+    "ready": (
+        ClusterSnapshot((A, B), workload(2, 2), workload(2, 2)),
+        True,
+        ["2 nodes", "flannel", "CoreDNS"],
+    ),
+    "without flannel": (
+        ClusterSnapshot((A, B), workload(2, 2), None),
+        False,
+        ["flannel does not exist"],
+    ),
+    "flannel on one node": (
+        ClusterSnapshot((A, B), workload(2, 2), workload(1, 1)),
+        False,
+        ["flannel: 1 of 2"],
+    ),
+    "without CoreDNS": (
+        ClusterSnapshot((A, B), None, workload(2, 2)),
+        False,
+        ["CoreDNS does not exist"],
+    ),
     "flannel without a lease": (
         ClusterSnapshot((A, replace(B, routed=False)), workload(2, 2), workload(2, 2)),
         False,
@@ -110,13 +145,21 @@ CLUSTERS = {
         False,
         ["kube-proxy: 1 of 2"],
     ),
-    "a drained worker": (ClusterSnapshot((A, CORDONED), workload(2, 1), workload(2, 2)), False, ["CoreDNS: 1 of 2"]),
+    "a drained worker": (
+        ClusterSnapshot((A, CORDONED), workload(2, 1), workload(2, 2)),
+        False,
+        ["CoreDNS: 1 of 2"],
+    ),
     "no place for CoreDNS": (
         ClusterSnapshot((replace(CORDONED, name="a"), CORDONED), workload(2, 0), workload(2, 2)),
         True,
         ["2 nodes"],
     ),
-    "a node short": (ClusterSnapshot((A,), workload(2, 2), workload(2, 2)), False, ["not registered yet: b"]),
+    "a node short": (
+        ClusterSnapshot((A,), workload(2, 2), workload(2, 2)),
+        False,
+        ["not registered yet: b"],
+    ),
     "nothing yet": (ClusterSnapshot((), None, None), False, ["a, b", "flannel", "CoreDNS"]),
 }
 
@@ -133,11 +176,28 @@ def test_cluster_ready(case: str) -> None:
 
 
 OTHERWISE = replace(UNREADY, why="[PLEG is not healthy, container runtime network not ready]")
-STARTED = replace(UNREADY, why="[container runtime network not ready: no plugin, CSINode is not yet initialized]")
+STARTED = replace(
+    UNREADY, why="[container runtime network not ready: no plugin, CSINode is not yet initialized]"
+)
 LEFT_TO_THE_USER = {
-    "before there is a plugin": ((replace(UNREADY, name="a"), UNREADY), workload(2, 0), True, "no network plugin yet"),
-    "a kubelet that has just started": ((replace(UNREADY, name="a"), STARTED), workload(2, 0), True, "no network"),
-    "a node that lacks more": ((replace(UNREADY, name="a"), OTHERWISE), workload(2, 0), False, "PLEG"),
+    "before there is a plugin": (
+        (replace(UNREADY, name="a"), UNREADY),
+        workload(2, 0),
+        True,
+        "no network plugin yet",
+    ),
+    "a kubelet that has just started": (
+        (replace(UNREADY, name="a"), STARTED),
+        workload(2, 0),
+        True,
+        "no network",
+    ),
+    "a node that lacks more": (
+        (replace(UNREADY, name="a"), OTHERWISE),
+        workload(2, 0),
+        False,
+        "PLEG",
+    ),
     "a node short": ((replace(UNREADY, name="a"),), workload(2, 0), False, "not registered yet: b"),
     "a plugin on one node": ((A, UNREADY), workload(2, 2), False, "b is not Ready"),
     "a plugin on all nodes": ((A, replace(B, routed=False)), workload(2, 2), True, "2 nodes Ready"),
@@ -148,14 +208,19 @@ LEFT_TO_THE_USER = {
 @pytest.mark.parametrize("case", LEFT_TO_THE_USER)
 def test_cluster_ready_where_the_user_installs_the_network_plugin(case: str) -> None:
     nodes, dns, wanted, words = LEFT_TO_THE_USER[case]
-    ok, why = checks.cluster_ready(["a", "b"], flannel=False)(ClusterSnapshot(nodes, dns, None, workload(2, 2)))
+    ok, why = checks.cluster_ready(["a", "b"], flannel=False)(
+        ClusterSnapshot(nodes, dns, None, workload(2, 2))
+    )
     assert ok is wanted
     assert words in why
 
 
 def test_kube_proxy_needs_no_network_plugin() -> None:
     seen = ClusterSnapshot((replace(UNREADY, name="a"), UNREADY), None, None, workload(2, 1))
-    assert checks.cluster_ready(["a", "b"], flannel=False)(seen) == (False, "kube-proxy: 1 of 2 pods available")
+    assert checks.cluster_ready(["a", "b"], flannel=False)(seen) == (
+        False,
+        "kube-proxy: 1 of 2 pods available",
+    )
 
 
 @pytest.mark.parametrize(
@@ -179,7 +244,12 @@ PODS = {
     "none there": ([], 2, False, "0 of 2 pods ready (no other)"),
     "one pending": ([POD, replace(P2, ready=False, phase="Pending")], 2, False, "p2 Pending"),
     "one ending": ([POD, replace(P2, deleting=True)], 2, False, "p2 ending"),
-    "one ending besides": ([POD, P2, replace(POD, name="p3", deleting=True)], 2, False, "p3 ending"),
+    "one ending besides": (
+        [POD, P2, replace(POD, name="p3", deleting=True)],
+        2,
+        False,
+        "p3 ending",
+    ),
     "one too many": ([POD, P2], 1, False, "2 of 1"),
 }
 

@@ -1,4 +1,6 @@
-"""The API's answers as snapshots, over a real socket: what is there, what is left out, and what is no answer."""
+"""The API's answers as snapshots, over a real socket: what is there, what is left out,
+and what is no answer.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +30,10 @@ from kubedrill.kube.client import (
 )
 
 NODE = {
-    "metadata": {"name": "lab-control-plane-1", "labels": {"node-role.kubernetes.io/control-plane": ""}},
+    "metadata": {
+        "name": "lab-control-plane-1",
+        "labels": {"node-role.kubernetes.io/control-plane": ""},
+    },
     "spec": {
         "unschedulable": True,
         "taints": [
@@ -39,9 +44,17 @@ NODE = {
     "status": {
         "conditions": [
             {"type": "MemoryPressure", "status": "False"},
-            {"type": "Ready", "status": "False", "reason": "KubeletNotReady", "message": "cni plugin not initialized"},
+            {
+                "type": "Ready",
+                "status": "False",
+                "reason": "KubeletNotReady",
+                "message": "cni plugin not initialized",
+            },
         ],
-        "addresses": [{"type": "Hostname", "address": "x"}, {"type": "InternalIP", "address": "172.28.0.11"}],
+        "addresses": [
+            {"type": "Hostname", "address": "x"},
+            {"type": "InternalIP", "address": "172.28.0.11"},
+        ],
         "nodeInfo": {"kubeletVersion": "v1.37.2"},
     },
 }
@@ -68,7 +81,11 @@ POD = {
         ],
     },
 }
-NEW_POD: dict[str, Any] = {"metadata": {"namespace": "default", "name": "a"}, "spec": {}, "status": {}}
+NEW_POD: dict[str, Any] = {
+    "metadata": {"namespace": "default", "name": "a"},
+    "spec": {},
+    "status": {},
+}
 BEGAN = 1795789200.0  # 2026-11-27T14:20:00Z
 
 
@@ -129,7 +146,9 @@ class TestSnapshots:
     def test_nodes_in_the_order_of_their_names(self, api: Api, kube: Kube) -> None:
         api.lists("/api/v1/nodes", NODE, NEW_NODE)
         assert kube.nodes() == (
-            NodeSnapshot("lab-a", False, "the kubelet has not reported yet", False, False, (), "", "", False),
+            NodeSnapshot(
+                "lab-a", False, "the kubelet has not reported yet", False, False, (), "", "", False
+            ),
             NodeSnapshot(
                 "lab-control-plane-1",
                 False,
@@ -145,7 +164,9 @@ class TestSnapshots:
         )
         assert api.asked == ["/api/v1/nodes?labelSelector=%21kubedrill.io%2Fhollow"]
 
-    @pytest.mark.parametrize(("status", "routed"), [("False", True), ("True", False), ("Unknown", False)])
+    @pytest.mark.parametrize(
+        ("status", "routed"), [("False", True), ("True", False), ("Unknown", False)]
+    )
     def test_a_node_has_a_pod_network_once_flannel_says_so(
         self, api: Api, kube: Kube, status: str, routed: bool
     ) -> None:
@@ -187,7 +208,12 @@ class TestSnapshots:
 
     def test_pods_that_do_not_start_say_why(self, api: Api, kube: Kube) -> None:
         pull = {"reason": "ImagePullBackOff", "message": "Back-off pulling image x"}
-        nowhere = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "0/3 nodes"}
+        nowhere = {
+            "type": "PodScheduled",
+            "status": "False",
+            "reason": "Unschedulable",
+            "message": "0/3 nodes",
+        }
         states: list[dict[str, Any]] = [
             {"containerStatuses": [{"state": {"waiting": pull}}]},
             {"containerStatuses": [{"state": {"waiting": {"reason": "ContainerCreating"}}}]},
@@ -198,10 +224,20 @@ class TestSnapshots:
         assert told == ["ImagePullBackOff: Back-off pulling image x", "", "0/3 nodes"]
         assert checks.pods_running(kube.pods(), 3)[1].count("Back-off pulling") == 1
 
-    @pytest.mark.parametrize(("status", "why"), [(137, "OOMKilled: container web ended with status 137"), (0, "")])
-    def test_a_container_that_crashed_says_so(self, api: Api, kube: Kube, status: int, why: str) -> None:
-        ended = {"name": "web", "state": {"terminated": {"exitCode": status, "reason": "OOMKilled"}}}
-        api.lists("/api/v1/pods", {**NEW_POD, "status": {"phase": "Running", "containerStatuses": [ended]}})
+    @pytest.mark.parametrize(
+        ("status", "why"), [(137, "OOMKilled: container web ended with status 137"), (0, "")]
+    )
+    def test_a_container_that_crashed_says_so(
+        self, api: Api, kube: Kube, status: int, why: str
+    ) -> None:
+        ended = {
+            "name": "web",
+            "state": {"terminated": {"exitCode": status, "reason": "OOMKilled"}},
+        }
+        api.lists(
+            "/api/v1/pods",
+            {**NEW_POD, "status": {"phase": "Running", "containerStatuses": [ended]}},
+        )
         assert [pod.why for pod in kube.pods()] == [why]
 
     def test_pods_of_all_namespaces(self, api: Api, kube: Kube) -> None:
@@ -210,7 +246,11 @@ class TestSnapshots:
         assert api.asked == ["/api/v1/pods"]
 
     def test_what_up_waits_for(self, api: Api, kube: Kube) -> None:
-        dns = {"metadata": {"name": "coredns"}, "spec": {"replicas": 2}, "status": {"availableReplicas": 1}}
+        dns = {
+            "metadata": {"name": "coredns"},
+            "spec": {"replicas": 2},
+            "status": {"availableReplicas": 1},
+        }
         flannel = {
             "metadata": {"name": "kube-flannel-ds", "namespace": "kube-flannel"},
             "spec": {},
@@ -226,10 +266,17 @@ class TestSnapshots:
             WorkloadSnapshot("kube-flannel-ds", 3, 2),
             WorkloadSnapshot("kube-proxy", 3, 2),
         )
-        assert "/apis/apps/v1/namespaces/kube-system/deployments?fieldSelector=metadata.name%3Dcoredns" in api.asked
+        assert (
+            "/apis/apps/v1/namespaces/kube-system/deployments?fieldSelector=metadata.name%3Dcoredns"
+            in api.asked
+        )
 
     def test_what_is_not_there_yet_is_not_available(self, api: Api, kube: Kube) -> None:
-        dns: dict[str, Any] = {"metadata": {"name": "coredns"}, "spec": {"replicas": 2}, "status": {}}
+        dns: dict[str, Any] = {
+            "metadata": {"name": "coredns"},
+            "spec": {"replicas": 2},
+            "status": {},
+        }
         api.answers["/api/v1/nodes"] = (200, b'{"items": null}')
         api.lists("/apis/apps/v1/namespaces/kube-system/deployments", dns)
         api.lists("/apis/apps/v1/daemonsets")
@@ -243,9 +290,15 @@ class TestSnapshots:
         assert kube.heartbeats() == {"lab-a": BEGAN + 0.25}
 
     def test_leaders(self, api: Api, kube: Kube) -> None:
-        """Other leases of that namespace are those of API servers; one that was given back is nobody's."""
+        """Other leases of that namespace are those of API servers;
+        one that was given back is nobody's.
+        """
         when = "2026-11-27T14:20:00.250000Z"
-        names = {"kube-controller-manager": "lab-a_x", "kube-scheduler": "", "apiserver-x": "apiserver-x_y"}
+        names = {
+            "kube-controller-manager": "lab-a_x",
+            "kube-scheduler": "",
+            "apiserver-x": "apiserver-x_y",
+        }
         leases = [
             {"metadata": {"name": name}, "spec": {"renewTime": when, "holderIdentity": holder}}
             for name, holder in names.items()
@@ -258,9 +311,29 @@ class TestSnapshots:
     @pytest.mark.parametrize(
         ("times", "at"),
         [
-            ({"lastTimestamp": "2026-11-27T14:20:05Z", "firstTimestamp": "2026-11-27T14:20:00Z", "eventTime": None}, 5),
-            ({"lastTimestamp": None, "firstTimestamp": None, "eventTime": "2026-11-27T14:20:01.5Z"}, 1.5),
-            ({"series": {"lastObservedTime": "2026-11-27T14:20:09.000000Z"}, "eventTime": "2026-11-27T14:20:01Z"}, 9),
+            (
+                {
+                    "lastTimestamp": "2026-11-27T14:20:05Z",
+                    "firstTimestamp": "2026-11-27T14:20:00Z",
+                    "eventTime": None,
+                },
+                5,
+            ),
+            (
+                {
+                    "lastTimestamp": None,
+                    "firstTimestamp": None,
+                    "eventTime": "2026-11-27T14:20:01.5Z",
+                },
+                1.5,
+            ),
+            (
+                {
+                    "series": {"lastObservedTime": "2026-11-27T14:20:09.000000Z"},
+                    "eventTime": "2026-11-27T14:20:01Z",
+                },
+                9,
+            ),
             ({}, 0),
         ],
     )
@@ -278,9 +351,13 @@ class TestSnapshots:
         assert kube.events() == (EventSnapshot(BEGAN + at, "Pod hello-1", "Killing", "Stopping x"),)
 
     def test_a_config_map(self, api: Api, kube: Kube) -> None:
-        api.lists("/api/v1/namespaces/kube-public/configmaps", {"metadata": {"name": "cluster-info"}})
+        api.lists(
+            "/api/v1/namespaces/kube-public/configmaps", {"metadata": {"name": "cluster-info"}}
+        )
         assert kube.has_config_map("kube-public", "cluster-info")
-        assert api.asked == ["/api/v1/namespaces/kube-public/configmaps?fieldSelector=metadata.name%3Dcluster-info"]
+        assert api.asked == [
+            "/api/v1/namespaces/kube-public/configmaps?fieldSelector=metadata.name%3Dcluster-info"
+        ]
         api.lists("/api/v1/namespaces/kube-public/configmaps")
         assert not kube.has_config_map("kube-public", "cluster-info")
 
@@ -306,7 +383,11 @@ class TestPriorityClass:
 
     def test_a_storage_class(self, api: Api, kube: Kube) -> None:
         api.answers["/apis/storage.k8s.io/v1/storageclasses"] = (201, b"{}")
-        made = {"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": "standard"}}
+        made = {
+            "apiVersion": "storage.k8s.io/v1",
+            "kind": "StorageClass",
+            "metadata": {"name": "standard"},
+        }
         kube.make_class(made)
         assert api.given == [made]
 
@@ -321,7 +402,10 @@ class TestNoAnswer:
     def test_ready_is_its_own_word(self, api: Api, kube: Kube) -> None:
         api.answers["/readyz"] = (200, b"ok")
         assert kube.readyz() == "ok"
-        api.answers["/readyz"] = (500, b"[+]ping ok\n[-]etcd failed: reason withheld\n" + b"[+]a later check ok\n" * 30)
+        api.answers["/readyz"] = (
+            500,
+            b"[+]ping ok\n[-]etcd failed: reason withheld\n" + b"[+]a later check ok\n" * 30,
+        )
         with pytest.raises(ApiUnavailable, match="/readyz returned 500") as raised:
             kube.readyz()
         assert not isinstance(raised.value, ApiForbidden)
@@ -329,7 +413,9 @@ class TestNoAnswer:
 
     def test_a_refusal_with_its_reason(self, api: Api, kube: Kube) -> None:
         api.answers["/api/v1/nodes"] = (403, b'{"message": "nodes is forbidden"}')
-        with pytest.raises(ApiForbidden, match=r"(?s)/api/v1/nodes returned 403.*nodes is forbidden"):
+        with pytest.raises(
+            ApiForbidden, match=r"(?s)/api/v1/nodes returned 403.*nodes is forbidden"
+        ):
             kube.nodes()
 
     @pytest.mark.parametrize("body", [b"<html>", b"{}", b"[]", b""])

@@ -43,13 +43,23 @@ def plugin(tmp_path: Path) -> Callable[..., dict[str, Any]]:
             f'"status": {{"token": "t$n"{", " if status else ""}{given}}}\nEND\n'
         )
         program.chmod(0o755)
-        return {"exec": {"apiVersion": "client.authentication.k8s.io/v1", "command": str(program), "args": ["eks"]}}
+        return {
+            "exec": {
+                "apiVersion": "client.authentication.k8s.io/v1",
+                "command": str(program),
+                "args": ["eks"],
+            }
+        }
 
     return made
 
 
 def later(seconds: float) -> str:
-    return datetime.fromtimestamp(time.time() + seconds, UTC).isoformat(timespec="seconds").replace("+00:00", "Z")
+    return (
+        datetime.fromtimestamp(time.time() + seconds, UTC)
+        .isoformat(timespec="seconds")
+        .replace("+00:00", "Z")
+    )
 
 
 @pytest.mark.parametrize(
@@ -75,7 +85,11 @@ def test_a_user_who_acts_as_another_one() -> None:
         "Impersonate-Group": "system:masters",
         "Impersonate-Uid": "7",
     }
-    for odd in ({"as-groups": ["a", "b"]}, {"as-user-extra": {"reason": ["x"]}}, {"as": "a\r\nHost: b"}):
+    for odd in (
+        {"as-groups": ["a", "b"]},
+        {"as-user-extra": {"reason": ["x"]}},
+        {"as": "a\r\nHost: b"},
+    ):
         with pytest.raises(BrokenKubeconfig, match="at most one group"):
             Credentials(kubeconfig({"as": "ada", **odd}))
 
@@ -110,7 +124,9 @@ def test_a_plugin_gets_the_content_of_the_authoritys_file(tmp_path: Path) -> Non
         "provideClusterInfo": True,
     }
     with pytest.raises(KubedrillError):
-        Credentials(kubeconfig({"exec": plugin}, **{"certificate-authority": str(tmp_path / "ca.pem")}))
+        Credentials(
+            kubeconfig({"exec": plugin}, **{"certificate-authority": str(tmp_path / "ca.pem")})
+        )
     cluster = json.loads((tmp_path / "told").read_text())["spec"]["cluster"]
     assert base64.b64decode(cluster["certificate-authority-data"]) == b"an authority"
     assert "certificate-authority" not in cluster
@@ -131,7 +147,9 @@ def test_a_plugin_is_asked_once_and_again_after_a_refusal(
     login = Credentials(kubeconfig(plugin()))
     first = login.headers()
     assert [bearer(login) for _ in range(3)] == ["Bearer t1"] * 3
-    assert not login.renew(first), "an API that refuses each login must not start a plugin for each request"
+    assert not login.renew(first), (
+        "an API that refuses each login must not start a plugin for each request"
+    )
     monkeypatch.setattr(credentials, "_PAUSE", 0)
     assert login.renew(first)
     assert login.renew(first), "another thread has renewed it"
@@ -154,11 +172,19 @@ def test_a_token_is_renewed_before_its_end_and_nobody_waits(
 
 
 def test_a_plugin_that_fails_says_why_and_how_to_install_it(tmp_path: Path) -> None:
-    plugin = {"apiVersion": "client.authentication.k8s.io/v1", "command": "no-such-plugin", "installHint": "get it"}
+    plugin = {
+        "apiVersion": "client.authentication.k8s.io/v1",
+        "command": "no-such-plugin",
+        "installHint": "get it",
+    }
     with pytest.raises(KubedrillError, match="'no-such-plugin'") as caught:
         Credentials(kubeconfig({"exec": plugin}))
     assert "get it" in caught.value.todo
-    plugin = {"apiVersion": "client.authentication.k8s.io/v1", "command": "sh", "args": ["-c", "echo no >&2; exit 3"]}
+    plugin = {
+        "apiVersion": "client.authentication.k8s.io/v1",
+        "command": "sh",
+        "args": ["-c", "echo no >&2; exit 3"],
+    }
     with pytest.raises(KubedrillError) as caught:
         Credentials(kubeconfig({"exec": plugin}))
     assert "3" in str(caught.value)
@@ -176,7 +202,9 @@ def test_a_file_with_a_token_is_read_again(tmp_path: Path, monkeypatch: pytest.M
 
 
 def test_a_token_that_has_ended_is_no_outage() -> None:
-    content = base64.urlsafe_b64encode(json.dumps({"exp": time.time() - 1}).encode()).decode().rstrip("=")
+    content = (
+        base64.urlsafe_b64encode(json.dumps({"exp": time.time() - 1}).encode()).decode().rstrip("=")
+    )
     login = Credentials(kubeconfig({"token": f"x.{content}.y"}))
     with pytest.raises(LoginEnded):
         login.renew(login.headers())
@@ -191,7 +219,9 @@ def test_proxy_and_name_are_those_of_the_kubeconfig(monkeypatch: pytest.MonkeyPa
     assert (login.proxy, login.server_name) == ("http://proxy:3128", "kubernetes")
 
 
-@pytest.mark.parametrize("text", ["", "[]", "{}", "a: [", '{"current-context": "x", "contexts": []}'])
+@pytest.mark.parametrize(
+    "text", ["", "[]", "{}", "a: [", '{"current-context": "x", "contexts": []}']
+)
 def test_a_broken_kubeconfig_is_an_error(text: str) -> None:
     with pytest.raises(BrokenKubeconfig):
         Credentials(text)
@@ -205,4 +235,6 @@ def test_a_missing_file_is_named(tmp_path: Path) -> None:
 
 
 def test_other_tokens_have_no_known_end() -> None:
-    assert [credentials._end_of(token) for token in ("", "abc", "a.b.c", "k8s-aws-v1.aHR0cHM")] == [math.inf] * 4
+    assert [credentials._end_of(token) for token in ("", "abc", "a.b.c", "k8s-aws-v1.aHR0cHM")] == [
+        math.inf
+    ] * 4

@@ -36,7 +36,7 @@ spec:
           readinessProbe: {httpGet: {path: /readyz, port: 17472}, initialDelaySeconds: 10, periodSeconds: 10}
           volumeMounts: [{name: cert, mountPath: /certs}]
       volumes: [{name: cert, secret: {secretName: metallb-webhook-cert}}]
-"""
+"""  # noqa: E501
 
 
 def read(manifest: str) -> dict[str, dict[str, Any]]:
@@ -44,7 +44,9 @@ def read(manifest: str) -> dict[str, dict[str, Any]]:
     return {one["kind"]: one for one in yaml.safe_load_all(manifest)}
 
 
-def test_a_claim_gets_a_volume_when_its_pod_is_scheduled_without_a_class_and_with_those_of_other_tools() -> None:
+def test_a_claim_gets_a_volume_when_its_pod_is_scheduled_without_a_class_and_with_those_of_other_tools() -> (  # noqa: E501
+    None
+):
     objects = yaml.safe_load_all(storage.volumes_manifest("volumes:1"))
     classes = {one["metadata"]["name"]: one for one in objects if one["kind"] == "StorageClass"}
     assert {one["volumeBindingMode"] for one in classes.values()} == {"WaitForFirstConsumer"}
@@ -63,7 +65,9 @@ def test_the_pods_that_create_folders_need_no_other_image() -> None:
 
 
 def test_policies_are_enforced_on_every_node() -> None:
-    pod = read(policies.policies_manifest("policies:1", "10.9.0.0/16"))["DaemonSet"]["spec"]["template"]
+    pod = read(policies.policies_manifest("policies:1", "10.9.0.0/16"))["DaemonSet"]["spec"][
+        "template"
+    ]
     (container,) = pod["spec"]["containers"]
     assert "--pod-subnet=10.9.0.0/16" in container["args"]
     assert pod["spec"]["tolerations"] == [{"operator": "Exists"}]

@@ -1,4 +1,6 @@
-"""etcd's members, changed on a control plane: one that is forgotten, and the last one of a majority that is gone."""
+"""etcd's members, changed on a control plane: one that is forgotten,
+and the last one of a majority that is gone.
+"""
 
 from __future__ import annotations
 

@@ -21,7 +21,9 @@ def test_the_context_from_before_is_current_again(seed: int) -> None:
         chosen, there = name == "alpha@prod", name in before
         before = [one for one in before if one != name]
         if chosen:
-            text = text.replace(f"current-context: {read(text)['current-context']}", f"current-context: {name}")
+            text = text.replace(
+                f"current-context: {read(text)['current-context']}", f"current-context: {name}"
+            )
         elif there and rng.random() < 0.7:
             text = kubeconfig.without(text, name.removeprefix("kubedrill-"))
             name = before.pop()
@@ -40,7 +42,9 @@ def test_a_context_that_the_user_removed_does_not_come_back() -> None:
 def test_an_entry_without_memory_leaves_no_context() -> None:
     older = read(kubeconfig.merge("", "lab", ADMIN, SERVER))
     assert "extensions" not in older["contexts"][0]["context"]
-    merged = kubeconfig.merge("", "lab", ADMIN, SERVER).replace("contexts:\n", "contexts:\n- name: work\n")
+    merged = kubeconfig.merge("", "lab", ADMIN, SERVER).replace(
+        "contexts:\n", "contexts:\n- name: work\n"
+    )
     assert read(kubeconfig.without(merged, "lab"))["current-context"] == ""
 
 

@@ -12,7 +12,8 @@ from kubeconfigs import ADMIN, FOREIGN, SERVER, files, mode
 from kubedrill.errors import BrokenKubeconfig, Busy, KubedrillError
 from kubedrill.kube.access import kubeconfig, kubeconfig_lock
 
-own_state, impatient, config = kubeconfigs.own_state, kubeconfigs.impatient, kubeconfigs.config  # fixtures
+# fixtures.
+own_state, impatient, config = kubeconfigs.own_state, kubeconfigs.impatient, kubeconfigs.config
 
 BROKEN = {
     "no yaml": "clusters: [\n",
@@ -100,7 +101,11 @@ def test_a_useless_admin_conf_is_not_the_users_fault(admin: str, config: Path) -
     ],
 )
 def test_path_is_where_kubectl_writes(
-    variable: str | None, there: list[str], expected: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    variable: str | None,
+    there: list[str],
+    expected: str,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     for name in there:
         (tmp_path / name).touch()
@@ -144,7 +149,9 @@ def test_the_owner_of_the_file_stays(config: Path) -> None:
 
 
 @pytest.mark.parametrize("existing", [FOREIGN, None])
-def test_a_linked_kubeconfig_stays_a_link(existing: str | None, config: Path, tmp_path: Path) -> None:
+def test_a_linked_kubeconfig_stays_a_link(
+    existing: str | None, config: Path, tmp_path: Path
+) -> None:
     target = tmp_path / "dotfiles" / "kubeconfig"
     if existing is not None:
         target.parent.mkdir()
@@ -163,13 +170,17 @@ def test_a_linked_kubeconfig_stays_a_link(existing: str | None, config: Path, tm
 
 @pytest.mark.usefixtures("impatient")
 @pytest.mark.parametrize("locked", ["kube/config.lock", "dotfiles/kubeconfig.lock"])
-def test_a_linked_kubeconfig_is_locked_under_both_names(locked: str, config: Path, tmp_path: Path) -> None:
+def test_a_linked_kubeconfig_is_locked_under_both_names(
+    locked: str, config: Path, tmp_path: Path
+) -> None:
     (tmp_path / "dotfiles").mkdir()
     config.symlink_to(tmp_path / "dotfiles" / "kubeconfig")
     (tmp_path / locked).touch()
     with pytest.raises(Busy, match=locked):
         kubeconfig.merge_into(config, "lab", ADMIN, SERVER)
-    assert [str(path.relative_to(tmp_path)) for path in sorted(tmp_path.glob("*/*.lock"))] == [locked]
+    assert [str(path.relative_to(tmp_path)) for path in sorted(tmp_path.glob("*/*.lock"))] == [
+        locked
+    ]
 
 
 @pytest.mark.usefixtures("impatient")
@@ -177,7 +188,9 @@ def test_a_linked_folder_or_a_relative_path_is_the_same_lock(
     config: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (tmp_path / "linked").symlink_to(config.parent)
-    assert kubeconfig_lock.lock_of(tmp_path / "linked" / "config") == config.with_name("config.lock")
+    assert kubeconfig_lock.lock_of(tmp_path / "linked" / "config") == config.with_name(
+        "config.lock"
+    )
     kubeconfig.merge_into(tmp_path / "linked" / "config", "a", ADMIN, SERVER)
     monkeypatch.chdir(config.parent)
     kubeconfig.merge_into(Path("config"), "b", ADMIN, SERVER)
@@ -196,7 +209,11 @@ def test_remove_from_does_not_touch_a_file_without_ours(config: Path) -> None:
     before = config.stat()
     kubeconfig.remove_from(config, "lab")
     after = config.stat()
-    assert (after.st_ino, after.st_mtime_ns, after.st_mode) == (before.st_ino, before.st_mtime_ns, before.st_mode)
+    assert (after.st_ino, after.st_mtime_ns, after.st_mode) == (
+        before.st_ino,
+        before.st_mtime_ns,
+        before.st_mode,
+    )
 
 
 def test_entries_are_those_of_kubedrill(config: Path) -> None:
@@ -234,7 +251,9 @@ def test_a_file_that_cannot_be_written_is_one_clear_error(tmp_path: Path) -> Non
     assert caught.value.todo
 
 
-def test_a_write_that_fails_leaves_the_old_file_and_nothing_else(config: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_write_that_fails_leaves_the_old_file_and_nothing_else(
+    config: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     config.write_text(FOREIGN)
 
     def full(_: int) -> None:

@@ -1,4 +1,6 @@
-"""The user's kubeconfig while several write it: nothing is lost, locks are kept, and the killed block nobody."""
+"""The user's kubeconfig while several write it: nothing is lost, locks are kept,
+and the killed block nobody.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +23,8 @@ from kubedrill.errors import Busy, KubedrillError
 from kubedrill.kube.access import kubeconfig, kubeconfig_lock
 from kubedrill.system.wait import until
 
-own_state, impatient, config = kubeconfigs.own_state, kubeconfigs.impatient, kubeconfigs.config  # fixtures
+# fixtures.
+own_state, impatient, config = kubeconfigs.own_state, kubeconfigs.impatient, kubeconfigs.config
 
 
 # --- several at once
@@ -46,7 +49,9 @@ def in_processes(count: int, work: Callable[[int], None]) -> list[int | None]:
 
 def test_eight_processes_at_once_lose_nothing(config: Path) -> None:
     config.write_text(FOREIGN)
-    statuses = in_processes(8, lambda number: kubeconfig.merge_into(config, f"c{number}", ADMIN, SERVER))
+    statuses = in_processes(
+        8, lambda number: kubeconfig.merge_into(config, f"c{number}", ADMIN, SERVER)
+    )
     assert statuses == [0] * 8
     assert sorted(kubeconfig.entries(config)) == [f"c{number}" for number in range(8)]
     for key in ("clusters", "contexts", "users"):
@@ -72,7 +77,9 @@ def test_eight_threads_at_once_lose_nothing(config: Path) -> None:
 
 
 def kubectl_set_context(config: Path, name: str) -> bool:
-    """What `kubectl config set-context` does to files (client-go, loader.go); False where it would fail."""
+    """What `kubectl config set-context` does to files (client-go, loader.go);
+    False where it would fail.
+    """
     lock = config.with_name("config.lock")
     try:
         os.close(os.open(lock, os.O_CREAT | os.O_EXCL, 0))
@@ -108,7 +115,9 @@ def test_a_kubectl_at_the_same_time_loses_nothing(config: Path) -> None:
     with ThreadPoolExecutor(2) as pool:
         for future in [pool.submit(kubectl), pool.submit(kubedrill)]:
             future.result()
-    expected = {f"k{number}" for number in range(20)} | {f"kubedrill-c{number}" for number in range(20)}
+    expected = {f"k{number}" for number in range(20)} | {
+        f"kubedrill-c{number}" for number in range(20)
+    }
     assert set(names(config.read_text(), "contexts")) == expected
 
 
@@ -173,7 +182,9 @@ def test_a_lock_that_became_anothers_is_not_removed(config: Path) -> None:
     assert lock.exists()
 
 
-def test_a_lock_that_cannot_be_made_is_one_clear_error(config: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_lock_that_cannot_be_made_is_one_clear_error(
+    config: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     def full(*_: object, **__: object) -> None:
         raise OSError(28, "No space left on device")
 
@@ -197,7 +208,9 @@ def die_before_the_rename(config: Path) -> None:
 
 
 @pytest.mark.parametrize("die", [die_with_the_lock, die_before_the_rename])
-def test_a_killed_kubedrill_blocks_and_damages_nothing(die: Callable[[Path], None], config: Path) -> None:
+def test_a_killed_kubedrill_blocks_and_damages_nothing(
+    die: Callable[[Path], None], config: Path
+) -> None:
     config.write_text(FOREIGN)
     assert in_processes(1, lambda _: die(config)) == [-signal.SIGKILL]
     assert config.with_name("config.lock").exists()
@@ -214,7 +227,9 @@ def test_the_lock_that_a_killed_older_version_left_is_taken_over(config: Path) -
 
 
 def test_old_temporary_files_of_killed_processes_are_removed(config: Path) -> None:
-    old, young, others = (config.with_name(name) for name in (".config.kubedrill-a", ".config.kubedrill-b", ".x"))
+    old, young, others = (
+        config.with_name(name) for name in (".config.kubedrill-a", ".config.kubedrill-b", ".x")
+    )
     for path in (old, young, others):
         path.write_text("token")
     for path in (old, others):

@@ -47,7 +47,11 @@ class Config:
 
     @staticmethod
     def _name(entry: Any) -> Any:
-        return entry["name"][-1] if isinstance(entry, dict) and isinstance(entry.get("name"), tuple) else None
+        return (
+            entry["name"][-1]
+            if isinstance(entry, dict) and isinstance(entry.get("name"), tuple)
+            else None
+        )
 
 
 @pytest.mark.parametrize("existing", ["", "\n", "# only a comment\n", "{}", "null\n", "---\n"])
@@ -58,10 +62,19 @@ def test_merge_into_nothing_gives_a_whole_kubeconfig(existing: str) -> None:
         "clusters": [
             {
                 "name": "kubedrill-lab",
-                "cluster": {"certificate-authority-data": "Q0EK", "server": SERVER, "tls-server-name": "kubernetes"},
+                "cluster": {
+                    "certificate-authority-data": "Q0EK",
+                    "server": SERVER,
+                    "tls-server-name": "kubernetes",
+                },
             }
         ],
-        "contexts": [{"name": "kubedrill-lab", "context": {"cluster": "kubedrill-lab", "user": "kubedrill-lab"}}],
+        "contexts": [
+            {
+                "name": "kubedrill-lab",
+                "context": {"cluster": "kubedrill-lab", "user": "kubedrill-lab"},
+            }
+        ],
         "current-context": "kubedrill-lab",
         "users": [
             {
@@ -99,15 +112,22 @@ def test_a_removal_after_a_merge_gives_the_file_back(seed: int) -> None:
     text = random_config(random.Random(seed))
     assert kubeconfig.without(text, "lab") == text, "no byte changes where nothing is ours"
     merged = kubeconfig.merge(text, "lab", ADMIN, SERVER)
-    assert all(odd in merged for odd in ODD if odd in text and odd[0] not in "*!"), "as it was spelled"
+    assert all(odd in merged for odd in ODD if odd in text and odd[0] not in "*!"), (
+        "as it was spelled"
+    )
     assert Config(kubeconfig.without(merged, "lab")) == Config(text)
 
 
 def test_the_namespace_that_the_user_chose_stays() -> None:
     first = kubeconfig.merge("", "lab", ADMIN, SERVER)
-    chosen = first.replace("    user: kubedrill-lab\n", "    user: kubedrill-lab\n    namespace: shop\n")
+    chosen = first.replace(
+        "    user: kubedrill-lab\n", "    user: kubedrill-lab\n    namespace: shop\n"
+    )
     assert chosen != first
-    assert read(kubeconfig.merge(chosen, "lab", ADMIN, "https://127.0.0.1:2"))["contexts"] == read(chosen)["contexts"]
+    assert (
+        read(kubeconfig.merge(chosen, "lab", ADMIN, "https://127.0.0.1:2"))["contexts"]
+        == read(chosen)["contexts"]
+    )
 
 
 def test_no_line_is_folded() -> None:
@@ -119,7 +139,9 @@ def test_no_line_is_folded() -> None:
 
 
 def test_ours_have_no_aliases_and_strings_stay_strings() -> None:
-    merged = kubeconfig.merge("", "on", ADMIN.replace("S0VZCg==", "'2024-01-01'").replace("Q0EK", "'0017'"), "1.5")
+    merged = kubeconfig.merge(
+        "", "on", ADMIN.replace("S0VZCg==", "'2024-01-01'").replace("Q0EK", "'0017'"), "1.5"
+    )
     assert "*" not in merged
     assert "&" not in merged
     loaded = yaml.safe_load(merged)
@@ -142,7 +164,8 @@ def test_advice_for_a_bad_admin_conf_names_the_cluster(cluster: str, admin: str)
 class TestAuthority:
     def test_the_certificate_of_the_ca(self) -> None:
         text = (
-            "kind: Config\nclusters:\n- {name: x, cluster: {certificate-authority-data: Q0EK, server: 'https://x'}}\n"
+            "kind: Config\nclusters:\n"
+            "- {name: x, cluster: {certificate-authority-data: Q0EK, server: 'https://x'}}\n"
         )
         assert kubeconfig.authority("lab", text) == "CA\n"
 

@@ -1,4 +1,6 @@
-"""What kubectl reads and writes, kubedrill reads and writes; what kubectl could not write is left alone."""
+"""What kubectl reads and writes, kubedrill reads and writes;
+what kubectl could not write is left alone.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +20,8 @@ from kubeconfigs import ADMIN, FOREIGN, SERVER, files, mode, read
 from kubedrill.errors import BrokenKubeconfig, Busy, KubedrillError
 from kubedrill.kube.access import kubeconfig, kubeconfig_files
 
-own_state, impatient, config = kubeconfigs.own_state, kubeconfigs.impatient, kubeconfigs.config  # fixtures
+# fixtures.
+own_state, impatient, config = kubeconfigs.own_state, kubeconfigs.impatient, kubeconfigs.config
 
 PLAIN = "users:\n- name: zo\u00eb\n  user: {token: a}\ncontexts:\n- name: x\ncurrent-context: x\n"
 
@@ -26,7 +29,9 @@ PLAIN = "users:\n- name: zo\u00eb\n  user: {token: a}\ncontexts:\n- name: x\ncur
 # --- which files
 
 
-def test_a_tilde_that_no_shell_expanded_is_the_home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_tilde_that_no_shell_expanded_is_the_home(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("KUBECONFIG", f"~/a b::~/c:{tmp_path}/d:~/c")
     home = tmp_path / "home"
@@ -34,7 +39,9 @@ def test_a_tilde_that_no_shell_expanded_is_the_home(tmp_path: Path, monkeypatch:
     assert kubeconfig_files.export() == f"export KUBECONFIG='{home}/a b:{home}/c:{tmp_path}/d'"
 
 
-def test_a_folder_of_that_name_is_the_one_that_kubectl_reads(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_folder_of_that_name_is_the_one_that_kubectl_reads(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("KUBECONFIG", "~/config")
     Path("~").mkdir()
@@ -123,7 +130,9 @@ def test_a_hard_link_that_cannot_grow_keeps_its_text(config: Path) -> None:
     assert config.read_text() == FOREIGN
 
 
-def test_a_file_that_is_mounted_is_written_in_place(config: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_file_that_is_mounted_is_written_in_place(
+    config: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     def mounted(*_: object) -> None:
         raise OSError(errno.EBUSY, "Device or resource busy")
 
@@ -188,7 +197,9 @@ def test_a_read_only_file_is_left_alone(config: Path, monkeypatch: pytest.Monkey
 
 
 @pytest.mark.root
-def test_a_file_of_somebody_else_is_left_alone(config: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_file_of_somebody_else_is_left_alone(
+    config: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     config.write_text(FOREIGN)
     config.chmod(0o666)
     os.chown(config, 1234, 1234)
@@ -199,7 +210,9 @@ def test_a_file_of_somebody_else_is_left_alone(config: Path, monkeypatch: pytest
     assert (config.read_text(), config.stat().st_uid, mode(config)) == (FOREIGN, 1234, 0o666)
 
 
-def test_a_file_that_may_not_be_read_is_one_clear_error(config: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_file_that_may_not_be_read_is_one_clear_error(
+    config: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     def refused(_: Path) -> bytes:
         raise PermissionError(errno.EACCES, "Permission denied")
 
@@ -217,14 +230,17 @@ def test_a_file_that_may_not_be_read_is_one_clear_error(config: Path, monkeypatc
 
 
 @pytest.mark.usefixtures("impatient")
-def test_a_lock_that_may_not_be_read_is_a_lock(config: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_lock_that_may_not_be_read_is_a_lock(
+    config: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """kubectl creates its lock without any permission."""
 
     def refused(*_: object, **__: object) -> None:
         raise PermissionError(errno.EACCES, "Permission denied")
 
     monkeypatch.setattr(filelock.SoftFileLock, "acquire", refused)
-    with pytest.raises(Busy, match="removed just now"):  # kubectl was done before the lock was examined
+    # kubectl was done before the lock was examined.
+    with pytest.raises(Busy, match="removed just now"):
         kubeconfig.require_writable(config)
     monkeypatch.setattr(os, "access", lambda *_: False)  # root may write every directory
     with pytest.raises(KubedrillError, match="cannot write"):

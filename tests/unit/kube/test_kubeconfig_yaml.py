@@ -40,11 +40,16 @@ def test_what_kubectl_reads_is_read(text: str) -> None:
     root = kubeconfig_yaml.parse(text)
     assert kubeconfig_yaml.scalar(kubeconfig_yaml.get(root, "current-context")) == "a"
     (one,) = kubeconfig_yaml.items(root, "clusters")
-    assert kubeconfig_yaml.scalar(kubeconfig_yaml.get(kubeconfig_yaml.get(one, "cluster"), "server")) == "https://one"
+    assert (
+        kubeconfig_yaml.scalar(kubeconfig_yaml.get(kubeconfig_yaml.get(one, "cluster"), "server"))
+        == "https://one"
+    )
 
 
 def test_a_tab_inside_text_stays() -> None:
-    root = kubeconfig_yaml.parse(PLAIN.replace("context: a", 'context: "a\tb"') + "extensions:\t[]\n")
+    root = kubeconfig_yaml.parse(
+        PLAIN.replace("context: a", 'context: "a\tb"') + "extensions:\t[]\n"
+    )
     assert kubeconfig_yaml.scalar(kubeconfig_yaml.get(root, "current-context")) == "a\tb"
 
 

@@ -20,7 +20,10 @@ from kubedrill.system.wait import until
 
 NODES = ("lab-control-plane-1", "lab-worker-1")
 SHOP = "ReplicaSet shop-7d4b9"
-QUOTA = 'pods "shop-7d4b9-x" is forbidden: exceeded quota: few, requested: pods=1, used: pods=2, limited: pods=2'
+QUOTA = (
+    'pods "shop-7d4b9-x" is forbidden: exceeded quota: few, requested: pods=1, used: '
+    "pods=2, limited: pods=2"
+)
 
 
 class Api:
@@ -29,7 +32,9 @@ class Api:
     def __init__(self) -> None:
         self.told: list[EventSnapshot] = []
         self.there: list[PodSnapshot] = []
-        self.computers = [NodeSnapshot(name, True, "", False, False, (), "", "v1.37.2") for name in NODES]
+        self.computers = [
+            NodeSnapshot(name, True, "", False, False, (), "", "v1.37.2") for name in NODES
+        ]
         self.objects: dict[str, list[dict[str, Any]]] = {}
         self.answers = True
 
@@ -64,7 +69,9 @@ def api() -> Api:
     return Api()
 
 
-def pod(name: str, why: str = "", node: str = "", *, deleting: bool = False, **labels: str) -> PodSnapshot:
+def pod(
+    name: str, why: str = "", node: str = "", *, deleting: bool = False, **labels: str
+) -> PodSnapshot:
     return PodSnapshot("shop", name, node, "", "Pending", False, 0, deleting, labels, why=why)
 
 
@@ -73,16 +80,20 @@ def pod(name: str, why: str = "", node: str = "", *, deleting: bool = False, **l
     [
         (QUOTA, "kubectl --namespace shop delete resourcequota few"),
         (
-            'pods "a" is forbidden: failed quota: strict: must specify limits.cpu for: a; limits.memory for: a',
+            'pods "a" is forbidden: failed quota: strict: must specify limits.cpu for: a; '
+            "limits.memory for: a",
             "kubectl --namespace shop delete resourcequota strict",
         ),
         (
-            "pods \"a\" is forbidden: ValidatingAdmissionPolicy 'signed' with binding 'signed-here' denied request: no",
+            'pods "a" is forbidden: '
+            "ValidatingAdmissionPolicy 'signed' with binding 'signed-here' denied request: no",
             "kubectl delete validatingadmissionpolicybinding signed-here",
         ),
         (
-            'pods "a" is forbidden: violates PodSecurity "restricted:latest": allowPrivilegeEscalation != false',
-            "kubectl label --overwrite namespace shop pod-security.kubernetes.io/enforce=privileged",
+            'pods "a" is forbidden: violates PodSecurity "restricted:latest": '
+            "allowPrivilegeEscalation != false",
+            "kubectl label --overwrite namespace shop "
+            "pod-security.kubernetes.io/enforce=privileged",
         ),
         (
             'pods "a" is forbidden: maximum cpu usage per Container is 20m, but limit is 50m',
@@ -93,32 +104,43 @@ def pod(name: str, why: str = "", node: str = "", *, deleting: bool = False, **l
             "kubectl delete mutatingwebhookconfiguration signing",
         ),
         (
-            'Internal error occurred: failed calling webhook "sign.example.com": failed to call webhook: Post '
+            'Internal error occurred: failed calling webhook "sign.example.com": '
+            "failed to call webhook: Post "
             '"https://signer.tools.svc:443/pods?timeout=10s": service "signer" not found',
             "kubectl delete mutatingwebhookconfiguration signing",
         ),
         (
-            'Internal error occurred: failed calling webhook "gone.example.com": failed to call webhook: Post '
-            '"https://192.0.2.7/pods?timeout=10s": dial tcp 192.0.2.7:443: connect: connection refused',
+            'Internal error occurred: failed calling webhook "gone.example.com": '
+            "failed to call webhook: Post "
+            '"https://192.0.2.7/pods?timeout=10s": dial tcp 192.0.2.7:443: connect: '
+            "connection refused",
             "kubectl get validatingwebhookconfigurations,mutatingwebhookconfigurations",
         ),
     ],
 )
-def test_a_refusal_that_stays_is_quoted_with_the_command_that_ends_it(api: Api, said: str, todo: str) -> None:
+def test_a_refusal_that_stays_is_quoted_with_the_command_that_ends_it(
+    api: Api, said: str, todo: str
+) -> None:
     api.objects["mutatingwebhookconfigurations"] = [
         {"metadata": {"name": "signing"}, "webhooks": [{"name": "sign.example.com"}]}
     ]
     api.refuse(said)
     found = api.why("shop")
     assert isinstance(found, Hopeless)
-    assert found.what == f"the API refuses pods of {SHOP}: {said.removeprefix('Internal error occurred: ')}"
+    assert (
+        found.what
+        == f"the API refuses pods of {SHOP}: {said.removeprefix('Internal error occurred: ')}"
+    )
     assert len(found.todo) == 1
     assert found.todo[0].endswith(f": {todo}")
 
 
 @pytest.mark.parametrize("starting", [True, False])
 def test_a_webhook_whose_server_has_pods_may_answer_soon(api: Api, starting: bool) -> None:
-    api.refuse('failed calling webhook "a.b.c": failed to call webhook: Post "https://signer.tools.svc:443/": refused')
+    api.refuse(
+        'failed calling webhook "a.b.c": failed to call webhook: '
+        'Post "https://signer.tools.svc:443/": refused'
+    )
     api.objects["services"] = [{"spec": {"selector": {"app": "signer"}}}]
     if starting:
         api.there = [pod("signer-1", app="signer")]
@@ -126,7 +148,10 @@ def test_a_webhook_whose_server_has_pods_may_answer_soon(api: Api, starting: boo
 
 
 def test_an_unknown_refusal_is_quoted_but_may_end(api: Api) -> None:
-    api.refuse('pods "a" is forbidden: error looking up service account a/default: serviceaccount "default" not found')
+    api.refuse(
+        'pods "a" is forbidden: error looking up service account a/default: '
+        'serviceaccount "default" not found'
+    )
     found = api.why()
     assert found is not None
     assert not isinstance(found, Hopeless)
@@ -145,7 +170,11 @@ def test_what_is_over_does_not_count(api: Api) -> None:
 
 def test_no_room_on_nodes_that_are_all_there(api: Api) -> None:
     api.there = [
-        pod("shop-1", "0/2 nodes are available: 1 Insufficient cpu, 1 node(s) were unschedulable. preemption: none")
+        pod(
+            "shop-1",
+            "0/2 nodes are available: 1 Insufficient cpu, 1 node(s) were unschedulable. "
+            "preemption: none",
+        )
     ]
     api.computers[1] = NodeSnapshot(
         "lab-worker-1",
@@ -160,7 +189,8 @@ def test_no_room_on_nodes_that_are_all_there(api: Api) -> None:
     found = api.why("shop")
     assert isinstance(found, Hopeless)
     assert found.what == (
-        "no node takes the pod shop-1: 0/2 nodes are available: 1 Insufficient cpu, 1 node(s) were unschedulable."
+        "no node takes the pod shop-1: 0/2 nodes are available: "
+        "1 Insufficient cpu, 1 node(s) were unschedulable."
     )
     assert [todo.rpartition(": ")[2] for todo in found.todo] == [
         "kubectl uncordon lab-worker-1",
@@ -170,7 +200,10 @@ def test_no_room_on_nodes_that_are_all_there(api: Api) -> None:
 
 
 def test_room_that_may_come(api: Api) -> None:
-    api.there = [pod("shop-1", "0/1 nodes are available: 1 Insufficient memory."), pod("old", deleting=True)]
+    api.there = [
+        pod("shop-1", "0/1 nodes are available: 1 Insufficient memory."),
+        pod("old", deleting=True),
+    ]
     assert type(api.why()) is KubedrillError, "a pod that ends makes room"
     api.there.pop()
     assert type(api.why()) is Hopeless
@@ -186,10 +219,18 @@ def test_a_scheduler_that_starts_may_find_room(api: Api) -> None:
 
 
 def test_a_container_that_does_not_start(api: Api) -> None:
-    api.there = [pod("shop-1", 'Container image "x:1" is not present with pull policy of Never', "lab-worker-1")]
+    api.there = [
+        pod(
+            "shop-1",
+            'Container image "x:1" is not present with pull policy of Never',
+            "lab-worker-1",
+        )
+    ]
     found = api.why("shop")
     assert type(found) is KubedrillError
-    assert found.what.startswith('the pod shop-1 does not start: Container image "x:1" is not present')
+    assert found.what.startswith(
+        'the pod shop-1 does not start: Container image "x:1" is not present'
+    )
 
 
 def test_an_api_that_does_not_answer_gives_no_reason(api: Api) -> None:
@@ -198,11 +239,15 @@ def test_an_api_that_does_not_answer_gives_no_reason(api: Api) -> None:
     assert api.why() is None
 
 
-def test_a_rollout_whose_pods_are_refused_ends_early(api: Api, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_rollout_whose_pods_are_refused_ends_early(
+    api: Api, monkeypatch: pytest.MonkeyPatch
+) -> None:
     clock = Clock()
 
     def answer(_node: FakeNode, call: Call) -> Result:
-        assert call.line.startswith("kubectl --namespace kube-system rollout status daemonset kube-proxy ")
+        assert call.line.startswith(
+            "kubectl --namespace kube-system rollout status daemonset kube-proxy "
+        )
         clock.sleep(5)
         return Result(1, "", "error: timed out waiting for the condition")
 
@@ -210,6 +255,8 @@ def test_a_rollout_whose_pods_are_refused_ends_early(api: Api, monkeypatch: pyte
     monkeypatch.setattr(missing_pods, "until", partial(until, clock=clock))
     api.refuse(QUOTA, subject="DaemonSet kube-proxy")
     search = MissingPods(cast(Kube, api), "lab", NODES, ["kube-system"], since=0)
-    with pytest.raises(Hopeless, match=r"the API refuses pods of DaemonSet kube-proxy: .* exceeded quota: few"):
+    with pytest.raises(
+        Hopeless, match=r"the API refuses pods of DaemonSet kube-proxy: .* exceeded quota: few"
+    ):
         search.until_rolled_out(node, "daemonset", "kube-proxy", within=180)
     assert clock.time < 25

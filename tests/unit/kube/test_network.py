@@ -27,7 +27,9 @@ def test_addresses_of_nodes(key: str, address: str) -> None:
     assert ADDRESSES.node(key) == address
 
 
-@pytest.mark.parametrize(("control_planes", "endpoint"), [(1, "172.28.7.11"), (3, "172.28.7.2"), (5, "172.28.7.2")])
+@pytest.mark.parametrize(
+    ("control_planes", "endpoint"), [(1, "172.28.7.11"), (3, "172.28.7.2"), (5, "172.28.7.2")]
+)
 def test_the_endpoint(control_planes: int, endpoint: str) -> None:
     assert ADDRESSES.endpoint(ClusterSpec(control_planes=control_planes)) == endpoint
 
@@ -65,7 +67,9 @@ def test_pods_and_services_in_the_pool_are_avoided_too() -> None:
     assert found == IPv4Network("172.29.16.0/24")
 
 
-@pytest.mark.parametrize("taken", [[POOL], list(POOL.subnets(new_prefix=16)), [IPv4Network("172.16.0.0/12")]])
+@pytest.mark.parametrize(
+    "taken", [[POOL], list(POOL.subnets(new_prefix=16)), [IPv4Network("172.16.0.0/12")]]
+)
 def test_when_the_pool_is_exhausted(taken: list[IPv4Network]) -> None:
     with pytest.raises(KubedrillError) as caught:
         network.free_subnet(taken)
@@ -78,7 +82,9 @@ def test_a_vpn_that_takes_all_traffic_leaves_the_pool_free() -> None:
     vpn = [IPv4Network(each) for each in ("0.0.0.0/1", "128.0.0.0/1")]
     assert network.free_subnet([], vpn) == IPv4Network("172.28.0.0/24")
     narrow = [*vpn, IPv4Network("172.28.0.0/16")]
-    assert network.free_subnet([IPv4Network("172.29.0.0/24")], narrow) == IPv4Network("172.29.1.0/24")
+    assert network.free_subnet([IPv4Network("172.29.0.0/24")], narrow) == IPv4Network(
+        "172.29.1.0/24"
+    )
 
 
 def test_the_pool_is_private_and_is_no_network_that_docker_takes_first() -> None:

@@ -34,7 +34,9 @@ FORMS = {
     "yq": yaml.dump(POD, Dumper=Indented, indent=4),
     "quoted": yaml.safe_dump(POD, default_style='"'),
     "json": json.dumps(POD, indent=2),
-    "comments": PLAIN.replace("office:'\n", "office:'  # for SSO\n    # - --audit-policy-file=/old\n"),
+    "comments": PLAIN.replace(
+        "office:'\n", "office:'  # for SSO\n    # - --audit-policy-file=/old\n"
+    ),
     "crlf": PLAIN.replace("\n", "\r\n"),
     "args": PLAIN.replace(f"    - {API}\n", f"    - {API}\n    args:\n"),
     "no last line end": f"# édité\n---\n{PLAIN.rstrip()}",
@@ -63,18 +65,32 @@ def test_a_change_adds_to_the_text_and_keeps_the_rest(text: str) -> None:
 
 
 def test_a_flag_in_two_words_and_a_flag_that_occurs_twice() -> None:
-    words = [API, "--v", "4", "--profiling", "--secure-port=1", "--secure-port=7443", "--bind-address=::1"]
+    words = [
+        API,
+        "--v",
+        "4",
+        "--profiling",
+        "--secure-port=1",
+        "--secure-port=7443",
+        "--bind-address=::1",
+    ]
     manifest = Manifest(API, json.dumps({"spec": {"containers": [{"command": words}]}}))
     assert (manifest.flag("v"), manifest.flag("profiling")) == ("4", "true")
     assert manifest.health_url == "https://[::1]:7443/readyz"
-    assert manifest.with_flags([], without=["v", "secure-port"]).words == [API, "--profiling", "--bind-address=::1"]
+    assert manifest.with_flags([], without=["v", "secure-port"]).words == [
+        API,
+        "--profiling",
+        "--bind-address=::1",
+    ]
 
 
 def test_an_anchor_leads_to_no_wrong_data() -> None:
     assert yaml_text.edit("a: &x\n- 1\nb: *x\n", {"a": [1, 2], "b": [1]}) is None
 
 
-@pytest.mark.parametrize("text", ["", "a: [", "- a", "spec: {containers: [{command: [sh, -c, etcd]}]}"])
+@pytest.mark.parametrize(
+    "text", ["", "a: [", "- a", "spec: {containers: [{command: [sh, -c, etcd]}]}"]
+)
 def test_what_is_not_the_component_is_refused_with_a_way_out(text: str) -> None:
     with pytest.raises(SettingsClash, match="--fresh"):
         Manifest("etcd", text).flag("name")
@@ -87,11 +103,18 @@ def test_what_is_not_the_component_is_refused_with_a_way_out(text: str) -> None:
         ("path: /var/lib/etcd", "path: '/srv/my etcd/'", "/srv/my etcd", "/var/lib/etcd"),
         ("/var/lib/etcd", "/var/lib/restored", "/var/lib/restored", "/var/lib/restored"),
         ("dir=/var/lib/etcd", "dir=/var/lib/etcd/new", "/var/lib/etcd/new", "/var/lib/etcd/new"),
-        ("      name: etcd-data", "      name: etcd-data\n      subPath: a", "/var/lib/etcd/a", "/var/lib/etcd"),
+        (
+            "      name: etcd-data",
+            "      name: etcd-data\n      subPath: a",
+            "/var/lib/etcd/a",
+            "/var/lib/etcd",
+        ),
     ],
 )
 def test_where_etcd_has_its_data(old: str, new: str, on_node: str, in_container: str) -> None:
-    assert DataDirectory.of(Manifest("etcd", ALONE.replace(old, new))) == DataDirectory(on_node, in_container)
+    assert DataDirectory.of(Manifest("etcd", ALONE.replace(old, new))) == DataDirectory(
+        on_node, in_container
+    )
 
 
 @pytest.mark.parametrize(
@@ -116,7 +139,9 @@ def test_a_copy_that_the_kubelet_may_run_is_named(tmp_path: Path) -> None:
     assert static_manifest.read(node, "etcd").text == ALONE
     assert static_manifest.find(node, API) is None
     node.put("kubernetes/manifests/etcd.yaml.bak", ALONE)
-    with pytest.raises(SettingsClash, match=r"/etc/kubernetes/manifests/etcd\.yaml\.bak on lab-control-plane-3"):
+    with pytest.raises(
+        SettingsClash, match=r"/etc/kubernetes/manifests/etcd\.yaml\.bak on lab-control-plane-3"
+    ):
         static_manifest.read(node, "etcd")
 
 
@@ -135,7 +160,12 @@ def test_half_a_text_replaces_no_file(tmp_path: Path) -> None:
     """The input of a command in a node ends early if kubedrill is killed."""
     node, path = Node(tmp_path), static_manifest.path_of("etcd")
     (tmp_path / "kubernetes/manifests/etcd.yaml").chmod(0o640)
-    assert node.run(["sh", "-c", text_files.write_script(path, "whole")], stdin="who", check=False).status != 0
+    assert (
+        node.run(
+            ["sh", "-c", text_files.write_script(path, "whole")], stdin="who", check=False
+        ).status
+        != 0
+    )
     assert node.text("kubernetes/manifests/etcd.yaml") == ALONE
     text_files.write(node, path, "whole")
     (file,) = (tmp_path / "kubernetes/manifests").iterdir()

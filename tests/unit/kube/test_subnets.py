@@ -22,7 +22,9 @@ def networks(*texts: str) -> list[IPv4Network]:
     return [IPv4Network(text) for text in texts]
 
 
-@pytest.mark.parametrize("routes", [(), ("172.17.0.0/16", "192.168.1.0/24"), ("0.0.0.0/1", "128.0.0.0/1")])
+@pytest.mark.parametrize(
+    "routes", [(), ("172.17.0.0/16", "192.168.1.0/24"), ("0.0.0.0/1", "128.0.0.0/1")]
+)
 def test_the_usual_subnets_stay_where_nobody_uses_them(routes: tuple[str, ...]) -> None:
     """A VPN that takes all traffic counts as a default route."""
     assert subnets.changes(spec(), networks(*routes), ["192.168.1.1"]) == []
@@ -37,12 +39,16 @@ def test_the_usual_subnets_stay_where_nobody_uses_them(routes: tuple[str, ...]) 
         (("10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16"), ()),
     ],
 )
-def test_what_the_company_uses_is_left_to_it(routes: tuple[str, ...], servers: tuple[str, ...]) -> None:
+def test_what_the_company_uses_is_left_to_it(
+    routes: tuple[str, ...], servers: tuple[str, ...]
+) -> None:
     found = subnets.changes(spec(), networks(*routes), servers)
     settled = subnets.settled(spec(), found)
     pods, services = networks(settled.pod_subnet, settled.service_subnet)
     assert not pods.overlaps(services)
-    assert not any(one.overlaps(route) for one in (pods, services) for route in networks(*routes, *servers))
+    assert not any(
+        one.overlaps(route) for one in (pods, services) for route in networks(*routes, *servers)
+    )
     assert (pods.prefixlen, services.prefixlen) == (16, 16)
     assert [str(change).partition(" get ")[0] for change in found] == ["pods", "Services"]
     assert "10.244.0.0/16 is in use here" in str(found[0])
@@ -79,7 +85,12 @@ def test_a_cluster_whose_subnets_were_chosen_for_it_is_the_one_asked_for() -> No
     ]
 
 
-POOLS = {"DefaultAddressPools": [{"Base": "10.200.0.0/16", "Size": 24}, {"Base": "fd00::/64", "Size": 80}]}
+POOLS = {
+    "DefaultAddressPools": [
+        {"Base": "10.200.0.0/16", "Size": 24},
+        {"Base": "fd00::/64", "Size": 80},
+    ]
+}
 
 
 def test_nodes_get_addresses_of_the_engines_pool() -> None:
@@ -105,4 +116,6 @@ def test_nodes_keep_away_from_a_company_that_uses_their_pool() -> None:
 def test_a_company_that_uses_everything_private() -> None:
     private = networks("10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16")
     assert subnets.free_subnet([], private) == IPv4Network("198.19.255.0/24")
-    assert subnets.free_subnet([], [*private, IPv4Network("198.18.0.0/15")]) == IPv4Network("172.28.0.0/24")
+    assert subnets.free_subnet([], [*private, IPv4Network("198.18.0.0/15")]) == IPv4Network(
+        "172.28.0.0/24"
+    )

@@ -13,15 +13,24 @@ from kubedrill.kube.timers import Election, Timers
 def read(*commands: str, leases: dict[str, int] | None = None, extra_args: Any = None) -> Timers:
     def items(path: str, **_: str) -> list[dict[str, Any]]:
         if path.endswith("/pods"):
-            return [{"spec": {"containers": [{"command": command.split()}]}} for command in commands]
-        names = [name for name in leases or {} if name.startswith("kube-") == ("kube-system" in path)]
-        return [{"metadata": {"name": name}, "spec": {"leaseDurationSeconds": leases[name]}} for name in names]
+            return [
+                {"spec": {"containers": [{"command": command.split()}]}} for command in commands
+            ]
+        names = [
+            name for name in leases or {} if name.startswith("kube-") == ("kube-system" in path)
+        ]
+        return [
+            {"metadata": {"name": name}, "spec": {"leaseDurationSeconds": leases[name]}}
+            for name in names
+        ]
 
     return timers.read(SimpleNamespace(items=items), extra_args or {})
 
 
 def test_without_flags_they_are_the_defaults() -> None:
-    found = read("etcd", "kube-apiserver", "kube-scheduler", leases={"worker": 40, "kube-scheduler": 15})
+    found = read(
+        "etcd", "kube-apiserver", "kube-scheduler", leases={"worker": 40, "kube-scheduler": 15}
+    )
     assert found == Timers()
     assert (found.not_ready, found.takeover, found.etcd_election) == (47.5, 17, 1.5)
 
@@ -31,7 +40,8 @@ def test_each_timer_has_its_flag() -> None:
         "/bin/etcd --election-timeout=10000",
         "kube-apiserver --default-unreachable-toleration-seconds=0",
         "kube-controller-manager --node-monitor-grace-period=1m30s --node-monitor-period=2s",
-        "kube-controller-manager --leader-elect-lease-duration=1m --leader-elect-retry-period=500ms",
+        "kube-controller-manager --leader-elect-lease-duration=1m "
+        "--leader-elect-retry-period=500ms",
         leases={"worker": 20},
     )
     assert found == Timers(Election(60, 0.5), Election(), 10, 5, 90, 2, 0)

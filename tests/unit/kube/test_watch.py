@@ -58,7 +58,9 @@ class _Handler(BaseHTTPRequestHandler):
             return
         self.send_response(200)
         if "watch" not in query:
-            body = json.dumps({"metadata": {"resourceVersion": "10"}, "items": [pod("a", 9)] if mine else []}).encode()
+            body = json.dumps(
+                {"metadata": {"resourceVersion": "10"}, "items": [pod("a", 9)] if mine else []}
+            ).encode()
             if mine:
                 self.server.asked.put("list")
             self.send_header("Content-Length", str(len(body)))
@@ -124,20 +126,31 @@ def said(source: queue.Queue[str], count: int) -> list[str]:
 
 def test_a_watch_goes_on_where_its_stream_broke(api: Api, heard: Heard) -> None:
     whole = json.dumps({"type": "ADDED", "object": pod("b", 12)}).encode()
-    api.streams.put([whole[:20], whole[20:] + b"\n", {"type": "BOOKMARK", "object": pod("", 15)}, b'{"type": "ADD'])
+    api.streams.put(
+        [
+            whole[:20],
+            whole[20:] + b"\n",
+            {"type": "BOOKMARK", "object": pod("", 15)},
+            b'{"type": "ADD',
+        ]
+    )
     api.streams.put([{"type": "DELETED", "object": pod("a", 16)}])
     assert said(heard.told, 3) == ["all: a", "ADDED b", "DELETED a"]
     assert said(api.asked, 4) == ["list", "watch from 10", "watch from 15", "watch from 16"]
 
 
 def test_where_the_api_has_forgotten_the_version_it_lists_anew(api: Api, heard: Heard) -> None:
-    api.streams.put([{"type": "ERROR", "object": {"kind": "Status", "code": 410, "message": "too old"}}])
+    api.streams.put(
+        [{"type": "ERROR", "object": {"kind": "Status", "code": 410, "message": "too old"}}]
+    )
     assert said(heard.told, 2) == ["all: a", "all: a"]
     assert said(api.asked, 4) == ["list", "watch from 10", "list", "watch from 10"]
 
 
 def test_a_watch_that_is_refused_is_told_and_tried_again(api: Api, heard: Heard) -> None:
-    api.streams.put([{"type": "ERROR", "object": {"kind": "Status", "code": 500, "message": "etcd is gone"}}])
+    api.streams.put(
+        [{"type": "ERROR", "object": {"kind": "Status", "code": 500, "message": "etcd is gone"}}]
+    )
     assert said(heard.told, 2) == ["all: a", "lost"]
     assert said(api.asked, 3) == ["list", "watch from 10", "watch from 10"]
 
@@ -146,7 +159,9 @@ def test_a_watch_that_is_refused_is_told_and_tried_again(api: Api, heard: Heard)
 def test_a_status_is_told_or_what_it_says_is_done(
     api: Api, monkeypatch: pytest.MonkeyPatch, status: int, told: str
 ) -> None:
-    """403: an API server that starts does not know yet who may do what. 410: the version is forgotten."""
+    """403: an API server that starts does not know yet who may do what. 410:
+    the version is forgotten.
+    """
     monkeypatch.setattr(watch, "_PAUSE", 0.01)
     api.statuses.put(status)
     sink = Heard()
@@ -158,7 +173,9 @@ def test_a_status_is_told_or_what_it_says_is_done(
     watches.stop()
 
 
-def test_a_broken_handshake_is_told_and_tried_again(api: Api, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_broken_handshake_is_told_and_tried_again(
+    api: Api, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """So an API server answers that starts, or a port that somebody else has meanwhile."""
     monkeypatch.setattr(watch, "_PAUSE", 0.01)
     sink = Heard()
@@ -168,17 +185,22 @@ def test_a_broken_handshake_is_told_and_tried_again(api: Api, monkeypatch: pytes
     watches.stop()
 
 
-def test_silent_streams_end_and_all_begins_anew_on_reconnect(api: Api, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_silent_streams_end_and_all_begins_anew_on_reconnect(
+    api: Api, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(watch, "_PAUSE", 0.01)
     watches = Watches(api.kubeconfig, Heard())
     watches.start()
     assert said(api.asked, 2) == ["list", "watch from 10"]
     before = threading.active_count()
     watches.reconnect()
-    # Not from the version seen last: to a store that a checkpoint has put back that one is in the future.
+    # Not from the version seen last: to a store that a checkpoint has put back that one is in the
+    # future.
     assert said(api.asked, 2) == ["list", "watch from 10"]
     assert threading.active_count() <= before + 8
     watches.stop()
-    assert [thread.name for thread in threading.enumerate() if thread.name.startswith("watch-")] == []
+    assert [
+        thread.name for thread in threading.enumerate() if thread.name.startswith("watch-")
+    ] == []
     api.streams.put([])
     api.streams.put([])

@@ -1,4 +1,6 @@
-"""`matrix --run`: each drill of each job has a result, and a night that was cut short is never green."""
+"""`matrix --run`: each drill of each job has a result,
+and a night that was cut short is never green.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +20,12 @@ from kubedrill.system.shell import TerminalExit
 from kubedrill.terminal.console import Console
 
 JOBS = (
-    Job("one", {"provider": "docker"}, (Group({"workers": 2}, ("a", "b")), Group({"workers": 1}, ("c",))), 9),
+    Job(
+        "one",
+        {"provider": "docker"},
+        (Group({"workers": 2}, ("a", "b")), Group({"workers": 1}, ("c",))),
+        9,
+    ),
     Job("two", {"provider": "vagrant"}, (Group({}, ("d",)),), 9),
 )
 
@@ -41,10 +48,15 @@ def run_jobs() -> tuple[int, list[str]]:
 def read_errors() -> dict[str, str]:
     (file,) = paths.state().glob("runs/*/junit.xml")
     cases = ElementTree.parse(file).iter("testcase")
-    return {f"{case.get('classname')} {case.get('name')}": case.find("error").get("message") for case in cases}
+    return {
+        f"{case.get('classname')} {case.get('name')}": case.find("error").get("message")
+        for case in cases
+    }
 
 
-def test_each_group_gets_a_new_cluster_with_its_settings(monkeypatch: pytest.MonkeyPatch, setups: list[str]) -> None:
+def test_each_group_gets_a_new_cluster_with_its_settings(
+    monkeypatch: pytest.MonkeyPatch, setups: list[str]
+) -> None:
     child = FakeChild(monkeypatch)
     assert run_jobs() == (0, ["passed"] * 4)
     assert setups == ["docker", "vagrant"]
@@ -73,7 +85,9 @@ def test_it_goes_on_and_only_busy_cores_excuse(
 
 
 @pytest.mark.parametrize("status", [0, 1, -9])
-def test_a_process_without_results_fails_and_ends_nothing_else(monkeypatch: pytest.MonkeyPatch, status: int) -> None:
+def test_a_process_without_results_fails_and_ends_nothing_else(
+    monkeypatch: pytest.MonkeyPatch, status: int
+) -> None:
     FakeChild(monkeypatch, a=TerminalExit(status))
     assert run_jobs() == (1, ["error", "error", "passed", "passed"])
 
@@ -90,7 +104,8 @@ def test_a_night_that_is_cut_short(monkeypatch: pytest.MonkeyPatch, tmp_path: Pa
 
 
 @pytest.mark.parametrize(
-    ("error", "status", "verdict"), [(KeyboardInterrupt(), 2, "not run"), (MissingPrerequisite("no apt"), 1, "error")]
+    ("error", "status", "verdict"),
+    [(KeyboardInterrupt(), 2, "not run"), (MissingPrerequisite("no apt"), 1, "error")],
 )
 def test_a_setup_that_does_not_end(
     monkeypatch: pytest.MonkeyPatch, error: BaseException, status: int, verdict: str

@@ -23,7 +23,9 @@ def drill(name: str, **needs: Any) -> Scenario:
 
 
 def planned(drills: Sequence[Scenario], more: str = "", **arguments: Any) -> plan.MatrixPlan:
-    return plan.plan(config.load(AXES + MINUTES + more, drills=[one.name for one in drills]), drills, **arguments)
+    return plan.plan(
+        config.load(AXES + MINUTES + more, drills=[one.name for one in drills]), drills, **arguments
+    )
 
 
 class TestTable:
@@ -33,13 +35,31 @@ class TestTable:
             ("[axes", "at end of document"),
             (AXES, "minutes: Field required"),
             (AXES + MINUTES + 'colour = "red"', "minutes.colour: Extra inputs"),
-            (AXES + MINUTES + '[[except]]\nwhere = { provder = "x" }\nwhy = "so it is now"', "did you mean 'provider'"),
-            (AXES + MINUTES + '[[except]]\nwhere = { controlPlanes = 5 }\nwhy = "so it is now"', "cannot be 5, only 1"),
-            (AXES + MINUTES + '[[except]]\ndrills = ["helo"]\nwhy = "so it is now"', "did you mean 'hello'"),
+            (
+                AXES + MINUTES + '[[except]]\nwhere = { provder = "x" }\nwhy = "so it is now"',
+                "did you mean 'provider'",
+            ),
+            (
+                AXES + MINUTES + '[[except]]\nwhere = { controlPlanes = 5 }\nwhy = "so it is now"',
+                "cannot be 5, only 1",
+            ),
+            (
+                AXES + MINUTES + '[[except]]\ndrills = ["helo"]\nwhy = "so it is now"',
+                "did you mean 'hello'",
+            ),
             (AXES + MINUTES + '[[except]]\ndrills = ["hello"]\nwhy = ""', "at least 10 characters"),
-            (AXES + MINUTES + "[minutes.drills]\nhelo = 1", "minutes.drills: there is no drill 'helo'"),
-            (AXES + MINUTES + '[[slower]]\nwhere = { provider = "vagrant" }\ntimes = 2', "slower: provider cannot"),
-            (AXES.replace("[1, 3]", "[1, 5]") + MINUTES, "the time for 5 control planes is missing"),
+            (
+                AXES + MINUTES + "[minutes.drills]\nhelo = 1",
+                "minutes.drills: there is no drill 'helo'",
+            ),
+            (
+                AXES + MINUTES + '[[slower]]\nwhere = { provider = "vagrant" }\ntimes = 2',
+                "slower: provider cannot",
+            ),
+            (
+                AXES.replace("[1, 3]", "[1, 5]") + MINUTES,
+                "the time for 5 control planes is missing",
+            ),
         ],
     )
     def test_what_is_wrong_with_it(self, text: str, said: str) -> None:
@@ -103,9 +123,12 @@ why = "said elsewhere"
         assert reasons["hello", "docker", 3] == reasons["hello", "vagrant", 3] == "said elsewhere"
         assert reasons["cut", "docker", 1] == "needs provider vagrant"
         assert ("hello", "docker", 1) not in reasons
-        # A spared drill still needs a cluster that can be made, whatever providers this kubedrill knows.
+        # A spared drill still needs a cluster that can be made, whatever providers this kubedrill
+        # knows.
         for spared in ("hello", "cut"):
-            assert reasons.get((spared, "vagrant", 1), "no such cluster").startswith("no such cluster")
+            assert reasons.get((spared, "vagrant", 1), "no such cluster").startswith(
+                "no such cluster"
+            )
 
     def test_jobs_are_not_longer_than_asked(self) -> None:
         made = planned([drill(f"d{number}") for number in range(12)])
@@ -113,7 +136,12 @@ why = "said elsewhere"
         assert [len(job.drills) for job in made.jobs] == [5, 5, 2, 5, 5, 2]
         assert [job.minutes for job in made.jobs][:3] == [56, 56, 26]
         for count in (1, 3):
-            names = [name for job in made.jobs if job.cell["controlPlanes"] == count for name in job.drills]
+            names = [
+                name
+                for job in made.jobs
+                if job.cell["controlPlanes"] == count
+                for name in job.drills
+            ]
             assert Counter(names) == Counter(f"d{number}" for number in range(12))
         assert len({job.name for job in made.jobs}) == 6
 
@@ -126,7 +154,10 @@ why = "said elsewhere"
         tuned = {"controllerManager": {"v": "4"}}
         (job, _) = planned([drill("a"), drill("b", workers=3), drill("c", extraArgs=tuned)]).jobs
         assert job.minutes == 5 + 3 * 10 + 2 * 1
-        assert {group.drills: group.settings["workers"] for group in job.groups} == {("a", "b"): 3, ("c",): 2}
+        assert {group.drills: group.settings["workers"] for group in job.groups} == {
+            ("a", "b"): 3,
+            ("c",): 2,
+        }
 
     def test_hollow_nodes_are_a_cluster_of_their_own_the_last_one(self) -> None:
         """A thousand nodes would be beside drills that are about something else."""
@@ -139,10 +170,17 @@ why = "said elsewhere"
         ]
 
     def test_what_it_takes_to_add_them_counts(self) -> None:
-        text = AXES + MINUTES.replace("drill = 10", "drill = 10\nhollow = 7") + "[minutes.drills]\nlong = 48"
+        text = (
+            AXES
+            + MINUTES.replace("drill = 10", "drill = 10\nhollow = 7")
+            + "[minutes.drills]\nlong = 48"
+        )
         drills = [drill("a", hollow=1000), drill("b"), drill("long", hollow=1000)]
         made = plan.plan(config.load(text, drills=["a", "b", "long"]), drills)
-        assert [job.minutes for job in made.jobs] == [5 + 1 + 10 + 1 + 7 + 10, 5 + 2 + 10 + 2 + 7 + 10]
+        assert [job.minutes for job in made.jobs] == [
+            5 + 1 + 10 + 1 + 7 + 10,
+            5 + 2 + 10 + 2 + 7 + 10,
+        ]
         assert {one.why for one in made.skipped} == {
             "takes 61 minutes with its cluster, and a job has 60",
             "takes 62 minutes with its cluster, and a job has 60",
@@ -161,7 +199,9 @@ why = "said elsewhere"
 
     def test_margin_and_slower_places(self) -> None:
         text = AXES + MINUTES.replace("setup = 5", "margin = 1.5\nsetup = 5")
-        read = config.load(text + "[[slower]]\nwhere = { controlPlanes = 3 }\ntimes = 2", drills=["a"])
+        read = config.load(
+            text + "[[slower]]\nwhere = { controlPlanes = 3 }\ntimes = 2", drills=["a"]
+        )
         jobs = plan.plan(read, [drill("a")]).jobs
         assert [job.minutes for job in jobs] == [(5 + 1 + 10) * 1.5, 5 * 1.5 + (2 + 10) * 3]
 
@@ -172,7 +212,12 @@ class TestSettings:
         assert settings.parse(settings.words(found)) == found
 
     def test_words_as_people_type_them(self) -> None:
-        words = ["control-planes=3", "proxyMode=NFTables", "kubernetes=v1.36", "featureGates=A=true,B=false"]
+        words = [
+            "control-planes=3",
+            "proxyMode=NFTables",
+            "kubernetes=v1.36",
+            "featureGates=A=true,B=false",
+        ]
         found = settings.parse(words)
         assert found == {
             "controlPlanes": 3,
@@ -207,8 +252,15 @@ class TestWithin:
 
     def test_it_needs_both(self) -> None:
         tuned = {"etcd": {"a": "b"}}
-        made = drill("it", extraArgs=tuned).within({"kubernetes": "1.36", "controlPlanes": 3, "workers": 1})
-        assert made.needs == {"kubernetes": "1.36", "controlPlanes": 3, "workers": 2, "extraArgs": tuned}
+        made = drill("it", extraArgs=tuned).within(
+            {"kubernetes": "1.36", "controlPlanes": 3, "workers": 1}
+        )
+        assert made.needs == {
+            "kubernetes": "1.36",
+            "controlPlanes": 3,
+            "workers": 2,
+            "extraArgs": tuned,
+        }
         assert made.spec("x").kubernetes == "1.36"
         assert drill("it").within({}).needs == drill("it").needs
 
@@ -230,7 +282,9 @@ class TestWithin:
     def test_conflicts(self, needs: dict[str, Any], given: dict[str, Any], why: list[str]) -> None:
         assert drill("it", **needs).conflicts(given) == why
 
-    def test_an_upgrade_stays_in_the_matrix_if_the_default_is_older(self, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_an_upgrade_stays_in_the_matrix_if_the_default_is_older(
+        self, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         monkeypatch.setattr(versions, "in_components", lambda _: "1.33.4")
         *_, before, newest = versions.kubernetes_minors()
         upgrade = drill("it", kubernetes=versions.PREVIOUS)

@@ -31,13 +31,18 @@ KINDS = {
     "failed": told("failed", "it was bad"),
     "inconclusive": told("inconclusive", "it was bad"),
     "skipped": '<skipped message="it was bad">x.py:1: it was bad</skipped>',
-    "bug": '<failure message="IndexError: it was bad">self = the item\n\n    def runtest(self)</failure>',
+    "bug": (
+        '<failure message="IndexError: it was bad">self = the item\n\n'
+        "    def runtest(self)</failure>"
+    ),
     "error": '<error message="failed on setup with OSError">setup_module\nOSError</error>',
 }
 
 
 class TestShards:
-    JOBS = tuple(Job(f"j{number}", {}, (), minutes) for number, minutes in enumerate([10, 50, 20, 30, 40]))
+    JOBS = tuple(
+        Job(f"j{number}", {}, (), minutes) for number, minutes in enumerate([10, 50, 20, 30, 40])
+    )
 
     @pytest.mark.parametrize("of", [1, 2, 3, 5, 7])
     def test_every_job_is_in_one(self, of: int) -> None:
@@ -57,7 +62,12 @@ class TestShards:
 
 class TestRun:
     JOBS = (
-        Job("one", {"provider": "docker"}, (Group({"workers": 2}, ("a", "b")), Group({"workers": 1}, ("c",))), 9),
+        Job(
+            "one",
+            {"provider": "docker"},
+            (Group({"workers": 2}, ("a", "b")), Group({"workers": 1}, ("c",))),
+            9,
+        ),
         Job("two", {"provider": "vagrant"}, (Group({}, ("a",)),), 9),
     )
 
@@ -75,10 +85,22 @@ class TestRun:
                 return TerminalExit(int(self.ends.get("setup", "0")))
             names = [word.removeprefix("--drill=") for word in argv if word.startswith("--drill=")]
             self.runs.append(names)
-            ended = next((self.ends[name] for name in names if self.ends.get(name, "").startswith("status ")), "0")
-            status, interrupted = int(ended.split()[-1]), any(self.ends.get(name) == "ctrl-c" for name in names)
+            ended = next(
+                (
+                    self.ends[name]
+                    for name in names
+                    if self.ends.get(name, "").startswith("status ")
+                ),
+                "0",
+            )
+            status, interrupted = (
+                int(ended.split()[-1]),
+                any(self.ends.get(name) == "ctrl-c" for name in names),
+            )
             cases = "".join(self.case(name) for name in names if not status and not interrupted)
-            file = next(word.removeprefix("--junitxml=") for word in argv if word.startswith("--junitxml="))
+            file = next(
+                word.removeprefix("--junitxml=") for word in argv if word.startswith("--junitxml=")
+            )
             Path(file).write_text(f"<testsuites><testsuite>{cases}</testsuite></testsuites>")
             return TerminalExit(2 if interrupted else status, interrupted)
 
@@ -108,11 +130,20 @@ class TestRun:
         ]
 
     def test_one_that_left_no_result_is_a_failure(self) -> None:
-        assert self.results(b="gone")[1] == ("one", "b", "failed", "did not run: pytest ended with status 0")
+        assert self.results(b="gone")[1] == (
+            "one",
+            "b",
+            "failed",
+            "did not run: pytest ended with status 0",
+        )
 
     @pytest.mark.parametrize("status", [2, 3, 4, 5, -9, -11])
-    def test_pytest_that_ends_without_results_is_a_failure_and_ends_nothing_else(self, status: int) -> None:
-        """2: a file cannot be imported; 3: a crash; 4: a wrong flag; 5: no such drill; out of memory, SIGSEGV."""
+    def test_pytest_that_ends_without_results_is_a_failure_and_ends_nothing_else(
+        self, status: int
+    ) -> None:
+        """2: a file cannot be imported; 3: a crash; 4: a wrong flag; 5: no such drill;
+        out of memory, SIGSEGV.
+        """
         why = f"did not run: pytest ended with status {status}"
         assert self.results(c=f"status {status}") == [
             ("one", "a", "passed", ""),
@@ -143,7 +174,9 @@ class TestRun:
         ]
 
     def test_one_that_is_told_to_end_ends_all(self) -> None:
-        assert [outcome for _, _, outcome, _ in self.results(a="status -15")] == ["inconclusive"] * 4
+        assert [outcome for _, _, outcome, _ in self.results(a="status -15")] == [
+            "inconclusive"
+        ] * 4
 
     def test_each_provider_is_set_up(self) -> None:
         terminal = self.Terminal()
@@ -160,26 +193,38 @@ class TestRun:
         ],
     )
     def test_exit_status(self, outcomes: list[Any], status: int) -> None:
-        assert run.exit_status([DrillResult("j", "d", outcome, 1) for outcome in outcomes]) == status
+        assert (
+            run.exit_status([DrillResult("j", "d", outcome, 1) for outcome in outcomes]) == status
+        )
 
     @pytest.mark.slow
-    def test_pytest_itself_understands_the_command(self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-        """Real pytest, a real drill file: no cluster fits 3 control planes within 1, and that is inconclusive."""
+    def test_pytest_itself_understands_the_command(
+        self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
+        """Real pytest, a real drill file: no cluster fits 3 control planes within 1,
+        and that is inconclusive.
+        """
         (tmp_path / "scenarios").mkdir()
         (tmp_path / "scenarios" / "it.py").write_text(
-            "from kubedrill.scenario import scenario\n\n@scenario(control_planes=3)\ndef it(lab):\n    '''It.'''\n"
+            "from kubedrill.scenario import scenario\n\n@scenario(control_planes=3)\ndef it(lab):\n"
+            "    '''It.'''\n"
         )
         monkeypatch.setattr(paths, "repository", lambda: tmp_path)
-        job = Job("j", {}, (Group({"controlPlanes": 1, "proxyMode": "nftables"}, ("it", "gone")),), 1)
+        job = Job(
+            "j", {}, (Group({"controlPlanes": 1, "proxyMode": "nftables"}, ("it", "gone")),), 1
+        )
 
         def terminal(argv: Sequence[str]) -> TerminalExit:
-            return TerminalExit(0 if "setup" in argv else run.shell.run(argv, check=False, timeout=60).status)
+            return TerminalExit(
+                0 if "setup" in argv else run.shell.run(argv, check=False, timeout=60).status
+            )
 
         it, gone = run.run([job], lambda _: None, terminal)
         assert it.outcome == "inconclusive"
         assert it.reason == "no cluster to run it on: it needs controlPlanes 3 or more"
         assert (gone.outcome, gone.reason) == ("failed", "did not run: pytest ended with status 3")
-        # A file that cannot be imported: pytest ends as after Ctrl-C, but nobody has interrupted it.
+        # A file that cannot be imported: pytest ends as after Ctrl-C, but nobody has interrupted
+        # it.
         (tmp_path / "scenarios" / "other.py").write_text("import there_is_no_such_module\n")
         assert {(one.outcome, one.reason) for one in run.run([job], lambda _: None, terminal)} == {
             ("failed", "did not run: pytest ended with status 2")
@@ -188,8 +233,12 @@ class TestRun:
     @pytest.mark.parametrize(
         ("cause", "outcome"), [("busy", "inconclusive"), ("", "inconclusive"), ("other", "failed")]
     )
-    def test_only_busy_cores_excuse_a_drill_without_a_verdict(self, tmp_path: Path, cause: str, outcome: str) -> None:
+    def test_only_busy_cores_excuse_a_drill_without_a_verdict(
+        self, tmp_path: Path, cause: str, outcome: str
+    ) -> None:
         case = told("inconclusive", "why", cause)
-        (tmp_path / "it.xml").write_text(f'<testsuite><testcase name="it" time="1">{case}</testcase></testsuite>')
+        (tmp_path / "it.xml").write_text(
+            f'<testsuite><testcase name="it" time="1">{case}</testcase></testsuite>'
+        )
         (found,) = run.read("j", ["it"], tmp_path / "it.xml", TerminalExit(3))
         assert (found.outcome, found.reason) == (outcome, "why")

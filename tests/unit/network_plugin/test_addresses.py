@@ -37,7 +37,11 @@ def test_placeholders_are_filled_and_other_variables_stay() -> None:
     ("written", "translated", "line"),
     [
         ({"k8sServiceHost": "192.168.1.12"}, {"k8sServiceHost": SECOND}, "to control-plane-2"),
-        ({"k8sServiceHost": "api.example.com"}, {"k8sServiceHost": BALANCER}, "to the API's endpoint"),
+        (
+            {"k8sServiceHost": "api.example.com"},
+            {"k8sServiceHost": BALANCER},
+            "to the API's endpoint",
+        ),
         ({"k8sServicePort": 8443}, {"k8sServicePort": 6443}, "to 6443"),
         (
             {"k8s": {"apiServerURLs": "https://192.168.1.12:8443"}},
@@ -50,8 +54,16 @@ def test_placeholders_are_filled_and_other_variables_stay() -> None:
             "to control-plane-2",
         ),
         ({"masquerade": ["10.42.0.0/16"]}, {"masquerade": ["10.244.0.0/16"]}, "subnet for pods"),
-        ({"ipPools": [{"cidr": "192.168.0.0/16"}]}, {"ipPools": [{"cidr": "10.244.0.0/16"}]}, "subnet for pods"),
-        ({"net": '{"Network": "10.9.0.0/16"}'}, {"net": '{"Network": "10.244.0.0/16"}'}, "subnet for pods"),
+        (
+            {"ipPools": [{"cidr": "192.168.0.0/16"}]},
+            {"ipPools": [{"cidr": "10.244.0.0/16"}]},
+            "subnet for pods",
+        ),
+        (
+            {"net": '{"Network": "10.9.0.0/16"}'},
+            {"net": '{"Network": "10.244.0.0/16"}'},
+            "subnet for pods",
+        ),
     ],
 )
 def test_an_address_of_the_source_becomes_its_like_with_a_line(

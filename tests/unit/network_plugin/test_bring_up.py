@@ -1,4 +1,6 @@
-"""No cluster gets the wrong pod network in silence, and CoreDNS is moved apart on a plugin that came later."""
+"""No cluster gets the wrong pod network in silence,
+and CoreDNS is moved apart on a plugin that came later.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +17,8 @@ from kubedrill.scenario.pool import Pool
 
 
 @pytest.mark.parametrize(
-    ("control_planes", "nodes", "deletions"), [(3, ["a", "a"], 1), (3, ["a", "b"], 0), (1, ["a", "a"], 0)]
+    ("control_planes", "nodes", "deletions"),
+    [(3, ["a", "a"], 1), (3, ["a", "b"], 0), (1, ["a", "a"], 0)],
 )
 def test_coredns_is_moved_only_if_one_node_has_all_its_pods(
     control_planes: int, nodes: list[str], deletions: int
@@ -48,6 +51,10 @@ def test_a_drill_creates_no_cluster_without_a_pod_network(pool: Pool) -> None:
         pool.cluster(Scenario("mine", "", "", print, {"network": "none"}))
 
 
-def test_a_drill_says_that_its_cluster_lacks_the_users_plugin(pool: Pool, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_drill_says_that_its_cluster_lacks_the_users_plugin(
+    pool: Pool, capsys: pytest.CaptureFixture[str]
+) -> None:
     pool.cluster(Scenario("mine", "", "", print))
-    assert "the new cluster has flannel, and not the network plugin of lab" in capsys.readouterr().out
+    assert (
+        "the new cluster has flannel, and not the network plugin of lab" in capsys.readouterr().out
+    )

@@ -1,4 +1,6 @@
-"""The settings `network` and `proxyMode`: what they accept, and what kubeadm and Helm get of them."""
+"""The settings `network` and `proxyMode`: what they accept,
+and what kubeadm and Helm get of them.
+"""
 
 from __future__ import annotations
 
@@ -37,7 +39,9 @@ def directory(tmp_path: Path) -> Path:
     """A chart whose own values name production, and a file of values that overrides this."""
     (tmp_path / "net" / "templates").mkdir(parents=True)
     (tmp_path / "net" / "Chart.yaml").write_text("{apiVersion: v2, name: net, version: 1.0.0}")
-    (tmp_path / "net" / "values.yaml").write_text("{k8sServiceHost: 192.168.1.10, podCidr: 10.0.0.0/8}")
+    (tmp_path / "net" / "values.yaml").write_text(
+        "{k8sServiceHost: 192.168.1.10, podCidr: 10.0.0.0/8}"
+    )
     (tmp_path / "net" / "templates" / "settings.yaml").write_text(TEMPLATE)
     (tmp_path / "values.yaml").write_text("{k8sServiceHost: ${CONTROL_PLANE_1}}")
     return tmp_path
@@ -55,7 +59,10 @@ def render(wanted: ClusterSpec) -> dict[str, str]:
 
 def test_paths_begin_at_the_file_and_survive_storing(directory: Path) -> None:
     wanted = load(directory, "network: {chart: net, values: values.yaml}\nproxyMode: none")
-    assert (wanted.network.chart, wanted.network.values) == (f"{directory}/net", (f"{directory}/values.yaml",))
+    assert (wanted.network.chart, wanted.network.values) == (
+        f"{directory}/net",
+        (f"{directory}/values.yaml",),
+    )
     assert ClusterSpec.from_json(wanted.to_json()).network == wanted.network
     assert spec.load(None, wanted.as_settings()).network == wanted.network
 
@@ -72,13 +79,19 @@ def test_a_cluster_with_other_values_differs(directory: Path) -> None:
 @pytest.mark.parametrize(
     ("text", "error"),
     [
-        ("network: cilium", "network: write flannel, none, or {chart: DIRECTORY, values: [FILE]}, not 'cilium'"),
+        (
+            "network: cilium",
+            "network: write flannel, none, or {chart: DIRECTORY, values: [FILE]}, not 'cilium'",
+        ),
         ("network: {chart: net, value: x}", "unknown key 'network.value'; did you mean 'values'?"),
         ("network: {chart: net, values: missing.yaml}", "there is no file"),
         ("network: {chart: net, manifests: values.yaml}", "give either manifests, or a chart"),
         ("network: {manifests: 'https://example.com/calico.yaml'}", "download it"),
         ("network: {chart: net, repository: 'https://me:hunter2@example.com'}", "write no login"),
-        ("network: {chart: net, values: {debug: true}}", "network.values: write the names of files"),
+        (
+            "network: {chart: net, values: {debug: true}}",
+            "network.values: write the names of files",
+        ),
         ("network: {chart: net, namespace: Bad_NS}", "write up to 53 lowercase letters"),
         ("proxyMode: none", "flannel needs kube-proxy"),
     ],
@@ -93,24 +106,39 @@ def test_a_mistake_is_named(directory: Path, text: str, error: str) -> None:
 def test_a_setting_overrides_one_key_of_the_files_plugin(directory: Path) -> None:
     load(directory, "network: {chart: net, values: values.yaml}")
     chosen = settings.parse(["network.namespace=net", "proxyMode=none"])
-    merged = settings.read_file(directory / "cluster.yaml", {"controlPlanes": 1, "workers": 2}, chosen=chosen)
-    assert (merged["network"]["chart"], merged["network"]["namespace"]) == (f"{directory}/net", "net")
+    merged = settings.read_file(
+        directory / "cluster.yaml", {"controlPlanes": 1, "workers": 2}, chosen=chosen
+    )
+    assert (merged["network"]["chart"], merged["network"]["namespace"]) == (
+        f"{directory}/net",
+        "net",
+    )
 
 
 def test_repeated_settings_add_files_of_values(directory: Path) -> None:
     files = [str(directory / "values.yaml"), str(directory / "net" / "values.yaml")]
-    assert settings.parse([f"network.values={file}" for file in files]) == {"network": {"values": files}}
+    assert settings.parse([f"network.values={file}" for file in files]) == {
+        "network": {"values": files}
+    }
 
 
 def test_a_charts_own_values_may_have_placeholders(directory: Path) -> None:
     (directory / "net" / "values.yaml").write_text("k8sServiceHost: ${API_ENDPOINT}")
-    assert render(load(directory, "network: {chart: net}\ncontrolPlanes: 3"))["host"] == "172.28.0.2"
+    assert (
+        render(load(directory, "network: {chart: net}\ncontrolPlanes: 3"))["host"] == "172.28.0.2"
+    )
 
 
 @pytest.mark.parametrize(
-    ("keys", "error"), [("", "this is no network plugin"), (", version: 2.0.0", "has the version 1.0.0, and not 2.0.0")]
+    ("keys", "error"),
+    [
+        ("", "this is no network plugin"),
+        (", version: 2.0.0", "has the version 1.0.0, and not 2.0.0"),
+    ],
 )
-def test_a_chart_that_is_not_what_was_meant_is_refused(directory: Path, keys: str, error: str) -> None:
+def test_a_chart_that_is_not_what_was_meant_is_refused(
+    directory: Path, keys: str, error: str
+) -> None:
     wanted = load(directory, f"network: {{chart: net, values: values.yaml{keys}}}")
     with pytest.raises(InvalidSpec, match=error):
         PluginSource(wanted.network).check(wanted)
@@ -122,7 +150,9 @@ def test_helm_gets_this_clusters_addresses(directory: Path) -> None:
 
 
 def test_an_address_in_the_charts_own_values_or_templates_is_refused(directory: Path) -> None:
-    with pytest.raises(InvalidSpec, match=r"k8sServiceHost: 192\.168\.1\.10 is not in this cluster"):
+    with pytest.raises(
+        InvalidSpec, match=r"k8sServiceHost: 192\.168\.1\.10 is not in this cluster"
+    ):
         render(load(directory, "network: {chart: net}"))
     (directory / "net" / "templates" / "settings.yaml").write_text(
         TEMPLATE.replace("{{ .Values.podCidr }}", "10.1.1.1")
@@ -138,8 +168,14 @@ def test_a_chart_comes_from_a_repository(directory: Path) -> None:
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), handler) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()
         try:
-            source = f"chart: net, repository: 'http://127.0.0.1:{server.server_port}', values: values.yaml"
-            assert render(load(directory, f"network: {{{source}, version: 1.0.0}}"))["host"] == "172.28.0.11"
+            source = (
+                f"chart: net, repository: 'http://127.0.0.1:{server.server_port}', "
+                "values: values.yaml"
+            )
+            assert (
+                render(load(directory, f"network: {{{source}, version: 1.0.0}}"))["host"]
+                == "172.28.0.11"
+            )
             with pytest.raises(InvalidSpec, match="Helm cannot get the chart net"):
                 render(load(directory, f"network: {{{source}, version: 2.0.0}}"))
         finally:
@@ -153,7 +189,9 @@ def test_kubeadm_leaves_out_kube_proxy_for_good() -> None:
     documents = {document["kind"]: document for document in yaml.safe_load_all(text)}
     assert documents["ClusterConfiguration"]["proxy"] == {"disabled": True}
     assert "KubeProxyConfiguration" not in documents
-    phases = " ".join(init_phases.api_phases(has_further_control_planes=False, dns=True, proxy=False))
+    phases = " ".join(
+        init_phases.api_phases(has_further_control_planes=False, dns=True, proxy=False)
+    )
     assert "addon coredns" in phases
     assert "addon/kube-proxy" in init_phases.remaining_phases(dns=True, proxy=False)[-1]
 
@@ -165,14 +203,21 @@ class TestTwins:
         source.daemon_sets = ["cilium"]
         return source
 
-    def test_a_twin_with_flannel_says_so_and_what_to_add(self, source: SourceCluster, tmp_path: Path) -> None:
+    def test_a_twin_with_flannel_says_so_and_what_to_add(
+        self, source: SourceCluster, tmp_path: Path
+    ) -> None:
         lines: list[str] = []
         twin = source.twin(tmp_path, lines.append)
         assert (twin.imported.missing_plugin, twin.proxy_mode) == ("Cilium", "iptables")
-        assert "flannel instead of Cilium; to test yours, give a drill --setting network.chart=" in lines[0]
+        assert (
+            "flannel instead of Cilium; to test yours, give a drill --setting network.chart="
+            in lines[0]
+        )
         assert lines[1] == "the twin has kube-proxy, but your cluster has none"
 
-    def test_with_the_plugin_it_lacks_kube_proxy_like_its_source(self, source: SourceCluster, directory: Path) -> None:
+    def test_with_the_plugin_it_lacks_kube_proxy_like_its_source(
+        self, source: SourceCluster, directory: Path
+    ) -> None:
         saved = source.save(directory / "twin")
         with (saved / "twin.yaml").open("a") as file:
             file.write("network: {chart: ../net}\n")

@@ -27,16 +27,25 @@ GAVE_UP = "a new pod is scheduled and runs: not within 62 s (waited 62.1 s)"
 
 
 class Nodes:
-    """Three nodes whose agents are connected to one server. Another process always hears from the API."""
+    """Three nodes whose agents are connected to one server.
+
+    Another process always hears from the API.
+    """
 
     def __init__(self, server: str) -> None:
         self.server = server
         self.seconds = 0.0
         self.silent_since: dict[str, float] = {}
-        self.lab = lab = Mock(now=lambda: self.seconds, read=lambda read: read(), expect_quietly=self.wait)
+        self.lab = lab = Mock(
+            now=lambda: self.seconds, read=lambda read: read(), expect_quietly=self.wait
+        )
         lab.cluster.spec.has_flannel = False
-        lab.api.plugin.return_value = Plugin("Cilium", "1", (PluginWorkload("n", "cilium", 3, 3, is_agent=True),))
-        lab.api.pods.return_value = [Mock(owner="DaemonSet/cilium", node=name, uid="a-b") for name in ADDRESSES]
+        lab.api.plugin.return_value = Plugin(
+            "Cilium", "1", (PluginWorkload("n", "cilium", 3, 3, is_agent=True),)
+        )
+        lab.api.pods.return_value = [
+            Mock(owner="DaemonSet/cilium", node=name, uid="a-b") for name in ADDRESSES
+        ]
         lab.node = self.node
         lab.control_planes.return_value = [self.node("cp-1"), self.node("cp-2")]
 
@@ -49,7 +58,9 @@ class Nodes:
         node.run.return_value.stdout = output + line.format(ADDRESSES[name], BALANCER, 700, 0)
         return node
 
-    def wait(self, read: Callable[[], Any], check: Callable[[Any], Any], *, within: float, every: float) -> None:
+    def wait(
+        self, read: Callable[[], Any], check: Callable[[Any], Any], *, within: float, every: float
+    ) -> None:
         self.seconds += within
         if not check(read())[0]:
             raise TimedOut("still deaf")
@@ -58,7 +69,10 @@ class Nodes:
         check = AgentsCheck(self.lab)
         self.seconds = 10
         self.silent_since = dict.fromkeys(deaf, 9.0)
-        with pytest.raises(Unmet) if gives_up else contextlib.nullcontext(), check.requiring_api_without(dead):
+        with (
+            pytest.raises(Unmet) if gives_up else contextlib.nullcontext(),
+            check.requiring_api_without(dead),
+        ):
             self.seconds = 55
             if gives_up:
                 raise Unmet(GAVE_UP)
@@ -86,14 +100,18 @@ def test_behind_the_load_balancer_only_a_silent_connection_is_a_loss() -> None:
 
 
 def make_run(*required: Requirement, ended: str = "", down: range = range(200, 400)) -> Run:
-    """Return a run in which a dead API server's own probe was down longer than the drill's Service."""
+    """Return a run in which a dead API server's own probe was down longer than the
+    drill's Service.
+    """
     samples = {
         ProbeInfo("pod-service", "", 0.1, "service", "new"): requests(down),
         ProbeInfo("cp-2", "", 0.1, "read", "new"): requests(range(100, 500)),
     }
     judged = judge(Ending(ended), required, [])
     run = Run("ha-failover", "", judged.verdict, judged.reason, "", 60, {}, "", "", ended=ended)
-    figures = tuple(outages.figures(probe, of_probe, [(10, 50)], 60) for probe, of_probe in samples.items())
+    figures = tuple(
+        outages.figures(probe, of_probe, [(10, 50)], 60) for probe, of_probe in samples.items()
+    )
     steps = (Step(50, "fault", "gave up", "fail"),) if ended else ()
     return replace(
         run,
@@ -107,7 +125,10 @@ def make_run(*required: Requirement, ended: str = "", down: range = range(200, 4
 
 def test_a_drill_that_gives_up_begins_with_the_worst_that_clients_saw() -> None:
     wait = "gave up after 62 s of waiting until a new pod is scheduled and runs"
-    assert sentences.verdict(make_run(ended=GAVE_UP)) == f"the drill's Service was down for 20.0 s; {wait}"
+    assert (
+        sentences.verdict(make_run(ended=GAVE_UP))
+        == f"the drill's Service was down for 20.0 s; {wait}"
+    )
     assert sentences.verdict(make_run(ended=GAVE_UP, down=range(0))) == wait
 
 
@@ -126,7 +147,10 @@ def test_lost_agents_follow_and_bring_the_cure(ended: str) -> None:
 def test_a_proven_loss_still_comes_first() -> None:
     lost = Requirement("no write is lost", "3 lost", ok=False, proven=True)
     missed = lost_agents.require_none("Cilium", "cp-2", ["worker"], 1, "")
-    assert sentences.verdict(make_run(missed, lost, ended=GAVE_UP)) == "expected: no write is lost; saw: 3 lost"
+    assert (
+        sentences.verdict(make_run(missed, lost, ended=GAVE_UP))
+        == "expected: no write is lost; saw: 3 lost"
+    )
 
 
 def test_a_verdict_on_flannel_names_the_plugin_that_the_twin_lacks() -> None:

@@ -1,4 +1,6 @@
-"""The ways to an API: logins that end, names, proxies, paths, and servers whose certificate nobody knows."""
+"""The ways to an API: logins that end, names, proxies, paths,
+and servers whose certificate nobody knows.
+"""
 
 from __future__ import annotations
 
@@ -56,7 +58,9 @@ def rotating(tmp_path: Path, keys: Path, server: Server, monkeypatch: pytest.Mon
     return file
 
 
-def test_a_token_that_ends_is_renewed_and_is_no_outage(server: Server, keys: Path, rotating: Path) -> None:
+def test_a_token_that_ends_is_renewed_and_is_no_outage(
+    server: Server, keys: Path, rotating: Path
+) -> None:
     way = access(changed(kubeconfig(keys, server.port), {"tokenFile": str(rotating)})).endpoint()
     writer = ApiWrite(lane("write"), way, "r")
     probes = [ApiRead(lane(), way), ApiRead(lane(connection="kept"), way), writer]
@@ -73,20 +77,26 @@ def test_a_token_that_ends_is_renewed_and_is_no_outage(server: Server, keys: Pat
 def test_a_login_that_the_api_refuses_for_good_is_an_outage(
     server: Server, keys: Path, rotating: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    probe = ApiRead(lane(), access(changed(kubeconfig(keys, server.port), {"tokenFile": str(rotating)})).endpoint())
+    probe = ApiRead(
+        lane(),
+        access(changed(kubeconfig(keys, server.port), {"tokenFile": str(rotating)})).endpoint(),
+    )
     server.before = only("another")
     monkeypatch.setattr(credentials, "_PAUSE", PLENTY)
     outcome, detail = probe.ask(PLENTY)
     assert (outcome, "returned 401" in detail) == ("failed", True)
 
 
-def test_a_token_that_has_ended_for_good_breaks_the_probe_and_is_no_outage(server: Server, keys: Path) -> None:
+def test_a_token_that_has_ended_for_good_breaks_the_probe_and_is_no_outage(
+    server: Server, keys: Path
+) -> None:
     content = base64.urlsafe_b64encode(b'{"exp": 1}').decode().rstrip("=")
     server.before = only("another")
     with pytest.raises(credentials.LoginEnded):
-        ApiRead(lane(), access(changed(kubeconfig(keys, server.port), {"token": f"x.{content}.y"})).endpoint()).ask(
-            PLENTY
-        )
+        ApiRead(
+            lane(),
+            access(changed(kubeconfig(keys, server.port), {"token": f"x.{content}.y"})).endpoint(),
+        ).ask(PLENTY)
 
 
 def test_a_server_without_a_known_certificate(keys: Path) -> None:
@@ -99,7 +109,9 @@ def test_a_server_without_a_known_certificate(keys: Path) -> None:
         return ApiRead(lane(), access(config).endpoint()).ask(PLENTY)
 
     outcome, detail = ask(yaml.safe_dump(unknown))
-    assert (outcome, "certificate" in detail) == ("failed", True), "your machine's CAs do not know it"
+    assert (outcome, "certificate" in detail) == ("failed", True), (
+        "your machine's CAs do not know it"
+    )
     assert ask(text)[0] == "failed"
     assert ask(changed(text, **{"tls-server-name": "127.0.0.9"})) == ("ok", "")
     assert ask(changed(yaml.safe_dump(unknown), **{"insecure-skip-tls-verify": True})) == ("ok", "")
@@ -110,7 +122,12 @@ def test_a_path_of_the_server_comes_before_each_request(server: Server, keys: Pa
     paths = []
     server.before = lambda handler: paths.append(handler.path) is None
     url = f"https://127.0.0.1:{server.port}/k8s/clusters/c-1/"
-    assert ApiRead(lane(), access(changed(kubeconfig(keys, server.port), server=url)).endpoint()).ask(PLENTY)[0] == "ok"
+    assert (
+        ApiRead(lane(), access(changed(kubeconfig(keys, server.port), server=url)).endpoint()).ask(
+            PLENTY
+        )[0]
+        == "ok"
+    )
     assert paths == ["/k8s/clusters/c-1/api/v1/namespaces/kubedrill/configmaps/probe-read"]
 
 
@@ -135,13 +152,17 @@ class Proxy:
             while not head.endswith(b"\r\n\r\n"):
                 head += client.recv(1)
             self.asked.append(head)
-            if b"Proxy-Authorization: Basic bWU6cC93\r\n" not in head.replace(b"proxy-a", b"Proxy-A"):
+            if b"Proxy-Authorization: Basic bWU6cC93\r\n" not in head.replace(
+                b"proxy-a", b"Proxy-A"
+            ):
                 client.sendall(b"HTTP/1.1 407 Who are you\r\n\r\n")
                 client.close()
                 continue
             if self.refused:  # in the words of Go, as the entrance of a lab in pods
                 why = b"dial tcp 172.28.0.11:6443: connect: connection refused\n"
-                client.sendall(b"HTTP/1.1 502 Bad Gateway\r\nContent-Length: %d\r\n\r\n%s" % (len(why), why))
+                client.sendall(
+                    b"HTTP/1.1 502 Bad Gateway\r\nContent-Length: %d\r\n\r\n%s" % (len(why), why)
+                )
                 client.close()
                 continue
             client.sendall(b"HTTP/1.1 200 OK\r\n\r\n")
@@ -174,7 +195,9 @@ def test_a_proxy_connects_to_the_server(server: Server, keys: Path, proxy: Proxy
     told = {"server": "https://api.example:6443", "tls-server-name": "127.0.0.1"}
 
     def ask(url: str) -> tuple[str, str]:
-        return ApiRead(lane(), access(changed(text, **told, **{"proxy-url": url})).endpoint()).ask(PLENTY)
+        return ApiRead(lane(), access(changed(text, **told, **{"proxy-url": url})).endpoint()).ask(
+            PLENTY
+        )
 
     assert ask(f"http://me:p%2Fw@127.0.0.1:{proxy.port}") == ("ok", "")
     assert proxy.asked[0].startswith(b"CONNECT api.example:6443 HTTP/1.")
@@ -183,12 +206,20 @@ def test_a_proxy_connects_to_the_server(server: Server, keys: Path, proxy: Proxy
     assert ask("socks5://127.0.0.1:1")[0] == "failed"
     proxy.refused = True
     outcome, detail = ask(f"http://me:p%2Fw@127.0.0.1:{proxy.port}")
-    assert (outcome, detail.endswith(REFUSED)) == ("failed", True), "drills count when no process listens"
+    assert (outcome, detail.endswith(REFUSED)) == ("failed", True), (
+        "drills count when no process listens"
+    )
 
 
-def test_a_name_is_resolved_again_now_and_then_and_its_last_addresses_stay(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_name_is_resolved_again_now_and_then_and_its_last_addresses_stay(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     asked: list[str] = []
-    answers: list[Any] = [[(0, 0, 0, "", ("10.0.0.1", 0))], OSError("no resolver"), [(0, 0, 0, "", ("10.0.0.2", 0))]]
+    answers: list[Any] = [
+        [(0, 0, 0, "", ("10.0.0.1", 0))],
+        OSError("no resolver"),
+        [(0, 0, 0, "", ("10.0.0.2", 0))],
+    ]
 
     def resolve(host: str, *_: object, **__: object) -> Any:
         asked.append(host)

@@ -10,7 +10,15 @@ from collections.abc import Iterator, Sequence
 
 import pytest
 
-from kubedrill.probes.http import HttpResponse, Link, SocketAddress, Unanswered, WrongAnswer, dechunk, parse_head
+from kubedrill.probes.http import (
+    HttpResponse,
+    Link,
+    SocketAddress,
+    Unanswered,
+    WrongAnswer,
+    dechunk,
+    parse_head,
+)
 
 HEAD = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\nX: a:b\r\n\r\n"
 
@@ -22,11 +30,16 @@ def test_a_head_that_is_not_complete_is_none() -> None:
 def test_a_head() -> None:
     head = parse_head(HEAD + b"ok")
     assert head is not None
-    assert (head.status, head.headers, head.body_at) == (200, {"content-length": "2", "x": "a:b"}, len(HEAD))
+    assert (head.status, head.headers, head.body_at) == (
+        200,
+        {"content-length": "2", "x": "a:b"},
+        len(HEAD),
+    )
 
 
 @pytest.mark.parametrize(
-    "data", [b"SSH-2.0-x\r\n\r\n", b"HTTP/1.1\r\n\r\n", b"HTTP/1.1 abc\r\n\r\n", b"HTTP/" + b"x" * 70_000]
+    "data",
+    [b"SSH-2.0-x\r\n\r\n", b"HTTP/1.1\r\n\r\n", b"HTTP/1.1 abc\r\n\r\n", b"HTTP/" + b"x" * 70_000],
 )
 def test_what_is_no_answer_is_an_error(data: bytes) -> None:
     with pytest.raises(ValueError):
@@ -71,7 +84,9 @@ def link_to(pieces: Sequence[bytes], *, closes: bool = False) -> Iterator[Link]:
     with socket.create_server(("127.0.0.1", 0)) as server:
         thread = threading.Thread(target=serve, daemon=True)
         thread.start()
-        with contextlib.closing(Link(SocketAddress(*server.getsockname()), time.monotonic() + 5)) as link:
+        with contextlib.closing(
+            Link(SocketAddress(*server.getsockname()), time.monotonic() + 5)
+        ) as link:
             yield link
         thread.join(5)
 
@@ -116,13 +131,19 @@ def test_responses_that_end_their_connection(sent: bytes) -> None:
 
 @pytest.mark.parametrize("sent", [b"", HINTS, HEAD[:-4], HEAD + b"o", CHUNKED + b"2\r\nok\r\n"])
 def test_a_response_that_is_cut_off_is_missing_not_wrong(sent: bytes) -> None:
-    with link_to([sent], closes=True) as link, pytest.raises(Unanswered, match="closed before the response") as raised:
+    with (
+        link_to([sent], closes=True) as link,
+        pytest.raises(Unanswered, match="closed before the response") as raised,
+    ):
         ask(link)
     assert not isinstance(raised.value, WrongAnswer)
 
 
 def test_an_invalid_header_is_not_quoted() -> None:
-    with link_to([b"HTTP/1.1 200 OK\r\nSet Cookie secret\r\n\r\n"]) as link, pytest.raises(WrongAnswer) as raised:
+    with (
+        link_to([b"HTTP/1.1 200 OK\r\nSet Cookie secret\r\n\r\n"]) as link,
+        pytest.raises(WrongAnswer) as raised,
+    ):
         ask(link)
     assert raised.value.what == "a wrong response: not HTTP: illegal header line"
 
@@ -135,4 +156,8 @@ def test_a_large_body_is_parsed_once() -> None:
 
 def test_the_head_is_that_of_the_final_response() -> None:
     assert parse_head(HINTS) is None
-    assert parse_head(HINTS + HEAD + b"ok") == (200, {"content-length": "2", "x": "a:b"}, len(HINTS + HEAD))
+    assert parse_head(HINTS + HEAD + b"ok") == (
+        200,
+        {"content-length": "2", "x": "a:b"},
+        len(HINTS + HEAD),
+    )

@@ -17,12 +17,16 @@ from kubedrill.results.run import ProbeInfo, Sample
 from kubedrill.scenario import requirement_rules as rules
 
 T = "2026-11-24T20:00:00.123456789Z"
-DNS = in_pod.PodProbe(ProbeInfo("dns", "DNS", 0.1, "dns", "new"), "hello.default.svc.cluster.local.")
+DNS = in_pod.PodProbe(
+    ProbeInfo("dns", "DNS", 0.1, "dns", "new"), "hello.default.svc.cluster.local."
+)
 HTTP = in_pod.PodProbe(ProbeInfo("svc", "Service", 0.25, "service", "new"), "http://hello.default/")
 
 
 def line(lane: str, start: float, outcome: str = "ok", detail: str = "") -> str:
-    return json.dumps({"lane": lane, "start": start, "end": start + 0.5, "outcome": outcome, "detail": detail})
+    return json.dumps(
+        {"lane": lane, "start": start, "end": start + 0.5, "outcome": outcome, "detail": detail}
+    )
 
 
 def test_the_manifests_have_what_the_probes_ask_for() -> None:
@@ -75,7 +79,9 @@ def test_samples_are_read_from_a_log() -> None:
     assert parsed.noise == ()
 
 
-@pytest.mark.parametrize("text", ["stderr F panic: oh", "stdout F {}x", 'stdout F {"lane": "svc"}', "stdout F [1]"])
+@pytest.mark.parametrize(
+    "text", ["stderr F panic: oh", "stdout F {}x", 'stdout F {"lane": "svc"}', "stdout F [1]"]
+)
 def test_what_is_no_sample_is_noise(text: str) -> None:
     parsed = in_pod.parse([f"{T} {text}\n"], 1000)
     assert parsed.lanes == {}
@@ -87,7 +93,9 @@ def test_lines_of_all_files_of_the_pod_and_of_no_other() -> None:
     with tarfile.open(fileobj=buffer, mode="w") as tar:
         for path, content in {
             f"pods/{NAMESPACE}_asker_1-2/probe/0.log": b"now\n",
-            f"pods/{NAMESPACE}_asker_1-2/probe/0.log.20261124-200000.gz": gzip.compress(b"before\n"),
+            f"pods/{NAMESPACE}_asker_1-2/probe/0.log.20261124-200000.gz": gzip.compress(
+                b"before\n"
+            ),
             f"pods/{NAMESPACE}_asker2_1-2/probe/0.log": b"another\n",
             "pods/default_asker_1-2/probe/0.log": b"elsewhere\n",
         }.items():
@@ -98,13 +106,18 @@ def test_lines_of_all_files_of_the_pod_and_of_no_other() -> None:
 
 
 def test_requests_that_nobody_sent_are_a_gap_and_no_failure() -> None:
-    """The pod's own node was down from second 1.2 to 4. The Service may have been away for that time, or never."""
+    """The pod's own node was down from second 1.2 to 4.
+
+    The Service may have been away for that time, or never.
+    """
     asked = tuple(Sample(at, at + 0.01, "ok", "") for at in (0.0, 0.1, 1.0, 5.0, 5.1))
     assert in_pod.while_off(asked, 0.1, [(1.2, 4.0)], 5.2) == asked
     found = outages.figures(HTTP.lane, asked, [(1.2, 4.0)], 5.2)
     assert (found.failed, found.downtime) == (0, 0)
     assert found.at_most == pytest.approx(4.01)
-    assert [one.state for one in (rules.gap("S", found, 3, None), rules.gap("S", found, 5, None))] == [
+    assert [
+        one.state for one in (rules.gap("S", found, 3, None), rules.gap("S", found, 5, None))
+    ] == [
         "undecided",
         "met",
     ]

@@ -41,7 +41,9 @@ class TestHistory:
         writer.read_back()
         found = [one for one in record.all() if one.key == "probe-r-01"]
         one, two = linearizability.value((1,)), linearizability.value((1, 5))
-        assert [(op.client, op.kind, op.before, op.after, op.seen, op.revision) for op in found] == [
+        assert [
+            (op.client, op.kind, op.before, op.after, op.seen, op.revision) for op in found
+        ] == [
             ("write", "read", "", "", "", None),
             ("write", "cas", "", one, "", 101),
             ("write", "cas", one, two, "", 105),
@@ -49,7 +51,9 @@ class TestHistory:
             ("write", "read", "", "", two, 105),
         ]
         assert all(op.outcome == "ok" and op.start <= op.end for op in found)
-        assert porcupine.check(record.all(), None, tmp_path, lambda _: None).result == "linearizable"
+        assert (
+            porcupine.check(record.all(), None, tmp_path, lambda _: None).result == "linearizable"
+        )
 
     def test_what_had_no_answer_may_have_been_done(
         self, server: Server, way: Access, record: Operations, tmp_path: Path
@@ -69,10 +73,16 @@ class TestHistory:
         writer.read_back()
         writes = [op for op in record.all() if op.kind == "cas"]
         assert [op.outcome for op in writes] == ["ok"] * 4 + ["unknown"] * 2 + ["ok"] * 4
-        assert porcupine.check(record.all(), None, tmp_path, lambda _: None).result == "linearizable"
+        assert (
+            porcupine.check(record.all(), None, tmp_path, lambda _: None).result == "linearizable"
+        )
 
-    def test_a_conflict_is_not_certain(self, server: Server, way: Access, record: Operations, tmp_path: Path) -> None:
-        """A server between asks twice: the second time there is a conflict with the first, which is then found."""
+    def test_a_conflict_is_not_certain(
+        self, server: Server, way: Access, record: Operations, tmp_path: Path
+    ) -> None:
+        """A server between asks twice: the second time there is a conflict with the first,
+        which is then found.
+        """
         writer, _ = self.probes(way, record)
         for _ in range(4):
             writer.ask(PLENTY)
@@ -85,7 +95,9 @@ class TestHistory:
         server.after_put = twice
         assert writer.ask(PLENTY)[0] == "ok"
         assert [op.outcome for op in record.all() if op.kind == "cas"] == ["ok"] * 4 + ["unknown"]
-        assert porcupine.check(record.all(), None, tmp_path, lambda _: None).result == "linearizable"
+        assert (
+            porcupine.check(record.all(), None, tmp_path, lambda _: None).result == "linearizable"
+        )
 
     def test_a_store_that_answers_from_its_past_is_found_out(
         self, server: Server, way: Access, record: Operations, tmp_path: Path
@@ -100,7 +112,9 @@ class TestHistory:
         now, server.maps = server.maps, past
         assert [reader.ask(PLENTY)[0] for _ in range(4)] == ["ok"] * 4
         server.maps = now
-        assert sorted(n for numbers in writer.read_back().values() for n in numbers) == list(range(1, 9))
+        assert sorted(n for numbers in writer.read_back().values() for n in numbers) == list(
+            range(1, 9)
+        )
         judged = porcupine.check(record.all(), None, tmp_path, lambda _: None)
         assert judged.result == "not linearizable"
         assert f"a read that saw '{linearizability.value((4,))}' (read," in judged.measured

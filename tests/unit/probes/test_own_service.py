@@ -44,7 +44,9 @@ class Handler(BaseHTTPRequestHandler):
 def served(tls: ssl.SSLContext | None = None) -> ThreadingHTTPServer:
     server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
     if tls:
-        server.socket = tls.wrap_socket(server.socket, server_side=True, do_handshake_on_connect=False)
+        server.socket = tls.wrap_socket(
+            server.socket, server_side=True, do_handshake_on_connect=False
+        )
     threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
     return server
 
@@ -117,7 +119,10 @@ def test_nobody_there(shop: str) -> None:
     ],
 )
 def test_a_service_of_the_cluster(text: str, port: dict[str, Any] | None, url: str) -> None:
-    """Without a path, an open connection is enough. Who may not read the Service names the port, or means 80."""
+    """Without a path, an open connection is enough.
+
+    Who may not read the Service names the port, or means 80.
+    """
     found = {"spec": {"ports": [port]}} if port else None
     assert located(of_service(text), found).url == url
 
@@ -132,14 +137,17 @@ def test_a_port_that_is_not_there() -> None:
         located(of_service("shop/cart:81"), {"spec": {"ports": [{"port": 80}]}})
 
 
-@pytest.mark.parametrize("text", ["shop", "shop/", "Shop/cart", "shop/cart:http", "shop/cart ready", "", "a/b:123456"])
+@pytest.mark.parametrize(
+    "text", ["shop", "shop/", "Shop/cart", "shop/cart:http", "shop/cart ready", "", "a/b:123456"]
+)
 def test_no_service(text: str) -> None:
     with pytest.raises(InvalidSpec):
         of_service(text)
 
 
 @pytest.mark.parametrize(
-    "text", ["", "shop.example", "ftp://shop.example", "https://", "http://a:99999", "https://u:p@a/"]
+    "text",
+    ["", "shop.example", "ftp://shop.example", "https://", "http://a:99999", "https://u:p@a/"],
 )
 def test_no_url(text: str) -> None:
     with pytest.raises(InvalidSpec) as caught:
@@ -149,7 +157,13 @@ def test_no_url(text: str) -> None:
 
 @pytest.mark.parametrize(
     "more",
-    [{"good": "ok"}, {"good": "700"}, {"headers": ["x"]}, {"headers": ["Host: a"]}, {"headers": ["a: b\r\nc: d"]}],
+    [
+        {"good": "ok"},
+        {"good": "700"},
+        {"headers": ["x"]},
+        {"headers": ["Host: a"]},
+        {"headers": ["a: b\r\nc: d"]},
+    ],
 )
 def test_no_manner(more: dict[str, Any]) -> None:
     with pytest.raises(InvalidSpec):

@@ -18,7 +18,10 @@ def line(at: float, lane: str = "pod-dns", ahead: float = 0.0, outcome: str = "o
     """A line of the API: its time by the node's clock, and what the probe printed."""
     end = at + ahead
     said = {"lane": lane, "start": end - 0.01, "end": end, "outcome": outcome, "detail": ""}
-    return f"{datetime.fromtimestamp(end, UTC).isoformat().replace('+00:00', 'Z')} {json.dumps(said)}\n"
+    return (
+        f"{datetime.fromtimestamp(end, UTC).isoformat().replace('+00:00', 'Z')} "
+        f"{json.dumps(said)}\n"
+    )
 
 
 class Cluster:
@@ -78,7 +81,10 @@ def test_a_long_silence_is_known_however_many_lanes_there_are() -> None:
     logs = PodLogs(cluster.pods, cluster.read)
     cluster.logs["a"] = [line(now - 300)]
     for second in range(299, -1, -1):
-        cluster.logs["a"] += [line(now - second, outcome="failed"), *(line(now - second, f"own-{n}") for n in range(9))]
+        cluster.logs["a"] += [
+            line(now - second, outcome="failed"),
+            *(line(now - second, f"own-{n}") for n in range(9)),
+        ]
     logs.look()
     assert logs.silent_for("pod-dns") == pytest.approx(300, abs=0.1)
     assert logs.silent_for("own-1") == 0
@@ -131,4 +137,6 @@ def test_a_node_whose_clock_is_set_moves_no_sample() -> None:
     stamp = line(now + 30)[:27]  # the probe goes on by the time of its beginning
     cluster.logs["a"].append(line(now + 0.1).replace(line(now + 0.1)[:27], stamp))
     logs.look()
-    assert [one.end for one in logs.samples(now - 10)[0].lanes["pod-dns"]] == pytest.approx([10, 10.1], abs=0.01)
+    assert [one.end for one in logs.samples(now - 10)[0].lanes["pod-dns"]] == pytest.approx(
+        [10, 10.1], abs=0.01
+    )

@@ -15,7 +15,19 @@ from typing import Any
 
 import probe_server
 import pytest
-from probe_server import MISBEHAVIOUR, PLENTY, SHORT, Handler, Server, drip, hang, kubeconfig, lane, late, sampled
+from probe_server import (
+    MISBEHAVIOUR,
+    PLENTY,
+    SHORT,
+    Handler,
+    Server,
+    drip,
+    hang,
+    kubeconfig,
+    lane,
+    late,
+    sampled,
+)
 
 from kubedrill.errors import BrokenKubeconfig
 from kubedrill.probes.access import Access, access
@@ -71,14 +83,18 @@ def test_a_refused_connection_is_failed_and_certain(server: Server, way: Access)
 
 
 @pytest.mark.parametrize(("connection", "count"), [("new", 3), ("kept", 1)])
-def test_connections_are_new_or_kept(server: Server, way: Access, connection: str, count: int) -> None:
+def test_connections_are_new_or_kept(
+    server: Server, way: Access, connection: str, count: int
+) -> None:
     probe = ApiRead(lane(connection=connection), way.endpoint())
     assert [probe.ask(PLENTY)[0] for _ in range(3)] == ["ok"] * 3
     assert len(server.connections) == count
     probe.close()
 
 
-def test_a_question_waits_for_the_kept_connection_and_its_time_runs(server: Server, way: Access) -> None:
+def test_a_question_waits_for_the_kept_connection_and_its_time_runs(
+    server: Server, way: Access
+) -> None:
     probe = ApiRead(lane(connection="kept"), way.endpoint())
     release, entered = threading.Event(), threading.Event()
 
@@ -109,7 +125,9 @@ def test_a_server_that_is_not_who_it_says_is_refused(keys: Path) -> None:
 
 
 @pytest.mark.parametrize("key", ["client-key-data", "server", "current-context"])
-def test_a_kubeconfig_that_lacks_something_is_an_error_without_its_secrets(keys: Path, key: str) -> None:
+def test_a_kubeconfig_that_lacks_something_is_an_error_without_its_secrets(
+    keys: Path, key: str
+) -> None:
     text = kubeconfig(keys, 1)
     for broken in (text.replace(key, "gone"), text.replace("LS0t", "AAAA")):
         with pytest.raises(BrokenKubeconfig) as raised:
@@ -117,8 +135,12 @@ def test_a_kubeconfig_that_lacks_something_is_an_error_without_its_secrets(keys:
         assert "LS0t" not in str(raised.value)
 
 
-def test_a_hang_of_three_seconds_is_a_downtime_of_three_seconds(server: Server, way: Access) -> None:
-    """What the server itself says of the hang is the truth; the machine's own lateness is measured, not guessed."""
+def test_a_hang_of_three_seconds_is_a_downtime_of_three_seconds(
+    server: Server, way: Access
+) -> None:
+    """What the server itself says of the hang is the truth;
+    the machine's own lateness is measured, not guessed.
+    """
     release = threading.Event()
     times = []
 
@@ -132,11 +154,14 @@ def test_a_hang_of_three_seconds_is_a_downtime_of_three_seconds(server: Server, 
     recording, figures, origin = sampled(ApiRead(lane(), way.endpoint()), 1, during)
     began, ended = (moment - origin for moment in times)
     # An answer takes as long as this machine lets it; a window is overstated by that (outages.py).
-    slowest = max(sample.end - sample.start for sample in recording.samples if sample.outcome == "ok")
+    slowest = max(
+        sample.end - sample.start for sample in recording.samples if sample.outcome == "ok"
+    )
     assert len(figures.windows) == 1
     start, end = figures.windows[0]
     assert figures.unknown >= 10
-    # Asked before it, and caught by it: as early as one question's time. After it: an interval late, and stalls.
+    # Asked before it, and caught by it: as early as one question's time. After it: an interval
+    # late, and stalls.
     assert began - 0.2 - figures.stalled - slowest <= start <= began + 0.1 + figures.stalled
     assert ended <= end <= ended + 0.5 + figures.stalled + slowest
 
@@ -159,13 +184,17 @@ def test_services_are_asked_in_turn_and_tell_their_pod() -> None:
         unused.bind(("127.0.0.1", 0))
         url = f"http://127.0.0.1:{place.server_address[1]}"
         nobody = f"http://127.0.0.1:{unused.getsockname()[1]}"
-        probe = HttpService(lane("service"), [url, nobody, f"{url}/list", f"{url}/text", f"{url}/broken"])
+        probe = HttpService(
+            lane("service"), [url, nobody, f"{url}/list", f"{url}/text", f"{url}/broken"]
+        )
         answers = [probe.ask(PLENTY) for _ in range(6)]
     place.shutdown()
     place.server_close()
     assert answers[0] == answers[5] == ("ok", "hello-1")
     assert [outcome for outcome, _ in answers[1:5]] == ["failed"] * 4
-    for (_, detail), why in zip(answers[1:5], ("refused", "wrong response", "wrong response", "500"), strict=True):
+    for (_, detail), why in zip(
+        answers[1:5], ("refused", "wrong response", "wrong response", "500"), strict=True
+    ):
         assert why in detail
         assert detail.startswith("127.0.0.1: ")
 
@@ -201,4 +230,9 @@ def test_a_host_that_takes_no_connection_is_failed_after_the_timeout() -> None:
 
 def test_a_probe_reaches_what_until_waits_for(server: Server, way: Access) -> None:
     probe = ApiRead(lane(), way.endpoint(f"https://127.0.0.1:{server.port}"), (READ,))
-    assert until(lambda: probe.ask(PLENTY), lambda answer: (answer[0] == "ok", answer[1]), within=PLENTY, what="it")
+    assert until(
+        lambda: probe.ask(PLENTY),
+        lambda answer: (answer[0] == "ok", answer[1]),
+        within=PLENTY,
+        what="it",
+    )

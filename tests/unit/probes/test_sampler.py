@@ -1,4 +1,6 @@
-"""The sampler's schedule, with a clock that costs no time, and what it does with what a probe raises."""
+"""The sampler's schedule, with a clock that costs no time,
+and what it does with what a probe raises.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +23,10 @@ LANE = ProbeInfo("x", "X", 0.1, "read", "new")
 
 @dataclass
 class FakePace:
-    """Time that passes only when the sampler waits; stops it at `until`. `late` adds to single waits."""
+    """Time that passes only when the sampler waits; stops it at `until`.
+
+    `late` adds to single waits.
+    """
 
     until: float
     time: float = 5.0
@@ -88,14 +93,19 @@ def starts(samples: tuple[Sample, ...]) -> list[float]:
 
 
 @pytest.mark.parametrize(
-    ("now", "last", "expected"), [(10.01, 0, 1), (10.1, 0, 1), (10.25, 0, 2), (10.3, 2, 3), (15, 2, 50), (10.3, 7, 8)]
+    ("now", "last", "expected"),
+    [(10.01, 0, 1), (10.1, 0, 1), (10.25, 0, 2), (10.3, 2, 3), (15, 2, 50), (10.3, 7, 8)],
 )
-def test_the_next_number_is_never_one_that_was_asked_nor_one_that_is_over(now: float, last: int, expected: int) -> None:
+def test_the_next_number_is_never_one_that_was_asked_nor_one_that_is_over(
+    now: float, last: int, expected: int
+) -> None:
     assert next_number(10, 0.1, now, last) == expected
 
 
 def test_it_asks_on_an_absolute_schedule(tmp_path: Path) -> None:
-    sampler = Sampler(FakeProbe(), FakePace(until=5.95), tmp_path / "samples" / "x.jsonl", asker=Inline())
+    sampler = Sampler(
+        FakeProbe(), FakePace(until=5.95), tmp_path / "samples" / "x.jsonl", asker=Inline()
+    )
     sampler.start()
     recording = sampler.stop()
     assert starts(recording.samples) == [5.0, 5.1, 5.2, 5.3, 5.4, 5.5, 5.6, 5.7, 5.8, 5.9]
@@ -174,7 +184,9 @@ def test_samples_reach_the_file_while_it_runs(tmp_path: Path) -> None:
 
 
 def test_slow_answers_do_not_stop_those_after_them() -> None:
-    """Real threads: while one question waits for the end of the test, others are asked and answered."""
+    """Real threads: while one question waits for the end of the test,
+    others are asked and answered.
+    """
     first, others, release = threading.Event(), threading.Event(), threading.Event()
     count = iter(range(10_000))
 
@@ -189,7 +201,8 @@ def test_slow_answers_do_not_stop_those_after_them() -> None:
 
     moments = iter(range(100_000))
     sampler = Sampler(
-        FakeProbe(answer, ProbeInfo("x", "X", 0.01, "read", "new")), RunPace(lambda: next(moments) / 1000)
+        FakeProbe(answer, ProbeInfo("x", "X", 0.01, "read", "new")),
+        RunPace(lambda: next(moments) / 1000),
     )
     sampler.start()
     assert first.wait(20)
@@ -204,8 +217,12 @@ def test_slow_answers_do_not_stop_those_after_them() -> None:
 def test_all_stop_at_once() -> None:
     other = ProbeInfo("y", "Y", 0.1, "read", "new")
     samplers = [
-        Sampler(probe, FakePace(until=5.95), asker=Inline()) for probe in (FakeProbe(), FakeProbe(probe_info=other))
+        Sampler(probe, FakePace(until=5.95), asker=Inline())
+        for probe in (FakeProbe(), FakeProbe(probe_info=other))
     ]
     for sampler in samplers:
         sampler.start()
-    assert {name: len(recording.samples) for name, recording in stop_all(samplers).items()} == {"x": 10, "y": 10}
+    assert {name: len(recording.samples) for name, recording in stop_all(samplers).items()} == {
+        "x": 10,
+        "y": 10,
+    }

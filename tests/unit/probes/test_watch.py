@@ -16,7 +16,9 @@ from kubedrill.probes.write import ApiWrite
 keys, server, way = probe_server.keys, probe_server.server, probe_server.way  # fixtures
 
 
-def test_a_watch_is_alive_while_it_tells_of_writes_and_not_when_it_is_silent(server: Server, way: Access) -> None:
+def test_a_watch_is_alive_while_it_tells_of_writes_and_not_when_it_is_silent(
+    server: Server, way: Access
+) -> None:
     writer = ApiWrite(lane("write"), way.endpoint(), "r")
     probe = Watch(lane("watch"), way.endpoint(), "r", writer.newest, silence=0.5, recent=PLENTY)
     assert probe.ask(SHORT)[0] == "unknown"  # nothing was written yet

@@ -1,4 +1,6 @@
-"""The probe that writes, against a real TLS server that misbehaves: what is classified, read back and lost."""
+"""The probe that writes, against a real TLS server that misbehaves: what is classified,
+read back and lost.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +10,20 @@ from pathlib import Path
 
 import probe_server
 import pytest
-from probe_server import MISBEHAVIOUR, PLENTY, SHORT, Handler, Server, cut, drip, fail, hang, lane, late, sampled
+from probe_server import (
+    MISBEHAVIOUR,
+    PLENTY,
+    SHORT,
+    Handler,
+    Server,
+    cut,
+    drip,
+    fail,
+    hang,
+    lane,
+    late,
+    sampled,
+)
 
 from kubedrill.errors import KubedrillError
 from kubedrill.probes import write
@@ -23,9 +38,16 @@ keys, server, way = probe_server.keys, probe_server.server, probe_server.way  # 
 
 @pytest.mark.parametrize(("how", "_", "expected", "why"), MISBEHAVIOUR)
 def test_writes_are_classified(
-    server: Server, way: Access, how: Callable[[Handler], bool], _: Outcome, expected: Outcome, why: str
+    server: Server,
+    way: Access,
+    how: Callable[[Handler], bool],
+    _: Outcome,
+    expected: Outcome,
+    why: str,
 ) -> None:
-    """Two lists: the first write to each creates it, the third finds its list known and is one PUT."""
+    """Two lists: the first write to each creates it,
+    the third finds its list known and is one PUT.
+    """
     probe = ApiWrite(lane("write", interval=10), way.endpoint(), "r")
     first = [probe.ask(PLENTY) for _ in range(4)]
     assert first == [("ok", f"#{n} @{100 + n}") for n in (1, 2, 3, 4)]
@@ -38,7 +60,9 @@ def test_writes_are_classified(
     assert 5 not in {n for numbers in probe.read_back().values() for n in numbers}
 
 
-def test_a_write_whose_answer_is_lost_is_unknown_and_resolved_by_a_read(server: Server, way: Access) -> None:
+def test_a_write_whose_answer_is_lost_is_unknown_and_resolved_by_a_read(
+    server: Server, way: Access
+) -> None:
     probe = ApiWrite(lane("write", interval=10), way.endpoint(), "r")
     asked = [probe.ask(PLENTY) for _ in range(4)]
     server.after_put = cut
@@ -46,10 +70,14 @@ def test_a_write_whose_answer_is_lost_is_unknown_and_resolved_by_a_read(server: 
     server.after_put = lambda handler: True
     asked += [probe.ask(PLENTY) for _ in range(8)]
     assert [outcome for outcome, _ in asked] == ["ok"] * 4 + ["unknown"] + ["ok"] * 8
-    assert sorted(n for numbers in probe.read_back().values() for n in numbers) == list(range(1, 14))
+    assert sorted(n for numbers in probe.read_back().values() for n in numbers) == list(
+        range(1, 14)
+    )
 
 
-def test_a_write_that_lands_late_meets_a_conflict_which_a_read_resolves(server: Server, way: Access) -> None:
+def test_a_write_that_lands_late_meets_a_conflict_which_a_read_resolves(
+    server: Server, way: Access
+) -> None:
     probe = ApiWrite(lane("write", interval=10), way.endpoint(), "r")
     for _ in range(4):
         probe.ask(PLENTY)
@@ -61,8 +89,12 @@ def test_a_write_that_lands_late_meets_a_conflict_which_a_read_resolves(server: 
     assert probe.read_back()[name] == (1, 5)
 
 
-def test_a_write_that_a_proxy_repeats_is_not_taken_for_a_failed_one(server: Server, way: Access) -> None:
-    """The answer is a conflict with this very write, and the read that would settle it gets no answer."""
+def test_a_write_that_a_proxy_repeats_is_not_taken_for_a_failed_one(
+    server: Server, way: Access
+) -> None:
+    """The answer is a conflict with this very write,
+    and the read that would settle it gets no answer.
+    """
     probe = ApiWrite(lane("write", interval=10), way.endpoint(), "r")
     said = [probe.ask(PLENTY) for _ in range(4)]
 
@@ -79,7 +111,9 @@ def test_a_write_that_a_proxy_repeats_is_not_taken_for_a_failed_one(server: Serv
     assert availability.lost_writes(ledger(samples), probe.read_back()).intact
 
 
-def test_a_second_run_of_the_same_name_is_an_error_not_a_success(server: Server, way: Access) -> None:
+def test_a_second_run_of_the_same_name_is_an_error_not_a_success(
+    server: Server, way: Access
+) -> None:
     assert ApiWrite(lane("write"), way.endpoint(), "r").ask(PLENTY)[0] == "ok"
     with pytest.raises(KubedrillError, match="already exists"):
         ApiWrite(lane("write"), way.endpoint(), "r").ask(PLENTY)
@@ -94,7 +128,9 @@ def test_a_first_write_whose_answer_is_lost_is_taken_up(server: Server, way: Acc
     assert probe.read_back()["probe-r-01"] == (1, 5)
 
 
-def test_lost_writes_are_found_from_the_samples_alone(server: Server, way: Access, tmp_path: Path) -> None:
+def test_lost_writes_are_found_from_the_samples_alone(
+    server: Server, way: Access, tmp_path: Path
+) -> None:
     probe = ApiWrite(lane("write", interval=0.05), way.endpoint(), "r", timeout=2)
     recording, _, _ = sampled(probe, 0.7, lambda: None, timeout=2)
     ledger = write.ledger(recording.samples)

@@ -49,7 +49,9 @@ class TestSettings:
         monkeypatch.setattr(HostCluster, "entrance", lambda _: "http://192.0.2.7:31234")
         monkeypatch.setattr(vm_drivers, "has_virtualbox", lambda: True)
         monkeypatch.setattr(vm_drivers, "can_use_libvirt", lambda: True)
-        pods = KubernetesProvider(home=tmp_path / "pods", files=lambda: [Path("/home/user/.kube/config")])
+        pods = KubernetesProvider(
+            home=tmp_path / "pods", files=lambda: [Path("/home/user/.kube/config")]
+        )
         return AllProviders(FakeProvider(), VagrantProvider(home=tmp_path / "vms"), pods)
 
     def test_as_released_versions_stored_them(self, places: AllProviders) -> None:
@@ -80,7 +82,10 @@ def test_what_runs_in_pods_comes_before_its_host(world: World) -> None:
 
 
 def test_a_cluster_is_made_by_the_provider_that_it_asks_for(world: World) -> None:
-    assert (list(world.containers.clusters()), list(world.machines.clusters())) == (["lab"], ["vms"])
+    assert (list(world.containers.clusters()), list(world.machines.clusters())) == (
+        ["lab"],
+        ["vms"],
+    )
     assert list(world.places.clusters()) == ["lab", "vms"]
     assert sorted(world.places.used_subnets()) == ["172.28.1.0/24", "172.28.2.0/24"]
 
@@ -88,7 +93,9 @@ def test_a_cluster_is_made_by_the_provider_that_it_asks_for(world: World) -> Non
 @pytest.mark.parametrize(("name", "slow"), [("lab", 1.0), ("vms", 17.0)])
 def test_and_found_again_wherever_it_is(world: World, name: str, slow: float) -> None:
     places, last = world.places, 1 if name == "lab" else 2
-    made = places.create_node(name, NodeSpec(f"{name}-worker-1", "worker", f"172.28.{last}.101", "x"))
+    made = places.create_node(
+        name, NodeSpec(f"{name}-worker-1", "worker", f"172.28.{last}.101", "x")
+    )
     assert [node.name for node in places.nodes(name)] == [made.name]
     assert places.slowness(name) == slow
     assert places.network(name) is not None
@@ -124,7 +131,9 @@ def test_clusters_are_kept_and_changed_by_their_own_provider(world: World) -> No
 
 
 def test_vms_have_no_checkpoints_and_keep_their_size(world: World) -> None:
-    """The provider of VMs can do less; a cluster of them can be looked at and taken down all the same."""
+    """The provider of VMs can do less; a cluster of them can be looked at and taken
+    down all the same.
+    """
 
     class Less:
         """A provider without what containers can do besides."""

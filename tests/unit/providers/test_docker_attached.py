@@ -1,4 +1,6 @@
-"""A command in a container as a part of a pipe: each byte passes, both ways, and it ends when the command does."""
+"""A command in a container as a part of a pipe: each byte passes, both ways,
+and it ends when the command does.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +36,10 @@ def cat(there: socket.socket) -> None:
 
 
 class Engine:
-    """The engine's socket. Each command is a function of the test; the engine's own are only noted."""
+    """The engine's socket.
+
+    Each command is a function of the test; the engine's own are only noted.
+    """
 
     def __init__(self, folder: Path, command: Command, status: int | None) -> None:
         self.path, self._command, self._status = folder / "engine", command, status
@@ -78,7 +83,8 @@ class Engine:
                     self._command(client)
                 case ["exec", "1", "json"]:
                     client.sendall(
-                        b'HTTP/1.0 200 OK\r\n\r\n{"Running": false, "ExitCode": %s}' % json.dumps(self._status).encode()
+                        b'HTTP/1.0 200 OK\r\n\r\n{"Running": false, "ExitCode": %s}'
+                        % json.dumps(self._status).encode()
                     )
                 case _:
                     client.sendall(b"HTTP/1.0 200 OK\r\n\r\n")
@@ -124,7 +130,9 @@ def test_bytes_and_status_pass_unchanged(
     assert (made["Cmd"], made["Tty"], made["AttachStdin"]) == (["cat"], False, True)
 
 
-def test_a_command_that_was_killed_with_its_container(engine: Callable[..., Engine], source: None) -> None:
+def test_a_command_that_was_killed_with_its_container(
+    engine: Callable[..., Engine], source: None
+) -> None:
     assert run(engine(lambda _: None, None)) == 137
 
 
@@ -162,7 +170,11 @@ def test_a_signal_reaches_the_command_which_ends_as_it_likes(
 
     def command(_: socket.socket) -> None:
         until(
-            lambda: signal.getsignal(number), lambda now: (now != before, "not ready"), within=10, every=0.01, what=""
+            lambda: signal.getsignal(number),
+            lambda now: (now != before, "not ready"),
+            within=10,
+            every=0.01,
+            what="",
         )
         signal.pthread_kill(threading.main_thread().ident or 0, number)
         there.told.wait(10)
@@ -180,7 +192,9 @@ class TestRelay:
         with here, there:
             yield here, there
 
-    def test_input_that_nobody_reads_and_that_never_ends(self, ends: tuple[socket.socket, socket.socket]) -> None:
+    def test_input_that_nobody_reads_and_that_never_ends(
+        self, ends: tuple[socket.socket, socket.socket]
+    ) -> None:
         here, there = ends
         ours, theirs = os.pipe()  # such as a terminal at which nobody types
         there.sendall(frame(1, b"all"))
@@ -191,7 +205,9 @@ class TestRelay:
         for number in (ours, theirs, out, sink):
             os.close(number)
 
-    def test_output_comes_while_the_command_goes_on(self, ends: tuple[socket.socket, socket.socket]) -> None:
+    def test_output_comes_while_the_command_goes_on(
+        self, ends: tuple[socket.socket, socket.socket]
+    ) -> None:
         here, there = ends
         out, sink = os.pipe()
         relay = Relay(here, None, {1: sink, 2: sink}, framed=True)

@@ -1,4 +1,6 @@
-"""A checkpoint of containers that is put back: cut off anywhere it is known as half done, and can be done again."""
+"""A checkpoint of containers that is put back: cut off anywhere it is known as half done,
+and can be done again.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +27,9 @@ class Killed(BaseException):
 
 
 class FakeEngine:
-    """An engine in memory, whose work ends for good at a change (its number, counted from 1) where it is told so."""
+    """An engine in memory, whose work ends for good at a change (its number,
+    counted from 1) where it is told so.
+    """
 
     def __init__(self) -> None:
         self.there: dict[str, dict[str, Any]] = {}
@@ -53,7 +57,11 @@ class FakeEngine:
 
     def volumes(self, label: str = "") -> Sequence[Mapping[str, Any]]:
         """Those with a label."""
-        return [{"Name": name, "Labels": labels} for name, labels in list(self.disks.items()) if _has(labels, label)]
+        return [
+            {"Name": name, "Labels": labels}
+            for name, labels in list(self.disks.items())
+            if _has(labels, label)
+        ]
 
     def create_volume(self, name: str, labels: Mapping[str, str]) -> None:
         """Make one."""
@@ -163,7 +171,9 @@ def test_cut_off_anywhere_it_is_known_and_done_again() -> None:
             assert half["spec"] == "three nodes"
         else:
             # Nothing has happened yet, or all of it.
-            assert engine.there == before or (sorted(engine.there) == sorted(NODES) and half == BEFORE), number
+            assert engine.there == before or (
+                sorted(engine.there) == sorted(NODES) and half == BEFORE
+            ), number
         checkpoints.put_back("lab", "clean")
         assert (engine.there, metadata(engine)) == (whole.there, BEFORE), number
         assert len(engine.disks) == len(whole.disks)
@@ -192,9 +202,13 @@ def test_the_checkpoint_of_an_unfinished_restore_is_not_removed() -> None:
 
 def test_one_that_is_refused_leaves_no_mark() -> None:
     engine, checkpoints = kept()
-    name = next(name for name, labels in engine.disks.items() if "kubedrill.checkpoint.index" in labels)
+    name = next(
+        name for name, labels in engine.disks.items() if "kubedrill.checkpoint.index" in labels
+    )
     labels = engine.disks[name]
-    index = labels["kubedrill.checkpoint.index"].replace(f"{disk(NODES[0])}:/var", "a-store-that-is-gone:/store")
+    index = labels["kubedrill.checkpoint.index"].replace(
+        f"{disk(NODES[0])}:/var", "a-store-that-is-gone:/store"
+    )
     engine.disks[name] = {**labels, "kubedrill.checkpoint.index": index}
     with pytest.raises(KubedrillError, match="no volume a-store-that-is-gone"):
         checkpoints.put_back("lab", "clean")

@@ -25,7 +25,11 @@ class FakeApi:
         self.messages: list[Mapping[str, Any]] = []
 
     def info(self) -> Mapping[str, Any]:
-        return {"LoggingDriver": "none", "DefaultRuntime": "runsc", "Runtimes": {"runc": {}, "runsc": {}}}
+        return {
+            "LoggingDriver": "none",
+            "DefaultRuntime": "runsc",
+            "Runtimes": {"runc": {}, "runsc": {}},
+        }
 
     def networks(self) -> list[Mapping[str, str]]:
         return [{"Name": name} for name in self.there]
@@ -75,16 +79,25 @@ def engine(api: FakeApi, monkeypatch: pytest.MonkeyPatch) -> Docker:
     [
         ("http://192.168.5.2:3128", "bridge", "http://192.168.5.2:3128"),  # colima
         ("http.docker.internal:3128", "bridge", None),  # Docker Desktop
-        ("http://127.0.0.1:8080", "host", "http://127.0.0.1:8080"),  # another host, with a proxy of its own
+        # Another host, with a proxy of its own.
+        ("http://127.0.0.1:8080", "host", "http://127.0.0.1:8080"),
         ("", "bridge", None),
     ],
 )
 def test_a_vm_does_not_reach_a_proxy_on_this_machine_s_loopback(
-    engine: Docker, api: FakeApi, monkeypatch: pytest.MonkeyPatch, linux: bool, its_proxy: str, network: str, told: str
+    engine: Docker,
+    api: FakeApi,
+    monkeypatch: pytest.MonkeyPatch,
+    linux: bool,
+    its_proxy: str,
+    network: str,
+    told: str,
 ) -> None:
     monkeypatch.setenv("HTTPS_PROXY", "http://127.0.0.1:3128")
     monkeypatch.setattr(isolation.facts, "is_linux", lambda: linux)
-    monkeypatch.setattr(api, "info", lambda: {"KernelVersion": "6.8.0-of-a-vm", "HttpsProxy": its_proxy})
+    monkeypatch.setattr(
+        api, "info", lambda: {"KernelVersion": "6.8.0-of-a-vm", "HttpsProxy": its_proxy}
+    )
     engine.run_once("image", ["true"], host=isolation.ONLINE, labels={})
     assert api.created["host_config"]["network_mode"] == network
     assert api.created["environment"].get("https_proxy") == told
@@ -116,7 +129,10 @@ def test_containers_with_a_network_get_the_proxy(
     monkeypatch.setenv("HTTPS_PROXY", proxy)
     result, _ = engine.run_once("image", ["true"], host=host, labels={})
     assert result.status == 0
-    assert (api.created["host_config"]["network_mode"], api.created["environment"]) == (network, told)
+    assert (api.created["host_config"]["network_mode"], api.created["environment"]) == (
+        network,
+        told,
+    )
     assert api.created["use_config_proxy"] is (network != "none")
     assert api.created["host_config"]["log_config"]["type"] == "json-file"
     assert api.created["host_config"]["runtime"] == "runc"

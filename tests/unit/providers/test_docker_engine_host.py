@@ -16,13 +16,19 @@ from kubedrill.system.shell import Result
 
 
 def docker_with(shared: set[str], monkeypatch: pytest.MonkeyPatch) -> tuple[Mock, list[str]]:
-    """Return a Docker that lets containers mount only some paths, and the paths that the container then had."""
+    """Return a Docker that lets containers mount only some paths,
+    and the paths that the container then had.
+    """
     mounted: list[str] = []
 
     def run_once(*_: object, host: dict[str, Any], **__: object) -> tuple[Result, bytes]:
-        sources = [bind.split(":")[0] for bind in host["binds"]] + [one["Source"] for one in host.get("mounts", ())]
+        sources = [bind.split(":")[0] for bind in host["binds"]] + [
+            one["Source"] for one in host.get("mounts", ())
+        ]
         if denied := set(sources) - shared:
-            raise KubedrillError("Docker refused the request", evidence=[f"{min(denied)} is not shared"])
+            raise KubedrillError(
+                "Docker refused the request", evidence=[f"{min(denied)} is not shared"]
+            )
         mounted.extend(sources)
         tar = io.BytesIO()
         tarfile.open(fileobj=tar, mode="w").close()
@@ -35,7 +41,9 @@ def docker_with(shared: set[str], monkeypatch: pytest.MonkeyPatch) -> tuple[Mock
 
 
 @pytest.mark.parametrize("shared", [{"/dev", "/lib/modules"}, {"/dev"}])
-def test_it_needs_no_more_of_lib_than_the_modules(shared: set[str], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_it_needs_no_more_of_lib_than_the_modules(
+    shared: set[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
     engine, mounted = docker_with(shared, monkeypatch)
     daemon_host.of(engine)
     assert set(mounted) == shared

@@ -24,7 +24,11 @@ NETWORK = "kubedrill-lab"
 
 def engine_with(**more: Any) -> Mock:
     """Return an engine with the network of a cluster, and the user's container `db` in it."""
-    guest = {"Names": ["/db"], "NetworkSettings": {"Networks": {NETWORK: {"IPAddress": "172.28.0.2"}}}, **more}
+    guest = {
+        "Names": ["/db"],
+        "NetworkSettings": {"Networks": {NETWORK: {"IPAddress": "172.28.0.2"}}},
+        **more,
+    }
     engine = Mock(spec=Docker)
     engine.info.return_value = {}
     engine.containers.side_effect = lambda label="": [] if label else [guest]
@@ -37,7 +41,10 @@ def engine_with(**more: Any) -> Mock:
 def test_their_range_has_no_address_of_the_largest_cluster() -> None:
     subnet = IPv4Network("172.28.3.0/24")
     largest = load(None, {"controlPlanes": 5, "workers": 99, "etcd": "external"})
-    fixed = [IPv4Address(Addresses(subnet).node(key)) for key in (*largest.node_keys(), *largest.etcd_keys())]
+    fixed = [
+        IPv4Address(Addresses(subnet).node(key))
+        for key in (*largest.node_keys(), *largest.etcd_keys())
+    ]
     free = IPv4Network(bridges.free_range(str(subnet)))
     assert free.subnet_of(subnet)
     assert not {*fixed, *(subnet[number] for number in (1, 2, 3, *range(200, 251)))} & set(free)
@@ -55,14 +62,19 @@ def test_the_container_with_a_nodes_address_is_named() -> None:
     [
         ("Bind for 127.0.0.1:8080 failed: port is already allocated", "hostPort"),
         ("listen tcp4 127.0.0.1:8080: bind: address already in use", "hostPort"),
-        ('Conflict. The container name "/lab-worker-1" is already in use by container "0a"', "docker rename"),
+        (
+            'Conflict. The container name "/lab-worker-1" is already in use by container "0a"',
+            "docker rename",
+        ),
         ('error mounting "/a" to rootfs at "/etc/ssl": not a directory', "a file on a file"),
         ("mkdir /var/lib/docker/x: no space left on device", "make room"),
         ("something new", "invoke doctor"),
     ],
 )
 def test_each_refusal_has_its_own_advice(said: str, advice: str) -> None:
-    error = refusals.explained(engine_with(), "lab", "172.28.0.11", "no", KubedrillError("refused", evidence=[said]))
+    error = refusals.explained(
+        engine_with(), "lab", "172.28.0.11", "no", KubedrillError("refused", evidence=[said])
+    )
     assert error.evidence == (said,)
     assert [advice in one for one in error.todo] == [True]
 
@@ -70,7 +82,9 @@ def test_each_refusal_has_its_own_advice(said: str, advice: str) -> None:
 def test_down_disconnects_it_and_says_so(capsys: pytest.CaptureFixture[str]) -> None:
     engine = engine_with()
     assert down.down(DockerProvider(engine, frozenset()), "lab", Console())
-    engine.act.assert_called_once_with("disconnect_container_from_network", "db", net_id=NETWORK, force=True)
+    engine.act.assert_called_once_with(
+        "disconnect_container_from_network", "db", net_id=NETWORK, force=True
+    )
     engine.remove_container.assert_not_called()
     engine.remove_network.assert_called_once()
     assert "your container db" in capsys.readouterr().out

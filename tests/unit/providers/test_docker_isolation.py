@@ -50,7 +50,9 @@ def test_no_call_changes_the_next() -> None:
         ({"DefaultRuntime": "crun", "Runtimes": {"crun": {}}}, None),
     ],
 )
-def test_defaults_of_the_engine_that_do_not_suit_nodes(info: dict[str, object], runtime: str | None) -> None:
+def test_defaults_of_the_engine_that_do_not_suit_nodes(
+    info: dict[str, object], runtime: str | None
+) -> None:
     """Containers whose log driver is 'none' cannot tell how a build ended."""
     found = isolation.overrides(info)
     assert found["log_config"]["type"] == "json-file"

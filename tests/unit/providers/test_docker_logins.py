@@ -1,4 +1,6 @@
-"""Builds, pulls and pushes with the real docker library, whatever the user's credential helpers do."""
+"""Builds, pulls and pushes with the real docker library,
+whatever the user's credential helpers do.
+"""
 
 from __future__ import annotations
 
@@ -52,16 +54,24 @@ class FakeDocker(BaseHTTPRequestHandler):
         login = json.loads(base64.urlsafe_b64decode(self.headers.get("X-Registry-Auth") or "e30="))
         self.server.queries.append(parse_qs(urlsplit(self.path).query))
         refused = "private" in self.path and login.get("Password") != "word"
-        self._respond({"errorDetail": {"message": "denied"}} if refused else {"status": f"1: digest: {DIGEST} size: 5"})
+        self._respond(
+            {"errorDetail": {"message": "denied"}}
+            if refused
+            else {"status": f"1: digest: {DIGEST} size: 5"}
+        )
 
     def _respond(self, message: object) -> None:
         body = json.dumps(message).encode()
-        self.wfile.write(b"HTTP/1.1 200 OK\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n")
+        self.wfile.write(
+            b"HTTP/1.1 200 OK\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n"
+        )
         self.wfile.write(b"%x\r\n%s\r\n0\r\n\r\n" % (len(body), body))
 
 
 @pytest.fixture(autouse=True)
-def queries(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[list[dict[str, list[str]]]]:
+def queries(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> Iterator[list[dict[str, list[str]]]]:
     """Start the fake, and install the helpers. Each helper that runs leaves the file 'ran'."""
     for name, script in HELPERS.items():
         helper = tmp_path / f"docker-credential-{name}"
@@ -70,7 +80,10 @@ def queries(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[list[di
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
     monkeypatch.setenv("DOCKER_CONFIG", str(tmp_path))
     configure(tmp_path, {})
-    with tempfile.TemporaryDirectory() as short, socketserver.UnixStreamServer(f"{short}/s", FakeDocker) as server:
+    with (
+        tempfile.TemporaryDirectory() as short,
+        socketserver.UnixStreamServer(f"{short}/s", FakeDocker) as server,
+    ):
         server.queries = []
         monkeypatch.setattr(docker_socket, "local_socket", lambda: f"{short}/s")
         threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
@@ -107,7 +120,9 @@ def test_a_refusal_names_the_broken_helper(tmp_path: Path, config: object, actio
 
 
 @pytest.mark.parametrize("action", ["pull", "push"])
-def test_a_login_is_used_although_another_registry_s_helper_is_broken(tmp_path: Path, action: str) -> None:
+def test_a_login_is_used_although_another_registry_s_helper_is_broken(
+    tmp_path: Path, action: str
+) -> None:
     configure(tmp_path, {"credsStore": "expired", "credHelpers": {"registry.example": "good"}})
     getattr(Docker(), action)("registry.example/private:1")
 

@@ -50,9 +50,14 @@ def test_a_misspelt_path(engine: Mock, tmp_path: Path, typed: str) -> None:
 
 @pytest.mark.parametrize(
     ("host", "node", "why"),
-    [("file", "/tmp", "is a file, but /tmp is a directory"), ("project", "/etc/hosts", "is a directory, but")],
+    [
+        ("file", "/tmp", "is a file, but /tmp is a directory"),
+        ("project", "/etc/hosts", "is a directory, but"),
+    ],
 )
-def test_a_file_for_a_directory(engine: Mock, tmp_path: Path, host: str, node: str, why: str) -> None:
+def test_a_file_for_a_directory(
+    engine: Mock, tmp_path: Path, host: str, node: str, why: str
+) -> None:
     with pytest.raises(InvalidSpec, match=why):
         check(engine, (tmp_path / host, node))
 
@@ -65,13 +70,21 @@ def test_a_mount_inside_another_needs_its_mount_point(engine: Mock, tmp_path: Pa
 
 def test_existing_nodes_are_not_checked(engine: Mock, tmp_path: Path) -> None:
     labels = {"kubedrill.role": "worker", "kubedrill.address": ""}
-    engine.containers.return_value = [{"Names": [f"/lab-worker-{number}"], "Labels": labels} for number in (1, 2)]
+    engine.containers.return_value = [
+        {"Names": [f"/lab-worker-{number}"], "Labels": labels} for number in (1, 2)
+    ]
     check(engine, (tmp_path / "vanished", "/data"))
 
 
-def test_docker_on_another_host_is_asked(engine: Mock, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(daemon_host, "locate", lambda _: DockerLocation("Docker is on big", "big", "0.0.0.0"))
-    engine.run_once.side_effect = KubedrillError("refused", evidence=["stat /kubedrill-trial: no such file"])
+def test_docker_on_another_host_is_asked(
+    engine: Mock, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(
+        daemon_host, "locate", lambda _: DockerLocation("Docker is on big", "big", "0.0.0.0")
+    )
+    engine.run_once.side_effect = KubedrillError(
+        "refused", evidence=["stat /kubedrill-trial: no such file"]
+    )
     check(engine, (tmp_path / "only-there", "/data"))
     said = f"bind source path does not exist: {tmp_path}/project"
     engine.run_once.side_effect = KubedrillError("refused", evidence=[said])
@@ -79,9 +92,13 @@ def test_docker_on_another_host_is_asked(engine: Mock, tmp_path: Path, monkeypat
         check(engine, (tmp_path / "project", "/data"))
 
 
-def test_docker_gets_mounts_that_create_nothing_and_no_tmpfs_at_tmp(engine: Mock, tmp_path: Path) -> None:
+def test_docker_gets_mounts_that_create_nothing_and_no_tmpfs_at_tmp(
+    engine: Mock, tmp_path: Path
+) -> None:
     given = [(str(tmp_path / "a:b"), "/tmp", True), (str(tmp_path), "/lib/modules", False)]
-    DockerProvider(engine, frozenset()).create_node("lab", NodeSpec("lab-worker-1", "worker", "", "i", mounts=given))
+    DockerProvider(engine, frozenset()).create_node(
+        "lab", NodeSpec("lab-worker-1", "worker", "", "i", mounts=given)
+    )
     host = engine.create_container.call_args.kwargs["host"]
     assert mounts.of_container({"Mounts": host["Mounts"], "Binds": host["binds"]}) == given
     assert not [bind for bind in host["binds"] if "/lib/modules" in bind]
@@ -97,9 +114,14 @@ def test_an_older_node_does_not_start_without_its_mount(engine: Mock, tmp_path: 
 
 
 def test_nothing_is_written_into_a_mount(engine: Mock, tmp_path: Path) -> None:
-    host_config = {"Binds": ["/srv/old:/run/old:rw"], "Mounts": mounts.for_docker([("/srv/logs", "/var/log", False)])}
+    host_config = {
+        "Binds": ["/srv/old:/run/old:rw"],
+        "Mounts": mounts.for_docker([("/srv/logs", "/var/log", False)]),
+    }
     engine.inspect_container.return_value = {"HostConfig": host_config}
-    node = DockerNode(engine, Mock(**{"run.return_value": None}), "lab-worker-1", "worker", "", Mock())
+    node = DockerNode(
+        engine, Mock(**{"run.return_value": None}), "lab-worker-1", "worker", "", Mock()
+    )
     with pytest.raises(KubedrillError, match="/srv/old is mounted at /run/old"):
         node.write([File("/etc/first", ""), File("/var/run/old/../old/file", "")])
     with pytest.raises(KubedrillError, match="never writes into a mount"):

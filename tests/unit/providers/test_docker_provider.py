@@ -24,7 +24,13 @@ class Networks:
         self.kept: list[Mapping[str, Any]] = []
 
     def create_network(
-        self, name: str, subnet: str, gateway: str, labels: Mapping[str, str], options: Mapping[str, str], subnet6: str
+        self,
+        name: str,
+        subnet: str,
+        gateway: str,
+        labels: Mapping[str, str],
+        options: Mapping[str, str],
+        subnet6: str,
     ) -> None:
         ipam = {"Config": [{"Subnet": one} for one in (subnet6, subnet) if one]}
         self.kept.append({"Name": name, "Labels": labels, "IPAM": ipam, "Options": options})
@@ -33,7 +39,10 @@ class Networks:
         return {}
 
     def bridges(self) -> Sequence[Mapping[str, Any]]:
-        default = {"com.docker.network.bridge.default_bridge": "true", "com.docker.network.driver.mtu": "1500"}
+        default = {
+            "com.docker.network.bridge.default_bridge": "true",
+            "com.docker.network.driver.mtu": "1500",
+        }
         return [{"Options": default}]
 
     def networks(self, label: str) -> Sequence[Mapping[str, Any]]:
@@ -50,7 +59,9 @@ def test_later_commands_know_how_slow_the_computer_was(
 ) -> None:
     engine = cast(Docker, Networks())
     monkeypatch.setattr(speed, "this_machine", lambda: slow)
-    DockerProvider(engine, frozenset()).create_network("lab", NetworkSpec("172.28.7.0/24", {"version": "v1.37.2"}))
+    DockerProvider(engine, frozenset()).create_network(
+        "lab", NetworkSpec("172.28.7.0/24", {"version": "v1.37.2"})
+    )
     monkeypatch.setattr(speed, "this_machine", lambda: pytest.fail("measured again"))
     later = DockerProvider(engine, frozenset())
     assert later.slowness("lab") == slow
@@ -66,7 +77,9 @@ def test_a_cluster_that_is_missing_is_not_slow() -> None:
 def test_packets_of_nodes_fit_through_the_way_out(monkeypatch: pytest.MonkeyPatch) -> None:
     engine = Networks()
     monkeypatch.setattr(facts, "mtu", lambda: 1400)
-    DockerProvider(cast(Docker, engine), frozenset()).create_network("lab", NetworkSpec("172.28.7.0/24", {}))
+    DockerProvider(cast(Docker, engine), frozenset()).create_network(
+        "lab", NetworkSpec("172.28.7.0/24", {})
+    )
     assert engine.kept[0]["Options"] == {"com.docker.network.driver.mtu": "1400"}
 
 
@@ -92,7 +105,11 @@ def test_the_mtu_of_the_engine_or_of_this_computer(
 
 
 def test_gateways_of_the_engine() -> None:
-    pools = [{"Subnet": "172.17.0.0/16"}, {"Subnet": "10.0.0.0/24", "Gateway": "10.0.0.5"}, {"Subnet": "fd00::/64"}]
+    pools = [
+        {"Subnet": "172.17.0.0/16"},
+        {"Subnet": "10.0.0.0/24", "Gateway": "10.0.0.5"},
+        {"Subnet": "fd00::/64"},
+    ]
     found = bridges.gateways([{"IPAM": {"Config": pools}}, {"IPAM": {"Config": None}}])
     assert found == ["172.17.0.1", "10.0.0.5"]
 
@@ -100,10 +117,14 @@ def test_gateways_of_the_engine() -> None:
 @pytest.mark.parametrize(
     ("options", "refused"), [(["name=rootless", "name=cgroupns"], True), (["name=seccomp"], False)]
 )
-def test_a_rootless_engine_is_refused_before_anything_is_built(options: list[str], refused: bool) -> None:
+def test_a_rootless_engine_is_refused_before_anything_is_built(
+    options: list[str], refused: bool
+) -> None:
     engine = Docker()
     engine.info = lambda: {"SecurityOptions": options}  # type: ignore[method-assign]
-    with pytest.raises(DaemonUnavailable, match="rootless") if refused else contextlib.nullcontext():
+    with (
+        pytest.raises(DaemonUnavailable, match="rootless") if refused else contextlib.nullcontext()
+    ):
         DockerProvider(engine, frozenset()).check()
 
 

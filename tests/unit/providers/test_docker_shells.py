@@ -1,4 +1,6 @@
-"""Shells that are kept: what is asked of them, when they are taken again, and what becomes of those that ended."""
+"""Shells that are kept: what is asked of them, when they are taken again,
+and what becomes of those that ended.
+"""
 
 from __future__ import annotations
 
@@ -75,7 +77,9 @@ class World:
                 mark = re.search(r"printf '%s<' ([0-9a-f]{32});", script)
                 length = re.search(r"head --bytes (\d+)", script)
                 assert mark
-                self.asked.append(Asked(script, lines.read(int(length[1]) if length else 0), mark[1].encode()))
+                self.asked.append(
+                    Asked(script, lines.read(int(length[1]) if length else 0), mark[1].encode())
+                )
                 if not (said := self.answer(self.asked[-1])):
                     break
                 with contextlib.suppress(BrokenPipeError):
@@ -140,7 +144,9 @@ class TestOne:
         assert not shell.idle()
         assert shell.run(["y"]) is None
 
-    @pytest.mark.parametrize("said", [b"", frame(1, b"OCI runtime exec failed"), frame(1, b"cut off")[:-1]])
+    @pytest.mark.parametrize(
+        "said", [b"", frame(1, b"OCI runtime exec failed"), frame(1, b"cut off")[:-1]]
+    )
     def test_one_that_ends_before_it_begins(self, world: World, said: bytes) -> None:
         def refuse(_: Asked) -> bytes:
             world.there[0].sendall(said)
@@ -152,12 +158,16 @@ class TestOne:
         assert not shell.idle()
 
     def test_what_is_said_after_the_end_spoils_it(self, world: World) -> None:
-        world.answer = lambda asked: asked.says(1, b"now\n") + frame(1, b"late;") + asked.says(2, b"")
+        world.answer = lambda asked: (
+            asked.says(1, b"now\n") + frame(1, b"late;") + asked.says(2, b"")
+        )
         shell = self.shell(world)
         assert shell.run(["x"]) == Result(0, "now\n", "")
         assert not shell.idle()
 
-    def test_after_a_long_silence_it_is_looked_at(self, world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_after_a_long_silence_it_is_looked_at(
+        self, world: World, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         monkeypatch.setattr(docker_shells, "_SILENCE", 0.02)
         over, looks = threading.Event(), list[int]()
 
@@ -193,7 +203,9 @@ class TestAll:
         assert shells.run("a", ["x"], {}) is None
         assert world.opened == []
 
-    def test_before_its_container_has_booted_there_is_none(self, world: World, shells: Shells) -> None:
+    def test_before_its_container_has_booted_there_is_none(
+        self, world: World, shells: Shells
+    ) -> None:
         with kept(shells):
             assert shells.run("b", ["x"], {}) is None
             shells.has_booted("b")
@@ -240,9 +252,14 @@ class TestAll:
             world.there[0].shutdown(socket.SHUT_RDWR)
             assert shells.run("a", ["y"], {}) == Result(0, "", "")
             assert len(world.opened) == 2
-            assert [re.findall(r"\(exec (\w)\)", asked.script) for asked in world.asked] == [["x"], ["y"]]
+            assert [re.findall(r"\(exec (\w)\)", asked.script) for asked in world.asked] == [
+                ["x"],
+                ["y"],
+            ]
 
-    def test_one_that_ends_under_a_command_is_not_taken_again(self, world: World, shells: Shells) -> None:
+    def test_one_that_ends_under_a_command_is_not_taken_again(
+        self, world: World, shells: Shells
+    ) -> None:
         world.answer = lambda _: b""
         with kept(shells):
             assert shells.run("a", ["x"], {}) is None
@@ -285,7 +302,9 @@ class TestAll:
             assert len(world.opened) == 1
         world.join()
 
-    def test_one_that_is_at_work_when_they_are_given_up_ends_after_it(self, world: World, shells: Shells) -> None:
+    def test_one_that_is_at_work_when_they_are_given_up_ends_after_it(
+        self, world: World, shells: Shells
+    ) -> None:
         begun, over = threading.Event(), threading.Event()
 
         def wait(asked: Asked) -> bytes:
@@ -337,7 +356,9 @@ class TestNode:
                 with pytest.raises(DaemonUnavailable):
                     act(self.node(engine, shells))
 
-    def test_what_cannot_be_written_is_an_error(self, world: World, shells: Shells, engine: Docker) -> None:
+    def test_what_cannot_be_written_is_an_error(
+        self, world: World, shells: Shells, engine: Docker
+    ) -> None:
         world.answer = answered(2, err=b"tar: no room")
         engine.inspect_container = lambda _: {"HostConfig": {}}
         with kept(shells), pytest.raises(CommandFailed, match="no room"):

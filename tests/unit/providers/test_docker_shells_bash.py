@@ -62,7 +62,9 @@ def test_standard_input(bash: Shell, tmp_path: Path, text: str) -> None:
 
 
 def test_its_standard_input_is_for_its_owner_alone(bash: Shell, tmp_path: Path) -> None:
-    result = bash.run(["sh", "-c", "stat --dereference --format %a /proc/self/fd/0; umask"], b"secret")
+    result = bash.run(
+        ["sh", "-c", "stat --dereference --format %a /proc/self/fd/0; umask"], b"secret"
+    )
     own = shell.run(["sh", "-c", "umask"]).stdout
     assert result == Result(0, f"600\n{own}", "")
 
@@ -85,12 +87,14 @@ def test_one_that_is_killed(bash: Shell, signal: str, stdin: bytes | None) -> No
     assert bash.run(["echo", "well"]) == Result(0, "well\n", "")
 
 
-def test_what_a_process_that_is_left_says_later_is_not_the_next_one_s(bash: Shell, tmp_path: Path) -> None:
+def test_what_a_process_that_is_left_says_later_is_not_the_next_one_s(
+    bash: Shell, tmp_path: Path
+) -> None:
     gate = tmp_path / "gate"
     os.mkfifo(gate)
-    assert bash.run(["timeout", "20", "sh", "-c", f"(read word <{gate}; echo late) & echo now"]) == Result(
-        0, "now\n", ""
-    )
+    assert bash.run(
+        ["timeout", "20", "sh", "-c", f"(read word <{gate}; echo late) & echo now"]
+    ) == Result(0, "now\n", "")
     assert bash.idle()
     gate.write_text("go\n")
     until(bash.idle, lambda idle: (not idle, "not yet"), within=5, every=0.01, what="the late word")
@@ -115,7 +119,10 @@ def test_input_that_does_not_arrive_whole(tmp_path: Path, monkeypatch: pytest.Mo
     text = b"x" * 100_000
     result = Shell(cast(socket.socket, Cut(stream, 50_000))).run(["touch", f"{tmp_path}/ran"], text)
     assert result is not None
-    assert (result.status, result.stderr) == (1, "the input was cut off, or did not fit into /run\n")
+    assert (result.status, result.stderr) == (
+        1,
+        "the input was cut off, or did not fit into /run\n",
+    )
     assert [path.name for path in tmp_path.iterdir()] == ["bash"]
 
 
@@ -140,7 +147,9 @@ def test_words_that_do_not_arrive_whole(tmp_path: Path, stdin: bytes | None) -> 
     assert [*tmp_path.iterdir()] == []
 
 
-def test_what_takes_its_input_over_is_killed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_what_takes_its_input_over_is_killed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """The rest of the input, which is still on its way, is neither its end nor a command."""
     programs = tmp_path / "programs"
     programs.mkdir()

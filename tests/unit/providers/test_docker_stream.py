@@ -10,7 +10,10 @@ from kubedrill.providers.docker.stream import split
 
 
 def test_both_streams_in_their_order() -> None:
-    assert split(frame(1, b"a") + frame(2, b"x") + frame(1, b"") + frame(1, b"bc")) == (b"abc", b"x")
+    assert split(frame(1, b"a") + frame(2, b"x") + frame(1, b"") + frame(1, b"bc")) == (
+        b"abc",
+        b"x",
+    )
 
 
 def test_nothing_was_printed() -> None:

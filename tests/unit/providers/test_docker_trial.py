@@ -47,7 +47,8 @@ def test_one_that_misses_only_the_program_is_willing() -> None:
 
 
 @pytest.mark.parametrize(
-    "engine", [Picky(image="403 Forbidden"), Picky(start="authorization denied by plugin: 403 Forbidden")]
+    "engine",
+    [Picky(image="403 Forbidden"), Picky(start="authorization denied by plugin: 403 Forbidden")],
 )
 def test_one_that_refuses_is_told_before_the_work(engine: Picky) -> None:
     with pytest.raises(MissingPrerequisite, match="refuses") as caught:

@@ -19,8 +19,13 @@ def test_one_that_never_started_is_removed() -> None:
     engine.act.side_effect = KubedrillError("port is already allocated")
     place = Mock(spec=DockerLocation, publish="0.0.0.0")
     with pytest.raises(KubedrillError, match="port is already allocated"):
-        entrance.ensure(engine, "lab", "172.28.0.0/24", "http://lab:secret@192.0.2.7:4000", "node", place)
-    made, removed = engine.create_container.call_args.args[0], engine.remove_container.call_args.args[0]
+        entrance.ensure(
+            engine, "lab", "172.28.0.0/24", "http://lab:secret@192.0.2.7:4000", "node", place
+        )
+    made, removed = (
+        engine.create_container.call_args.args[0],
+        engine.remove_container.call_args.args[0],
+    )
     assert made == removed == "lab-entrance"
 
 

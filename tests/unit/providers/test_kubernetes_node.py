@@ -1,4 +1,7 @@
-"""What kubectl says becomes what any node says. tests/contract puts the same questions to real pods."""
+"""What kubectl says becomes what any node says.
+
+tests/contract puts the same questions to real pods.
+"""
 
 from __future__ import annotations
 
@@ -35,8 +38,12 @@ def test_kubectls_own_line_is_no_output(node: PodNode, monkeypatch: pytest.Monke
         node.run(["false"])
 
 
-def test_a_command_in_a_pipe(node: PodNode, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]) -> None:
-    monkeypatch.setenv("SAYS", 'echo "$@"; echo err >&2; echo command terminated with exit code 3 >&2; exit 3')
+def test_a_command_in_a_pipe(
+    node: PodNode, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setenv(
+        "SAYS", 'echo "$@"; echo err >&2; echo command terminated with exit code 3 >&2; exit 3'
+    )
     assert node.attach(["cat"], terminal=False) == 3
     out, err = capfd.readouterr()
     assert err == "err\n"
@@ -50,7 +57,11 @@ def test_a_command_in_a_pipe(node: PodNode, monkeypatch: pytest.MonkeyPatch, cap
     [
         (('Error from server (NotFound): pods "lab-worker-1" not found',), NotFound, None),
         (('Error from server (NotFound): namespaces "kubedrill-lab" not found',), NotFound, None),
-        (('error: unable to upgrade connection: container not found ("computer")',), NoAnswer, "stopped"),
+        (
+            ('error: unable to upgrade connection: container not found ("computer")',),
+            NoAnswer,
+            "stopped",
+        ),
         (("The connection to the server 10.0.0.1:6443 was refused",), KubedrillError, None),
     ],
 )

@@ -15,7 +15,13 @@ ODD = {"spec": '{"odd":"é\\n=,"}', "empty": "", "lines": "a\nb"}
 
 
 def worker(number: int, role: Role = "worker") -> NodeSpec:
-    return NodeSpec(f"lab-{role}-{number}", role, f"172.28.0.{100 + number}", "an image", {"v1.37.2": "in the image"})
+    return NodeSpec(
+        f"lab-{role}-{number}",
+        role,
+        f"172.28.0.{100 + number}",
+        "an image",
+        {"v1.37.2": "in the image"},
+    )
 
 
 def test_metadata_come_back_as_they_were() -> None:
@@ -45,7 +51,10 @@ def entrance(*, constraints: bool = False) -> dict[str, dict[str, Any]]:
 
 
 def test_no_autoscaler_removes_a_node_with_its_disk() -> None:
-    for pod in (objects.node_pod("lab", "172.28.0.0/24", worker(1)), entrance()["Deployment"]["spec"]["template"]):
+    for pod in (
+        objects.node_pod("lab", "172.28.0.0/24", worker(1)),
+        entrance()["Deployment"]["spec"]["template"],
+    ):
         assert pod["metadata"]["annotations"] == {
             "karpenter.sh/do-not-disrupt": "true",
             "cluster-autoscaler.kubernetes.io/safe-to-evict": "false",
@@ -57,7 +66,9 @@ def test_no_autoscaler_removes_a_node_with_its_disk() -> None:
 
 
 def test_on_openshift_pods_may_be_privileged() -> None:
-    assert len(entrance()["Role"]["rules"]) == 1, "elsewhere, few users could grant a right that nobody has"
+    assert len(entrance()["Role"]["rules"]) == 1, (
+        "elsewhere, few users could grant a right that nobody has"
+    )
     right = entrance(constraints=True)["Role"]["rules"][1]
     assert (right["resources"], right["resourceNames"], right["verbs"]) == (
         ["securitycontextconstraints"],
@@ -82,16 +93,25 @@ def test_the_hosts_room_is_compared_with_what_all_nodes_ask_for() -> None:
     cores, memory = objects.requests(spec)
     pods = [objects.node_pod("lab", "172.28.0.0/24", worker(number)) for number in range(50)]
     asked = [pod["spec"]["containers"][0]["resources"]["requests"]["cpu"] for pod in pods]
-    assert cores == pytest.approx(sum(int(one.removesuffix("m")) for one in asked) / 1000 + 3 * 0.2 + 0.05)
+    assert cores == pytest.approx(
+        sum(int(one.removesuffix("m")) for one in asked) / 1000 + 3 * 0.2 + 0.05
+    )
     assert memory == pytest.approx((50 * 300 + 3 * 900 + 64) / 1024)
 
 
 @pytest.mark.parametrize(
     ("cpu", "memory", "room"),
-    [("2", "4Gi", (2, 4)), ("1930m", "2097152Ki", (1.93, 2)), ("96", "1073741824", (96, 1)), ("4", "2048Mi", (4, 2))],
+    [
+        ("2", "4Gi", (2, 4)),
+        ("1930m", "2097152Ki", (1.93, 2)),
+        ("96", "1073741824", (96, 1)),
+        ("4", "2048Mi", (4, 2)),
+    ],
 )
 def test_quantities(cpu: str, memory: str, room: tuple[float, float]) -> None:
-    assert objects.allocatable({"status": {"allocatable": {"cpu": cpu, "memory": memory}}}) == pytest.approx(room)
+    assert objects.allocatable(
+        {"status": {"allocatable": {"cpu": cpu, "memory": memory}}}
+    ) == pytest.approx(room)
 
 
 @pytest.mark.parametrize(
@@ -100,12 +120,18 @@ def test_quantities(cpu: str, memory: str, room: tuple[float, float]) -> None:
         ({"phase": "Running", "containerStatuses": [{"state": {"running": {}}}]}, "", ""),
         ({"phase": "Pending"}, "the pod is Pending", ""),
         (
-            {"phase": "Pending", "conditions": [{"reason": "Unschedulable", "message": "0/3 nodes are available"}]},
+            {
+                "phase": "Pending",
+                "conditions": [{"reason": "Unschedulable", "message": "0/3 nodes are available"}],
+            },
             "0/3 nodes are available",
             "room",
         ),
         (
-            {"phase": "Pending", "containerStatuses": [{"state": {"waiting": {"reason": "ErrImagePull"}}}]},
+            {
+                "phase": "Pending",
+                "containerStatuses": [{"state": {"waiting": {"reason": "ErrImagePull"}}}],
+            },
             "ErrImagePull: ",
             "image",
         ),

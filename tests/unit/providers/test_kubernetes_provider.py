@@ -1,4 +1,7 @@
-"""What this computer knows of labs, whatever their host clusters say. tests/contract tries the rest on a real one."""
+"""What this computer knows of labs, whatever their host clusters say.
+
+tests/contract tries the rest on a real one.
+"""
 
 from __future__ import annotations
 
@@ -37,7 +40,9 @@ def host(folder: Path) -> HostCluster:
 def test_a_silent_host_hides_no_lab_and_keeps_no_other_cluster_from_coming_up(
     provider: KubernetesProvider, tmp_path: Path
 ) -> None:
-    ClusterLocation(host(tmp_path), "kubedrill-lab-abc123", SUBNET).save(tmp_path / "labs" / "lab.json")
+    ClusterLocation(host(tmp_path), "kubedrill-lab-abc123", SUBNET).save(
+        tmp_path / "labs" / "lab.json"
+    )
     assert provider.clusters() == ["lab"]
     assert provider.used_subnets() == [SUBNET]
     with pytest.raises(KubedrillError) as caught:
@@ -49,12 +54,24 @@ def test_a_silent_host_hides_no_lab_and_keeps_no_other_cluster_from_coming_up(
 @pytest.mark.parametrize(
     ("says", "hint", "left"),
     [
-        ("Error from server (Forbidden): namespaces is forbidden", "invoke doctor --provider kubernetes", []),
-        ("Unable to connect to the server: net/http: TLS handshake timeout", "does not respond", ["lab"]),
+        (
+            "Error from server (Forbidden): namespaces is forbidden",
+            "invoke doctor --provider kubernetes",
+            [],
+        ),
+        (
+            "Unable to connect to the server: net/http: TLS handshake timeout",
+            "does not respond",
+            ["lab"],
+        ),
     ],
 )
 def test_what_may_be_there_is_remembered(
-    provider: KubernetesProvider, monkeypatch: pytest.MonkeyPatch, says: str, hint: str, left: list[str]
+    provider: KubernetesProvider,
+    monkeypatch: pytest.MonkeyPatch,
+    says: str,
+    hint: str,
+    left: list[str],
 ) -> None:
     """If the answer was lost, the namespace may exist."""
     fake_kubectl.says(monkeypatch, 1, says)
@@ -70,18 +87,28 @@ class TestAPodWithoutRoom:
     WORKER = NodeSpec("lab-worker-1", "worker", "172.28.7.21", "an image")
 
     @pytest.fixture
-    def full(self, provider: KubernetesProvider, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> KubernetesProvider:
-        ClusterLocation(host(tmp_path), "kubedrill-lab-abc123", SUBNET).save(tmp_path / "labs" / "lab.json")
+    def full(
+        self, provider: KubernetesProvider, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+    ) -> KubernetesProvider:
+        ClusterLocation(host(tmp_path), "kubedrill-lab-abc123", SUBNET).save(
+            tmp_path / "labs" / "lab.json"
+        )
         network = objects.network_map(NetworkSpec(SUBNET, {}))
-        condition = {"reason": "Unschedulable", "message": "0/3 nodes are available: 3 Insufficient memory."}
-        pod = {"metadata": {"name": "it"}, "status": {"phase": "Pending", "conditions": [condition]}}
+        condition = {
+            "reason": "Unschedulable",
+            "message": "0/3 nodes are available: 3 Insufficient memory.",
+        }
+        pod = {
+            "metadata": {"name": "it"},
+            "status": {"phase": "Pending", "conditions": [condition]},
+        }
         monkeypatch.setenv(
             "SAYS",
             f"""case "$*" in
             *--selector={objects.ROLE}*) ;;
             *" configmap "*) echo {shlex.quote(json.dumps(network))} ;;
             *" pods "*) touch {tmp_path}/asked; echo {shlex.quote(json.dumps({"kind": "Pod", **pod}))} ;;
-        esac""",
+        esac""",  # noqa: E501
         )
         return provider
 
@@ -119,7 +146,9 @@ class TestAPodWithoutRoom:
         assert "big refuses pods of the cluster" in str(caught.value)
         assert said in str(caught.value)
 
-    def test_is_given_up_when_something_else_fails(self, full: KubernetesProvider, tmp_path: Path) -> None:
+    def test_is_given_up_when_something_else_fails(
+        self, full: KubernetesProvider, tmp_path: Path
+    ) -> None:
         said = []
 
         def create() -> None:
@@ -133,7 +162,12 @@ class TestAPodWithoutRoom:
         def interrupted() -> None:
             with full.kept_open():
                 waits.start()
-                until((tmp_path / "asked").exists, lambda yes: (yes, str(said)), within=20, what="a look at the pod")
+                until(
+                    (tmp_path / "asked").exists,
+                    lambda yes: (yes, str(said)),
+                    within=20,
+                    what="a look at the pod",
+                )
                 raise KeyboardInterrupt
 
         with pytest.raises(KeyboardInterrupt):
@@ -147,9 +181,13 @@ def test_further_nodes_get_the_image_that_the_lab_runs(
 ) -> None:
     """That of a newer kubedrill lacks images of the lab's version."""
     made: list[dict[str, Any]] = []
-    ClusterLocation(host(tmp_path), "kubedrill-lab-abc123", SUBNET).save(tmp_path / "labs" / "lab.json")
+    ClusterLocation(host(tmp_path), "kubedrill-lab-abc123", SUBNET).save(
+        tmp_path / "labs" / "lab.json"
+    )
     network = json.dumps(objects.network_map(NetworkSpec(SUBNET, {"version": "v1.37.2"})))
-    monkeypatch.setenv("SAYS", f"""case "$*" in *" configmap "*) echo {shlex.quote(network)} ;; esac""")
+    monkeypatch.setenv(
+        "SAYS", f"""case "$*" in *" configmap "*) echo {shlex.quote(network)} ;; esac"""
+    )
 
     def create(_lab: ClusterLocation, each: dict[str, Any]) -> None:
         made.append(each)
@@ -158,5 +196,7 @@ def test_further_nodes_get_the_image_that_the_lab_runs(
     monkeypatch.setattr("kubedrill.providers.kubernetes.provider._create", create)
     assert provider.stores("lab") == {"v1.37.2": "in the image"}
     with pytest.raises(KubedrillError, match="could not be created"):
-        provider.create_node("lab", NodeSpec("lab-worker-9", "worker", "172.28.7.109", "a newer image"))
+        provider.create_node(
+            "lab", NodeSpec("lab-worker-9", "worker", "172.28.7.109", "a newer image")
+        )
     assert {one["image"] for one in made[0]["spec"]["containers"]} == {"an image"}

@@ -16,13 +16,18 @@ from kubedrill.system import shell
 from kubedrill.system.shell import Result
 
 needs_tools = pytest.mark.skipif(
-    not all(shutil.which(name, path="/usr/bin:/usr/sbin:/bin:/sbin") for name in ("debugfs", "mke2fs", "e2fsck")),
+    not all(
+        shutil.which(name, path="/usr/bin:/usr/sbin:/bin:/sbin")
+        for name in ("debugfs", "mke2fs", "e2fsck")
+    ),
     reason="e2fsprogs is not here",
 )
 
 
 def run(argv: list[str], **settings: object) -> Result:
-    """All for real but qemu-img, which not every machine has: the disk of this test is raw, and only copied."""
+    """All for real but qemu-img, which not every machine has: the disk of this test is raw,
+    and only copied.
+    """
     if argv[0] == "qemu-img":
         image = dict(part.split("=", 1) for part in argv[-2].split(","))
         assert (image["driver"], image["file.driver"]) == ("raw", "qcow2")
@@ -77,11 +82,15 @@ def test_it_is_copied_once_for_each_time_that_it_ran(offline: Offline, tmp_path:
 
 @needs_tools
 @pytest.mark.usefixtures("offline")
-def test_an_ordinary_user_gets_it_from_the_hypervisor(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_ordinary_user_gets_it_from_the_hypervisor(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Such a user cannot open the disk, and on Debian has no sbin on the PATH."""
     monkeypatch.setenv("PATH", "/usr/bin:/bin")
     disk = tmp_path / "disk.img"
-    offline = Offline(tmp_path / "closed.img", tmp_path, "lab", run, download=lambda copy: shutil.copy(disk, copy))
+    offline = Offline(
+        tmp_path / "closed.img", tmp_path, "lab", run, download=lambda copy: shutil.copy(disk, copy)
+    )
     with tarfile.open(fileobj=BytesIO(offline.tree("/var/lib"))) as tar:
         assert "lib/secret" in tar.getnames()
     assert not list(tmp_path.glob(".*"))

@@ -41,12 +41,21 @@ def created(
 ) -> tuple[DockerLocation, dict[str, str]]:
     monkeypatch.setenv("DOCKER_HOST", address)
     place = docker_check.locate({}, [], mine=lambda _: False, host="big")
-    return place, {SPEC: asked.to_json(), PROXY: entrance.url(place), **ports.settings(asked, place)}
+    return place, {
+        SPEC: asked.to_json(),
+        PROXY: entrance.url(place),
+        **ports.settings(asked, place),
+    }
 
 
-def test_with_tcp_the_real_address_is_told(asked: spec.ClusterSpec, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_with_tcp_the_real_address_is_told(
+    asked: spec.ClusterSpec, monkeypatch: pytest.MonkeyPatch
+) -> None:
     place, metadata = created("tcp://big:2376", asked, monkeypatch)
-    assert [ports.address(place, metadata, port, "tcp") for port in (8080, 8081)] == ["0.0.0.0", "127.0.0.1"]
+    assert [ports.address(place, metadata, port, "tcp") for port in (8080, 8081)] == [
+        "0.0.0.0",
+        "127.0.0.1",
+    ]
     wide, kept, _, proxy = ports.told(place, metadata, asked)
     assert "big:8080, open to everybody" in wide
     assert "127.0.0.1:8081 of Docker's host, which this machine does not reach" in kept
@@ -55,14 +64,25 @@ def test_with_tcp_the_real_address_is_told(asked: spec.ClusterSpec, monkeypatch:
     assert "listenAddress" not in metadata[SPEC], "released versions would refuse the cluster"
 
 
-def test_with_ssh_ports_stay_on_loopback(asked: spec.ClusterSpec, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_with_ssh_ports_stay_on_loopback(
+    asked: spec.ClusterSpec, monkeypatch: pytest.MonkeyPatch
+) -> None:
     place, metadata = created("ssh://me@big", asked, monkeypatch)
     monkeypatch.setattr(ssh_ports, "ensure", ensure := Mock())
     ports.forward(place, "lab", metadata)
     proxy = urlsplit(metadata[PROXY])
     ensure.assert_called_once_with("ssh://me@big", "lab", {proxy.port, 8080, 8081})
-    assert proxy.hostname == place.publish == ports.address(place, metadata, 8080, "tcp") == "127.0.0.1"
-    assert ["through ssh" in line for line in ports.told(place, metadata, asked)] == [True, True, False]
+    assert (
+        proxy.hostname
+        == place.publish
+        == ports.address(place, metadata, 8080, "tcp")
+        == "127.0.0.1"
+    )
+    assert ["through ssh" in line for line in ports.told(place, metadata, asked)] == [
+        True,
+        True,
+        False,
+    ]
 
 
 def test_an_older_cluster_behind_ssh_is_reached_as_before(
@@ -98,7 +118,9 @@ def test_the_proxy_of_a_cluster_in_pods_gets_a_password(monkeypatch: pytest.Monk
     password = urlsplit(url).password
     assert password
     assert password not in another
-    deployment = objects.namespace_objects("lab", NetworkSpec("172.28.0.0/24", {PROXY: url}), "", "an image", None)[-1]
+    deployment = objects.namespace_objects(
+        "lab", NetworkSpec("172.28.0.0/24", {PROXY: url}), "", "an image", None
+    )[-1]
     (container,) = deployment["spec"]["template"]["spec"]["containers"]
     assert {"name": "ENTRANCE_LOGIN", "value": f"lab:{password}"} in container["env"]
 

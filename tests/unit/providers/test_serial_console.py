@@ -21,9 +21,15 @@ FIRMWARE = "\x1bc\x1b[?7l\x1b[2J\x1b[0mSeaBIOS (version 1.16.2)\r\nBooting from 
 DEAD_ENDS = {
     "its firmware": "Boot failed: not a bootable disk\r\n\r\nNo bootable device.\r\n",
     "its boot loader": "error: file `/vmlinuz' not found.\r\n\r\ngru\x1b[09;03H\x1b[09;04Hb> ",
-    "its initramfs": "ALERT!  LABEL=kubedrill does not exist.  Dropping to a shell!\r\n(initramfs) ",
-    "a kernel panic": "[    2.1] ---[ end Kernel panic - not syncing: VFS: Unable to mount root fs ]---\r\n",
-    "systemd's emergency mode": 'You are in emergency mode. After logging in, type "journalctl -xb"\r\n',
+    "its initramfs": (
+        "ALERT!  LABEL=kubedrill does not exist.  Dropping to a shell!\r\n(initramfs) "
+    ),
+    "a kernel panic": (
+        "[    2.1] ---[ end Kernel panic - not syncing: VFS: Unable to mount root fs ]---\r\n"
+    ),
+    "systemd's emergency mode": (
+        'You are in emergency mode. After logging in, type "journalctl -xb"\r\n'
+    ),
 }
 
 
@@ -44,7 +50,9 @@ def test_a_first_boot_that_stops_does_not_wait_for_vagrant(
         removed.wait(10)
 
     world.booting, world.volume = booting, True
-    with pytest.raises(KubedrillError, match=f"lab-worker-1 does not boot: it stopped in {stage}") as caught:
+    with pytest.raises(
+        KubedrillError, match=f"lab-worker-1 does not boot: it stopped in {stage}"
+    ) as caught:
         world.cluster().create_node("lab", world.spec())
     assert "console: SeaBIOS (version 1.16.2)\n" in str(caught.value)
     assert "\x1b" not in str(caught.value)
@@ -52,12 +60,17 @@ def test_a_first_boot_that_stops_does_not_wait_for_vagrant(
 
 
 def test_any_other_failure_of_vagrant_shows_the_console(world: World) -> None:
-    world.booting, world.up_fails = lambda _: console_of(world).write_text("Loading, please wait...\n"), True
+    world.booting, world.up_fails = (
+        lambda _: console_of(world).write_text("Loading, please wait...\n"),
+        True,
+    )
     with pytest.raises(KubedrillError, match="console: Loading, please wait"):
         world.node()
 
 
-@pytest.mark.parametrize(("text", "error"), [(DEAD_ENDS["its initramfs"], BootStopped), ("Loading\n", TimedOut)])
+@pytest.mark.parametrize(
+    ("text", "error"), [(DEAD_ENDS["its initramfs"], BootStopped), ("Loading\n", TimedOut)]
+)
 def test_a_later_boot_that_fails(
     world: World, monkeypatch: pytest.MonkeyPatch, text: str, error: type[Exception]
 ) -> None:
@@ -108,5 +121,7 @@ def test_a_file_that_cannot_be_read_costs_no_other_log(
 
     monkeypatch.setattr(node, "console", refuse)
     monkeypatch.setattr(node, "read_tree", lambda _: b"")
-    assert logs.collect([node], tmp_path) == ["lab-worker-1: console.txt: [Errno 13] Permission denied"]
+    assert logs.collect([node], tmp_path) == [
+        "lab-worker-1: console.txt: [Errno 13] Permission denied"
+    ]
     assert (tmp_path / "lab-worker-1" / "routes.txt").exists()

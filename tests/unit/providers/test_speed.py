@@ -20,14 +20,19 @@ SLOW = kubeadm_config.NodeFacts(2, None, None, slow=17.0)
 
 
 @pytest.mark.parametrize(
-    ("seconds", "expected"), [(0.1, 1.0), (0.2, 1.0), (0.39, 1.0), (0.4, 2.0), (3.4, 17.0), (60, 30.0)]
+    ("seconds", "expected"),
+    [(0.1, 1.0), (0.2, 1.0), (0.39, 1.0), (0.4, 2.0), (3.4, 17.0), (60, 30.0)],
 )
 def test_the_factor(seconds: float, expected: float) -> None:
     assert speed.factor(seconds) == expected
 
 
-@pytest.mark.parametrize(("seconds", "expected"), [(0.0032, 1.0), (0.0127, 1.0), (0.0448, 14.0), (1, 30.0)])
-def test_kubernetes_defaults_stay_unless_a_computer_is_much_slower(seconds: float, expected: float) -> None:
+@pytest.mark.parametrize(
+    ("seconds", "expected"), [(0.0032, 1.0), (0.0127, 1.0), (0.0448, 14.0), (1, 30.0)]
+)
+def test_kubernetes_defaults_stay_unless_a_computer_is_much_slower(
+    seconds: float, expected: float
+) -> None:
     assert speed.machine_factor(seconds) == expected
 
 
@@ -45,7 +50,9 @@ def test_a_moment_without_cores_makes_no_slow_machine(
     assert speed.this_machine() == expected
 
 
-@pytest.mark.parametrize(("kubernetes", "gated"), [("1.32", True), ("1.34", True), ("1.35", False), ("1.37", False)])
+@pytest.mark.parametrize(
+    ("kubernetes", "gated"), [("1.32", True), ("1.34", True), ("1.35", False), ("1.37", False)]
+)
 def test_a_slow_kubelet_takes_its_configuration(kubernetes: str, gated: bool) -> None:
     """Before 1.35, a kubelet refuses a limit of its back-off, unless the gate is on."""
     made = kubeadm_config.kubelet_config(ClusterSpec(kubernetes=f"{kubernetes}.1"), SLOW)
@@ -57,7 +64,9 @@ def test_the_work_tells_milliseconds() -> None:
     assert 10 < int(run(["sh", "-c", speed.WORK], timeout=60).stdout) < 60_000
 
 
-def measures(measure: Callable[[Node], float], answer: Callable[[], Result], expected: float | None) -> None:
+def measures(
+    measure: Callable[[Node], float], answer: Callable[[], Result], expected: float | None
+) -> None:
     """Check what is measured on a node that answers like this; None for an error."""
     provider = FakeProvider(script=lambda _node, _call: answer())
     provider.create_network("lab", NetworkSpec("172.28.7.0/24", {}))
@@ -69,13 +78,17 @@ def measures(measure: Callable[[Node], float], answer: Callable[[], Result], exp
         measure(node)
 
 
-@pytest.mark.parametrize(("said", "expected"), [("3400\n", 17.0), ("10\n", 1.0), ("sh: date: not found\n", None)])
+@pytest.mark.parametrize(
+    ("said", "expected"), [("3400\n", 17.0), ("10\n", 1.0), ("sh: date: not found\n", None)]
+)
 def test_a_node_is_measured(said: str, expected: float | None) -> None:
     answers = [said, "9999\n" if said.strip().isdecimal() else said]
     measures(speed.measure, lambda: Result(0, answers.pop(), ""), expected)
 
 
-@pytest.mark.parametrize(("said", "expected"), [("3.400\n", 17.0), ("0.700\n", 1.0), ("no bash\n", None)])
+@pytest.mark.parametrize(
+    ("said", "expected"), [("3.400\n", 17.0), ("0.700\n", 1.0), ("no bash\n", None)]
+)
 def test_a_shared_host_is_measured_by_its_processor_time(said: str, expected: float | None) -> None:
     measures(speed.measure_processor, lambda: Result(0, "", said), expected)
 
@@ -84,7 +97,14 @@ def test_a_shared_host_is_measured_by_its_processor_time(said: str, expected: fl
 def test_nothing_changes_where_nodes_are_as_fast_as_this_machine(control_planes: int) -> None:
     spec = ClusterSpec(control_planes=control_planes)
     text = kubeadm_config.init_config(spec, ADDRESSES, V2, KEYS)
-    for word in ("timeouts", "heartbeat", "readycheck", "grace-period", "leader-elect-lease", "nodeLease"):
+    for word in (
+        "timeouts",
+        "heartbeat",
+        "readycheck",
+        "grace-period",
+        "leader-elect-lease",
+        "nodeLease",
+    ):
         assert word not in text
     for name, text in kubeadm_config.patches().items():
         assert name == "corednsdeployment+strategic.yaml" or "timeoutSeconds" not in text
@@ -105,7 +125,9 @@ def test_a_slow_single_control_plane() -> None:
     cluster = found["ClusterConfiguration"]
     assert found["InitConfiguration"]["timeouts"]["controlPlaneComponentHealthCheck"] == "1500s"  # type: ignore[index]
     etcd = arguments(cluster["etcd"]["local"])  # type: ignore[index]
-    assert not {"heartbeat-interval", "election-timeout"} & set(etcd), "a single member waits for nobody"
+    assert not {"heartbeat-interval", "election-timeout"} & set(etcd), (
+        "a single member waits for nobody"
+    )
     assert etcd["log-level"] == "error"
     assert arguments(cluster["apiServer"])["etcd-readycheck-timeout"] == "30s"
     manager = arguments(cluster["controllerManager"])
@@ -113,7 +135,9 @@ def test_a_slow_single_control_plane() -> None:
     assert "leader-elect-retry-period" not in manager
     assert manager["node-monitor-grace-period"] == "180s"
     assert arguments(cluster["scheduler"])["leader-elect"] == "false"
-    assert "nodeLeaseDurationSeconds" not in found["KubeletConfiguration"], "drills shorten the grace period"
+    assert "nodeLeaseDurationSeconds" not in found["KubeletConfiguration"], (
+        "drills shorten the grace period"
+    )
 
 
 def test_several_slow_control_planes() -> None:
@@ -129,7 +153,11 @@ def test_several_slow_control_planes() -> None:
 
 
 def test_what_the_user_asked_for_wins() -> None:
-    spec = ClusterSpec(extra_args={"controllerManager": {"node-monitor-grace-period": "20s", "leader-elect": "true"}})
+    spec = ClusterSpec(
+        extra_args={
+            "controllerManager": {"node-monitor-grace-period": "20s", "leader-elect": "true"}
+        }
+    )
     manager = arguments(documents(spec)["ClusterConfiguration"]["controllerManager"])
     assert (manager["node-monitor-grace-period"], manager["leader-elect"]) == ("20s", "true")
 
@@ -149,7 +177,9 @@ def test_a_slow_kubelet_looks_less_often() -> None:
     registration = documents(ClusterSpec())["InitConfiguration"]["nodeRegistration"]
     flags = {one["name"]: one["value"] for one in registration["kubeletExtraArgs"]}  # type: ignore[index]
     assert flags["housekeeping-interval"] == "60s"
-    assert "housekeeping-interval" not in kubeadm_config.init_config(ClusterSpec(), ADDRESSES, V2, KEYS)
+    assert "housekeeping-interval" not in kubeadm_config.init_config(
+        ClusterSpec(), ADDRESSES, V2, KEYS
+    )
 
 
 def test_fields_are_not_checked_where_the_schema_would_take_long() -> None:

@@ -18,7 +18,9 @@ ODD = ["", " ", "it's", '"quoted"', "$HOME `id`", "a\nb", "; exit 7", "é✓"]
 
 
 class Client:
-    """Stands for the ssh program: a master makes the socket, `-O check` looks for it, all else runs here in a shell."""
+    """Stands for the ssh program: a master makes the socket, `-O check` looks for it,
+    all else runs here in a shell.
+    """
 
     def __init__(self) -> None:
         self.answers, self.calls = True, list[list[str]]()
@@ -26,7 +28,9 @@ class Client:
 
     def socket(self) -> Path:
         """Where the client was told to listen."""
-        return Path(next(word for word in self.calls[-1] if "ControlPath" in word).partition("=")[2])
+        return Path(
+            next(word for word in self.calls[-1] if "ControlPath" in word).partition("=")[2]
+        )
 
     def run(self, argv: list[str], *, stdin: str | None = None, **_: Any) -> Result:
         self.calls.append(argv)
@@ -34,7 +38,11 @@ class Client:
         if "-N" in argv:
             if self.answers:
                 self.socket().touch()
-            return Result(0, "", "") if self.answers else Result(255, "", "ssh: connect to host: No route to host\n")
+            return (
+                Result(0, "", "")
+                if self.answers
+                else Result(255, "", "ssh: connect to host: No route to host\n")
+            )
         if "check" in argv:
             return Result(0 if self.socket().exists() and self.answers else 255, "", "")
         if "exit" in argv:
@@ -58,7 +66,13 @@ def client(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Client:
 
 
 def way(client: Client, tmp_path: Path, **more: Any) -> Ssh:
-    return Ssh("172.28.7.11", [tmp_path / "key", tmp_path / "no-key"], tmp_path / "known", run=client.run, **more)
+    return Ssh(
+        "172.28.7.11",
+        [tmp_path / "key", tmp_path / "no-key"],
+        tmp_path / "known",
+        run=client.run,
+        **more,
+    )
 
 
 def test_odd_characters_reach_the_program(client: Client, tmp_path: Path) -> None:
@@ -136,14 +150,19 @@ def test_bytes_go_through_files(client: Client, tmp_path: Path) -> None:
     (tmp_path / "source").write_bytes(b"\x00\xff" * 5000)
     seen: list[tuple[list[str], Path | None, Path | None]] = []
 
-    def pipe(argv: list[str], *, source: Path | None = None, sink: Path | None = None, **_: Any) -> Result:
+    def pipe(
+        argv: list[str], *, source: Path | None = None, sink: Path | None = None, **_: Any
+    ) -> Result:
         seen.append((argv, source, sink))
         return Result(0, "", "")
 
     ssh = way(client, tmp_path, pipe=pipe)
     ssh.copy_in(tmp_path / "source", ["cat"])
     ssh.copy_out(["cat", "/x y"], tmp_path / "sink")
-    assert [(source, sink) for _, source, sink in seen] == [(tmp_path / "source", None), (None, tmp_path / "sink")]
+    assert [(source, sink) for _, source, sink in seen] == [
+        (tmp_path / "source", None),
+        (None, tmp_path / "sink"),
+    ]
     assert seen[1][0][-1] == "exec cat '/x y'"
 
 
@@ -155,7 +174,9 @@ def test_a_folder_of_somebody_else_is_not_used(client: Client, tmp_path: Path) -
 
 def test_pipe_runs_between_files(tmp_path: Path) -> None:
     (tmp_path / "in").write_bytes(b"\x00\xffa")
-    result = shell.pipe(["sh", "-c", "cat; echo why >&2; exit 3"], source=tmp_path / "in", sink=tmp_path / "out")
+    result = shell.pipe(
+        ["sh", "-c", "cat; echo why >&2; exit 3"], source=tmp_path / "in", sink=tmp_path / "out"
+    )
     assert (result.status, result.stderr) == (3, "why\n")
     assert (tmp_path / "out").read_bytes() == b"\x00\xffa"
     with pytest.raises(CommandFailed, match="timed out"):

@@ -23,6 +23,13 @@ def test_labels_of_containers_networks_and_volumes() -> None:
 
 
 def test_keys_of_metadata_and_files_in_nodes() -> None:
-    assert (metadata.UPGRADING, metadata.RESTORING, metadata.SOURCE) == ("upgrading", "restoring", "source")
-    assert (metadata.JOINED, metadata.READY) == ("/var/lib/kubedrill/joined", "/var/lib/kubedrill/ready")
+    assert (metadata.UPGRADING, metadata.RESTORING, metadata.SOURCE) == (
+        "upgrading",
+        "restoring",
+        "source",
+    )
+    assert (metadata.JOINED, metadata.READY) == (
+        "/var/lib/kubedrill/joined",
+        "/var/lib/kubedrill/ready",
+    )
     assert (combined.KIND, provider.SLOWNESS) == ("provider", "slowness")

@@ -1,4 +1,7 @@
-"""Checkpoints of VMs when something is interrupted or missing. tests/contract has the rest, with real VMs."""
+"""Checkpoints of VMs when something is interrupted or missing.
+
+tests/contract has the rest, with real VMs.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +27,9 @@ def stopped(world: World, tmp_path: Path) -> VagrantProvider:
     provider = world.cluster(spec="old")
     (tmp_path / "store.img").touch()
     for number in (1, 2):
-        provider.create_node("lab", replace(world.spec(number), stores={"v1.34.3": str(tmp_path / "store.img")})).kill()
+        provider.create_node(
+            "lab", replace(world.spec(number), stores={"v1.34.3": str(tmp_path / "store.img")})
+        ).kill()
     world.disks |= SAVED
     (world.home / "lab" / "lab-worker-1.known").write_text("its key")
     return provider
@@ -35,7 +40,9 @@ def fail_at_the_second(domain: str) -> None:
         raise KubedrillError("no space left")
 
 
-def test_a_replaced_vm_comes_back_with_its_store_and_its_key(world: World, stopped: VagrantProvider) -> None:
+def test_a_replaced_vm_comes_back_with_its_store_and_its_key(
+    world: World, stopped: VagrantProvider
+) -> None:
     stopped.save("lab", "clean")
     stopped.nodes("lab")[0].remove()
     for number in (1, 3):
@@ -72,7 +79,9 @@ def test_an_interrupted_restore_keeps_its_checkpoint_and_can_be_repeated(
     assert stopped.forget("lab", "clean")
 
 
-@pytest.mark.parametrize("file", ["store.img", "kubedrill-abc.box", "vagrant/lab/checkpoint-clean/lab-worker-2.disk"])
+@pytest.mark.parametrize(
+    "file", ["store.img", "kubedrill-abc.box", "vagrant/lab/checkpoint-clean/lab-worker-2.disk"]
+)
 def test_without_one_of_its_files_nothing_is_touched(
     world: World, stopped: VagrantProvider, tmp_path: Path, file: str
 ) -> None:

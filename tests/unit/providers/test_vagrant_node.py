@@ -66,7 +66,9 @@ class TestCommands:
             (Result(2, "", "tar: Write error\n"), CommandFailed),
         ],
     )
-    def test_reading_a_tree(self, world: World, result: Result, expected: bytes | type[Exception]) -> None:
+    def test_reading_a_tree(
+        self, world: World, result: Result, expected: bytes | type[Exception]
+    ) -> None:
         node = world.node()
         world.answers["tar"] = result
         if isinstance(expected, bytes):
@@ -87,7 +89,9 @@ class TestCommands:
 
     def test_the_terminal_of_a_control_plane_knows_the_kubeconfig(self, world: World) -> None:
         provider = world.cluster()
-        leader = provider.create_node("lab", NodeSpec("lab-control-plane-1", "control-plane", "172.31.9.11", world.box))
+        leader = provider.create_node(
+            "lab", NodeSpec("lab-control-plane-1", "control-plane", "172.31.9.11", world.box)
+        )
         assert "KUBECONFIG" in leader.shell_argv(["bash"])
 
     @pytest.mark.parametrize(("terminal", "flag"), [(True, "-t"), (False, "-T")])
@@ -127,7 +131,9 @@ class TestStates:
         with pytest.raises(KubedrillError, match="the boot of lab-worker-1"):
             node.start()
 
-    def test_a_stopped_node_is_read_from_its_disk(self, world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_a_stopped_node_is_read_from_its_disk(
+        self, world: World, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         node = world.node()
         node.kill()
 

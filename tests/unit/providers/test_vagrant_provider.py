@@ -27,14 +27,18 @@ class TestNetwork:
         assert list(provider.clusters()) == ["lab"]
         assert world.networks == {"kubedrill-lab": True}
         # By hand: cd there && vagrant status
-        assert (world.home / "lab" / "Vagrantfile").read_text() == (paths.repository() / "Vagrantfile").read_text()
+        assert (world.home / "lab" / "Vagrantfile").read_text() == (
+            paths.repository() / "Vagrantfile"
+        ).read_text()
         assert (world.home / "lab" / "id_ed25519").stat().st_mode & 0o777 == 0o600
 
     def test_other_things_are_kept_with_it_from_now_on(self, world: World) -> None:
         provider = world.cluster()
         provider.create_node("lab", world.spec())
         provider.change("lab", {"spec": "larger", "api-host": "172.31.9.2"})
-        assert provider.network("lab") == NetworkSpec(SUBNET, {"spec": "larger", "api-host": "172.31.9.2"})
+        assert provider.network("lab") == NetworkSpec(
+            SUBNET, {"spec": "larger", "api-host": "172.31.9.2"}
+        )
         assert [node.name for node in provider.nodes("lab")] == ["lab-worker-1"]
         with pytest.raises(NotFound):
             provider.change("gone", {})
@@ -66,12 +70,16 @@ class TestNetwork:
             ("virtualbox", False, "virtualbox"),
         ],
     )
-    def test_kvm_only_where_it_works(self, world: World, asked: str, works: bool, expected: str) -> None:
+    def test_kvm_only_where_it_works(
+        self, world: World, asked: str, works: bool, expected: str
+    ) -> None:
         world.kvm = facts.Kvm(works, "seen")
         world.cluster(**{vagrant.DRIVER: asked})
         assert f'"driver": "{expected}"' in (world.home / "lab" / "cluster.json").read_text()
 
-    @pytest.mark.parametrize(("asked", "why"), [("kvm", "no svm"), ("xen", "auto, kvm, emulation, virtualbox")])
+    @pytest.mark.parametrize(
+        ("asked", "why"), [("kvm", "no svm"), ("xen", "auto, kvm, emulation, virtualbox")]
+    )
     def test_a_driver_that_cannot_be(self, world: World, asked: str, why: str) -> None:
         with pytest.raises(KubedrillError) as caught:
             world.cluster(**{vagrant.DRIVER: asked})
@@ -94,16 +102,22 @@ class TestCreation:
         assert "KUBEDRILL_NAMESERVERS='192.0.2.1 192.0.2.2'\n" in settings
         assert "KUBEDRILL_STORE=v1.37.2\n" in settings
         public = (world.home / "lab" / "id_ed25519.pub").read_text()
-        assert world.written["/root/.ssh/authorized_keys"] == f"600 {public}", "the box's key opens it no longer"
+        assert world.written["/root/.ssh/authorized_keys"] == f"600 {public}", (
+            "the box's key opens it no longer"
+        )
         assert world.said[-1].endswith("kubedrill-become lab-worker-1 worker")
         assert [one.name for one in world.provider().nodes("lab")] == ["lab-worker-1"]
 
-    def test_the_first_one_is_timed_and_no_other(self, world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_the_first_one_is_timed_and_no_other(
+        self, world: World, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         provider = world.cluster()
         assert provider.slowness("lab") == 1.0
         provider.create_node("lab", world.spec(1))
         assert provider.slowness("lab") == 17.0
-        monkeypatch.setattr("kubedrill.providers.speed.measure_processor", lambda _: pytest.fail("timed again"))
+        monkeypatch.setattr(
+            "kubedrill.providers.speed.measure_processor", lambda _: pytest.fail("timed again")
+        )
         provider.create_node("lab", world.spec(2))
 
     def test_a_box_comes_into_the_pool_once_and_then_all_boot_together(self, world: World) -> None:
@@ -120,7 +134,9 @@ class TestCreation:
         world.importing, world.booting = importing, booting
         provider = world.cluster()
         with ThreadPoolExecutor(max_workers=2) as pool:
-            nodes = list(pool.map(lambda number: provider.create_node("lab", world.spec(number)), (1, 2)))
+            nodes = list(
+                pool.map(lambda number: provider.create_node("lab", world.spec(number)), (1, 2))
+            )
         assert [node.name for node in nodes] == ["lab-worker-1", "lab-worker-2"]
         assert not boot.broken
 
@@ -134,9 +150,20 @@ class TestCreation:
         world.booting, world.volume = booting, True
         provider = world.cluster(**{vagrant.DRIVER: "virtualbox"})
         with ThreadPoolExecutor(max_workers=2) as pool:
-            assert len(list(pool.map(lambda number: provider.create_node("lab", world.spec(number)), (1, 2)))) == 2
+            assert (
+                len(
+                    list(
+                        pool.map(
+                            lambda number: provider.create_node("lab", world.spec(number)), (1, 2)
+                        )
+                    )
+                )
+                == 2
+            )
 
-    @pytest.mark.parametrize(("driver", "expected"), [("emulation", "libvirt"), ("virtualbox", "virtualbox")])
+    @pytest.mark.parametrize(
+        ("driver", "expected"), [("emulation", "libvirt"), ("virtualbox", "virtualbox")]
+    )
     def test_vagrant_is_told_what_runs_it(self, world: World, driver: str, expected: str) -> None:
         world.cluster(**{vagrant.DRIVER: driver}).create_node("lab", world.spec())
         assert f"Vagrant with {expected}" in world.said
@@ -158,7 +185,10 @@ class TestCreation:
 
     @pytest.mark.parametrize(
         ("more", "why"),
-        [({"publish": {(6443, "tcp"): 1}}, "ports 6443"), ({"mounts": [("/srv", "/srv", True)]}, "mounts")],
+        [
+            ({"publish": {(6443, "tcp"): 1}}, "ports 6443"),
+            ({"mounts": [("/srv", "/srv", True)]}, "mounts"),
+        ],
     )
     def test_what_only_containers_have_is_refused_with_the_reason(
         self, world: World, more: dict[str, Any], why: str
@@ -192,5 +222,11 @@ def test_nodes_come_in_the_order_of_roles_and_numbers(world: World) -> None:
     provider = world.cluster()
     for number in (10, 2):
         provider.create_node("lab", world.spec(number))
-    provider.create_node("lab", NodeSpec("lab-control-plane-1", "control-plane", "172.31.9.11", world.box))
-    assert [node.name for node in provider.nodes("lab")] == ["lab-control-plane-1", "lab-worker-2", "lab-worker-10"]
+    provider.create_node(
+        "lab", NodeSpec("lab-control-plane-1", "control-plane", "172.31.9.11", world.box)
+    )
+    assert [node.name for node in provider.nodes("lab")] == [
+        "lab-control-plane-1",
+        "lab-worker-2",
+        "lab-worker-10",
+    ]

@@ -11,7 +11,16 @@ import pytest
 
 from kubedrill.errors import KubedrillError
 from kubedrill.providers.vagrant import state
-from kubedrill.providers.vagrant.spec import Driver, Vm, VmCluster, bridge, from_json, mac, network_xml, to_json
+from kubedrill.providers.vagrant.spec import (
+    Driver,
+    Vm,
+    VmCluster,
+    bridge,
+    from_json,
+    mac,
+    network_xml,
+    to_json,
+)
 
 FOLDER = Path("/state/lab")
 STORES = {"v1.37.2": "/pool/store-37.img", "v1.36.5": "/pool/store-36.img"}
@@ -32,7 +41,9 @@ def test_what_is_kept_comes_back() -> None:
     assert from_json(to_json(cluster(), FOLDER)) == cluster()
 
 
-@pytest.mark.parametrize("text", ["", "{", "[]", "{}", '{"kept": {"name": "x"}}', '{"kept": {"vms": [{"no": 1}]}}'])
+@pytest.mark.parametrize(
+    "text", ["", "{", "[]", "{}", '{"kept": {"name": "x"}}', '{"kept": {"vms": [{"no": 1}]}}']
+)
 def test_a_broken_file_is_said_so(text: str) -> None:
     with pytest.raises(KubedrillError, match="cannot be read"):
         from_json(text)
@@ -75,14 +86,18 @@ def test_how_a_vm_is_run(driver: Driver, cpu: str) -> None:
 
 def test_features_are_whole_elements_as_vagrants_plug_in_writes_them() -> None:
     features = machine("qemu", 0)["libvirt"]["settings"]["features"]
-    root = ElementTree.fromstring("<features>" + "".join(f"<{feature}/>" for feature in features) + "</features>")
+    root = ElementTree.fromstring(
+        "<features>" + "".join(f"<{feature}/>" for feature in features) + "</features>"
+    )
     assert root.findtext("tcg/tb-cache") == "2048"
 
 
 @pytest.mark.parametrize("driver", ["kvm", "qemu"])
 def test_an_emulated_processor_lacks_what_it_is_faster_without(driver: Driver) -> None:
     *words, option, value = machine(driver, 0)["libvirt"]["arguments"]
-    assert (option, value) == ("-machine", "graphics=off"), "the firmware writes to the serial console"
+    assert (option, value) == ("-machine", "graphics=off"), (
+        "the firmware writes to the serial console"
+    )
     if driver == "kvm":
         assert words == []
         return
@@ -95,7 +110,10 @@ def test_an_emulated_processor_lacks_what_it_is_faster_without(driver: Driver) -
 
 def test_the_stores_are_disks_that_all_vms_share_and_nobody_removes() -> None:
     disks = machine("qemu", 0)["libvirt"]["disks"]
-    assert [(disk["path"], disk["device"]) for disk in disks] == [("store-37.img", "vdb"), ("store-36.img", "vdc")]
+    assert [(disk["path"], disk["device"]) for disk in disks] == [
+        ("store-37.img", "vdb"),
+        ("store-36.img", "vdc"),
+    ]
     assert all(disk["shareable"] and disk["allow_existing"] for disk in disks)
     assert machine("qemu", 1)["libvirt"]["disks"] == []
 
@@ -111,7 +129,9 @@ def test_how_virtualbox_runs_it() -> None:
         "default_nic_type": "virtio",
     }
     assert settings["network"] == {"ip": "172.28.7.11", "mac": "524BAC1C070B", "auto_config": False}
-    mediums = [words[words.index("--medium") + 1] for words in settings["customize"] if "--medium" in words]
+    mediums = [
+        words[words.index("--medium") + 1] for words in settings["customize"] if "--medium" in words
+    ]
     assert mediums == ["/pool/store-37.vdi", "/pool/store-36.vdi"]
 
 
@@ -132,9 +152,15 @@ class TestState:
 
     @pytest.mark.parametrize(
         ("name", "address"),
-        [("lab-worker-1", "172.28.7.9"), ("lab-worker-9", "172.28.7.101"), ("lab-worker-9", "172.28.8.101")],
+        [
+            ("lab-worker-1", "172.28.7.9"),
+            ("lab-worker-9", "172.28.7.101"),
+            ("lab-worker-9", "172.28.8.101"),
+        ],
     )
-    def test_one_that_cannot_be_changes_nothing(self, folder: Path, name: str, address: str) -> None:
+    def test_one_that_cannot_be_changes_nothing(
+        self, folder: Path, name: str, address: str
+    ) -> None:
         with pytest.raises(KubedrillError), state.changing(folder) as kept:
             kept.add(Vm(name, "worker", address, "kubedrill-abc", 1536, 1))
         assert state.load(folder) == cluster()

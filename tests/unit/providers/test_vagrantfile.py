@@ -1,4 +1,6 @@
-"""The Vagrantfile, run by Ruby with a Vagrant that only writes down what it is told; skipped where there is no Ruby."""
+"""The Vagrantfile, run by Ruby with a Vagrant that only writes down what it is told;
+skipped where there is no Ruby.
+"""
 
 from __future__ import annotations
 
@@ -30,15 +32,25 @@ end
 TOLD = []
 load ARGV[0]
 puts TOLD.to_json
-"""
+"""  # noqa: E501
 LIBVIRT = "module Libvirt; class StoragePool; end; end"
 needs_ruby = pytest.mark.skipif(shutil.which("ruby") is None, reason="there is no Ruby here")
 
 
 def told(folder: Path, driver: Driver) -> list[tuple[str, str, list[Any], dict[str, Any]]]:
     """What Vagrant is told of a cluster: (of what, which setting, words, named words)."""
-    vm = Vm("lab-worker-1", "worker", "172.28.7.101", "kubedrill-abc", 1536, 1, {"v1.37.2": "/pool/store.img"})
-    (folder / FILE).write_text(to_json(VmCluster("lab", "172.28.7.0/24", driver, {}, (vm,)), folder))
+    vm = Vm(
+        "lab-worker-1",
+        "worker",
+        "172.28.7.101",
+        "kubedrill-abc",
+        1536,
+        1,
+        {"v1.37.2": "/pool/store.img"},
+    )
+    (folder / FILE).write_text(
+        to_json(VmCluster("lab", "172.28.7.0/24", driver, {}, (vm,)), folder)
+    )
     shutil.copy(paths.repository() / "Vagrantfile", folder / "Vagrantfile")
     (folder / "recorder.rb").write_text(RECORDER)
     (folder / "libvirt.rb").write_text(LIBVIRT)
@@ -65,7 +77,11 @@ def test_libvirt_is_told_what_the_spec_says(tmp_path: Path) -> None:
 def test_virtualbox_is_told_what_the_spec_says(tmp_path: Path) -> None:
     found = told(tmp_path, "virtualbox")
     assert not any("libvirt" in of for of, *_ in found)
-    (network,) = [named for _, name, words, named in found if name == "network" and words == ["private_network"]]
+    (network,) = [
+        named
+        for _, name, words, named in found
+        if name == "network" and words == ["private_network"]
+    ]
     assert network["ip"] == "172.28.7.101"
     customized = [words[0] for _, name, words, _ in found if name == "customize"]
     assert [words[:2] for words in customized] == [["modifyvm", "id"], ["storageattach", "id"]]

@@ -31,7 +31,12 @@ class Libvirt:
 
 @pytest.mark.parametrize(
     ("said", "expected"),
-    [("running\n\n", "running"), ("paused\n", "paused"), ("shut off\n", "stopped"), ("in shutdown\n", "running")],
+    [
+        ("running\n\n", "running"),
+        ("paused\n", "paused"),
+        ("shut off\n", "stopped"),
+        ("in shutdown\n", "running"),
+    ],
 )
 def test_states(said: str, expected: str) -> None:
     assert Virsh(Libvirt(domstate=said).run).state("kubedrill-x") == expected
@@ -50,7 +55,10 @@ def test_what_is_gone_is_not_found(action: str) -> None:
 
 def test_a_refusal_tells_why() -> None:
     refused = Result(
-        1, "", "error: Failed to destroy domain 'x'\nerror: Requested operation is not valid: not running\n"
+        1,
+        "",
+        "error: Failed to destroy domain 'x'\n"
+        "error: Requested operation is not valid: not running\n",
     )
     with pytest.raises(KubedrillError, match="virsh destroy") as caught:
         Virsh(Libvirt(destroy=refused).run).act("destroy", "x")
@@ -68,11 +76,16 @@ def test_the_own_disk_is_the_first_one() -> None:
 @pytest.mark.parametrize(("state", "switched_off"), [("running\n", True), ("shut off\n", False)])
 def test_removing_takes_the_own_disk_and_leaves_the_stores(state: str, switched_off: bool) -> None:
     libvirt = Libvirt(
-        list="other\nkubedrill-x\n", domblklist=" vda /pool/kubedrill-x.img\n vdb /pool/s.img\n", domstate=state
+        list="other\nkubedrill-x\n",
+        domblklist=" vda /pool/kubedrill-x.img\n vdb /pool/s.img\n",
+        domstate=state,
     )
     Virsh(libvirt.run).remove("kubedrill-x")
     assert ("destroy kubedrill-x" in libvirt.asked) == switched_off
-    assert libvirt.asked[-2:] == ["undefine kubedrill-x", "vol-delete --pool default kubedrill-x.img"]
+    assert libvirt.asked[-2:] == [
+        "undefine kubedrill-x",
+        "vol-delete --pool default kubedrill-x.img",
+    ]
 
 
 def test_removing_what_is_not_there_is_harmless() -> None:
@@ -82,7 +95,9 @@ def test_removing_what_is_not_there_is_harmless() -> None:
 
 
 def test_a_network_that_does_not_start_is_removed_again() -> None:
-    libvirt = Libvirt(net_start=Result(1, "", "error: Network is already in use by interface eth0\n"))
+    libvirt = Libvirt(
+        net_start=Result(1, "", "error: Network is already in use by interface eth0\n")
+    )
     with pytest.raises(KubedrillError) as caught:
         Virsh(libvirt.run).create_network("<network/>", "kubedrill-lab")
     assert "already in use" in str(caught.value)
@@ -110,7 +125,9 @@ def test_a_volume_is_known_by_the_beginning_of_its_name() -> None:
 
 
 @pytest.mark.parametrize("answer", ["", Result(1, "", "error: Storage volume not found\n")])
-def test_a_file_is_read_through_a_pool_that_does_not_stay(tmp_path: Path, answer: Result | str) -> None:
+def test_a_file_is_read_through_a_pool_that_does_not_stay(
+    tmp_path: Path, answer: Result | str
+) -> None:
     libvirt = Libvirt(vol_download=answer)
     with contextlib.suppress(KubedrillError):
         Virsh(libvirt.run).copy_file(tmp_path / "node.console", Path("/copy"))

@@ -17,7 +17,9 @@ VMState="{}"
 "SATA Controller-0-0"="/vms/x/box-disk001.vmdk"
 "SATA Controller-1-0"="/s.vdi"
 """
-UNKNOWN = Result(1, "", "VBoxManage: error: Could not find a registered machine named 'kubedrill-x'\n")
+UNKNOWN = Result(
+    1, "", "VBoxManage: error: Could not find a registered machine named 'kubedrill-x'\n"
+)
 
 
 class Manage:
@@ -76,9 +78,11 @@ VBoxManage: error: Context: "FindMachine(Bstr(VMNameOrUuid).raw(), machine.asOut
 
 def test_a_refusal_tells_why() -> None:
     with pytest.raises(KubedrillError, match="VirtualBox refused") as caught:
-        VBox(Manage(failing=Result(1, "", "VBoxManage: error: Invalid machine state: PoweredOff\n")).run).act(
-            "suspend", "x"
-        )
+        VBox(
+            Manage(
+                failing=Result(1, "", "VBoxManage: error: Invalid machine state: PoweredOff\n")
+            ).run
+        ).act("suspend", "x")
     assert "PoweredOff" in str(caught.value)
 
 
@@ -103,4 +107,7 @@ def test_a_restored_disk_is_attached_before_the_old_one_is_deleted() -> None:
     new = attach.split()[-1]
     assert new.startswith("/vms/x/restored-")
     assert clone == f"clonemedium disk /saved/x.disk {new} --format VDI"
-    assert (forget, delete) == ("closemedium disk /saved/x.disk", "closemedium disk /vms/x/box-disk001.vmdk --delete")
+    assert (forget, delete) == (
+        "closemedium disk /saved/x.disk",
+        "closemedium disk /vms/x/box-disk001.vmdk --delete",
+    )

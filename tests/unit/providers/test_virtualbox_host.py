@@ -1,4 +1,6 @@
-"""What VirtualBox needs of its host: addresses that it allows, a box of its kind, and a disk that the user owns."""
+"""What VirtualBox needs of its host: addresses that it allows, a box of its kind,
+and a disk that the user owns.
+"""
 
 from __future__ import annotations
 
@@ -29,12 +31,14 @@ case "$*" in
 *vms) echo "NIC 2:  MAC: 080027000001, Attachment: Host-only Interface 'vboxnet0', Cable connected: on" ;;
 convertfromraw*) : >"$3" ;;
 esac
-"""
+"""  # noqa: E501
 
 
 @pytest.fixture(autouse=True)
 def installed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Install a VirtualBox with two networks: 192.168.63.0/24 has a stopped VM, and 192.168.62.0/24 has none."""
+    """Install a VirtualBox with two networks: 192.168.63.0/24 has a stopped VM,
+    and 192.168.62.0/24 has none.
+    """
     (tmp_path / "VBoxManage").write_text(MANAGE)
     (tmp_path / "VBoxManage").chmod(0o755)
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
@@ -45,7 +49,9 @@ def installed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 def subnet(monkeypatch: pytest.MonkeyPatch, clusters: list[str], driver: str = "virtualbox") -> str:
     routes = [IPv4Network("192.168.62.0/24"), IPv4Network("192.168.61.0/24")]
-    monkeypatch.setattr(surroundings, "read_docker_host", lambda *_: Mock(networks=lambda: routes, nameservers=list))
+    monkeypatch.setattr(
+        surroundings, "read_docker_host", lambda *_: Mock(networks=lambda: routes, nameservers=list)
+    )
     spec = ClusterSpec.model_validate({"provider": "vagrant", "vm": {"driver": driver}})
     return str(surroundings.node_subnet(Mock(used_subnets=lambda: clusters), Mock(), spec))
 
@@ -56,7 +62,11 @@ def subnet(monkeypatch: pytest.MonkeyPatch, clusters: list[str], driver: str = "
         (None, [], "192.168.62.0/24"),
         (None, ["192.168.62.0/24"], "192.168.60.0/24"),
         ("* 0.0.0.0/0 ::/0\n", [], "172.31.255.0/24"),
-        ("# * 172.16.0.0/12\n* 2001::/64\n  *203.0.113.0/24 10.7.0.0/25 10.9.0.0/23\n", [], "10.9.1.0/24"),
+        (
+            "# * 172.16.0.0/12\n* 2001::/64\n  *203.0.113.0/24 10.7.0.0/25 10.9.0.0/23\n",
+            [],
+            "10.9.1.0/24",
+        ),
     ],
 )
 def test_nodes_get_addresses_that_it_allows(
@@ -74,7 +84,9 @@ def test_auto_gets_the_addresses_of_its_hypervisor(monkeypatch: pytest.MonkeyPat
     assert subnet(monkeypatch, [], "auto") == "192.168.62.0/24"
 
 
-def test_the_advice_for_a_full_range_helps_and_keeps_the_default_range(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_advice_for_a_full_range_helps_and_keeps_the_default_range(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     with pytest.raises(KubedrillError, match="VirtualBox allows") as caught:
         subnet(monkeypatch, ["192.168.56.0/21"])
     virtualbox.RANGES.write_text(caught.value.todo[0].rpartition(": ")[2])
@@ -84,7 +96,11 @@ def test_the_advice_for_a_full_range_helps_and_keeps_the_default_range(monkeypat
 
 @pytest.mark.parametrize(
     ("programs", "built"),
-    [([], ["auto"]), (["VBoxManage"], ["virtualbox"]), (["VBoxManage", "virsh"], ["virtualbox", "auto"])],
+    [
+        ([], ["auto"]),
+        (["VBoxManage"], ["virtualbox"]),
+        (["VBoxManage", "virsh"], ["virtualbox", "auto"]),
+    ],
 )
 def test_build_makes_a_box_for_each_hypervisor(
     monkeypatch: pytest.MonkeyPatch, programs: list[str], built: list[str]
@@ -99,13 +115,17 @@ def test_build_makes_a_box_for_each_hypervisor(
 
 
 def disk(directory: Path) -> Path:
-    made = store_disk.ensure(STORE, lambda _: directory, lambda: None, lambda _: None, virtualbox=True)
+    made = store_disk.ensure(
+        STORE, lambda _: directory, lambda: None, lambda _: None, virtualbox=True
+    )
     store_disk.for_virtualbox(made)
     return made.with_suffix(".vdi")
 
 
 @pytest.mark.skipif(not shutil.which("mke2fs"), reason="needs mke2fs")
-def test_the_disk_that_root_made_is_in_the_user_s_cache(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_disk_that_root_made_is_in_the_user_s_cache(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     (tmp_path / "volume").mkdir()
     monkeypatch.setattr(facts, "is_root", lambda: False)
     with pytest.raises(MissingPrerequisite, match=r"invoke build --box --kubernetes v1\.35\.1;"):

@@ -7,13 +7,14 @@ from dataclasses import asdict, replace
 from pathlib import Path
 
 import pytest
+from rehearsed import CART, DB, cell, event, judge, kind_of, requests
+
 from kubedrill.errors import InvalidSpec
 from kubedrill.judge.words import sentences
 from kubedrill.rehearsal.evidence import EventFailure, PlayedEvent, RowKind
 from kubedrill.rehearsal.judge import limits
 from kubedrill.rehearsal.plan.given_limits import read_baseline
 from kubedrill.results.run import Cell
-from rehearsed import CART, DB, cell, event, judge, kind_of, requests
 
 OUTAGE = requests(range(200, 240))
 # 4 s of outage, 10 % of failed requests, and a p99 of 500 ms.

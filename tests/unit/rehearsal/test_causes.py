@@ -5,13 +5,14 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
+from rehearsed import CART, HIT, cell, event, manifests, requests
+from shop_objects import BARE, deployment
+
 from kubedrill.checkup.findings import Disruption
 from kubedrill.checkup.rules import RULES
 from kubedrill.judge import failures
 from kubedrill.rehearsal.evidence import ContainerEnd, PodLife, RowKind
 from kubedrill.rehearsal.judge import causes
-from rehearsed import CART, HIT, cell, event, manifests, requests
-from shop_objects import BARE, deployment
 
 # The new pod is ready after 15 s. The old one is deleted then, and gets SIGTERM 10 s later.
 OLD = PodLife("shop/old", "worker-1", (CART,), ((0, 15),), (15, 28), pre_stop=10)

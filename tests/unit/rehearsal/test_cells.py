@@ -5,19 +5,6 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
-from kubedrill.host.cpu import CpuTime
-from kubedrill.judge.words import sentences
-from kubedrill.rehearsal.evidence import (
-    Conditions,
-    Dependency,
-    EventFailure,
-    EventPart,
-    Eviction,
-    PlayedEvent,
-)
-from kubedrill.rehearsal.judge import causes
-from kubedrill.report import cells
-from kubedrill.results.run import Cell
 from rehearsed import (
     CART,
     DB,
@@ -32,6 +19,20 @@ from rehearsed import (
     waiting,
 )
 from shop_objects import BUDGET, SERVICE, deployment
+
+from kubedrill.host.cpu import CpuTime
+from kubedrill.judge.words import sentences
+from kubedrill.rehearsal.evidence import (
+    Conditions,
+    Dependency,
+    EventFailure,
+    EventPart,
+    Eviction,
+    PlayedEvent,
+)
+from kubedrill.rehearsal.judge import causes
+from kubedrill.report import cells
+from kubedrill.results.run import Cell
 
 TWO_SECONDS = range(200, 220)
 CRASH = replace(HIT, wiped=(CART,), eviction=Eviction(25, 40, {CART: 332}))

@@ -6,12 +6,6 @@ import json
 from dataclasses import replace
 
 import pytest
-from kubedrill.errors import InvalidSpec
-from kubedrill.probes.in_pod import ProbePodTuning
-from kubedrill.rehearsal.evidence import Conditions, EventPart, Eviction, PodLife, RowKind
-from kubedrill.rehearsal.judge import causes, verdict
-from kubedrill.results.run import Cell, Run, Sample
-from kubedrill.scenario.sampling import service_probes
 from rehearsed import (
     CART,
     DB,
@@ -25,6 +19,13 @@ from rehearsed import (
     requests,
 )
 from scripted_cluster import ScriptedCluster, application
+
+from kubedrill.errors import InvalidSpec
+from kubedrill.probes.in_pod import ProbePodTuning
+from kubedrill.rehearsal.evidence import Conditions, EventPart, Eviction, PodLife, RowKind
+from kubedrill.rehearsal.judge import causes, verdict
+from kubedrill.results.run import Cell, Run, Sample
+from kubedrill.scenario.sampling import service_probes
 
 EXPORT = "shop/web:80/export"
 

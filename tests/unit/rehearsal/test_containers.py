@@ -7,12 +7,13 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from rehearsed import CART, HIT, cell, event, judge, requests
+
 from kubedrill.judge.words import sentences
 from kubedrill.rehearsal.evidence import Conditions, ContainerEnd, PodLife, RowKind
 from kubedrill.rehearsal.play.pod_history import PodHistory
 from kubedrill.report import cells
 from kubedrill.scenario.sampling import wait_log
-from rehearsed import CART, HIT, cell, event, judge, requests
 
 KILL = ContainerEnd(30, "main", "killed", 137)
 KILLED = PodLife("shop/cart-1", "worker-1", (CART,), ((0, 15),), (15, 30), grace=15, ends=(KILL,))

@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
+
 from kubedrill.errors import InvalidSpec
 from kubedrill.rehearsal.install import site
 from kubedrill.rehearsal.plan import rehearsal_plan, settings

@@ -6,6 +6,8 @@ import contextlib
 from xml.etree import ElementTree
 
 import pytest
+from scripted_cluster import ScriptedCluster, application
+
 from kubedrill.judge import controllers
 from kubedrill.judge.controllers import ControllerRow, DeafPod, NoEvidence, Unmeasured
 from kubedrill.judge.words import sentences
@@ -20,7 +22,6 @@ from kubedrill.results import run as runs
 from kubedrill.results.run import Cell
 from kubedrill.scenario import Scenario
 from kubedrill.scenario.controllers import audit_switch
-from scripted_cluster import ScriptedCluster, application
 
 NAME = "shop/mirror"
 SOUND = ControllerRow(NAME, ("Pods",), 9, 150)

@@ -6,14 +6,15 @@ from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
+from rehearsed import CART, DB, HIT, cell, event, judge, requests
+from scripted_cluster import ScriptedCluster, application
+
 from kubedrill.judge.words import sentences
 from kubedrill.rehearsal.evidence import Conditions, Dependency, Eviction, RowKind
 from kubedrill.rehearsal.judge import crashes, table
 from kubedrill.rehearsal.play import probe_log
 from kubedrill.report import cells
 from kubedrill.results.run import Cell
-from rehearsed import CART, DB, HIT, cell, event, judge, requests
-from scripted_cluster import ScriptedCluster, application
 
 # The node dies after 10 s, is NotReady after 18 s, and returns after 30 s.
 PART = replace(HIT, eviction=Eviction(20, 30, {CART: 340}, not_ready=18))

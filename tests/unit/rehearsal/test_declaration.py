@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+
 from kubedrill.checkup.findings import Disruption
 from kubedrill.rehearsal.event_kinds import EventCategory
 from kubedrill.rehearsal.play.events import event

@@ -5,10 +5,11 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from kubedrill.rehearsal.install import fitting
-from kubedrill.rehearsal.install.fitting import CONTROL_PLANE, Fit, Offer
 from rehearsed import manifests
 from scripted_cluster import Item, application
+
+from kubedrill.rehearsal.install import fitting
+from kubedrill.rehearsal.install.fitting import CONTROL_PLANE, Fit, Offer
 
 ZONE = "topology.kubernetes.io/zone"
 OFFER = Offer(

@@ -7,10 +7,11 @@ from typing import Any
 
 import pytest
 import yaml
+from scripted_cluster import Item, application
+
 from kubedrill.errors import InvalidSpec
 from kubedrill.rehearsal.plan import preview, rehearsal_plan
 from kubedrill.rehearsal.plan.settings import Settings
-from scripted_cluster import Item, application
 
 APART = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"app": "web"}}}
 SHARED = {

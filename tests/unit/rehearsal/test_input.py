@@ -8,6 +8,8 @@ from typing import Any
 
 import pytest
 import yaml
+from shop_objects import SERVER, SERVICE, deployment, marked
+
 from kubedrill.application import objects as manifest_objects
 from kubedrill.application.files import ManifestFile
 from kubedrill.cli.main import program
@@ -17,7 +19,6 @@ from kubedrill.rehearsal.plan import service_probes, settings
 from kubedrill.rehearsal.plan.manifests import Manifests
 from kubedrill.rehearsal.plan.settings import Settings
 from kubedrill.system import locks
-from shop_objects import SERVER, SERVICE, deployment, marked
 
 
 def manifests(*objects: dict[str, Any], namespace: str = "") -> Manifests:

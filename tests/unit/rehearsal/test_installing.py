@@ -5,11 +5,12 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from scripted_cluster import Item, ScriptedCluster, application
+
 from kubedrill.errors import KubedrillError
 from kubedrill.rehearsal.install import adjustments, applier
 from kubedrill.results.run import Run
 from kubedrill.system import shell
-from scripted_cluster import Item, ScriptedCluster, application
 
 WEB = application("web", 2)
 VOLUME = {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "disk"}}

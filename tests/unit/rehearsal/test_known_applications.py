@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 from known_applications import FORMS, Form
+
 from kubedrill.rehearsal import evidence
 from kubedrill.rehearsal.judge import verdict
 from kubedrill.scenario import rejudge

@@ -5,8 +5,9 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from kubedrill.rehearsal.install import kube_proxy
 from scripted_cluster import ScriptedCluster, application
+
+from kubedrill.rehearsal.install import kube_proxy
 
 WEB = application("web", 1)
 

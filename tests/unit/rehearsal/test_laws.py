@@ -7,6 +7,9 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 
 import pytest
+from rehearsed import CART, DB, DRILL, kind_of, waiting
+from seeds import seeds
+
 from kubedrill.judge.verdict import Ending
 from kubedrill.rehearsal.event_kinds import EventCategory
 from kubedrill.rehearsal.evidence import (
@@ -27,8 +30,6 @@ from kubedrill.rehearsal.evidence import (
 )
 from kubedrill.rehearsal.judge import verdict
 from kubedrill.results.run import Cell, ProbeInfo, Run, Sample
-from rehearsed import CART, DB, DRILL, kind_of, waiting
-from seeds import seeds
 
 START, END, LAST = 4, 24, 28
 EVENTS = ("rollout", "node-failure", "node-failure", "dependency", DRILL)

@@ -9,6 +9,8 @@ from xml.etree import ElementTree
 
 import pytest
 import yaml
+from scripted_cluster import ScriptedCluster, application
+
 from kubedrill.faults.errors import Unsupported
 from kubedrill.faults.needs import Lack
 from kubedrill.rehearsal import evidence
@@ -19,7 +21,6 @@ from kubedrill.rehearsal.report import result_screen
 from kubedrill.results import run as runs
 from kubedrill.scenario import Scenario
 from kubedrill.terminal.console import Console
-from scripted_cluster import ScriptedCluster, application
 
 TWO = [*application("web", 2), *application("api", 2)]
 OTHERS = dict.fromkeys(("rollout", "drain", "node-failure", "zone-failure"), "ok")

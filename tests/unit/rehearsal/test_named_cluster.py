@@ -6,6 +6,7 @@ import contextlib
 from unittest.mock import MagicMock
 
 import pytest
+
 from kubedrill.judge.verdict import Inconclusive
 from kubedrill.rehearsal.install import adjustments, admission, applier
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
+from rehearsed import CART, read_cells
+
 from kubedrill.judge import failures
 from kubedrill.judge.words import sentences
 from kubedrill.rehearsal.plan.given_limits import read_baseline
@@ -12,7 +14,6 @@ from kubedrill.rehearsal.report import again
 from kubedrill.results import run as runs
 from kubedrill.results.run import Sample
 from kubedrill.system import paths, shell
-from rehearsed import CART, read_cells
 
 ARCHIVE = paths.repository() / "tests" / "data" / "rehearsal-e8bfc682.tar.gz"
 

@@ -6,6 +6,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from scripted_cluster import TOLERATION, ScriptedCluster, application
+
 from kubedrill.application import rendering
 from kubedrill.application.workloads import Inventory, Workload
 from kubedrill.checkup.findings import Disruption
@@ -18,7 +20,6 @@ from kubedrill.rehearsal.report.result_files import RehearsalResult
 from kubedrill.results import run as runs
 from kubedrill.scenario import Scenario
 from kubedrill.scenario.caretaker import Caretaker, NoCleanUp
-from scripted_cluster import TOLERATION, ScriptedCluster, application
 
 WEB = application("web", 2)
 LONE = application("web", 1)

@@ -5,9 +5,10 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
+from rehearsed import CART, by_lane, event, evidence_of, judge, measured, requests, waiting
+
 from kubedrill.rehearsal.evidence import RowKind, UserLimits
 from kubedrill.rehearsal.judge import verdict
-from rehearsed import CART, by_lane, event, evidence_of, judge, measured, requests, waiting
 
 
 @pytest.mark.parametrize(

@@ -7,11 +7,12 @@ from dataclasses import asdict
 from typing import Any
 
 import pytest
+from rehearsed import event, judge, read_cells, requests
+
 from kubedrill.rehearsal.evidence import EventFailure
 from kubedrill.rehearsal.install.release_damage import ReleaseDamage, StoredState, list_harms
 from kubedrill.results import old_rehearsals
 from kubedrill.results.run import Cell, Run
-from rehearsed import event, judge, read_cells, requests
 
 CLAIM = ("PersistentVolumeClaim", "shop/data")
 VARIABLE = {"containers": [{"envFrom": [{"secretRef": {"name": "login"}}]}]}

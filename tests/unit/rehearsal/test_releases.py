@@ -11,6 +11,9 @@ from typing import Any
 
 import pytest
 import yaml
+from rehearsed import CART, cell, requests
+from scripted_cluster import Item, ScriptedCluster, application
+
 from kubedrill.application import workloads
 from kubedrill.errors import InvalidSpec
 from kubedrill.judge.words import sentences
@@ -23,8 +26,6 @@ from kubedrill.rehearsal.play import readiness
 from kubedrill.rehearsal.report.result_files import RehearsalResult
 from kubedrill.system import locks, shell
 from kubedrill.system.wait import until
-from rehearsed import CART, cell, requests
-from scripted_cluster import Item, ScriptedCluster, application
 
 BOTH = ("release", "rollback")
 WEB = application("web", 2)

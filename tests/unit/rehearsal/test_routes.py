@@ -5,6 +5,9 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from rehearsed import manifests
+from scripted_cluster import Item, ScriptedCluster, application
+
 from kubedrill.application.routes import RouteRule
 from kubedrill.errors import BuildFailed, InvalidSpec
 from kubedrill.judge.verdict import Unmet
@@ -15,8 +18,6 @@ from kubedrill.rehearsal.install.front_door import Statuses
 from kubedrill.rehearsal.plan import routing
 from kubedrill.rehearsal.plan.routing import PlannedRoutes
 from kubedrill.rehearsal.plan.settings import Settings
-from rehearsed import manifests
-from scripted_cluster import Item, ScriptedCluster, application
 
 WEB = application("web", 2)
 SETTINGS = Settings(("-",))

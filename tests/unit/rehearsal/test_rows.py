@@ -9,6 +9,9 @@ from typing import Any
 
 import pytest
 import yaml
+from rehearsed import manifests
+from scripted_cluster import Item, ScriptedCluster, application
+
 from kubedrill.cli.main import program
 from kubedrill.errors import InvalidSpec
 from kubedrill.rehearsal import steps
@@ -19,8 +22,6 @@ from kubedrill.rehearsal.plan.settings import Settings, UserClient
 from kubedrill.rehearsal.play import clients
 from kubedrill.results.run import Sample
 from kubedrill.system import dry_run
-from rehearsed import manifests
-from scripted_cluster import Item, ScriptedCluster, application
 
 WEB = application("web", 2)
 CLIENT = UserClient("shop/web", "curl", ("sh", "-c", "echo $(date) $$"))

@@ -6,6 +6,8 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from rehearsed import event, judge, requests
+
 from kubedrill.judge import controllers
 from kubedrill.rehearsal.evidence import RowKind
 from kubedrill.rehearsal.judge import causes
@@ -14,7 +16,6 @@ from kubedrill.report import cells
 from kubedrill.results.run import Run
 from kubedrill.terminal import terminal_text
 from kubedrill.terminal.console import Console
-from rehearsed import event, judge, requests
 
 EVENTS = ("rollout", "drain", "node-failure", "zone-failure", "dependency")
 Capture = pytest.CaptureFixture[str]

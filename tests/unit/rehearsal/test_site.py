@@ -9,6 +9,8 @@ from unittest import mock
 
 import pytest
 import yaml
+from scripted_cluster import application
+
 from kubedrill.clusters.container_images import load
 from kubedrill.errors import InvalidSpec
 from kubedrill.rehearsal.install import site
@@ -16,7 +18,6 @@ from kubedrill.rehearsal.plan import rehearsal_plan
 from kubedrill.rehearsal.plan.settings import Settings
 from kubedrill.scenario import Scenario
 from kubedrill.terminal.console import Console
-from scripted_cluster import application
 
 FAILOVER = Scenario("failover", "", "", lambda _: None, {"controlPlanes": 3})
 

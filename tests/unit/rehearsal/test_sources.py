@@ -12,6 +12,8 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from scripted_cluster import ScriptedCluster, application
+
 from kubedrill.errors import InvalidSpec
 from kubedrill.judge.words import sentences
 from kubedrill.probes import in_pod
@@ -22,7 +24,6 @@ from kubedrill.rehearsal.play.application import Application
 from kubedrill.results import run as runs
 from kubedrill.results.run import ProbeInfo, Sample
 from kubedrill.system import shell
-from scripted_cluster import ScriptedCluster, application
 
 WEB = application("web", 2)
 WORKER, _ = application("worker", 1)

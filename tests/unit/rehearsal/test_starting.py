@@ -6,12 +6,13 @@ from typing import Any
 
 import pytest
 import yaml
+from scripted_cluster import Item, ScriptedCluster, application
+
 from kubedrill.judge import failures
 from kubedrill.judge.load import Excuse
 from kubedrill.judge.verdict import Inconclusive
 from kubedrill.rehearsal.install import start_problems
 from kubedrill.results.run import Run
-from scripted_cluster import Item, ScriptedCluster, application
 
 WEB = application("web", 2)
 FAILED = {"conditions": [{"type": "Failed", "status": "True", "message": "too many attempts"}]}

@@ -7,10 +7,11 @@ from types import SimpleNamespace
 
 import fake_kubectl
 import pytest
+from scripted_cluster import ScriptedCluster, application
+
 from kubedrill.rehearsal.install import adjustments
 from kubedrill.rehearsal.install.fitting import CONTROL_PLANE
 from kubedrill.system import shell
-from scripted_cluster import ScriptedCluster, application
 
 WEB = application("web", 1)
 

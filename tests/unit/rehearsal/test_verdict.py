@@ -8,6 +8,20 @@ from typing import Any
 from xml.etree import ElementTree
 
 import pytest
+from rehearsed import (
+    CART,
+    DB,
+    DRILL,
+    HIT,
+    by_lane,
+    event,
+    evidence_of,
+    judge,
+    measured,
+    requests,
+    waiting,
+)
+
 from kubedrill import report
 from kubedrill.cli.commands import drills
 from kubedrill.errors import KubedrillError
@@ -23,19 +37,6 @@ from kubedrill.results import run as runs
 from kubedrill.results.run import Cell, Requirement, Run
 from kubedrill.scenario import runner
 from kubedrill.terminal.console import Console
-from rehearsed import (
-    CART,
-    DB,
-    DRILL,
-    HIT,
-    by_lane,
-    event,
-    evidence_of,
-    judge,
-    measured,
-    requests,
-    waiting,
-)
 
 OUTAGE = requests(range(200, 220))
 LATE = requests(unsent=range(200, 250))

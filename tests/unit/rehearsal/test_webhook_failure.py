@@ -6,11 +6,12 @@ import os
 from pathlib import Path
 
 import pytest
+from scripted_cluster import ScriptedCluster, application, webhook
+
 from kubedrill.rehearsal.install import adjustments
 from kubedrill.rehearsal.play import webhook_loss
 from kubedrill.rehearsal.report.result_files import RehearsalResult
 from kubedrill.system import shell
-from scripted_cluster import ScriptedCluster, application, webhook
 
 EVENT = "webhook-failure"
 SERVER = application("guard", 2)

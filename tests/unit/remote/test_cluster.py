@@ -14,7 +14,9 @@ from kubedrill.remote import cluster
 from kubedrill.remote.login import Login
 from kubedrill.system.shell import Result
 
-VERSION = '{"clientVersion": {"gitVersion": "v1.30.0"}, "serverVersion": {"gitVersion": "v1.33.4-eks-1"}}'
+VERSION = (
+    '{"clientVersion": {"gitVersion": "v1.30.0"}, "serverVersion": {"gitVersion": "v1.33.4-eks-1"}}'
+)
 
 
 class Api:
@@ -41,32 +43,48 @@ def test_nodes_are_known_if_the_user_may_list_them(
     monkeypatch.setattr(cluster, "Kube", Api)
     monkeypatch.setattr(Api, "allowed", allowed)
     found = cluster.attach(FakeLogin(lambda _: Result(0, VERSION, "")), "an-image")
-    assert (found.spec.version(), found.server, found.image) == ("v1.33.4-eks-1", SERVER, "an-image")
+    assert (found.spec.version(), found.server, found.image) == (
+        "v1.33.4-eks-1",
+        SERVER,
+        "an-image",
+    )
     assert [node.name for node in found.nodes] == nodes
     assert (found.spec.control_planes, found.spec.workers) == ((1, 1) if allowed else (0, 0))
     for node in found.nodes:
-        with pytest.raises(KubedrillError, match=f"{node.name} can only be reached through the API"):
+        with pytest.raises(
+            KubedrillError, match=f"{node.name} can only be reached through the API"
+        ):
             node.run(["true"])
 
 
 @pytest.mark.parametrize(
-    ("apis", "chooses"), [('{"name":"security.openshift.io"}', True), ('{"name":"apps"}', False), ("", False)]
+    ("apis", "chooses"),
+    [('{"name":"security.openshift.io"}', True), ('{"name":"apps"}', False), ("", False)],
 )
-def test_openshift_is_known_by_its_api(apis: str, chooses: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_openshift_is_known_by_its_api(
+    apis: str, chooses: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(cluster, "Kube", Api)
     login = FakeLogin(lambda line: Result(0, apis if "/apis" in line else VERSION, ""))
     assert cluster.attach(login, "an-image").chooses_users is chooses
 
 
 def test_each_context_has_a_name_that_no_other_cluster_can_have() -> None:
-    contexts = ["arn:aws:eks:eu-central-1:123456789012:cluster/shop-with-a-long-name", "me@Shop", "me-shop", "我"]
+    contexts = [
+        "arn:aws:eks:eu-central-1:123456789012:cluster/shop-with-a-long-name",
+        "me@Shop",
+        "me-shop",
+        "我",
+    ]
     names = [cluster.short_name(Login(context, SERVER, "", ())) for context in contexts]
     assert [valid_name(name) for name in names] == names
     assert len(set(names)) == 4
     assert names[1].startswith("me-shop-at-")
 
 
-def test_a_later_command_finds_the_cluster_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_later_command_finds_the_cluster_again(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
     file = tmp_path / "config"
     file.write_text(KUBECONFIG)

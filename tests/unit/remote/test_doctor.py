@@ -30,14 +30,20 @@ def test_everything_is_possible() -> None:
 def test_node_faults_must_be_allowed() -> None:
     found = rows(FakeKubectl(kubeadm(1, 2)))
     assert "node-failure" not in found
-    assert (found["faults on nodes"].verdict, found["faults on nodes"].found) == ("warn", "not allowed")
+    assert (found["faults on nodes"].verdict, found["faults on nodes"].found) == (
+        "warn",
+        "not allowed",
+    )
     assert exit_code(list(found.values())) == 0
 
 
 def test_a_missing_right_stops_only_the_drills_that_need_it() -> None:
     found = rows(FakeKubectl(kubeadm(1, 2), denied=[("create", "pods/eviction", "")]))
     assert found["drain"].found == "you may not create pods/eviction"
-    assert found["drain"].follows == "print the permissions for an administrator: invoke doctor --context shop --rbac"
+    assert (
+        found["drain"].follows
+        == "print the permissions for an administrator: invoke doctor --context shop --rbac"
+    )
     assert found["hello"].verdict == found["dns"].verdict == "ok"
     assert found["faults by the API"].found == "cordon, taint, change CoreDNS"
     assert found["faults by the API"].follows == "not possible without more permissions: drain"
@@ -53,9 +59,14 @@ def test_a_user_who_may_not_list_nodes_gets_an_answer_too() -> None:
 
 
 def test_a_platform_that_cannot_bear_node_faults_is_named() -> None:
-    nodes = [node(f"fargate-{n}", labels={"eks.amazonaws.com/compute-type": "fargate"}) for n in range(2)]
+    nodes = [
+        node(f"fargate-{n}", labels={"eks.amazonaws.com/compute-type": "fargate"}) for n in range(2)
+    ]
     found = rows(FakeKubectl(nodes), on_nodes=True)
-    assert found["faults on nodes"].found == "not possible: EKS Fargate: Fargate admits no privileged pods"
+    assert (
+        found["faults on nodes"].found
+        == "not possible: EKS Fargate: Fargate admits no privileged pods"
+    )
     assert found["static-pods"].verdict == "fail"
     assert found["hello"].verdict == "ok"
 
@@ -68,7 +79,9 @@ def test_an_unhealthy_cluster_is_no_place_for_drills() -> None:
 def test_a_large_mixed_cluster_fits_on_a_screen() -> None:
     gke = [node(f"gke-{n}", labels={"cloud.google.com/gke-nodepool": "a"}) for n in range(60)]
     found = rows(FakeKubectl([*gke, node("gk3-1")]), on_nodes=True)
-    assert found["platform"].found.startswith("GKE (60 nodes), GKE Autopilot (1 node); 61 nodes, and a control plane")
+    assert found["platform"].found.startswith(
+        "GKE (60 nodes), GKE Autopilot (1 node); 61 nodes, and a control plane"
+    )
     assert "10 minutes" in found["platform"].follows
     assert found["faults on nodes"].found.endswith("on gke-0, gke-1, gke-2 and 57 more")
 

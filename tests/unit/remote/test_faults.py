@@ -24,14 +24,19 @@ from kubedrill.system.shell import Result
 
 EKS = [node(f"ip-10-0-0-{number}", kubelet="v1.35.4-eks-1") for number in (1, 2)]
 POD = (
-    "apiVersion: v1\nkind: Pod\nmetadata: {name: a}\nspec: {containers: [{name: a, image: kubedrill.local/hello:1}]}\n"
+    "apiVersion: v1\nkind: Pod\nmetadata: {name: a}\n"
+    "spec: {containers: [{name: a, image: kubedrill.local/hello:1}]}\n"
 )
 
 world = faulty_world.world  # a fixture
 
 
 def test_the_kubelet_ends_after_its_answer_and_the_pod_is_deleted_first(world: World) -> None:
-    with inject(SilenceNode("worker-1", "k3s-agent"), world.cluster, SelfHealing(world.journal, world.cluster)):
+    with inject(
+        SilenceNode("worker-1", "k3s-agent"),
+        world.cluster,
+        SelfHealing(world.journal, world.cluster),
+    ):
         pass
     lines = [line for line in world.lines() if "is-active" not in line]
     assert "--on-active=240" in lines[0]
@@ -39,7 +44,11 @@ def test_the_kubelet_ends_after_its_answer_and_the_pod_is_deleted_first(world: W
     assert lines[1:] == [
         "worker-1: systemd-run --quiet --collect --on-active=1 --timer-property=AccuracySec=100ms "
         "systemctl stop k3s-agent",
-        "control-plane-1: kubectl delete pod --namespace kubedrill-nodes hand --ignore-not-found --timeout=50s",
+        (
+            "control-plane-1: kubectl delete pod --namespace kubedrill-nodes hand "
+            "--ignore-not-found "
+            "--timeout=50s"
+        ),
         "worker-1: systemctl start k3s-agent",
     ]
 
@@ -55,9 +64,13 @@ def there_are(nodes: list[Object]) -> ForeignCluster:
 
 
 def test_a_node_falls_silent_where_a_drill_kills_it() -> None:
-    assert for_shared_cluster(KillNode("ip-10-0-0-1"), there_are(EKS)) == SilenceNode("ip-10-0-0-1", "kubelet")
+    assert for_shared_cluster(KillNode("ip-10-0-0-1"), there_are(EKS)) == SilenceNode(
+        "ip-10-0-0-1", "kubelet"
+    )
     k3s = [node(f"ip-10-0-0-{number}", kubelet="v1.35.1+k3s1") for number in (1, 2)]
-    assert for_shared_cluster(KillNode("ip-10-0-0-1"), there_are(k3s)) == SilenceNode("ip-10-0-0-1", "k3s-agent")
+    assert for_shared_cluster(KillNode("ip-10-0-0-1"), there_are(k3s)) == SilenceNode(
+        "ip-10-0-0-1", "k3s-agent"
+    )
 
 
 def test_a_static_pod_uses_the_users_image() -> None:
@@ -71,7 +84,11 @@ def test_a_static_pod_uses_the_users_image() -> None:
 
 
 @pytest.mark.parametrize(
-    "fault", [StopUnit("ip-10-0-0-1", "kubelet"), StaticPod("ip-10-0-0-1", "a", "kind: Pod: broken", "kubedrill")]
+    "fault",
+    [
+        StopUnit("ip-10-0-0-1", "kubelet"),
+        StaticPod("ip-10-0-0-1", "a", "kind: Pod: broken", "kubedrill"),
+    ],
 )
 def test_other_faults_stay_as_they_are(fault: Fault) -> None:
     assert for_shared_cluster(fault, there_are(EKS)) is fault

@@ -16,7 +16,10 @@ from kubedrill.remote.hand import NodeShell
 from kubedrill.system.locks import Owner
 from kubedrill.system.shell import Result
 
-DENIED = 'Error from server (Forbidden): admission webhook "policy.example" denied the request: privileged'
+DENIED = (
+    "Error from server (Forbidden): "
+    'admission webhook "policy.example" denied the request: privileged'
+)
 
 
 class Api:
@@ -134,7 +137,10 @@ def test_a_policy_that_refuses_the_pod_is_quoted(api: Api) -> None:
 
 
 def test_a_new_namespace_has_no_account_at_first(api: Api) -> None:
-    api.refuses = 'pods "hand" is forbidden: error looking up service account: serviceaccount "default" not found'
+    api.refuses = (
+        'pods "hand" is forbidden: error looking up service account: '
+        'serviceaccount "default" not found'
+    )
     assert one(api).run(["ls"]).status == 0
 
 
@@ -143,7 +149,11 @@ def test_a_command_that_fails(api: Api) -> None:
     assert one(api).run(["systemctl"], check=False).status == 3
     with pytest.raises(CommandFailed) as caught:
         one(api).run(["systemctl", "status"])
-    assert (caught.value.where, caught.value.command, caught.value.status) == ("worker-1", "systemctl status", 3)
+    assert (caught.value.where, caught.value.command, caught.value.status) == (
+        "worker-1",
+        "systemctl status",
+        3,
+    )
 
 
 def test_the_scripts_survive_yaml_and_the_kubelet() -> None:

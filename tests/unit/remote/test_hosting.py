@@ -36,13 +36,30 @@ def test_all_is_well() -> None:
 
 
 def test_each_obstacle_is_named() -> None:
-    found = verdicts(ClusterSpec(workers=99), [host(memory="4Gi")], [Right("create", "", "namespaces")], [], "denied")
-    assert found == {"rights": "fail", "namespace": "fail", "hosts": "ok", "room": "fail", "way to the nodes": "warn"}
+    found = verdicts(
+        ClusterSpec(workers=99),
+        [host(memory="4Gi")],
+        [Right("create", "", "namespaces")],
+        [],
+        "denied",
+    )
+    assert found == {
+        "rights": "fail",
+        "namespace": "fail",
+        "hosts": "ok",
+        "room": "fail",
+        "way to the nodes": "warn",
+    }
 
 
 def test_hosts_that_take_no_pods_do_not_count() -> None:
     tainted = host("tainted", taints=[{"key": "a", "effect": "NoSchedule"}])
-    assert verdicts(ClusterSpec(), [tainted, host("cordoned", unschedulable=True)], [], ADDRESS, "")["hosts"] == "fail"
+    assert (
+        verdicts(ClusterSpec(), [tainted, host("cordoned", unschedulable=True)], [], ADDRESS, "")[
+            "hosts"
+        ]
+        == "fail"
+    )
 
 
 def test_hosts_with_another_processor_do_not_count() -> None:

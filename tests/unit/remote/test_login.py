@@ -1,4 +1,6 @@
-"""The login to a foreign cluster: which entries count, what its kubeconfig holds, which kubectl runs."""
+"""The login to a foreign cluster: which entries count, what its kubeconfig holds,
+which kubectl runs.
+"""
 
 from __future__ import annotations
 
@@ -40,7 +42,16 @@ contexts:
 users:
 - {name: me, user: {token: 12345}}
 """
-PROXIES = ("HTTPS_PROXY", "https_proxy", "ALL_PROXY", "all_proxy", "NO_PROXY", "no_proxy", "HTTP_PROXY", "http_proxy")
+PROXIES = (
+    "HTTPS_PROXY",
+    "https_proxy",
+    "ALL_PROXY",
+    "all_proxy",
+    "NO_PROXY",
+    "no_proxy",
+    "HTTP_PROXY",
+    "http_proxy",
+)
 
 
 @pytest.fixture(autouse=True)
@@ -56,7 +67,9 @@ def files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> tuple[Path, Path]:
     return first, second
 
 
-def test_the_first_of_several_entries_counts_and_paths_begin_at_its_file(files: tuple[Path, Path]) -> None:
+def test_the_first_of_several_entries_counts_and_paths_begin_at_its_file(
+    files: tuple[Path, Path],
+) -> None:
     found = Login.of()
     assert (found.context, found.server) == ("shop", "https://eks.example")
     folder = files[0].parent
@@ -64,7 +77,9 @@ def test_the_first_of_several_entries_counts_and_paths_begin_at_its_file(files: 
         "apiVersion": "v1",
         "kind": "Config",
         "current-context": "shop",
-        "contexts": [{"name": "shop", "context": {"cluster": "eks", "user": "me", "namespace": "web"}}],
+        "contexts": [
+            {"name": "shop", "context": {"cluster": "eks", "user": "me", "namespace": "web"}}
+        ],
         "clusters": [
             {
                 "name": "eks",
@@ -121,7 +136,11 @@ def test_a_wrong_context_names_those_that_there_are() -> None:
     ],
 )
 def test_the_proxy_is_the_one_that_kubectl_uses(
-    server: str, bypass: str, proxy: str | None, files: tuple[Path, Path], monkeypatch: pytest.MonkeyPatch
+    server: str,
+    bypass: str,
+    proxy: str | None,
+    files: tuple[Path, Path],
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setenv("HTTPS_PROXY", "http://proxy.example:3128")
     monkeypatch.setenv("NO_PROXY", bypass)
@@ -143,7 +162,14 @@ def test_kubectl_gets_the_users_files_and_context(
     monkeypatch.setenv("PATH", str(tool.parent), prepend=":")
     assert login.program() == str(tool)
     said = Login.of().kubectl("apply", "-f", "-", stdin="a: $(b)").stdout
-    assert said.splitlines() == [f"{files[0]}:{files[1]}", "--context=shop", "apply", "-f", "-", "a: $(b)"]
+    assert said.splitlines() == [
+        f"{files[0]}:{files[1]}",
+        "--context=shop",
+        "apply",
+        "-f",
+        "-",
+        "a: $(b)",
+    ]
 
 
 @pytest.mark.parametrize(("plugin", "terminal"), [(True, True), (True, False), (False, True)])
@@ -152,7 +178,9 @@ def test_a_plugin_may_ask_the_user_on_a_terminal(
 ) -> None:
     ran: list[list[str]] = []
     if not plugin:
-        files[0].write_text(EKS.partition("users:")[0] + "users: [{name: me, user: {token: abc}}]\n")
+        files[0].write_text(
+            EKS.partition("users:")[0] + "users: [{name: me, user: {token: abc}}]\n"
+        )
     monkeypatch.setattr(login.kubectl, "program", lambda: "kubectl")
     monkeypatch.setattr("sys.stdin", SimpleNamespace(isatty=lambda: terminal))
     monkeypatch.setattr(login.shell, "interactive", lambda argv: ran.append(list(argv)) or 0)
@@ -165,7 +193,9 @@ def test_a_plugin_may_ask_the_user_on_a_terminal(
             Login.of().begin()
 
 
-def test_without_a_kubectl_the_newest_that_was_built_runs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_without_a_kubectl_the_newest_that_was_built_runs(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv("PATH", str(tmp_path))
     with pytest.raises(MissingPrerequisite, match="kubectl"):
         login.program()

@@ -1,4 +1,6 @@
-"""The nodes of a foreign cluster: what runs there, what runs on this computer, and what is refused."""
+"""The nodes of a foreign cluster: what runs there, what runs on this computer,
+and what is refused.
+"""
 
 from __future__ import annotations
 
@@ -62,11 +64,17 @@ def desk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> LocalKubectl:
     tool.write_text('#!/bin/sh\necho "$KUBECONFIG" "$@"\n')
     tool.chmod(0o755)
     monkeypatch.setattr(kubectl, "program", lambda: str(tool))
-    return LocalKubectl("your machine", "control-plane", "", Login("my shop", "", "", (Path("/a"), Path("/b"))))
+    return LocalKubectl(
+        "your machine", "control-plane", "", Login("my shop", "", "", (Path("/a"), Path("/b")))
+    )
 
 
-@pytest.mark.parametrize("argv", [("kubectl", "get", "pods"), ("sh", "-c", 'said=$(kubectl get pods) && echo "$said"')])
-def test_commands_for_the_api_run_here_with_the_users_login(desk: LocalKubectl, argv: tuple[str, ...]) -> None:
+@pytest.mark.parametrize(
+    "argv", [("kubectl", "get", "pods"), ("sh", "-c", 'said=$(kubectl get pods) && echo "$said"')]
+)
+def test_commands_for_the_api_run_here_with_the_users_login(
+    desk: LocalKubectl, argv: tuple[str, ...]
+) -> None:
     assert desk.run(argv).stdout == "/a:/b --context=my shop get pods\n"
 
 
@@ -80,11 +88,17 @@ def test_nothing_else_runs_here(desk: LocalKubectl) -> None:
 @pytest.fixture
 def cluster(desk: LocalKubectl) -> ForeignCluster:
     seen = (ForeignNode("cp", "control-plane", ""), ForeignNode("worker-1", "worker", ""))
-    return ForeignCluster(ForeignSpec.model_construct(name="shop"), seen, 0, login=desk.login, image="hello")
+    return ForeignCluster(
+        ForeignSpec.model_construct(name="shop"), seen, 0, login=desk.login, image="hello"
+    )
 
 
-def test_the_api_is_called_from_here_whatever_control_planes_there_are(cluster: ForeignCluster) -> None:
-    said = perform.on_a_control_plane(RemoteNodes.of(cluster), Command(ANY_CONTROL_PLANE, ("kubectl", "get")))
+def test_the_api_is_called_from_here_whatever_control_planes_there_are(
+    cluster: ForeignCluster,
+) -> None:
+    said = perform.on_a_control_plane(
+        RemoteNodes.of(cluster), Command(ANY_CONTROL_PLANE, ("kubectl", "get"))
+    )
     assert said.stdout.endswith("get\n")
 
 

@@ -16,7 +16,10 @@ LABEL = "app.kubernetes.io/managed-by"
 def test_pods_are_restricted_and_use_the_users_image() -> None:
     before = workload.deployment("hello", 2)
     made = adapted(before, foreign(FakeLogin(), image="r.example/x:2", pull_secret="key"))
-    assert (made["metadata"]["namespace"], made["metadata"]["labels"][LABEL]) == ("kubedrill", "kubedrill")
+    assert (made["metadata"]["namespace"], made["metadata"]["labels"][LABEL]) == (
+        "kubedrill",
+        "kubedrill",
+    )
     template = made["spec"]["template"]
     assert template["metadata"]["labels"] == {"app": "hello", LABEL: "kubedrill"}
     assert template["spec"]["imagePullSecrets"] == [{"name": "key"}]
@@ -24,13 +27,19 @@ def test_pods_are_restricted_and_use_the_users_image() -> None:
     assert template["spec"]["securityContext"]["seccompProfile"] == {"type": "RuntimeDefault"}
     (container,) = template["spec"]["containers"]
     assert (container["image"], container["imagePullPolicy"]) == ("r.example/x:2", "IfNotPresent")
-    assert container["securityContext"] == {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}}
+    assert container["securityContext"] == {
+        "allowPrivilegeEscalation": False,
+        "capabilities": {"drop": ["ALL"]},
+    }
     assert before == workload.deployment("hello", 2), "the drill's own object stays as it is"
 
 
 def test_pods_go_to_nodes_that_run_the_image() -> None:
     pod = adapted(workload.deployment("hello", 2), foreign(FakeLogin()))["spec"]["template"]["spec"]
-    assert pod["nodeSelector"] == {"kubernetes.io/os": "linux", "kubernetes.io/arch": facts.architecture()}
+    assert pod["nodeSelector"] == {
+        "kubernetes.io/os": "linux",
+        "kubernetes.io/arch": facts.architecture(),
+    }
 
 
 def test_openshift_chooses_the_user_of_pods() -> None:

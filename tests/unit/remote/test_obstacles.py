@@ -14,11 +14,16 @@ from kubedrill.system.shell import Result
 
 ARM = "linux/arm64"
 EKS = [node(f"ip-{n}", kubelet="v1.35.4-eks-1") for n in (1, 2)]
-K3S = [node("server", labels=PLANE, kubelet="v1.35.1+k3s1"), *(node(f"a-{n}", kubelet="v1.35.1+k3s1") for n in (1, 2))]
+K3S = [
+    node("server", labels=PLANE, kubelet="v1.35.1+k3s1"),
+    *(node(f"a-{n}", kubelet="v1.35.1+k3s1") for n in (1, 2)),
+]
 
 
 def impossible(kubectl: FakeKubectl) -> dict[str, str]:
-    """What the dry run says of drills that are not possible, after the drills themselves have agreed."""
+    """What the dry run says of drills that are not possible,
+    after the drills themselves have agreed.
+    """
     rows = {row.name: row for row in doctor.examine(kubectl, "--context shop", on_nodes=True)}
     found = {}
     for drill in rights.drills("nodes"):
@@ -26,7 +31,9 @@ def impossible(kubectl: FakeKubectl) -> dict[str, str]:
             obstacles.require_none(kubectl, drill)
             continue
         found[drill] = rows[drill].found.removeprefix("not possible").removeprefix(": ")
-        with pytest.raises(KubedrillError, match=f"the drill {drill} is not possible in this cluster"):
+        with pytest.raises(
+            KubedrillError, match=f"the drill {drill} is not possible in this cluster"
+        ):
             obstacles.require_none(kubectl, drill)
     return found
 
@@ -42,11 +49,20 @@ def on_amd64(monkeypatch: pytest.MonkeyPatch) -> None:
         (kubeadm(1, 2), set()),
         (kubeadm(1, 1), {"drain", "node-failure", "static-pods"}),
         ([node("minikube", labels=PLANE)], {"hello", "drain", "node-failure", "static-pods"}),
-        ([*kubeadm(1, 1), node("gpu", taint="team:NoSchedule")], {"hello", "drain", "node-failure"}),
+        (
+            [*kubeadm(1, 1), node("gpu", taint="team:NoSchedule")],
+            {"hello", "drain", "node-failure"},
+        ),
         ([*kubeadm(1, 2), node("spot", taint="spot:PreferNoSchedule")], set()),
-        ([*kubeadm(1, 1), node("arm", machine=ARM)], {"hello", "drain", "node-failure", "static-pods"}),
+        (
+            [*kubeadm(1, 1), node("arm", machine=ARM)],
+            {"hello", "drain", "node-failure", "static-pods"},
+        ),
         ([*kubeadm(1, 2), node("arm", machine=ARM)], set()),
-        ([node("a", machine=ARM), node("b", machine=ARM)], {"hello", "drain", "dns", "node-failure", "static-pods"}),
+        (
+            [node("a", machine=ARM), node("b", machine=ARM)],
+            {"hello", "drain", "dns", "node-failure", "static-pods"},
+        ),
         ([*kubeadm(1, 2), node("sick", ready=False)], {"drain", "node-failure", "static-pods"}),
         (EKS, {"static-pods"}),
         (K3S, {"static-pods"}),
@@ -73,7 +89,9 @@ def test_which_drills_a_cluster_lacks_nodes_for(nodes: list[Object], drills: set
 
 
 def scaled(target: str) -> Object:
-    return system_pod("dns-autoscaler-1", "dns-autoscaler-5f", command=["/scaler", f"--target={target}"])
+    return system_pod(
+        "dns-autoscaler-1", "dns-autoscaler-5f", command=["/scaler", f"--target={target}"]
+    )
 
 
 @pytest.mark.parametrize(
@@ -83,8 +101,14 @@ def scaled(target: str) -> Object:
         (coredns(deployment="kube-dns"), "names come from kube-dns, not from a Deployment coredns"),
         ([], "names come from elsewhere, not from a Deployment coredns"),
         (coredns(1), "CoreDNS has a single pod, and names would fail without it"),
-        ([*coredns(), scaled("deployment/coredns")], "the autoscaler dns-autoscaler-1 sets the number"),
-        ([*coredns(), scaled("Deployment/coredns")], "the autoscaler dns-autoscaler-1 sets the number"),
+        (
+            [*coredns(), scaled("deployment/coredns")],
+            "the autoscaler dns-autoscaler-1 sets the number",
+        ),
+        (
+            [*coredns(), scaled("Deployment/coredns")],
+            "the autoscaler dns-autoscaler-1 sets the number",
+        ),
     ],
     ids=["kubeadm", "GKE", "EKS Auto Mode", "k3s", "AKS", "kubespray"],
 )
@@ -98,6 +122,10 @@ def test_only_a_deployment_that_nobody_else_scales_is_scaled(pods: list[Object],
 
 def test_a_horizontal_autoscaler_counts_if_the_user_may_see_it() -> None:
     kubectl = FakeKubectl(kubeadm(1, 2))
-    said = json.dumps({"items": [{"spec": {"scaleTargetRef": {"kind": "Deployment", "name": "coredns"}}}]})
-    kubectl.script = lambda arguments, _: Result(0, said, "") if "horizontalpodautoscalers" in arguments else None
+    said = json.dumps(
+        {"items": [{"spec": {"scaleTargetRef": {"kind": "Deployment", "name": "coredns"}}}]}
+    )
+    kubectl.script = lambda arguments, _: (
+        Result(0, said, "") if "horizontalpodautoscalers" in arguments else None
+    )
     assert "HorizontalPodAutoscaler" in impossible(kubectl)["dns"]

@@ -17,39 +17,78 @@ from kubedrill.remote.platform import platforms
         (node("kind-control-plane", labels=PLANE, provider="kind://docker/kind/x"), "kind", True),
         (node("minikube", labels={**PLANE, "minikube.k8s.io/name": "minikube"}), "minikube", True),
         (
-            node("k3d-a-server-0", provider="k3s://k3d-a-server-0", os="K3s v1.35.1+k3s1", kubelet="v1.35.1+k3s1"),
+            node(
+                "k3d-a-server-0",
+                provider="k3s://k3d-a-server-0",
+                os="K3s v1.35.1+k3s1",
+                kubelet="v1.35.1+k3s1",
+            ),
             "k3d",
             False,
         ),
         (
-            node("pi", labels={"node-role.kubernetes.io/control-plane": "true"}, kubelet="v1.35.1+k3s1"),
+            node(
+                "pi",
+                labels={"node-role.kubernetes.io/control-plane": "true"},
+                kubelet="v1.35.1+k3s1",
+            ),
             "k3s server",
             False,
         ),
         (node("pi-2", kubelet="v1.35.1+k3s1"), "k3s agent", True),
         (node("i-1", labels={"kops.k8s.io/instancegroup": "nodes"}), "kops", True),
-        (node("gke-a-pool-1", labels={"cloud.google.com/gke-nodepool": "a"}, kubelet="v1.35.3-gke.1"), "GKE", True),
-        (node("gk3-a-pool-1", labels={"cloud.google.com/gke-nodepool": "a"}), "GKE Autopilot", False),
+        (
+            node(
+                "gke-a-pool-1",
+                labels={"cloud.google.com/gke-nodepool": "a"},
+                kubelet="v1.35.3-gke.1",
+            ),
+            "GKE",
+            True,
+        ),
+        (
+            node("gk3-a-pool-1", labels={"cloud.google.com/gke-nodepool": "a"}),
+            "GKE Autopilot",
+            False,
+        ),
         (node("ip-10-0-1-5", kubelet="v1.35.4-eks-1a2b3c4", os="Amazon Linux 2023.8"), "EKS", True),
         (
-            node("ip-10-0-1-6", kubelet="v1.35.4-eks-1a2b3c4", os="Bottlerocket OS 1.42.0 (aws-k8s-1.35)"),
+            node(
+                "ip-10-0-1-6",
+                kubelet="v1.35.4-eks-1a2b3c4",
+                os="Bottlerocket OS 1.42.0 (aws-k8s-1.35)",
+            ),
             "Bottlerocket",
             False,
         ),
         (
-            node("fargate-ip-1", labels={"eks.amazonaws.com/compute-type": "fargate"}, kubelet="v1.35.4-eks-1a2b3c4"),
+            node(
+                "fargate-ip-1",
+                labels={"eks.amazonaws.com/compute-type": "fargate"},
+                kubelet="v1.35.4-eks-1a2b3c4",
+            ),
             "EKS Fargate",
             False,
         ),
         (node("aks-1", labels={"kubernetes.azure.com/cluster": "a"}), "AKS", True),
-        (node("win", labels={"kubernetes.azure.com/cluster": "a", "kubernetes.io/os": "windows"}), "Windows", False),
+        (
+            node(
+                "win", labels={"kubernetes.azure.com/cluster": "a", "kubernetes.io/os": "windows"}
+            ),
+            "Windows",
+            False,
+        ),
         (node("virtual", labels={"type": "virtual-kubelet"}), "virtual node", False),
         (node("hollow", labels={"kubedrill.io/hollow": ""}), "virtual node", False),
         (node("master-0", labels={**PLANE, "node.openshift.io/os_id": "rhel"}), "OpenShift", True),
         (node("talos-1", labels=PLANE, os="Talos (v1.11.2)"), "Talos", False),
         (node("lab-control-plane-1", labels=PLANE), "kubedrill", True),
         (
-            node("own", labels={"node-role.kubernetes.io/control-plane": "true"}, kubelet="v1.35.1+rke2r1"),
+            node(
+                "own",
+                labels={"node-role.kubernetes.io/control-plane": "true"},
+                kubelet="v1.35.1+rke2r1",
+            ),
             "unknown",
             False,
         ),

@@ -1,4 +1,6 @@
-"""One table of rights: what is asked of the API, what is missing, and what an administrator grants."""
+"""One table of rights: what is asked of the API, what is missing,
+and what an administrator grants.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +22,10 @@ def granted(text: str, namespace: str) -> set[tuple[str, str, str, str]]:
     """The rights of all roles that a YAML binds in a namespace, or with '' in the whole cluster."""
     found = set()
     for one in yaml.safe_load_all(text):
-        if one["kind"] in ("Role", "ClusterRole") and one["metadata"].get("namespace", "") == namespace:
+        if (
+            one["kind"] in ("Role", "ClusterRole")
+            and one["metadata"].get("namespace", "") == namespace
+        ):
             for rule in one["rules"]:
                 found |= {
                     (verb, group, resource, name)
@@ -41,10 +46,20 @@ def test_rbac_grants_each_right_that_a_drill_is_asked_for(drill: str) -> None:
 
 
 def test_nobody_may_change_a_namespace_and_so_its_pod_security() -> None:
-    rules = [rule for needed in (rights.BY_API, rights.ON_NODES) for some in needed.values() for rule in some]
+    rules = [
+        rule
+        for needed in (rights.BY_API, rights.ON_NODES)
+        for some in needed.values()
+        for rule in some
+    ]
     text = rights.rbac("jane", rules)
     spaces = {one.get("metadata", {}).get("namespace", "") for one in yaml.safe_load_all(text)}
-    assert {verb for space in spaces for verb, _, what, _ in granted(text, space) if what == "namespaces"} == {"get"}
+    assert {
+        verb
+        for space in spaces
+        for verb, _, what, _ in granted(text, space)
+        if what == "namespaces"
+    } == {"get"}
 
 
 def test_only_the_privileged_pods_namespace_admits_one() -> None:
@@ -66,7 +81,11 @@ def test_only_the_privileged_pods_namespace_admits_one() -> None:
             {"kind": "User", "apiGroup": "rbac.authorization.k8s.io", "name": "oidc/jane"},
             "kubedrill:oidc-jane",
         ),
-        ("group:sre", {"kind": "Group", "apiGroup": "rbac.authorization.k8s.io", "name": "sre"}, "kubedrill:group:sre"),
+        (
+            "group:sre",
+            {"kind": "Group", "apiGroup": "rbac.authorization.k8s.io", "name": "sre"},
+            "kubedrill:group:sre",
+        ),
         (
             "system:serviceaccount:ci:drills",
             {"kind": "ServiceAccount", "namespace": "ci", "name": "drills"},
@@ -75,11 +94,15 @@ def test_only_the_privileged_pods_namespace_admits_one() -> None:
     ],
 )
 def test_who_gets_the_rights(user: str, subject: dict[str, str], binding: str) -> None:
-    made: list[dict[str, Any]] = list(yaml.safe_load_all(rights.rbac(user, [Rule("", ("nodes",), ("list",))])))
+    made: list[dict[str, Any]] = list(
+        yaml.safe_load_all(rights.rbac(user, [Rule("", ("nodes",), ("list",))]))
+    )
     bound = next(one for one in made if one["kind"] == "ClusterRoleBinding")
     assert (bound["subjects"], bound["metadata"]["name"]) == ([subject], binding)
     accounts = [one["metadata"] for one in made if one["kind"] in ("Namespace", "ServiceAccount")]
-    assert accounts == ([{"name": "ci"}, {"namespace": "ci", "name": "drills"}] if "ci" in user else [])
+    assert accounts == (
+        [{"name": "ci"}, {"namespace": "ci", "name": "drills"}] if "ci" in user else []
+    )
 
 
 def test_missing_rights_are_found_and_named() -> None:
@@ -89,7 +112,8 @@ def test_missing_rights_are_found_and_named() -> None:
         Right("patch", "", "nodes"),
     ]
     with pytest.raises(
-        KubedrillError, match="drain needs permissions that you lack: create pods/exec in kubedrill; patch nodes"
+        KubedrillError,
+        match="drain needs permissions that you lack: create pods/exec in kubedrill; patch nodes",
     ):
         rights.require(kubectl, "drain")
     rights.require(FakeKubectl(), "drain")
@@ -98,8 +122,10 @@ def test_missing_rights_are_found_and_named() -> None:
 def test_many_missing_rights_make_a_short_sentence() -> None:
     lacking = [right for rule in rights.BY_API["hello"] for right in rule.rights()]
     assert rights.described(lacking) == (
-        "get, list, watch events, nodes, pods; get namespaces, pods/log in kubedrill; get, list, watch, create, "
-        "update, patch, delete configmaps, pods, services, deployments, poddisruptionbudgets in kubedrill; and 1 more"
+        "get, list, watch events, nodes, pods; get namespaces, pods/log in kubedrill; "
+        "get, list, watch, create, "
+        "update, patch, delete configmaps, pods, services, deployments, "
+        "poddisruptionbudgets in kubedrill; and 1 more"
     )
 
 
@@ -119,7 +145,9 @@ def test_an_api_that_answers_only_some_questions() -> None:
 
 def test_kubectl_reads_what_it_scales() -> None:
     asked = {right for rule in rights.BY_API["dns"] for right in rule.rights()}
-    scaled = [right for right in asked if right.resource.endswith("/scale") and right.verb == "patch"]
+    scaled = [
+        right for right in asked if right.resource.endswith("/scale") and right.verb == "patch"
+    ]
     assert scaled
     for one in scaled:
         whole = one.resource.removesuffix("/scale")

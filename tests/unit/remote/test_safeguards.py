@@ -25,7 +25,11 @@ CORDONED = [*kubeadm(1, 1), node("worker-2", cordoned=True)]
         # As in minikube, whose control plane takes pods.
         ([node("cp-1", labels=PLANE), *kubeadm(0, 1)], "worker-1", ""),
         (SICK, "worker-1", "not healthy: worker-3 not Ready"),
-        ([node("a", os="Talos (v1.11.2)"), node("b", os="Talos (v1.11.2)")], "a", "Talos has neither"),
+        (
+            [node("a", os="Talos (v1.11.2)"), node("b", os="Talos (v1.11.2)")],
+            "a",
+            "Talos has neither",
+        ),
         ([node("a"), node("b")], "a", "does not know this platform"),
     ],
 )

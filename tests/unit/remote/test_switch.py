@@ -23,7 +23,8 @@ def test_the_undo_is_armed_before_the_fault_and_disarmed_after_the_heal(world: W
     unit = f"kubedrill-heal-{entry.mark}"
     assert [line.removeprefix("worker-1: ") for line in world.lines()] == [
         "systemctl is-active kubelet",
-        f"systemd-run --quiet --collect --unit={unit} --on-active=60 --timer-property=AccuracySec=1s "
+        f"systemd-run --quiet --collect --unit={unit} --on-active=60 "
+        "--timer-property=AccuracySec=1s "
         "sh -c systemctl start kubelet",
         "systemctl stop kubelet",
         "systemctl start kubelet",
@@ -37,7 +38,11 @@ def test_nothing_breaks_if_the_node_cannot_arm_the_undo(world: World) -> None:
     world.fails("systemd-run")
     with (
         pytest.raises(CommandFailed),
-        inject(StopUnit("worker-1", "kubelet"), world.cluster, SelfHealing(world.journal, world.cluster)),
+        inject(
+            StopUnit("worker-1", "kubelet"),
+            world.cluster,
+            SelfHealing(world.journal, world.cluster),
+        ),
     ):
         pytest.fail("injected")
     assert not any("systemctl stop kubelet" in line for line in world.lines())
@@ -56,7 +61,10 @@ def test_a_script_has_all_commands_of_its_node_and_what_they_read() -> None:
         Command("a", ("ls",)),
         Command("@control-plane", ("kubectl", "uncordon", "a")),
     )
-    assert scripts(undo) == {"a": "sh -c 'x=\"$(ls)\"; echo $x'\nls", "b": "printf %s 'it'\"'\"'s' | cat"}
+    assert scripts(undo) == {
+        "a": "sh -c 'x=\"$(ls)\"; echo $x'\nls",
+        "b": "printf %s 'it'\"'\"'s' | cat",
+    }
 
 
 def test_systemd_leaves_the_variables_of_the_script_alone() -> None:

@@ -62,10 +62,17 @@ def test_what_is_said() -> None:
 
 @pytest.mark.parametrize(
     "changed",
-    [{"machine": "4 cores"}, {"name": "dns"}, {"cluster": "1+2 docker iptables"}, {"kubernetes": "v1.36.5"}],
+    [
+        {"machine": "4 cores"},
+        {"name": "dns"},
+        {"cluster": "1+2 docker iptables"},
+        {"kubernetes": "v1.36.5"},
+    ],
 )
 def test_only_what_is_alike_is_compared(changed: dict[str, Any]) -> None:
-    assert not changes.changes([*values(*USUAL), record(10, 20, **changed), record(11, 20, **changed)])
+    assert not changes.changes(
+        [*values(*USUAL), record(10, 20, **changed), record(11, 20, **changed)]
+    )
 
 
 def test_a_patch_version_is_the_same_minor() -> None:
@@ -75,7 +82,9 @@ def test_a_patch_version_is_the_same_minor() -> None:
 def test_inconclusive_runs_count_nowhere_and_failed_ones_not_as_usual() -> None:
     usual = values(*USUAL, 20)
     assert not changes.changes([*usual, record(11, 20, verdict="inconclusive")])
-    assert not changes.changes([*usual[:9], record(9, 10, verdict="failed"), record(10, 20), record(11, 20)])
+    assert not changes.changes(
+        [*usual[:9], record(9, 10, verdict="failed"), record(10, 20), record(11, 20)]
+    )
     assert changes.changes([*usual, record(11, 20, verdict="failed")])
 
 

@@ -35,14 +35,26 @@ def test_the_newest_run_comes_first_whatever_its_time_zone(tmp_path: Path) -> No
     put(replace(run, started="some day"), tmp_path / "z")
     written = report.index(tmp_path)
     assert written == tmp_path / "index.html"
-    assert links(written.read_text()) == ["nightly/c/index.html", "b/index.html", "a/index.html", "z/index.html"]
+    assert links(written.read_text()) == [
+        "nightly/c/index.html",
+        "b/index.html",
+        "a/index.html",
+        "z/index.html",
+    ]
 
 
 def test_a_row_says_what_matters(tmp_path: Path) -> None:
     run = replace(report_demo.failover()[0], verdict="failed", reason="it took too long")
     put(run, tmp_path / "one")
     text = report.index(tmp_path).read_text()
-    for part in ("ha-failover", "failed", "it took too long", "2026-11-24 19:56:16 UTC", "2 min 30 s", "v1.34.2"):
+    for part in (
+        "ha-failover",
+        "failed",
+        "it took too long",
+        "2026-11-24 19:56:16 UTC",
+        "2 min 30 s",
+        "v1.34.2",
+    ):
         assert part in text
 
 
@@ -78,7 +90,9 @@ def test_a_broken_report_is_shown_as_such_beside_the_others(tmp_path: Path, cont
         ("figures", [{"windows": [[1, 2, 3]]}]),
     ],
 )
-def test_a_report_whose_parts_are_of_the_wrong_kind_is_broken_too(tmp_path: Path, key: str, value: object) -> None:
+def test_a_report_whose_parts_are_of_the_wrong_kind_is_broken_too(
+    tmp_path: Path, key: str, value: object
+) -> None:
     put(report_demo.failover()[0], tmp_path / "bad")
     file = tmp_path / "bad" / "report.json"
     file.write_text(json.dumps(json.loads(file.read_text()) | {key: value}))
@@ -96,7 +110,10 @@ def test_a_run_without_a_page_is_linked_to_its_data(tmp_path: Path) -> None:
 
 
 def test_text_is_escaped(tmp_path: Path) -> None:
-    put(replace(report_demo.failover()[0], title="</small><img onerror=alert(1)>"), tmp_path / "<img>")
+    put(
+        replace(report_demo.failover()[0], title="</small><img onerror=alert(1)>"),
+        tmp_path / "<img>",
+    )
     assert "<img" not in report.index(tmp_path).read_text()
 
 

@@ -39,11 +39,14 @@ def test_the_shape_is_what_the_schema_of_jenkins_wants() -> None:
 
 
 @pytest.mark.parametrize(
-    ("verdict", "tag", "failures", "errors"), [("failed", "failure", "1", "0"), ("inconclusive", "error", "0", "1")]
+    ("verdict", "tag", "failures", "errors"),
+    [("failed", "failure", "1", "0"), ("inconclusive", "error", "0", "1")],
 )
 def test_a_verdict_that_is_no_pass(verdict: str, tag: str, failures: str, errors: str) -> None:
     unmet = Requirement("API reads were down for at most 1 s", "2.4 s", False)
-    run = replace(report_demo.failover()[0], verdict=verdict, reason="too long", requirements=(unmet,))
+    run = replace(
+        report_demo.failover()[0], verdict=verdict, reason="too long", requirements=(unmet,)
+    )
     suite = parse(run)[0]
     case = suite[1]
     assert [child.tag for child in case] == [tag, "system-out"]

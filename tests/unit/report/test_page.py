@@ -1,4 +1,6 @@
-"""The page of a run: all that was measured is in it, and nothing that came from a cluster can become markup."""
+"""The page of a run: all that was measured is in it,
+and nothing that came from a cluster can become markup.
+"""
 
 from __future__ import annotations
 
@@ -38,7 +40,9 @@ HOSTILE = "</script><img src=x onerror=alert(1)>{{ 7*7 }}<a href='javascript:ale
 
 
 class Page(HTMLParser):
-    """What a browser would make of a page: its tags with their attributes, its text without scripts and style."""
+    """What a browser would make of a page: its tags with their attributes,
+    its text without scripts and style.
+    """
 
     def __init__(self, html: str) -> None:
         super().__init__()
@@ -107,7 +111,11 @@ def test_what_to_do_names_the_program_that_was_called(
     said = ClusterEvent(2, "Pod/web", "Failed", "failed to invoke webhook")
     step = Step(1, "fault", "all nodes are started (invoke start)")
     run = replace(
-        run, reason="refused: <a>\n  -> run: invoke heal", verdict="inconclusive", steps=(step,), events=(said,)
+        run,
+        reason="refused: <a>\n  -> run: invoke heal",
+        verdict="inconclusive",
+        steps=(step,),
+        events=(said,),
     )
     (tmp_path / "one").mkdir()
     history.save(run, tmp_path / "one")
@@ -136,7 +144,11 @@ def test_text_from_a_cluster_is_no_markup_for_the_drawing_library_either() -> No
     def texts(value: Any) -> list[str]:
         if isinstance(value, dict):
             return [text for item in value.values() for text in texts(item)]
-        return [text for item in value for text in texts(item)] if isinstance(value, list) else [str(value)]
+        return (
+            [text for item in value for text in texts(item)]
+            if isinstance(value, list)
+            else [str(value)]
+        )
 
     found = [text for text in texts(figure(page(*hostile_run()))) if "img" in text]
     assert found
@@ -145,10 +157,16 @@ def test_text_from_a_cluster_is_no_markup_for_the_drawing_library_either() -> No
 
 def test_the_policy_allows_the_pages_own_scripts_and_no_request() -> None:
     parsed = page(*report_demo.failover())
-    policy = next(a["content"] for _, a in parsed.tags if a.get("http-equiv") == "Content-Security-Policy")
+    policy = next(
+        a["content"] for _, a in parsed.tags if a.get("http-equiv") == "Content-Security-Policy"
+    )
     assert policy == report.page.policy(parsed.scripts[1:])
     assert policy.startswith("default-src 'none'; script-src 'sha256-")
-    loads = [a for tag, a in parsed.tags if a.get("src") or (tag == "link" and not str(a["href"]).startswith("data:"))]
+    loads = [
+        a
+        for tag, a in parsed.tags
+        if a.get("src") or (tag == "link" and not str(a["href"]).startswith("data:"))
+    ]
     assert loads == []
 
 
@@ -169,7 +187,10 @@ def test_verdict_table_and_timeline_come_before_all_qualifications() -> None:
 
 def test_an_outage_on_purpose_is_grey_in_the_timeline() -> None:
     traces = {trace["name"]: trace for trace in timeline(*report_demo.quorum_lost()).figure["data"]}
-    assert (traces["api-read on purpose"]["base"], traces["api-read failed"]["base"]) == ([30.0], [10.0])
+    assert (traces["api-read on purpose"]["base"], traces["api-read failed"]["base"]) == (
+        [30.0],
+        [10.0],
+    )
 
 
 def test_the_timeline_begins_with_the_rows_of_the_table_and_folds_other_probes() -> None:
@@ -178,7 +199,10 @@ def test_the_timeline_begins_with_the_rows_of_the_table_and_folds_other_probes()
     parsed = Page(report.render(run, samples, Surroundings(history=ClusterHistory(pods=(pod,)))))
     labels = [label["text"] for label in figure(parsed)["layout"]["annotations"]]
     assert labels[:3] == ["default/web", "pod web-a on worker-1", "F1 drain lab-worker-1"]
-    assert json.loads(parsed.scripts[0])["others"]["figure"]["layout"]["annotations"][0]["text"] == "API reads"
+    assert (
+        json.loads(parsed.scripts[0])["others"]["figure"]["layout"]["annotations"][0]["text"]
+        == "API reads"
+    )
 
 
 def test_the_timeline_of_a_rehearsal_names_its_events_and_has_one_row_for_all_faults() -> None:
@@ -196,7 +220,10 @@ def test_every_lanes_figures_are_there() -> None:
         assert f"{item.samples:,}" in text
         assert formatting.seconds(item.downtime) in text
         before = item.latency["before"]
-        assert f"{formatting.milliseconds(before['p50'])} / {formatting.milliseconds(before['p95'])}" in text
+        assert (
+            f"{formatting.milliseconds(before['p50'])} / {formatting.milliseconds(before['p95'])}"
+            in text
+        )
 
 
 def test_gaps_have_their_bounds_and_requirements_their_state() -> None:
@@ -206,7 +233,9 @@ def test_gaps_have_their_bounds_and_requirements_their_state() -> None:
     assert "no request was sent; an outage of up to 2.62 s is possible" in text
     badges = re.findall(r'class="badge (\w+)">([\w ]+)<', report.render(run, samples))
     assert badges == [*[("inconclusive", "undecided")] * 2, *[("passed", "met")] * 4]
-    assert report.figures.headline(run).startswith("longest outage 2.80 s, but it may have been 4.10 s")
+    assert report.figures.headline(run).startswith(
+        "longest outage 2.80 s, but it may have been 4.10 s"
+    )
 
 
 def test_figures_of_older_versions_have_no_bounds() -> None:
@@ -251,9 +280,13 @@ def test_the_timeline_has_each_lane_each_fault_and_each_event() -> None:
     assert all(sentences.subject(run, lane.name) in labels for lane in run.lanes)
     assert "F1 kill node lab-control-plane-2" in labels
     shades = [shape for shape in drawn["layout"]["shapes"] if shape["type"] == "rect"]
-    assert [(shape["x0"], shape["x1"]) for shape in shades] == [(f.injected, f.healed) for f in run.faults]
+    assert [(shape["x0"], shape["x1"]) for shape in shades] == [
+        (f.injected, f.healed) for f in run.faults
+    ]
     folded = json.loads(page(run, samples).scripts[0])["others"]["figure"]
-    assert [trace["x"] for trace in folded["data"] if trace["name"] == "events"] == [[e.time for e in run.events]]
+    assert [trace["x"] for trace in folded["data"] if trace["name"] == "events"] == [
+        [e.time for e in run.events]
+    ]
     outage = next(trace for trace in drawn["data"] if trace["name"] == "api-read failed")
     assert outage["x"] == pytest.approx([2.4], abs=0.1)
 
@@ -268,7 +301,10 @@ def test_faults_are_numbered_as_they_began() -> None:
 def test_faults_at_the_same_moment_share_a_mark() -> None:
     run, samples = report_demo.failover()
     both = tuple(replace(fault, injected=50 + i) for i, fault in enumerate(run.faults))
-    texts = [item["text"] for item in timeline(replace(run, faults=both), samples).figure["layout"]["annotations"]]
+    texts = [
+        item["text"]
+        for item in timeline(replace(run, faults=both), samples).figure["layout"]["annotations"]
+    ]
     assert "<b>F1 F2</b>" in texts
 
 
@@ -280,24 +316,40 @@ def test_a_fault_that_was_not_healed_lasts_to_the_end_and_says_so() -> None:
 
 
 def test_a_run_without_anything_says_so_everywhere() -> None:
-    text = page(replace(report_demo.nothing()[0], lanes=(), steps=(), phases=(), duration=0.0), {}).text
-    for said in ("Nothing was judged", "Nothing was sampled", "No fault was injected", "No step", "No node"):
+    text = page(
+        replace(report_demo.nothing()[0], lanes=(), steps=(), phases=(), duration=0.0), {}
+    ).text
+    for said in (
+        "Nothing was judged",
+        "Nothing was sampled",
+        "No fault was injected",
+        "No step",
+        "No node",
+    ):
         assert said in text
 
 
 def test_four_minutes_of_ten_lanes_add_little_to_the_page() -> None:
     lanes = tuple(ProbeInfo(f"lane-{i}", f"Lane {i}", 0.1, "read", "new") for i in range(10))
-    flapping = [Sample(i / 10, i / 10 + 0.004, "failed" if i % 2 else "ok", f"pod-{i % 3}") for i in range(2400)]
+    flapping = [
+        Sample(i / 10, i / 10 + 0.004, "failed" if i % 2 else "ok", f"pod-{i % 3}")
+        for i in range(2400)
+    ]
     run = replace(report_demo.failover()[0], lanes=lanes, duration=240.0)
     drawn = timeline(run, {lane.name: flapping for lane in lanes})
     assert len(json.dumps(drawn.figure)) < 2_000_000
     assert drawn.merged == tuple(lane.title for lane in lanes)
-    calm = timeline(run, {lane.name: [replace(sample, outcome="ok") for sample in flapping] for lane in lanes})
+    calm = timeline(
+        run, {lane.name: [replace(sample, outcome="ok") for sample in flapping] for lane in lanes}
+    )
     assert len(json.dumps(calm.figure)) < 40_000
 
 
 def test_pages_for_a_web_server_share_what_draws(tmp_path: Path) -> None:
-    folders = [tmp_path / "1.37-docker" / "20261126-021700-hello", tmp_path / "20261126-021800-drain"]
+    folders = [
+        tmp_path / "1.37-docker" / "20261126-021700-hello",
+        tmp_path / "20261126-021800-drain",
+    ]
     for folder in folders:
         report.write(*report_demo.failover(), folder)
     whole = (folders[0] / "index.html").stat().st_size
@@ -313,7 +365,9 @@ def test_pages_for_a_web_server_share_what_draws(tmp_path: Path) -> None:
 
 def test_write_puts_the_page_and_junit_beside_the_data(tmp_path: Path) -> None:
     run, samples = report_demo.failover()
-    written = report.write(replace(run, title="a lone \ud800 surrogate"), samples, tmp_path / "runs" / "one")
+    written = report.write(
+        replace(run, title="a lone \ud800 surrogate"), samples, tmp_path / "runs" / "one"
+    )
     assert written == tmp_path / "runs" / "one" / "index.html"
     assert {file.name for file in written.parent.iterdir()} == {"index.html", "junit.xml"}
     assert "lone ? surrogate" in written.read_text()
@@ -346,7 +400,8 @@ def test_seconds(value: float | None, text: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("value", "text"), [(0.0032, "3.2 ms"), (0.0996, "100 ms"), (1.5, "1,500 ms"), (None, "–"), (float("inf"), "–")]
+    ("value", "text"),
+    [(0.0032, "3.2 ms"), (0.0996, "100 ms"), (1.5, "1,500 ms"), (None, "–"), (float("inf"), "–")],
 )
 def test_milliseconds(value: float | None, text: str) -> None:
     assert formatting.milliseconds(value) == text

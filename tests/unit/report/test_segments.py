@@ -9,11 +9,19 @@ from kubedrill.results.run import Outcome, Sample
 
 
 def lane(*outcomes: Outcome, start: float = 0.0, interval: float = 0.1) -> list[Sample]:
-    return [Sample(start + i * interval, start + i * interval + 0.003, outcome) for i, outcome in enumerate(outcomes)]
+    return [
+        Sample(start + i * interval, start + i * interval + 0.003, outcome)
+        for i, outcome in enumerate(outcomes)
+    ]
 
 
-def spans(samples: list[Sample], interval: float = 0.1, **options: int) -> list[tuple[float, float, str]]:
-    return [(round(s.start, 3), round(s.end, 3), s.outcome) for s in segments(samples, interval, **options)]
+def spans(
+    samples: list[Sample], interval: float = 0.1, **options: int
+) -> list[tuple[float, float, str]]:
+    return [
+        (round(s.start, 3), round(s.end, 3), s.outcome)
+        for s in segments(samples, interval, **options)
+    ]
 
 
 def test_no_samples_are_no_stretches() -> None:
@@ -21,7 +29,11 @@ def test_no_samples_are_no_stretches() -> None:
 
 
 def test_equal_neighbours_are_one_stretch_up_to_the_next() -> None:
-    assert spans(lane("ok", "ok", "failed", "ok")) == [(0, 0.2, "ok"), (0.2, 0.3, "failed"), (0.3, 0.303, "ok")]
+    assert spans(lane("ok", "ok", "failed", "ok")) == [
+        (0, 0.2, "ok"),
+        (0.2, 0.3, "failed"),
+        (0.3, 0.303, "ok"),
+    ]
 
 
 def test_the_order_of_the_samples_does_not_matter() -> None:

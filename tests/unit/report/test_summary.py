@@ -26,7 +26,9 @@ DRAINED = FaultSpan("drain", "lab-worker-1", "", 9.9, 40)
 Outages = dict[ProbeInfo, list[Window]]
 
 
-def judged(outages: Outages, fault: FaultSpan, *limits: tuple[ProbeInfo, RequestLimit]) -> tuple[Run, Surroundings]:
+def judged(
+    outages: Outages, fault: FaultSpan, *limits: tuple[ProbeInfo, RequestLimit]
+) -> tuple[Run, Surroundings]:
     """Return a run on the cluster lab whose limits the real judge has judged."""
     run, samples = report_demo.measured(outages, faults=(fault,), cluster={"name": "lab"})
     results = tuple(require(probe, limit, samples[probe.name]) for probe, limit in limits)
@@ -44,7 +46,11 @@ def table(summary: RunSummary) -> list[str]:
     for group in summary.groups:
         lines.append(group.title)
         for row in group.rows:
-            lines.append(" | ".join(filter(None, [row.mark, row.name, row.measured, row.allowed, row.before])))
+            lines.append(
+                " | ".join(
+                    filter(None, [row.mark, row.name, row.measured, row.allowed, row.before])
+                )
+            )
     return lines
 
 
@@ -57,7 +63,9 @@ def pod(node: str, ready: Window, stopping: Window | None = None) -> ObservedPod
 
 
 def down(node: str, start: float, end: float) -> dict[str, tuple[StateSpan, ...]]:
-    return {node: (StateSpan(0, start, "up"), StateSpan(start, end, "down"), StateSpan(end, 60, "up"))}
+    return {
+        node: (StateSpan(0, start, "up"), StateSpan(start, end, "down"), StateSpan(end, 60, "up"))
+    }
 
 
 class TestTable:
@@ -76,7 +84,9 @@ class TestTable:
         writes = report_demo.LANES[2]
         outages = {READS: [], WEB: [], replace(writes, interval=0.1): [(12, 20)]}
         limits = [(probe, RequestLimit(DOWNTIME, 3)) for probe in outages]
-        assert [line.split(":")[0] for line in table_of(judged(outages, KILLED, *limits)[0])[1:]] == [
+        assert [
+            line.split(":")[0] for line in table_of(judged(outages, KILLED, *limits)[0])[1:]
+        ] == [
             "FAIL | API writes",
             "PASS | default/web",
             "PASS | API reads",
@@ -97,11 +107,15 @@ class TestTable:
         ],
     )
     def test_limits_on_single_requests(self, kind: str, limit: float, row: str) -> None:
-        run, _ = judged({WEB: [(30, 31)]}, KILLED, (WEB, RequestLimit(kind, limit, ignores_refusals=True)))
+        run, _ = judged(
+            {WEB: [(30, 31)]}, KILLED, (WEB, RequestLimit(kind, limit, ignores_refusals=True))
+        )
         assert table_of(run)[1] == row
 
     def test_an_outage_until_the_undo_has_the_same_figure_in_row_and_sentence(self) -> None:
-        run, _ = judged({WEB: [(10, 45)]}, KILLED, (WEB, RequestLimit(RECOVERY_TIME, 5, (9.9, 40), 9.9)))
+        run, _ = judged(
+            {WEB: [(10, 45)]}, KILLED, (WEB, RequestLimit(RECOVERY_TIME, 5, (9.9, 40), 9.9))
+        )
         summary = compose.summarize(run, Surroundings())
         assert table(summary)[1:] == ["FAIL | default/web: time to recover | over 30.0 s | 5 s"]
         assert "kept failing for 30.0 s" in summary.sentence
@@ -135,7 +149,9 @@ class TestTable:
             pytest.param((30, 32), (0, 20), 0, id="shorter than the limit"),
         ],
     )
-    def test_which_outages_are_on_purpose(self, outage: Window, between: Window | None, count: int) -> None:
+    def test_which_outages_are_on_purpose(
+        self, outage: Window, between: Window | None, count: int
+    ) -> None:
         fault = replace(KILLED, injected=29.9)
         run, _ = judged({READS: [outage]}, fault, (READS, RequestLimit(DOWNTIME, 3, between)))
         assert len(on_purpose.list_intended(run)) == count
@@ -152,13 +168,18 @@ class TestCause:
         ("history", "cause"),
         [
             pytest.param(
-                ClusterHistory(pods=(pod("worker-1", (0, 11), (11, 12)), pod("worker-2", (16, 60)))),
+                ClusterHistory(
+                    pods=(pod("worker-1", (0, 11), (11, 12)), pod("worker-2", (16, 60)))
+                ),
                 "its only pod left the drained worker-1 before a new pod was ready",
                 id="the only pod moves",
             ),
             pytest.param(
-                ClusterHistory(pods=(pod("worker-1", (0, 11), (11, 12)), pod("worker-2", (11.5, 60)))),
-                "its only pod left the drained worker-1, and the new pod counted as ready before it responded",
+                ClusterHistory(
+                    pods=(pod("worker-1", (0, 11), (11, 12)), pod("worker-2", (11.5, 60)))
+                ),
+                "its only pod left the drained worker-1, "
+                "and the new pod counted as ready before it responded",
                 id="no readiness probe",
             ),
             pytest.param(
@@ -202,7 +223,11 @@ class TestCause:
     def test_the_load_balancer_is_blamed_only_if_a_server_responded(
         self, of_survivor: list[Window], cause: str
     ) -> None:
-        outages = {READS: [(10, 20)], report_demo.LANES[3]: [(10, 45)], report_demo.LANES[4]: of_survivor}
+        outages = {
+            READS: [(10, 20)],
+            report_demo.LANES[3]: [(10, 45)],
+            report_demo.LANES[4]: of_survivor,
+        }
         run, surroundings = judged(outages, KILLED, (READS, RequestLimit(DOWNTIME, 3)))
         history = ClusterHistory(down("control-plane-1", 10, 40))
         assert cause in compose.summarize(run, replace(surroundings, history=history)).causes[0]
@@ -211,31 +236,57 @@ class TestCause:
 class TestBefore:
     @pytest.mark.parametrize(
         ("earlier", "now", "shown"),
-        [(4, 0, "4.0 s, now better"), (1, 4, "1.0 s, now worse"), (4.3, 4, "4.3 s"), (4, 4.3, "4.0 s")],
+        [
+            (4, 0, "4.0 s, now better"),
+            (1, 4, "1.0 s, now worse"),
+            (4.3, 4, "4.3 s"),
+            (4, 4.3, "4.0 s"),
+        ],
     )
-    def test_a_change_is_claimed_only_beyond_the_bounds(self, earlier: float, now: float, shown: str) -> None:
-        summary = compose.summarize(web_down_for(now)[0], Surroundings(previous=web_down_for(earlier)[0]))
+    def test_a_change_is_claimed_only_beyond_the_bounds(
+        self, earlier: float, now: float, shown: str
+    ) -> None:
+        summary = compose.summarize(
+            web_down_for(now)[0], Surroundings(previous=web_down_for(earlier)[0])
+        )
         assert summary.rows[0].before == shown
 
     def test_a_figure_that_the_host_may_have_caused_proves_no_change(self) -> None:
         earlier = web_down_for(4)[0]
         excused = requirements.excused(earlier.requirements[0], "busy cores", "busy")
         previous = replace(earlier, verdict="inconclusive", requirements=(excused,))
-        assert compose.summarize(web_down_for(0)[0], Surroundings(previous=previous)).rows[0].before == "4.0 s"
+        assert (
+            compose.summarize(web_down_for(0)[0], Surroundings(previous=previous)).rows[0].before
+            == "4.0 s"
+        )
 
     def test_another_node_does_not_hide_the_earlier_figure(self) -> None:
         previous = replace(web_down_for(4)[0], faults=(replace(DRAINED, target="lab-worker-2"),))
-        assert compose.summarize(web_down_for(0)[0], Surroundings(previous=previous)).has_earlier_figures
+        assert compose.summarize(
+            web_down_for(0)[0], Surroundings(previous=previous)
+        ).has_earlier_figures
 
     def test_a_rehearsal_shows_the_rows_that_have_changed(self) -> None:
         previous = report_demo.rehearsed()[0]
-        fixed = replace(previous, cells=(previous.cells[0], replace(previous.cells[0], event="drain")))
+        fixed = replace(
+            previous, cells=(previous.cells[0], replace(previous.cells[0], event="drain"))
+        )
         (grid,) = compose.summarize(fixed, Surroundings(previous=previous)).grids
-        assert grid.rows[:2] == (("default/web", "PASS", "PASS"), ("  before", "PASS", "FAIL down 4.5 s"))
+        assert grid.rows[:2] == (
+            ("default/web", "PASS", "PASS"),
+            ("  before", "PASS", "FAIL down 4.5 s"),
+        )
 
-    def test_the_previous_run_is_the_last_readable_one_of_the_same_command(self, tmp_path: Path) -> None:
+    def test_the_previous_run_is_the_last_readable_one_of_the_same_command(
+        self, tmp_path: Path
+    ) -> None:
         run = replace(web_down_for(0)[0], drill="drain", command="invoke scenario drain")
-        commands = {"1-drain": run.command, "2-drain": run.command, "3-drain": "other", "9-drain": run.command}
+        commands = {
+            "1-drain": run.command,
+            "2-drain": run.command,
+            "3-drain": "other",
+            "9-drain": run.command,
+        }
         for name, command in commands.items():
             (tmp_path / name).mkdir()
             runs.save(replace(run, command=command), tmp_path / name)
@@ -249,7 +300,9 @@ class TestBefore:
 def test_trends_get_only_judged_figures() -> None:
     outages = {READS: [(10, 11)], WEB: [(12, 16)], report_demo.LANES[3]: [(10, 45)]}
     run, _ = judged(outages, KILLED, (READS, RequestLimit(DOWNTIME, 3)))
-    assert judged_figures.list_figures(run) == {"API reads: longest outage, fault 1 (kill node)": 1.0}
+    assert judged_figures.list_figures(run) == {
+        "API reads: longest outage, fault 1 (kill node)": 1.0
+    }
 
 
 def test_advice_keeps_the_whole_names_of_nodes() -> None:

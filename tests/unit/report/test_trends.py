@@ -45,7 +45,9 @@ class TestRecords:
     def test_nothing_yet(self, state: Path) -> None:
         assert records.read() == ()
 
-    @pytest.mark.parametrize("line", ["", "{", "[]", "null", '{"schema": 2}', '{"schema": 1, "at": "x"}', "\udcff"])
+    @pytest.mark.parametrize(
+        "line", ["", "{", "[]", "null", '{"schema": 2}', '{"schema": 1, "at": "x"}', "\udcff"]
+    )
     def test_a_broken_line_is_passed_over(self, state: Path, line: str) -> None:
         records.append(record(0, 1))
         with records.file().open("a", errors="surrogateescape") as sink:
@@ -75,9 +77,19 @@ class TestRecords:
             Step(6, "fault", "not seen", "wait", 4, None),
             Step(7, "fault", "kill", "fault"),
         )
-        run = replace(report_demo.failover()[0], cluster=cluster, steps=steps, machine=MACHINE, kubernetes="v1.37.2")
+        run = replace(
+            report_demo.failover()[0],
+            cluster=cluster,
+            steps=steps,
+            machine=MACHINE,
+            kubernetes="v1.37.2",
+        )
         made = records.of_run(run, ("emulated",), Taken(run.duration, 0.5, 0.25))
-        waits = {name: value for name, value in made.figures.items() if not name.startswith("longest gap")}
+        waits = {
+            name: value
+            for name, value in made.figures.items()
+            if not name.startswith("longest gap")
+        }
         assert waits == {
             "took": run.duration,
             "control-plane is NotReady": 16.0,
@@ -85,40 +97,66 @@ class TestRecords:
             "all are Ready": 2.0,
             "all are Ready (2)": 4.0,
         }
-        assert made.figures["longest gap: API read through the load balancer"] == run.figures[0].longest
-        assert (made.cluster, made.machine, made.verdict) == ("3+2 docker iptables emulated", KIND, run.verdict)
+        assert (
+            made.figures["longest gap: API read through the load balancer"]
+            == run.figures[0].longest
+        )
+        assert (made.cluster, made.machine, made.verdict) == (
+            "3+2 docker iptables emulated",
+            KIND,
+            run.verdict,
+        )
         assert (made.busy, made.stolen) == (0.5, 0.25)
 
     def test_gaps_of_each_control_plane_are_one_figure(self) -> None:
-        """The longest of them: who leads, and what a session calls its cluster, is another each time."""
+        """The longest of them: who leads, and what a session calls its cluster,
+        is another each time.
+        """
         run = report_demo.failover()[0]
         lane, figures = run.lanes[0], run.figures[0]
         names = [f"drill-77-1-control-plane-{number}" for number in (1, 2, 3)]
         made = records.of_run(
             replace(
                 run,
-                cluster=load(None, {"name": "drill-77-1", "control_planes": 3}).model_dump(by_alias=True),
-                lanes=tuple(replace(lane, name=name, title=f"API of {name} itself") for name in names),
+                cluster=load(None, {"name": "drill-77-1", "control_planes": 3}).model_dump(
+                    by_alias=True
+                ),
+                lanes=tuple(
+                    replace(lane, name=name, title=f"API of {name} itself") for name in names
+                ),
                 figures=tuple(
-                    replace(figures, lane=name, longest=gap) for name, gap in zip(names, (1, 7, 3), strict=True)
+                    replace(figures, lane=name, longest=gap)
+                    for name, gap in zip(names, (1, 7, 3), strict=True)
                 ),
             )
         )
-        gaps = {name: value for name, value in made.figures.items() if name.startswith("longest gap")}
+        gaps = {
+            name: value for name, value in made.figures.items() if name.startswith("longest gap")
+        }
         assert gaps == {"longest gap: API of control-plane itself": 7}
 
     def test_of_a_drill_on_two_control_planes(self) -> None:
         """A cluster that is on its way to another size has that many; nobody could ask for it."""
         given = {**load(None, {"control_planes": 3}).model_dump(by_alias=True), "controlPlanes": 2}
-        assert records.of_run(replace(report_demo.failover()[0], cluster=given)).cluster.startswith("2+2 ")
+        assert records.of_run(replace(report_demo.failover()[0], cluster=given)).cluster.startswith(
+            "2+2 "
+        )
 
     def test_of_a_bring_up(self) -> None:
-        spec = load(None, {"name": "x", "workers": 0, "proxyMode": "nftables", "kubernetes": "1.36"})
+        spec = load(
+            None, {"name": "x", "workers": 0, "proxyMode": "nftables", "kubernetes": "1.36"}
+        )
         made = records.of_bring_up(spec, Taken(13.3333, 0.87654, 0.0123), MACHINE)
-        assert (made.name, made.cluster, made.figures) == ("bring-up", "1+0 docker nftables", {"took": 13.3})
+        assert (made.name, made.cluster, made.figures) == (
+            "bring-up",
+            "1+0 docker nftables",
+            {"took": 13.3},
+        )
         assert made.kubernetes.startswith("v1.36.")
         assert (made.busy, made.stolen) == (0.877, 0.012)
-        unknown = records.of_bring_up(spec, Taken(9), MACHINE, made=("emulated",), name=records.HOLLOW)
+        unknown = records.of_bring_up(
+            spec, Taken(9), MACHINE, made=("emulated",), name=records.HOLLOW
+        )
         assert (unknown.name, unknown.cluster) == ("hollow nodes", "1+0 docker nftables emulated")
         assert (unknown.busy, unknown.stolen) == (None, None)
 
@@ -142,7 +180,10 @@ class TestRecords:
         [
             ({}, "1+2 docker iptables"),  # as in lines of before further settings were told
             ({"etcd": "external", "controlPlanes": 3}, "3+2 docker iptables external-etcd"),
-            ({"podSubnet": "10.1.0.0/16", "serviceSubnet": "10.9.0.0/16", "name": "x"}, "1+2 docker iptables"),
+            (
+                {"podSubnet": "10.1.0.0/16", "serviceSubnet": "10.9.0.0/16", "name": "x"},
+                "1+2 docker iptables",
+            ),
             ({"hollow": 2000}, "1+2 docker iptables hollow=2000"),
             ({"flannelBackend": "host-gw"}, "1+2 docker iptables flannelBackend=host-gw"),
             (
@@ -158,18 +199,29 @@ class TestRecords:
     )
     def test_kinds_of_clusters(self, settings: dict[str, Any], kind: str) -> None:
         assert records.kind_of_cluster(load(None, settings)) == kind
-        assert records.kind_of_cluster(load(None, settings), ("emulated", "packages")) == f"{kind} emulated packages"
+        assert (
+            records.kind_of_cluster(load(None, settings), ("emulated", "packages"))
+            == f"{kind} emulated packages"
+        )
 
     def test_labels_tell_clusters_apart(self) -> None:
         kinds = {
             records.kind_of_cluster(load(None, {"nodes": nodes}))
-            for nodes in ({}, {"worker": {"labels": {"a": "b"}}}, {"worker": {"labels": {"a": "c"}}})
+            for nodes in (
+                {},
+                {"worker": {"labels": {"a": "b"}}},
+                {"worker": {"labels": {"a": "c"}}},
+            )
         }
         assert len(kinds) == 3
 
     @pytest.mark.parametrize(
         ("text", "kind"),
-        [(MACHINE, KIND), ("4 cores, 15990 MiB, cgroup v2", "4 cores, 16 GiB, cgroup v2"), ("a Mac", "")],
+        [
+            (MACHINE, KIND),
+            ("4 cores, 15990 MiB, cgroup v2", "4 cores, 16 GiB, cgroup v2"),
+            ("a Mac", ""),
+        ],
     )
     def test_kinds_of_machines(self, text: str, kind: str) -> None:
         assert records.kind_of_machine(text) == kind
@@ -177,14 +229,21 @@ class TestRecords:
 
 class TestPage:
     def test_a_line_for_each_kubernetes(self, tmp_path: Path) -> None:
-        found = [*values(*USUAL, 20, 20), *values(9, 9.5, kubernetes="v1.36.5"), *values(13, name="bring-up")]
+        found = [
+            *values(*USUAL, 20, 20),
+            *values(9, 9.5, kubernetes="v1.36.5"),
+            *values(13, name="bring-up"),
+        ]
         changes = trends.write(found, tmp_path / "new" / "trends.html")
         html = (tmp_path / "new" / "trends.html").read_text()
         assert len(changes) == 1
         assert "slower than 10.0 s" in html
         assert html.count("<polyline") == 3
         assert "<strong>9.50 s</strong> on Kubernetes 1.36" in html
-        assert '20.0 s</strong> on Kubernetes 1.37 <span class="badge inconclusive">slower</span>' in html
+        assert (
+            '20.0 s</strong> on Kubernetes 1.37 <span class="badge inconclusive">slower</span>'
+            in html
+        )
         assert "12 runs; median and range of earlier ones: 10.0 s, 10.0 s to 10.0 s" in html
         assert "2026-11-01 to 2026-11-12, at most 20.0 s" in html
         assert html.index("bring-up, 3+2") < html.index("ha-failover, 3+2")
@@ -193,7 +252,10 @@ class TestPage:
         found = [*values(*USUAL, stolen=0.012), record(10, 20, stolen=0.21)]
         assert trends.write(found, tmp_path / "t.html") == []
         html = (tmp_path / "t.html").read_text()
-        assert "Not judged: 1 newest values, since the hypervisor took more than 5 % of the host's CPU" in html
+        assert (
+            "Not judged: 1 newest values, since the hypervisor took more than 5 % of the host's CPU"
+            in html
+        )
         assert '<span class="badge inconclusive">disturbed</span>' in html
         assert "20.0 s, 21.0 % of the cores taken by the host" in html
         trends.write(values(*USUAL, 10, 10), tmp_path / "t.html")
@@ -230,7 +292,10 @@ class TestPage:
     def test_series_with_too_few_runs_are_counted(self, tmp_path: Path) -> None:
         trends.write([*values(*USUAL, 10, 10), record(10, 10, name="dns")], tmp_path / "t.html")
         html = (tmp_path / "t.html").read_text()
-        assert "Not judged: 1 of 2 series, since they have fewer than 10 earlier runs that count." in html
+        assert (
+            "Not judged: 1 of 2 series, since they have fewer than 10 earlier runs that count."
+            in html
+        )
         assert "Nothing changed beyond the noise" in html
 
     def test_where_points_are(self) -> None:
@@ -251,7 +316,9 @@ class TestPage:
 
 
 class TestCommand:
-    def test_the_changes_and_the_page(self, state: Path, capsys: Capture, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_the_changes_and_the_page(
+        self, state: Path, capsys: Capture, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         opened: list[str] = []
         monkeypatch.setattr(drills.webbrowser, "open", opened.append)
         for one in [*values(*USUAL, 20, 20), record(10, 9, name="dns", stolen=0.06)]:
@@ -259,7 +326,10 @@ class TestCommand:
         command_.show_trends(Console())
         printed = capsys.readouterr().out.splitlines()
         assert printed[0].startswith("beyond the noise: ha-failover")
-        assert printed[1] == "not judged: 1 newest values, since the hypervisor took more than 5% of the cores"
+        assert (
+            printed[1]
+            == "not judged: 1 newest values, since the hypervisor took more than 5% of the cores"
+        )
         assert printed[2] == str(state / "runs" / "trends.html")
         assert opened == [(state / "runs" / "trends.html").as_uri()]
         assert 'href="trends.html"' in report.index(state / "runs").read_text()
@@ -287,7 +357,10 @@ class TestSizes:
             (values(60, 120, 240, cluster="3+2 docker iptables hollow=1000"), None),
             (values(60, 120, 240, cluster="3+2 docker iptables packages"), 2.0),
             # What the newest was made of counts, since the next will be as well.
-            ([*values(60, 120, 240), *values(9, 9, 9, cluster="3+2 docker iptables packages")], 0.15),
+            (
+                [*values(60, 120, 240), *values(9, 9, 9, cluster="3+2 docker iptables packages")],
+                0.15,
+            ),
             ([*values(60, 120, 240), *values(9, 9, cluster="3+2 docker iptables packages")], None),
             ([*values(*[600] * 10), *values(*[60] * 10)], 1.0),
             # As real clusters record it.
@@ -304,7 +377,9 @@ class TestSizes:
         assert measured("ha-failover", {**self.CELL, "workers": 1, "hollow": 2000}) is None
 
     @pytest.mark.slow
-    def test_the_matrix_asks_it(self, state: Path, monkeypatch: pytest.MonkeyPatch, capsys: Capture) -> None:
+    def test_the_matrix_asks_it(
+        self, state: Path, monkeypatch: pytest.MonkeyPatch, capsys: Capture
+    ) -> None:
         def minutes() -> float:
             matrix.show(Console(), shard="", job="", as_json=True)
             return sum(float(job["minutes"]) for job in json.loads(capsys.readouterr().out)["jobs"])
@@ -316,10 +391,16 @@ class TestSizes:
         assert minutes() < before
 
 
-def test_a_report_is_found_wherever_it_lies(state: Path, capsys: Capture, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_report_is_found_wherever_it_lies(
+    state: Path, capsys: Capture, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """CI gathers the runs of many computers, each in a folder of its own."""
     monkeypatch.setattr(drills.webbrowser, "open", lambda _: True)
-    for folder in ("20261126-020000-hello", "job/20261127-020000-hello", "other/20261125-020000-hello"):
+    for folder in (
+        "20261126-020000-hello",
+        "job/20261127-020000-hello",
+        "other/20261125-020000-hello",
+    ):
         (state / "runs" / folder).mkdir(parents=True)
         history.save(report_demo.failover()[0], state / "runs" / folder)
         (state / "runs" / folder / "index.html").write_text("the page")
@@ -329,7 +410,9 @@ def test_a_report_is_found_wherever_it_lies(state: Path, capsys: Capture, monkey
     assert capsys.readouterr().out.strip().endswith("job/20261127-020000-hello/index.html")
 
 
-def test_a_report_is_found_by_the_whole_name_of_its_drill(state: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_report_is_found_by_the_whole_name_of_its_drill(
+    state: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     folder = state / "runs" / "20261221-103406-ha-failover"
     folder.mkdir(parents=True)
     history.save(report_demo.failover()[0], folder)

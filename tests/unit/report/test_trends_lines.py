@@ -1,4 +1,6 @@
-"""Lines of the history that are odd: what is read of them, and what is said of those that are passed over."""
+"""Lines of the history that are odd: what is read of them,
+and what is said of those that are passed over.
+"""
 
 from __future__ import annotations
 
@@ -68,13 +70,17 @@ def add(*lines: str) -> None:
 
 @pytest.mark.parametrize("odd", ODD, ids=str)
 class TestAFieldOfTheWrongType:
-    """One such line ended in a traceback whatever read the history, and so did every later night."""
+    """One such line ended in a traceback whatever read the history,
+    and so did every later night.
+    """
 
     def test_its_line_is_passed_over(self, state: Path, odd: dict[str, Any]) -> None:
         add(line(**odd), line())
         assert history.kept() == ((record(10, 20),), 1)
 
-    def test_the_page_is_made_of_the_others(self, state: Path, capsys: Capture, odd: dict[str, Any]) -> None:
+    def test_the_page_is_made_of_the_others(
+        self, state: Path, capsys: Capture, odd: dict[str, Any]
+    ) -> None:
         for one in values(*USUAL, 20, 20):
             history.append(one)
         add(line(**odd))
@@ -140,7 +146,10 @@ class TestWhatIsSaid:
 
     def test_some_lines_were_passed_over(self, state: Path, capsys: Capture) -> None:
         add(line(), "\n", line(schema=2), "{", "\n")
-        assert self.show(capsys)[0] == f"skipped: 2 lines of {state / 'history.jsonl'} that cannot be read"
+        assert (
+            self.show(capsys)[0]
+            == f"skipped: 2 lines of {state / 'history.jsonl'} that cannot be read"
+        )
 
     def test_none_was(self, state: Path, capsys: Capture) -> None:
         add(line())
@@ -166,10 +175,19 @@ class TestWhatIsSaid:
     @pytest.mark.parametrize(
         ("found", "said"),
         [
-            (values(*USUAL), ["not judged: 1 of 1 series, since they have fewer than 10 earlier runs that count"]),
+            (
+                values(*USUAL),
+                [
+                    "not judged: 1 of 1 series, "
+                    "since they have fewer than 10 earlier runs that count"
+                ],
+            ),
             (
                 [*values(*USUAL, 10, 10), record(10, 0, figures={"a": 1.0, "b": 1.0}, name="dns")],
-                ["not judged: 2 of 3 series, since they have fewer than 10 earlier runs that count"],
+                [
+                    "not judged: 2 of 3 series, "
+                    "since they have fewer than 10 earlier runs that count"
+                ],
             ),
             (values(*USUAL, 10, 10), []),
         ],

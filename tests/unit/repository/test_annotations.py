@@ -16,14 +16,20 @@ BUSY = f"Skipped: {annotations.NO_VERDICT}: dns: a question was 1.2 s late\n100%
 def test_those_without_a_verdict_and_those_not_begun() -> None:
     late = deadline.lacking("60", 0, 5)
     busy = BUSY.replace("%", "%25").replace("\n", "%0A")
-    assert annotations.warnings([("a.py::b", BUSY), ("a.py::c", late), ("a.py::d", "no browser"), ("e", late)]) == [
+    assert annotations.warnings(
+        [("a.py::b", BUSY), ("a.py::c", late), ("a.py::d", "no browser"), ("e", late)]
+    ) == [
         f"::warning title=Inconclusive::tests of clusters: 1%0Aa.py::b: {busy}",
         f"::warning title=Not begun::tests of clusters: 2%0Aa.py::c: {late}%0Ae: {late}",
     ]
 
 
 def test_nothing_else_is_told() -> None:
-    assert annotations.warnings([]) == annotations.warnings([("a", "no browser"), ("b", "in VMs")]) == []
+    assert (
+        annotations.warnings([])
+        == annotations.warnings([("a", "no browser"), ("b", "in VMs")])
+        == []
+    )
 
 
 def test_the_skip_of_a_run_without_a_verdict_is_one_of_them() -> None:

@@ -1,4 +1,6 @@
-"""Components share the library versions of Kubernetes: else Go compiles the same libraries again for each."""
+"""Components share the library versions of Kubernetes:
+else Go compiles the same libraries again for each.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +19,9 @@ def required(component: str) -> dict[str, str]:
     text = (versions.components_dir() / component / "go.mod").read_text()
     blocks = re.findall(r"^require \(\n(.*?)^\)", text, flags=re.MULTILINE | re.DOTALL)
     single = re.findall(r"^require (\S+ v\S+)", text, flags=re.MULTILINE)
-    found = dict(line.split()[:2] for line in [*single, *"".join(blocks).splitlines()] if line.strip())
+    found = dict(
+        line.split()[:2] for line in [*single, *"".join(blocks).splitlines()] if line.strip()
+    )
     # Kubernetes requires v0.0.0 of its own libraries, and replaces it.
     replaced = dict(re.findall(r"^\s*(?:replace )?(\S+) => \S+ (v\S+)$", text, flags=re.MULTILINE))
     return found | {path: version for path, version in replaced.items() if path in found}
@@ -25,7 +29,11 @@ def required(component: str) -> dict[str, str]:
 
 @pytest.mark.parametrize(
     "component",
-    sorted(found.name for found in versions.components_dir().iterdir() if not found.name.startswith("kubernetes-")),
+    sorted(
+        found.name
+        for found in versions.components_dir().iterdir()
+        if not found.name.startswith("kubernetes-")
+    ),
 )
 def test_shared_libraries_have_one_version(component: str) -> None:
     settings = tomllib.loads((versions.components_dir() / component / "build.toml").read_text())

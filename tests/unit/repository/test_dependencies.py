@@ -1,4 +1,6 @@
-"""pyproject.toml names what kubedrill imports: what comes along with something else today may not come tomorrow."""
+"""pyproject.toml names what kubedrill imports:
+what comes along with something else today may not come tomorrow.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +35,11 @@ def imported(file: Path) -> set[str]:
             names |= {one.name for one in node.names}
         elif isinstance(node, ast.ImportFrom) and node.module and not node.level:
             names.add(node.module)
-    return {name.partition(".")[0] for name in names} - sys.stdlib_module_names - {"kubedrill", "scenarios"}
+    return (
+        {name.partition(".")[0] for name in names}
+        - sys.stdlib_module_names
+        - {"kubedrill", "scenarios"}
+    )
 
 
 def declared() -> set[str]:
@@ -51,7 +57,9 @@ def test_what_is_imported_is_declared_and_nothing_else() -> None:
     assert len(found) > 10
     known = packages_distributions()
     owners = {name: {normal(one) for one in known.get(name, ())} for name in found}
-    undeclared = {name: str(found[name]) for name, owner in owners.items() if not owner & declared()}
+    undeclared = {
+        name: str(found[name]) for name, owner in owners.items() if not owner & declared()
+    }
     assert undeclared == {}
     # pip runs as a program, and uv installs none unless it is declared.
     assert declared() - set().union(*owners.values()) == {"pip"}
@@ -59,5 +67,8 @@ def test_what_is_imported_is_declared_and_nothing_else() -> None:
 
 def test_an_import_in_a_function_counts(tmp_path: Path) -> None:
     module = tmp_path / "module.py"
-    module.write_text("import os, a.b\nfrom . import c\nfrom kubedrill import d\n\ndef f():\n    from e.f import g\n")
+    module.write_text(
+        "import os, a.b\nfrom . import c\nfrom kubedrill import d\n\ndef f():\n"
+        "    from e.f import g\n"
+    )
     assert imported(module) == {"a", "e"}

@@ -1,4 +1,6 @@
-"""The manual says what the code does: its tables of tasks, drills and keys, its commands, links and examples."""
+"""The manual says what the code does: its tables of tasks, drills and keys, its commands,
+links and examples.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +25,15 @@ ROOT = paths.repository()
 README = ROOT / "README.md"
 PAGES = [README, *sorted(DOCS.glob("*.md"))]
 # What else may follow the program's name: a placeholder, flags, and commands of other tools.
-NO_TASKS = ("COMMAND", "--help", "--list", "--version", "--print-completion-script", "delete", "ssh")
+NO_TASKS = (
+    "COMMAND",
+    "--help",
+    "--list",
+    "--version",
+    "--print-completion-script",
+    "delete",
+    "ssh",
+)
 
 
 def test_drills() -> None:
@@ -42,8 +52,14 @@ def test_the_list_of_drills_has_the_themes_and_seconds_of_the_manual() -> None:
 
 def test_faults() -> None:
     first_cells = [row.split(" | ")[0] for row in documented.table(DOCS / "faults.md", "fault")]
-    faults = {getattr(api, name).__name__ for name in api.__all__ if hasattr(getattr(api, name), "plans")}
-    assert set(re.findall(r"`([A-Z]\w+)`", " ".join(first_cells))) == faults - {"Fault", "NotUndone", "OnNode"}
+    faults = {
+        getattr(api, name).__name__ for name in api.__all__ if hasattr(getattr(api, name), "plans")
+    }
+    assert set(re.findall(r"`([A-Z]\w+)`", " ".join(first_cells))) == faults - {
+        "Fault",
+        "NotUndone",
+        "OnNode",
+    }
 
 
 def test_rules_and_events() -> None:
@@ -60,9 +76,14 @@ def test_configuration_keys() -> None:
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
 def test_commands_are_tasks_and_drills(page: Path) -> None:
-    drills = {drill.name for drill in discovery.drills(ROOT / "scenarios")} | {"NAME", "empty-a-worker"}
+    drills = {drill.name for drill in discovery.drills(ROOT / "scenarios")} | {
+        "NAME",
+        "empty-a-worker",
+    }
     for command in re.findall(
-        r"(?:^    |^ +\$ |`)(?:invoke|kubedrill) ((?:[^`#\n]|(?<=\\)`)+)", page.read_text(), flags=re.MULTILINE
+        r"(?:^    |^ +\$ |`)(?:invoke|kubedrill) ((?:[^`#\n]|(?<=\\)`)+)",
+        page.read_text(),
+        flags=re.MULTILINE,
     ):
         task, *words = command.split()
         assert task in (*program_name.TASKS, *NO_TASKS), command
@@ -77,7 +98,9 @@ def test_links_lead_somewhere(page: Path) -> None:
         target = page.parent / file if file else page
         assert target.exists(), link
         headings = re.findall(r"^#+ (.*)", target.read_text(), flags=re.MULTILINE) if part else []
-        assert not part or part in [re.sub(r"[^\w -]", "", one).lower().replace(" ", "-") for one in headings], link
+        assert not part or part in [
+            re.sub(r"[^\w -]", "", one).lower().replace(" ", "-") for one in headings
+        ], link
 
 
 def test_the_readme_names_every_page() -> None:
@@ -87,12 +110,19 @@ def test_the_readme_names_every_page() -> None:
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
 def test_no_cell_of_a_table_is_a_paragraph(page: Path) -> None:
-    cells = [cell for line in page.read_text().splitlines() if line.startswith("|") for cell in line.split(" | ")]
+    cells = [
+        cell
+        for line in page.read_text().splitlines()
+        if line.startswith("|")
+        for cell in line.split(" | ")
+    ]
     assert [cell for cell in cells if len(cell.split()) > 30] == []
 
 
 def test_the_drills_of_the_manual_are_drills(tmp_path: Path) -> None:
-    blocks = re.findall(r"```python\n(.*?)```", (DOCS / "writing-a-drill.md").read_text(), flags=re.DOTALL)
+    blocks = re.findall(
+        r"```python\n(.*?)```", (DOCS / "writing-a-drill.md").read_text(), flags=re.DOTALL
+    )
     for number, code in enumerate(blocks):
         (tmp_path / f"mine_{number}.py").write_text(code)
     found = {drill.name: drill.needs["workers"] for drill in discovery.drills(tmp_path)}
@@ -101,7 +131,10 @@ def test_the_drills_of_the_manual_are_drills(tmp_path: Path) -> None:
 
 def test_files_that_modules_name_are_there() -> None:
     """A comment that names a file of old sends its reader to nowhere."""
-    here = {str(file.relative_to(ROOT)) for file in ROOT.glob("*/**/*.py")} | {"setup.py", "tasks.py"}
+    here = {str(file.relative_to(ROOT)) for file in ROOT.glob("*/**/*.py")} | {
+        "setup.py",
+        "tasks.py",
+    }
     for module in (ROOT / "kubedrill").rglob("*.py"):
         if module.name != "_moved.py":
             for named in re.findall(r"[\w/]+\.py\b", module.read_text()):
@@ -120,4 +153,6 @@ def test_the_manual_is_short_and_wrapped() -> None:
     text = "".join(page.read_text() for page in (README, *DOCS.glob("*.md")))
     assert len(text.split()) <= 47_200
     lines = re.sub(r"(?s)```.*?```", "", text).splitlines()
-    assert [line for line in lines if len(line) > 120 and not line.startswith(("|", "    ", "!["))] == []
+    assert [
+        line for line in lines if len(line) > 120 and not line.startswith(("|", "    ", "!["))
+    ] == []

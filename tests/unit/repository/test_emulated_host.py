@@ -57,14 +57,20 @@ def test_the_emulator_ends_with_the_tests(tmp_path: Path, number: int) -> None:
     said.touch()
     argv = [sys.executable, "-c", STARTER, str(paths.repository() / "tests"), str(said)]
     starter = shell.start_daemon(argv, tmp_path / "log")
-    pid = int(until(said.read_text, lambda text: (text.endswith("\n"), text), within=120, what="it starts"))
+    pid = int(
+        until(
+            said.read_text, lambda text: (text.endswith("\n"), text), within=120, what="it starts"
+        )
+    )
     assert is_running(pid)
     os.kill(starter.pid, number)
     until(lambda: is_running(pid), lambda runs: (not runs, "it runs"), within=30, what="it ends")
 
 
 def test_the_host_is_closed_in() -> None:
-    argv = machine.command(disk.System(AMD64, Path("/system")), Path("/a,b/disk.qcow2"), Path("/run"), 4711, 8)
+    argv = machine.command(
+        disk.System(AMD64, Path("/system")), Path("/a,b/disk.qcow2"), Path("/run"), 4711, 8
+    )
     assert "user,id=net,restrict=on,hostfwd=tcp:127.0.0.1:4711-:22" in argv
     assert argv[argv.index("-virtfs") + 1].endswith(",readonly=on")
     assert argv[argv.index("-drive") + 1].startswith("file=/a,,b/disk.qcow2,")
@@ -119,12 +125,18 @@ def test_both_clocks_are_slowed_by_the_same_factor(tmp_path: Path) -> None:
     library.parent.mkdir(parents=True)
     library.touch()
     (tmp_path / "cpuinfo").write_text("model\t: 85\ncpu MHz\t\t: 2600.500\n")
-    assert machine.slowed(8, tmp_path) == ["env", f"LD_PRELOAD={library}", "FAKETIME=+0 x0.125000000"]
+    assert machine.slowed(8, tmp_path) == [
+        "env",
+        f"LD_PRELOAD={library}",
+        "FAKETIME=+0 x0.125000000",
+    ]
     assert "tsc_early_khz=20804000" in processors.counter_parameters(8, tmp_path / "cpuinfo")
     assert machine.slowed(1, tmp_path) == []
 
 
-@pytest.mark.parametrize(("times", "factor"), [((0.5, 0.5), 1), ((11.5, 12.3), 12), ((20, 40.2), 31)])
+@pytest.mark.parametrize(
+    ("times", "factor"), [((0.5, 0.5), 1), ((11.5, 12.3), 12), ((20, 40.2), 31)]
+)
 def test_a_slower_host_gets_a_slower_clock(times: tuple[float, ...], factor: int) -> None:
     assert slowdown.factor([one * slowdown.REAL_HARDWARE for one in times]) == factor
 
@@ -153,7 +165,11 @@ def test_the_host_gets_uncommitted_files_but_no_ignored_ones(tmp_path: Path) -> 
     (checkout / "new one").touch()
     installed.pack(checkout, tmp_path / "packed.tar")
     with tarfile.open(tmp_path / "packed.tar") as tar:
-        assert sorted(name for name in tar.getnames() if "/" not in name) == [".gitignore", "known", "new one"]
+        assert sorted(name for name in tar.getnames() if "/" not in name) == [
+            ".gitignore",
+            "known",
+            "new one",
+        ]
 
 
 def test_drills_find_their_plugin_in_the_host(tmp_path: Path) -> None:
@@ -161,7 +177,9 @@ def test_drills_find_their_plugin_in_the_host(tmp_path: Path) -> None:
     installed.pack(tmp_path, tmp_path / "packed.tar")
     shell.run(["tar", "-xf", "packed.tar"], cwd=tmp_path)
     (found,) = importlib.metadata.distributions(name="kubedrill", path=[str(tmp_path)])
-    assert [one.value for one in found.entry_points.select(group="pytest11")] == ["kubedrill.scenario.pytest_plugin"]
+    assert [one.value for one in found.entry_points.select(group="pytest11")] == [
+        "kubedrill.scenario.pytest_plugin"
+    ]
 
 
 def test_an_ordinary_user_is_told_what_to_install(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -173,8 +191,12 @@ def test_an_ordinary_user_is_told_what_to_install(monkeypatch: pytest.MonkeyPatc
 
 
 def test_only_changed_settings_count() -> None:
-    before = sysctls.parse("kernel.panic = 0\nfs.file-nr = 1\t0\t9\nnet.ipv4.conf.veth1.forwarding = 1\nsysctl: denied")
-    after = sysctls.parse("kernel.panic = 10\nfs.file-nr = 7\t0\t9\nnet.bridge.bridge-nf-call-iptables = 1")
+    before = sysctls.parse(
+        "kernel.panic = 0\nfs.file-nr = 1\t0\t9\nnet.ipv4.conf.veth1.forwarding = 1\nsysctl: denied"
+    )
+    after = sysctls.parse(
+        "kernel.panic = 10\nfs.file-nr = 7\t0\t9\nnet.bridge.bridge-nf-call-iptables = 1"
+    )
     assert sysctls.changed(before, after) == ["kernel.panic: 0 -> 10"]
 
 

@@ -26,7 +26,9 @@ LATE = {
 def imported(module: str) -> set[str]:
     """What an interpreter of its own has imported after a module."""
     ask = f"import sys, {module}; print(*sys.modules)"
-    return set(shell.run([sys.executable, "-c", ask], cwd=paths.repository(), timeout=60).stdout.split())
+    return set(
+        shell.run([sys.executable, "-c", ask], cwd=paths.repository(), timeout=60).stdout.split()
+    )
 
 
 def test_up_begins_without_what_it_needs_late_or_never() -> None:
@@ -35,7 +37,9 @@ def test_up_begins_without_what_it_needs_late_or_never() -> None:
     assert not there & LATE
 
 
-@pytest.mark.parametrize("heavy", ["docker", "pydantic", "rich", "kubedrill.clusters.up", "kubedrill.rehearsal"])
+@pytest.mark.parametrize(
+    "heavy", ["docker", "pydantic", "rich", "kubedrill.clusters.up", "kubedrill.rehearsal"]
+)
 def test_a_list_of_tasks_needs_nothing_of_what_they_do(heavy: str) -> None:
     assert heavy not in imported("tasks")
 
@@ -53,4 +57,11 @@ def test_all_that_is_late_is_there() -> None:
 @pytest.mark.parametrize("command", ["status", "down"])
 def test_a_quick_command_imports_only_what_it_needs(command: str) -> None:
     there = imported(f"kubedrill.cli.main, kubedrill.cli.commands.{command}")
-    assert not there & {"invoke", "kubernetes", "rich", "filelock", "kubedrill.clusters.up", "kubedrill.images.build"}
+    assert not there & {
+        "invoke",
+        "kubernetes",
+        "rich",
+        "filelock",
+        "kubedrill.clusters.up",
+        "kubedrill.images.build",
+    }

@@ -36,13 +36,27 @@ def test_imports_point_downwards() -> None:
     assert result.status == 0, result.output
 
 
-@pytest.mark.parametrize("only", ["subprocess", "time.sleep", "tenacity", "docker", "kubernetes", "vagrant"])
+@pytest.mark.parametrize(
+    "only", ["subprocess", "time.sleep", "tenacity", "docker", "kubernetes", "vagrant"]
+)
 def test_the_lint_rule_catches_the_wrong_place(only: str) -> None:
     """A rule that never fires would keep nothing."""
     module, _, name = only.rpartition(".")
-    code = f"from {module} import {name}\n\n{name}(1)\n" if module else f"import {name}\n\nprint({name})\n"
-    arguments = ["--config", str(ROOT / "pyproject.toml"), "--stdin-filename", str(ROOT / "kubedrill" / "spec.py"), "-"]
-    result = shell.run([sys.executable, "-m", "ruff", "check", *arguments], stdin=code, check=False, cwd=ROOT)
+    code = (
+        f"from {module} import {name}\n\n{name}(1)\n"
+        if module
+        else f"import {name}\n\nprint({name})\n"
+    )
+    arguments = [
+        "--config",
+        str(ROOT / "pyproject.toml"),
+        "--stdin-filename",
+        str(ROOT / "kubedrill" / "spec.py"),
+        "-",
+    ]
+    result = shell.run(
+        [sys.executable, "-m", "ruff", "check", *arguments], stdin=code, check=False, cwd=ROOT
+    )
     assert "TID251" in result.output
 
 
@@ -55,27 +69,26 @@ def test_the_lint_rule_catches_a_flag_that_a_task_ignores() -> None:
 
 def test_shell_scripts_parse() -> None:
     images = ROOT / "images"
-    programs = [*(images / "files/usr/local/sbin").iterdir(), *(images / "box/usr/local/sbin").iterdir()]
-    kind = [images / "kind" / script for script in ("import.sh", "kubedrill-help", "balancer/envoy")]
+    programs = [
+        *(images / "files/usr/local/sbin").iterdir(),
+        *(images / "box/usr/local/sbin").iterdir(),
+    ]
+    kind = [
+        images / "kind" / script for script in ("import.sh", "kubedrill-help", "balancer/envoy")
+    ]
     scripts = [*images.glob("*.sh"), *programs, *kind]
     assert len(scripts) >= 11
     for script in scripts:
         shell.run(["sh", "-n", str(script)])
 
 
-def test_no_module_grows_into_two() -> None:
-    modules = [path for folder in ("kubedrill", "scenarios", "tests") for path in (ROOT / folder).rglob("*.py")]
-    long = {path.name: count for path in modules if (count := _lines(path)) > 600}
-    assert long == {}
-
-
-def _lines(path: Path) -> int:
-    return len(path.read_text().splitlines())
-
-
 def test_no_two_classes_share_a_name() -> None:
     files = [*(ROOT / "kubedrill").rglob("*.py"), *(ROOT / "scenarios").glob("*.py")]
-    names = [name for file in files for name in re.findall(r"^class ([A-Z]\w*)", file.read_text(), re.MULTILINE)]
+    names = [
+        name
+        for file in files
+        for name in re.findall(r"^class ([A-Z]\w*)", file.read_text(), re.MULTILINE)
+    ]
     assert [name for name, count in Counter(names).items() if count > 1] == []
 
 

@@ -39,7 +39,8 @@ def _has_a_file(module: str) -> bool:
     path = list(kubedrill.__path__)
     for part in module.split(".")[1:]:
         spec = PathFinder.find_spec(part, path)
-        if spec is None or spec.loader is None:  # a folder without modules, which an old checkout may still have
+        # A folder without modules, which an old checkout may still have.
+        if spec is None or spec.loader is None:
             return False
         path = list(spec.submodule_search_locations or [])
     return True
@@ -78,19 +79,27 @@ def test_a_fault_may_override_plans_under_its_released_name() -> None:
     cluster = types.SimpleNamespace(node=lambda name: types.SimpleNamespace(name=name))
     once = list_plans(api.KillNode("worker-1"), cluster, "")
     assert len(once) == 1
-    assert list_plans(api.NotUndone(Twice("worker-1")), cluster, "") == 2 * (replace(once[0], left_out=True),)
+    assert list_plans(api.NotUndone(Twice("worker-1")), cluster, "") == 2 * (
+        replace(once[0], left_out=True),
+    )
 
 
 def test_renamed_classes_and_functions_keep_their_old_names() -> None:
     for module, names in RENAMED.items():
         assert _lacking(module, list(names)) == []
-    assert (api.Engine, api.Map, api.cluster.lab) == (api.Docker, api.ClusterView, api.cluster.local_platform)
+    assert (api.Engine, api.Map, api.cluster.lab) == (
+        api.Docker,
+        api.ClusterView,
+        api.cluster.local_platform,
+    )
 
 
 def test_renamed_parameters_and_attributes_keep_their_old_names(tmp_path: Path) -> None:
     platform = api.cluster.Platform(engine="Docker", provider=None, missing=frozenset())
     assert (platform.engine, platform.docker) == ("Docker", "Docker")
-    assert run.samples_file(tmp_path, lane="api-read") == run.samples_file(tmp_path, probe="api-read")
+    assert run.samples_file(tmp_path, lane="api-read") == run.samples_file(
+        tmp_path, probe="api-read"
+    )
 
 
 def test_a_sampler_takes_the_probe_of_an_older_program() -> None:

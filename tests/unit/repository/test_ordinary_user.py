@@ -1,6 +1,7 @@
 """The tests work on GitHub's runners, which are not root and lack packages.
 
-.ci/run is root and installs what is missing, so it would not notice. These rules stand in for a runner.
+.ci/run is root and installs what is missing, so it would not notice. These rules stand in for a
+runner.
 """
 
 from __future__ import annotations
@@ -26,7 +27,10 @@ MISSING = Prerequisite("no-such-package", "", programs=("no-such-program",))
 
 
 def files_with(pattern: str) -> set[str]:
-    """Return the files of the tests on real hosts that match. Emulated hosts and VMs are not for runners."""
+    """Return the files of the tests on real hosts that match.
+
+    Emulated hosts and VMs are not for runners.
+    """
     found = set()
     for file in TESTS.rglob("*.py"):
         name = file.relative_to(TESTS)
@@ -44,13 +48,19 @@ def files_with(pattern: str) -> set[str]:
         (r"Prerequisite\(", {"host_packages.py"}, "name the package in host_packages.py"),
         (
             r"rootfs\.bootstrap|of_mmdebstrap|\"mmdebstrap\"",
-            {"host_packages.py", "cluster/support/minimal_images.py", "cluster/fake_hosts/debian_13.py"},
+            {
+                "host_packages.py",
+                "cluster/support/minimal_images.py",
+                "cluster/fake_hosts/debian_13.py",
+            },
             "use minimal_images.bootstrap",
         ),
     ],
     ids=["docker-directory", "root", "packages", "mmdebstrap"],
 )
-def test_no_test_assumes_more_than_a_runner_has(pattern: str, allowed: set[str], instead: str) -> None:
+def test_no_test_assumes_more_than_a_runner_has(
+    pattern: str, allowed: set[str], instead: str
+) -> None:
     assert files_with(pattern) == allowed, instead
 
 

@@ -199,7 +199,10 @@ def test_a_required_test_must_be_collected() -> None:
 
 
 def test_a_file_is_one_turn_but_for_its_parts() -> None:
-    network, drain = "test_drills.py::test_passes[pod-network]", "test_drills.py::test_passes[drain]"
+    network, drain = (
+        "test_drills.py::test_passes[pod-network]",
+        "test_drills.py::test_passes[drain]",
+    )
     control, saved = "test_drills.py::test_fails[hello: a]", "test_drills.py::test_a_saved_run"
     turns = plan.group_tests([network, drain, control, saved])
     assert [list(turn.tests) for turn in turns] == [[network, control], [drain, saved]]

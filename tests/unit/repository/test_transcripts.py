@@ -48,7 +48,9 @@ def test_times_versions_and_generated_names_may_differ() -> None:
 
 
 def test_a_count_between_two_times_may_differ() -> None:
-    assert transcripts.agrees(["  while it was down  1.6 s  4  6 s"], " while it was down 1.0 s  17 6 s")
+    assert transcripts.agrees(
+        ["  while it was down  1.6 s  4  6 s"], " while it was down 1.0 s  17 6 s"
+    )
 
 
 def test_a_cut_may_stand_for_no_line() -> None:

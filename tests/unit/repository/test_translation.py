@@ -1,4 +1,6 @@
-"""README.zh-CN.md keeps in step with README.md: headings, commands, names in tables, figures and dates."""
+"""README.zh-CN.md keeps in step with README.md: headings, commands, names in tables,
+figures and dates.
+"""
 
 from __future__ import annotations
 
@@ -41,7 +43,9 @@ CHINESE = """# 标题
 def test_the_translation_is_in_step() -> None:
     problems = readmes.missing(ORIGINAL.read_text(), TRANSLATION.read_text())
     if problems:
-        pytest.fail("\n".join(["README.zh-CN.md is not in step with README.md:", *problems]), pytrace=False)
+        pytest.fail(
+            "\n".join(["README.zh-CN.md is not in step with README.md:", *problems]), pytrace=False
+        )
 
 
 def test_it_is_compared_with_something() -> None:
@@ -65,8 +69,16 @@ def test_a_translation_in_step() -> None:
         ("`invoke up`", "`invoke down`", "lacks the command `invoke up`"),
         ("invoke up --keep    #", "invoke up    #", "lacks the line of code 'invoke up --keep'"),
         ("| `up [--keep]`", "| `up`", "lacks the row of a table '`up [--keep]`'"),
-        ("| `up [--keep]` | 做 `x`，13.3 秒（2026-11-27） |\n", "", "lacks the row of a table '`up [--keep]`'"),
-        ("| `down", "| `more` | 多 |\n| `down", "only the translation has the row of a table '`more`'"),
+        (
+            "| `up [--keep]` | 做 `x`，13.3 秒（2026-11-27） |\n",
+            "",
+            "lacks the row of a table '`up [--keep]`'",
+        ),
+        (
+            "| `down",
+            "| `more` | 多 |\n| `down",
+            "only the translation has the row of a table '`more`'",
+        ),
         ("13.3", "13.4", "lacks the figure '13.3'"),
         ("（2026-11-27）", "", "lacks the figure '2026-11-27'"),
         ("做 `x`", "做 664 次 `x`", "only the translation has the figure '664'"),

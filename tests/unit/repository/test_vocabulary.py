@@ -16,28 +16,40 @@ from kubedrill.system import paths
 
 pytestmark = pytest.mark.thorough
 ROOT = paths.repository()
-# Not these, but: host or node; Docker; outage; downtime; probe; respond; permissions; quorum; prebuilt; upstream;
-# directory; fix; proxy; fake; event log; is available; FAIL.
+# Not these, but: host or node; Docker; outage; downtime; probe; respond; permissions; quorum;
+# prebuilt; upstream; directory; fix; proxy; fake; event log; is available; FAIL.
 PRIVATE = re.compile(
     r"(?<![\w$/.=<-])(computers?|engines?|gaps?|feels?|felt|lanes?|answer(s|ed|ing)?|unanswered|rights|majority"
-    r"|ready-made|makers?|folders?|mend(s|ed)?|entrance|stand-in|story|be had|not yet|(is|was|never) away)(?![\w/=-])",
+    r"|ready-made|makers?|folders?|mend(s|ed)?|entrance|stand-in|story|be had|not "
+    r"yet|(is|was|never) away)(?![\w/=-])",
     re.IGNORECASE,
 )
 # Stored names, which `stored_words` translates, and texts of Kubernetes.
-KEPT = ("until an application with a volume answers", "longest gap: ", "CSINode is not yet initialized", "computer: ")
+KEPT = (
+    "until an application with a volume answers",
+    "longest gap: ",
+    "CSINode is not yet initialized",
+    "computer: ",
+)
 # The word in its everyday sense, and not for an outage.
 KEPT += ("close a gap of",)
 
 
 def _strings(file: Path) -> Iterator[str]:
-    """Sentences in a module: its strings of one line, and the docstrings that are help or titles of drills."""
+    """Sentences in a module: its strings of one line,
+    and the docstrings that are help or titles of drills.
+    """
     tree = ast.parse(file.read_text())
     shown = file.parent.name in ("tasks", "scenarios")
     hidden = {id(node.value) for node in ast.walk(tree) if isinstance(node, ast.Expr)}
     for node in ast.walk(tree):
         if shown and isinstance(node, ast.FunctionDef) and node.decorator_list:
             yield (ast.get_docstring(node) or "").partition("Args:")[0]
-        is_text = isinstance(node, ast.Constant) and isinstance(node.value, str) and id(node) not in hidden
+        is_text = (
+            isinstance(node, ast.Constant)
+            and isinstance(node.value, str)
+            and id(node) not in hidden
+        )
         if is_text and " " in node.value and "\n" not in node.value.strip():
             yield node.value
 

@@ -21,12 +21,18 @@ from kubedrill.scenario.rejudge import rejudge
 ONE, TWO, THREE = value((1,)), value((1, 5)), value((1, 5, 9))
 
 
-def wrote(before: str, after: str, start: float, revision: int | None = None, outcome: Outcome = "ok") -> Operation:
-    return Operation("list", "api-write", "cas", start, start + 0.5, outcome, before, after, revision=revision)
+def wrote(
+    before: str, after: str, start: float, revision: int | None = None, outcome: Outcome = "ok"
+) -> Operation:
+    return Operation(
+        "list", "api-write", "cas", start, start + 0.5, outcome, before, after, revision=revision
+    )
 
 
 def saw(seen: str, start: float, revision: int | None = None, key: str = "list") -> Operation:
-    return Operation(key, "api-read", "read", start, start + 0.5, "ok", seen=seen, revision=revision)
+    return Operation(
+        key, "api-read", "read", start, start + 0.5, "ok", seen=seen, revision=revision
+    )
 
 
 # Three writes and what readers saw of them; the answer to the last write never came.
@@ -49,7 +55,9 @@ def check(tmp_path: Path) -> Check:
     """Asks the real checker."""
     said: list[str] = []
 
-    def asked(operations: Sequence[Operation], restored: Restored | None = None, **settings: Any) -> Judgement:
+    def asked(
+        operations: Sequence[Operation], restored: Restored | None = None, **settings: Any
+    ) -> Judgement:
         return porcupine.check(operations, restored, tmp_path, said.append, **settings)
 
     return asked
@@ -79,12 +87,31 @@ class TestChecker:
     @pytest.mark.parametrize(
         ("place", "instead", "told"),
         [
-            pytest.param(4, saw(ONE, 4), f"a read that saw '{ONE}' (api-read, 4.00 to 4.50 s)", id="a stale read"),
+            pytest.param(
+                4,
+                saw(ONE, 4),
+                f"a read that saw '{ONE}' (api-read, 4.00 to 4.50 s)",
+                id="a stale read",
+            ),
             pytest.param(4, saw(NOTHING, 4), "a read that saw nothing", id="a lost write"),
-            pytest.param(7, saw(value((5,)), 7), f"a read that saw '{value((5,))}'", id="one write of several is lost"),
-            pytest.param(4, saw(THREE, 4), f"a read that saw '{THREE}'", id="what was not written yet"),
-            pytest.param(3, wrote(ONE, TWO, 3, outcome="failed"), f"a read that saw '{TWO}'", id="undead"),
-            pytest.param(5, wrote(ONE, THREE, 5), f"a write that changed '{ONE}' to '{THREE}'", id="a wrong condition"),
+            pytest.param(
+                7,
+                saw(value((5,)), 7),
+                f"a read that saw '{value((5,))}'",
+                id="one write of several is lost",
+            ),
+            pytest.param(
+                4, saw(THREE, 4), f"a read that saw '{THREE}'", id="what was not written yet"
+            ),
+            pytest.param(
+                3, wrote(ONE, TWO, 3, outcome="failed"), f"a read that saw '{TWO}'", id="undead"
+            ),
+            pytest.param(
+                5,
+                wrote(ONE, THREE, 5),
+                f"a write that changed '{ONE}' to '{THREE}'",
+                id="a wrong condition",
+            ),
         ],
     )
     def test_a_history_that_cannot_be(
@@ -96,17 +123,24 @@ class TestChecker:
         assert told in judged.measured
         assert "<html" in (tmp_path / porcupine.PICTURE).read_text()
 
-    def test_a_write_of_unknown_outcome_may_be_done_late_or_never_but_not_undone(self, check: Check) -> None:
+    def test_a_write_of_unknown_outcome_may_be_done_late_or_never_but_not_undone(
+        self, check: Check
+    ) -> None:
         assert check(GOOD[:-1]).result == "linearizable"
         assert check((*GOOD, saw(TWO, 8))).result == "not linearizable"
 
     def test_objects_are_judged_one_by_one(self, check: Check) -> None:
         assert check((*GOOD, saw(NOTHING, 8, key="other"))).result == "linearizable"
         judged = check((*GOOD, saw(ONE, 8, key="other")))
-        assert "0 operations on other fit into one order, which ends with nothing" in judged.measured
+        assert (
+            "0 operations on other fit into one order, which ends with nothing" in judged.measured
+        )
 
     def test_what_is_not_decided_in_time_is_told_as_such(self, check: Check) -> None:
-        at_once = [Operation("list", "us", "restore", 0, 9, "ok", after=str(number % 31)) for number in range(60)]
+        at_once = [
+            Operation("list", "us", "restore", 0, 9, "ok", after=str(number % 31))
+            for number in range(60)
+        ]
         judged = check([*at_once, saw("nowhere", 1)], timeout=0.2)
         assert judged.result == "unknown"
         assert "not decided within 0.2 s (list)" in judged.measured
@@ -118,7 +152,11 @@ class TestChecker:
 
 
 class TestRestore:
-    AFTER = (saw(TWO, 12, 12), wrote(TWO, value((1, 5, 13)), 13, 40), saw(value((1, 5, 13)), 14, 40))
+    AFTER = (
+        saw(TWO, 12, 12),
+        wrote(TWO, value((1, 5, 13)), 13, 40),
+        saw(value((1, 5, 13)), 14, 40),
+    )
 
     def test_what_was_younger_than_the_snapshot_may_be_lost(self, check: Check) -> None:
         assert check((*GOOD, *self.AFTER)).result == "not linearizable"
@@ -132,7 +170,12 @@ class TestRestore:
         assert check((*GOOD, *self.AFTER), Restored(12, 12.7)).result == "not linearizable"
 
     def test_each_object_becomes_what_it_was(self) -> None:
-        operations = (*GOOD, saw(ONE, 3, 5, key="other"), saw(TWO, 4, 20, key="other"), saw(TWO, 4, 20, key="young"))
+        operations = (
+            *GOOD,
+            saw(ONE, 3, 5, key="other"),
+            saw(TWO, 4, 20, key="other"),
+            saw(TWO, 4, 20, key="young"),
+        )
         added = linearizability.complete(operations, Restored(12, 9.0))[len(operations) :]
         assert [(one.key, one.after, one.start, one.end) for one in added] == [
             ("list", TWO, 9.0, 9.0),
@@ -169,7 +212,9 @@ class TestRule:
         one = rules.linearizable(Judgement("unknown", "too long", 5, 2))
         assert not one.ok
         assert not rules.proven(one)
-        assert rules.undecided([one]) == ["one order explains all reads and writes of each object: too long"]
+        assert rules.undecided([one]) == [
+            "one order explains all reads and writes of each object: too long"
+        ]
 
     def test_after_a_restore(self) -> None:
         restored = Restored(12, 9.0)
@@ -234,8 +279,12 @@ class TestASavedRun:
         _, again = rejudge(folder)
         assert again.verdict == "failed"
 
-    def test_what_cannot_be_decided_is_inconclusive(self, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-        monkeypatch.setattr(porcupine, "check", lambda *_: Judgement("unknown", "not decided", 5, 2))
+    def test_what_cannot_be_decided_is_inconclusive(
+        self, folder: Path, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
+        monkeypatch.setattr(
+            porcupine, "check", lambda *_: Judgement("unknown", "not decided", 5, 2)
+        )
         _, again = rejudge(folder)
         assert again.verdict == "inconclusive"
         assert "not decided" in again.reason

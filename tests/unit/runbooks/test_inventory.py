@@ -7,11 +7,26 @@ import pytest
 from kubedrill.errors import InvalidSpec
 from kubedrill.runbooks import ansible_call
 from kubedrill.runbooks.ansible_call import FILES
-from kubedrill.runbooks.inventory import InventoryMap, InventoryNode, UserGroup, UserHost, UserInventory
+from kubedrill.runbooks.inventory import (
+    InventoryMap,
+    InventoryNode,
+    UserGroup,
+    UserHost,
+    UserInventory,
+)
 
 KEYS = ("control-plane-1", "control-plane-2", "control-plane-3", "worker-1", "worker-2")
-NODES = [InventoryNode(f"lab-{key}", key, key[:-2], f"172.28.0.{11 + index}") for index, key in enumerate(KEYS)]
-FIRST = {"ansible_host": "10.0.0.1", "node_ip": "10.0.0.1", "node_name": "anna", "ansible_port": 2222, "rack": 7}
+NODES = [
+    InventoryNode(f"lab-{key}", key, key[:-2], f"172.28.0.{11 + index}")
+    for index, key in enumerate(KEYS)
+]
+FIRST = {
+    "ansible_host": "10.0.0.1",
+    "node_ip": "10.0.0.1",
+    "node_name": "anna",
+    "ansible_port": 2222,
+    "rack": 7,
+}
 INVENTORY = UserInventory(
     groups={
         "all": UserGroup({"ansible_ssh_common_args": "-J bastion"}, ["site"]),
@@ -48,12 +63,21 @@ def test_a_group_is_empty_and_known_if_the_cluster_is_smaller() -> None:
 
 
 def test_nodes_are_workers_if_no_group_is_called_so() -> None:
-    hosts = {"a": UserHost(["k8s_nodes", "masters"]), "b": UserHost(["k8s_nodes"]), "c": UserHost(["nas"])}
-    assert InventoryMap(UserInventory(hosts=hosts), NODES[2:4], {}).hosts == {"control-plane-3": "a", "worker-1": "b"}
+    hosts = {
+        "a": UserHost(["k8s_nodes", "masters"]),
+        "b": UserHost(["k8s_nodes"]),
+        "c": UserHost(["nas"]),
+    }
+    assert InventoryMap(UserInventory(hosts=hosts), NODES[2:4], {}).hosts == {
+        "control-plane-3": "a",
+        "worker-1": "b",
+    }
 
 
 def test_a_group_or_a_single_host_can_be_mapped() -> None:
-    groups = list_groups(anna="control-plane-3", disk="worker-2", extra="worker-1,worker-2", site="none")
+    groups = list_groups(
+        anna="control-plane-3", disk="worker-2", extra="worker-1,worker-2", site="none"
+    )
     assert groups["firstMaster"] == ["control-plane-3"]
     assert groups["otherMasters"] == ["control-plane-1", "control-plane-2"]
     assert (groups["nas"], groups["big_workers"]) == (["worker-2"], ["worker-1"])
@@ -66,8 +90,16 @@ def test_variables_arrive_and_connection_settings_do_not() -> None:
     inventory = InventoryMap(INVENTORY, NODES, {})
     content = inventory.build()
     first = content["all"]["hosts"]["lab-control-plane-1"]
-    assert (first["rack"], first["node_name"], first["node_ip"]) == (7, "lab-control-plane-1", "172.28.0.11")
-    assert (first["ansible_host"], first["ansible_port"], first["ansible_ssh_common_args"]) == ("172.28.0.11", 22, "")
+    assert (first["rack"], first["node_name"], first["node_ip"]) == (
+        7,
+        "lab-control-plane-1",
+        "172.28.0.11",
+    )
+    assert (first["ansible_host"], first["ansible_port"], first["ansible_ssh_common_args"]) == (
+        "172.28.0.11",
+        22,
+        "",
+    )
     assert content["site"]["vars"] == {"env": "prod"}
     assert "s3same" not in repr(content)
     replaced = ["ansible_become_pass", "ansible_host", "ansible_port", "ansible_ssh_common_args"]
@@ -85,7 +117,9 @@ def test_variables_arrive_and_connection_settings_do_not() -> None:
         ("{{ target }}", [], []),
     ],
 )
-def test_groups_that_nobody_has_mapped(hosts: str, made_groups: list[str], unknown: list[str]) -> None:
+def test_groups_that_nobody_has_mapped(
+    hosts: str, made_groups: list[str], unknown: list[str]
+) -> None:
     assert InventoryMap(INVENTORY, NODES, {}).list_unknown_groups(hosts, made_groups) == unknown
 
 
@@ -104,5 +138,19 @@ def test_our_inventory_lies_beside_the_group_vars(source: str, directory: str) -
 
 
 def test_inventories_and_logins_leave_the_arguments() -> None:
-    arguments = ["-i", "prod.ini", "--tags", "os", "-K", "--inventory=more", "--private-key", "key", "-e", "a=b"]
-    assert ansible_call.split_arguments(arguments) == (["prod.ini", "more"], ["--tags", "os", "-e", "a=b"])
+    arguments = [
+        "-i",
+        "prod.ini",
+        "--tags",
+        "os",
+        "-K",
+        "--inventory=more",
+        "--private-key",
+        "key",
+        "-e",
+        "a=b",
+    ]
+    assert ansible_call.split_arguments(arguments) == (
+        ["prod.ini", "more"],
+        ["--tags", "os", "-e", "a=b"],
+    )

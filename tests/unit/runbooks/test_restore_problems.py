@@ -13,14 +13,18 @@ from kubedrill.runbooks.restores.problems import IN_SNAPSHOT, LATER, RestoreTrac
 PEERS = tuple(Peer(f"https://172.28.0.1{number}:2380") for number in (1, 2, 3))
 ALONE = (Peer("http://localhost:2380"),)
 RESTORED = [
-    MemberView(f"cp-{number}", peer.url, frozenset([IN_SNAPSHOT]), 7, "3.5.30", PEERS, "/var/lib/etcd")
+    MemberView(
+        f"cp-{number}", peer.url, frozenset([IN_SNAPSHOT]), 7, "3.5.30", PEERS, "/var/lib/etcd"
+    )
     for number, peer in enumerate(PEERS, 1)
 ]
 OLD = [replace(member, keys=frozenset([LATER]), cluster=1) for member in RESTORED]
 
 
 def describe(members: list[MemberView], *directories: str) -> list[str]:
-    traces = [RestoreTrace("cp-1", directory, 'during the task "Restore"') for directory in directories]
+    traces = [
+        RestoreTrace("cp-1", directory, 'during the task "Restore"') for directory in directories
+    ]
     flaws = [
         *problems.list_wrong_data(members, traces),
         *problems.list_wrong_members(members),
@@ -35,11 +39,17 @@ def describe(members: list[MemberView], *directories: str) -> list[str]:
         (RESTORED, []),
         ([replace(RESTORED[0], peers=PEERS[:1])], []),
         (OLD, ["nothing was restored: etcd still has the data of after the snapshot"]),
-        ([replace(member, peers=ALONE) for member in RESTORED], ["etcd is three separate clusters"]),
+        (
+            [replace(member, peers=ALONE) for member in RESTORED],
+            ["etcd is three separate clusters"],
+        ),
         (
             [RESTORED[0], *OLD[1:]],
             [
-                "only 1 of 3 members was restored: etcd on cp-2, cp-3 still has the data of after the snapshot",
+                (
+                    "only 1 of 3 members was restored: "
+                    "etcd on cp-2, cp-3 still has the data of after the snapshot"
+                ),
                 "etcd is two separate clusters",
             ],
         ),
@@ -48,11 +58,17 @@ def describe(members: list[MemberView], *directories: str) -> list[str]:
             ["etcd knows a member at http://localhost:2380, which is not the address of a node"],
         ),
         (
-            [replace(member, peers=(*PEERS[:2], Peer(PEERS[2].url, is_learner=True))) for member in RESTORED],
+            [
+                replace(member, peers=(*PEERS[:2], Peer(PEERS[2].url, is_learner=True)))
+                for member in RESTORED
+            ],
             ["etcd on cp-3 is a learner, and does not vote"],
         ),
         (
-            [*(replace(member, peers=PEERS[:2]) for member in RESTORED[:2]), replace(RESTORED[2], keys=None)],
+            [
+                *(replace(member, peers=PEERS[:2]) for member in RESTORED[:2]),
+                replace(RESTORED[2], keys=None),
+            ],
             ["etcd has no member on cp-3", "etcd does not respond on cp-3"],
         ),
         (
@@ -67,7 +83,8 @@ def test_the_members_of_etcd(members: list[MemberView], found: list[str]) -> Non
 
 def test_a_restore_that_etcd_never_read_is_named_with_its_task() -> None:
     assert describe(OLD, "/var/lib/new") == [
-        'nothing was restored: /var/lib/new on cp-1 was written during the task "Restore", but etcd reads /var/lib/etcd'
+        'nothing was restored: /var/lib/new on cp-1 was written during the task "Restore", '
+        "but etcd reads /var/lib/etcd"
     ]
     (problem,) = describe(OLD, "/tmp/copy", "/var/lib/etcd")
     assert problem.endswith("but etcd went on with its old files")
@@ -82,6 +99,9 @@ def test_an_api_server_must_show_the_snapshot_in_every_response() -> None:
 
 
 def test_commands_that_the_next_etcd_lacks() -> None:
-    commands = "etcdctl snapshot save a\netcdctl --data-dir b snapshot restore a\netcdutl snapshot status a"
+    commands = (
+        "etcdctl snapshot save a\netcdctl --data-dir b snapshot restore a\n"
+        "etcdutl snapshot status a"
+    )
     assert problems.list_removed_commands(commands, "3.5.30") == ["snapshot restore"]
     assert problems.list_removed_commands(commands, "3.6.5") == []

@@ -44,7 +44,9 @@ def play(world: World, monkeypatch: pytest.MonkeyPatch) -> Play:
         commands: str = "",
         output: str = "",
     ) -> Run:
-        member = MemberView(NODES[0], URL, frozenset([in_etcd]), 7, "3.5.30", (Peer(URL),), "/var/lib/etcd")
+        member = MemberView(
+            NODES[0], URL, frozenset([in_etcd]), 7, "3.5.30", (Peer(URL),), "/var/lib/etcd"
+        )
         shown = [{in_etcd, "after-the-restore"}, {in_cache, "after-the-restore"}]
         pods = [Mock(node=node, ready=node in running_on) for node in NODES]
         monkeypatch.setattr(members, "read", lambda *_: member)

@@ -32,7 +32,9 @@ def test_the_cluster_of_an_upgrade(
     settings: dict[str, object], flags: dict[str, bool], needs: dict[str, object]
 ) -> None:
     flags = {"is_new": True, "has_endpoint": False} | flags
-    assert runbook_drills.choose_cluster(DRILLS["maintenance"], UPGRADE, settings, **flags).needs == {
+    assert runbook_drills.choose_cluster(
+        DRILLS["maintenance"], UPGRADE, settings, **flags
+    ).needs == {
         "workers": 2,
         **needs,
     }

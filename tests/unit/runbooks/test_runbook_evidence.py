@@ -20,10 +20,13 @@ START = "100 boot a\n100 kubelet 5\n100 etcd 7\n"
     [
         pytest.param("", NodeHistory(), id="nothing"),
         pytest.param("110 kubelet 9", NodeHistory(restarted={"kubelet"}), id="a quick restart"),
-        pytest.param("110 etcd none\n113 etcd 9", NodeHistory([], [(10, 13)], {"etcd"}), id="etcd restarts"),
+        pytest.param(
+            "110 etcd none\n113 etcd 9", NodeHistory([], [(10, 13)], {"etcd"}), id="etcd restarts"
+        ),
         pytest.param("110 etcd none", NodeHistory([], [(10, math.inf)]), id="etcd stays down"),
         pytest.param(
-            "110 witness ends\n131 boot b\n131 kubelet none\n131 etcd none\n132 kubelet 8\n134 etcd 7",
+            "110 witness ends\n131 boot b\n131 kubelet none\n131 etcd none\n"
+            "132 kubelet 8\n134 etcd 7",
             NodeHistory([(10, 31)], [(10, 34)]),
             id="a reboot",
         ),
@@ -32,9 +35,17 @@ START = "100 boot a\n100 kubelet 5\n100 etcd 7\n"
             NodeHistory([(10, 31)], [(5, 34)]),
             id="a graceful shutdown",
         ),
-        pytest.param("131 boot b\n134 etcd 9", NodeHistory([(31, 31)], [(31, 34)]), id="reboot --force"),
-        pytest.param("110 witness ends", NodeHistory([(10, math.inf)], [(10, math.inf)]), id="still off"),
-        pytest.param("110 witness ends\n111 boot a\n111 etcd 7", NodeHistory(), id="only the witness restarts"),
+        pytest.param(
+            "131 boot b\n134 etcd 9", NodeHistory([(31, 31)], [(31, 34)]), id="reboot --force"
+        ),
+        pytest.param(
+            "110 witness ends", NodeHistory([(10, math.inf)], [(10, math.inf)]), id="still off"
+        ),
+        pytest.param(
+            "110 witness ends\n111 boot a\n111 etcd 7",
+            NodeHistory(),
+            id="only the witness restarts",
+        ),
     ],
 )
 def test_the_history_of_a_node(lines: str, history: NodeHistory) -> None:
@@ -42,7 +53,9 @@ def test_the_history_of_a_node(lines: str, history: NodeHistory) -> None:
 
 
 def test_a_worker_has_no_etcd_to_lose() -> None:
-    assert evidence.parse_history("1 boot a\n2 witness ends\n3 boot b", zero=0) == NodeHistory([(2, 3)])
+    assert evidence.parse_history("1 boot a\n2 witness ends\n3 boot b", zero=0) == NodeHistory(
+        [(2, 3)]
+    )
 
 
 def test_only_what_was_down_at_once_is_named_together() -> None:
@@ -59,12 +72,17 @@ def test_only_what_was_down_at_once_is_named_together() -> None:
 
 def test_the_tasks_of_a_playbook() -> None:
     text = (
-        "100.0\tplay\tPatch\tcp[0]:workers:!old\n101.0\ttask\tDrain\t\n102.0\tignored\tw1\tno such node\n"
-        "103,0\ttask\tReboot\t\n104.0\ttask\tReboot\t\n105.0\tfailed\tw1\t\n106.0\tplay\tRest\tk8s_*\n106.0\tno_hosts\t\t\n"
+        "100.0\tplay\tPatch\tcp[0]:workers:!old\n101.0\ttask\tDrain\t\n"
+        "102.0\tignored\tw1\tno such node\n"
+        "103,0\ttask\tReboot\t\n104.0\ttask\tReboot\t\n105.0\tfailed\tw1\t\n"
+        "106.0\tplay\tRest\tk8s_*\n106.0\tno_hosts\t\t\n"
     )
     log = evidence.parse_tasks(text, zero=100, end=9)
     assert log.tasks == [Phase("Drain", 1, 3), Phase("Reboot", 3, 9)]
-    assert log.failures == [TaskFailure("Drain", "w1", "no such node", True), TaskFailure("Reboot", "w1", "", False)]
+    assert log.failures == [
+        TaskFailure("Drain", "w1", "no such node", True),
+        TaskFailure("Reboot", "w1", "", False),
+    ]
     assert log.plays_without_hosts == ["Rest"]
     assert log.plays == [("Patch", "cp[0]:workers:!old"), ("Rest", "k8s_*")]
 
@@ -78,12 +96,16 @@ def test_a_moment_names_each_task_that_it_may_be_in() -> None:
 
 def test_a_standby_pod_counts_only_while_the_first_does_not_sample() -> None:
     def process(first: int, outcomes: str) -> PodSamples:
-        samples = [Sample(n, n, "ok" if mark == "." else "failed") for n, mark in enumerate(outcomes, first)]
+        samples = [
+            Sample(n, n, "ok" if mark == "." else "failed")
+            for n, mark in enumerate(outcomes, first)
+        ]
         return PodSamples({"web": tuple(samples)}, 0, ())
 
     main, standby = [process(0, "..x."), process(6, "xx...")], [process(0, ".x..x......")]
     samples = sorted(
-        (s for pod in service_probes.fill_gaps(main, standby) for s in pod.lanes["web"]), key=lambda s: s.start
+        (s for pod in service_probes.fill_gaps(main, standby) for s in pod.lanes["web"]),
+        key=lambda s: s.start,
     )
     assert [sample.start for sample in samples if sample.outcome != "ok"] == [2, 4]
     assert {sample.start for sample in samples} == set(range(11))

@@ -35,7 +35,10 @@ def test_keys_and_kubeconfigs_stay_on_the_host(tmp_path: Path) -> None:
         ".ssh/id": KEY,
         ".env": "TOKEN=1",
     }
-    script = write(tmp_path / "ops", {"run.sh": "ssh ops@a true", "lib/common.sh": "", ".git/HEAD": "", **secrets})
+    script = write(
+        tmp_path / "ops",
+        {"run.sh": "ssh ops@a true", "lib/common.sh": "", ".git/HEAD": "", **secrets},
+    )
     (script.parent / "windows").write_text(KEY, encoding="utf-16")
     (script.parent / "der").write_bytes(b"\x30\x82\x04\xbe\x02\x01\x00\x30")
     (script.parent / "outside").symlink_to(write(tmp_path, {"private": "text"}))
@@ -44,7 +47,11 @@ def test_keys_and_kubeconfigs_stay_on_the_host(tmp_path: Path) -> None:
     found = files.collect(Runbook(script))
 
     with tarfile.open(fileobj=io.BytesIO(found.pack())) as tar:
-        assert {entry.name: entry.linkname for entry in tar} == {"lib/common.sh": "", "run.sh": "", "inside": "lib"}
+        assert {entry.name: entry.linkname for entry in tar} == {
+            "lib/common.sh": "",
+            "run.sh": "",
+            "inside": "lib",
+        }
         assert tar.getmember("run.sh").mode == 0o755
     assert set(found.left_out) == {*secrets, "windows", "der", "outside", ".ssh"} - {".ssh/id"}
     assert found.left_out["prod"] == "a kubeconfig"
@@ -52,13 +59,17 @@ def test_keys_and_kubeconfigs_stay_on_the_host(tmp_path: Path) -> None:
 
 
 def test_a_playbook_brings_the_project_above_it(tmp_path: Path) -> None:
-    playbook = write(tmp_path, {"playbooks/site.yml": "- remote_user: core", "roles/patch/tasks/main.yml": ""})
+    playbook = write(
+        tmp_path, {"playbooks/site.yml": "- remote_user: core", "roles/patch/tasks/main.yml": ""}
+    )
     found = files.collect(Runbook(playbook))
     assert (found.directory, found.main) == (tmp_path, "playbooks/site.yml")
     assert "core" in found.list_users(Runbook(playbook))
 
 
-def test_the_home_directory_never_goes_along(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_home_directory_never_goes_along(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv("HOME", str(tmp_path))
     playbook = write(tmp_path, {"ops/site.yml": "", "ansible.cfg": "", "run.sh": ""})
     assert files.collect(Runbook(playbook)).directory == tmp_path / "ops"
@@ -80,7 +91,11 @@ def test_a_runbook_with_a_key_is_refused(tmp_path: Path) -> None:
 
 
 def test_the_password_of_a_vault_stays_on_the_host(tmp_path: Path) -> None:
-    texts = {"playbooks/os/a.yml": "", "ansible.cfg": "vault_password_file = ./pass", "pass": "s3same"}
+    texts = {
+        "playbooks/os/a.yml": "",
+        "ansible.cfg": "vault_password_file = ./pass",
+        "pass": "s3same",
+    }
     found = files.collect(Runbook(write(tmp_path / "ops", texts)))
     assert (list(found.contents), found.left_out) == (
         ["ansible.cfg", "playbooks/os/a.yml"],
@@ -112,7 +127,14 @@ def test_a_slip_in_the_flags_is_refused(flags: tuple[object, ...]) -> None:
 
 def test_only_a_cluster_that_can_hold_a_runbook_gets_one() -> None:
     def mounting(**mount: object) -> spec.ClusterSpec:
-        return spec.load(None, {"nodes": {"worker-1": {"mounts": [{"hostPath": "/srv", "nodePath": "/srv", **mount}]}}})
+        return spec.load(
+            None,
+            {
+                "nodes": {
+                    "worker-1": {"mounts": [{"hostPath": "/srv", "nodePath": "/srv", **mount}]}
+                }
+            },
+        )
 
     preparation.require_possible(mounting(readOnly=True))
     with pytest.raises(FaultRefused, match="could change /srv"):

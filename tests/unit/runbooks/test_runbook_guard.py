@@ -56,7 +56,12 @@ def test_all_nodes_are_guarded_before_the_jump_host_exists(
     ("network", "failing", "output", "reason"),
     [
         ("flannel", "try_rules.sh", "", "does not return after a flush, so no runbook starts"),
-        ("none", "", "eth0 cilium_host", "Cilium can forward the packets of pods past the firewall"),
+        (
+            "none",
+            "",
+            "eth0 cilium_host",
+            "Cilium can forward the packets of pods past the firewall",
+        ),
     ],
 )
 def test_a_guard_that_would_not_hold_is_refused(

@@ -1,4 +1,7 @@
-"""What is refused or said before a cluster is made. Ansible's own part is in test_loading_playbooks.py."""
+"""What is refused or said before a cluster is made.
+
+Ansible's own part is in test_loading_playbooks.py.
+"""
 
 from __future__ import annotations
 
@@ -22,20 +25,26 @@ UPGRADE = LoadedTask("Upgrade", "command", {"_raw_params": "kubeadm upgrade node
 PAUSE = LoadedTask("Sure?", "pause", {"prompt": "go on"})
 
 
-def load_script(directory: Path, text: str, checked: Collection[Work] = (), **flags: str) -> loading.LoadedRunbook:
+def load_script(
+    directory: Path, text: str, checked: Collection[Work] = (), **flags: str
+) -> loading.LoadedRunbook:
     (directory / "run.sh").write_text(text)
     runbook = Runbook(directory / "run.sh", **flags)
     return loading.load(runbook, files.collect(runbook), NODES, checked, print)
 
 
-def load_plays(directory: Path, *plays: LoadedPlay, checked: Collection[Work] = (), **flags: str) -> list[str]:
+def load_plays(
+    directory: Path, *plays: LoadedPlay, checked: Collection[Work] = (), **flags: str
+) -> list[str]:
     """Return the warnings."""
     (directory / "site.yml").write_text("")
     runbook = Runbook(directory / "site.yml", **flags)
     ansible = Mock(fetch_requirements=str)
     ansible.read_inventory.return_value = UserInventory()
     ansible.read_playbook.return_value = LoadedPlaybook(list(plays), [])
-    return list(loading.load_playbook(runbook, files.collect(runbook), NODES, checked, ansible).warnings)
+    return list(
+        loading.load_playbook(runbook, files.collect(runbook), NODES, checked, ansible).warnings
+    )
 
 
 @pytest.mark.parametrize(
@@ -67,11 +76,17 @@ def test_work_in_tasks() -> None:
     [
         ("#!/bin/sh\r\ntrue\r\n", "line endings", "LF"),
         ("true\nread -r -p 'Sure? ' answer", "run.sh:2 prompts", "--answer"),
-        ("a \\\n b\nsudo kubeadm upgrade apply v1.34.3", "run.sh:3 calls kubeadm upgrade", "--upgrade-to"),
+        (
+            "a \\\n b\nsudo kubeadm upgrade apply v1.34.3",
+            "run.sh:3 calls kubeadm upgrade",
+            "--upgrade-to",
+        ),
         ("etcdutl snapshot restore a.db", "run.sh:1 restores etcd", "etcd-disaster --runbook"),
     ],
 )
-def test_a_script_that_cannot_pass_is_refused(tmp_path: Path, text: str, reason: str, advice: str) -> None:
+def test_a_script_that_cannot_pass_is_refused(
+    tmp_path: Path, text: str, reason: str, advice: str
+) -> None:
     with pytest.raises(InvalidSpec, match=reason) as refusal:
         load_script(tmp_path, text)
     assert advice in refusal.value.todo[0]
@@ -80,7 +95,9 @@ def test_a_script_that_cannot_pass_is_refused(tmp_path: Path, text: str, reason:
 def test_a_script_that_may_pass_runs(tmp_path: Path) -> None:
     (warning,) = load_script(tmp_path, 'if [ "$1" ]; then\n  kubeadm upgrade node\nfi').warnings
     assert warning.startswith("run.sh:2 calls kubeadm upgrade")
-    assert not load_script(tmp_path, "read -p Sure x\nkubeadm upgrade node", work.OF_UPGRADE, answer="").warnings
+    assert not load_script(
+        tmp_path, "read -p Sure x\nkubeadm upgrade node", work.OF_UPGRADE, answer=""
+    ).warnings
 
 
 @pytest.mark.parametrize(
@@ -92,13 +109,20 @@ def test_a_script_that_may_pass_runs(tmp_path: Path) -> None:
         (replace(PLAY, hosts="planes", has_hosts=False), "is for planes, and no node is in there"),
     ],
 )
-def test_a_playbook_that_cannot_pass_is_refused(tmp_path: Path, play: LoadedPlay, reason: str) -> None:
+def test_a_playbook_that_cannot_pass_is_refused(
+    tmp_path: Path, play: LoadedPlay, reason: str
+) -> None:
     with pytest.raises(InvalidSpec, match=reason):
         load_plays(tmp_path, play)
 
 
 def test_a_playbook_that_may_pass_runs(tmp_path: Path) -> None:
-    assert load_plays(tmp_path, replace(PLAY, tasks=[UPGRADE, PAUSE]), checked=work.OF_UPGRADE, answer="yes") == []
+    assert (
+        load_plays(
+            tmp_path, replace(PLAY, tasks=[UPGRADE, PAUSE]), checked=work.OF_UPGRADE, answer="yes"
+        )
+        == []
+    )
     sort = LoadedTask("Sort", "group_by", {"key": "os_{{ ansible_distribution }}"})
     first = replace(PLAY, tasks=[sort, replace(UPGRADE, is_certain=False)])
     later = replace(PLAY, hosts="os_Debian:planes", has_hosts=False)
@@ -108,11 +132,22 @@ def test_a_playbook_that_may_pass_runs(tmp_path: Path) -> None:
 
 
 def test_an_encrypted_file_is_named() -> None:
-    message = "Decryption failed (no vault secrets were found) on /var/lib/kubedrill-runbook/files/vars/vault.yml"
-    assert offline_ansible.as_refusal("a.yml", message).what == "a.yml needs vars/vault.yml, which is encrypted"
+    message = (
+        "Decryption failed (no vault secrets were found) on "
+        "/var/lib/kubedrill-runbook/files/vars/vault.yml"
+    )
+    assert (
+        offline_ansible.as_refusal("a.yml", message).what
+        == "a.yml needs vars/vault.yml, which is encrypted"
+    )
 
 
 def test_only_known_placeholders_are_filled() -> None:
-    runbook = Runbook(Path("a.sh"), ("{snapshot}",), {"a": "{{snapshot}} ${snapshot} {other} ..{snapshot}"})
+    runbook = Runbook(
+        Path("a.sh"), ("{snapshot}",), {"a": "{{snapshot}} ${snapshot} {other} ..{snapshot}"}
+    )
     filled = placeholders.fill(runbook, {"snapshot": "/a.db"})
-    assert (filled.arguments, filled.variables) == (("/a.db",), {"a": "{{snapshot}} ${snapshot} {other} ../a.db"})
+    assert (filled.arguments, filled.variables) == (
+        ("/a.db",),
+        {"a": "{{snapshot}} ${snapshot} {other} ../a.db"},
+    )

@@ -44,7 +44,9 @@ def play(world: World, monkeypatch: pytest.MonkeyPatch) -> Play:
     """Judge a runbook that has ended, and whose cluster has three members of etcd."""
     world.provider = FakeProvider(script=world.answer)
     world.cluster = world.provider.lab(3, 1)
-    FakeKubernetes.put(world.provider.node("lab-control-plane-1"), "/etc/kubernetes/admin.conf", ADMIN)
+    FakeKubernetes.put(
+        world.provider.node("lab-control-plane-1"), "/etc/kubernetes/admin.conf", ADMIN
+    )
     monkeypatch.setattr(Caretaker, "keep_logs", lambda *_: None)
     monkeypatch.setattr(preparation, "list_leftovers", lambda _: [])
     monkeypatch.setattr(JumpHost, "list_leftovers", lambda _: [])
@@ -57,7 +59,9 @@ def play(world: World, monkeypatch: pytest.MonkeyPatch) -> Play:
     monkeypatch.setattr(RunbookCheck, "_list_pods", lambda _: set())
     monkeypatch.setattr(Lab, "figures", lambda *_: run_world.FIGURES)
 
-    def run(*histories: NodeHistory, log: TaskLog | None = None, problem: str = "", **state: object) -> Run:
+    def run(
+        *histories: NodeHistory, log: TaskLog | None = None, problem: str = "", **state: object
+    ) -> Run:
         monkeypatch.setattr(wholeness, "list_cordoned", lambda _: state.get("cordoned", {}))
         monkeypatch.setattr(wholeness, "check_health", lambda *_: state.get("health", (True, "")))
         monkeypatch.setattr(wholeness, "list_renewed", lambda *_: set())
@@ -66,13 +70,17 @@ def play(world: World, monkeypatch: pytest.MonkeyPatch) -> Play:
         monkeypatch.setattr(ApiEndpoint, "list_stopped", lambda _: state.get("stopped", []))
 
         def body(lab: Lab) -> None:
-            check = RunbookCheck(lab, replace(EXAMPLE_RUNBOOK, upgrade_to="1.34" if "output" in state else ""))
+            check = RunbookCheck(
+                lab, replace(EXAMPLE_RUNBOOK, upgrade_to="1.34" if "output" in state else "")
+            )
             session = check._session
             lab.baseline(0, inside=None)
             session.log, session.problem = log or TaskLog(TASKS), problem
             session._loaded = Mock(inventory=InventoryMap(UserInventory(), [], {}), made_groups=())
             check._certificates = {node.name: set() for node in lab.cluster.nodes}
-            session.histories = dict(zip_longest(names(session.servers), histories, fillvalue=NodeHistory()))
+            session.histories = dict(
+                zip_longest(names(session.servers), histories, fillvalue=NodeHistory())
+            )
             if "stopped" in state:
                 lab.endpoint.swapped = Mock(floating=())
                 lab.endpoint.swapped.name = "keepalived"
@@ -118,7 +126,11 @@ def test_a_cordoned_node_fails_even_if_nothing_else_happened(play: Play) -> None
 @pytest.mark.parametrize(
     ("history", "health", "seen"),
     [
-        (NodeHistory(restarted={"kubelet"}), (False, "worker-1 is not Ready"), "worker-1 is not Ready"),
+        (
+            NodeHistory(restarted={"kubelet"}),
+            (False, "worker-1 is not Ready"),
+            "worker-1 is not Ready",
+        ),
         (rebooting(11, math.inf), (True, ""), "not booted again: lab-control-plane-1"),
     ],
 )
@@ -132,7 +144,10 @@ def test_a_cluster_that_stays_broken_is_the_result_and_no_doubt(
 
 
 def test_a_runbook_that_broke_off_is_blamed_only_for_outages(play: Play) -> None:
-    assert play(rebooting(11, 31), problem="it failed", cordoned={"worker-1": 5.0}).verdict == "inconclusive"
+    assert (
+        play(rebooting(11, 31), problem="it failed", cordoned={"worker-1": 5.0}).verdict
+        == "inconclusive"
+    )
     assert play(rebooting(11, 31), problem="it failed").verdict == "inconclusive"
     assert play(rebooting(11, 31), rebooting(11, 31), problem="it failed").verdict == "failed"
 
@@ -148,21 +163,27 @@ def test_no_pass_without_a_change_or_with_an_unknown_group(play: Play) -> None:
     assert "no node is in planes" in run.reason
 
 
-def test_no_pass_while_the_runbook_still_runs_in_the_background(play: Play, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_no_pass_while_the_runbook_still_runs_in_the_background(
+    play: Play, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(preparation, "list_leftovers", lambda _: ["sleep"])
     run = play(rebooting(11, 31))
     assert run.verdict == "inconclusive"
     assert "it left sleep on lab-control-plane-1" in run.reason
 
 
-@pytest.mark.parametrize("commands", ["kubeadm upgrade apply v1.34.3", "apt-get install kubelet=1.34.3-1.1"])
+@pytest.mark.parametrize(
+    "commands", ["kubeadm upgrade apply v1.34.3", "apt-get install kubelet=1.34.3-1.1"]
+)
 def test_no_pass_for_an_upgrade_that_nobody_has_checked(play: Play, commands: str) -> None:
     run = play(NodeHistory(restarted={"kubelet"}), commands=commands)
     assert run.verdict == "inconclusive"
     assert "--upgrade-to" in run.reason
 
 
-@pytest.mark.parametrize("histories", [[NodeHistory(restarted={"kubelet"})], [rebooting(11, 31)] * 3])
+@pytest.mark.parametrize(
+    "histories", [[NodeHistory(restarted={"kubelet"})], [rebooting(11, 31)] * 3]
+)
 def test_a_restore_gets_no_verdict(play: Play, histories: list[NodeHistory]) -> None:
     run = play(*histories, commands="etcdutl snapshot restore a.db")
     assert run.verdict == "inconclusive"
@@ -176,20 +197,31 @@ def test_a_load_balancer_that_stays_stopped_fails(play: Play) -> None:
 
 
 def running(version: str) -> list[NodeHistory]:
-    programs = ("kubelet", "kube-proxy", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
+    programs = (
+        "kubelet",
+        "kube-proxy",
+        "kube-apiserver",
+        "kube-controller-manager",
+        "kube-scheduler",
+    )
     return [NodeHistory(runs=[ProgramRun(program, version, 0) for program in programs])] * 4
 
 
 def test_an_upgrade_passes_with_a_warning_about_holds(play: Play) -> None:
     run = play(
-        *running("1.34.3"), output="", commands="kubeadm upgrade node", packages=NodePackages(unheld=["kubelet"])
+        *running("1.34.3"),
+        output="",
+        commands="kubeadm upgrade node",
+        packages=NodePackages(unheld=["kubelet"]),
     )
     assert run.verdict == "passed"
     assert "upgraded 4 nodes from 1.33.4 to 1.34.3" in run.summary
     assert any("without a hold: kubelet on lab-control-plane-1" in note for note in run.notes)
 
 
-@pytest.mark.parametrize(("output", "verdict"), [("", "failed"), ("Could not resolve host: a", "inconclusive")])
+@pytest.mark.parametrize(
+    ("output", "verdict"), [("", "failed"), ("Could not resolve host: a", "inconclusive")]
+)
 def test_an_upgrade_of_nothing_never_passes(play: Play, output: str, verdict: str) -> None:
     run = play(*running("1.33.4"), output=output)
     assert run.verdict == verdict
@@ -197,7 +229,9 @@ def test_an_upgrade_of_nothing_never_passes(play: Play, output: str, verdict: st
 
 
 @pytest.mark.parametrize(("source", "verdict"), [("1.33.4", "failed"), ("1.34.3", "inconclusive")])
-def test_an_upgrade_that_broke_off_fails_only_as_in_production(play: Play, source: str, verdict: str) -> None:
+def test_an_upgrade_that_broke_off_fails_only_as_in_production(
+    play: Play, source: str, verdict: str
+) -> None:
     log = TaskLog(TASKS, [TaskFailure("Install", "lab-control-plane-1", "", is_ignored=False)])
     output = "s3same: no available installation candidate for kubeadm=1.34.1-1.1"
     packages = NodePackages(sources=[repository.url_of(source)])
@@ -205,4 +239,6 @@ def test_an_upgrade_that_broke_off_fails_only_as_in_production(play: Play, sourc
     assert run.verdict == verdict
     assert "s3same" not in repr(run)
     if verdict == "failed":
-        assert sentences.verdict(run).startswith('the task "Install" failed on lab-control-plane-1: apt\'s source')
+        assert sentences.verdict(run).startswith(
+            'the task "Install" failed on lab-control-plane-1: apt\'s source'
+        )

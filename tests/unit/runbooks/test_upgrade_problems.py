@@ -23,19 +23,28 @@ LOG = TaskLog([Phase("Install", 0, 50), Phase("Restart", 50, 200)])
 
 
 def worker(*runs: ProgramRun, source: str = NEW, installed: str = OLD) -> UpgradedNode:
-    packages = NodePackages({"kubelet": installed}, sources=[repository.url_of(source)], written={"kubelet": 20})
-    return UpgradedNode("worker-1", "worker", "172.28.0.101", NodeHistory(runs=list(runs)), packages)
+    packages = NodePackages(
+        {"kubelet": installed}, sources=[repository.url_of(source)], written={"kubelet": 20}
+    )
+    return UpgradedNode(
+        "worker-1", "worker", "172.28.0.101", NodeHistory(runs=list(runs)), packages
+    )
 
 
 def plane(number: int, upgraded_at: float, *runs: ProgramRun) -> UpgradedNode:
-    servers = [ProgramRun("kube-apiserver", OLD, 0, upgraded_at), ProgramRun("kube-apiserver", NEW, upgraded_at)]
+    servers = [
+        ProgramRun("kube-apiserver", OLD, 0, upgraded_at),
+        ProgramRun("kube-apiserver", NEW, upgraded_at),
+    ]
     history = NodeHistory(runs=[*servers, *runs])
-    return UpgradedNode(f"control-plane-{number}", "control-plane", f"172.28.0.1{number}", history, NodePackages())
+    return UpgradedNode(
+        f"control-plane-{number}", "control-plane", f"172.28.0.1{number}", history, NodePackages()
+    )
 
 
 def test_the_witness_tells_the_version_of_each_process() -> None:
     log = """100 boot a\n100 kubelet 5\n100 kube-proxy 6\n101 kubelet 5 1.33.4 172.28.0.2\n101 kube-proxy 6 1.33.4 -
-110 kubelet 8\n111 kubelet 9\n112 kubelet 8 1.33.4 -\n113 kubelet 9 1.34.3 172.28.0.11\n120 witness ends"""
+110 kubelet 8\n111 kubelet 9\n112 kubelet 8 1.33.4 -\n113 kubelet 9 1.34.3 172.28.0.11\n120 witness ends"""  # noqa: E501
     assert evidence.parse_history(log, zero=100).runs == [
         ProgramRun("kubelet", OLD, 0, 10, BALANCER),
         ProgramRun("kube-proxy", OLD, 0, 20, "-"),
@@ -46,17 +55,26 @@ def test_the_witness_tells_the_version_of_each_process() -> None:
 def test_what_apt_knows_of_a_node() -> None:
     output = f"""package kubeadm install 1.34.3-1.1\npackage kubelet hold 1.33.4-1.1
 source '{repository.url_of(OLD)}InRelease' file 0\nsource '{repository.url_of(OLD)}Packages.xz' file 0
-written 120.5 /usr/bin/kubelet\nwritten 130.0 /etc/kubernetes/manifests/kube-apiserver.yaml"""
+written 120.5 /usr/bin/kubelet\nwritten 130.0 /etc/kubernetes/manifests/kube-apiserver.yaml"""  # noqa: E501
     assert node_packages.parse(output, zero=100) == NodePackages(
-        {"kubeadm": NEW, "kubelet": OLD}, ["kubeadm"], [repository.url_of(OLD)], {"kubelet": 20.5, "kube-apiserver": 30}
+        {"kubeadm": NEW, "kubelet": OLD},
+        ["kubeadm"],
+        [repository.url_of(OLD)],
+        {"kubelet": 20.5, "kube-apiserver": 30},
     )
 
 
 def test_every_program_must_run_the_new_version() -> None:
-    upgraded = [ProgramRun("kubelet", OLD, 0, 60), ProgramRun("kubelet", NEW, 60), ProgramRun("kube-proxy", NEW, 9)]
+    upgraded = [
+        ProgramRun("kubelet", OLD, 0, 60),
+        ProgramRun("kubelet", NEW, 60),
+        ProgramRun("kube-proxy", NEW, 9),
+    ]
     assert problems.list_old_programs([worker(*upgraded)], NEW, LOG) == ([], [])
 
-    _, behind = problems.list_old_programs([worker(ProgramRun("kubelet", OLD, 0)), plane(1, 9)], NEW, LOG)
+    _, behind = problems.list_old_programs(
+        [worker(ProgramRun("kubelet", OLD, 0)), plane(1, 9)], NEW, LOG
+    )
     assert [flaw.problem for flaw in behind] == [
         "kubelet runs 1.33.4 on worker-1",
         "kube-proxy does not run on worker-1, control-plane-1",
@@ -70,23 +88,33 @@ def test_a_kubelet_that_was_installed_and_not_restarted_has_its_own_cause() -> N
     node = worker(ProgramRun("kubelet", OLD, 0), ProgramRun("kube-proxy", NEW, 9), installed=NEW)
     (flaw,), behind = problems.list_old_programs([node], NEW, LOG)
     assert flaw.problem == (
-        'the kubelet on worker-1 still runs 1.33.4: it was installed during the task "Install", and not restarted'
+        "the kubelet on worker-1 still runs 1.33.4: "
+        'it was installed during the task "Install", and not restarted'
     )
     assert not behind
 
 
 @pytest.mark.parametrize(
     ("start", "server", "is_skewed"),
-    [(60, BALANCER, True), (101, BALANCER, False), (60, "172.28.0.11", False), (30, "172.28.0.11", True)],
+    [
+        (60, BALANCER, True),
+        (101, BALANCER, False),
+        (60, "172.28.0.11", False),
+        (30, "172.28.0.11", True),
+    ],
 )
-def test_a_kubelet_is_compared_with_the_servers_that_it_uses(start: float, server: str, is_skewed: bool) -> None:
+def test_a_kubelet_is_compared_with_the_servers_that_it_uses(
+    start: float, server: str, is_skewed: bool
+) -> None:
     kubelet = ProgramRun("kubelet", NEW, start, math.inf, server)
     skews = problems.list_skews([plane(1, 40, kubelet), plane(2, 100)], LOG)
     assert len(skews) == is_skewed
 
 
 def test_a_skew_names_both_nodes_and_the_task() -> None:
-    (flaw,) = problems.list_skews([plane(1, 100), worker(ProgramRun("kubelet", NEW, 60, server=BALANCER))], LOG)
+    (flaw,) = problems.list_skews(
+        [plane(1, 100), worker(ProgramRun("kubelet", NEW, 60, server=BALANCER))], LOG
+    )
     assert flaw.problem == (
         "the kubelet on worker-1 ran 1.34.3 while the API server on control-plane-1 ran 1.33.4, "
         'during the task "Restart"'
@@ -96,11 +124,26 @@ def test_a_skew_names_both_nodes_and_the_task() -> None:
 @pytest.mark.parametrize(
     ("output", "source", "mistake", "excuse"),
     [
-        ("no available installation candidate for kubeadm=1.34.*", OLD, "on worker-1 is still that of 1.33", ""),
+        (
+            "no available installation candidate for kubeadm=1.34.*",
+            OLD,
+            "on worker-1 is still that of 1.33",
+            "",
+        ),
         ("E: Version '1.34.3-00' for 'kubeadm' was not found", NEW, "no official package has", ""),
         ("E: Held packages were changed and -y was used", NEW, "a held package", ""),
-        ("E: Version '1.34.1-1.1' for 'kubeadm' was not found", NEW, "", "for 1.34.1-1.1, and apt has 1.34.3-1.1"),
-        ("Could not resolve host: a\nVersion '1.34.*' for 'kubeadm' was not found", OLD, "", "the firewall"),
+        (
+            "E: Version '1.34.1-1.1' for 'kubeadm' was not found",
+            NEW,
+            "",
+            "for 1.34.1-1.1, and apt has 1.34.3-1.1",
+        ),
+        (
+            "Could not resolve host: a\nVersion '1.34.*' for 'kubeadm' was not found",
+            OLD,
+            "",
+            "the firewall",
+        ),
         ("[ERROR SystemVerification]: cgroups v1", NEW, "", "refuse this host"),
         ("s3same is undefined", OLD, "", ""),
     ],
@@ -113,12 +156,16 @@ def test_a_runbook_is_blamed_only_for_what_production_has_too(
     assert (bool(causes.excuse), excuse in causes.excuse) == (bool(excuse), True)
 
 
-@pytest.mark.parametrize(("start", "target"), [("1.33", "1.34"), ("~1.33.2", "1.34.3"), ("v1.34.1", "1.34.3")])
+@pytest.mark.parametrize(
+    ("start", "target"), [("1.33", "1.34"), ("~1.33.2", "1.34.3"), ("v1.34.1", "1.34.3")]
+)
 def test_a_newer_version_is_an_upgrade(start: str, target: str) -> None:
     assert offer.require_next(start, target) is None
 
 
-@pytest.mark.parametrize(("start", "target"), [("1.33.4", "1.35"), ("1.34", "1.33"), ("1.34.3", "1.34.3")])
+@pytest.mark.parametrize(
+    ("start", "target"), [("1.33.4", "1.35"), ("1.34", "1.33"), ("1.34.3", "1.34.3")]
+)
 def test_any_other_version_is_refused(start: str, target: str) -> None:
     with pytest.raises(InvalidSpec):
         offer.require_next(start, target)

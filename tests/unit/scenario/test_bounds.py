@@ -16,8 +16,12 @@ LANE = ProbeInfo("api-read", "API read", 0.1, "read", "new")
 END = 30.0
 
 
-def asked(*, away: Sequence[tuple[float, float]] = (), late: Sequence[tuple[float, float]] = ()) -> ProbeFigures:
-    """A lane asked ten times a second for 30 s: nobody listens in `away`, and no question is put in `late`."""
+def asked(
+    *, away: Sequence[tuple[float, float]] = (), late: Sequence[tuple[float, float]] = ()
+) -> ProbeFigures:
+    """A lane asked ten times a second for 30 s: nobody listens in `away`,
+    and no question is put in `late`.
+    """
     moments = [round(n / 10, 1) for n in range(int(END * 10))]
     samples = [
         Sample(at, at + 0.004, "failed" if any(start <= at < end for start, end in away) else "ok")
@@ -28,7 +32,11 @@ def asked(*, away: Sequence[tuple[float, float]] = (), late: Sequence[tuple[floa
 
 
 def judged(one: Requirement) -> tuple[str, str, object]:
-    return one.state, "; but ".join(filter(None, [one.measured.partition("; ")[0], one.excuse])), one.undecided
+    return (
+        one.state,
+        "; but ".join(filter(None, [one.measured.partition("; ")[0], one.excuse])),
+        one.undecided,
+    )
 
 
 @pytest.mark.parametrize(
@@ -41,16 +49,25 @@ def judged(one: Requirement) -> tuple[str, str, object]:
             ("met", "longest outage 0.00 s, at most 1.30 s", ""),
             id="late-by-1.2-s",
         ),
-        pytest.param(asked(away=[(11, 12.5)]), 2, ("met", "longest outage 1.50 s, at most 1.60 s", ""), id="in-time"),
         pytest.param(
-            asked(away=[(11, 14.5)]), 3, ("not met", "longest outage 3.50 s, at least 3.40 s", ""), id="too-long"
+            asked(away=[(11, 12.5)]),
+            2,
+            ("met", "longest outage 1.50 s, at most 1.60 s", ""),
+            id="in-time",
+        ),
+        pytest.param(
+            asked(away=[(11, 14.5)]),
+            3,
+            ("not met", "longest outage 3.50 s, at least 3.40 s", ""),
+            id="too-long",
         ),
         pytest.param(
             asked(away=[(11, 12.5)], late=[(10, 11), (20, 21)]),
             2,
             (
                 "undecided",
-                "longest outage 1.50 s; but the outage may have lasted from 1.40 to 2.50 s, since requests were "
+                "longest outage 1.50 s; but the outage may have lasted from 1.40 to 2.50 s, "
+                "since requests were "
                 "0.90 s late",
                 "busy",
             ),
@@ -61,7 +78,8 @@ def judged(one: Requirement) -> tuple[str, str, object]:
             2,
             (
                 "undecided",
-                "longest outage 3.00 s; but the outage may have lasted from 1.00 to 3.10 s, since requests were "
+                "longest outage 3.00 s; but the outage may have lasted from 1.00 to 3.10 s, "
+                "since requests were "
                 "1.90 s late",
                 "busy",
             ),
@@ -72,7 +90,8 @@ def judged(one: Requirement) -> tuple[str, str, object]:
             2,
             (
                 "undecided",
-                "longest outage 1.50 s; but no request was sent for 3.9 s: an outage may have gone unseen",
+                "longest outage 1.50 s; but no request was sent for 3.9 s: "
+                "an outage may have gone unseen",
                 "busy",
             ),
             id="late-elsewhere",
@@ -80,7 +99,11 @@ def judged(one: Requirement) -> tuple[str, str, object]:
         pytest.param(
             asked(away=[(11, 13)]),
             2,
-            ("undecided", "longest outage 2.00 s; but the outage may have lasted from 1.90 to 2.10 s", "other"),
+            (
+                "undecided",
+                "longest outage 2.00 s; but the outage may have lasted from 1.90 to 2.10 s",
+                "other",
+            ),
             id="too-close-for-any-sampler",
         ),
         pytest.param(
@@ -95,13 +118,16 @@ def judged(one: Requirement) -> tuple[str, str, object]:
             ("met", "longest outage 0.00 s", ""),
             id="each-question-was-answered",
         ),
-        pytest.param(asked(away=[(11, 11.1)]), 0, ("not met", "longest outage 0.10 s", ""), id="one-was-not"),
+        pytest.param(
+            asked(away=[(11, 11.1)]), 0, ("not met", "longest outage 0.10 s", ""), id="one-was-not"
+        ),
         pytest.param(
             asked(late=[(12, 15.3)]),
             0,
             (
                 "undecided",
-                "longest outage 0.00 s; but no request was sent for 3.2 s: an outage may have gone unseen",
+                "longest outage 0.00 s; but no request was sent for 3.2 s: "
+                "an outage may have gone unseen",
                 "busy",
             ),
             id="none-was-put-for-long",
@@ -119,23 +145,36 @@ def test_a_limit_for_a_part_of_the_run_names_it_and_tells_of_the_rest() -> None:
     one = rules.gap("API", asked(away=[(3, 4), (11, 26)]), 3, (2, 8), "while one is down")
     assert (one.text, one.ok) == ("API: no outage longer than 3 s (while one is down)", True)
     assert one.measured == (
-        "longest outage 1.00 s, at most 1.10 s; 10 requests failed then, 160 of 300 in the whole run; "
+        "longest outage 1.00 s, at most 1.10 s; "
+        "10 requests failed then, 160 of 300 in the whole run; "
         "another part of the run has an outage of 15.00 s"
     )
 
 
 def test_no_failure() -> None:
-    assert judged(rules.no_failure("API", asked(late=[(12, 13.3)]))) == ("met", "0 of 288 (0.00%)", "")
+    assert judged(rules.no_failure("API", asked(late=[(12, 13.3)]))) == (
+        "met",
+        "0 of 288 (0.00%)",
+        "",
+    )
     failed = replace(asked(away=[(3, 3.1)], late=[(12, 17)]), first_bad="3.0 s: timed out")
-    assert judged(rules.no_failure("API", failed)) == ("not met", "1 of 251 (0.40%), the first at 3.0 s: timed out", "")
+    assert judged(rules.no_failure("API", failed)) == (
+        "not met",
+        "1 of 251 (0.40%), the first at 3.0 s: timed out",
+        "",
+    )
     state, measured, cause = judged(rules.no_failure("API", asked(late=[(12, 17)])))
     assert (state, cause) == ("undecided", "busy")
     assert measured.startswith("0 of 251 (0.00%); but no request was sent for 4.9 s")
-    assert rules.no_failure("API", asked(late=[(12, 17)]), unseen=5).ok, "slow nodes are asked less often"
+    assert rules.no_failure("API", asked(late=[(12, 17)]), unseen=5).ok, (
+        "slow nodes are asked less often"
+    )
 
 
 def test_a_lane_that_is_asked_seldom_leaves_more_open() -> None:
-    """It is asked less often where the computer cannot bear more: that is time on busy cores, too."""
+    """It is asked less often where the computer cannot bear more: that is time on busy cores,
+    too.
+    """
     samples = [Sample(n, n + 0.004, "failed" if 11 <= n < 13 else "ok") for n in range(30)]
     figures = outages.figures(replace(LANE, interval=1.0), samples, [(10, 20)], END)
     said = "longest outage 2.00 s; but the outage may have lasted from 1.00 to 3.00 s"
@@ -151,7 +190,13 @@ def test_a_probe_that_died_is_no_busy_computer() -> None:
 
 @pytest.mark.parametrize(
     ("took", "every", "state"),
-    [(24.9, 0.2, "met"), (25.0, 0.2, "met"), (25.1, 0.2, "undecided"), (25.1, 0.0, "not met"), (25.3, 0.2, "not met")],
+    [
+        (24.9, 0.2, "met"),
+        (25.0, 0.2, "met"),
+        (25.1, 0.2, "undecided"),
+        (25.1, 0.0, "not met"),
+        (25.3, 0.2, "not met"),
+    ],
 )
 def test_within(took: float, every: float, state: str) -> None:
     assert rules.within("the API is back", took, 25, every).state == state
@@ -182,7 +227,11 @@ class TestAPartOfTheRun:
     def test_a_question_that_the_fault_caught_on_its_way(self) -> None:
         """It was put before the fault, and given up after it: the whole gap is the fault's."""
         samples = [
-            Sample(n / 10, n / 10 + (1 if 98 <= n < 140 else 0.004), "unknown" if 98 <= n < 140 else "ok")
+            Sample(
+                n / 10,
+                n / 10 + (1 if 98 <= n < 140 else 0.004),
+                "unknown" if 98 <= n < 140 else "ok",
+            )
             for n in range(300)
         ]
         figures = outages.figures(LANE, samples, [(9.85, 20)], END)
@@ -215,7 +264,9 @@ def test_an_outage_from_before_is_not_overlooked_where_none_is_allowed() -> None
     state, measured, cause = judged(rules.gap("API read", figures, 0, (10.0, 20.0)))
     assert (state, cause) == ("undecided", "other")
     assert "an outage from before went on for 10.00 s" in measured
-    assert judged(rules.gap("API read", asked(away=[(9.9, 11)]), 0, (10.0, 20.0)))[0] == "met", "it ended soon"
+    assert judged(rules.gap("API read", asked(away=[(9.9, 11)]), 0, (10.0, 20.0)))[0] == "met", (
+        "it ended soon"
+    )
 
 
 @pytest.mark.parametrize(("interval", "state"), [(0.1, "not met"), (0.5, "undecided")])
@@ -223,13 +274,19 @@ def test_rare_requests_that_fail_by_chance_prove_no_outage(interval: float, stat
     """Half of the requests go to a dead pod. Ten in a row may do so, 50 will not."""
     count = int(END / interval)
     away = [
-        Sample(n * interval, n * interval + 0.004, "failed" if 10 <= n * interval < 16 else "ok") for n in range(count)
+        Sample(n * interval, n * interval + 0.004, "failed" if 10 <= n * interval < 16 else "ok")
+        for n in range(count)
     ]
     figures = outages.figures(replace(LANE, interval=interval), away, [(10, 20)], END)
     assert rules.gap("Service", figures, 5, None).state == "not met"
     one = rules.gap("Service", figures, 5, None, in_a_row=rules.IN_A_ROW)
     assert one.state == state
-    assert rules.again(one, {"api-read": "Service"}, {"api-read": figures}, lambda _: None, lambda _: None) == one
+    assert (
+        rules.again(
+            one, {"api-read": "Service"}, {"api-read": figures}, lambda _: None, lambda _: None
+        )
+        == one
+    )
 
 
 def test_a_part_in_which_nobody_asked_shows_nothing() -> None:
@@ -238,10 +295,16 @@ def test_a_part_in_which_nobody_asked_shows_nothing() -> None:
     found = outages.figures(ProbeInfo("cp-1", "API", 0.1, "read", "new", ended=10.0), asked, (), 30)
     assert rules.gap("API", found, 3, (2, 9)).state == "met"
     late = rules.gap("API", found, 3, (12, 20))
-    assert (late.state, late.measured, late.excuse) == ("undecided", "unknown", "too few requests were sent")
+    assert (late.state, late.measured, late.excuse) == (
+        "undecided",
+        "unknown",
+        "too few requests were sent",
+    )
 
 
 @pytest.mark.parametrize("count", [0, 1])
 def test_fewer_than_two_lanes_are_no_two_that_answer_in_turn(count: int) -> None:
-    found = outages.figures(ProbeInfo("cp-1", "API", 0.1, "read", "new"), [Sample(0, 0, "ok")], (), 1)
+    found = outages.figures(
+        ProbeInfo("cp-1", "API", 0.1, "read", "new"), [Sample(0, 0, "ok")], (), 1
+    )
     assert rules.never_together("API servers", [found] * count).state == "undecided"

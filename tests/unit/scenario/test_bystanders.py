@@ -45,7 +45,9 @@ def lab(cluster: SimpleNamespace) -> SimpleNamespace:
             raise Inconclusive(f"{what}: {seen}")
 
     api = SimpleNamespace(items=items)
-    lab = SimpleNamespace(cluster=cluster, shared=False, api=api, read=lambda read: read(), assume_true=assume_true)
+    lab = SimpleNamespace(
+        cluster=cluster, shared=False, api=api, read=lambda read: read(), assume_true=assume_true
+    )
     lab.services = SimpleNamespace(is_rehearsal=False)
     return lab
 
@@ -62,7 +64,9 @@ def test_a_rehearsal_may_evict_its_own_application_from_workers(lab: SimpleNames
 
 def test_a_node_may_be_dead_until_pods_with_data_are_evicted(lab: SimpleNamespace) -> None:
     bystanders.assume_killable(lab, WORKER, 30)
-    with pytest.raises(Inconclusive, match=f"loss of {WORKER}.*: emptyDir 'data' of pod shop/db; run"):
+    with pytest.raises(
+        Inconclusive, match=f"loss of {WORKER}.*: emptyDir 'data' of pod shop/db; run"
+    ):
         bystanders.assume_killable(lab, WORKER, 31)
     with pytest.raises(Inconclusive, match="shop/db; pod shop/debug"):
         bystanders.assume_killable(lab, WORKER, 301)

@@ -1,4 +1,6 @@
-"""A drill that has not declared `reuse=False` cannot roll back or reconfigure a cluster that nobody named."""
+"""A drill that has not declared `reuse=False` cannot roll back or reconfigure a cluster
+that nobody named.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +22,9 @@ RESTORE = api.RestoreSnapshot("control-plane-1", ())
 
 
 def play(cluster: str, change: Any) -> None:
-    lab: Any = SimpleNamespace(cluster=SimpleNamespace(spec=SimpleNamespace(name=cluster)), shared=True)
+    lab: Any = SimpleNamespace(
+        cluster=SimpleNamespace(spec=SimpleNamespace(name=cluster)), shared=True
+    )
     lab.rollbacks = Rollbacks(lab)
 
     def body(lab: Any) -> None:

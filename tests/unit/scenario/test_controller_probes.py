@@ -88,7 +88,9 @@ def test_new_connections_must_recover_once_the_servers_lease_has_ended(
     world: World, seconds: float, state: str
 ) -> None:
     deaf_for(world, seconds)
-    took = ControllerProbes(world.lab).require_connections(between=(10, 70), when="while a node is dead")
+    took = ControllerProbes(world.lab).require_connections(
+        between=(10, 70), when="while a node is dead"
+    )
     assert [(one.rule["lane"], one.state) for one in world.lab.requirements] == [("pod-api", state)]
     assert took == pytest.approx(seconds, abs=0.1)
 
@@ -113,7 +115,13 @@ def test_a_worker_that_was_not_ready_meanwhile_fails_it(
 
 @pytest.mark.parametrize(
     ("seconds", "notes"),
-    [(45, []), (90, ["a watch without pings was still deaf at the end, after 90 s; Go's client has pings"])],
+    [
+        (45, []),
+        (
+            90,
+            ["a watch without pings was still deaf at the end, after 90 s; Go's client has pings"],
+        ),
+    ],
 )
 def test_a_deaf_watch_is_reported(world: World, seconds: float, notes: list[str]) -> None:
     deaf_for(world, seconds)
@@ -129,12 +137,19 @@ def test_an_older_cluster_is_not_judged_by_what_it_cannot_measure(world: World) 
     probes.require_resumed(between=(0, 1), when="")
     probes.explain("so it goes")
     assert world.lab.requirements == []
-    assert world.lab.notes == ["the API was not measured from pods: an older kubedrill created this cluster"]
+    assert world.lab.notes == [
+        "the API was not measured from pods: an older kubedrill created this cluster"
+    ]
 
 
 def test_an_older_probe_gets_no_argument_that_would_end_it() -> None:
     usual = service_probes.pod_probes("drill", [], 0.1)
     (plain,) = yaml.safe_load_all(service_probes.pod("probe", "worker", usual, 1))
-    *_, pod = yaml.safe_load_all(service_probes.pod("probe", "worker", usual + api_from_pod.probes(SERVERS, "a", 1), 1))
+    *_, pod = yaml.safe_load_all(
+        service_probes.pod("probe", "worker", usual + api_from_pod.probes(SERVERS, "a", 1), 1)
+    )
     assert pod["spec"]["containers"][0]["command"] == plain["spec"]["containers"][0]["command"]
-    assert (plain["spec"]["automountServiceAccountToken"], pod["spec"]["automountServiceAccountToken"]) == (False, True)
+    assert (
+        plain["spec"]["automountServiceAccountToken"],
+        pod["spec"]["automountServiceAccountToken"],
+    ) == (False, True)

@@ -12,7 +12,10 @@ from shop_api import ShopApi, pod, policy, service
 from kubedrill.kube.client import Kube
 from kubedrill.scenario.user_services.diagnosis import Diagnoser, Diagnosis
 
-TIMEOUT, REFUSED = "dial tcp 10.96.0.7:80: i/o timeout", "dial tcp 10.96.0.7:80: connect: connection refused"
+TIMEOUT, REFUSED = (
+    "dial tcp 10.96.0.7:80: i/o timeout",
+    "dial tcp 10.96.0.7:80: connect: connection refused",
+)
 OURSELVES = policy("ourselves", ingress=[{"from": [{"podSelector": {}}]}])
 
 
@@ -54,8 +57,12 @@ def test_the_advice_isolates_no_pod_that_was_open() -> None:
         ({"from": [{"namespaceSelector": {"matchLabels": {"team": "web"}}}]}, False),
     ],
 )
-def test_only_a_policy_that_keeps_the_probe_out_is_blamed(rule: dict[str, Any], admits: bool) -> None:
-    assert ("shop/rule" not in diagnosed(ShopApi([pod()], policy("rule", ingress=[rule]))).why) == admits
+def test_only_a_policy_that_keeps_the_probe_out_is_blamed(
+    rule: dict[str, Any], admits: bool
+) -> None:
+    assert (
+        "shop/rule" not in diagnosed(ShopApi([pod()], policy("rule", ingress=[rule]))).why
+    ) == admits
 
 
 def test_a_policy_in_the_namespace_of_the_probes() -> None:
@@ -69,16 +76,36 @@ def test_a_policy_in_the_namespace_of_the_probes() -> None:
     ("pods", "spec", "detail", "says", "down"),
     [
         ([], {}, REFUSED, "its selector app=cart matches no pod", True),
-        ([pod(ready=False)], {}, REFUSED, "no ready pod, so no endpoints (cart-1: containers are not ready)", True),
+        (
+            [pod(ready=False)],
+            {},
+            REFUSED,
+            "no ready pod, so no endpoints (cart-1: containers are not ready)",
+            True,
+        ),
         ([], {"selector": None}, REFUSED, "no selector and no endpoints", True),
-        ([pod()], {"ports": [{"port": 80}]}, REFUSED, "targetPort is 80, but its pods declare the port 8080", False),
-        ([pod()], {"ports": [{"port": 80, "targetPort": "http"}]}, REFUSED, "no port of that name", False),
+        (
+            [pod()],
+            {"ports": [{"port": 80}]},
+            REFUSED,
+            "targetPort is 80, but its pods declare the port 8080",
+            False,
+        ),
+        (
+            [pod()],
+            {"ports": [{"port": 80, "targetPort": "http"}]},
+            REFUSED,
+            "no port of that name",
+            False,
+        ),
         ([pod()], {"ports": [{"port": 80, "protocol": "UDP"}]}, TIMEOUT, "is for UDP", False),
         ([pod()], {}, REFUSED, "refuse connections to its targetPort 8080:", False),
         ([pod()], {}, "returned 401", "--good 200-299,401", False),
     ],
 )
-def test_endpoints_and_ports(pods: list[Any], spec: dict[str, Any], detail: str, says: str, down: bool) -> None:
+def test_endpoints_and_ports(
+    pods: list[Any], spec: dict[str, Any], detail: str, says: str, down: bool
+) -> None:
     found = diagnosed(ShopApi(pods), detail, **spec)
     assert (says in found.why, found.down) == (True, down), found
 
@@ -91,5 +118,7 @@ def test_what_the_user_may_not_read_is_named(kind: str) -> None:
 
 
 def test_a_service_that_cannot_be_read_and_has_no_name() -> None:
-    found = Diagnoser(cast(Kube, ShopApi([])), "").of_service(None, 80, "lookup cart.shop: no such host")
+    found = Diagnoser(cast(Kube, ShopApi([])), "").of_service(
+        None, 80, "lookup cart.shop: no such host"
+    )
     assert "there is no such Service" in found.why

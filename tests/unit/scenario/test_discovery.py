@@ -65,7 +65,9 @@ class TestFolders:
     ) -> None:
         (tmp_path / "scenarios").mkdir()
         text = (SCENARIOS / "hello.py").read_text()
-        (tmp_path / "scenarios" / "hello.py").write_text(text.replace('"""Deploy', '"""With my change: deploy'))
+        (tmp_path / "scenarios" / "hello.py").write_text(
+            text.replace('"""Deploy', '"""With my change: deploy')
+        )
         monkeypatch.chdir(tmp_path)
         drills.list_drills(Console())
         (line,) = re.findall(r"^  hello .*", capsys.readouterr().out, flags=re.MULTILINE)
@@ -97,7 +99,12 @@ class TestScenario:
 
     def test_the_cluster_to_bring_up(self) -> None:
         spec = drill(control_planes=3, workers=1, extraArgs=TUNED).spec("mine")
-        assert (spec.name, spec.control_planes, spec.workers, spec.extra_args) == ("mine", 3, 1, TUNED)
+        assert (spec.name, spec.control_planes, spec.workers, spec.extra_args) == (
+            "mine",
+            3,
+            1,
+            TUNED,
+        )
 
     @pytest.mark.parametrize(
         ("needs", "why"),
@@ -137,11 +144,19 @@ class TestScenario:
             ({}, {"proxyMode": "nftables", "podSubnet": "10.100.0.0/16", "name": "other"}, []),
         ],
     )
-    def test_misfits(self, needs: dict[str, Any], there: dict[str, Any], misfits: list[str]) -> None:
+    def test_misfits(
+        self, needs: dict[str, Any], there: dict[str, Any], misfits: list[str]
+    ) -> None:
         assert drill(**needs).misfits(load(None, there)) == misfits
 
     def test_the_cluster_that_it_asks_for_fits(self) -> None:
-        one = drill(control_planes=3, workers=0, extraArgs=MORE, proxyMode="nftables", featureGates={"A": True})
+        one = drill(
+            control_planes=3,
+            workers=0,
+            extraArgs=MORE,
+            proxyMode="nftables",
+            featureGates={"A": True},
+        )
         assert one.misfits(one.spec("mine")) == []
 
 
@@ -175,7 +190,9 @@ class TestRegistry:
         write(tmp_path, helper="LIMIT = 3\n")
         assert discovery.drills(tmp_path) == []
 
-    def test_an_imported_drill_is_found_once(self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_an_imported_drill_is_found_once(
+        self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         monkeypatch.syspath_prepend(str(tmp_path))
         write(
             tmp_path,
@@ -212,7 +229,14 @@ class TestOurs:
 
     def test_the_names_are_known_and_single(self) -> None:
         found = [one.name for one in discovery.drills(SCENARIOS)]
-        assert {"drain", "ha-failover", "hello", "node-failure", "node-failure-default", "pod-network"} <= set(found)
+        assert {
+            "drain",
+            "ha-failover",
+            "hello",
+            "node-failure",
+            "node-failure-default",
+            "pod-network",
+        } <= set(found)
         assert len(found) == len(set(found))
 
     def test_each_has_a_title_and_a_cluster(self) -> None:
@@ -224,13 +248,21 @@ class TestOurs:
     def test_what_they_build_are_components(self) -> None:
         ours = {one.name: one.builds for one in discovery.drills(SCENARIOS) if one.builds}
         assert ours == {"images": ("registry",)}
-        assert all((versions.components_dir() / name / "go.mod").exists() for names in ours.values() for name in names)
+        assert all(
+            (versions.components_dir() / name / "go.mod").exists()
+            for names in ours.values()
+            for name in names
+        )
 
 
-def test_a_module_beside_a_drill_is_found_but_hides_no_library(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_module_beside_a_drill_is_found_but_hides_no_library(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(sys, "path", list(sys.path))
     monkeypatch.delitem(sys.modules, "colorsys", raising=False)
     (tmp_path / "my_limits.py").write_text("LIMIT = 5\n")
     (tmp_path / "colorsys.py").write_text("")
-    (tmp_path / "mine.py").write_text("from colorsys import rgb_to_hsv\nfrom my_limits import LIMIT\n")
+    (tmp_path / "mine.py").write_text(
+        "from colorsys import rgb_to_hsv\nfrom my_limits import LIMIT\n"
+    )
     assert discovery.load(tmp_path / "mine.py").LIMIT == 5

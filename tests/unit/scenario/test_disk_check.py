@@ -69,7 +69,9 @@ def test_only_a_dead_endpoint_gets_a_cause(lab: DiskLab, state: str, causes: int
 
 
 @pytest.mark.parametrize(("third", "state"), [("ok", "not met"), ("failed", "undecided")])
-def test_no_load_excuses_an_endpoint_whose_servers_all_respond(make: lab_world.Make, third: str, state: str) -> None:
+def test_no_load_excuses_an_endpoint_whose_servers_all_respond(
+    make: lab_world.Make, third: str, state: str
+) -> None:
     lab = make().lab
     lab.monitor.gaps = ((10, 30),)
     lab.monitor.starve(0, 40)

@@ -1,4 +1,6 @@
-"""A delay counts only if etcd has measured it, and the result names the first delay of each harm."""
+"""A delay counts only if etcd has measured it,
+and the result names the first delay of each harm.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Whether names lead where they should: every CoreDNS is asked, and one that remembers is noticed."""
+"""Whether names lead where they should: every CoreDNS is asked,
+and one that remembers is noticed.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +15,9 @@ from kubedrill.system.shell import Result
 
 NOW, BEFORE = "10.96.108.220", "10.96.101.45"
 HELLO = PodSnapshot("drill", "hello-1", "worker-1", "10.244.1.2", "Running", True, 0, False, {})
-DNS = [replace(HELLO, namespace="kube-system", name=f"coredns-{n}", ip=f"10.244.1.{n}") for n in (3, 4)]
+DNS = [
+    replace(HELLO, namespace="kube-system", name=f"coredns-{n}", ip=f"10.244.1.{n}") for n in (3, 4)
+]
 
 
 class Kubectl:
@@ -27,7 +31,9 @@ class Kubectl:
         self.lines.append(" ".join(arguments))
         if "exec" not in arguments:
             return Result(0, NOW, "")
-        at = next(word.removeprefix("@") for word in arguments if word.startswith("@")).removeprefix("10.244.1.")
+        at = next(
+            word.removeprefix("@") for word in arguments if word.startswith("@")
+        ).removeprefix("10.244.1.")
         if not self.says[f"at{at}"]:
             raise CommandFailed("dig", 9, "no servers could be reached", "hello-1")
         return Result(0, f"{self.says[f'at{at}']}\n", "")
@@ -37,7 +43,11 @@ def test_all_agree() -> None:
     kubectl = Kubectl(at3=NOW, at4=NOW)
     assert dns.right(dns.ask(kubectl, "drill", [HELLO], DNS)) == (True, "2 agree")
     assert sum("exec --namespace drill hello-1 -- dig" in line for line in kubectl.lines) == 2
-    assert all(line.endswith(" hello.drill.svc.cluster.local. A") for line in kubectl.lines if "dig" in line)
+    assert all(
+        line.endswith(" hello.drill.svc.cluster.local. A")
+        for line in kubectl.lines
+        if "dig" in line
+    )
 
 
 def test_one_that_remembers_the_last_drill_is_noticed() -> None:
@@ -55,7 +65,9 @@ def test_a_coredns_that_is_on_its_way_out_is_not_asked() -> None:
     assert dns.right(dns.ask(Kubectl(at3=NOW), "drill", [HELLO], pods)) == (True, "1 agree")
 
 
-@pytest.mark.parametrize("asking", [[], [replace(HELLO, ready=False)], [replace(HELLO, deleting=True)]])
+@pytest.mark.parametrize(
+    "asking", [[], [replace(HELLO, ready=False)], [replace(HELLO, deleting=True)]]
+)
 def test_without_a_pod_of_the_service_nobody_is_asked(asking: list[PodSnapshot]) -> None:
     kubectl = Kubectl()
     assert dns.right(dns.ask(kubectl, "drill", asking, DNS)) == (False, "no pod of hello is ready")
@@ -64,4 +76,7 @@ def test_without_a_pod_of_the_service_nobody_is_asked(asking: list[PodSnapshot])
 
 @pytest.mark.parametrize("pods", [[], [replace(DNS[0], ready=False)]])
 def test_a_cluster_without_coredns_knows_no_name(pods: list[PodSnapshot]) -> None:
-    assert dns.right(dns.ask(Kubectl(), "drill", [HELLO], pods)) == (False, "no pod of CoreDNS is ready")
+    assert dns.right(dns.ask(Kubectl(), "drill", [HELLO], pods)) == (
+        False,
+        "no pod of CoreDNS is ready",
+    )

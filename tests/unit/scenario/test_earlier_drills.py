@@ -14,9 +14,21 @@ world = run_world.world  # a fixture
 @pytest.mark.parametrize(
     ("said", "warnings"),
     [
-        (Result(0, "", "conntrack v1.4.7 (conntrack-tools): 360 flow entries have been deleted."), 0),
+        (
+            Result(
+                0, "", "conntrack v1.4.7 (conntrack-tools): 360 flow entries have been deleted."
+            ),
+            0,
+        ),
         (Result(1, "", "conntrack v1.4.7 (conntrack-tools): 0 flow entries have been deleted."), 0),
-        (Result(1, "", "conntrack v1.4.7 (conntrack-tools): Operation failed: Operation not permitted"), 2),
+        (
+            Result(
+                1,
+                "",
+                "conntrack v1.4.7 (conntrack-tools): Operation failed: Operation not permitted",
+            ),
+            2,
+        ),
     ],
 )
 def test_each_node_that_keeps_its_entries_is_named(

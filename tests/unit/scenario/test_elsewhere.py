@@ -24,7 +24,9 @@ DRILLS = {drill.name: drill for drill in discovery.drills(paths.repository() / "
 
 def test_which_drills_leave_others_alone() -> None:
     by_api = rights.BY_API.keys() - {rights.CHECKUP}
-    assert {name for name, drill in DRILLS.items() if drill.shared} == by_api | rights.ON_NODES.keys()
+    assert {
+        name for name, drill in DRILLS.items() if drill.shared
+    } == by_api | rights.ON_NODES.keys()
     require_shared([DRILLS[name] for name in by_api])
     require_shared([DRILLS["node-failure"]], "nodes")
     with pytest.raises(InvalidSpec, match=r"^node-failure breaks a node"):
@@ -37,11 +39,15 @@ def test_which_drills_leave_others_alone() -> None:
 def test_a_drill_runs_with_the_users_image_and_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     login, ran = FakeLogin(), list[Any]()
     monkeypatch.setattr(elsewhere.Login, "of", lambda *_: login)
-    monkeypatch.setattr(elsewhere.foreign, "attach", lambda _, image, secret: foreign(login, image=image))
+    monkeypatch.setattr(
+        elsewhere.foreign, "attach", lambda _, image, secret: foreign(login, image=image)
+    )
     monkeypatch.setattr(elsewhere.foreign, "remember", lambda *_: None)
     monkeypatch.setattr(elsewhere.rights, "require", lambda _, name: ran.append(name))
     monkeypatch.setattr(elsewhere.obstacles, "require_none", lambda _, name: ran.append(name))
-    monkeypatch.setattr(elsewhere.runner, "run", lambda drill, there, *_, **told: ran.append((there.image, told)))
+    monkeypatch.setattr(
+        elsewhere.runner, "run", lambda drill, there, *_, **told: ran.append((there.image, told))
+    )
     Elsewhere("shop", image="r/x", stop_when="service 10s").run(DRILLS["drain"], Console())
     *names, (image, told) = ran
     assert (names, image) == (["drain", "drain"], "r/x")
@@ -55,17 +61,23 @@ def kubeconfig(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> str:
     return str(tmp_path / "config")
 
 
-def test_the_command_hands_the_cluster_to_its_child(kubeconfig: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_command_hands_the_cluster_to_its_child(
+    kubeconfig: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     child = FakeChild(monkeypatch)
     there = Elsewhere("shop", kubeconfig, pull_secret="key", stop_when="api 5s")
-    assert drills.scenario(Console(), ["hello"], everything=False, name="", flags={}, elsewhere=there) == 0
+    assert (
+        drills.scenario(Console(), ["hello"], everything=False, name="", flags={}, elsewhere=there)
+        == 0
+    )
     assert child.requests[0].elsewhere == there
     options = dict(word.split("=") for word in there.options())
     assert request.from_options(lambda name, _: options.get(name, "")).elsewhere == there
 
 
 @pytest.mark.parametrize(
-    ("names", "name", "stop_when"), [(["upgrade"], "", ""), (["hello"], "lab", ""), (["hello"], "", "api")]
+    ("names", "name", "stop_when"),
+    [(["upgrade"], "", ""), (["hello"], "lab", ""), (["hello"], "", "api")],
 )
 def test_mistakes_are_told_before_pytest_begins(
     kubeconfig: str, names: list[str], name: str, stop_when: str, monkeypatch: pytest.MonkeyPatch
@@ -82,11 +94,17 @@ def test_mistakes_are_told_before_pytest_begins(
         )
 
 
-def test_heal_undoes_what_a_killed_drill_left(kubeconfig: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_heal_undoes_what_a_killed_drill_left(
+    kubeconfig: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     login = elsewhere.Login.of("shop", kubeconfig)
     elsewhere.foreign.remember(login, "r/x")
     healed: list[object] = []
     monkeypatch.setattr(drills.foreign, "attach", lambda found, *_: foreign(found))
-    monkeypatch.setattr(drills.injection, "heal", lambda there, notes: healed.append(there.nodes[0].name) or ["healed"])
+    monkeypatch.setattr(
+        drills.injection,
+        "heal",
+        lambda there, notes: healed.append(there.nodes[0].name) or ["healed"],
+    )
     drills.heal(Console(), elsewhere.foreign.short_name(login))
     assert healed == ["your machine"]

@@ -51,7 +51,9 @@ def test_a_proven_failure_comes_before_sleep_and_stands_alone() -> None:
 
 
 def test_sleep_explains_errors_and_missed_limits() -> None:
-    expected = Judged("inconclusive", "awake: slept; probes work: never", "other", by_requirements=True)
+    expected = Judged(
+        "inconclusive", "awake: slept; probes work: never", "other", by_requirements=True
+    )
     assert judge(TIMED_OUT, [MISSED, SLEPT, DEAD], []) == expected
 
 
@@ -79,7 +81,9 @@ def test_the_host_is_the_cause_only_if_it_explains_all_that_is_undecided(
     reason: str,
     cause: str,
 ) -> None:
-    assert judge(FINISHED, [LATE, *more], []) == Judged("inconclusive", reason, cause, ("web",), by_requirements=True)
+    assert judge(FINISHED, [LATE, *more], []) == Judged(
+        "inconclusive", reason, cause, ("web",), by_requirements=True
+    )
 
 
 def test_an_ending_keeps_the_excuse_of_its_error() -> None:

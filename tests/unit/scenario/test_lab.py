@@ -1,4 +1,6 @@
-"""What a drill gets: phases, expectations and faults, on nodes and with a clock that live in memory."""
+"""What a drill gets: phases, expectations and faults,
+on nodes and with a clock that live in memory.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +26,9 @@ class TestExpect:
         world.clock.time = 3
         with world.lab.fault(WORKER):
             began = world.clock.time
-            found = world.lab.expect("it is late", world.clock.monotonic, at_least(9), within=20, predicted=4)
+            found = world.lab.expect(
+                "it is late", world.clock.monotonic, at_least(9), within=20, predicted=4
+            )
         assert found >= 9
         step = next(step for step in world.narrator.steps if step.kind == "wait")
         assert (step.phase, step.text, step.expected) == ("fault", "it is late", 4)
@@ -40,23 +44,38 @@ class TestExpect:
 
     @pytest.mark.parametrize(
         ("phase", "error"),
-        [("assumptions", Inconclusive), ("baseline", Inconclusive), ("fault", Unmet), ("converge", Unmet)],
+        [
+            ("assumptions", Inconclusive),
+            ("baseline", Inconclusive),
+            ("fault", Unmet),
+            ("converge", Unmet),
+        ],
     )
-    def test_what_it_means_when_it_is_not_seen(self, world: World, phase: str, error: type[Exception]) -> None:
+    def test_what_it_means_when_it_is_not_seen(
+        self, world: World, phase: str, error: type[Exception]
+    ) -> None:
         world.narrator.enter(phase)
         with pytest.raises(error, match=r"^the API responds: not within 5 s .*last seen: 0$"):
             world.lab.expect("the API responds", lambda: 0, at_least(1), within=5)
-        assert world.kinds()[-1] == (phase, "fail", "the API responds: not seen within 5 s; last seen: 0")
+        assert world.kinds()[-1] == (
+            phase,
+            "fail",
+            "the API responds: not seen within 5 s; last seen: 0",
+        )
         assert world.clock.time == pytest.approx(5)
 
-    @pytest.mark.parametrize(("away", "error"), [((2, 9), Inconclusive), ((3, 9), Unmet), ((0, 2), Unmet)])
+    @pytest.mark.parametrize(
+        ("away", "error"), [((2, 9), Inconclusive), ((3, 9), Unmet), ((0, 2), Unmet)]
+    )
     def test_the_nodes_waited_for_half_of_the_time(
         self, world: World, away: tuple[float, float], error: type[Exception]
     ) -> None:
         world.narrator.enter("fault")
         world.monitor.starve(*away)
         with pytest.raises(
-            error, match=r"last seen: 0" + (r" \(.*too busy for a verdict on this\)$" if error is Inconclusive else "$")
+            error,
+            match=r"last seen: 0"
+            + (r" \(.*too busy for a verdict on this\)$" if error is Inconclusive else "$"),
         ):
             world.lab.expect("the API responds", lambda: 0, at_least(1), within=5)
 
@@ -71,7 +90,9 @@ class TestExpect:
         ],
         ids=lambda error: type(error).__name__,
     )
-    def test_what_a_broken_cluster_answers_means_not_yet(self, world: World, error: KubedrillError) -> None:
+    def test_what_a_broken_cluster_answers_means_not_yet(
+        self, world: World, error: KubedrillError
+    ) -> None:
         answers: list[KubedrillError | int] = [error, error, 7]
 
         def read() -> int:
@@ -99,7 +120,9 @@ class TestExpect:
         assert all(line.startswith("waiting for it to be late; now: ") for line in waiting)
 
     @pytest.mark.parametrize("phase", ["assumptions", "fault", "converge"])
-    def test_an_assumption_says_nothing_of_the_cluster_in_any_phase(self, world: World, phase: str) -> None:
+    def test_an_assumption_says_nothing_of_the_cluster_in_any_phase(
+        self, world: World, phase: str
+    ) -> None:
         world.narrator.enter(phase)
         with pytest.raises(Inconclusive, match="two pods: not within 5 s"):
             world.lab.assume("two pods", lambda: 1, at_least(2), within=5)
@@ -184,14 +207,20 @@ class TestFault:
         world.cannot_start("containerd")
         with pytest.raises(HealFailed), world.lab.fault(WORKER, OTHER):
             pass
-        assert [(span.target, span.healed) for span in world.lab.spans] == [("worker-1", 4), ("worker-2", None)]
+        assert [(span.target, span.healed) for span in world.lab.spans] == [
+            ("worker-1", 4),
+            ("worker-2", None),
+        ]
         assert world.stopped == {"lab-worker-2"}
         assert ("heal", "heal", "undone: stop kubelet") in world.kinds()
 
     def test_a_heal_that_fails_does_not_hide_what_ended_the_block(self, world: World) -> None:
         world.cannot_start("kubelet")
         unmet = Unmet("the API responds: not within 5 s")
-        with pytest.raises(HealFailed, match="the API responds: not within 5 s") as raised, world.lab.fault(WORKER):
+        with (
+            pytest.raises(HealFailed, match="the API responds: not within 5 s") as raised,
+            world.lab.fault(WORKER),
+        ):
             raise unmet
         assert raised.value.during is unmet
 
@@ -215,7 +244,9 @@ class TestFault:
         with world.lab.fault(KillNode("worker-2")):
             assert world.provider.node("lab-worker-2").state() == "stopped"
         assert world.provider.node("lab-worker-2").state() == "running"
-        assert world.monitor.recorder.read().list_node_downtimes("worker-2") == [], "a fault proves no downtime"
+        assert world.monitor.recorder.read().list_node_downtimes("worker-2") == [], (
+            "a fault proves no downtime"
+        )
 
 
 class TestPhases:
@@ -232,16 +263,24 @@ class TestPhases:
 
     @pytest.mark.parametrize(
         ("workers", "inside", "chosen"),
-        [(2, "lab-worker-1", "lab-worker-1"), (1, "", "lab-worker-1"), (0, "", "lab-control-plane-3")],
+        [
+            (2, "lab-worker-1", "lab-worker-1"),
+            (1, "", "lab-worker-1"),
+            (0, "", "lab-control-plane-3"),
+        ],
     )
-    def test_where_the_pod_asks_from(self, make: Make, workers: int, inside: str, chosen: str) -> None:
+    def test_where_the_pod_asks_from(
+        self, make: Make, workers: int, inside: str, chosen: str
+    ) -> None:
         world = make(workers=workers, control_planes=3)
         world.lab.baseline(0, inside=inside)
         assert world.monitor.inside == [chosen]
 
     def test_a_lane_that_never_works_says_nothing_of_the_cluster(self, world: World) -> None:
         world.monitor.silent = {"service"}
-        with pytest.raises(Inconclusive, match=r"^before any fault, all requests failed on: service$"):
+        with pytest.raises(
+            Inconclusive, match=r"^before any fault, all requests failed on: service$"
+        ):
             world.lab.baseline(1)
 
     def test_a_cpu_limit_may_keep_a_probe_from_its_first_response(self, world: World) -> None:
@@ -256,10 +295,14 @@ class TestPhases:
         FakeKube.lacking[third] = ["connection refused"] * 2
         world.lab.baseline(0)
         assert world.monitor.inside == ["lab-worker-2"]
-        assert FakeKube.questions == [f"https://172.28.0.1{number}:6443" for number in (1, 2, 3)] * 3
+        assert (
+            FakeKube.questions == [f"https://172.28.0.1{number}:6443" for number in (1, 2, 3)] * 3
+        )
         world.monitor.inside.clear()
         FakeKube.lacking[third] = ["connection refused"] * 1000
-        with pytest.raises(Inconclusive, match=r"lab-control-plane-3: it does not respond; connection refused$"):
+        with pytest.raises(
+            Inconclusive, match=r"lab-control-plane-3: it does not respond; connection refused$"
+        ):
             world.lab.baseline(0)
         assert world.monitor.inside == []
 
@@ -277,13 +320,17 @@ class TestPhases:
             return Told("10.96.0.7", {"coredns-1": said.pop(0) if len(said) > 1 else said[0]})
 
         monkeypatch.setattr(dns, "ask", ask)
-        hello = PodSnapshot("drill", "hello-1", "worker-1", "10.244.1.2", "Running", True, 0, False, {})
+        hello = PodSnapshot(
+            "drill", "hello-1", "worker-1", "10.244.1.2", "Running", True, 0, False, {}
+        )
         monkeypatch.setattr(FakeKube, "there", [hello])
         world.lab.baseline(0)
         assert world.monitor.inside == ["lab-worker-2"]
         world.monitor.inside.clear()
         said[:] = ["10.96.0.9"]
-        with pytest.raises(Inconclusive, match=r"last seen: hello is 10\.96\.0\.7; coredns-1 says 10\.96\.0\.9"):
+        with pytest.raises(
+            Inconclusive, match=r"last seen: hello is 10\.96\.0\.7; coredns-1 says 10\.96\.0\.9"
+        ):
             world.lab.baseline(0)
 
     def test_a_drill_without_a_service_is_told_nothing_about_names(self, world: World) -> None:

@@ -59,23 +59,35 @@ class TestCluster:
         with pytest.raises(CommandFailed, match="no such pod"):
             world.lab.in_pod("hello-1", "true")
         assert world.lab.in_pod("hello-1", "true", check=False).status == 1
-        assert world.lines("exec")[-1].endswith(f"exec --namespace {workload.NAMESPACE} hello-1 -- sh -c true")
+        assert world.lines("exec")[-1].endswith(
+            f"exec --namespace {workload.NAMESPACE} hello-1 -- sh -c true"
+        )
 
     @pytest.mark.parametrize(
         "said",
         [
             "Unable to connect to the server: unexpected EOF",
             "etcdserver: request timed out",
-            'Error from server (Forbidden): nodes is forbidden: User "kubernetes-admin" cannot list resource "nodes"',
+            (
+                "Error from server (Forbidden): nodes is forbidden: "
+                'User "kubernetes-admin" cannot list resource "nodes"'
+            ),
         ],
     )
-    def test_an_order_is_given_again_where_the_api_did_not_answer(self, world: World, said: str) -> None:
+    def test_an_order_is_given_again_where_the_api_did_not_answer(
+        self, world: World, said: str
+    ) -> None:
         answers = [Result(1, "", said), Result(1, "", said), Result(0, "labeled", "")]
         world.broken = lambda call: answers.pop(0) if "label" in call.line else None
-        assert world.lab.kubectl_retrying("label", "node", "x", "a=", "--overwrite").stdout == "labeled"
+        assert (
+            world.lab.kubectl_retrying("label", "node", "x", "a=", "--overwrite").stdout
+            == "labeled"
+        )
         assert not answers
 
-    @pytest.mark.parametrize("why", ["exceeded quota: few", 'User "robot" cannot patch resource "nodes"'])
+    @pytest.mark.parametrize(
+        "why", ["exceeded quota: few", 'User "robot" cannot patch resource "nodes"']
+    )
     def test_an_order_that_is_refused_is_not_given_again(self, world: World, why: str) -> None:
         answers = [Result(1, "", f"Error from server (Forbidden): {why}")]
         world.broken = lambda call: answers.pop(0) if "label" in call.line else None
@@ -95,11 +107,19 @@ class TestCluster:
     def test_a_port_that_a_user_has_taken_is_left_to_the_user(
         self, world: World, monkeypatch: pytest.MonkeyPatch
     ) -> None:
-        answers = [Result(1, "", 'The Service "hello" is invalid: Invalid value: 30080: ' + refusals.PORT_TAKEN)]
+        answers = [
+            Result(
+                1,
+                "",
+                'The Service "hello" is invalid: Invalid value: 30080: ' + refusals.PORT_TAKEN,
+            )
+        ]
         world.broken = lambda call: answers.pop() if answers else None
         mine = {"metadata": {"name": "hello"}, "spec": {"ports": [{"nodePort": 31234}]}}
         monkeypatch.setattr(world.lab.api, "items", lambda _path: [mine])
-        world.lab.apply(workload.deployment("hello", 1), workload.service("hello", workload.NODE_PORT))
+        world.lab.apply(
+            workload.deployment("hello", 1), workload.service("hello", workload.NODE_PORT)
+        )
         applied = [call.stdin or "" for call in world.provider.node("lab-control-plane-1").calls]
         assert ["nodePort: 30080" in text for text in applied] == [True, False]
         assert "type: NodePort" in applied[1]

@@ -57,7 +57,9 @@ def test_an_error_that_ends_a_drill(world: World, error: KubedrillError, cause: 
         (CommandFailed("kubectl get", 1, "connection refused", "a-node"), "busy"),
     ],
 )
-def test_an_error_that_lasts_through_a_wait(world: World, wait: str, error: KubedrillError, cause: str) -> None:
+def test_an_error_that_lasts_through_a_wait(
+    world: World, wait: str, error: KubedrillError, cause: str
+) -> None:
     def read() -> None:
         raise error
 

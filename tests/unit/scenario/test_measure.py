@@ -15,7 +15,8 @@ make, world = lab_world.make, lab_world.world  # fixtures
 
 
 @pytest.mark.parametrize(
-    ("text", "seconds"), [("90s", 90), ("0.5s", 0.5), ("500ms", 0.5), ("10m", 600), ("1h30m", 5400), ("2h", 7200)]
+    ("text", "seconds"),
+    [("90s", 90), ("0.5s", 0.5), ("500ms", 0.5), ("10m", 600), ("1h30m", 5400), ("2h", 7200)],
 )
 def test_durations(text: str, seconds: float) -> None:
     assert measure.duration(text) == seconds
@@ -37,7 +38,9 @@ def changing(world: World, monkeypatch: pytest.MonkeyPatch, silent: dict[float, 
     monkeypatch.setattr(world.monitor, "silent_for", silent_for, raising=False)
     monkeypatch.setattr(world.monitor, "names", lambda: ["api-read"])
     monkeypatch.setattr(measure.workload.checks, "pods_running", lambda *_: (True, "both"))
-    monkeypatch.setattr(measure, "until", lambda *one, **other: until(*one, **{**other, "clock": world.clock}))
+    monkeypatch.setattr(
+        measure, "until", lambda *one, **other: until(*one, **{**other, "clock": world.clock})
+    )
 
 
 def test_the_story_tells_when_a_lane_falls_silent_and_when_it_answers(
@@ -63,13 +66,17 @@ def test_a_cluster_that_works_badly_is_measured_if_it_can_be_sampled(
     monkeypatch.setattr(world.monitor, "names", lambda: ["api-read"] if sampling else [])
     if sampling:
         measure.measurement(0).body(world.lab)
-        assert "the cluster works badly already: all requests failed" in [step.text for step in world.narrator.steps]
+        assert "the cluster works badly already: all requests failed" in [
+            step.text for step in world.narrator.steps
+        ]
     else:
         with pytest.raises(Inconclusive):
             measure.measurement(0).body(world.lab)
 
 
-def test_a_short_outage_of_a_lane_in_pods_is_told_at_the_end(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_short_outage_of_a_lane_in_pods_is_told_at_the_end(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
     world.monitor.gaps = ((8.0, 10.5),)
     samples = world.monitor.samples()["service"]
     changing(world, monkeypatch, {})
@@ -79,7 +86,9 @@ def test_a_short_outage_of_a_lane_in_pods_is_told_at_the_end(world: World, monke
     assert told in [step.text for step in world.narrator.steps]
 
 
-def test_ctrl_c_ends_the_measurement_and_the_report_is_complete(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_ctrl_c_ends_the_measurement_and_the_report_is_complete(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
     def interrupted(*_: object) -> None:
         raise KeyboardInterrupt
 

@@ -85,9 +85,22 @@ def writer() -> FakeWriter:
 def monitor(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, writer: FakeWriter) -> Monitor:
     seconds = itertools.count()
     cluster = SimpleNamespace(
-        slow=1.0, limit=float, admin_conf=lambda: "", spec=ClusterSpec(), nodes=(), proxy="", shares_kernel=True
+        slow=1.0,
+        limit=float,
+        admin_conf=lambda: "",
+        spec=ClusterSpec(),
+        nodes=(),
+        proxy="",
+        shares_kernel=True,
     )
-    made = Monitor(cast(Cluster, cluster), "a-run", lambda: float(next(seconds)), 0.0, tmp_path, lambda *_, **__: None)
+    made = Monitor(
+        cast(Cluster, cluster),
+        "a-run",
+        lambda: float(next(seconds)),
+        0.0,
+        tmp_path,
+        lambda *_, **__: None,
+    )
     made.cores = CpuLog(lambda: 0.0, lambda: None)
     monkeypatch.setattr(module, "access", lambda _: SimpleNamespace(endpoint=lambda url="": url))
     monkeypatch.setattr(module, "READ_BACK", 0.01)
@@ -138,7 +151,9 @@ def test_a_drill_may_ask_for_fewer_samples(monitor: Monitor) -> None:
     monitor.stop()
 
 
-def test_the_address_of_a_load_balancer_has_a_lane(monitor: Monitor, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_address_of_a_load_balancer_has_a_lane(
+    monitor: Monitor, monkeypatch: pytest.MonkeyPatch
+) -> None:
     asked: dict[str, list[str]] = {}
 
     class Service(FakeProbe):
@@ -164,7 +179,9 @@ def test_a_lane_that_comes_later_and_ends_before_the_others(
     class Read(FakeProbe):
         """Asks at a URL."""
 
-        def __init__(self, lane: ProbeInfo, endpoint: str, names: list[str], _history: object) -> None:
+        def __init__(
+            self, lane: ProbeInfo, endpoint: str, names: list[str], _history: object
+        ) -> None:
             self.probe_info = lane
             asked.append((endpoint, names))
 
@@ -176,17 +193,27 @@ def test_a_lane_that_comes_later_and_ends_before_the_others(
     assert asked == [("https://127.0.0.1:7000", ["probe-0"])]
     assert monitor.names() == [*usual, "api-balancer"]
     assert monitor.find_probe("api-balancer").ended is None
-    until(lambda: monitor.has_worked("api-balancer"), lambda ok: (ok, "asked"), within=5, what="a sample")
+    until(
+        lambda: monitor.has_worked("api-balancer"),
+        lambda ok: (ok, "asked"),
+        within=5,
+        what="a sample",
+    )
     monitor.end("api-balancer")
     ended = monitor.find_probe("api-balancer").ended
     assert ended is not None
     monitor.end("api-balancer")
     monitor.end("never-began")
     assert monitor.doubts() == ["nothing was sampled"], "the others go on"
-    until(lambda: monitor.has_worked("api-read"), lambda ok: (ok, "asked"), within=5, what="a sample")
+    until(
+        lambda: monitor.has_worked("api-read"), lambda ok: (ok, "asked"), within=5, what="a sample"
+    )
     monitor.stop()
     monitor.complete()
-    assert {lane.name: lane.ended for lane in monitor.list_probes()} == {**dict.fromkeys(usual), "api-balancer": ended}
+    assert {lane.name: lane.ended for lane in monitor.list_probes()} == {
+        **dict.fromkeys(usual),
+        "api-balancer": ended,
+    }
     assert set(monitor.samples()) == {*usual, "api-balancer"}
     assert monitor.figures("api-balancer", ()).samples >= 1
     assert monitor.doubts() == []
@@ -196,9 +223,27 @@ def test_a_lane_that_comes_later_and_ends_before_the_others(
 @pytest.mark.parametrize(
     ("seconds", "free", "slow", "interval", "told"),
     [
-        (0.002, 3.0, 1.0, 0.1, "every 0.1 s: a request takes 2 ms, there are 7 probes, and 3.0 cores are free"),
-        (0.01, 0.5, 1.0, 0.3, "every 0.3 s: a request takes 10 ms, there are 7 probes, and 0.5 cores are free"),
-        (0.01, 0.5, 12.0, 1.2, "every 1.2 s: a request takes 10 ms, there are 7 probes, and 0.5 cores are free"),
+        (
+            0.002,
+            3.0,
+            1.0,
+            0.1,
+            "every 0.1 s: a request takes 2 ms, there are 7 probes, and 3.0 cores are free",
+        ),
+        (
+            0.01,
+            0.5,
+            1.0,
+            0.3,
+            "every 0.3 s: a request takes 10 ms, there are 7 probes, and 0.5 cores are free",
+        ),
+        (
+            0.01,
+            0.5,
+            12.0,
+            1.2,
+            "every 1.2 s: a request takes 10 ms, there are 7 probes, and 0.5 cores are free",
+        ),
     ],
 )
 def test_how_often_lanes_are_asked_follows_from_the_cost_of_a_question_and_the_free_cores(
@@ -223,18 +268,27 @@ def test_how_often_lanes_are_asked_follows_from_the_cost_of_a_question_and_the_f
     cast(Any, monitor._cluster).slow = slow
     assert monitor.start("worker-1") == told
     monitor.stop()
-    assert writer.runs == ["a-run-trial", "a-run"], "what the trial writes is none of what is judged"
-    assert [lane.interval for lane in monitor.list_probes()] == pytest.approx([interval] * 7), "those in the pod, too"
+    assert writer.runs == ["a-run-trial", "a-run"], (
+        "what the trial writes is none of what is judged"
+    )
+    assert [lane.interval for lane in monitor.list_probes()] == pytest.approx([interval] * 7), (
+        "those in the pod, too"
+    )
 
 
 def test_a_lane_that_is_never_answered_ends_a_run_before_it_begins(
     monitor: Monitor, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def never(_trial: Trial, _patience: float) -> float:
-        raise TimedOut("a response on each probe: not within 60 s", evidence=["last seen: watch: timed out"])
+        raise TimedOut(
+            "a response on each probe: not within 60 s", evidence=["last seen: watch: timed out"]
+        )
 
     monkeypatch.setattr(Trial, "cost", never)
-    with pytest.raises(Inconclusive, match=r"^before any fault: a response on each probe: .*last seen: watch: timed"):
+    with pytest.raises(
+        Inconclusive,
+        match=r"^before any fault: a response on each probe: .*last seen: watch: timed",
+    ):
         monitor.start("")
     assert monitor.names() == []
 
@@ -247,22 +301,33 @@ def test_a_busy_host_does_not_thin_out_requests_that_fail_by_chance(
     monitor.dense, monitor._cluster.slow = True, slow
     assert monitor.start("worker-1").startswith(f"every {others} s (the Service: 0.1 s): ")
     monitor.stop()
-    assert [lane.name for lane in monitor.list_probes() if lane.interval == 0.1] == ["service", "pod-service"]
+    assert [lane.name for lane in monitor.list_probes() if lane.interval == 0.1] == [
+        "service",
+        "pod-service",
+    ]
 
 
 @pytest.mark.parametrize("interval", [0.1, 1.0])
-def test_a_lane_that_is_answered_each_time_is_never_silent_for_long(monitor: Monitor, interval: float) -> None:
+def test_a_lane_that_is_answered_each_time_is_never_silent_for_long(
+    monitor: Monitor, interval: float
+) -> None:
     class Sampled:
         """Was answered until second 10."""
 
         def samples(self) -> tuple[Sample, ...]:
-            return (Sample(1, 1.1, "ok", ""), Sample(9.9, 10.0, "ok", ""), Sample(12, 12, "failed", "refused"))
+            return (
+                Sample(1, 1.1, "ok", ""),
+                Sample(9.9, 10.0, "ok", ""),
+                Sample(12, 12, "failed", "refused"),
+            )
 
     now = [10.0]
     monitor._now, monitor._interval = lambda: now[0], interval
     monitor._samplers["api-read"] = cast(Sampler, Sampled())
     now[0] = 10.0 + interval
-    assert monitor.silent_for("api-read") == pytest.approx(0.1), "as long as it takes until the next answer"
+    assert monitor.silent_for("api-read") == pytest.approx(0.1), (
+        "as long as it takes until the next answer"
+    )
     now[0] = 13.0 + interval
     assert monitor.silent_for("api-read") == pytest.approx(3.1)
 
@@ -295,15 +360,31 @@ def test_an_outage_after_a_sleep_is_seen_from_inside_a_pod(monitor: Monitor) -> 
         told = probe.write()
         outcome = "failed" if 100 <= tenth < 200 else "ok"
         for lane in module.INSIDE:
-            said = {"lane": lane, "start": told - 0.01, "end": told, "outcome": outcome, "detail": ""}
-            log += f"{datetime.fromtimestamp(computer.wall, UTC).isoformat()} stdout F {json.dumps(said)}\n"
+            said = {
+                "lane": lane,
+                "start": told - 0.01,
+                "end": told,
+                "outcome": outcome,
+                "detail": "",
+            }
+            log += (
+                f"{datetime.fromtimestamp(computer.wall, UTC).isoformat()} stdout F "
+                f"{json.dumps(said)}\n"
+            )
     buffer = io.BytesIO()
     with tarfile.open(fileobj=buffer, mode="w") as tar:
         member = tarfile.TarInfo(f"pods/{NAMESPACE}_{module.POD}_1-2/probe/0.log")
         member.size = len(log)
         tar.addfile(member, io.BytesIO(log.encode()))
-    cast(Any, monitor._cluster).node = lambda _: SimpleNamespace(read_tree=lambda _: buffer.getvalue())
-    monitor._clock, monitor._started, monitor.pod_node, monitor._end = clock, clock.started, "worker-1", clock.now()
+    cast(Any, monitor._cluster).node = lambda _: SimpleNamespace(
+        read_tree=lambda _: buffer.getvalue()
+    )
+    monitor._clock, monitor._started, monitor.pod_node, monitor._end = (
+        clock,
+        clock.started,
+        "worker-1",
+        clock.now(),
+    )
     assert monitor._fetch_pod_samples() == []
     found = monitor.figures("pod-service", ())
     assert (found.samples, found.longest) == (300, pytest.approx(10, abs=0.2))
@@ -314,8 +395,16 @@ def test_a_second_pod_takes_over_without_a_gap_and_without_doubles(monitor: Moni
     def log_of(pod: str, seconds: range) -> bytes:
         log = ""
         for second in seconds:
-            said = {"lane": "pod-service", "start": second, "end": second, "outcome": "ok", "detail": pod}
-            log += f"{datetime.fromtimestamp(second, UTC).isoformat()} stdout F {json.dumps(said)}\n"
+            said = {
+                "lane": "pod-service",
+                "start": second,
+                "end": second,
+                "outcome": "ok",
+                "detail": pod,
+            }
+            log += (
+                f"{datetime.fromtimestamp(second, UTC).isoformat()} stdout F {json.dumps(said)}\n"
+            )
         buffer = io.BytesIO()
         with tarfile.open(fileobj=buffer, mode="w") as tar:
             member = tarfile.TarInfo(f"pods/{NAMESPACE}_{pod}_1-2/probe/0.log")
@@ -323,8 +412,13 @@ def test_a_second_pod_takes_over_without_a_gap_and_without_doubles(monitor: Moni
             tar.addfile(member, io.BytesIO(log.encode()))
         return buffer.getvalue()
 
-    logs = {"first": log_of(module.POD, range(13)), "second": log_of(module.SECOND_POD, range(6, 20))}
-    cast(Any, monitor._cluster).node = lambda name: SimpleNamespace(name=name, read_tree=lambda _: logs[name])
+    logs = {
+        "first": log_of(module.POD, range(13)),
+        "second": log_of(module.SECOND_POD, range(6, 20)),
+    }
+    cast(Any, monitor._cluster).node = lambda name: SimpleNamespace(
+        name=name, read_tree=lambda _: logs[name]
+    )
     clock = SimpleNamespace(jumps=tuple, of_process=lambda _: float)
     monitor._clock, monitor.pod_node, monitor._end = cast(RunClock, clock), "first", 20
     monitor._now = partial(next, itertools.count(10, 3))
@@ -335,7 +429,9 @@ def test_a_second_pod_takes_over_without_a_gap_and_without_doubles(monitor: Moni
 
     assert monitor._fetch_pod_samples() == []
     sent = [(sample.start, sample.detail) for sample in monitor.samples()["pod-service"]]
-    assert sent == [(second, module.POD if second < 10 else module.SECOND_POD) for second in range(20)]
+    assert sent == [
+        (second, module.POD if second < 10 else module.SECOND_POD) for second in range(20)
+    ]
     assert monitor.unasked("pod-service") == ""
 
 
@@ -343,7 +439,9 @@ def test_a_pod_that_never_sampled_is_no_good_news(monitor: Monitor) -> None:
     buffer = io.BytesIO()
     with tarfile.open(fileobj=buffer, mode="w"):
         pass
-    cast(Any, monitor._cluster).node = lambda _: SimpleNamespace(read_tree=lambda _: buffer.getvalue())
+    cast(Any, monitor._cluster).node = lambda _: SimpleNamespace(
+        read_tree=lambda _: buffer.getvalue()
+    )
     monitor._clock, monitor.pod_node = RunClock(), "worker-1"
     assert monitor._fetch_pod_samples() == []
     assert monitor._doubts == ["no pod has sampled"]
@@ -359,6 +457,10 @@ def test_a_users_service_is_awaited_until_its_requests_succeed(
 ) -> None:
     service = own_service.of_service("shop/cart:80/")
     monitor.own, monitor.pod_node = [service], "worker-1"
-    samples = [Sample(time, time, "ok" if mark == "o" else "failed") for time, mark in enumerate(outcomes)]
-    monkeypatch.setattr(monitor, "heard", lambda: [SimpleNamespace(probes={service.probe_name: samples})])
+    samples = [
+        Sample(time, time, "ok" if mark == "o" else "failed") for time, mark in enumerate(outcomes)
+    ]
+    monkeypatch.setattr(
+        monitor, "heard", lambda: [SimpleNamespace(probes={service.probe_name: samples})]
+    )
     assert monitor.list_own_failing() == [service.lane] * is_failing

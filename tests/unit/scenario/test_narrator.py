@@ -25,7 +25,13 @@ class Story:
 class TestNarrator:
     def test_phases_follow_each_other_without_a_gap(self) -> None:
         story = Story()
-        for time, phase in ((4, "baseline"), (9, "fault"), (20, "heal"), (21, "converge"), (30, "verify")):
+        for time, phase in (
+            (4, "baseline"),
+            (9, "fault"),
+            (20, "heal"),
+            (21, "converge"),
+            (30, "verify"),
+        ):
             story.enter(time, phase)
         story.time = 33
         story.narrator.end()

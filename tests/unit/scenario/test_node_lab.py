@@ -1,4 +1,6 @@
-"""A lab that breaks nodes of a foreign cluster: which faults it makes of those that a drill asks for."""
+"""A lab that breaks nodes of a foreign cluster:
+which faults it makes of those that a drill asks for.
+"""
 
 from __future__ import annotations
 
@@ -36,9 +38,15 @@ def make(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Make:
         monkeypatch.setattr(module, "Kube", FakeKube)
 
     def made(nodes: list[Object]) -> RemoteLab:
-        login = FakeLogin(lambda line: Result(0, json.dumps({"items": nodes}), "") if "get nodes" in line else None)
+        login = FakeLogin(
+            lambda line: (
+                Result(0, json.dumps({"items": nodes}), "") if "get nodes" in line else None
+            )
+        )
         monitor, told = cast(Monitor, FakeMonitor()), Narrator(lambda: 0.0, lambda _: None)
-        return RemoteLab(foreign(login, on_nodes=True), monitor, Journal.of("shop"), told, lambda: 0.0)
+        return RemoteLab(
+            foreign(login, on_nodes=True), monitor, Journal.of("shop"), told, lambda: 0.0
+        )
 
     return made
 
@@ -53,7 +61,9 @@ def test_only_nodes_that_can_bear_a_fault_are_offered(make: Make) -> None:
 
 
 def test_pods_prefer_nodes_that_can_bear_a_fault(make: Make) -> None:
-    """A drill that breaks the node under a pod finds one, though the servers of k3s take pods, too."""
+    """A drill that breaks the node under a pod finds one, though the servers of k3s take pods,
+    too.
+    """
 
     def preferred(nodes: list[Object]) -> list[str]:
         there = make(nodes)
@@ -66,9 +76,15 @@ def test_pods_prefer_nodes_that_can_bear_a_fault(make: Make) -> None:
             for one in terms.get("preferredDuringSchedulingIgnoredDuringExecution", [])
         ]
 
-    server = node("ip-10-0-0-1", labels={"node-role.kubernetes.io/control-plane": "true"}, kubelet="v1.35.1+k3s1")
+    server = node(
+        "ip-10-0-0-1",
+        labels={"node-role.kubernetes.io/control-plane": "true"},
+        kubelet="v1.35.1+k3s1",
+    )
     agents = [node(f"ip-10-0-0-{number}", kubelet="v1.35.1+k3s1") for number in (2, 3)]
-    assert preferred([server, *agents]) == ["ip-10-0-0-2"], "the fake cluster has only these two nodes"
+    assert preferred([server, *agents]) == ["ip-10-0-0-2"], (
+        "the fake cluster has only these two nodes"
+    )
     assert preferred(EKS) == []
 
 

@@ -18,7 +18,10 @@ STARTED = 1_800_000_000.0
 @pytest.mark.parametrize("ahead", [0.0, 40.0])
 @pytest.mark.parametrize("stepped", [0.0, -15.0])
 def test_a_vm_with_another_clock_that_was_set_meanwhile(ahead: float, stepped: float) -> None:
-    """The probe began at second 10 of the run. Its last sample ended at second 50, and now it is second 60."""
+    """The probe began at second 10 of the run.
+
+    Its last sample ended at second 50, and now it is second 60.
+    """
 
     def run(_command: list[str], **_: Any) -> Any:
         return SimpleNamespace(stdout=f"{STARTED + 60 + ahead + stepped}\n")

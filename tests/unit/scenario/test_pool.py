@@ -1,4 +1,6 @@
-"""The clusters of a session of drills: which one is used, when one is brought up, and what is taken down."""
+"""The clusters of a session of drills: which one is used, when one is brought up,
+and what is taken down.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +27,9 @@ TUNED = {"controllerManager": {"node-monitor-grace-period": "20s"}}
 DRILLS = SimpleNamespace(
     small=Scenario("small", "", "", lambda lab: None, {"controlPlanes": 1, "workers": 2}),
     large=Scenario("large", "", "", lambda lab: None, {"controlPlanes": 3, "workers": 2}),
-    special=Scenario("special", "", "", lambda lab: None, {"controlPlanes": 1, "workers": 2, "extraArgs": TUNED}),
+    special=Scenario(
+        "special", "", "", lambda lab: None, {"controlPlanes": 1, "workers": 2, "extraArgs": TUNED}
+    ),
     lasting=Scenario("lasting", "", "", lambda _: None, {"workers": 2}, reuse=False, runbook=True),
 )
 
@@ -64,7 +68,9 @@ class Machine:
             raise NotFound(f"there is no cluster '{name}'")
         return Cluster(self.specs[name], (), 6443, installing=self.installing)
 
-    def up(self, place: Any, spec: ClusterSpec, console: object, *, merge: bool, **_: object) -> Cluster:
+    def up(
+        self, place: Any, spec: ClusterSpec, console: object, *, merge: bool, **_: object
+    ) -> Cluster:
         assert place.provider is self
         self.ups.append((spec.name, merge))
         if self.cannot:
@@ -79,8 +85,14 @@ class Machine:
         return self.specs.pop(name, None) is not None
 
     def cluster_status(self, found: Cluster) -> Any:
-        nodes = [SimpleNamespace(name=name, cordoned=name in self.cordoned) for name in ("worker-1", "worker-2")]
-        healthy, waits = found.spec.name not in self.sick, "install one" if found.spec.network == "none" else ""
+        nodes = [
+            SimpleNamespace(name=name, cordoned=name in self.cordoned)
+            for name in ("worker-1", "worker-2")
+        ]
+        healthy, waits = (
+            found.spec.name not in self.sick,
+            "install one" if found.spec.network == "none" else "",
+        )
         return SimpleNamespace(healthy=healthy, summary="answers", waits=waits, nodes=nodes)
 
 
@@ -157,7 +169,9 @@ class TestWhich:
             assert Pool().cluster(DRILLS.small).spec.name == "b-lab"
         assert Pool().cluster(DRILLS.small).spec.name == "a-lab"
 
-    def test_one_that_carries_what_a_killed_drill_left_is_left_alone(self, machine: Machine) -> None:
+    def test_one_that_carries_what_a_killed_drill_left_is_left_alone(
+        self, machine: Machine
+    ) -> None:
         machine.has("a-lab")
         machine.has("b-lab")
         notes = Journal.of("a-lab")
@@ -169,14 +183,18 @@ class TestWhich:
         notes.remove(entry)
         assert Pool().cluster(DRILLS.small).spec.name == "a-lab"
 
-    def test_that_of_a_session_that_runs_is_left_alone_as_it_takes_it_down(self, machine: Machine) -> None:
+    def test_that_of_a_session_that_runs_is_left_alone_as_it_takes_it_down(
+        self, machine: Machine
+    ) -> None:
         machine.has(f"drill-{os.getppid()}-1")
         clusters = Pool()
         mine = clusters.cluster(DRILLS.small).spec.name
         assert mine == f"drill-{os.getpid()}-1"
         assert clusters.cluster(DRILLS.small).spec.name == mine
 
-    def test_that_of_a_container_with_the_same_process_id_is_left_alone(self, machine: Machine) -> None:
+    def test_that_of_a_container_with_the_same_process_id_is_left_alone(
+        self, machine: Machine
+    ) -> None:
         machine.has(f"drill-{os.getpid()}-1")
         assert Pool().cluster(DRILLS.small).spec.name == f"drill-{os.getpid()}-2"
 
@@ -205,21 +223,32 @@ class TestNamed:
         machine.has("mine")
         with only_one("mine"), pytest.raises(MissingPrerequisite) as told:
             Pool(name="mine").cluster(DRILLS.small)
-        assert told.value.what.endswith("for small: another kubedrill process is using the cluster 'mine'")
+        assert told.value.what.endswith(
+            "for small: another kubedrill process is using the cluster 'mine'"
+        )
 
-    def test_one_whose_node_stayed_cordoned_is_refused_with_the_way_back(self, machine: Machine) -> None:
+    def test_one_whose_node_stayed_cordoned_is_refused_with_the_way_back(
+        self, machine: Machine
+    ) -> None:
         machine.has("mine")
         machine.cordoned = {"worker-2"}
-        with pytest.raises(MissingPrerequisite, match=r"^.* for small: worker-2 takes .*: kubectl uncordon worker-2\n"):
+        with pytest.raises(
+            MissingPrerequisite,
+            match=r"^.* for small: worker-2 takes .*: kubectl uncordon worker-2\n",
+        ):
             Pool(name="mine").cluster(DRILLS.small)
 
     def test_one_that_a_learner_still_installs_is_refused(self, machine: Machine) -> None:
         machine.has("mine")
         machine.installing = "by hand"
-        with pytest.raises(MissingPrerequisite, match=r"unfinished installation by hand .*: invoke course --check"):
+        with pytest.raises(
+            MissingPrerequisite, match=r"unfinished installation by hand .*: invoke course --check"
+        ):
             Pool(name="mine").cluster(DRILLS.small)
 
-    def test_one_without_a_network_plugin_is_refused_with_what_to_do(self, machine: Machine) -> None:
+    def test_one_without_a_network_plugin_is_refused_with_what_to_do(
+        self, machine: Machine
+    ) -> None:
         machine.has("mine", network="none")
         with pytest.raises(MissingPrerequisite, match="for small: install one"):
             Pool(name="mine").cluster(DRILLS.small)
@@ -236,7 +265,9 @@ class TestNamed:
             (DRILLS.small, True, "the cluster is not healthy"),
         ],
     )
-    def test_one_that_cannot_be_used_is_an_error(self, machine: Machine, drill: Scenario, sick: bool, why: str) -> None:
+    def test_one_that_cannot_be_used_is_an_error(
+        self, machine: Machine, drill: Scenario, sick: bool, why: str
+    ) -> None:
         machine.has("a-large-one", control_planes=3)
         machine.has("mine")
         machine.sick = {"mine"} if sick else set()
@@ -274,7 +305,9 @@ class TestSession:
         assert [name for name, _ in machine.ups] == [first, second]
         assert first != second
 
-    def test_fresh_takes_none_that_was_there_and_brings_up_one_for_all(self, machine: Machine) -> None:
+    def test_fresh_takes_none_that_was_there_and_brings_up_one_for_all(
+        self, machine: Machine
+    ) -> None:
         machine.has("lab")
         clusters = Pool(fresh=True)
         first = clusters.cluster(DRILLS.small).spec.name
@@ -287,7 +320,10 @@ class TestSession:
         machine.has("lab")
         clusters = Pool()
         clusters.cluster(DRILLS.small)
-        made = [clusters.cluster(DRILLS.large).spec.name, clusters.cluster(DRILLS.special).spec.name]
+        made = [
+            clusters.cluster(DRILLS.large).spec.name,
+            clusters.cluster(DRILLS.special).spec.name,
+        ]
         clusters.close()
         assert machine.downs == made
         assert machine.clusters() == ["lab"]
@@ -332,7 +368,9 @@ class TestADrillWithoutAnUndo:
             clusters.cluster(DRILLS.lasting)
         assert machine.downs == []
 
-    def test_a_checkpoint_renews_it(self, machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_a_checkpoint_renews_it(
+        self, machine: Machine, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         restores = []
         monkeypatch.setattr(pool.checkpoints, "need", lambda *_: None)
         monkeypatch.setattr(pool.checkpoints, "restore", lambda *_: restores.append("restore"))
@@ -352,7 +390,9 @@ class TestADrillWithoutAnUndo:
         assert (verbs, machine.downs) == (["create", "run", "create", "create"], [])
 
 
-def test_a_signal_during_the_removal_leaves_no_cluster(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_signal_during_the_removal_leaves_no_cluster(
+    machine: Machine, monkeypatch: pytest.MonkeyPatch
+) -> None:
     clusters = Pool()
     clusters.cluster(DRILLS.small)
     remove = machine.down
@@ -376,7 +416,11 @@ class TestDryRun:
                     clusters.cluster(drill)
                 changes.append(stop.value.change)
             clusters.close()
-        assert changes == ["create 1+2", f"run small on the cluster drill-{os.getpid()}-1, too", "create 3+2"]
+        assert changes == [
+            "create 1+2",
+            f"run small on the cluster drill-{os.getpid()}-1, too",
+            "create 3+2",
+        ]
         assert machine.downs == []
 
     def test_a_refused_cluster_is_not_removed(self, machine: Machine) -> None:

@@ -30,7 +30,9 @@ def lab_with(pods: list[SimpleNamespace], last_sample: float, unasked: str = "")
     ("pods", "last_sample", "is_gone"),
     [([], 20, True), ([EVICTED], 20, True), ([RUNNING], 20, False), ([], 59.9, False)],
 )
-def test_a_removed_pod_is_a_doubt(pods: list[SimpleNamespace], last_sample: float, is_gone: bool) -> None:
+def test_a_removed_pod_is_a_doubt(
+    pods: list[SimpleNamespace], last_sample: float, is_gone: bool
+) -> None:
     assert bool(probe_pod.examine(lab_with(pods, last_sample))) == is_gone
 
 

@@ -1,4 +1,6 @@
-"""Drills as pytest items: which are collected, what their verdicts become, and sessions that have none."""
+"""Drills as pytest items: which are collected, what their verdicts become,
+and sessions that have none.
+"""
 
 from __future__ import annotations
 
@@ -57,12 +59,16 @@ class TestCollection:
         result.assert_outcomes(passed=3)  # with test_it
 
     @pytest.mark.parametrize("argument", [".", "scenarios", "scenarios/a.py"])
-    def test_each_once_however_it_is_asked_for(self, pytester: pytest.Pytester, fakes: Fakes, argument: str) -> None:
+    def test_each_once_however_it_is_asked_for(
+        self, pytester: pytest.Pytester, fakes: Fakes, argument: str
+    ) -> None:
         write(pytester, scenarios__a=drills(one="passed", two="passed"))
         pytester.runpytest(argument).assert_outcomes(passed=2)
         assert fakes.names() == ["one", "two"]
 
-    def test_a_drill_imports_a_module_beside_it(self, pytester: pytest.Pytester, fakes: Fakes) -> None:
+    def test_a_drill_imports_a_module_beside_it(
+        self, pytester: pytest.Pytester, fakes: Fakes
+    ) -> None:
         write(
             pytester,
             scenarios__a="from shared_limits import A\n" + drills(one="passed"),
@@ -78,10 +84,16 @@ class TestCollection:
     def test_a_file_that_pytest_takes_by_itself_is_not_taken_twice(
         self, pytester: pytest.Pytester, fakes: Fakes
     ) -> None:
-        write(pytester, scenarios__one_test=drills(one="passed"), scenarios__test_two=drills(two="passed"))
+        write(
+            pytester,
+            scenarios__one_test=drills(one="passed"),
+            scenarios__test_two=drills(two="passed"),
+        )
         pytester.runpytest().assert_outcomes(passed=2)
 
-    def test_conftest_and_init_hold_no_drills(self, pytester: pytest.Pytester, fakes: Fakes) -> None:
+    def test_conftest_and_init_hold_no_drills(
+        self, pytester: pytest.Pytester, fakes: Fakes
+    ) -> None:
         write(
             pytester,
             scenarios__conftest=drills(one="passed"),
@@ -91,8 +103,14 @@ class TestCollection:
         pytester.runpytest()
         assert fakes.names() == ["three"]
 
-    def test_imported_ones_are_not_collected_again(self, pytester: pytest.Pytester, fakes: Fakes) -> None:
-        write(pytester, scenarios__a=drills(one="passed"), scenarios__b="from a import one\n" + drills(two="passed"))
+    def test_imported_ones_are_not_collected_again(
+        self, pytester: pytest.Pytester, fakes: Fakes
+    ) -> None:
+        write(
+            pytester,
+            scenarios__a=drills(one="passed"),
+            scenarios__b="from a import one\n" + drills(two="passed"),
+        )
         pytester.runpytest().assert_outcomes(passed=2)
         assert fakes.names() == ["one", "two"]
 
@@ -105,8 +123,14 @@ class TestCollection:
             (["--drill=nonsense"], []),
         ],
     )
-    def test_filter(self, pytester: pytest.Pytester, fakes: Fakes, arguments: list[str], ran: list[str]) -> None:
-        write(pytester, scenarios__a=drills(one="passed", two="passed"), scenarios__b=drills(three_four="passed"))
+    def test_filter(
+        self, pytester: pytest.Pytester, fakes: Fakes, arguments: list[str], ran: list[str]
+    ) -> None:
+        write(
+            pytester,
+            scenarios__a=drills(one="passed", two="passed"),
+            scenarios__b=drills(three_four="passed"),
+        )
         result = pytester.runpytest("scenarios", *arguments)
         assert fakes.names() == ran
         assert result.ret == (pytest.ExitCode.OK if ran else pytest.ExitCode.NO_TESTS_COLLECTED)
@@ -117,11 +141,19 @@ class TestCollection:
         self, pytester: pytest.Pytester, fakes: Fakes, mode: str, package: bool
     ) -> None:
         """Its file has the same name; the other drills of that file stay ours."""
-        write(pytester, scenarios__node_failure=drills(node_failure="passed"), scenarios__dns=drills(one="passed"))
+        write(
+            pytester,
+            scenarios__node_failure=drills(node_failure="passed"),
+            scenarios__dns=drills(one="passed"),
+        )
         if package:
             write(pytester, scenarios____init__="")
         result = pytester.runpytest(
-            discovery.own(), "scenarios", f"--import-mode={mode}", "--drill=node-failure", "--drill=one"
+            discovery.own(),
+            "scenarios",
+            f"--import-mode={mode}",
+            "--drill=node-failure",
+            "--drill=one",
         )
         result.assert_outcomes(passed=2, deselected=1)
         assert sorted(fakes.names()) == ["node-failure", "one"]
@@ -131,19 +163,33 @@ class TestCollection:
         assert sum("::node-failure-default" in line for line in shown) == 1
         assert sum("::dns" in line for line in shown) == 1
 
-    def test_those_with_hollow_nodes_come_last(self, pytester: pytest.Pytester, fakes: Fakes) -> None:
+    def test_those_with_hollow_nodes_come_last(
+        self, pytester: pytest.Pytester, fakes: Fakes
+    ) -> None:
         """Their cluster stays until the end of the session."""
         many = '\n@scenario(hollow=9)\ndef many(lab):\n    """passed"""\n'
-        write(pytester, scenarios__a=HEADER + many + drills(one="passed"), scenarios__b=drills(two="passed"))
+        write(
+            pytester,
+            scenarios__a=HEADER + many + drills(one="passed"),
+            scenarios__b=drills(two="passed"),
+        )
         pytester.runpytest("scenarios").assert_outcomes(passed=3)
         assert fakes.names() == ["one", "two", "many"]
 
-    def test_a_file_that_cannot_be_imported_is_no_pass(self, pytester: pytest.Pytester, fakes: Fakes) -> None:
-        write(pytester, scenarios__a=drills(one="passed"), scenarios__b="import there_is_no_such_module\n")
+    def test_a_file_that_cannot_be_imported_is_no_pass(
+        self, pytester: pytest.Pytester, fakes: Fakes
+    ) -> None:
+        write(
+            pytester,
+            scenarios__a=drills(one="passed"),
+            scenarios__b="import there_is_no_such_module\n",
+        )
         assert pytester.runpytest("scenarios").ret == pytest.ExitCode.INTERRUPTED
         assert fakes.names() == []
 
-    def test_slow_ones_run_where_they_are_asked_for(self, pytester: pytest.Pytester, fakes: Fakes) -> None:
+    def test_slow_ones_run_where_they_are_asked_for(
+        self, pytester: pytest.Pytester, fakes: Fakes
+    ) -> None:
         write(pytester, scenarios__a=drills(one="passed", slow_one="passed"))
         pytester.runpytest("scenarios").assert_outcomes(passed=1, skipped=1)
         assert fakes.ran == [("one", False)]
@@ -151,16 +197,22 @@ class TestCollection:
         pytester.runpytest("scenarios", "--drill-slow").assert_outcomes(passed=2)
         assert fakes.ran == [("one", True), ("slow-one", True)]
 
-    def test_a_runbook_runs_only_if_named_and_after_all_others(self, pytester: pytest.Pytester, fakes: Fakes) -> None:
+    def test_a_runbook_runs_only_if_named_and_after_all_others(
+        self, pytester: pytest.Pytester, fakes: Fakes
+    ) -> None:
         """It changes its cluster for good."""
         with_runbook = '\n@scenario(runbook=True)\ndef one(lab):\n    """passed"""\n'
         write(pytester, scenarios__a=drills() + with_runbook, scenarios__b=drills(two="passed"))
-        pytester.runpytest("scenarios", "--drill-slow", "--drill-cluster=mine").assert_outcomes(passed=1, skipped=1)
+        pytester.runpytest("scenarios", "--drill-slow", "--drill-cluster=mine").assert_outcomes(
+            passed=1, skipped=1
+        )
         fakes.ran.clear()
         pytester.runpytest("scenarios", "--drill=one", "--drill=two")
         assert fakes.names() == ["two", "one"]
 
-    def test_those_in_vms_run_where_they_are_named(self, pytester: pytest.Pytester, fakes: Fakes) -> None:
+    def test_those_in_vms_run_where_they_are_named(
+        self, pytester: pytest.Pytester, fakes: Fakes
+    ) -> None:
         """Whoever has containers alone is not bothered by them."""
         in_vms = '\n@scenario(provider="vagrant")\ndef two(lab):\n    """passed"""\n'
         write(pytester, scenarios__a=drills(one="passed") + in_vms)
@@ -181,10 +233,14 @@ class TestADrillThatTheHostCannotPlay:
         assert (result.ret, fakes.names()) == (0, ["one", "three"])
         assert "cannot run on this host: no NFQUEUE" in result.stdout.str()
 
-    def test_the_matrix_names_it_and_loses_no_other(self, pytester: pytest.Pytester, fakes: Fakes) -> None:
+    def test_the_matrix_names_it_and_loses_no_other(
+        self, pytester: pytest.Pytester, fakes: Fakes
+    ) -> None:
         write(pytester, scenarios__a=self.FILE)
         names, junit = ["one", "two", "three"], pytester.path / "junit.xml"
-        result = pytester.runpytest("scenarios", f"--junitxml={junit}", *(f"--drill={name}" for name in names))
+        result = pytester.runpytest(
+            "scenarios", f"--junitxml={junit}", *(f"--drill={name}" for name in names)
+        )
         assert result.ret == pytest_plugin.INCONCLUSIVE
         found = matrix.read("job", names, junit, TerminalExit(result.ret, interrupted=False))
         assert [drill.outcome for drill in found] == ["passed", "inconclusive", "passed"]
@@ -216,7 +272,9 @@ class TestVerdicts:
         ],
         ids=lambda value: ",".join(value.values()) if isinstance(value, dict) else str(value),
     )
-    def test_exit_status(self, pytester: pytest.Pytester, fakes: Fakes, titles: dict[str, str], status: int) -> None:
+    def test_exit_status(
+        self, pytester: pytest.Pytester, fakes: Fakes, titles: dict[str, str], status: int
+    ) -> None:
         write(pytester, scenarios__x=drills(**titles))
         # in this process, with Ctrl-C left to pytest
         result = pytester.runpytest_inprocess("scenarios", no_reraise_ctrlc=True)
@@ -248,25 +306,43 @@ class TestVerdicts:
             "slow-one": ["skipped"],
         }
         told = {
-            name: {one.get("name"): one.get("value") for one in case.iter("property")} for name, case in cases.items()
+            name: {one.get("name"): one.get("value") for one in case.iter("property")}
+            for name, case in cases.items()
         }
         assert (told["bad"]["verdict"], told["unclear"]["verdict"]) == ("failed", "inconclusive")
         assert (told["unclear"]["cause"], told["nowhere"]["cause"]) == ("", "other")
         assert told["bad"]["reason"] == "why bad\nreport: /runs/one/index.html"
         for name, said in {
-            "bad": ["the cluster did not do what it requires", "why bad", "report: /runs/one/index.html"],
-            "unclear": ["says nothing about the cluster", "why unclear", "report: /runs/one/index.html"],
-            "nowhere": ["says nothing about the cluster", "no usable cluster: the cluster 'mine' cannot"],
+            "bad": [
+                "the cluster did not do what it requires",
+                "why bad",
+                "report: /runs/one/index.html",
+            ],
+            "unclear": [
+                "says nothing about the cluster",
+                "why unclear",
+                "report: /runs/one/index.html",
+            ],
+            "nowhere": [
+                "says nothing about the cluster",
+                "no usable cluster: the cluster 'mine' cannot",
+            ],
             "wrong": ["IndexError", "a bug of the drill"],
         }.items():
             text = cases[name][-1].text or ""
             assert not [part for part in said if part not in text], text
         suite = next(root.iter("testsuite"))
         assert (suite.get("failures"), suite.get("errors"), suite.get("skipped")) == ("2", "2", "1")
-        silent = {name for name, case in cases.items() if len(case) and pytest_plugin.says_nothing(case[-1].text or "")}
+        silent = {
+            name
+            for name, case in cases.items()
+            if len(case) and pytest_plugin.says_nothing(case[-1].text or "")
+        }
         assert silent == {"unclear", "nowhere"}
 
-    def test_a_verdict_is_told_without_a_traceback(self, pytester: pytest.Pytester, fakes: Fakes) -> None:
+    def test_a_verdict_is_told_without_a_traceback(
+        self, pytester: pytest.Pytester, fakes: Fakes
+    ) -> None:
         write(pytester, scenarios__x=drills(bad="failed", unclear="inconclusive"))
         shown = pytester.runpytest("scenarios").stdout.str()
         assert "why bad" in shown
@@ -287,7 +363,9 @@ class TestVerdicts:
                 assert f"see `{name} status`" in text
                 assert f"run: {name} down" in text
 
-    def test_a_set_up_that_crashes_is_no_drill_without_a_verdict(self, pytester: pytest.Pytester, fakes: Fakes) -> None:
+    def test_a_set_up_that_crashes_is_no_drill_without_a_verdict(
+        self, pytester: pytest.Pytester, fakes: Fakes
+    ) -> None:
         broken = "import pytest\n@pytest.fixture\ndef x(): raise OSError\ndef test_it(x): pass\n"
         write(pytester, scenarios__x=drills(a="inconclusive"), test_y=broken)
         assert pytester.runpytest().ret == 1
@@ -303,14 +381,22 @@ class TestVerdicts:
         assert "INTERNALERROR" in result.stdout.str() + result.stderr.str()
         assert result.ret == 1
 
-    def test_a_failing_test_beside_drills_stays_a_failure(self, pytester: pytest.Pytester, fakes: Fakes) -> None:
-        write(pytester, scenarios__x=drills(a="inconclusive"), test_y="def test_it():\n    assert False\n")
+    def test_a_failing_test_beside_drills_stays_a_failure(
+        self, pytester: pytest.Pytester, fakes: Fakes
+    ) -> None:
+        write(
+            pytester,
+            scenarios__x=drills(a="inconclusive"),
+            test_y="def test_it():\n    assert False\n",
+        )
         assert pytester.runpytest().ret == 1
 
 
 class TestBuilds:
     def test_before_there_is_a_cluster(self, pytester: pytest.Pytester, fakes: Fakes) -> None:
-        text = drills(a="passed", b="passed").replace("slow=False", "builds=['registry', 'kwok']", 1)
+        text = drills(a="passed", b="passed").replace(
+            "slow=False", "builds=['registry', 'kwok']", 1
+        )
         write(pytester, scenarios__x=text)
         pytester.runpytest("scenarios").assert_outcomes(passed=2)
         assert (fakes.built, fakes.clusters) == ([("registry", 0), ("kwok", 0)], ["a", "b"])
@@ -319,7 +405,10 @@ class TestBuilds:
         write(pytester, scenarios__x=drills(a="passed").replace("slow=False", "builds=['broken']"))
         result = pytester.runpytest_inprocess("scenarios")
         assert result.ret == 3
-        assert "a binary that the drill uses could not be built: broken could not be built" in result.stdout.str()
+        assert (
+            "a binary that the drill uses could not be built: broken could not be built"
+            in result.stdout.str()
+        )
         assert (fakes.clusters, fakes.ran) == ([], [])
 
 
@@ -328,7 +417,10 @@ class TestPool:
     def test_services_of_the_user_need_a_named_cluster(
         self, pytester: pytest.Pytester, fakes: Fakes, flags: list[str]
     ) -> None:
-        write(pytester, scenarios__a=drills(one="passed").replace("@scenario(", "@scenario(reuse=False, "))
+        write(
+            pytester,
+            scenarios__a=drills(one="passed").replace("@scenario(", "@scenario(reuse=False, "),
+        )
         watching = Watching((own_service.of_service("shop/web:80/", "", (), ""),))
         result = pytester.runpytest("scenarios", f"--drill-watching={watching.dumps()}", *flags)
         assert fakes.clusters == (["one"] if flags else [])
@@ -342,15 +434,29 @@ class TestPool:
             (["--drill-fresh", "--drill-keep"], {"fresh": True, "keep": True}),
             (["--drill-show-commands"], {"show_commands": True}),
             (["--drill-verbose"], {"verbose": True}),
-            (["--drill-cluster=mine", "--drill-from-checkpoint=clean"], {"name": "mine", "checkpoint": "clean"}),
+            (
+                ["--drill-cluster=mine", "--drill-from-checkpoint=clean"],
+                {"name": "mine", "checkpoint": "clean"},
+            ),
         ],
     )
     def test_one_for_the_session_with_the_options(
-        self, pytester: pytest.Pytester, fakes: Fakes, arguments: list[str], settings: dict[str, Any]
+        self,
+        pytester: pytest.Pytester,
+        fakes: Fakes,
+        arguments: list[str],
+        settings: dict[str, Any],
     ) -> None:
         write(pytester, scenarios__a=drills(one="passed"), scenarios__b=drills(two="passed"))
         pytester.runpytest("scenarios", *arguments)
-        usual = {"name": "", "fresh": False, "keep": False, "show_commands": False, "verbose": False, "checkpoint": ""}
+        usual = {
+            "name": "",
+            "fresh": False,
+            "keep": False,
+            "show_commands": False,
+            "verbose": False,
+            "checkpoint": "",
+        }
         assert fakes.pools == [{**usual, "instead": "", "plane_files": None, **settings}]
         assert fakes.closed == 1
 
@@ -378,7 +484,9 @@ class TestWithoutDrills:
             ("", 5),
         ],
     )
-    def test_nothing_is_touched(self, pytester: pytest.Pytester, fakes: Fakes, text: str, status: int) -> None:
+    def test_nothing_is_touched(
+        self, pytester: pytest.Pytester, fakes: Fakes, text: str, status: int
+    ) -> None:
         write(pytester, test_it=text)
         watch = Watch()
         assert pytester.inline_run(plugins=[watch]).ret == status

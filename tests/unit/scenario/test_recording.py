@@ -1,4 +1,6 @@
-"""The history of a run has what was seen of nodes, of etcd and of pods, whoever has changed them."""
+"""The history of a run has what was seen of nodes, of etcd and of pods,
+whoever has changed them.
+"""
 
 from __future__ import annotations
 
@@ -26,12 +28,20 @@ def start_clock() -> Callable[[], float]:
 
 
 def pod(name: str, node: str, *, app: str = "cart") -> dict[str, Any]:
-    metadata = {"uid": name, "name": name, "namespace": "shop", "labels": {"app": app}, "resourceVersion": "1"}
+    metadata = {
+        "uid": name,
+        "name": name,
+        "namespace": "shop",
+        "labels": {"app": app},
+        "resourceVersion": "1",
+    }
     ready = {"conditions": [{"type": "Ready", "status": "True"}]}
     return {"metadata": metadata, "spec": {"nodeName": node}, "status": ready}
 
 
-def test_nodes_and_members_are_down_only_if_they_are_seen_down(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_nodes_and_members_are_down_only_if_they_are_seen_down(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     for name in ("_AT_REST", "_RUNNING_ETCD"):
         monkeypatch.setattr(node_watch, name, 0.02)
     monkeypatch.setattr(node_watch, "_CHANGING_ETCD", 0.2)
@@ -42,9 +52,19 @@ def test_nodes_and_members_are_down_only_if_they_are_seen_down(monkeypatch: pyte
 
     def await_states(kind: str, name: str, *wanted: str) -> None:
         def read() -> list[str]:
-            return [item.state for item in getattr(recorder.read(), kind)[name] if item.state != "unknown"]
+            return [
+                item.state
+                for item in getattr(recorder.read(), kind)[name]
+                if item.state != "unknown"
+            ]
 
-        until(read, lambda states: states[-len(wanted) :] == [*wanted], within=20, every=0.02, what=name)
+        until(
+            read,
+            lambda states: states[-len(wanted) :] == [*wanted],
+            within=20,
+            every=0.02,
+            what=name,
+        )
 
     recorder.start()
     try:
@@ -62,7 +82,9 @@ def test_nodes_and_members_are_down_only_if_they_are_seen_down(monkeypatch: pyte
 
 def test_a_run_that_never_looked_knows_nothing() -> None:
     history = HistoryRecorder(FakeProvider().lab(1, 1), lambda: 9.0).read()
-    assert {item.state for node in (*history.nodes.values(), *history.members.values()) for item in node} == {"unknown"}
+    assert {
+        item.state for node in (*history.nodes.values(), *history.members.values()) for item in node
+    } == {"unknown"}
 
 
 def test_only_the_pods_of_watched_services_are_recorded() -> None:

@@ -33,10 +33,14 @@ def whole(make: Make, monkeypatch: pytest.MonkeyPatch) -> World:
     """Three control planes and a worker after a fault; a test takes a part away."""
     world = make(control_planes=3, workers=1)
     names = [*PLANES, "lab-worker-1"]
-    monkeypatch.setattr(world.lab.api, "nodes", lambda: [node(name, ready=True) for name in names], raising=False)
+    monkeypatch.setattr(
+        world.lab.api, "nodes", lambda: [node(name, ready=True) for name in names], raising=False
+    )
     monkeypatch.setattr(world.monitor, "silent_for", lambda _: 0.2, raising=False)
     monkeypatch.setattr(recovery.etcd, "healthy", lambda _: PLANES)
-    monkeypatch.setattr(recovery.targets, "behind_balancer", lambda _: [Target(name, "") for name in PLANES])
+    monkeypatch.setattr(
+        recovery.targets, "behind_balancer", lambda _: [Target(name, "") for name in PLANES]
+    )
     world.narrator.enter("converge")
     return world
 
@@ -45,7 +49,9 @@ WAITS: dict[str, Callable[[Lab], None]] = {
     "the API responds": lambda lab: recovery.await_api(lab, within=5),
     "the API of every control plane responds": lambda lab: recovery.await_apis(lab, within=5),
     "all members of etcd are healthy": lambda lab: recovery.await_members(lab, within=5),
-    "the load balancer uses every control plane": lambda lab: recovery.await_balancer(lab, within=5),
+    "the load balancer uses every control plane": lambda lab: recovery.await_balancer(
+        lab, within=5
+    ),
     "all nodes are Ready": lambda lab: recovery.await_nodes(lab, within=5),
 }
 
@@ -57,7 +63,9 @@ def test_what_is_whole_is_seen_at_once(whole: World, what: str) -> None:
 
 
 def test_what_is_missing_is_named(whole: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(whole.lab.api, "nodes", lambda: [node("lab-worker-1", ready=False)], raising=False)
+    monkeypatch.setattr(
+        whole.lab.api, "nodes", lambda: [node("lab-worker-1", ready=False)], raising=False
+    )
     monkeypatch.setattr(whole.monitor, "silent_for", lambda _: 7.0, raising=False)
     monkeypatch.setattr(recovery.etcd, "healthy", lambda _: PLANES[:1])
     monkeypatch.setattr(recovery.targets, "behind_balancer", lambda _: [Target(PLANES[1], "")])
@@ -74,7 +82,9 @@ def test_what_is_missing_is_named(whole: World, monkeypatch: pytest.MonkeyPatch)
 def test_hello_runs_behind_a_service(make: Make, monkeypatch: pytest.MonkeyPatch) -> None:
     world = make()
     pods = tuple(
-        PodSnapshot("drill", f"hello-{number}", f"lab-worker-{number}", "", "Running", True, 0, False, {})
+        PodSnapshot(
+            "drill", f"hello-{number}", f"lab-worker-{number}", "", "Running", True, 0, False, {}
+        )
         for number in (1, 2)
     )
     monkeypatch.setattr(lab_world.FakeKube, "there", pods)
@@ -107,7 +117,9 @@ def test_a_lost_quorum_fails_at_any_load(
 
 
 @pytest.mark.parametrize(("planes", "notes"), [(1, 0), (3, 1)])
-def test_the_help_of_the_load_balancer_is_told_if_there_is_one(make: Make, planes: int, notes: int) -> None:
+def test_the_help_of_the_load_balancer_is_told_if_there_is_one(
+    make: Make, planes: int, notes: int
+) -> None:
     world = make(control_planes=planes)
     recovery.note_help_of_balancer(world.lab)
     assert len(world.lab.notes) == notes
@@ -116,8 +128,13 @@ def test_the_help_of_the_load_balancer_is_told_if_there_is_one(make: Make, plane
 def test_a_state_of_the_cluster_explains_the_failures_of_services_alone(
     whole: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    probes = [ProbeInfo("api-read", "", 0.1, "read", "new"), ProbeInfo("own-web", "", 0.1, "service", "new")]
+    probes = [
+        ProbeInfo("api-read", "", 0.1, "read", "new"),
+        ProbeInfo("own-web", "", 0.1, "service", "new"),
+    ]
     monkeypatch.setattr(whole.monitor, "list_probes", lambda: probes, raising=False)
     whole.lab.hold(8)
     recovery.blame_cluster(whole.lab, 2, "no pod was ready")
-    assert whole.lab.probe_limits.of_probes == {"own-web": [Explanation(2, whole.lab.now(), "no pod was ready")]}
+    assert whole.lab.probe_limits.of_probes == {
+        "own-web": [Explanation(2, whole.lab.now(), "no pod was ready")]
+    }

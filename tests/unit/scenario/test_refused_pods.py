@@ -17,13 +17,25 @@ make, world = lab_world.make, lab_world.world  # fixtures
 
 @pytest.mark.parametrize("phase", ["assumptions", "converge"])
 def test_pods_that_the_api_refuses(world: World, phase: str) -> None:
-    """Before anything is broken nobody waits for them; afterwards the webhook's server may come back, too."""
+    """Before anything is broken nobody waits for them;
+    afterwards the webhook's server may come back, too.
+    """
     world.narrator.enter(phase)
     denied = 'admission webhook "sign.example.com" denied the request: unsigned'
-    FakeKube.happened.append(EventSnapshot(1, "ReplicaSet hello-7d4", "FailedCreate", f"Error creating: {denied}"))
+    FakeKube.happened.append(
+        EventSnapshot(1, "ReplicaSet hello-7d4", "FailedCreate", f"Error creating: {denied}")
+    )
     with pytest.raises((Inconclusive, Unmet)) as caught:
-        world.lab.expect("hello runs", lambda: world.lab.pods("hello"), lambda pods: (bool(pods), "none"), within=60)
-    early, reason = phase == "assumptions", f"the API refuses pods of ReplicaSet hello-7d4: {denied}"
+        world.lab.expect(
+            "hello runs",
+            lambda: world.lab.pods("hello"),
+            lambda pods: (bool(pods), "none"),
+            within=60,
+        )
+    early, reason = (
+        phase == "assumptions",
+        f"the API refuses pods of ReplicaSet hello-7d4: {denied}",
+    )
     assert isinstance(caught.value, Inconclusive) is early
     assert reason in str(caught.value)
     assert "kubectl get validatingwebhookconfigurations" in str(caught.value)
@@ -31,7 +43,9 @@ def test_pods_that_the_api_refuses(world: World, phase: str) -> None:
 
 
 def test_refused_pods_do_not_end_a_wait_for_something_else(world: World) -> None:
-    FakeKube.happened.append(EventSnapshot(1, "ReplicaSet hello-7d4", "FailedCreate", "exceeded quota: few, ..."))
+    FakeKube.happened.append(
+        EventSnapshot(1, "ReplicaSet hello-7d4", "FailedCreate", "exceeded quota: few, ...")
+    )
     world.lab.pods("hello")
     assert world.lab.expect("time passes", world.clock.monotonic, at_least(40), within=50) >= 40
 
@@ -48,8 +62,15 @@ def test_an_object_that_the_api_refuses(world: World) -> None:
 
 def test_a_node_that_rejects_the_pod_of_the_probes(world: World) -> None:
     """It is bound to its node, so no scheduler finds another one."""
-    why = "Pod was rejected: Node didn't have enough resource: cpu, requested: 50, used: 1990, capacity: 2000"
-    pod = PodSnapshot("kubedrill", "probe", "lab-worker-2", "", "Failed", False, 0, False, {}, why=why)
+    why = (
+        "Pod was rejected: Node didn't have enough resource: cpu, requested: 50, used: "
+        "1990, capacity: 2000"
+    )
+    pod = PodSnapshot(
+        "kubedrill", "probe", "lab-worker-2", "", "Failed", False, 0, False, {}, why=why
+    )
     FakeKube.there.append(pod)
-    with pytest.raises(Inconclusive, match=r"^lab-worker-2 does not run the pod .* enough resource: cpu"):
+    with pytest.raises(
+        Inconclusive, match=r"^lab-worker-2 does not run the pod .* enough resource: cpu"
+    ):
         world.lab.baseline(5)

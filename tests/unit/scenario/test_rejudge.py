@@ -1,7 +1,7 @@
 """Saved runs are judged again, those of older versions too.
 
-old_runs/ holds two runs as revision 400d4fa saved them: in `late` a sampler was 1.2 s late, in `full-cores` a limit was
-missed besides, on full cores. Their samples are the same.
+old_runs/ holds two runs as revision 400d4fa saved them: in `late` a sampler was 1.2 s late, in
+`full-cores` a limit was missed besides, on full cores. Their samples are the same.
 """
 
 from __future__ import annotations
@@ -42,7 +42,12 @@ def folder(tmp_path: Path, name: str) -> Path:
 
 def test_an_old_run_opens_and_has_a_page(folder: Path) -> None:
     run = history.load(folder)
-    assert (run.verdict, run.cause, run.figures[0].gaps, run.figures[0].until) == ("inconclusive", "", (), None)
+    assert (run.verdict, run.cause, run.figures[0].gaps, run.figures[0].until) == (
+        "inconclusive",
+        "",
+        (),
+        None,
+    )
     assert run.figures[0].at_most == run.figures[0].longest
     samples = {lane.name: history.read_samples(folder, lane.name) for lane in run.lanes}
     assert "a question was 1.20 s late" in report.write(run, samples, folder).read_text()
@@ -58,7 +63,9 @@ def test_late_samples_keep_no_old_run_from_its_verdict(folder: Path, name: str) 
     assert kept.measured.startswith("53 acknowledged, 0 lost")
     if name == "late":
         assert (now.verdict, now.cause) == ("passed", "")
-        assert now.reason.startswith("4 requirements met; failed requests in the whole run: api-read (6 of 60")
+        assert now.reason.startswith(
+            "4 requirements met; failed requests in the whole run: api-read (6 of 60"
+        )
         assert reads.measured == "longest outage 1.20 s, at most 1.40 s; 6 of 60 requests failed"
     else:
         assert (now.verdict, now.cause, reads.state) == ("inconclusive", "busy", "undecided")
@@ -71,11 +78,15 @@ def test_late_samples_keep_no_old_run_from_its_verdict(folder: Path, name: str) 
 def test_a_limit_that_was_missed_is_missed_when_it_is_judged_again(folder: Path) -> None:
     run = history.load(folder)
     reads, *others = run.requirements
-    history.save(replace(run, requirements=(replace(reads, rule={**reads.rule, "at_most": 0.5}), *others)), folder)
+    history.save(
+        replace(run, requirements=(replace(reads, rule={**reads.rule, "at_most": 0.5}), *others)),
+        folder,
+    )
     _, now = rejudge(folder)
     assert (now.verdict, now.cause) == ("failed", "")
     assert (
-        "no outage longer than 0.5 s (from 4 s to 9 s of the run): longest outage 1.20 s, at least 1.00 s" in now.reason
+        "no outage longer than 0.5 s (from 4 s to 9 s of the run): "
+        "longest outage 1.20 s, at least 1.00 s" in now.reason
     )
 
 
@@ -84,11 +95,17 @@ def test_a_limit_that_was_missed_is_missed_when_it_is_judged_again(folder: Path)
     ("reason", "ended"),
     [
         ("the drill broke off: Docker is gone", "the drill broke off: Docker is gone"),
-        ("the probe of watch broke: KeyError; service: a question was 1.20 s late, at most 1 s is allowed", ""),
+        (
+            "the probe of watch broke: KeyError; service: "
+            "a question was 1.20 s late, at most 1 s is allowed",
+            "",
+        ),
         ("the cluster is not healthy after the drill: no", ""),
     ],
 )
-def test_what_broke_off_is_not_mended_by_adding_up_again(folder: Path, reason: str, ended: str) -> None:
+def test_what_broke_off_is_not_mended_by_adding_up_again(
+    folder: Path, reason: str, ended: str
+) -> None:
     history.save(replace(history.load(folder), reason=reason, ended=ended), folder)
     _, now = rejudge(folder)
     assert (now.verdict, notes.bare(now)) == ("inconclusive", reason)
@@ -99,23 +116,43 @@ def test_a_requirement_whose_state_is_in_its_rule(folder: Path) -> None:
     report_file = folder / "report.json"
     content = json.loads(report_file.read_text())
     state = {"decided": False, "cause": "busy", "excuse": "cores were full", "proven": False}
-    content["requirements"] = [{"text": "back", "measured": "9 s", "ok": False, "rule": {"kind": "within", **state}}]
-    content |= {"verdict": "inconclusive", "cause": "busy", "reason": "back: 9 s (cores were full)", "ended": ""}
+    content["requirements"] = [
+        {"text": "back", "measured": "9 s", "ok": False, "rule": {"kind": "within", **state}}
+    ]
+    content |= {
+        "verdict": "inconclusive",
+        "cause": "busy",
+        "reason": "back: 9 s (cores were full)",
+        "ended": "",
+    }
     report_file.write_text(json.dumps(content))
     expected = Requirement("back", "9 s", False, {"kind": "within"}, "busy", "cores were full")
     assert history.load(folder).requirements == (expected,)
     saved, now = rejudge(folder)
-    assert (now.requirements, now.reason, now.cause) == (saved.requirements, saved.reason, saved.cause)
+    assert (now.requirements, now.reason, now.cause) == (
+        saved.requirements,
+        saved.reason,
+        saved.cause,
+    )
 
 
 def test_a_lane_without_samples_keeps_no_other_from_being_judged(folder: Path) -> None:
     """The drill ended before the log of its pod could be read."""
     report_file = folder / "report.json"
     content = json.loads(report_file.read_text())
-    lane = {"name": "pod-dns", "title": "DNS", "interval": 0.2, "kind": "dns", "connection": "new", "ended": None}
+    lane = {
+        "name": "pod-dns",
+        "title": "DNS",
+        "interval": 0.2,
+        "kind": "dns",
+        "connection": "new",
+        "ended": None,
+    }
     rule = {"kind": "no-failure", "lane": "pod-dns", "decided": False}
     content["lanes"].append(lane)
-    content["requirements"].append({"text": "DNS", "measured": "nothing", "ok": False, "rule": rule})
+    content["requirements"].append(
+        {"text": "DNS", "measured": "nothing", "ok": False, "rule": rule}
+    )
     report_file.write_text(json.dumps(content))
     _, now = rejudge(folder)
     assert [one.state for one in now.requirements][-2:] == ["met", "undecided"]
@@ -126,7 +163,10 @@ def test_failures_that_nobody_measured_are_left_out(folder: Path) -> None:
     """Released versions filled the time in which the node of a pod was down."""
     file = history.samples_file(folder, "service")
     first, *others = file.read_text().splitlines()
-    invented = [json.loads(one) | {"outcome": "failed", "detail": "the pod's own node is down"} for one in others[:30]]
+    invented = [
+        json.loads(one) | {"outcome": "failed", "detail": "the pod's own node is down"}
+        for one in others[:30]
+    ]
     file.write_text("\n".join([first, *map(json.dumps, invented), *others[30:]]) + "\n")
     service = next(one for one in rejudge(folder)[1].figures if one.lane == "service")
     assert (service.failed, service.downtime) == (0, 0)
@@ -142,4 +182,6 @@ def test_an_old_run_with_a_dead_lane_does_not_pass(folder: Path) -> None:
     for _ in range(2):
         now = rejudge(folder)[1]
         assert (now.verdict, len(now.requirements)) == ("inconclusive", 2)
-        assert now.reason.startswith("every probe gets a response: never, from beginning to end: Service")
+        assert now.reason.startswith(
+            "every probe gets a response: never, from beginning to end: Service"
+        )

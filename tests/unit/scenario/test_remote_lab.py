@@ -57,7 +57,10 @@ def test_objects_get_a_namespace_that_is_created_if_it_is_missing(make: Make) ->
     there.apply(workload.deployment("hello", 2))
     assert login.lines() == [NAME, "create -f -", "apply -f -"]
     (namespace,) = yaml.safe_load_all(login.given("create -f -"))
-    assert namespace["metadata"] == {"name": "kubedrill", "labels": {"app.kubernetes.io/managed-by": "kubedrill"}}
+    assert namespace["metadata"] == {
+        "name": "kubedrill",
+        "labels": {"app.kubernetes.io/managed-by": "kubedrill"},
+    }
     (made,) = yaml.safe_load_all(login.given("apply -f -"))
     assert (made["kind"], made["metadata"]["namespace"]) == ("Deployment", "kubedrill")
 
@@ -81,7 +84,9 @@ def test_who_may_not_create_it_learns_what_an_administrator_has_to_do(make: Make
     [
         (Result(0, "", ""), []),
         (
-            Result(0, '{"metadata": {"labels": {"app.kubernetes.io/managed-by": "kubedrill"}}}', ""),
+            Result(
+                0, '{"metadata": {"labels": {"app.kubernetes.io/managed-by": "kubedrill"}}}', ""
+            ),
             ["s", "o", "w", "n"],
         ),
         (Result(0, '{"metadata": {"labels": {"team": "web"}}}', ""), ["s", "o", "w"]),
@@ -90,7 +95,9 @@ def test_who_may_not_create_it_learns_what_an_administrator_has_to_do(make: Make
     ],
     ids=["there is none", "kubedrill's own", "another's", "without labels", "unknown"],
 )
-def test_only_what_kubedrill_created_is_removed(make: Make, said: Result, deleted: list[str]) -> None:
+def test_only_what_kubedrill_created_is_removed(
+    make: Make, said: Result, deleted: list[str]
+) -> None:
     there, login = make({JSON: said})
     RemoteCaretaker(foreign(login), Console()).clear(there)
     lines = {
@@ -118,19 +125,28 @@ def test_what_cannot_be_removed_is_told(make: Make, capsys: pytest.CaptureFixtur
     there, login = make({JSON: FORBIDDEN})
     login.__dict__["answer"] = lambda line: FORBIDDEN
     RemoteCaretaker(foreign(login), Console()).clear(there)
-    assert "kubectl --context shop delete namespace kubedrill" in " ".join(capsys.readouterr().out.split())
+    assert "kubectl --context shop delete namespace kubedrill" in " ".join(
+        capsys.readouterr().out.split()
+    )
 
 
 def test_the_report_names_the_context_not_settings_that_nobody_knows(make: Make) -> None:
     settings: Any = RemoteCaretaker(foreign(FakeLogin()), Console()).settings()
-    assert settings == {"context": "shop", "server": "https://shop.example", "controlPlanes": 0, "workers": 2}
+    assert settings == {
+        "context": "shop",
+        "server": "https://shop.example",
+        "controlPlanes": 0,
+        "workers": 2,
+    }
 
 
 def test_an_image_that_no_node_can_pull_is_told_once_with_what_helps(
     make: Make, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     there, _ = make({})
-    pod = PodSnapshot("kubedrill", "hello-1", "", "", "Pending", False, 0, False, {}, why="ErrImagePull: no such")
+    pod = PodSnapshot(
+        "kubedrill", "hello-1", "", "", "Pending", False, 0, False, {}, why="ErrImagePull: no such"
+    )
     monkeypatch.setattr(there.api, "pods", lambda *_: (pod,))
     assert [there.pods("hello") for _ in range(3)] == [(pod,)] * 3
     (step,) = there._narrator.steps
@@ -138,21 +154,39 @@ def test_an_image_that_no_node_can_pull_is_told_once_with_what_helps(
     assert "invoke build --image" in step.text
 
 
-def test_nobody_is_told_to_remove_what_others_need(make: Make, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_nobody_is_told_to_remove_what_others_need(
+    make: Make, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Whatever keeps pods away: taints, cordons, quotas, webhooks."""
     there, _ = make({})
-    pod = PodSnapshot("kubedrill", "hello-1", "", "", "Pending", False, 0, False, {}, why="0/1: untolerated taint(s)")
+    pod = PodSnapshot(
+        "kubedrill",
+        "hello-1",
+        "",
+        "",
+        "Pending",
+        False,
+        0,
+        False,
+        {},
+        why="0/1: untolerated taint(s)",
+    )
     tainted = NodeSnapshot("gpu", True, "", False, True, ("team=gpu:NoSchedule",), "", "")
     monkeypatch.setattr(there.api, "nodes", lambda: (tainted,), raising=False)
     monkeypatch.setattr(there.api, "pods", lambda *_: (pod,))
     there.pods("hello")
     found = there._explain_missing_pods(is_before_faults=True)
     assert type(found) is KubedrillError, "an autoscaler may still announce another node"
-    assert found.what == "no node takes the pod hello-1: 0/1: untolerated taint(s) (taints: team=gpu:NoSchedule)"
+    assert (
+        found.what
+        == "no node takes the pod hello-1: 0/1: untolerated taint(s) (taints: team=gpu:NoSchedule)"
+    )
     assert found.todo == ("others may need it this way: ask the administrator of the cluster",)
     denied = 'Error creating: admission webhook "sign.example.com" denied the request: unsigned'
     monkeypatch.setattr(
-        there.api, "events", lambda *_: (EventSnapshot(1, "ReplicaSet hello-7", "FailedCreate", denied),)
+        there.api,
+        "events",
+        lambda *_: (EventSnapshot(1, "ReplicaSet hello-7", "FailedCreate", denied),),
     )
     found = there._explain_missing_pods(is_before_faults=True)
     assert isinstance(found, Hopeless)
@@ -165,12 +199,16 @@ def test_hints_that_change_nothing_are_kept(make: Make, monkeypatch: pytest.Monk
     pod = PodSnapshot("kubedrill", "hello-1", "a", "", "Pending", False, 0, False, {}, why="Error")
     monkeypatch.setattr(there.api, "pods", lambda *_: (pod,))
     there.pods("hello")
-    assert there._explain_missing_pods(is_before_faults=True).todo[0].endswith("describe pod hello-1")
+    assert (
+        there._explain_missing_pods(is_before_faults=True).todo[0].endswith("describe pod hello-1")
+    )
 
     message = "maximum cpu usage per Container is 10m"
     refusal = EventSnapshot(1, "ReplicaSet hello-7", "FailedCreate", message)
     monkeypatch.setattr(there.api, "events", lambda *_: (refusal,))
-    assert there._explain_missing_pods(is_before_faults=True).todo[0].endswith("describe limitrange")
+    assert (
+        there._explain_missing_pods(is_before_faults=True).todo[0].endswith("describe limitrange")
+    )
 
 
 class Nodes(FakeKube):
@@ -183,7 +221,16 @@ class Nodes(FakeKube):
         """A control plane and two workers."""
         taints = {"plane": ("node-role.kubernetes.io/control-plane:NoSchedule",)}
         return tuple(
-            NodeSnapshot(name, name != self.unready, "", name in taints, name == self.cordoned, taint, "", "v1.33.4")
+            NodeSnapshot(
+                name,
+                name != self.unready,
+                "",
+                name in taints,
+                name == self.cordoned,
+                taint,
+                "",
+                "v1.33.4",
+            )
             for name in ("plane", "ip-10-0-0-1", "ip-10-0-0-2")
             for taint in (taints.get(name, ()),)
         )
@@ -229,7 +276,9 @@ def test_a_lane_that_needs_nodes_is_left_out_and_the_report_says_so(make: Make) 
     there.require_downtime("service", 5)
     there.require_no_failure("api-read")
     assert [one.text for one in there.requirements] == ["The api-read: no failed request"]
-    assert there.facts == {"not measured on this cluster: service": "it needs the addresses of nodes"}
+    assert there.facts == {
+        "not measured on this cluster: service": "it needs the addresses of nodes"
+    }
 
 
 @pytest.mark.parametrize(
@@ -257,20 +306,30 @@ def test_what_the_scheduler_or_a_kubelet_knows_is_told_at_once(
     monkeypatch.setattr(lab, "until", partial(until, clock=clock))
     monkeypatch.setattr(there._narrator, "_tell", lambda line: told.setdefault(line, clock.time))
     lacks = "image" if why.startswith("ImagePullBackOff") else ""
-    pod = PodSnapshot("kubedrill", "hello-1", node, "", "Pending", False, 0, False, {}, why=why, lacks=lacks)
+    pod = PodSnapshot(
+        "kubedrill", "hello-1", node, "", "Pending", False, 0, False, {}, why=why, lacks=lacks
+    )
     monkeypatch.setattr(there.api, "pods", lambda *_: (pod,))
-    monkeypatch.setattr(there.api, "events", lambda *_: (EventSnapshot(1, "Pod hello-1", event, "said"),))
+    monkeypatch.setattr(
+        there.api, "events", lambda *_: (EventSnapshot(1, "Pod hello-1", event, "said"),)
+    )
     there.monitor.cores.taken = lambda moments: ""  # type: ignore[method-assign]
     with pytest.raises(Inconclusive):
         workload.await_hello(there, 2, within=300)
-    assert min(at for line, at in told.items() if "the pod hello-1" in line and (why or event) in line) < 6
+    assert (
+        min(at for line, at in told.items() if "the pod hello-1" in line and (why or event) in line)
+        < 6
+    )
     assert (clock.time < 25) == ends
 
 
 @pytest.mark.parametrize(
-    "released", ["requirements.Requirements", "lab_requirements.Requirements", "lab_expectations.Expectations"]
+    "released",
+    ["requirements.Requirements", "lab_requirements.Requirements", "lab_expectations.Expectations"],
 )
-def test_the_released_base_classes_of_a_lab_keep_their_constructor(released: str, make: Make) -> None:
+def test_the_released_base_classes_of_a_lab_keep_their_constructor(
+    released: str, make: Make
+) -> None:
     module, name = released.split(".")
     base = getattr(importlib.import_module(f"kubedrill.scenario.{module}"), name)
     there, _ = make({})

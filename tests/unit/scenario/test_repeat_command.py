@@ -18,13 +18,26 @@ def describe(task: str, **flags: object) -> str:
 
 
 def test_it_names_one_drill_and_no_flag_of_the_output() -> None:
-    flags = {"drill": ["hello", "drain"], "fresh": True, "verbose": True, "setting": ["workers=3", "zones=2"]}
-    assert describe("scenario", **flags) == "invoke scenario drain --fresh --setting workers=3 --setting zones=2"
+    flags = {
+        "drill": ["hello", "drain"],
+        "fresh": True,
+        "verbose": True,
+        "setting": ["workers=3", "zones=2"],
+    }
+    assert (
+        describe("scenario", **flags)
+        == "invoke scenario drain --fresh --setting workers=3 --setting zones=2"
+    )
 
 
 def test_limits_and_usual_paths_stay() -> None:
-    command = describe("measure", for_="5m", service=["shop/web:80/healthz"], within=["shop/web recovery 9s"])
-    assert command == "invoke measure --for 5m --service shop/web:80/healthz --within 'shop/web recovery 9s'"
+    command = describe(
+        "measure", for_="5m", service=["shop/web:80/healthz"], within=["shop/web recovery 9s"]
+    )
+    assert (
+        command
+        == "invoke measure --for 5m --service shop/web:80/healthz --within 'shop/web recovery 9s'"
+    )
 
 
 @pytest.mark.parametrize(
@@ -52,10 +65,14 @@ def test_what_may_be_a_secret_is_masked(flag: str, value: str) -> None:
     assert flag.replace("_", "-") in command
 
 
-@pytest.mark.parametrize("task", [drills.scenario, drills.measure, drills.rehearse], ids=lambda task: task.name)
+@pytest.mark.parametrize(
+    "task", [drills.scenario, drills.measure, drills.rehearse], ids=lambda task: task.name
+)
 def test_each_flag_with_a_value_is_public_masked_or_left_out(task: object) -> None:
     parameters = list(inspect.signature(task.body).parameters.values())[1:]
-    with_values = {parameter.name for parameter in parameters if not isinstance(parameter.default, bool)}
+    with_values = {
+        parameter.name for parameter in parameters if not isinstance(parameter.default, bool)
+    }
     assert with_values <= {*repeat_command.PUBLIC, *repeat_command.MASKS, *repeat_command.LEFT_OUT}
 
 

@@ -13,8 +13,14 @@ from kubedrill.scenario.safeguards.stop_when import Limit
 
 LANE = ProbeInfo("service", "S", 0.1, "service", "new")
 FAST = [Sample(number / 10, number / 10 + 0.01, "ok") for number in range(198)]
-SLOW, REFUSED = Sample(19.8, 20.3, "ok"), Sample(19.8, 19.801, "failed", "connect: connection refused")
-LATE = [Sample(19.9, 20.9, "unknown", "no response"), Sample(19.9, 20.9, "failed", "connect: timed out")]
+SLOW, REFUSED = (
+    Sample(19.8, 20.3, "ok"),
+    Sample(19.8, 19.801, "failed", "connect: connection refused"),
+)
+LATE = [
+    Sample(19.9, 20.9, "unknown", "no response"),
+    Sample(19.9, 20.9, "failed", "connect: timed out"),
+]
 
 
 @pytest.mark.parametrize(("percent", "state"), [(1, "met"), (0.9, "not met")])
@@ -32,7 +38,9 @@ def test_requests_without_a_response_have_failed(percent: float, state: str) -> 
         (LATE * 2, "not met", "p99 unknown, since 4 failed, of 202 requests"),
     ],
 )
-def test_the_p99_of_the_api_counts_timeouts_and_no_refusals(more: list[Sample], state: str, measured: str) -> None:
+def test_the_p99_of_the_api_counts_timeouts_and_no_refusals(
+    more: list[Sample], state: str, measured: str
+) -> None:
     found = require(LANE, RequestLimit(LATENCY, 0.1, ignores_refusals=True), [*FAST, *more])
     assert (found.state, found.measured) == (state, measured)
 
@@ -58,7 +66,8 @@ def test_within(text: str, limit: Limit) -> None:
 
 
 @pytest.mark.parametrize(
-    "text", ["api 100%", "api -1%", "api p95 1s", "api p99", "api recovery", "api recovery 1%", "apy 1%"]
+    "text",
+    ["api 100%", "api -1%", "api p95 1s", "api p99", "api recovery", "api recovery 1%", "apy 1%"],
 )
 def test_what_is_no_limit(text: str) -> None:
     with pytest.raises(InvalidSpec):
@@ -83,11 +92,17 @@ def test_the_plot_keeps_each_peak_and_breaks_at_failures() -> None:
     ("limit", "when", "text"),
     [
         (RequestLimit(FAILURES, 0.5), "", "S: at most 0.5 % of requests fail"),
-        (RequestLimit(LATENCY, 0.2, (1, 9)), "", "S: p99 of latency is at most 200 ms (from 1 s to 9 s of the run)"),
+        (
+            RequestLimit(LATENCY, 0.2, (1, 9)),
+            "",
+            "S: p99 of latency is at most 200 ms (from 1 s to 9 s of the run)",
+        ),
         (RequestLimit(FAILURES, 1, (1, 9)), "drain", "S: at most 1 % of requests fail (drain)"),
     ],
 )
-def test_a_requirement_names_its_limit_and_its_part(limit: RequestLimit, when: str, text: str) -> None:
+def test_a_requirement_names_its_limit_and_its_part(
+    limit: RequestLimit, when: str, text: str
+) -> None:
     assert require(LANE, limit, FAST, when).text == text
 
 
@@ -104,11 +119,16 @@ def test_a_latency_at_the_limit_is_within_it() -> None:
 
 
 @pytest.mark.parametrize(("between", "failed"), [((19, 19.8), 0), ((19.8, 22), 1)])
-def test_a_request_at_the_border_of_two_parts_counts_for_the_later_one(between: tuple[int, int], failed: int) -> None:
+def test_a_request_at_the_border_of_two_parts_counts_for_the_later_one(
+    between: tuple[int, int], failed: int
+) -> None:
     assert require(LANE, RequestLimit(FAILURES, 0, between), [REFUSED]).found["failed"] == failed
 
 
 @pytest.mark.parametrize("detail", ["i/o timeout", "Client.Timeout exceeded", "timed out"])
 def test_a_timeout_exceeds_any_latency(detail: str) -> None:
     timed_out = [Sample(1, 2, "failed", detail)] * 20
-    assert require(LANE, RequestLimit(LATENCY, 60, ignores_refusals=True), timed_out).state == "not met"
+    assert (
+        require(LANE, RequestLimit(LATENCY, 60, ignores_refusals=True), timed_out).state
+        == "not met"
+    )

@@ -58,19 +58,29 @@ class TestRequire:
         part = f" (from {between[0]} s to {between[1]} s of the run)" if between else ""
         text = f"The api-read: no outage longer than 3 s{part}"
         (one,) = world.lab.requirements
-        assert (one.text, one.measured[:21], one.ok, one.kind) == (text, f"longest outage {longest} s", ok, "gap")
+        assert (one.text, one.measured[:21], one.ok, one.kind) == (
+            text,
+            f"longest outage {longest} s",
+            ok,
+            "gap",
+        )
 
     def test_a_recovery_is_required_for_each_fault(self, world: World) -> None:
         for _ in range(2):
             with world.lab.fault(WORKER):
                 world.clock.sleep(12)
         second = world.lab.span()
-        world.monitor.gaps, world.monitor.failure = ((2, 4), (second[0] + 2, second[0] + 8)), "refused"
+        world.monitor.gaps, world.monitor.failure = (
+            ((2, 4), (second[0] + 2, second[0] + 8)),
+            "refused",
+        )
         assert world.lab.require_recovery("service", 5) == pytest.approx(7, abs=0.1)
         told = [(one.rule["when"], one.state) for one in world.lab.requirements]
         assert told == [("after fault 1", "met"), ("after fault 2", "not met")]
         world.lab.require_recovery("service", 9, between=second)
-        assert [(one.rule["when"], one.state) for one in world.lab.requirements[2:]] == [("after the fault", "met")]
+        assert [(one.rule["when"], one.state) for one in world.lab.requirements[2:]] == [
+            ("after the fault", "met")
+        ]
 
     def test_only_the_api_leaves_refusals_out_of_a_p99(self, world: World) -> None:
         world.monitor.gaps, world.monitor.failure = ((10, 30),), "refused"
@@ -124,7 +134,9 @@ class TestRequire:
     def test_writes(self, world: World, check: WritesCheck, measured: str, ok: bool) -> None:
         world.monitor.check = check
         world.lab.require_writes()
-        assert world.required() == [("every acknowledged write is stored, in order", measured, ok, "writes")]
+        assert world.required() == [
+            ("every acknowledged write is stored, in order", measured, ok, "writes")
+        ]
         assert rules.proven(world.lab.requirements[0]) == (check.acknowledged > 0 and not ok)
 
     def test_writes_after_a_restore(self, world: World) -> None:
@@ -146,7 +158,10 @@ class TestRequire:
 
     def test_linearizable(self, world: World) -> None:
         world.lab.require_linearizable(Restored(100, 5.0))
-        text = "one order explains all reads and writes of each object, including the restore of the snapshot"
+        text = (
+            "one order explains all reads and writes of each object, "
+            "including the restore of the snapshot"
+        )
         assert world.required() == [(text, "all of it", True, "linearizable")]
         assert world.monitor.restored == [Restored(100, 5.0)]
         assert world.lab.doubts == []
@@ -155,7 +170,10 @@ class TestRequire:
         text = "one order explains all reads and writes of each object"
         world.monitor.judgement = Judgement("not linearizable", "a stale read", 20, 9)
         world.lab.require_linearizable()
-        assert (world.required(), world.lab.doubts) == ([(text, "a stale read", False, "linearizable")], [])
+        assert (world.required(), world.lab.doubts) == (
+            [(text, "a stale read", False, "linearizable")],
+            [],
+        )
         world.monitor.judgement = Judgement("unknown", "too long", 20, 9)
         world.lab.require_linearizable()
         assert world.lab.doubts == []
@@ -169,14 +187,20 @@ class TestRequire:
             (((9.0, 12.5), (3.0, 5.0)), "api-read and service for 2.50 s", False),
         ],
     )
-    def test_never_together(self, full: World, other: tuple[tuple[float, float], ...], measured: str, ok: bool) -> None:
+    def test_never_together(
+        self, full: World, other: tuple[tuple[float, float], ...], measured: str, ok: bool
+    ) -> None:
         full.monitor.refused = {"api-read": ((1.0, 4.0), (10.0, 20.0)), "service": other}
         full.lab.require_never_together(["api-read", "service"], "API servers")
-        assert full.required() == [("API servers: never two down at a time", measured, ok, "together")]
+        assert full.required() == [
+            ("API servers: never two down at a time", measured, ok, "together")
+        ]
         (one,) = full.lab.requirements
         assert rules.proven(one) != ok, "no cores were too full for it"
         figures = {name: full.monitor.figures(name, ()) for name in full.monitor.names()}
-        assert rules.again(one, {}, figures, lambda _: full.monitor.check, full.monitor.judge) == one
+        assert (
+            rules.again(one, {}, figures, lambda _: full.monitor.check, full.monitor.judge) == one
+        )
 
     def test_lanes_without_samples_are_not_never_together(self, world: World) -> None:
         world.monitor.count = 0
@@ -202,7 +226,9 @@ class TestRequire:
 class TestRequireSeen:
     def test_what_is_seen_is_met(self, world: World) -> None:
         assert world.lab.require_seen("it comes", world.clock.monotonic, at_least(3), within=9)
-        ((text, measured, ok, _),) = [(one.text, one.measured, one.ok, 0) for one in world.lab.requirements]
+        ((text, measured, ok, _),) = [
+            (one.text, one.measured, one.ok, 0) for one in world.lab.requirements
+        ]
         assert (text, ok) == ("it comes", True)
         assert measured.startswith("after ")
 
@@ -214,13 +240,17 @@ class TestRequireSeen:
 
 
 class TestFullCores:
-    """What was late while every core was busy is inconclusive; what was lost is lost, and what was in time was."""
+    """What was late while every core was busy is inconclusive; what was lost is lost,
+    and what was in time was.
+    """
 
     def test_a_limit_of_time_that_is_not_met_is_a_doubt(self, full: World) -> None:
         full.monitor.gaps = ((1.0, 9.0),)
         full.lab.require_downtime("service", 2)
         (doubt,) = full.lab.excuses
-        assert doubt.endswith("the nodes themselves used all cores: too busy for a verdict on this)")
+        assert doubt.endswith(
+            "the nodes themselves used all cores: too busy for a verdict on this)"
+        )
 
     def test_a_wait_that_is_missed_by_far_is_none(self, full: World) -> None:
         full.lab.require_within("the API is back", 10, 111, 25)
@@ -248,7 +278,9 @@ class TestFullCores:
         assert world.lab.requirements[-1].state == state
 
     @pytest.mark.parametrize(("until", "state"), [(40, "undecided"), (20, "not met")])
-    def test_each_long_outage_needs_a_wait_of_its_own_time(self, world: World, until: float, state: str) -> None:
+    def test_each_long_outage_needs_a_wait_of_its_own_time(
+        self, world: World, until: float, state: str
+    ) -> None:
         world.monitor.gaps = ((1.0, 2.5), (10.0, 17.0), (30.0, 32.5))
         world.monitor.waits.totals = [(9, 0), (until, until - 9)]
         world.lab.require_downtime("api-read", 2)
@@ -256,7 +288,9 @@ class TestFullCores:
 
     def test_what_took_too_long_is_excused_as_a_gap_is(self, full: World) -> None:
         full.lab.require_within("the API is back", 10, 37, 25)
-        assert full.lab.excuses[0].startswith("the API is back within 25 s: 27.0 s (the nodes themselves")
+        assert full.lab.excuses[0].startswith(
+            "the API is back within 25 s: 27.0 s (the nodes themselves"
+        )
         assert full.required() == [("the API is back within 25 s", "27.0 s", False, "within")]
         full.lab.require_within("it is back", 10, 35, 25)
         assert full.lab.requirements[-1].ok
@@ -276,7 +310,9 @@ class TestFullCores:
 
     def test_a_lane_that_fell_silent_has_its_reason(self, full: World) -> None:
         full.monitor.silent = {"service"}
-        with pytest.raises(Inconclusive, match=r"failed on: service \(the nodes themselves used all cores"):
+        with pytest.raises(
+            Inconclusive, match=r"failed on: service \(the nodes themselves used all cores"
+        ):
             full.lab.baseline(1)
 
     def test_one_that_never_worked_has_none_in_the_cores(self, full: World) -> None:
@@ -285,8 +321,12 @@ class TestFullCores:
             full.lab.baseline(1)
 
 
-def test_a_lane_whose_own_node_was_down_is_no_busy_computer(full: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(full.monitor, "unasked", lambda name: "worker-1 was down" if name == "pod-dns" else "")
+def test_a_lane_whose_own_node_was_down_is_no_busy_computer(
+    full: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(
+        full.monitor, "unasked", lambda name: "worker-1 was down" if name == "pod-dns" else ""
+    )
     full.monitor.count = 2
     full.lab.require_no_failure("pod-dns")
     (one,) = full.lab.requirements

@@ -29,12 +29,19 @@ from kubedrill.terminal.console import Console
 world = run_world.world  # a fixture
 Capture = pytest.CaptureFixture[str]
 STARTED = "2027-01-03T15:00:00+00:00"
-DETAILS = ("-- heal", "met: no write is lost; saw: 0 lost", "every API server is ready", "p50 before")
+DETAILS = (
+    "-- heal",
+    "met: no write is lost; saw: 0 lost",
+    "every API server is ready",
+    "p50 before",
+)
 
 
 @pytest.mark.parametrize("verbose", [False, True])
 def test_details_are_for_verbose_and_the_log(world: World, capsys: Capture, verbose: bool) -> None:
-    _, directory = runner.run(Scenario("a-drill", "", "", good), world.cluster, Console(verbose=verbose))
+    _, directory = runner.run(
+        Scenario("a-drill", "", "", good), world.cluster, Console(verbose=verbose)
+    )
     printed = capsys.readouterr().out
     log = (directory / result_screen.LOG).read_text()
     assert [detail in printed for detail in DETAILS] == [verbose] * len(DETAILS)
@@ -51,7 +58,11 @@ def test_folded_lines_are_kept_but_not_printed(world: World, capsys: Capture) ->
 
     run, _ = world.run(body)
     printed = capsys.readouterr().out
-    assert [text in printed for text in ("in short", "at length", "afterwards")] == [True, False, True]
+    assert [text in printed for text in ("in short", "at length", "afterwards")] == [
+        True,
+        False,
+        True,
+    ]
     assert [step.text for step in run.steps] == ["at length", "afterwards"]
 
 
@@ -77,11 +88,25 @@ def test_the_users_service_is_first_and_checkup_is_next(
     samples = {
         ProbeInfo("api-read", "API read", 0.1, "read", "new"): requests([300]),
         ProbeInfo("watch", "Watch", 0.1, "watch", "kept"): requests(),
-        ProbeInfo("own-shop-web", "shop/web:8080/ from pods", 0.1, "service", "new"): requests(range(200, 245)),
+        ProbeInfo("own-shop-web", "shop/web:8080/ from pods", 0.1, "service", "new"): requests(
+            range(200, 245)
+        ),
     }
-    figures = tuple(outages.figures(lane, of_lane, [(10, 50)], 60) for lane, of_lane in samples.items())
+    figures = tuple(
+        outages.figures(lane, of_lane, [(10, 50)], 60) for lane, of_lane in samples.items()
+    )
     missed = rules.gap("shop/web", figures[2], 0, None)
-    about = ("drain", "", "failed", f"not met: {missed.text}: {missed.measured}", STARTED, 60, {}, "v1.34.3", "")
+    about = (
+        "drain",
+        "",
+        "failed",
+        f"not met: {missed.text}: {missed.measured}",
+        STARTED,
+        60,
+        {},
+        "v1.34.3",
+        "",
+    )
     run = Run(*about, lanes=tuple(samples), figures=figures, requirements=(missed,), version="1.0")
     run = replace(run, command="invoke scenario drain", cluster_flags=("--context", "my prod"))
     run = recoveries.add_to_run(run, {lane.name: of_lane for lane, of_lane in samples.items()})
@@ -98,14 +123,26 @@ def test_the_users_service_is_first_and_checkup_is_next(
     ]
 
 
-def test_the_row_of_a_recovery_shows_an_outage_that_began_before_its_part(tmp_path: Path, capsys: Capture) -> None:
-    probe, samples = ProbeInfo("pod-service", "Service", 0.1, "service", "new"), requests(range(200, 290))
-    limit = drill_limits.require(probe, RequestLimit(RECOVERY_TIME, 25, (25, 50), 25), samples, "after the thaw")
+def test_the_row_of_a_recovery_shows_an_outage_that_began_before_its_part(
+    tmp_path: Path, capsys: Capture
+) -> None:
+    probe, samples = (
+        ProbeInfo("pod-service", "Service", 0.1, "service", "new"),
+        requests(range(200, 290)),
+    )
+    limit = drill_limits.require(
+        probe, RequestLimit(RECOVERY_TIME, 25, (25, 50), 25), samples, "after the thaw"
+    )
     figures = outages.figures(probe, samples, [], 60)
     about = ("lost-heartbeats", "", "passed", "", "", 60, {}, "", "")
-    result_screen.show(Run(*about, lanes=(probe,), figures=(figures,), requirements=(limit,)), tmp_path, Console())
+    result_screen.show(
+        Run(*about, lanes=(probe,), figures=(figures,), requirements=(limit,)), tmp_path, Console()
+    )
     printed = " ".join(capsys.readouterr().out.split())
-    assert "after the thaw measured allowed PASS the drill's Service: time to recover 4.0 s 25 s" in printed
+    assert (
+        "after the thaw measured allowed PASS the drill's Service: time to recover 4.0 s 25 s"
+        in printed
+    )
 
 
 def test_the_second_run_of_a_command_names_the_first(world: World, capsys: Capture) -> None:
@@ -117,4 +154,6 @@ def test_the_second_run_of_a_command_names_the_first(world: World, capsys: Captu
     assert first.command == "invoke scenario a-drill --header 'X-Key: ...'"
     assert (first.previous, second.previous) == ("", directory.name)
     assert capsys.readouterr().out.count("before: passed") == 1
-    assert f'href="../{directory.name}/index.html"' in page.render(second, {}, stored.read(second, other_directory))
+    assert f'href="../{directory.name}/index.html"' in page.render(
+        second, {}, stored.read(second, other_directory)
+    )

@@ -175,7 +175,9 @@ def test_what_could_not_be_read_is_said(api: Api) -> None:
 
 
 @pytest.mark.parametrize("undo", [PutBack("before"), ShrinkBack(1, 1)])
-def test_only_a_checkpoint_rolls_the_whole_cluster_back(api: Api, undo: PutBack | ShrinkBack) -> None:
+def test_only_a_checkpoint_rolls_the_whole_cluster_back(
+    api: Api, undo: PutBack | ShrinkBack
+) -> None:
     def body(lab: Lab) -> None:
         with lab.way_back(undo, api.objects.clear):
             api.objects.append(item("Secret", "shop/key"))
@@ -196,6 +198,8 @@ def test_losses_are_printed_after_ctrl_c(api: Api, capsys: pytest.CaptureFixture
 
 
 def test_a_null_that_a_newer_api_omits_is_no_change(api: Api) -> None:
-    saved = [item("Deployment", "shop/web", spec={"template": {"metadata": {"creationTimestamp": None}}})]
+    saved = [
+        item("Deployment", "shop/web", spec={"template": {"metadata": {"creationTimestamp": None}}})
+    ]
     later = [item("Deployment", "shop/web", spec={"template": {"metadata": {}}})]
     assert api.restore(saved, later).notes == ()

@@ -28,7 +28,9 @@ world = run_world.world  # a fixture
 
 
 class TestBrokenOff:
-    @pytest.mark.parametrize("error", [KeyboardInterrupt(), IndexError("a bug")], ids=["ctrl-c", "bug"])
+    @pytest.mark.parametrize(
+        "error", [KeyboardInterrupt(), IndexError("a bug")], ids=["ctrl-c", "bug"]
+    )
     def test_in_a_fault(self, world: World, error: BaseException) -> None:
         def body(lab: Lab) -> None:
             lab.baseline(0)
@@ -86,7 +88,10 @@ class TestReport:
         assert done.faults[0].healed is not None
         assert 0 <= done.faults[0].injected <= done.faults[0].healed <= done.duration + 0.1
         assert [step.kind for step in done.steps] == ["wait", "say", "fault", "wait", "heal", "say"]
-        assert (done.lanes, [replace(figures, recoveries=()) for figures in done.figures]) == ((LANE,), [FIGURES])
+        assert (done.lanes, [replace(figures, recoveries=()) for figures in done.figures]) == (
+            (LANE,),
+            [FIGURES],
+        )
         assert done.facts["a fact"] == "7"
         assert done.facts["the host's CPU was"] == "75% busy, 10% taken by the hypervisor"
         (kept,) = history.read()
@@ -96,7 +101,9 @@ class TestReport:
     def test_events_of_before_the_run_are_left_out_and_the_rest_is_in_order(
         self, world: World, monkeypatch: pytest.MonkeyPatch
     ) -> None:
-        monkeypatch.setattr(runner, "RunClock", lambda: RunClock(lambda: ClockReading(5.0, 5.0, 1_000_000.0)))
+        monkeypatch.setattr(
+            runner, "RunClock", lambda: RunClock(lambda: ClockReading(5.0, 5.0, 1_000_000.0))
+        )
         world.events = [
             EventSnapshot(1_000_020.26, "Node lab-worker-1", "NodeReady", "it is"),
             EventSnapshot(999_990.0, "Node lab-worker-1", "Starting", "long ago"),
@@ -137,7 +144,12 @@ class TestOnlookers:
             world.run(body)
         (told,) = seen
         assert told is not None
-        assert (told.cluster, told.drill, told.phase, told.lanes) == ("lab", "a-drill", "baseline", (LANE,))
+        assert (told.cluster, told.drill, told.phase, told.lanes) == (
+            "lab",
+            "a-drill",
+            "baseline",
+            (LANE,),
+        )
         assert told.steps[-1].text == "half-way"
         assert told.owner.is_alive()
         assert list(runner.runs().rglob("*live*")) == []

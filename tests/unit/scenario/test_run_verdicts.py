@@ -93,7 +93,8 @@ def bare_injection(lab: Lab) -> None:
 
 
 @pytest.mark.parametrize(
-    ("body", "call"), [(bare_fault, "fault"), (bare_way_back, "way_back"), (bare_injection, "inject")]
+    ("body", "call"),
+    [(bare_fault, "fault"), (bare_way_back, "way_back"), (bare_injection, "inject")],
 )
 def test_a_fault_that_is_never_entered_is_named_with_its_line(
     world: World, body: Callable[[Lab], None], call: str
@@ -101,7 +102,9 @@ def test_a_fault_that_is_never_entered_is_named_with_its_line(
     done, _ = world.run(body)
     line = body.__code__.co_firstlineno + 1
     assert (done.verdict, done.cause) == ("inconclusive", "other")
-    assert done.reason == f"{__file__}, line {line}: {call}(...) breaks nothing; put `with` before it"
+    assert (
+        done.reason == f"{__file__}, line {line}: {call}(...) breaks nothing; put `with` before it"
+    )
 
 
 def test_a_fault_may_be_entered_later(world: World) -> None:
@@ -117,7 +120,9 @@ def test_a_fault_may_be_entered_later(world: World) -> None:
 def test_a_users_drill_without_a_fault_says_so(world: World, tmp_path: Path) -> None:
     file = tmp_path / "scenarios" / "mine.py"
     file.parent.mkdir()
-    file.write_text("def body(lab):\n    lab.baseline(0)\n    lab.require('all is well', True, 1)\n")
+    file.write_text(
+        "def body(lab):\n    lab.baseline(0)\n    lab.require('all is well', True, 1)\n"
+    )
     done, _ = world.run(discovery.load(file).body)
     assert (done.verdict, done.notes) == ("passed", ("this drill has injected no fault",))
 
@@ -147,7 +152,9 @@ class TestVerdicts:
         folders = {world.run(good)[1] for _ in range(3)}
         assert (len(folders), len(set(world.runs))) == (3, 3)
 
-    def test_a_full_disk_leaves_nothing_in_the_cluster(self, world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_a_full_disk_leaves_nothing_in_the_cluster(
+        self, world: World, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         def full(*_: object) -> None:
             raise OSError(errno.ENOSPC, "No space left on device")
 
@@ -161,7 +168,9 @@ class TestVerdicts:
         done, _ = world.run(good)
         (record,) = history.read()
         assert record == replace(history.of_run(done, ("packages",)), judged={})
-        assert record.trend_figures == {"took": done.duration}, "a wait is recorded, but was not judged"
+        assert record.trend_figures == {"took": done.duration}, (
+            "a wait is recorded, but was not judged"
+        )
         assert (record.name, record.verdict) == (done.drill, "passed")
         assert "it is broken" in record.figures
 
@@ -177,12 +186,21 @@ class TestVerdicts:
             (broken_off, "inconclusive", "the drill broke off: Docker is gone"),
         ],
     )
-    def test_one_that_does_not(self, world: World, body: Callable[[Lab], None], judged: str, reason: str) -> None:
+    def test_one_that_does_not(
+        self, world: World, body: Callable[[Lab], None], judged: str, reason: str
+    ) -> None:
         done, folder = world.run(body)
         assert (done.verdict, done.reason[: len(reason)]) == (judged, reason)
         assert run.load(folder) == done
         assert (folder / "logs").is_dir()
-        assert world.did[-6:] == ["look", "fetch", "logs", *world.did[-3:-2], "index of all", "clear"]
+        assert world.did[-6:] == [
+            "look",
+            "fetch",
+            "logs",
+            *world.did[-3:-2],
+            "index of all",
+            "clear",
+        ]
         assert world.did[-3].startswith("page of")
         assert not world.stopped
         assert Journal.of("lab").is_empty()
@@ -227,15 +245,22 @@ class TestVerdicts:
     def test_a_lane_that_never_works(self, world: World) -> None:
         world.answers = False
         done, _ = world.run(good)
-        assert (done.verdict, done.reason) == ("inconclusive", "before any fault, all requests failed on: api-read")
+        assert (done.verdict, done.reason) == (
+            "inconclusive",
+            "before any fault, all requests failed on: api-read",
+        )
         assert done.faults == ()
         assert "stop sampling" in world.did
 
     def test_what_is_sampled_cannot_be_set_up(self, world: World) -> None:
-        world.broken = lambda call: Result(1, "", "no room") if call.line == "kubectl apply -f -" else None
+        world.broken = lambda call: (
+            Result(1, "", "no room") if call.line == "kubectl apply -f -" else None
+        )
         done, folder = world.run(good)
         assert done.verdict == "inconclusive"
-        assert done.reason.startswith("the drill broke off: a command failed on lab-control-plane-1")
+        assert done.reason.startswith(
+            "the drill broke off: a command failed on lab-control-plane-1"
+        )
         assert (done.lanes, done.figures) == ((), ())
         assert run.load(folder) == done
 
@@ -279,7 +304,9 @@ class TestVerdicts:
         assert done.reason.endswith(f"; the second try worked ({FULL})") is excused
         assert Journal.of("lab").is_empty()
 
-    def test_a_heal_that_was_left_out_is_made_up_for_before_the_cluster_is_looked_at(self, world: World) -> None:
+    def test_a_heal_that_was_left_out_is_made_up_for_before_the_cluster_is_looked_at(
+        self, world: World
+    ) -> None:
         def body(lab: Lab) -> None:
             lab.baseline(0)
             with lab.fault(NotUndone(KUBELET)):
@@ -331,12 +358,16 @@ def test_a_run_that_slept_has_no_verdict(
     monkeypatch.setattr(runner, "RunClock", partial(RunClock, read))
     done, folder = world.run(sleeps)
     assert (done.verdict, done.cause) == ("inconclusive", "other")
-    assert done.reason.startswith("the host stays awake: it slept for 10.0 s, until 10 s after the start")
+    assert done.reason.startswith(
+        "the host stays awake: it slept for 10.0 s, until 10 s after the start"
+    )
     monkeypatch.setattr(rejudge, "report", runner.report)
     assert rejudge.rejudge(folder)[1].verdict == "inconclusive"
 
 
-def test_a_wall_clock_that_was_set_is_told_and_changes_nothing(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_wall_clock_that_was_set_is_told_and_changes_nothing(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
     computer = Computer()
 
     def is_set(lab: Lab) -> None:
@@ -354,7 +385,11 @@ def test_a_wall_clock_that_was_set_is_told_and_changes_nothing(world: World, mon
     [(good, "inconclusive", ""), (unmet, "failed", "; not met: no write is lost: 2 lost")],
 )
 def test_lanes_that_were_dead_all_the_time_come_first(
-    world: World, monkeypatch: pytest.MonkeyPatch, body: Callable[[Lab], None], verdict: str, further: str
+    world: World,
+    monkeypatch: pytest.MonkeyPatch,
+    body: Callable[[Lab], None],
+    verdict: str,
+    further: str,
 ) -> None:
     dead = replace(run_world.FIGURES, samples=9, failed=6, unknown=3)
     monkeypatch.setattr(run_world, "FIGURES", dead)
@@ -382,21 +417,36 @@ class TestVerdict:
                 [UNMET, MET, UNMET_TOO],
                 [],
                 "failed",
-                "not met: no outage longer than 3 s: longest outage 7.50 s; no failed request: 4 of 90",
+                "not met: no outage longer than 3 s: longest outage 7.50 s; "
+                "no failed request: 4 of 90",
             ),
             (BROKE, [UNMET], [], "failed", BROKE.error),
-            (WENT_WELL, [MET], [DOUBT, "dns: no samples"], "inconclusive", f"{DOUBT}; dns: no samples"),
+            (
+                WENT_WELL,
+                [MET],
+                [DOUBT, "dns: no samples"],
+                "inconclusive",
+                f"{DOUBT}; dns: no samples",
+            ),
             (WORTHLESS, [UNMET], [DOUBT], "inconclusive", WORTHLESS.error),
         ],
     )
     def test_table(
-        self, ending: Ending, requirements: Sequence[Requirement], doubts: Sequence[str], judged: str, reason: str
+        self,
+        ending: Ending,
+        requirements: Sequence[Requirement],
+        doubts: Sequence[str],
+        judged: str,
+        reason: str,
     ) -> None:
         assert verdict(ending, requirements, doubts) == (judged, reason)
 
     def test_late_samples_leave_no_doubt_of_a_fact(self) -> None:
         lost = Requirement("no write is lost", "2 lost", False, proven=True)
-        assert verdict(BROKE, [MET, UNMET, lost], [], [DOUBT]) == ("failed", "not met: no write is lost: 2 lost")
+        assert verdict(BROKE, [MET, UNMET, lost], [], [DOUBT]) == (
+            "failed",
+            "not met: no write is lost: 2 lost",
+        )
         assert verdict(WENT_WELL, [lost], ["it could not be read back"], [DOUBT])[0] == "failed"
         assert verdict(WORTHLESS, [lost], [], [DOUBT])[0] == "failed"
         assert verdict(BROKE, [MET, UNMET], [], [DOUBT]) == ("inconclusive", DOUBT)

@@ -55,7 +55,9 @@ def judge_again(requirement: Requirement, samples: list[Sample]) -> Requirement:
     saved = replace(requirement, rule=json.loads(json.dumps(requirement.rule)))
     figures = {LANE.name: add_up(samples), "other": replace(add_up(samples), lane="other")}
     checks = {RESTORED: INTACT}.__getitem__, {RESTORED: LINEARIZABLE}.__getitem__
-    evidence = SavedEvidence({LANE.name: LANE}, {LANE.name: samples}, figures, HostLoad(), math.inf, *checks)
+    evidence = SavedEvidence(
+        {LANE.name: LANE}, {LANE.name: samples}, figures, HostLoad(), math.inf, *checks
+    )
     return evidence.judge_again(saved)
 
 

@@ -24,7 +24,10 @@ from kubedrill.system import paths
 from kubedrill.terminal.console import Console
 
 TOKEN = "opensesame"
-CART = located(of_service(f"shop/cart:80/ready?key={TOKEN}", headers=['X-Key: "quoted-word"', "X-Canary: 1"]), None)
+CART = located(
+    of_service(f"shop/cart:80/ready?key={TOKEN}", headers=['X-Key: "quoted-word"', "X-Canary: 1"]),
+    None,
+)
 
 
 @pytest.mark.parametrize(
@@ -72,7 +75,9 @@ def test_no_error_has_one(urls: list[str], services: list[str], limits: list[str
 
 
 def test_the_pod_gets_them_from_a_secret_that_no_log_of_commands_has(tmp_path: Path) -> None:
-    manifest = service_probes.pod("probe", "worker", service_probes.pod_probes("drill", [CART], 0.1), 1)
+    manifest = service_probes.pod(
+        "probe", "worker", service_probes.pod_probes("drill", [CART], 0.1), 1
+    )
     secret, pod = yaml.safe_load_all(manifest)
     ((key, value),) = secret["data"].items()
     assert base64.b64decode(value).decode() == CART.question()
@@ -95,11 +100,15 @@ def test_a_user_who_may_not_create_secrets_can_measure(
 
     def kubectl(*_: str, stdin: str) -> None:
         if "kind: Secret" in stdin and not allowed:
-            raise CommandFailed("kubectl apply", 1, "Error from server (Forbidden): secrets is forbidden", "here")
+            raise CommandFailed(
+                "kubectl apply", 1, "Error from server (Forbidden): secrets is forbidden", "here"
+            )
         applied.append(stdin)
 
     monkeypatch.setattr(remote_monitor, "Kube", FakeKube)
-    monitor = remote_monitor.RemoteMonitor(foreign(FakeLogin()), "run", lambda: 0.0, 0.0, tmp_path, kubectl)
+    monitor = remote_monitor.RemoteMonitor(
+        foreign(FakeLogin()), "run", lambda: 0.0, 0.0, tmp_path, kubectl
+    )
     monitor.own, monitor.pod_node = [CART], "any"
     monitor._create_objects("a pod")
     assert ("secretRef" in applied[-1], TOKEN in applied[-1]) == (allowed, not allowed)
@@ -108,7 +117,9 @@ def test_a_user_who_may_not_create_secrets_can_measure(
 
 def test_errors_of_the_probe_lose_their_url() -> None:
     detail = f'Get "{CART.url}": context deadline exceeded'
-    sample = json.dumps({"lane": "own", "start": 1, "end": 2, "outcome": "unknown", "detail": detail})
+    sample = json.dumps(
+        {"lane": "own", "start": 1, "end": 2, "outcome": "unknown", "detail": detail}
+    )
     unknown = f'{json.dumps(f"own,own,1s,{CART.question()}")}: "own" is neither http nor dns'
     found = in_pod.parse([f"t stdout F {sample}\n", f"t stderr F {unknown}\n"], 0)
     assert found.lanes["own"][0].detail == "context deadline exceeded"
@@ -129,7 +140,9 @@ def test_logs_and_events_lose_them_and_keep_the_rest(tmp_path: Path) -> None:
         '1 GET <secret> "<secret>" 1.1 s',
         "12 /usr/local/bin/probe ...\n13 kubelet",
     ]
-    (event,) = kept_secrets.without([ClusterEvent(1, "Pod cart-1", "Unhealthy", f"key={TOKEN}: refused")], [CART])
+    (event,) = kept_secrets.without(
+        [ClusterEvent(1, "Pod cart-1", "Unhealthy", f"key={TOKEN}: refused")], [CART]
+    )
     assert event.message == "<secret>: refused"
 
 
@@ -140,7 +153,9 @@ def test_an_empty_word_hides_nothing() -> None:
 
 
 @pytest.mark.parametrize("old", [False, True])
-def test_only_its_owner_enters_the_state_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, old: bool) -> None:
+def test_only_its_owner_enters_the_state_directory(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, old: bool
+) -> None:
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
     if old:
         (tmp_path / "kubedrill").mkdir(mode=0o755)

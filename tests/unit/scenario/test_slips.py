@@ -30,7 +30,9 @@ def begin_with(step: Callable[[Lab], object]) -> Callable[[Lab], None]:
 
 
 @pytest.mark.parametrize(("ok", "verdict"), [(True, "passed"), (False, "failed")])
-@pytest.mark.parametrize("form", [lambda ok: ok, lambda ok: (ok, "why"), lambda ok: ([1] * ok, "why")])
+@pytest.mark.parametrize(
+    "form", [lambda ok: ok, lambda ok: (ok, "why"), lambda ok: ([1] * ok, "why")]
+)
 @pytest.mark.parametrize(
     "step",
     [
@@ -40,18 +42,26 @@ def begin_with(step: Callable[[Lab], object]) -> Callable[[Lab], None]:
     ],
 )
 def test_a_pair_and_a_bare_value_mean_the_same(
-    world: World, step: Callable[..., object], form: Callable[[bool], object], ok: bool, verdict: str
+    world: World,
+    step: Callable[..., object],
+    form: Callable[[bool], object],
+    ok: bool,
+    verdict: str,
 ) -> None:
     assert world.run(begin_with(lambda lab: step(lab, form(ok))))[0].verdict == verdict
 
 
 def test_too_few_pods_are_no_pass(world: World) -> None:
-    run, _ = world.run(begin_with(lambda lab: lab.require("five pods run", checks.pods_running((), 5))))
+    run, _ = world.run(
+        begin_with(lambda lab: lab.require("five pods run", checks.pods_running((), 5)))
+    )
     assert sentences.headline(run).startswith("FAILED: expected: five pods run; saw: 0 ")
 
 
 def test_an_assumption_may_be_a_pair(world: World) -> None:
-    run, _ = world.run(begin_with(lambda lab: lab.assume_true("it runs", (False, "no pod"), "seen")))
+    run, _ = world.run(
+        begin_with(lambda lab: lab.assume_true("it runs", (False, "no pod"), "seen"))
+    )
     assert (run.verdict, run.reason) == ("inconclusive", "it runs: seen; no pod")
 
 
@@ -63,18 +73,32 @@ def test_two_things_in_a_tuple_are_a_bare_value() -> None:
     ("step", "mistake"),
     [
         (lambda lab: lab.require("it holds", checks.pods_running, ""), "the function pods_running"),
-        (lambda lab: lab.require("it exists", lab.kubectl("get", "pod", "a", check=False)), "a command's result"),
+        (
+            lambda lab: lab.require("it exists", lab.kubectl("get", "pod", "a", check=False)),
+            "a command's result",
+        ),
         (lambda lab: lab.require("pods run", ([], 0)), "this pair"),
-        (lambda lab: lab.require_downtime("api-read", 1, between=(39, 31)), "the period from 39 s to 31 s"),
-        (lambda lab: lab.require_recovery("api-read", 1, between=(39, 31)), "the period from 39 s to 31 s"),
-        (lambda lab: lab.require_within("the API is back", 70, 40, 5), "the period from 70 s to 40 s"),
+        (
+            lambda lab: lab.require_downtime("api-read", 1, between=(39, 31)),
+            "the period from 39 s to 31 s",
+        ),
+        (
+            lambda lab: lab.require_recovery("api-read", 1, between=(39, 31)),
+            "the period from 39 s to 31 s",
+        ),
+        (
+            lambda lab: lab.require_within("the API is back", 70, 40, 5),
+            "the period from 70 s to 40 s",
+        ),
         (lambda lab: lab.assume_true("it holds", (lab.workers, "why")), "the function workers"),
         (lambda lab: lab.expect("it holds", list, lambda _: lab.now, within=1), "the function now"),
         (lambda lab: lab.require("all hold", (item for item in [False])), "a generator"),
         (lambda lab: lab.require("it holds", (False,)), "a tuple of 1"),
     ],
 )
-def test_what_is_always_true_is_named_with_its_line(world: World, step: Callable[[Lab], object], mistake: str) -> None:
+def test_what_is_always_true_is_named_with_its_line(
+    world: World, step: Callable[[Lab], object], mistake: str
+) -> None:
     run, _ = world.run(begin_with(step))
     assert run.verdict == "inconclusive"
     assert run.reason.startswith(f"{__file__}, line {step.__code__.co_firstlineno}: {mistake}")
@@ -84,13 +108,16 @@ def test_what_is_always_true_is_named_with_its_line(world: World, step: Callable
     ("result", "verdict"),
     [(False, "inconclusive"), ((False, "why"), "inconclusive"), (True, "passed"), (0.0, "passed")],
 )
-def test_a_drill_that_returns_a_failure_does_not_pass(world: World, result: object, verdict: str) -> None:
+def test_a_drill_that_returns_a_failure_does_not_pass(
+    world: World, result: object, verdict: str
+) -> None:
     run, _ = world.run(lambda lab: (run_world.good(lab), result)[1])
     assert (run.verdict, "lab.require" in run.reason) == (verdict, verdict != "passed")
 
 
 @pytest.mark.parametrize(
-    ("nodes", "killed", "state"), [((1,), (1,), "not met"), ((1, 2), (1,), "undecided"), ((1, 2), (1, 2), "not met")]
+    ("nodes", "killed", "state"),
+    [((1,), (1,), "not met"), ((1, 2), (1,), "undecided"), ((1, 2), (1, 2), "not met")],
 )
 def test_no_load_excuses_the_loss_of_all_of_the_drills_pods(
     make: lab_world.Make, nodes: tuple[int, ...], killed: tuple[int, ...], state: str
@@ -104,10 +131,15 @@ def test_no_load_excuses_the_loss_of_all_of_the_drills_pods(
     made.lab.verify()
     made.lab.require_downtime("service", 5)
     (requirement,) = made.lab.requirements
-    assert (requirement.state, "the fault hit every pod" in requirement.measured) == (state, state == "not met")
+    assert (requirement.state, "the fault hit every pod" in requirement.measured) == (
+        state,
+        state == "not met",
+    )
 
 
-def test_a_state_that_a_cpu_limit_delays_is_no_failure(world: World, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_state_that_a_cpu_limit_delays_is_no_failure(
+    world: World, capsys: pytest.CaptureFixture[str]
+) -> None:
     world.throttled = [(0, 0), (1000, 1000)]
     run, _ = world.run(begin_with(lambda lab: lab.expect("reads succeed", list, bool, within=90)))
     assert (run.verdict, run.cause, run.overload) == ("inconclusive", "busy", "limit")
@@ -116,7 +148,9 @@ def test_a_state_that_a_cpu_limit_delays_is_no_failure(world: World, capsys: pyt
     assert "next:   raise the CPU limit" in output
 
 
-def test_the_verdict_comes_before_the_clean_up(world: World, capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_verdict_comes_before_the_clean_up(
+    world: World, capsys: pytest.CaptureFixture[str]
+) -> None:
     printed = []
 
     def look(call: Call) -> None:
@@ -129,7 +163,9 @@ def test_the_verdict_comes_before_the_clean_up(world: World, capsys: pytest.Capt
 
 
 @pytest.mark.parametrize(("etcd_later", "state"), [(5, "not met"), (0, "undecided")])
-def test_a_drill_sees_that_a_member_was_not_back(make: lab_world.Make, etcd_later: float, state: str) -> None:
+def test_a_drill_sees_that_a_member_was_not_back(
+    make: lab_world.Make, etcd_later: float, state: str
+) -> None:
     made = make(control_planes=3)
     made.observe_down(["lab-control-plane-1"], (0, 2.9), etcd_later)
     made.observe_down(["lab-control-plane-2"], (3, 6))
@@ -146,7 +182,9 @@ def test_a_drill_sees_that_a_member_was_not_back(make: lab_world.Make, etcd_late
 
 
 @pytest.mark.parametrize(("timeout", "state"), [(10, "not met"), (1, "undecided")])
-def test_a_long_election_outweighs_the_load_and_is_named(make: lab_world.Make, timeout: int, state: str) -> None:
+def test_a_long_election_outweighs_the_load_and_is_named(
+    make: lab_world.Make, timeout: int, state: str
+) -> None:
     made = make(control_planes=3)
     made.monitor.gaps, made.monitor.waits.totals = ((0.5, 15),), [(0, 0), (60, 60)]
     with made.lab.fault(KillNode("control-plane-1")):

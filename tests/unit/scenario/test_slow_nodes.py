@@ -54,7 +54,9 @@ class TestSlowNodes:
 
     def container(self, world: World) -> dict[str, Any]:
         """The container of the Deployment that was applied."""
-        (text,) = (call.stdin for call in world.provider.node("lab-control-plane-1").calls if call.stdin)
+        (text,) = (
+            call.stdin for call in world.provider.node("lab-control-plane-1").calls if call.stdin
+        )
         found = next(one for one in yaml.safe_load_all(text) if one["kind"] == "Deployment")
         container: dict[str, Any] = found["spec"]["template"]["spec"]["containers"][0]
         return container
@@ -65,5 +67,11 @@ class TestSlowNodes:
             one.lab.apply(given, workload.service("hello"))
         usual, patient = self.container(world), self.container(slow)
         assert usual["readinessProbe"]["periodSeconds"] == 1
-        assert (patient["readinessProbe"]["periodSeconds"], patient["readinessProbe"]["timeoutSeconds"]) == (9, 17)
-        assert given["spec"]["template"]["spec"]["containers"][0]["readinessProbe"]["periodSeconds"] == 1
+        assert (
+            patient["readinessProbe"]["periodSeconds"],
+            patient["readinessProbe"]["timeoutSeconds"],
+        ) == (9, 17)
+        assert (
+            given["spec"]["template"]["spec"]["containers"][0]["readinessProbe"]["periodSeconds"]
+            == 1
+        )

@@ -34,7 +34,9 @@ def test_what_is_no_limit(text: str) -> None:
 
 @pytest.fixture(params=["default", "ignored"])
 def sigint(request: pytest.FixtureRequest) -> Iterator[object]:
-    """Set what this process does at SIGINT; one that a script starts in the background ignores it."""
+    """Set what this process does at SIGINT; one that a script starts in the
+    background ignores it.
+    """
     handler = signal.SIG_IGN if request.param == "ignored" else signal.default_int_handler
     before = signal.signal(signal.SIGINT, handler)
     yield handler
@@ -70,14 +72,18 @@ def test_ctrl_c_stays_ctrl_c_and_a_good_lane_disturbs_nobody() -> None:
         raise KeyboardInterrupt
 
 
-def test_a_failed_undo_after_it_is_no_ctrl_c_of_the_user(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_failed_undo_after_it_is_no_ctrl_c_of_the_user(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Ctrl-C would end the whole session, without a report."""
     monkeypatch.setattr("kubedrill.faults.perform._WITHIN", 0.5)
 
     def body(lab: Lab) -> None:
         lab.baseline(0)
         with Limit("pod-service", 5).kept(lambda _: 9.0), lab.fault(KUBELET):
-            world.broken = lambda call: Result(1, "", "no") if call.argv[:2] == ("systemctl", "start") else None
+            world.broken = lambda call: (
+                Result(1, "", "no") if call.argv[:2] == ("systemctl", "start") else None
+            )
             threading.Event().wait(PLENTY)
 
     run, _ = world.run(body)

@@ -67,7 +67,9 @@ def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Host:
     monkeypatch.setattr(pool.cluster, "attach", lambda _, name: made.clusters[name])
     monkeypatch.setattr(pool, "up", made)
     monkeypatch.setattr(pool, "_list_reasons_to_reject", lambda *_: [])
-    monkeypatch.setattr(support, "surroundings", mock.Mock(read_docker_host=lambda *_: made.computer))
+    monkeypatch.setattr(
+        support, "surroundings", mock.Mock(read_docker_host=lambda *_: made.computer)
+    )
     monkeypatch.setattr(support.daemon_host, "is_away", lambda _: True)
     return made
 
@@ -126,7 +128,12 @@ def test_a_trial_without_a_result_refuses_nothing(host: Host) -> None:
 
 @pytest.mark.parametrize(
     ("is_linux", "is_away", "no_vms", "offered"),
-    [(True, False, "", True), (False, False, "", False), (True, True, "", False), (True, False, "no Vagrant", False)],
+    [
+        (True, False, "", True),
+        (False, False, "", False),
+        (True, True, "", False),
+        (True, False, "no Vagrant", False),
+    ],
 )
 def test_vms_are_advised_only_where_they_work(
     monkeypatch: pytest.MonkeyPatch, is_linux: bool, is_away: bool, no_vms: str, offered: bool
@@ -148,7 +155,9 @@ class TestDoctor:
             ("NF_TABLES", "zone-failure", "partition, silent-connections, zone-failure"),
         ],
     )
-    def test_it_lists_what_cannot_be_played(self, host: Host, without: str, events: str, drills: str) -> None:
+    def test_it_lists_what_cannot_be_played(
+        self, host: Host, without: str, events: str, drills: str
+    ) -> None:
         host.configure(without=without)
         rows = playable.findings(host.computer.kernel_features(), "", ["use another"])
         for row, names in zip(rows, (events, drills), strict=True):
@@ -160,9 +169,14 @@ class TestDoctor:
 
     def test_unknown_is_not_impossible(self, host: Host) -> None:
         events, _ = playable.findings(host.computer.kernel_features(), "", [])
-        assert (events.verdict, events.found) == ("ok", "unknown until nodes run: zone-failure, dependency")
+        assert (events.verdict, events.found) == (
+            "ok",
+            "unknown until nodes run: zone-failure, dependency",
+        )
 
     def test_drills_in_vms(self, host: Host) -> None:
         host.configure()
         _, drills = playable.findings(host.computer.kernel_features(), "not Linux", [])
-        assert drills.found == "not possible: clock-skew, full-disk, kernel-panic, power-cut (no VMs)"
+        assert (
+            drills.found == "not possible: clock-skew, full-disk, kernel-panic, power-cut (no VMs)"
+        )

@@ -1,4 +1,6 @@
-"""The trial before the sampling: what is waited for, what a question costs, and the interval that follows."""
+"""The trial before the sampling: what is waited for, what a question costs,
+and the interval that follows.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +27,9 @@ from kubedrill.scenario.sampling.trial import REST, Free, Trial, come_to_rest, i
         (0.002, 5, 0.0, 0.5),
     ],
 )
-def test_lanes_take_at_most_half_of_the_free_cores(cost: float, lanes: int, free: float, seconds: float) -> None:
+def test_lanes_take_at_most_half_of_the_free_cores(
+    cost: float, lanes: int, free: float, seconds: float
+) -> None:
     assert interval(cost, lanes, free) == pytest.approx(seconds)
     if seconds < 0.5:
         assert cost * lanes / seconds <= free / 2
@@ -34,7 +38,9 @@ def test_lanes_take_at_most_half_of_the_free_cores(cost: float, lanes: int, free
 class Probe:
     """Takes its time, and answers as a test says."""
 
-    def __init__(self, clock: Clock, name: str, seconds: list[float], outcomes: Iterator[str]) -> None:
+    def __init__(
+        self, clock: Clock, name: str, seconds: list[float], outcomes: Iterator[str]
+    ) -> None:
         self.probe_info = ProbeInfo(name, name, 0.1, "read", "new")
         self.clock, self.seconds, self.outcomes = clock, itertools.cycle(seconds), outcomes
         self.closed = False
@@ -55,7 +61,12 @@ def test_the_fastest_answers_tell_what_a_question_costs() -> None:
     clock = Clock()
     probes = [
         Probe(clock, "api-read", [0.3, 0.01, 0.02], itertools.repeat("ok")),
-        Probe(clock, "service", [0.002], itertools.chain(["failed", "unknown"], itertools.repeat("ok"))),
+        Probe(
+            clock,
+            "service",
+            [0.002],
+            itertools.chain(["failed", "unknown"], itertools.repeat("ok")),
+        ),
     ]
     trial = Trial(probes, 1.0, clock)  # type: ignore[arg-type]
     assert trial.cost() == pytest.approx(0.006)
@@ -83,7 +94,11 @@ class TestRest:
 
         def read() -> CpuTime:
             while seen[-1].total < 1000 * clock.time:
-                seen.append(CpuTime(seen[-1].total + 1000, seen[-1].idle + round(1000 * (1 - next(busy))), 0))
+                seen.append(
+                    CpuTime(
+                        seen[-1].total + 1000, seen[-1].idle + round(1000 * (1 - next(busy))), 0
+                    )
+                )
             return seen[-1]
 
         free = come_to_rest(CpuLog(clock.monotonic, read), clock.monotonic, clock)
@@ -93,7 +108,9 @@ class TestRest:
         assert self.rested(itertools.repeat(0.25)) == (Free(0.75 * facts.cores(), True), 1)
 
     def test_what_follows_a_bring_up_is_waited_for(self) -> None:
-        free, took = self.rested(itertools.chain([1.0, 1.0, 1.0, 0.9, 0.9, 0.8, 0.7, 0.6], itertools.repeat(0.4)))
+        free, took = self.rested(
+            itertools.chain([1.0, 1.0, 1.0, 0.9, 0.9, 0.8, 0.7, 0.6], itertools.repeat(0.4))
+        )
         assert (free.settled, took) == (True, 9)
 
     def test_what_keeps_them_busy_for_good_is_not(self) -> None:

@@ -24,7 +24,11 @@ def having(world: World, namespaces: dict[str, dict[str, str]]) -> list[str]:
     def answer(call: Call) -> Result | None:
         if call.argv[:2] == ("kubectl", "delete"):
             deleted.append(" ".join(call.argv[2:]))
-        return Result(0, json.dumps({"items": items}), "") if call.argv[1:3] == ("get", "namespace") else None
+        return (
+            Result(0, json.dumps({"items": items}), "")
+            if call.argv[1:3] == ("get", "namespace")
+            else None
+        )
 
     world.broken = answer
     return deleted

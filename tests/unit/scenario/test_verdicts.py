@@ -19,7 +19,9 @@ def inconclusive(cause: str, reason: str = "a reason") -> Run:
 
 
 def test_busy_cores_skip_the_test_with_the_drill_and_the_reason() -> None:
-    with pytest.raises(pytest.skip.Exception, match=f"too busy for a verdict: {PASSED.drill}: a reason"):
+    with pytest.raises(
+        pytest.skip.Exception, match=f"too busy for a verdict: {PASSED.drill}: a reason"
+    ):
         verdicts.demand(inconclusive("busy"), "passed")
 
 
@@ -27,7 +29,10 @@ def test_busy_cores_skip_the_test_with_the_drill_and_the_reason() -> None:
 @pytest.mark.parametrize("wanted", ["passed", "failed"])
 def test_any_other_cause_fails_the_test_whatever_the_sentence_says(cause: str, wanted: str) -> None:
     late = "a question was 1.20 s late, at most 1.0 s is allowed"
-    for reason in (late, "each manifest of etcd names those that joined before, and itself: a, b, c"):
+    for reason in (
+        late,
+        "each manifest of etcd names those that joined before, and itself: a, b, c",
+    ):
         with pytest.raises(AssertionError, match="inconclusive"):
             verdicts.demand(inconclusive(cause, reason), wanted)  # type: ignore[arg-type]
 

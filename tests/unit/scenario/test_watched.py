@@ -1,4 +1,6 @@
-"""A verdict is about the user's Services: the aim of a fault, what was not hit, and what busy cores do not excuse."""
+"""A verdict is about the user's Services: the aim of a fault, what was not hit,
+and what busy cores do not excuse.
+"""
 
 from __future__ import annotations
 
@@ -28,14 +30,20 @@ LANE = "own-shop-cart"
 def watching(world: World, api: ShopApi, *names: str, outcome: Any = "ok") -> None:
     """Let the lab watch Services, whose requests all have one outcome."""
     world.broken = lambda call: (
-        Result(0, json.dumps(shop_api.service(call.argv[3])), "") if call.argv[1:3] == ("get", "service") else None
+        Result(0, json.dumps(shop_api.service(call.argv[3])), "")
+        if call.argv[1:3] == ("get", "service")
+        else None
     )
     world.lab.api.items = api.items  # type: ignore[method-assign,assignment]
     lanes = [world.lab.watch(f"shop/{name}") for name in names or ["cart"]]
-    samples = dict.fromkeys(lanes, tuple(Sample(at / 10, at / 10 + 1, outcome, "i/o timeout") for at in range(90)))
+    samples = dict.fromkeys(
+        lanes, tuple(Sample(at / 10, at / 10 + 1, outcome, "i/o timeout") for at in range(90))
+    )
     world.monitor.count = 90
     heard = [PodSamples(samples, 0, ())]
-    world.monitor.__dict__.update(heard=lambda: heard, samples=lambda: samples, inside_names=lambda: lanes)
+    world.monitor.__dict__.update(
+        heard=lambda: heard, samples=lambda: samples, inside_names=lambda: lanes
+    )
 
 
 def test_the_aim_is_the_node_whose_loss_is_felt_most(world: World) -> None:
@@ -63,7 +71,9 @@ def test_the_verdict_says_if_no_pod_was_hit(world: World, killed: str, hit: bool
         pass
     world.lab.services.conclude()
     world.lab.services.require_limit(LANE, 5)
-    assert [note.partition(" (")[0] for note in world.lab.notes] == ([] if hit else ["no pod of shop/cart was hit"])
+    assert [note.partition(" (")[0] for note in world.lab.notes] == (
+        [] if hit else ["no pod of shop/cart was hit"]
+    )
     assert world.lab.requirements[0].ok
 
 
@@ -88,12 +98,19 @@ def test_pods_that_cannot_be_read_are_not_called_spared(world: World, at_first: 
     world.lab.baseline(1)
     api.forbidden = "pods"
     world.lab.services.conclude()
-    assert world.lab.notes == ["it is unknown whether a pod of shop/cart was hit (cannot list pods)"]
+    assert world.lab.notes == [
+        "it is unknown whether a pod of shop/cart was hit (cannot list pods)"
+    ]
 
 
 @pytest.mark.parametrize(
     ("refused", "killed", "state"),
-    [(True, [], "not met"), (False, [ONE, TWO], "not met"), (False, [ONE], "undecided"), (False, [], "undecided")],
+    [
+        (True, [], "not met"),
+        (False, [ONE, TWO], "not met"),
+        (False, [ONE], "undecided"),
+        (False, [], "undecided"),
+    ],
 )
 def test_busy_cores_do_not_excuse_a_service_without_a_pod(
     world: World, refused: bool, killed: list[str], state: str
@@ -117,7 +134,12 @@ def test_busy_cores_do_not_excuse_a_service_without_a_pod(
 @pytest.mark.parametrize(
     ("api", "error", "says", "state"),
     [
-        (ShopApi([pod()], policy("deny")), Inconclusive, "the network policy shop/deny", "undecided"),
+        (
+            ShopApi([pod()], policy("deny")),
+            Inconclusive,
+            "the network policy shop/deny",
+            "undecided",
+        ),
         (ShopApi([pod(ready=False)]), Unmet, "no ready pod", "not met"),
     ],
 )
@@ -134,8 +156,12 @@ def test_a_service_that_never_responds(
     assert {one.state for one in world.lab.requirements} == {state}
 
 
-@pytest.mark.parametrize(("nodes", "warnings"), [([ONE, ONE], 1), ([ONE], 1), ([ONE, TWO], 0), ([TWO], 0)])
-def test_a_fault_that_hits_all_pods_is_announced(world: World, nodes: list[str], warnings: int) -> None:
+@pytest.mark.parametrize(
+    ("nodes", "warnings"), [([ONE, ONE], 1), ([ONE], 1), ([ONE, TWO], 0), ([TWO], 0)]
+)
+def test_a_fault_that_hits_all_pods_is_announced(
+    world: World, nodes: list[str], warnings: int
+) -> None:
     watching(world, ShopApi([pod(node) for node in nodes]))
     world.lab.baseline(1)
     with world.lab.fault(KillNode(ONE)):
@@ -143,10 +169,17 @@ def test_a_fault_that_hits_all_pods_is_announced(world: World, nodes: list[str],
     assert len([line for line in before if "warning: the next fault hits" in line]) == warnings
 
 
-@pytest.mark.parametrize(("nodes", "is_noted"), [([TWO, TWO], True), ([TWO], False), ([ONE, TWO], False)])
-def test_a_drain_that_leaves_all_pods_on_one_node_is_noted(world: World, nodes: list[str], is_noted: bool) -> None:
+@pytest.mark.parametrize(
+    ("nodes", "is_noted"), [([TWO, TWO], True), ([TWO], False), ([ONE, TWO], False)]
+)
+def test_a_drain_that_leaves_all_pods_on_one_node_is_noted(
+    world: World, nodes: list[str], is_noted: bool
+) -> None:
     watching(world, ShopApi([pod(node) for node in nodes]))
     world.lab.baseline(1)
     fault_effects.record_hits(Drain(ONE), world.lab.cluster, world.lab.services.watched)
     world.lab.services.conclude()
-    assert any(f"has left both pods of shop/cart on {TWO}" in note for note in world.lab.notes) == is_noted
+    assert (
+        any(f"has left both pods of shop/cart on {TWO}" in note for note in world.lab.notes)
+        == is_noted
+    )

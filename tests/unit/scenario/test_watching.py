@@ -21,7 +21,9 @@ def test_limits_name_them_or_lanes_of_the_drill() -> None:
 
 
 def test_they_pass_another_process_unchanged() -> None:
-    watching = Watching.of([URL], [CART], ["api 2s"], good="200,401", headers=["X-Who: <me> 'and' \"you\""], host="a.b")
+    watching = Watching.of(
+        [URL], [CART], ["api 2s"], good="200,401", headers=["X-Who: <me> 'and' \"you\""], host="a.b"
+    )
     assert Watching.loads(watching.dumps()) == watching
     assert Watching.loads("") == Watching()
 
@@ -42,15 +44,32 @@ def test_mistakes(services: list[str], limits: list[str], more: dict[str, str], 
 
 @pytest.mark.parametrize(
     ("lane", "outcomes", "kept"),
-    [("own-cart", "xxoxo", "oxo"), ("own-cart", "xxxxxo", "xxxxxo"), ("own-cart", "xx", "xx"), ("pod-dns", "xo", "xo")],
+    [
+        ("own-cart", "xxoxo", "oxo"),
+        ("own-cart", "xxxxxo", "xxxxxo"),
+        ("own-cart", "xx", "xx"),
+        ("pod-dns", "xo", "xo"),
+    ],
 )
-def test_the_moment_until_a_policy_admits_a_new_probe_is_no_outage(lane: str, outcomes: str, kept: str) -> None:
-    samples = tuple(Sample(at / 2, at / 2, "ok" if one == "o" else "unknown", one) for at, one in enumerate(outcomes))
-    assert "".join(one.detail for one in service_probes.of_pod(lane, PodSamples({lane: samples}, 0, ()))) == kept
+def test_the_moment_until_a_policy_admits_a_new_probe_is_no_outage(
+    lane: str, outcomes: str, kept: str
+) -> None:
+    samples = tuple(
+        Sample(at / 2, at / 2, "ok" if one == "o" else "unknown", one)
+        for at, one in enumerate(outcomes)
+    )
+    assert (
+        "".join(
+            one.detail for one in service_probes.of_pod(lane, PodSamples({lane: samples}, 0, ()))
+        )
+        == kept
+    )
 
 
 def test_who_asks() -> None:
     services = Watching.of([URL], [CART]).services
-    assert [probe.lane.title for probe in service_probes.own_probes(services, 0.1)] == [f"{URL} from your machine"]
+    assert [probe.lane.title for probe in service_probes.own_probes(services, 0.1)] == [
+        f"{URL} from your machine"
+    ]
     *_, own = service_probes.pod_probes("drill", services, 0.1)
     assert own.argument().startswith('own,own-shop-cart-8080-ready,0.1s,{"url": ')

@@ -18,7 +18,9 @@ def test_the_block_waits_for_its_work() -> None:
 
 
 def test_ctrl_c_ends_a_command_with_its_children_and_all_later_ones(tmp_path: Path) -> None:
-    """The child holds the command's output open, so the command's end alone would not end the wait."""
+    """The child holds the command's output open,
+    so the command's end alone would not end the wait.
+    """
     begun, finished = tmp_path / "begun", tmp_path / "finished"
     command = ["sh", "-c", f"(touch {begun}; sleep 20; touch {finished}) & wait"]
     work = []

@@ -13,9 +13,26 @@ from kubedrill.system.shell import Result
 @pytest.mark.parametrize(
     ("result", "measured"),
     [
-        *((slip, "") for slip in (("why", False), [False, False], {False}, "False", b"False", len, ValueError("no"))),
-        *((slip, "") for slip in ([(False, "why")], [[False]], {"a": False}, {"a": (False, "why")})),
-        *((slip, "") for slip in (Result(1, "", ""), (Result(1, "", ""), "why"), ([], 0), (0, 1), (None, []))),
+        *(
+            (slip, "")
+            for slip in (
+                ("why", False),
+                [False, False],
+                {False},
+                "False",
+                b"False",
+                len,
+                ValueError("no"),
+            )
+        ),
+        *(
+            (slip, "")
+            for slip in ([(False, "why")], [[False]], {"a": False}, {"a": (False, "why")})
+        ),
+        *(
+            (slip, "")
+            for slip in (Result(1, "", ""), (Result(1, "", ""), "why"), ([], 0), (0, 1), (None, []))
+        ),
         ({"a": False}.values(), ""),
         ("0 of 3 pods", False),
     ],
@@ -28,7 +45,16 @@ def test_a_slip_is_an_error(result: object, measured: object) -> None:
 @pytest.mark.parametrize(
     ("result", "holds"),
     [
-        *((value, True) for value in (["pod"], "ready", (1, 0), {"name": "a", "ready": False}, [{"ready": False}])),
+        *(
+            (value, True)
+            for value in (
+                ["pod"],
+                "ready",
+                (1, 0),
+                {"name": "a", "ready": False},
+                [{"ready": False}],
+            )
+        ),
         *((value, False) for value in ([], {}, 0, None, (False, "why"), ([], "why"))),
         ([namedtuple("Pod", "ready name")(False, "a")], True),
     ],

@@ -16,17 +16,26 @@ from kubedrill.system import connection_errors
     ("raw", "words"),
     [
         (
-            "[SSL: UNEXPECTED_EOF_WHILE_READING] EOF occurred in violation of protocol (_ssl.c:1006)",
+            "[SSL: UNEXPECTED_EOF_WHILE_READING] EOF occurred in violation of protocol "
+            "(_ssl.c:1006)",
             "the connection was closed",
         ),
-        ("('Connection aborted.', ConnectionResetError(104, 'Connection reset by peer'))", "connection reset"),
-        ("HTTPSConnectionPool(host='lab', port=6443): Read timed out. (read timeout=2)", "timed out"),
         (
-            "[SSL: CERTIFICATE_VERIFY_FAILED] certificate verify failed: certificate has expired (_ssl.c:1006)",
+            "('Connection aborted.', ConnectionResetError(104, 'Connection reset by peer'))",
+            "connection reset",
+        ),
+        (
+            "HTTPSConnectionPool(host='lab', port=6443): Read timed out. (read timeout=2)",
+            "timed out",
+        ),
+        (
+            "[SSL: CERTIFICATE_VERIFY_FAILED] certificate verify failed: "
+            "certificate has expired (_ssl.c:1006)",
             "the server's certificate has expired",
         ),
         (
-            "Error while fetching server API version: ('Connection aborted.', FileNotFoundError(2, 'No such file or "
+            "Error while fetching server API version: "
+            "('Connection aborted.', FileNotFoundError(2, 'No such file or "
             "directory'))",
             "no such file or socket",
         ),
@@ -44,7 +53,9 @@ def test_an_api_that_closes_the_connection_and_one_that_is_gone() -> None:
 
     def evidence(port: int) -> tuple[str, ...]:
         with pytest.raises(client.ApiUnavailable) as raised, client.translated():
-            urllib3.PoolManager().request("GET", f"https://127.0.0.1:{port}/", retries=False, timeout=30)
+            urllib3.PoolManager().request(
+                "GET", f"https://127.0.0.1:{port}/", retries=False, timeout=30
+            )
         return raised.value.evidence
 
     with socket.create_server(("127.0.0.1", 0)) as server:

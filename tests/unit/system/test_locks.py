@@ -1,4 +1,6 @@
-"""What no two processes may do at once: the same cluster never, a network for another one in turn."""
+"""What no two processes may do at once: the same cluster never,
+a network for another one in turn.
+"""
 
 from __future__ import annotations
 
@@ -66,7 +68,9 @@ def test_a_turn_that_never_comes_is_told(monkeypatch: pytest.MonkeyPatch) -> Non
 
 
 @pytest.mark.parametrize("has_ended", [True, False])
-def test_only_the_clean_up_of_an_ended_command_is_awaited(has_ended: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_only_the_clean_up_of_an_ended_command_is_awaited(
+    has_ended: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
     command = locks.Owner.me()
     monkeypatch.setattr(locks, "_command", replace(command, started=-1) if has_ended else command)
     is_held = threading.Event()

@@ -100,20 +100,42 @@ def test_a_log_gets_both_streams_and_is_written_anew(tmp_path: Path) -> None:
     assert log.read_text() == "out\nerr\n"
 
 
-@pytest.mark.parametrize(("script", "status"), [("echo begun; exec sleep 60", None), ("echo begun; exit 4", 4)])
-def test_a_failure_with_a_log_still_shows_the_output(script: str, status: int | None, tmp_path: Path) -> None:
+@pytest.mark.parametrize(
+    ("script", "status"), [("echo begun; exec sleep 60", None), ("echo begun; exit 4", 4)]
+)
+def test_a_failure_with_a_log_still_shows_the_output(
+    script: str, status: int | None, tmp_path: Path
+) -> None:
     with pytest.raises(CommandFailed) as caught:
         shell.run(["sh", "-c", script], log=tmp_path / "log", timeout=5 if status else 0.3)
     assert caught.value.status == status
     assert caught.value.output == "begun\n"
 
 
-NASTY = ["", " ", "a b", "it's", '"quoted"', "$HOME", "`id`", "$(id)", "a;b", "*", "\\", "new\nline", "!x", "--", "é"]
+NASTY = [
+    "",
+    " ",
+    "a b",
+    "it's",
+    '"quoted"',
+    "$HOME",
+    "`id`",
+    "$(id)",
+    "a;b",
+    "*",
+    "\\",
+    "new\nline",
+    "!x",
+    "--",
+    "é",
+]
 
 
 @pytest.mark.parametrize("cwd", [None, "it's a directory; $HOME"])
 @pytest.mark.parametrize("env", [None, {"KUBEDRILL_A": "it's $HOME; `id`", "KUBEDRILL_B": ""}])
-def test_pasteable_round_trips_through_sh(cwd: str | None, env: dict[str, str] | None, tmp_path: Path) -> None:
+def test_pasteable_round_trips_through_sh(
+    cwd: str | None, env: dict[str, str] | None, tmp_path: Path
+) -> None:
     folder = tmp_path / cwd if cwd else None
     if folder:
         folder.mkdir()
@@ -137,7 +159,9 @@ def test_interactive_gives_the_status(status: int) -> None:
 
 
 @pytest.mark.parametrize("told", [signal.SIGINT, signal.SIGTERM])
-def test_one_that_the_user_ends_is_told_apart_from_one_that_ends_like_it(told: signal.Signals) -> None:
+def test_one_that_the_user_ends_is_told_apart_from_one_that_ends_like_it(
+    told: signal.Signals,
+) -> None:
     """Ctrl-C reaches both processes; SIGTERM this one alone, which passes it on as Ctrl-C."""
     caught = f"$((0x$(sed -n 's/^SigCgt:[[:space:]]*//p' /proc/{os.getpid()}/status) & 0x4000))"
     too = "kill -INT $$; " if told == signal.SIGINT else ""
@@ -157,14 +181,24 @@ def test_one_that_the_user_ends_is_told_apart_from_one_that_ends_like_it(told: s
     assert shell.attended(["sh", "-c", "exit 2"]) == shell.TerminalExit(2)
 
 
-def test_what_a_program_adds_to_a_commands_errors_is_left_out(capfdbinary: pytest.CaptureFixture[bytes]) -> None:
+def test_what_a_program_adds_to_a_commands_errors_is_left_out(
+    capfdbinary: pytest.CaptureFixture[bytes],
+) -> None:
     def run(script: str) -> tuple[int, bytes, bytes]:
         status = shell.attached(["sh", "-c", script], added="ended with {}\n")
         return status, *capfdbinary.readouterr()
 
-    assert run("printf 'a\\r\\377'; printf 'b\\nended with 3\\n' >&2; exit 3") == (3, b"a\r\xff", b"b\n")
+    assert run("printf 'a\\r\\377'; printf 'b\\nended with 3\\n' >&2; exit 3") == (
+        3,
+        b"a\r\xff",
+        b"b\n",
+    )
     assert run("printf 'ended with 3\\n' >&2; exit 4") == (4, b"", b"ended with 3\n")
-    assert run("printf 'it ended with 3\\nor so, ended' >&2") == (0, b"", b"it ended with 3\nor so, ended")
+    assert run("printf 'it ended with 3\\nor so, ended' >&2") == (
+        0,
+        b"",
+        b"it ended with 3\nor so, ended",
+    )
     assert run("kill -9 $$") == (137, b"", b"")
 
 
@@ -177,15 +211,29 @@ def test_a_daemon_runs_on_in_a_session_of_its_own_and_appends_to_its_log(tmp_pat
     log, fifo = tmp_path / "log", tmp_path / "fifo"
     log.write_text("from before\n")
     os.mkfifo(fifo)
-    poll = shell.start_daemon(["sh", "-c", f"echo $$; echo err >&2; read line < {fifo}; exit 5"], log)
+    poll = shell.start_daemon(
+        ["sh", "-c", f"echo $$; echo err >&2; read line < {fifo}; exit 5"], log
+    )
     lines = until(
-        lambda: log.read_text().splitlines(), lambda lines: (len(lines) == 3, "few lines"), within=20, what="its log"
+        lambda: log.read_text().splitlines(),
+        lambda lines: (len(lines) == 3, "few lines"),
+        within=20,
+        what="its log",
     )
     assert (lines[0], lines[2]) == ("from before", "err")
     assert os.getsid(int(lines[1])) == int(lines[1])
     assert poll() is None
     fifo.write_text("end\n")
-    assert until(poll, lambda status: (status is not None, "it runs"), within=20, what="its end", every=0.01) == 5
+    assert (
+        until(
+            poll,
+            lambda status: (status is not None, "it runs"),
+            within=20,
+            what="its end",
+            every=0.01,
+        )
+        == 5
+    )
 
 
 def test_a_missing_daemon_is_a_missing_prerequisite(tmp_path: Path) -> None:

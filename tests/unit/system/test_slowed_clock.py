@@ -21,14 +21,16 @@ for wait in (time.sleep, threading.Event().wait, lambda s: select.select([], [],
     wait(0.02)
     print(time.monotonic() - began)
 print(time.time())
-"""
+"""  # noqa: E501
 
 
 def test_each_wait_lasts_by_the_slowed_clock_and_the_date_falls_behind(tmp_path: Path) -> None:
     start = int(time.time()) - 10_000
     variables = slowed.clock(tmp_path, 10, start)
     before = time.time()
-    *waits, date = map(float, shell.run([sys.executable, "-c", WAITS], env=variables, timeout=60).stdout.split())
+    *waits, date = map(
+        float, shell.run([sys.executable, "-c", WAITS], env=variables, timeout=60).stdout.split()
+    )
     after = time.time()
     assert [waited >= 0.0199 for waited in waits] == [True] * 5, waits
     assert after - before >= 10 * sum(waits)

@@ -26,7 +26,9 @@ from kubedrill.system import paths, system_errors
         (errno.ENOTDIR, "place of a directory"),
     ],
 )
-def test_a_task_names_the_cause_and_the_next_step(number: int, said: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_task_names_the_cause_and_the_next_step(
+    number: int, said: str, capsys: pytest.CaptureFixture[str]
+) -> None:
     @invoke.friendly
     def body() -> None:
         raise OSError(number, os.strerror(number), "/home/me/a-file")
@@ -68,7 +70,9 @@ def test_a_mistake_in_kubedrill_keeps_its_traceback() -> None:
         body()
 
 
-def test_a_full_disk_is_named_although_the_write_did_not_name_it(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_full_disk_is_named_although_the_write_did_not_name_it(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr(system_errors, "_ROOM", 2**62)
     found = system_errors.explained(OSError(errno.ENOSPC, "No space left on device"))
     assert found is not None
@@ -83,7 +87,9 @@ def test_a_folder_that_cannot_be_written_is_found_before_the_work() -> None:
     assert set(paths.state().iterdir()) == before
 
 
-def test_the_doctor_looks_without_creating_anything(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_doctor_looks_without_creating_anything(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "a" / "b"))
     monkeypatch.setenv("XDG_STATE_HOME", "/proc/self/state")
     assert [line.partition(":")[0] for line in system_errors.unwritable()] == ["/proc/self"]
@@ -91,7 +97,9 @@ def test_the_doctor_looks_without_creating_anything(tmp_path: Path, monkeypatch:
 
 
 @pytest.mark.parametrize("needs", [paths.state, paths.cache, kubeconfig_files.listed])
-def test_an_unknown_user_without_a_home_is_told(needs: Callable[[], object], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_unknown_user_without_a_home_is_told(
+    needs: Callable[[], object], monkeypatch: pytest.MonkeyPatch
+) -> None:
     def unknown() -> Path:
         raise RuntimeError("Could not determine home directory.")
 
@@ -107,7 +115,9 @@ def test_folders_of_the_same_second_do_not_collide(tmp_path: Path) -> None:
     assert all(one.is_dir() and one.match("*-[0-9][0-9][0-9][0-9][0-9][0-9]-hello") for one in made)
 
 
-def test_a_full_disk_leaves_a_file_as_it_was(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_full_disk_leaves_a_file_as_it_was(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     file = tmp_path / "new" / "record.json"
     paths.write_whole(file, "before")
 

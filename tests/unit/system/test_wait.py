@@ -27,7 +27,9 @@ class FakeClock:
 
 
 def script(*states: object) -> Callable[[], object]:
-    """A read that gives one state after the other, raises those that are errors, and repeats the last."""
+    """A read that gives one state after the other, raises those that are errors,
+    and repeats the last.
+    """
     rest: Iterator[object] = iter(states)
     last = states[-1]
 
@@ -57,27 +59,41 @@ def test_what_holds_at_once_counts_even_without_any_time() -> None:
 def test_it_returns_the_state_whose_check_held() -> None:
     clock = FakeClock()
     states = script(["down"], ["starting"], ["up", 3], ["up", 4])
-    found = until(states, lambda state: (state[0] == "up", "x"), within=5, what="n", every=0.5, clock=clock)  # type: ignore[index]
+    found = until(
+        states, lambda state: (state[0] == "up", "x"), within=5, what="n", every=0.5, clock=clock
+    )  # type: ignore[index]
     assert found == ["up", 3]
     assert clock.slept == [0.5, 0.5]
 
 
 @pytest.mark.parametrize("state", [None, 0, "", [], False])
 def test_a_falsy_state_can_be_what_was_waited_for(state: object) -> None:
-    assert until(lambda: state, lambda _: (True, ""), within=1, what="nothing", clock=FakeClock()) is state
+    assert (
+        until(lambda: state, lambda _: (True, ""), within=1, what="nothing", clock=FakeClock())
+        is state
+    )
 
 
 def test_running_out_of_time_says_what_was_waited_for_how_long_and_what_was_last_seen() -> None:
     clock = FakeClock()
     with pytest.raises(TimedOut) as caught:
-        until(script("off", "booting"), is_up, within=2.5, what="node lab-worker-1", every=1, clock=clock)
+        until(
+            script("off", "booting"),
+            is_up,
+            within=2.5,
+            what="node lab-worker-1",
+            every=1,
+            clock=clock,
+        )
     assert caught.value.what == "node lab-worker-1: not within 2.5 s (waited 2.5 s)"
     assert caught.value.evidence == ("last seen: it is booting",)
 
 
 @pytest.mark.parametrize("within", [0.3, 1, 7.77, 60])
 @pytest.mark.parametrize("every", [0.1, 0.25, 0.7, 100])
-def test_it_never_waits_longer_than_asked_and_reads_at_the_very_end(within: float, every: float) -> None:
+def test_it_never_waits_longer_than_asked_and_reads_at_the_very_end(
+    within: float, every: float
+) -> None:
     clock = FakeClock()
     started = clock.now
     reads: list[float] = []
@@ -103,7 +119,14 @@ def test_a_check_that_holds_too_late_does_not_count() -> None:
     clock = FakeClock()
     late = clock.now + 1.1
     with pytest.raises(TimedOut):
-        until(lambda: "up" if clock.now >= late else "down", is_up, within=1, what="node", every=0.3, clock=clock)
+        until(
+            lambda: "up" if clock.now >= late else "down",
+            is_up,
+            within=1,
+            what="node",
+            every=0.3,
+            clock=clock,
+        )
 
 
 def test_a_slow_read_that_began_in_time_counts() -> None:
@@ -118,7 +141,14 @@ def test_a_slow_read_that_began_in_time_counts() -> None:
 
 def test_transient_errors_mean_not_yet() -> None:
     states = script(ConnectionError("refused"), TimeoutError("slow"), "up")
-    found = until(states, is_up, within=5, what="API", transient=(ConnectionError, TimeoutError), clock=FakeClock())
+    found = until(
+        states,
+        is_up,
+        within=5,
+        what="API",
+        transient=(ConnectionError, TimeoutError),
+        clock=FakeClock(),
+    )
     assert found == "up"
 
 
@@ -138,7 +168,14 @@ def test_a_transient_error_at_the_end_is_the_evidence() -> None:
 def test_other_errors_end_the_wait_at_once() -> None:
     clock = FakeClock()
     with pytest.raises(KeyError, match="name"):
-        until(script("down", KeyError("name"), "up"), is_up, within=5, what="API", transient=(OSError,), clock=clock)
+        until(
+            script("down", KeyError("name"), "up"),
+            is_up,
+            within=5,
+            what="API",
+            transient=(OSError,),
+            clock=clock,
+        )
     assert len(clock.slept) == 1
 
 
@@ -177,7 +214,9 @@ class TestBecause:
         clock = FakeClock()
         began, reason = clock.now, Hopeless("the quota is used up", todo=["raise it"])
         with pytest.raises(Hopeless) as caught:
-            until(lambda: "down", is_up, within=300, what="pods", because=lambda: reason, clock=clock)
+            until(
+                lambda: "down", is_up, within=300, what="pods", because=lambda: reason, clock=clock
+            )
         assert caught.value is reason
         assert clock.now - began == pytest.approx(15, abs=1)
 
@@ -193,9 +232,13 @@ class TestBecause:
 
     def test_what_may_change_is_waited_for_and_named_first(self) -> None:
         clock = FakeClock()
-        reason = KubedrillError("2 nodes are full", evidence=["w1: 4 of 4 cores"], todo=["add a node"])
+        reason = KubedrillError(
+            "2 nodes are full", evidence=["w1: 4 of 4 cores"], todo=["add a node"]
+        )
         with pytest.raises(TimedOut) as caught:
-            until(lambda: "down", is_up, within=60, what="pods", because=lambda: reason, clock=clock)
+            until(
+                lambda: "down", is_up, within=60, what="pods", because=lambda: reason, clock=clock
+            )
         assert caught.value.what == "pods: not within 60 s (waited 60.0 s): 2 nodes are full"
         assert caught.value.evidence == ("last seen: it is down", "w1: 4 of 4 cores")
         assert caught.value.todo == ("add a node",)

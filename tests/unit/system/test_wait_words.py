@@ -11,7 +11,10 @@ from kubedrill.system import wait_words
     ("state", "words"),
     [
         ("all workloads are ready", "for all workloads to be ready"),
-        ("the API responds through the load balancer", "for the API to respond through the load balancer"),
+        (
+            "the API responds through the load balancer",
+            "for the API to respond through the load balancer",
+        ),
         ("etcd has another leader", "for etcd to have another leader"),
         ("writes stop", "for writes to stop"),
         ("a new pod is scheduled and runs", "until a new pod is scheduled and runs"),
@@ -40,5 +43,7 @@ def test_a_step(title: str, words: str) -> None:
 
 
 def test_only_the_first_line_of_the_present_is_shown() -> None:
-    assert wait_words.with_present("waiting for it", "no\n    evidence") == "waiting for it; now: no"
+    assert (
+        wait_words.with_present("waiting for it", "no\n    evidence") == "waiting for it; now: no"
+    )
     assert wait_words.with_present("waiting for it", "") == "waiting for it"

@@ -16,12 +16,18 @@ Capture = pytest.CaptureFixture[str]
 def test_a_step_and_its_time(capsys: Capture) -> None:
     with Console().step("lab-worker-1: kubeadm join"):
         pass
-    assert re.fullmatch(r" +\d+\.\d s  lab-worker-1: kubeadm join \(\d+\.\d s\)\n", capsys.readouterr().out)
+    assert re.fullmatch(
+        r" +\d+\.\d s  lab-worker-1: kubeadm join \(\d+\.\d s\)\n", capsys.readouterr().out
+    )
 
 
 @pytest.mark.parametrize(
     ("error", "ending"),
-    [(KubedrillError("no"), "FAILED"), (KeyboardInterrupt(), "interrupted"), (ValueError(), "FAILED")],
+    [
+        (KubedrillError("no"), "FAILED"),
+        (KeyboardInterrupt(), "interrupted"),
+        (ValueError(), "FAILED"),
+    ],
 )
 def test_a_step_that_fails(capsys: Capture, error: BaseException, ending: str) -> None:
     with pytest.raises(type(error)), Console().step("the step"):
@@ -46,21 +52,37 @@ class TestCommands:
         [
             (["kubeadm", "init", "--config", "/a b"], None, "kubeadm init --config '/a b'"),
             (["sh", "-c", "echo $X | wc"], None, "echo $X | wc"),
-            (["kubectl", "apply", "-f", "-"], "kind: X\n", "kubectl apply -f - <<'EOF'\nkind: X\nEOF"),
+            (
+                ["kubectl", "apply", "-f", "-"],
+                "kind: X\n",
+                "kubectl apply -f - <<'EOF'\nkind: X\nEOF",
+            ),
             (["grep", "[a]"], None, "grep '[a]'"),
         ],
     )
-    def test_as_a_person_would_type_them(self, capsys: Capture, argv: list[str], stdin: str | None, typed: str) -> None:
+    def test_as_a_person_would_type_them(
+        self, capsys: Capture, argv: list[str], stdin: str | None, typed: str
+    ) -> None:
         Console(show_commands=True).command("lab-worker-1", argv, stdin)
         assert capsys.readouterr().out.strip() == f"lab-worker-1 # {typed}"
 
     def test_a_file_that_was_written(self, capsys: Capture) -> None:
         Console(show_commands=True).wrote("n", "/etc/kubernetes/x.yaml", "a: 1\nb: 2\n")
-        assert capsys.readouterr().out.strip() == "n # cat >/etc/kubernetes/x.yaml <<'EOF'\na: 1\nb: 2\nEOF"
+        assert (
+            capsys.readouterr().out.strip()
+            == "n # cat >/etc/kubernetes/x.yaml <<'EOF'\na: 1\nb: 2\nEOF"
+        )
 
     def test_a_repeated_command_is_printed_once(self, capsys: Capture) -> None:
         shown = Console(show_commands=True)
-        for argv, node in [(["a"], "n"), (["a"], "n"), (["a"], "m"), (["a"], "n"), (["b"], "n"), (["a"], "n")]:
+        for argv, node in [
+            (["a"], "n"),
+            (["a"], "n"),
+            (["a"], "m"),
+            (["a"], "n"),
+            (["b"], "n"),
+            (["a"], "n"),
+        ]:
             shown.command(node, argv, None)
         lines = [line.strip() for line in capsys.readouterr().out.splitlines()]
         assert lines == ["n # a", "m # a", "n # b", "n # a"]
@@ -112,7 +134,9 @@ def test_an_error_goes_to_standard_error(capsys: Capture) -> None:
 class TestPassing:
     """Lines that hold for a moment."""
 
-    def test_elsewhere_they_are_seldom(self, capsys: Capture, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_elsewhere_they_are_seldom(
+        self, capsys: Capture, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         now = [0.0]
         monkeypatch.setattr(console.time, "monotonic", lambda: now[0])
         shown = Console()
@@ -120,7 +144,10 @@ class TestPassing:
             now[0] = seconds
             shown.say(Passing(f"step {seconds}"))
         shown.say(Passing(""))
-        assert [line.split(" s  ")[1] for line in capsys.readouterr().out.splitlines()] == ["step 30", "step 60"]
+        assert [line.split(" s  ")[1] for line in capsys.readouterr().out.splitlines()] == [
+            "step 30",
+            "step 60",
+        ]
 
 
 def test_numbers_of_things() -> None:

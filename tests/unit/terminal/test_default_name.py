@@ -16,7 +16,11 @@ from kubedrill.terminal import program_name
         ("cka", "invoke start --name cka-2", "invoke start --name cka-2"),
         ("cka", "invoke start --name lab", "invoke start --name lab"),
         ("cka", "invoke down", "invoke down --name cka"),
-        ("cka", "invoke start, or invoke restore a --name cka", "invoke start, or invoke restore a --name cka"),
+        (
+            "cka",
+            "invoke start, or invoke restore a --name cka",
+            "invoke start, or invoke restore a --name cka",
+        ),
         ("cka", "invoke heal --name cka", "invoke heal --name cka"),
         ("cka", "invoke up --name cka --config a.yaml", "invoke up --name cka --config a.yaml"),
         ("", "invoke up --name lab", "invoke up"),

@@ -54,12 +54,19 @@ def test_a_passing_line_leaves_no_trace() -> None:
 
 
 def test_another_process_has_the_terminal_to_itself() -> None:
-    assert on_terminal("shell.interactive(['sh', '-c', 'printf a; sleep 2; printf b'])").strip(live_line.ERASE) == "ab"
+    assert (
+        on_terminal("shell.interactive(['sh', '-c', 'printf a; sleep 2; printf b'])").strip(
+            live_line.ERASE
+        )
+        == "ab"
+    )
 
 
 def test_verdicts_have_colors() -> None:
     written = on_terminal(
-        "console.line('dns: PASSED')", "console.line('dns  failed  3 s')", "console.line('none failed')"
+        "console.line('dns: PASSED')",
+        "console.line('dns  failed  3 s')",
+        "console.line('none failed')",
     )
     assert re.findall(r"\x1b\[1;(\d+)m(\w+)", written) == [("32", "PASSED"), ("31", "failed")]
 
@@ -68,10 +75,22 @@ def test_verdicts_have_colors() -> None:
     ("text", "lines"),
     [
         ("one two three four five six seven", ["one two three four five six", "seven"]),
-        ("for the newest: invoke up --kubernetes latest", ["for the newest:", "invoke up --kubernetes latest"]),
-        ("  -> kubectl get pods --all-namespaces -o wide", ["  -> kubectl get pods --all-namespaces -o wide"]),
-        ("  -> free some memory, or use fewer nodes", ["  -> free some memory, or use", "     fewer nodes"]),
-        ("the logs are in /a/very/long/path/to/a/directory", ["the logs are in", "/a/very/long/path/to/a/directory"]),
+        (
+            "for the newest: invoke up --kubernetes latest",
+            ["for the newest:", "invoke up --kubernetes latest"],
+        ),
+        (
+            "  -> kubectl get pods --all-namespaces -o wide",
+            ["  -> kubectl get pods --all-namespaces -o wide"],
+        ),
+        (
+            "  -> free some memory, or use fewer nodes",
+            ["  -> free some memory, or use", "     fewer nodes"],
+        ),
+        (
+            "the logs are in /a/very/long/path/to/a/directory",
+            ["the logs are in", "/a/very/long/path/to/a/directory"],
+        ),
     ],
 )
 def test_lines_wrap_at_words_but_never_in_a_command(text: str, lines: list[str]) -> None:
@@ -79,7 +98,7 @@ def test_lines_wrap_at_words_but_never_in_a_command(text: str, lines: list[str])
 
 
 def test_chinese_wraps_between_characters_and_loses_none() -> None:
-    text = "同事反映：我的新 Pod 一直处于 Pending，虽然两个工作节点都很空闲。然后检查：invoke course --check"
+    text = "同事反映：我的新 Pod 一直处于 Pending，虽然两个工作节点都很空闲。然后检查：invoke course --check"  # noqa: E501
     lines = wrapped(text, 30).splitlines()
     assert max(map(width_of, lines)) <= 30
     assert "".join("".join(lines).split()) == "".join(text.split())

@@ -29,9 +29,15 @@ def test_save_writes_a_directory_that_config_takes(
     assert edit.describe() == "kubelet maxPods=50"
 
 
-@pytest.mark.parametrize(("is_marked", "written"), [(False, [{"maxPods": 50, "port": 1}]), (True, [])])
+@pytest.mark.parametrize(
+    ("is_marked", "written"), [(False, [{"maxPods": 50, "port": 1}]), (True, [])]
+)
 def test_a_node_gets_its_edits_only_once(
-    source: SourceCluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_marked: bool, written: list[object]
+    source: SourceCluster,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    is_marked: bool,
+    written: list[object],
 ) -> None:
     source.kubelets["w"]["maxPods"] = 50
     worker = Mock(role="worker")

@@ -30,7 +30,9 @@ NODE = "lab-control-plane-1"
 
 def edit(type: str, name: str, value: Any, **more: Any) -> Edit:
     component = "kubelet" if type == "field" else SCHEDULER
-    return Edit.model_validate({"component": component, "type": type, "name": name, "value": value, **more})
+    return Edit.model_validate(
+        {"component": component, "type": type, "name": name, "value": value, **more}
+    )
 
 
 @pytest.mark.parametrize(
@@ -85,11 +87,14 @@ def test_a_lost_setting_fails_by_name(source: SourceCluster, lab: Mock) -> None:
     source.container(NODE, SCHEDULER)["command"].pop()
     check.require_kept()
     verdict = run_verdict.judge(Ending(), [judged(lab)], [])
-    run = Run("upgrade", "", verdict.verdict, verdict.reason, "", 60, {}, "", "", ended=Ending().error)
+    run = Run(
+        "upgrade", "", verdict.verdict, verdict.reason, "", 60, {}, "", "", ended=Ending().error
+    )
     run = replace(run, requirements=(judged(lab),))
     summary = compose.summarize(run, Surroundings())
     assert summary.sentence == (
-        "the upgrade lost 2 settings: kube-scheduler --v=4 on control-plane-1; kubelet maxPods=50 on control-plane-1"
+        "the upgrade lost 2 settings: kube-scheduler --v=4 on control-plane-1; "
+        "kubelet maxPods=50 on control-plane-1"
     )
     assert "kubelet-config" in summary.next_steps[0].advice
 
@@ -104,7 +109,9 @@ def test_a_pod_that_is_gone_keeps_nothing(source: SourceCluster, lab: Mock) -> N
 def test_new_defaults_and_new_settings_are_no_loss(source: SourceCluster, lab: Mock) -> None:
     check = SettingsCheck(lab)
     source.kubelets[NODE]["kubeAPIQPS"] = 70
-    source.container(NODE, "etcd")["command"].remove("--experimental-watch-progress-notify-interval=5s")
+    source.container(NODE, "etcd")["command"].remove(
+        "--experimental-watch-progress-notify-interval=5s"
+    )
     source.container(NODE, SCHEDULER)["command"].insert(1, "--v=2")  # a patch appends its own value
     check.require_kept()
     assert judged(lab).ok
@@ -112,7 +119,9 @@ def test_new_defaults_and_new_settings_are_no_loss(source: SourceCluster, lab: M
 
 
 def test_a_pass_names_what_was_not_tested(lab: Mock) -> None:
-    imported = Imported(like="production", untried=("kube-apiserver --oidc-client-id",), unread=("etcd",))
+    imported = Imported(
+        like="production", untried=("kube-apiserver --oidc-client-id",), unread=("etcd",)
+    )
     lab.cluster.spec = ClusterSpec(workers=0, imported=imported)
     SettingsCheck(lab).require_kept()
     untried, unread = (call.args[0] for call in lab.note.call_args_list)

@@ -17,14 +17,18 @@ def list_edits(spec: ClusterSpec) -> list[str]:
     return edits.describe_all(spec.imported.edits, spec.node_keys())
 
 
-def test_a_cluster_that_nobody_has_edited_has_no_edits(source: SourceCluster, tmp_path: Path) -> None:
+def test_a_cluster_that_nobody_has_edited_has_no_edits(
+    source: SourceCluster, tmp_path: Path
+) -> None:
     spec = source.twin(tmp_path)
     assert (spec.control_planes, spec.workers, spec.kubernetes) == (3, 1, "~1.34.3")
     assert (spec.imported.edits, spec.imported.untried, spec.imported.unread) == ({}, (), ())
     assert not [path for path in source.paths if "secret" in path]
 
 
-def test_hand_edits_stay_on_their_nodes_and_out_of_the_config_maps(source: SourceCluster, tmp_path: Path) -> None:
+def test_hand_edits_stay_on_their_nodes_and_out_of_the_config_maps(
+    source: SourceCluster, tmp_path: Path
+) -> None:
     source.add_flag("abc", "etcd", "--election-timeout=2500")
     source.add_flag("b", "kube-apiserver", "--max-requests-inflight", "800")
     resources = {"limits": {"memory": "1Gi"}, "requests": {"cpu": "100m", "memory": "1Gi"}}
@@ -63,26 +67,45 @@ def test_a_setting_of_the_config_maps_is_no_edit(source: SourceCluster, tmp_path
     assert not [line for line in said if "hand edit" in line]
 
 
-def test_planted_secrets_and_addresses_arrive_nowhere(source: SourceCluster, tmp_path: Path) -> None:
-    flags = ["--oidc-issuer-url=https://planted.example.com", "--a-password=planted", "--other=u:planted@h:1"]
+def test_planted_secrets_and_addresses_arrive_nowhere(
+    source: SourceCluster, tmp_path: Path
+) -> None:
+    flags = [
+        "--oidc-issuer-url=https://planted.example.com",
+        "--a-password=planted",
+        "--other=u:planted@h:1",
+    ]
     source.add_flag("a", "kube-apiserver", *flags, "--tomorrow=10.9.8.7")
     source.container("a", "etcd")["env"] = [{"name": "ETCDCTL_USER", "value": "root:planted"}]
     source.pod("a", "etcd")["spec"]["containers"].append({"name": "shipper", "args": ["planted"]})
     source.add_node("planted.example.com", staticPodURLHeader={"Authorization": ["planted"]})
     with source.config_map("kubeadm-config") as cluster:
         cluster.update(controlPlaneEndpoint="planted:6443", imageRepository="planted.example.com")
-        cluster["apiServer"].update(certSANs=["10.9.8.7"], extraEnvs=[{"name": "A", "value": "planted"}])
-        cluster["etcd"]["local"]["extraArgs"] = [{"name": "initial-cluster-token", "value": "planted"}]
+        cluster["apiServer"].update(
+            certSANs=["10.9.8.7"], extraEnvs=[{"name": "A", "value": "planted"}]
+        )
+        cluster["etcd"]["local"]["extraArgs"] = [
+            {"name": "initial-cluster-token", "value": "planted"}
+        ]
     with source.config_map("kube-proxy") as proxy:
         proxy["nodePortAddresses"] = ["10.9.8.0/24"]
     source.config_maps["coredns"]["Corefile"] += "planted:53 {\n forward . 10.9.8.7\n}\n"
 
     said: list[str] = []
     spec = source.twin(tmp_path, said.append)
-    everything = " ".join([*said, spec.to_json(), *(file.read_text() for file in tmp_path.iterdir())])
+    everything = " ".join(
+        [*said, spec.to_json(), *(file.read_text() for file in tmp_path.iterdir())]
+    )
     assert "planted" not in everything
     assert "10.9.8." not in everything
-    for name in ("oidc-issuer-url", "a-password", "ETCDCTL_USER", "shipper", "extraEnvs", "nodePortAddresses"):
+    for name in (
+        "oidc-issuer-url",
+        "a-password",
+        "ETCDCTL_USER",
+        "shipper",
+        "extraEnvs",
+        "nodePortAddresses",
+    ):
         assert [line for line in said if line.startswith("left out") and name in line], name
     assert "kube-apiserver --oidc-issuer-url on control-plane-1" in spec.imported.untried
 
@@ -126,7 +149,9 @@ def test_an_external_etcd_is_unread(source: SourceCluster, tmp_path: Path) -> No
     source.pods = [pod for pod in source.pods if pod["metadata"]["labels"]["component"] != "etcd"]
     spec = source.twin(tmp_path)
     assert spec.etcd == "external"
-    assert spec.imported.unread == ("the settings of etcd, which is external and has no mirror pods",)
+    assert spec.imported.unread == (
+        "the settings of etcd, which is external and has no mirror pods",
+    )
 
 
 @pytest.mark.parametrize(
@@ -136,10 +161,15 @@ def test_an_external_etcd_is_unread(source: SourceCluster, tmp_path: Path) -> No
         ("/nodes", "list nodes"),
         ("/pods", "list pods"),
         ("/daemonsets", "list daemonsets"),
-        *((f"/{name}", f"ConfigMap {name}") for name in ("kubeadm-config", "kubelet-config", "kube-proxy", "coredns")),
+        *(
+            (f"/{name}", f"ConfigMap {name}")
+            for name in ("kubeadm-config", "kubelet-config", "kube-proxy", "coredns")
+        ),
     ],
 )
-def test_a_missing_permission_leaves_its_part_out(source: SourceCluster, tmp_path: Path, path: str, part: str) -> None:
+def test_a_missing_permission_leaves_its_part_out(
+    source: SourceCluster, tmp_path: Path, path: str, part: str
+) -> None:
     source.forbidden = [path]
     spec = source.twin(tmp_path)
     (unread,) = spec.imported.unread
@@ -153,25 +183,41 @@ def test_a_missing_permission_leaves_its_part_out(source: SourceCluster, tmp_pat
 def test_a_managed_cluster_is_refused(source: SourceCluster, tmp_path: Path) -> None:
     source.pods = []
     del source.config_maps["kubeadm-config"]
-    with pytest.raises(KubedrillError, match=r"kubeadm did not make 'production'(.|\n)*checkup --context production"):
+    with pytest.raises(
+        KubedrillError,
+        match=r"kubeadm did not make 'production'(.|\n)*checkup --context production",
+    ):
         source.save(tmp_path)
     assert not list(tmp_path.iterdir())
 
 
-def test_a_file_that_the_api_cannot_give_is_added_by_the_user(source: SourceCluster, tmp_path: Path) -> None:
+def test_a_file_that_the_api_cannot_give_is_added_by_the_user(
+    source: SourceCluster, tmp_path: Path
+) -> None:
     source.add_flag("a", "kube-apiserver", "--audit-policy-file=/audit/policy.yaml")
-    source.container("a", "kube-apiserver")["volumeMounts"].append({"name": "audit", "mountPath": "/audit"})
-    source.pod("a", "kube-apiserver")["spec"]["volumes"].append({"name": "audit", "hostPath": {"path": "/srv/audit"}})
-    assert "the API cannot give /srv/audit/policy.yaml" in str(source.twin(tmp_path).imported.changes)
+    source.container("a", "kube-apiserver")["volumeMounts"].append(
+        {"name": "audit", "mountPath": "/audit"}
+    )
+    source.pod("a", "kube-apiserver")["spec"]["volumes"].append(
+        {"name": "audit", "hostPath": {"path": "/srv/audit"}}
+    )
+    assert "the API cannot give /srv/audit/policy.yaml" in str(
+        source.twin(tmp_path).imported.changes
+    )
 
     (tmp_path / "policy.yaml").write_text("rules: []")
     spec = load(tmp_path, {})
     assert spec.imported.contents == {"/srv/audit/policy.yaml": "rules: []"}
-    assert [edit.name for edit in spec.imported.edits["control-plane-1"]] == ["audit-policy-file", "/audit"]
+    assert [edit.name for edit in spec.imported.edits["control-plane-1"]] == [
+        "audit-policy-file",
+        "/audit",
+    ]
 
 
 @pytest.mark.parametrize(("failures", "is_named"), [(8, False), (11, True)])
-def test_a_changed_probe_is_named(source: SourceCluster, tmp_path: Path, failures: int, *, is_named: bool) -> None:
+def test_a_changed_probe_is_named(
+    source: SourceCluster, tmp_path: Path, failures: int, *, is_named: bool
+) -> None:
     probe = {"failureThreshold": failures, "periodSeconds": 10, "timeoutSeconds": 15}
     source.container("a", "etcd")["livenessProbe"] = probe
     assert ("liveness probe of etcd" in str(source.twin(tmp_path).imported.changes)) == is_named

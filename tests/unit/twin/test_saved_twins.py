@@ -1,4 +1,6 @@
-"""A saved twin gives a drill its cluster: with the nodes that it needs, and with `--setting` on top."""
+"""A saved twin gives a drill its cluster: with the nodes that it needs,
+and with `--setting` on top.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +33,9 @@ def test_a_setting_wins(source: SourceCluster, tmp_path: Path) -> None:
     assert "control planes: the twin has 1 instead of 3" in spec.imported.changes
 
 
-def test_a_drill_adds_workers_with_the_edits_that_all_have(source: SourceCluster, tmp_path: Path) -> None:
+def test_a_drill_adds_workers_with_the_edits_that_all_have(
+    source: SourceCluster, tmp_path: Path
+) -> None:
     source.kubelets["w"].update(maxPods=50, podPidsLimit=99)
     source.add_node("x", maxPods=50)
     source.add_node("gpu", taint="gpu")
@@ -40,7 +44,9 @@ def test_a_drill_adds_workers_with_the_edits_that_all_have(source: SourceCluster
     assert [edit.name for edit in spec.imported.edits["worker-4"]] == ["maxPods"]
 
 
-def test_the_drill_upgrade_begins_at_the_twins_version(source: SourceCluster, tmp_path: Path) -> None:
+def test_the_drill_upgrade_begins_at_the_twins_version(
+    source: SourceCluster, tmp_path: Path
+) -> None:
     assert for_drill(source.save(tmp_path), kubernetes="previous").kubernetes == "~1.34.3"
 
 
@@ -72,7 +78,9 @@ def test_saving_replaces_nothing(source: SourceCluster, tmp_path: Path) -> None:
         ("workers:", "workers: [", "is not YAML"),
     ],
 )
-def test_a_slip_in_the_file_is_named(source: SourceCluster, tmp_path: Path, old: str, new: str, error: str) -> None:
+def test_a_slip_in_the_file_is_named(
+    source: SourceCluster, tmp_path: Path, old: str, new: str, error: str
+) -> None:
     source.kubelets["w"]["maxPods"] = 50
     file = source.save(tmp_path) / "twin.yaml"
     file.write_text(file.read_text().replace(old, new))

@@ -25,12 +25,16 @@ leads_until = float("inf")
 
 
 def connect(timeout=PATIENCE):
-    return http.client.HTTPSConnection(os.environ["KUBERNETES_SERVICE_HOST"], context=TLS, timeout=timeout)
+    return http.client.HTTPSConnection(
+        os.environ["KUBERNETES_SERVICE_HOST"], context=TLS, timeout=timeout
+    )
 
 
 def call(connection, path, method="GET", body=None):
     headers = {"Authorization": f"Bearer {(ACCOUNT / 'token').read_text()}", "User-Agent": SHAPE}
-    headers["Content-Type"] = "application/merge-patch+json" if method == "PATCH" else "application/json"
+    headers["Content-Type"] = (
+        "application/merge-patch+json" if method == "PATCH" else "application/json"
+    )
     try:
         connection.request(method, path, body and json.dumps(body), headers)
         response = connection.getresponse()
@@ -109,7 +113,11 @@ def elect(term):
         age = now - first_seen.setdefault(lease["metadata"]["resourceVersion"], now)
         if lease["spec"].get("holderIdentity", POD) == POD or age > LEASE_SECONDS:
             renewed = time.strftime("%FT%T.000000Z", time.gmtime())
-            lease["spec"] = {"holderIdentity": POD, "leaseDurationSeconds": LEASE_SECONDS, "renewTime": renewed}
+            lease["spec"] = {
+                "holderIdentity": POD,
+                "leaseDurationSeconds": LEASE_SECONDS,
+                "renewTime": renewed,
+            }
             call(connect(3), f"{LEASES}/{NAME}", "PUT", lease).read()
             leads_until = now + term
 

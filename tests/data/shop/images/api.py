@@ -1,4 +1,4 @@
-"""Orders in PostgreSQL: POST /orders adds one, GET /orders lists all. libpq reads PGHOST, PGUSER and so on."""
+"""Orders in PostgreSQL: POST /orders adds one, GET /orders lists all. libpq reads PGHOST, PGUSER and so on."""  # noqa: E501
 
 import contextlib
 import json
@@ -21,7 +21,9 @@ class Orders(BaseHTTPRequestHandler):
         try:
             connection = psycopg2.connect("connect_timeout=3")
             with contextlib.closing(connection), connection, connection.cursor() as cursor:
-                cursor.execute("CREATE TABLE IF NOT EXISTS orders (id serial PRIMARY KEY, item text)")
+                cursor.execute(
+                    "CREATE TABLE IF NOT EXISTS orders (id serial PRIMARY KEY, item text)"
+                )
                 cursor.execute(query, values)
                 answer = json.dumps([item for (item,) in cursor]).encode()
         except psycopg2.Error as error:
