@@ -12,10 +12,10 @@ from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.health import logs
 from kubedrill.providers.base import File, Node
 from kubedrill.providers.docker import labels
+from kubedrill.providers.docker.commands.shells import Shells
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.docker.node import DockerNode
 from kubedrill.providers.docker.provider import STORES, stores_of
-from kubedrill.providers.docker.shells import Shells
 from kubedrill.providers.nodes import of_role
 from kubedrill.runbooks import ansible_call, placeholders, preparation, work
 from kubedrill.runbooks.ansible_call import FILES

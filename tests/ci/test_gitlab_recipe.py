@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from kubedrill.providers.docker import logins
+from kubedrill.providers.docker.sdk import logins
 from kubedrill.system import paths, shell
 
 PAGE = (paths.repository() / "docs" / "rehearse-in-ci.md").read_text()

@@ -23,8 +23,8 @@ from kubedrill.kube.access import kubeconfig
 from kubedrill.kube.client import HOLLOW, Kube
 from kubedrill.kube.volumes import KEPT, LOST, Volume
 from kubedrill.providers.base import Node
-from kubedrill.providers.docker import salvage
 from kubedrill.providers.docker.docker_client import Docker
+from kubedrill.providers.docker.storage import salvage
 from kubedrill.providers.nodes import of_role
 from kubedrill.terminal.console import Reporter
 from kubedrill.terminal.terminal_text import printable

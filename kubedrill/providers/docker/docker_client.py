@@ -1,4 +1,4 @@
-"""Call Docker: networks, volumes and containers. Calls about images are in image_calls.py."""
+"""Call Docker: networks, volumes and containers. For images, see sdk/image_calls.py."""
 
 from __future__ import annotations
 
@@ -18,10 +18,10 @@ import requests.exceptions
 from kubedrill.errors import KubedrillError
 from kubedrill.host.docker import docker_socket
 from kubedrill.providers.docker import bridges, isolation
-from kubedrill.providers.docker import stream as docker_stream
-from kubedrill.providers.docker.connection import CALL_TIMEOUT
-from kubedrill.providers.docker.docker_errors import stopped_is_not_found, translated
-from kubedrill.providers.docker.image_calls import ImageCalls
+from kubedrill.providers.docker.commands import stream as docker_stream
+from kubedrill.providers.docker.sdk.connection import CALL_TIMEOUT
+from kubedrill.providers.docker.sdk.docker_errors import stopped_is_not_found, translated
+from kubedrill.providers.docker.sdk.image_calls import ImageCalls
 from kubedrill.providers.files import save_file
 from kubedrill.system import background, dry_run
 from kubedrill.system.shell import Result
@@ -302,7 +302,7 @@ class Docker(ImageCalls):
         """Start a command in a running container, and return the connection to it.
 
         Data that is sent goes to the command's standard input. The command's output comes in frames
-        (stream.py).
+        (commands/stream.py).
 
         Returns:
             The connection. None if Docker refuses.

@@ -13,12 +13,14 @@ from kubedrill.config import node_paths
 from kubedrill.errors import CommandFailed, DaemonUnavailable, KubedrillError, NotFound
 from kubedrill.host.docker import docker_socket
 from kubedrill.providers.base import File, NamedNode, Observer, Role, State
-from kubedrill.providers.docker import attached, mounts, refusals
 from kubedrill.providers.docker import labels as docker_labels
+from kubedrill.providers.docker import refusals
+from kubedrill.providers.docker.commands import attached
+from kubedrill.providers.docker.commands.shells import Shells
+from kubedrill.providers.docker.commands.stream import KILLED
 from kubedrill.providers.docker.docker_client import BUILDER, Docker
 from kubedrill.providers.docker.labels import CLUSTER
-from kubedrill.providers.docker.shells import Shells
-from kubedrill.providers.docker.stream import KILLED
+from kubedrill.providers.docker.storage import mounts
 from kubedrill.providers.files import tar_of, tar_stream
 from kubedrill.providers.time_limit import limited, ran_out
 from kubedrill.system import dry_run

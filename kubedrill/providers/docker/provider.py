@@ -24,23 +24,16 @@ from kubedrill.providers.base import (
     Observer,
     Role,
 )
-from kubedrill.providers.docker import (
-    bridges,
-    daemon_host,
-    entrance,
-    guests,
-    mounts,
-    ports,
-    refusals,
-)
+from kubedrill.providers.docker import bridges, daemon_host, entrance, guests, ports, refusals
 from kubedrill.providers.docker import labels as docker_labels
-from kubedrill.providers.docker.checkpoints import DockerCheckpoints, images_of
-from kubedrill.providers.docker.disks import DockerDisks
+from kubedrill.providers.docker.commands.shells import SHELL, Shells
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.docker.labels import ADDRESS, ADDRESS6, CLUSTER, META, ROLE
 from kubedrill.providers.docker.limits import Limits
 from kubedrill.providers.docker.node import DockerNode
-from kubedrill.providers.docker.shells import SHELL, Shells
+from kubedrill.providers.docker.storage import mounts
+from kubedrill.providers.docker.storage.checkpoints import DockerCheckpoints, images_of
+from kubedrill.providers.docker.storage.disks import DockerDisks
 from kubedrill.providers.errors import DisksInUse
 from kubedrill.providers.nodes import in_order
 from kubedrill.providers.record import PROXY

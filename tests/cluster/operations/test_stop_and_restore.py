@@ -19,8 +19,8 @@ from kubedrill.clusters.health import status
 from kubedrill.errors import KubedrillError
 from kubedrill.kube import checks, client
 from kubedrill.kube.client import Kube
-from kubedrill.providers.docker.checkpoints import DockerCheckpoints
 from kubedrill.providers.docker.labels import CLUSTER, HELPS, disk, network
+from kubedrill.providers.docker.storage.checkpoints import DockerCheckpoints
 from kubedrill.scenario import Scenario, discovery, runner, workload
 from kubedrill.scenario.pool import Pool
 from kubedrill.system import paths

@@ -29,7 +29,7 @@ from kubedrill.faults.undo.journal import Journal
 from kubedrill.faults.undo.whole_cluster import cluster_undo
 from kubedrill.kube.volumes import LOST
 from kubedrill.providers.base import File
-from kubedrill.providers.docker import salvage
+from kubedrill.providers.docker.storage import salvage
 from kubedrill.providers.metadata import JOINED
 from kubedrill.system.shell import Result
 from kubedrill.terminal.console import Console

@@ -19,8 +19,8 @@ import pytest
 from bash_streams import frame
 
 from kubedrill.errors import KubedrillError
-from kubedrill.providers.docker import attached
-from kubedrill.providers.docker.attached import OutputLost, Relay
+from kubedrill.providers.docker.commands import attached
+from kubedrill.providers.docker.commands.attached import OutputLost, Relay
 from kubedrill.system.wait import until
 
 pytestmark = pytest.mark.signals

@@ -12,9 +12,9 @@ import pytest
 
 from kubedrill.errors import KubedrillError
 from kubedrill.providers.docker import labels as docker_metadata
-from kubedrill.providers.docker.checkpoints import DockerCheckpoints
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.docker.labels import ADDRESS, CLUSTER, META, ROLE, disk
+from kubedrill.providers.docker.storage.checkpoints import DockerCheckpoints
 from kubedrill.providers.metadata import RESTORING
 from kubedrill.system.shell import Result
 

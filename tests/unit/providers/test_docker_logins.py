@@ -20,8 +20,8 @@ import pytest
 
 from kubedrill.errors import DaemonUnavailable, KubedrillError
 from kubedrill.host.docker import docker_socket
-from kubedrill.providers.docker import logins
 from kubedrill.providers.docker.docker_client import Docker
+from kubedrill.providers.docker.sdk import logins
 
 DIGEST = "sha256:" + "ab" * 32
 HELPERS = {

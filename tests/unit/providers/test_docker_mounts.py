@@ -14,10 +14,11 @@ from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.host.docker.docker_check import DockerLocation
 from kubedrill.providers.base import File, NodeSpec
 from kubedrill.providers.combined import AllProviders
-from kubedrill.providers.docker import daemon_host, mounts
+from kubedrill.providers.docker import daemon_host
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.docker.node import DockerNode
 from kubedrill.providers.docker.provider import DockerProvider
+from kubedrill.providers.docker.storage import mounts
 
 
 @pytest.fixture

@@ -17,10 +17,10 @@ from bash_streams import frame
 
 from kubedrill.errors import CommandFailed, DaemonUnavailable
 from kubedrill.providers.base import File
-from kubedrill.providers.docker import shells as docker_shells
+from kubedrill.providers.docker.commands import shells as docker_shells
+from kubedrill.providers.docker.commands.shells import Shell, Shells
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.providers.docker.provider import DockerNode
-from kubedrill.providers.docker.shells import Shell, Shells
 from kubedrill.system.shell import Result
 
 

@@ -11,8 +11,8 @@ from typing import Any, cast
 import pytest
 from bash_streams import Bash
 
-from kubedrill.providers.docker import shells
-from kubedrill.providers.docker.shells import Shell
+from kubedrill.providers.docker.commands import shells
+from kubedrill.providers.docker.commands.shells import Shell
 from kubedrill.system import shell
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import until

@@ -6,7 +6,7 @@ import pytest
 from bash_streams import frame
 
 from kubedrill.errors import KubedrillError
-from kubedrill.providers.docker.stream import split
+from kubedrill.providers.docker.commands.stream import split
 
 
 def test_both_streams_in_their_order() -> None:

@@ -14,9 +14,9 @@ import docker.errors
 import docker.utils
 
 from kubedrill.errors import BuildFailed, DaemonUnavailable, KubedrillError, NotFound
-from kubedrill.providers.docker import logins
-from kubedrill.providers.docker.connection import Connection
-from kubedrill.providers.docker.docker_errors import translated
+from kubedrill.providers.docker.sdk import logins
+from kubedrill.providers.docker.sdk.connection import Connection
+from kubedrill.providers.docker.sdk.docker_errors import translated
 
 # A registry does not tell a missing repository from one that the user must not read.
 ABSENT = re.compile(

@@ -11,8 +11,8 @@ import docker.errors
 import requests.exceptions
 
 from kubedrill.host.docker import docker_socket
-from kubedrill.providers.docker import logins
-from kubedrill.providers.docker.docker_errors import translated, unavailable
+from kubedrill.providers.docker.sdk import logins
+from kubedrill.providers.docker.sdk.docker_errors import translated, unavailable
 from kubedrill.system import dry_run
 
 # Seconds. Long enough for the slowest call (importing an image of 300 MB), short enough to notice a

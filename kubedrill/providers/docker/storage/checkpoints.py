@@ -19,10 +19,11 @@ from typing import Any
 
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.providers.base import Checkpoint, NetworkSpec
-from kubedrill.providers.docker import daemon_host, guests, mounts
+from kubedrill.providers.docker import daemon_host, guests
 from kubedrill.providers.docker import labels as docker_labels
 from kubedrill.providers.docker.docker_client import BUILDER, Docker
 from kubedrill.providers.docker.labels import ADDRESS, CHECKPOINT, CLUSTER, HELPS, disk, network
+from kubedrill.providers.docker.storage import mounts
 from kubedrill.providers.metadata import require_no_unfinished_restore
 from kubedrill.providers.record import RESTORING
 

@@ -23,7 +23,7 @@ from typing import Any, TextIO
 
 from kubedrill.errors import DaemonUnavailable, KubedrillError, TimedOut
 from kubedrill.host.docker import docker_check, docker_socket
-from kubedrill.providers.docker.stream import KILLED, STDERR, STDOUT, frames
+from kubedrill.providers.docker.commands.stream import KILLED, STDERR, STDOUT, frames
 from kubedrill.system import connection_errors
 from kubedrill.system.shell import may_read
 from kubedrill.system.wait import until

@@ -16,7 +16,7 @@ import socket
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
-from kubedrill.providers.docker.stream import KILLED, STDERR, STDOUT, frames
+from kubedrill.providers.docker.commands.stream import KILLED, STDERR, STDOUT, frames
 from kubedrill.system.shell import Result
 
 # bash reads its commands byte by byte, and so leaves a command's standard input to `head`.

@@ -1,0 +1,1 @@
+"""Run commands in containers, and read their output."""

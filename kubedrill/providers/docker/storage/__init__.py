@@ -1,0 +1,1 @@
+"""The data of nodes that are containers: disks, mounts and checkpoints."""
