@@ -59,6 +59,7 @@ def load(
     text = files.contents[files.main].decode(errors="replace")
     if runbook.file.suffix == ".j2" or "\0" in text:
         raise InvalidSpec(f"{files.main} is a template or a binary", todo=[GUIDE])
+    placeholders.require_known_nodes(runbook, [node.key for node in nodes])
     if runbook.is_playbook:
         docker = Docker()
         ansible = OfflineAnsible(docker, ansible_image.ensure(docker, say), files)
@@ -87,10 +88,11 @@ def load_playbook(
     if error := ansible.fetch_requirements():
         notes.append(f"requirements.yml could not be installed: {error}")
     sources, others = ansible_call.split_arguments(runbook.arguments)
+    sources = [source.removeprefix(f"{files.directory}/") for source in sources]
     texts = {ansible_call.VARIABLES: json.dumps(dict(runbook.variables))}
     of_user = ansible.read_inventory(ansible_call.list_arguments(files.main, sources, []), texts)
     if sources and not of_user.hosts:
-        todo = [f"name a file with hosts, relative to {files.directory}"]
+        todo = [f"name an existing file with hosts, in {files.directory}"]
         raise InvalidSpec(f"Ansible finds no host in {', '.join(sources)}", todo=todo)
 
     inventory = InventoryMap(of_user, nodes, runbook.groups)
@@ -110,6 +112,7 @@ def load_playbook(
     made_groups = [_as_pattern(task) for task in tasks if task.module == "group_by"]
     _require_answers(runbook, playbook.plays, tasks)
     warnings = _require_hosts(files.main, playbook.plays, inventory, made_groups)
+    warnings += _list_unused_groups(runbook, files, of_user)
     warnings += _require_checked(_list_planned_work(tasks), checked_work)
     notes += _describe_inventory(of_user, inventory, playbook.group_variables)
     users = {user for play in playbook.plays for user in play.users}
@@ -167,6 +170,17 @@ def _require_hosts(
     return [f"no node is in {group}; {advise_on_group(group)}" for group in unknown]
 
 
+def _list_unused_groups(runbook: Runbook, files: RunbookFiles, of_user: UserInventory) -> list[str]:
+    """Return a warning for each name in `--group` that the runbook never mentions."""
+    mentions = [*runbook.arguments, *runbook.variables.values(), *of_user.hosts, *of_user.groups]
+    mentions += [content.decode(errors="replace") for content in files.contents.values()]
+    warnings = []
+    for name in runbook.groups:
+        if not any(name in text for text in mentions):
+            warnings.append(f"--group names {name}, which none of the runbook's files has")
+    return warnings
+
+
 def _as_pattern(task: LoadedTask) -> str:
     """Return the pattern for the groups of a `group_by`: os_* for the key os_{{ family }}."""
     return re.sub(r"\{[{%].*[}%]\}", "*", task.arguments.get("key", ""))
@@ -175,10 +189,10 @@ def _as_pattern(task: LoadedTask) -> str:
 def _list_planned_work(tasks: Sequence[LoadedTask]) -> list[PlannedWork]:
     planned = []
     for task in tasks:
-        for found in work.find_in_task(task.module, task.arguments, task.loop):
+        for kind in work.find_in_task(task.module, task.arguments, task.loop):
             # A playbook that sets up a cluster installs packages, too, and may be worth a run.
-            is_certain = task.is_certain and found is not Work.INSTALL
-            planned.append(PlannedWork(found, f'the task "{task.name}"', is_certain))
+            is_certain = task.is_certain and kind is not Work.INSTALL
+            planned.append(PlannedWork(kind, f'the task "{task.name}"', is_certain))
     return planned
 
 

@@ -41,7 +41,7 @@ for file in /build/*.yml; do
 done
 rm -rf {REQUIRED}/tmp {REQUIRED}/galaxy_*"""
 _NO_VAULT = "use a copy without that file, and give harmless values with --variable"
-_BESIDE = "install it beside the playbook: ansible-galaxy install -r requirements.yml, with -p"
+_BESIDE = "list it in requirements.yml, or put it into roles/ or collections/ beside the playbook"
 
 
 @dataclass(frozen=True)
@@ -155,8 +155,13 @@ def as_refusal(main: str, message: str) -> InvalidSpec:
     if place := re.search(r"appears to be in '(.*?)': line (\d+)", message):
         evidence.append(f"in {place[1]}, line {place[2]}")
     is_missing = re.search(r"the role '.*' was not found|couldn't resolve module", reason)
+    advice = GUIDE
+    if is_missing:
+        advice = f"if a role or a collection is missing, {_BESIDE}"
+    elif re.search(r"(?i)vault (format|envelope)", message):
+        advice = f"an encrypted file is damaged; {_NO_VAULT}"
     return InvalidSpec(
         f"Ansible cannot load {main}",
         evidence=[printable(line) for line in evidence],
-        todo=[f"if a role or a collection is missing, {_BESIDE}" if is_missing else GUIDE],
+        todo=[advice],
     )

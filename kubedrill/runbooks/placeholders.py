@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
+from kubedrill.errors import InvalidSpec
 from kubedrill.runbooks.runbook import Runbook
 
 # The address of the node on which a task or a script runs.
@@ -13,13 +14,14 @@ ADDRESS = "address"
 SNAPSHOT = "snapshot"
 # Jinja's {{name}} and the shell's ${name} stay as they are.
 _PLACEHOLDER = re.compile(r"(?<![{$])\{([a-z][a-z0-9-]*)\}")
+_NODE_KEY = re.compile(r"(control-plane|worker|etcd)-\d+")
 
 
 def fill(runbook: Runbook, values: Mapping[str, str]) -> Runbook:
     """Return a runbook with values in place of their placeholders. Other braces stay."""
 
     def fill_text(text: str) -> str:
-        return _PLACEHOLDER.sub(lambda found: values.get(found[1], found[0]), text)
+        return _PLACEHOLDER.sub(lambda match: values.get(match[1], match[0]), text)
 
     variables = {name: fill_text(value) for name, value in runbook.variables.items()}
     return replace(runbook, variables=variables, arguments=tuple(map(fill_text, runbook.arguments)))
@@ -29,3 +31,11 @@ def list_used(runbook: Runbook) -> set[str]:
     """Return the names in braces that a runbook's variables and arguments have."""
     texts = [*runbook.variables.values(), *runbook.arguments]
     return {name for text in texts for name in _PLACEHOLDER.findall(text)}
+
+
+def require_known_nodes(runbook: Runbook, node_keys: Sequence[str]) -> None:
+    """Raise if a placeholder such as {worker-7} names a node that the cluster lacks."""
+    for name in sorted(list_used(runbook)):
+        if _NODE_KEY.fullmatch(name) and name not in node_keys:
+            todo = [f"in the braces, name one of these: {', '.join(node_keys)}"]
+            raise InvalidSpec(f"the cluster has no node {name}", todo=todo)

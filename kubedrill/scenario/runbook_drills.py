@@ -34,9 +34,7 @@ def choose_cluster(
     is_new: bool,
     has_endpoint: bool,
 ) -> Scenario:
-    """Return the drill with the user's number of control planes,
-    and the version to upgrade from.
-    """
+    """Return the drill with the user's number of control planes, and the version to start at."""
     if not drill.runbook:
         return drill
     needs = dict(drill.needs)

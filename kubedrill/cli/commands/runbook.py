@@ -1,6 +1,4 @@
-"""Check the value of `scenario --runbook` before a cluster is made,
-and say what the run will be like.
-"""
+"""Check a runbook before a cluster is made, and say what its run will be like."""
 
 from __future__ import annotations
 
@@ -44,16 +42,18 @@ def check(console: Console, request: DrillRequest, drills: Sequence[Scenario]) -
         what = f"--runbook works only with maintenance and {_RESTORING_DRILL}"
         raise InvalidSpec(what, todo=["name one of these drills alone"])
     checked_work = _choose_checked_work(runbook, drills)
-    found = files.collect(runbook)
+    runbook_files = files.collect(runbook)
     spec = _find_spec(console, request, runbook_drills.with_runbook(drills[0], runbook))
     preparation.require_possible(spec)
     if runbook.upgrade_to:
         offer.require_next(spec.kubernetes, runbook.upgrade_to)
 
-    lines = [f"the runbook would get {several(len(found.contents), 'file')} of {found.directory}"]
-    lines += [f"  left out: {path} ({reason})" for path, reason in found.left_out.items()]
+    file_count = several(len(runbook_files.contents), "file")
+    lines = [f"the runbook would get {file_count} of {runbook_files.directory}"]
+    for path, reason in runbook_files.left_out.items():
+        lines.append(f"  left out: {path} ({reason})")
     try:
-        lines += _load(console, runbook, found, spec, checked_work)
+        lines += _load(console, runbook, runbook_files, spec, checked_work)
         if runbook.upgrade_to:
             _warn(console, _offer_upgrade(console, runbook))
     except dry_run.Stopped as step:
@@ -67,13 +67,13 @@ def check(console: Console, request: DrillRequest, drills: Sequence[Scenario]) -
 def _load(
     console: Console,
     runbook: Runbook,
-    found: files.RunbookFiles,
+    runbook_files: files.RunbookFiles,
     spec: ClusterSpec,
     checked_work: Sequence[Work],
 ) -> Sequence[str]:
     """Load the runbook, print its warnings, and return its notes."""
     try:
-        loaded = loading.load(runbook, found, _list_nodes(spec), checked_work, console.say)
+        loaded = loading.load(runbook, runbook_files, _list_nodes(spec), checked_work, console.say)
     except (BuildFailed, DaemonUnavailable, MissingPrerequisite) as error:
         # This host is at fault, and not the runbook. The drill meets that again, and is
         # inconclusive.
@@ -111,11 +111,9 @@ def _find_spec(console: Console, request: DrillRequest, drill: Scenario) -> Clus
         with contextlib.suppress(KubedrillError):  # the drill says why it cannot use that cluster
             return clusters.attach(clusters.local_platform(console).provider, request.cluster).spec
     chosen = cluster_settings.parse(request.settings)
-    of_file = (
-        cluster_settings.read_file(request.config, drill.needs, chosen=chosen)
-        if request.config
-        else {}
-    )
+    of_file = {}
+    if request.config:
+        of_file = cluster_settings.read_file(request.config, drill.needs, chosen=chosen)
     settings = cluster_settings.merge(of_file, chosen)
     has_endpoint = bool(request.endpoint)
     drill = runbook_drills.choose_cluster(
@@ -125,11 +123,11 @@ def _find_spec(console: Console, request: DrillRequest, drill: Scenario) -> Clus
 
 
 def _list_nodes(spec: ClusterSpec) -> list[InventoryNode]:
-    keys = [*spec.node_keys(), *spec.etcd_keys()]
-    return [
-        InventoryNode(f"{spec.name}-{key}", key, key.rpartition("-")[0], _ANY_ADDRESS)
-        for key in keys
-    ]
+    nodes = []
+    for key in [*spec.node_keys(), *spec.etcd_keys()]:
+        role = key.rpartition("-")[0]
+        nodes.append(InventoryNode(f"{spec.name}-{key}", key, role, _ANY_ADDRESS))
+    return nodes
 
 
 def _offer_upgrade(console: Console, runbook: Runbook) -> list[str]:
@@ -144,6 +142,5 @@ def _offer_upgrade(console: Console, runbook: Runbook) -> list[str]:
     version = built.store.kubernetes.removeprefix("v")
     console.say(f"apt will offer Kubernetes {version}-{preparation.REVISION}")
     cgroup = daemon_host.of(platform.docker).cgroup_version()
-    return offer.list_warnings(
-        version, [*runbook.variables.values(), *runbook.arguments], cgroup=cgroup
-    )
+    values = [*runbook.variables.values(), *runbook.arguments]
+    return offer.list_warnings(version, values, cgroup=cgroup)

@@ -1,6 +1,4 @@
-"""The acts of `etcd-disaster --runbook`: let a user's runbook restore a snapshot,
-and judge the result.
-"""
+"""The acts of `etcd-disaster --runbook`: a user's runbook restores, and the result is judged."""
 
 from __future__ import annotations
 
@@ -73,14 +71,16 @@ class RestoreCheck:
         lab.apply(_marker(IN_SNAPSHOT))
         lab.command(f"etcdctl snapshot save {_SNAPSHOT}     (on {source.name})")
         members.save_snapshot(source, _SNAPSHOT)
-        others = [
-            node
-            for node in dict.fromkeys([*lab.control_planes(), *self._nodes])
-            if node is not source
-        ]
+        receivers = dict.fromkeys([*lab.control_planes(), *self._nodes])
+        others = [node for node in receivers if node is not source]
         self._session.jump_host.spread_file(_SNAPSHOT, source, others)
         lab.kubectl_retrying(
-            "delete", "configmap", IN_SNAPSHOT, "--namespace", lab.namespace, "--ignore-not-found"
+            "delete",
+            "configmap",
+            IN_SNAPSHOT,
+            "--namespace",
+            lab.namespace,
+            "--ignore-not-found",
         )
         lab.apply(_marker(LATER))
         lab.say(
@@ -95,10 +95,8 @@ class RestoreCheck:
         session.run()
         session.await_background_jobs()
         if session.problem:
-            session.doubt(
-                RUNS_TO_ITS_END,
-                "; ".join(filter(None, [session.problem, excuses.find(session.output)])),
-            )
+            reasons = filter(None, [session.problem, excuses.find(session.output)])
+            session.doubt(RUNS_TO_ITS_END, "; ".join(reasons))
         session.doubt_unchecked(session.list_unchecked_work())
         session.doubt_unknown_groups()
 
@@ -130,7 +128,7 @@ class RestoreCheck:
     def _require_restored(self) -> bool:
         lab = self._lab
         began = lab.now()
-        found = self._await_none("the restored etcd", self._list_flaws, _HEALING)
+        remaining = self._await_none("the restored etcd", self._list_flaws, _HEALING)
         # Data and lists of members do not depend on the speed of this host.
         traces = self._read_traces()
         certain = [
@@ -138,39 +136,39 @@ class RestoreCheck:
             *problems.list_wrong_members(self._members),
         ]
         text = "all API servers show the snapshot, from one etcd with all members"
-        if found and not traces and (excuse := excuses.find(self._session.output)):
+        if remaining and not traces and (excuse := excuses.find(self._session.output)):
             self._session.doubt(text, f"nothing was restored, but {excuse}")
-        elif certain or not found:
+        elif certain or not remaining:
             lab.add_requirement(flaws.require_none(text, certain, "they do"))
         else:
-            self._require_in_time(text, found, (began, lab.now()))
-        return not found
+            self._require_in_time(text, remaining, (began, lab.now()))
+        return not remaining
 
     def _require_new_pods(self) -> bool:
         began = self._lab.now()
-        found = self._await_none("a new pod on every node", self._list_idle_components, _ACTING)
+        remaining = self._await_none("a new pod on every node", self._list_idle_components, _ACTING)
         text = "a new write reaches all API servers, and controllers and kubelets act on it"
-        self._require_in_time(text, found, (began, self._lab.now()))
-        return not found
+        self._require_in_time(text, remaining, (began, self._lab.now()))
+        return not remaining
 
-    def _require_in_time(self, text: str, found: Sequence[Flaw], waited: Window) -> None:
+    def _require_in_time(self, text: str, remaining: Sequence[Flaw], waited: Window) -> None:
         """Add a requirement whose flaws a busy host could explain."""
-        requirement = flaws.require_none(text, found, "each node runs a new pod")
+        requirement = flaws.require_none(text, remaining, "each node runs a new pod")
         self._lab.add_requirement(replace(requirement, proven=False), [waited])
 
     def _await_none(
         self, what: str, list_flaws: Callable[[], list[Flaw]], seconds: float
     ) -> list[Flaw]:
         """Wait until there are no flaws. Return those that are left in the end."""
-        found: list[Flaw] = []
+        remaining: list[Flaw] = []
 
-        def look() -> list[Flaw]:
-            found[:] = list_flaws()
-            return found
+        def check() -> list[Flaw]:
+            remaining[:] = list_flaws()
+            return remaining
 
         with contextlib.suppress(TimedOut), live_line.running(what):
-            self._lab.expect_quietly(look, lambda left: not left, within=seconds, every=2)
-        return found
+            self._lab.expect_quietly(check, lambda _: not remaining, within=seconds, every=2)
+        return remaining
 
     def _list_flaws(self) -> list[Flaw]:
         prefix = f"/registry/configmaps/{self._lab.namespace}/"
@@ -195,12 +193,8 @@ class RestoreCheck:
             )
             pods = lab.api.pods(lab.namespace, f"app={_NEW_PODS}")
         except KubedrillError:
-            return [
-                Flaw(
-                    "the API accepts no write",
-                    "see the logs of etcd and the API servers in the report",
-                )
-            ]
+            cure = "see the logs of etcd and the API servers in the report"
+            return [Flaw("the API accepts no write", cure)]
         for name, api in self._servers.items():
             responses = _list_names(api, f"/apis/apps/v1/namespaces/{lab.namespace}/daemonsets")
             if not responses or not all(_NEW_PODS in response for response in responses):
@@ -208,23 +202,14 @@ class RestoreCheck:
                 return [Flaw(f"the API server on {name} does not show a new write", cure)]
         nodes = names([*lab.control_planes(), *lab.workers()])
         if len(pods) < len(nodes):
-            return [
-                Flaw(
-                    "the controller manager does not create the pods of a new DaemonSet",
-                    _RESTART_CONTROLLERS,
-                )
-            ]
+            problem = "the controller manager does not create the pods of a new DaemonSet"
+            return [Flaw(problem, _RESTART_CONTROLLERS)]
         if not all(pod.node for pod in pods):
             return [Flaw("the scheduler does not place new pods", _RESTART_CONTROLLERS)]
-        if idle := [
-            node for node in nodes if not any(pod.node == node and pod.ready for pod in pods)
-        ]:
-            return [
-                Flaw(
-                    f"the kubelet on {', '.join(idle)} does not start a new pod",
-                    _RESTART_CONTROLLERS,
-                )
-            ]
+        nodes_with_pods = {pod.node for pod in pods if pod.ready}
+        if idle := [node for node in nodes if node not in nodes_with_pods]:
+            problem = f"the kubelet on {', '.join(idle)} does not start a new pod"
+            return [Flaw(problem, _RESTART_CONTROLLERS)]
         return []
 
     def _read_traces(self) -> list[RestoreTrace]:
@@ -234,11 +219,8 @@ class RestoreCheck:
             with contextlib.suppress(KubedrillError):  # the node is down
                 for stamp, directory in _TRACE.findall(preparation.read_commands(node)):
                     written = float(stamp) - session.zero
-                    traces.append(
-                        RestoreTrace(
-                            node.name, directory, session.log.describe_moment((written, written))
-                        )
-                    )
+                    moment = session.log.describe_moment((written, written))
+                    traces.append(RestoreTrace(node.name, directory, moment))
         return traces
 
     def _warn_of_lower_revision(self) -> None:
@@ -257,8 +239,9 @@ class RestoreCheck:
 
 
 def _list_names(api: Kube, path: str) -> list[set[str]] | None:
-    """Return the objects that an API server lists from etcd, and those from its cache;
-    None if it does not respond.
+    """Return the objects that an API server lists from etcd, and those from its cache.
+
+    Return None if the server does not respond.
     """
     try:
         responses = [api.items(path), api.items(path, resourceVersion="0")]

@@ -1,6 +1,4 @@
-"""The acts of the drill `maintenance`: run a user's runbook,
-and judge what happened to the cluster.
-"""
+"""The acts of the drill `maintenance`: run a user's runbook, and judge its effects."""
 
 from __future__ import annotations
 
@@ -61,7 +59,8 @@ class RunbookCheck:
 
     def measure_baseline(self) -> None:
         """Start to sample, with pods on two nodes, since the runbook may reboot either."""
-        lab, session = self._lab, self._session
+        lab = self._lab
+        session = self._session
         planes = lab.control_planes()
         # With one control plane, a worker has the second pod.
         lab.monitor.standby_node = (planes[1:] or lab.workers())[-1].name
@@ -86,7 +85,8 @@ class RunbookCheck:
 
     def await_whole_cluster(self) -> None:
         """Wait for all that heals by itself, and require that nothing else is left."""
-        lab, session = self._lab, self._session
+        lab = self._lab
+        session = self._session
         session.await_background_jobs()
         unchecked = session.list_unchecked_work()
         if Work.RESTORE in unchecked:  # even a sound restore loses the quorum, and writes
@@ -125,9 +125,7 @@ class RunbookCheck:
         self._record_histories()
 
     def require_quorum(self) -> None:
-        """Require that most members of etcd had a process at all times,
-        and that no write was lost.
-        """
+        """Require that etcd kept its quorum at all times, and lost no write."""
         lab = self._lab
         if len(etcd.etcd_nodes(lab.cluster.nodes)) >= _FEWEST_MEMBERS:
             history = lab.monitor.recorder.read()
@@ -139,23 +137,24 @@ class RunbookCheck:
 
     def require_limits(self, seconds: Mapping[str, float]) -> None:
         """Require limits on the outages of probes, and those of `--within`, which replace them."""
-        lab, limits = self._lab, self._lab.probe_limits
-        for probe in dict.fromkeys([*seconds, *(probe for probe, _, _ in limits.of_user)]):
-            is_given = (probe, DOWNTIME) in [limit[:2] for limit in limits.of_user]
-            if probe not in lab.monitor.samples() or not (is_given or probe in seconds):
+        lab = self._lab
+        limits = lab.probe_limits
+        probes_of_user = [probe for probe, _, _ in limits.of_user]
+        for probe in dict.fromkeys([*seconds, *probes_of_user]):
+            is_limited_by_user = (probe, DOWNTIME) in [limit[:2] for limit in limits.of_user]
+            is_limited = is_limited_by_user or probe in seconds
+            if probe not in lab.monitor.samples() or not is_limited:
                 continue
             at_most = limits.take_over(probe, DOWNTIME, seconds.get(probe, 0))
             lab.services.require_limit(probe, at_most)
-            if lab.requirements[-1].state == "not met":
-                outages = [
-                    gap for gap in lab.figures(probe).gaps if gap.bad and gap.longest > at_most
-                ]
-                self._harms += [(gap.since, gap.begun) for gap in outages]
+            if lab.requirements[-1].state != "not met":
+                continue
+            for outage in lab.figures(probe).gaps:
+                if outage.bad and outage.longest > at_most:
+                    self._harms.append((outage.since, outage.begun))
 
     def require_evidence(self) -> None:
-        """Keep a runbook from passing if it missed some hosts, did nothing,
-        or did not upgrade as it should.
-        """
+        """Let no runbook pass that missed hosts, did nothing, or did not upgrade as it should."""
         session = self._session
         session.doubt_unknown_groups()
         if self._upgrade:
@@ -168,7 +167,8 @@ class RunbookCheck:
 
     def sum_up(self) -> None:
         """Say what the runbook did, and during which task the harm began."""
-        lab, session = self._lab, self._session
+        lab = self._lab
+        session = self._session
         session.note_skipped_parts()
         if self._harms:
             first = min(self._harms)
@@ -181,27 +181,24 @@ class RunbookCheck:
             lab.note(note)
         changes = "; ".join(self._changes)
         if session.offer:
-            changes = (
-                f"upgraded {several(len(session.servers), 'node')} from {session.offer.old} to "
-                f"{session.offer.new}"
-            )
+            nodes = several(len(session.servers), "node")
+            changes = f"upgraded {nodes} from {session.offer.old} to {session.offer.new}"
         pause = lab.figures("api-write").longest
         writes = f"writes paused for {pause:.1f} s at most" if pause else "no write failed"
         lab.summary = f"{session.name} {changes}; {writes}, and the cluster is whole"
 
     def _list_pods(self) -> set[str]:
-        return {
-            f"{pod.uid} {pod.restarts}" for pod in self._lab.read(self._lab.api.pods) if pod.ready
-        }
+        pods = self._lab.read(self._lab.api.pods)
+        return {f"{pod.uid} {pod.restarts}" for pod in pods if pod.ready}
 
     def _check_health(self) -> CheckResult:
         session = self._session
         session.read_histories()
-        boots = {
-            name: its.reboots[-1][1] + session.zero
-            for name, its in session.histories.items()
-            if its.reboots
-        }
+        boots = {}
+        for name, history in session.histories.items():
+            if history.reboots:
+                _, booted = history.reboots[-1]
+                boots[name] = booted + session.zero
         if down := [name for name in boots if boots[name] == math.inf]:
             return False, f"not booted again: {', '.join(down)}"
         return wholeness.check_health(self._lab, boots, session.ended + session.zero)
@@ -213,22 +210,27 @@ class RunbookCheck:
         }
         if count := sum(map(len, renewed.values())):
             self._changes.append(f"renewed {several(count, 'certificate')}")
-        return [
-            text for node in renewed for text in wholeness.list_stale_servers(node, renewed[node])
-        ]
+        stale = []
+        for node, certificates in renewed.items():
+            stale += wholeness.list_stale_servers(node, certificates)
+        return stale
 
     def _list_cordoned(self) -> list[str]:
         cordoned = wholeness.list_cordoned(self._lab)
         zero = self._session.zero
-        for added in () if self._session.problem else filter(None, cordoned.values()):
-            self._harms.append((added - zero - _TAINT_DELAY, added - zero + 1))
+        for added in cordoned.values():
+            if added and not self._session.problem:
+                self._harms.append((added - zero - _TAINT_DELAY, added - zero + 1))
         return [f"{node} is still cordoned" for node in cordoned]
 
     def _require_whole(self, damage: list[str], waited: Window | None = None) -> None:
-        """A runbook that broke off may have lacked something here,
+        """Require a cluster without damage.
+
+        A runbook that broke off is excused: it may have lacked something that only production has,
         and would have repaired the rest.
         """
-        seen, rule = "; ".join(damage) or "it is", {"kind": rules.WHOLE}
+        seen = "; ".join(damage) or "it is"
+        rule = {"kind": rules.WHOLE}
         whole = Requirement(
             "the cluster is whole afterwards",
             seen,
@@ -245,9 +247,10 @@ class RunbookCheck:
     def _record_histories(self) -> None:
         self._session.record_histories()
         histories = self._session.histories
-        if restarted := sorted(
-            {name for history in histories.values() for name in history.restarted}
-        ):
-            self._changes.insert(0, f"restarted {', '.join(restarted)}")
+        restarted: set[str] = set()
+        for history in histories.values():
+            restarted.update(history.restarted)
+        if restarted:
+            self._changes.insert(0, f"restarted {', '.join(sorted(restarted))}")
         if rebooted := sum(bool(history.reboots) for history in histories.values()):
             self._changes.insert(0, f"rebooted {several(rebooted, 'node')}")

@@ -93,12 +93,9 @@ class RunbookSession:
         cluster = self._lab.cluster
         addresses = {self._key_of(node.name): node.address for node in cluster.nodes}
         endpoint = addresses.get("load-balancer", addresses["control-plane-1"])
-        return {
-            **addresses,
-            "endpoint": self._lab.endpoint.addresses.floating
-            if self._lab.endpoint.floats
-            else endpoint,
-        }
+        if self._lab.endpoint.floats:
+            endpoint = self._lab.endpoint.addresses.floating
+        return {**addresses, "endpoint": endpoint}
 
     def _key_of(self, node: str) -> str:
         return node.removeprefix(f"{self._lab.cluster.spec.name}-")
@@ -128,10 +125,8 @@ class RunbookSession:
             if self.offer:
                 images.fetch(lab.cluster, self.offer)
                 other_names[repository.HOST] = self.jump_host.node.address
-                stores = {
-                    store.kubernetes: store.volume
-                    for store in (self.offer.old_store, self.offer.new_store)
-                }
+                for store in (self.offer.old_store, self.offer.new_store):
+                    stores[store.kubernetes] = store.volume
             on_error.callback(self.jump_host.remove)
             preparation.guard_nodes(lab.cluster, other_names)
             secrets = self.jump_host.create(image, other_names, stores)
@@ -204,9 +199,8 @@ class RunbookSession:
             self.problem = f"it did not end within {MOST_MINUTES} minutes"
         elif status:
             self.problem = self._describe_failure(status)
-        lab.say(
-            f"the runbook has ended: {self.problem}" if self.problem else "the runbook has ended"
-        )
+        reason = f": {self.problem}" if self.problem else ""
+        lab.say(f"the runbook has ended{reason}")
 
     def await_background_jobs(self) -> None:
         """Wait for all that the runbook has started.
@@ -215,29 +209,29 @@ class RunbookSession:
         """
         if self.problem:
             return
-        left: list[str] = []
+        leftovers: list[str] = []
 
         def list_leftovers() -> list[str]:
-            left[:] = self.jump_host.list_leftovers()
+            leftovers[:] = self.jump_host.list_leftovers()
             for node in self.servers:
                 try:
                     jobs = preparation.list_leftovers(node)
                 except KubedrillError:
                     # A node between two boots has no jobs. A slow one may have any.
                     jobs = ["jobs that could not be listed"] if node.state() == "running" else []
-                left.extend(f"{job} on {node.name}" for job in jobs)
-            return left
+                leftovers.extend(f"{job} on {node.name}" for job in jobs)
+            return leftovers
 
         with (
             contextlib.suppress(TimedOut),
             live_line.running("the runbook's background jobs to end"),
         ):
             self._lab.expect_quietly(
-                list_leftovers, lambda found: not found, within=_BACKGROUND, every=2
+                list_leftovers, lambda jobs: not jobs, within=_BACKGROUND, every=2
             )
         self.ended = self._lab.now()
-        if left:
-            self.problem = f"it left {name_some(left)}, still pending after {_BACKGROUND} s"
+        if leftovers:
+            self.problem = f"it left {name_some(leftovers)}, still pending after {_BACKGROUND} s"
 
     def read_commands(self) -> str:
         """Return what ran on the nodes of kubeadm, apt and etcd's tools. It may hold secrets."""
@@ -255,19 +249,20 @@ class RunbookSession:
     def list_unknown_groups(self) -> list[tuple[str, str]]:
         """Return each play that named a group which has no nodes by mistake, with that group."""
         assert self._loaded
-        inventory, made_groups = self._loaded.inventory, self._loaded.made_groups
+        inventory = self._loaded.inventory
+        made_groups = self._loaded.made_groups
         unknown = []
         for play, hosts in self.log.plays:
-            unknown += [
-                (play, group) for group in inventory.list_unknown_groups(hosts, made_groups)
-            ]
+            for group in inventory.list_unknown_groups(hosts, made_groups):
+                unknown.append((play, group))
         return unknown
 
     def find_failure(self) -> TaskFailure | None:
         """Return the task at which a playbook broke off."""
-        return next(
-            (failure for failure in reversed(self.log.failures) if not failure.is_ignored), None
-        )
+        for failure in reversed(self.log.failures):
+            if not failure.is_ignored:
+                return failure
+        return None
 
     def read_histories(self) -> None:
         """Read what each node has witnessed so far."""
@@ -297,7 +292,8 @@ class RunbookSession:
 
     def doubt_unchecked(self, unchecked: Sequence[Work]) -> None:
         """Keep the run from passing if the runbook did work that nobody has checked."""
-        for kind in unchecked[:1]:
+        if unchecked:
+            kind = unchecked[0]
             self.doubt("all of the runbook's work is checked", f"it {kind.value}; {kind.advice}")
 
     def doubt_unknown_groups(self) -> None:
@@ -312,7 +308,8 @@ class RunbookSession:
         """Name the plays without hosts, and the failures that the runbook ignored."""
         for play in self.log.plays_without_hosts:
             self._lab.note(f'the play "{play}" had no hosts')
-        for failure in [item for item in self.log.failures if item.is_ignored][:_MOST_NAMED]:
+        ignored = [failure for failure in self.log.failures if failure.is_ignored]
+        for failure in ignored[:_MOST_NAMED]:
             self._lab.note(
                 f'the task "{failure.task}" failed on {failure.node}, and the runbook went on'
             )
@@ -339,11 +336,9 @@ class RunbookSession:
             return f"it ended with status {status}{where}; its output tells why"
         failed = f'the task "{failure.task}" failed on {failure.node}'
         self._show(f"{failed}: {failure.error}")
-        return (
-            f"{failed}: {failure.error}"
-            if self.runbook.reports_output
-            else f"{failed}; its error is above"
-        )
+        if self.runbook.reports_output:
+            return f"{failed}: {failure.error}"
+        return f"{failed}; its error is above"
 
 
 def name_some(items: Sequence[str]) -> str:

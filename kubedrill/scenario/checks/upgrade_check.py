@@ -39,21 +39,17 @@ class UpgradeCheck:
             place = f"it broke off {session.log.describe_moment((session.ended, session.ended))}"
         causes = self._diagnose(nodes)
         if causes.mistakes:
-            placed = [
-                Flaw(f"{place}: {causes.mistakes[0].problem}", causes.mistakes[0].cure),
-                *causes.mistakes[1:],
-            ]
+            first, *others = causes.mistakes
+            placed = [Flaw(f"{place}: {first.problem}", first.cure), *others]
             self._lab.add_requirement(flaws.require_none(RUNS_TO_ITS_END, placed, ""))
         else:
-            session.doubt(
-                RUNS_TO_ITS_END, "; ".join(filter(None, [session.problem, causes.excuse]))
-            )
+            reasons = filter(None, [session.problem, causes.excuse])
+            session.doubt(RUNS_TO_ITS_END, "; ".join(reasons))
 
     def require_upgraded(self, *, is_healthy: bool) -> None:
-        """Require the new version everywhere, reached in the right order,
-        and all settings of before.
-        """
-        lab, session = self._lab, self._session
+        """Require the new version everywhere, reached in the right order, with no setting lost."""
+        lab = self._lab
+        session = self._session
         nodes = self._read_nodes()
         skews = problems.list_skews(nodes, session.log)
         lab.add_requirement(
@@ -63,11 +59,11 @@ class UpgradeCheck:
             if not session.problem:
                 self._require_new_version(nodes)
             self._require_settings(nodes)
-        if unheld := [
-            f"{', '.join(node.packages.unheld)} on {node.name}"
-            for node in nodes
-            if node.packages.unheld
-        ]:
+        unheld = []
+        for node in nodes:
+            if node.packages.unheld:
+                unheld.append(f"{', '.join(node.packages.unheld)} on {node.name}")
+        if unheld:
             lab.note(
                 "warning: the next OS patch could upgrade what is left without a hold: "
                 f"{'; '.join(unheld)}"
@@ -82,10 +78,9 @@ class UpgradeCheck:
         if causes.excuse and not not_restarted:
             self._session.doubt(text, f"{behind[0].problem}, but {causes.excuse}")
         else:
-            found = [*not_restarted, *causes.mistakes, *behind]
-            self._lab.add_requirement(
-                flaws.require_none(text, found, "kubelets, control planes and kube-proxy do")
-            )
+            all_flaws = [*not_restarted, *causes.mistakes, *behind]
+            if_none = "kubelets, control planes and kube-proxy do"
+            self._lab.add_requirement(flaws.require_none(text, all_flaws, if_none))
 
     def _require_settings(self, nodes: list[UpgradedNode]) -> None:
         self._settings.require_kept()
@@ -111,9 +106,6 @@ class UpgradeCheck:
             packages = NodePackages()
             with contextlib.suppress(KubedrillError):  # the node is down
                 packages = node_packages.read(node, session.zero)
-            nodes.append(
-                UpgradedNode(
-                    node.name, node.role, node.address, session.histories[node.name], packages
-                )
-            )
+            history = session.histories[node.name]
+            nodes.append(UpgradedNode(node.name, node.role, node.address, history, packages))
         return nodes

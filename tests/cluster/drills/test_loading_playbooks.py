@@ -107,6 +107,12 @@ def test_an_ordinary_repository_loads(tmp_path: Path) -> None:
     assert inventory["all"]["hosts"]["lab-control-plane-1"]["rack"] == 7
 
 
+def test_an_inventory_may_be_named_by_its_full_path(tmp_path: Path) -> None:
+    texts = {"a.yml": "- hosts: all", "hosts.ini": HOSTS}
+    loaded = load(tmp_path, texts, arguments=("-i", str(tmp_path / "hosts.ini")))
+    assert loaded.inventory.hosts == {"control-plane-1": "anna", "worker-1": "bert"}
+
+
 def test_the_users_code_has_no_network_and_is_not_on_the_host(tmp_path: Path) -> None:
     script = f"""#!/bin/sh
 mkdir -p {tmp_path} && touch {tmp_path}/ran

@@ -151,3 +151,15 @@ def test_only_known_placeholders_are_filled() -> None:
         ("/a.db",),
         {"a": "{{snapshot}} ${snapshot} {other} ../a.db"},
     )
+
+
+def test_the_placeholder_of_a_missing_node_is_refused(tmp_path: Path) -> None:
+    load_script(tmp_path, "true", arguments=("{control-plane-1}", "{other}"))
+    with pytest.raises(InvalidSpec, match="the cluster has no node worker-7"):
+        load_script(tmp_path, "true", arguments=("{worker-7}",))
+
+
+def test_a_group_that_nothing_mentions_gets_a_warning(tmp_path: Path) -> None:
+    (tmp_path / "hosts").write_text("bert")
+    warnings = load_plays(tmp_path, PLAY, groups={"bert": "all", "bertt": "all"})
+    assert warnings == ["--group names bertt, which none of the runbook's files has"]
