@@ -7,11 +7,11 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 
-from kubedrill.application import files, parsing
-from kubedrill.application.files import ManifestFile
 from kubedrill.application.metadata import api_group
 from kubedrill.application.omissions import Omission
-from kubedrill.application.rendering import HelmChart
+from kubedrill.application.sources import files, parsing
+from kubedrill.application.sources.files import ManifestFile
+from kubedrill.application.sources.rendering import HelmChart
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.objects import Object
 

@@ -10,8 +10,8 @@ from typing import Any
 
 import yaml
 
-from kubedrill.application.files import STDIN
 from kubedrill.application.objects import FieldPath, Located, dotted
+from kubedrill.application.sources.files import STDIN
 from kubedrill.application.workloads import Inventory
 from kubedrill.checkup import sarif, scope
 from kubedrill.checkup.findings import SEVERITIES, Finding

@@ -9,9 +9,9 @@ import base64
 from collections.abc import Iterator
 from typing import Any
 
-from kubedrill.application import exports
 from kubedrill.application.metadata import annotations_of
 from kubedrill.application.objects import FieldPath, Located, find_differences
+from kubedrill.application.releases import exports
 from kubedrill.config.quantities import is_quantity, parse_quantity
 from kubedrill.kube.objects import Object
 

@@ -9,8 +9,8 @@ from pathlib import Path
 from urllib.parse import quote
 
 import kubedrill
-from kubedrill.application.files import STDIN
 from kubedrill.application.objects import Located
+from kubedrill.application.sources.files import STDIN
 from kubedrill.checkup.declaration import CheckupRule
 from kubedrill.checkup.findings import ACCEPT, Finding
 from kubedrill.checkup.rules import RULES

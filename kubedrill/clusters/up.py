@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from kubedrill.application.files import ManifestFile
+from kubedrill.application.sources.files import ManifestFile
 from kubedrill.bootstrap import bare_nodes, losses, node_specs, user_settings
 from kubedrill.bootstrap.bringup import BringUp
 from kubedrill.bootstrap.existing import examine, prepare_repair, remove_remains

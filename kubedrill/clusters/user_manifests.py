@@ -7,8 +7,8 @@ import functools
 import re
 from collections.abc import Sequence
 
-from kubedrill.application.files import ManifestFile
 from kubedrill.application.objects import objects
+from kubedrill.application.sources.files import ManifestFile
 from kubedrill.bootstrap import init_phases
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.errors import KubedrillError, TimedOut

@@ -6,8 +6,9 @@ from typing import Any
 
 import yaml
 
-from kubedrill.application import defaults, objects
-from kubedrill.application.files import ManifestFile
+from kubedrill.application import objects
+from kubedrill.application.api_server import defaults
+from kubedrill.application.sources.files import ManifestFile
 from kubedrill.application.workloads import Inventory
 
 

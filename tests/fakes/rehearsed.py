@@ -8,8 +8,8 @@ from typing import Any
 import yaml
 from shop_objects import BARE, SERVICE, deployment
 
-from kubedrill.application.files import ManifestFile
 from kubedrill.application.objects import objects
+from kubedrill.application.sources.files import ManifestFile
 from kubedrill.judge import outages
 from kubedrill.judge.verdict import Ending
 from kubedrill.probes import own_service

@@ -6,8 +6,9 @@ import copy
 import json
 from typing import Any
 
-from kubedrill.application import defaults, objects
-from kubedrill.application.files import ManifestFile
+from kubedrill.application import objects
+from kubedrill.application.api_server import defaults
+from kubedrill.application.sources.files import ManifestFile
 from kubedrill.application.workloads import Inventory
 from kubedrill.checkup import rules
 from kubedrill.checkup.findings import Finding

@@ -271,7 +271,7 @@ def test_every_file_beside_the_modules_is_in_it(shipped: Path) -> None:
     listing = ["git", "ls-files", "--cached", "--others", "--exclude-standard"]
     names = shell.run(listing, cwd=ROOT / "kubedrill").stdout.splitlines()
     here = {Path(name) for name in names if Path(name).name != "ruff.toml"}
-    assert Path("application/schemas.json") in here
+    assert Path("application/api_server/schemas.json") in here
     there = {
         file.relative_to(shipped.parent) for file in shipped.parent.rglob("*") if file.is_file()
     }

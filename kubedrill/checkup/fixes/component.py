@@ -8,9 +8,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from kubedrill.application.files import FIXES
 from kubedrill.application.metadata import api_group, key_of
 from kubedrill.application.objects import Located
+from kubedrill.application.sources.files import FIXES
 from kubedrill.application.workloads import Inventory
 from kubedrill.checkup.findings import Finding
 from kubedrill.checkup.fixes import json_patch, patch_file

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from kubedrill.application import operators
+from kubedrill.application.api_server import operators
 from kubedrill.application.budgets import Budget
 from kubedrill.application.label_index import selector_of
 from kubedrill.application.metadata import labels_of, named

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from kubedrill.application import validation
+from kubedrill.application.api_server import validation
 from kubedrill.application.objects import Located
 from kubedrill.application.workloads import Inventory
 from kubedrill.checkup.declaration import Problem, rule

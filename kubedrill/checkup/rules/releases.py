@@ -6,10 +6,12 @@ import json
 import re
 from collections.abc import Iterator, Mapping
 
-from kubedrill.application import exports, references, routes, schemas
+from kubedrill.application import references, routes
+from kubedrill.application.api_server import schemas
 from kubedrill.application.metadata import annotations_of, key_of, labels_of, named
 from kubedrill.application.objects import FieldPath, Located, dotted, find_differences
 from kubedrill.application.ports import Port, protocol_of
+from kubedrill.application.releases import exports
 from kubedrill.application.workloads import Inventory, Workload, sends_to
 from kubedrill.checkup import immutable
 from kubedrill.checkup.declaration import Problem, rule

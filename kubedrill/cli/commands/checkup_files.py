@@ -9,9 +9,12 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from kubedrill.application import defaults, objects, rendering, versions
+from kubedrill.application import objects
+from kubedrill.application.api_server import defaults
 from kubedrill.application.objects import Installation, Located
-from kubedrill.application.versions import Sources, Versions
+from kubedrill.application.releases import versions
+from kubedrill.application.releases.versions import Sources, Versions
+from kubedrill.application.sources import rendering
 from kubedrill.application.workloads import Inventory
 from kubedrill.checkup import formats, rules, scope
 from kubedrill.checkup.findings import ACCEPT, Finding

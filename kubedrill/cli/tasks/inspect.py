@@ -215,7 +215,7 @@ def checkup(
             "--from needs a new version", todo=["add --filename PATH, or --chart PATH"]
         )
     if filename or chart or values or set or api_versions or kubernetes or release_name:
-        from kubedrill.application.versions import Sources
+        from kubedrill.application.releases.versions import Sources
         from kubedrill.cli.commands import checkup_files
 
         if context or kubeconfig or name or prove or image or pull_secret or delete_emptydir_data:

@@ -7,7 +7,7 @@ import json
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from kubedrill.application import rendering
+from kubedrill.application.sources import rendering
 from kubedrill.clusters import cluster as clusters
 from kubedrill.clusters.cluster import Platform
 from kubedrill.clusters.container_images import load, loaded_images

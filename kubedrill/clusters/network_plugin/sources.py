@@ -11,9 +11,11 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from kubedrill.application import charts, files, objects, parsing, rendering
-from kubedrill.application.files import ManifestFile
-from kubedrill.application.rendering import HelmChart
+from kubedrill.application import objects
+from kubedrill.application.releases import charts
+from kubedrill.application.sources import files, parsing, rendering
+from kubedrill.application.sources.files import ManifestFile
+from kubedrill.application.sources.rendering import HelmChart
 from kubedrill.clusters.network_plugin.addresses import (
     API_ENDPOINT,
     AddressTranslator,

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
-from kubedrill.application import charts
 from kubedrill.application.metadata import annotations_of, key_of
 from kubedrill.application.objects import OF_KUBEDRILL, Located, list_hooks
+from kubedrill.application.releases import charts
 from kubedrill.checkup.fixes import component
 from kubedrill.judge.verdict import Unmet
 from kubedrill.rehearsal.install import adjustments, refusals

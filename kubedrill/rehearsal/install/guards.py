@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from typing import NamedTuple
 
-from kubedrill.application.dry_api import name_resource
 from kubedrill.application.metadata import api_group
 from kubedrill.application.objects import Located, of_kubedrill
 from kubedrill.application.pods import find_containers
+from kubedrill.application.sources.dry_api import name_resource
 from kubedrill.judge.verdict import Inconclusive
 from kubedrill.kube.objects import Object
 from kubedrill.rehearsal.plan.manifests import stub, stub_of

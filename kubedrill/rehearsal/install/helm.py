@@ -18,8 +18,8 @@ from dataclasses import replace
 from functools import cached_property
 from pathlib import Path
 
-from kubedrill.application import rendering
-from kubedrill.application.rendering import HelmChart
+from kubedrill.application.sources import rendering
+from kubedrill.application.sources.rendering import HelmChart
 from kubedrill.checkup.fixes import component
 from kubedrill.host import kubectl
 from kubedrill.kube.objects import Object

@@ -8,7 +8,8 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 
-from kubedrill.application import operators, workloads
+from kubedrill.application import workloads
+from kubedrill.application.api_server import operators
 from kubedrill.application.metadata import key_of, named
 from kubedrill.application.references import Reference
 from kubedrill.errors import TimedOut

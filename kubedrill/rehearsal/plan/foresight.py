@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from kubedrill.application import pods, references, schemas
+from kubedrill.application import pods, references
+from kubedrill.application.api_server import schemas
 from kubedrill.application.metadata import key_of, named
 from kubedrill.application.objects import Located
 from kubedrill.application.references import Reference

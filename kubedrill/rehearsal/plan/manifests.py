@@ -7,11 +7,11 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 
-from kubedrill.application import defaults, operators
+from kubedrill.application.api_server import defaults, operators
 from kubedrill.application.metadata import named
 from kubedrill.application.objects import Located, list_hooks
 from kubedrill.application.pods import find_containers
-from kubedrill.application.rendering import HelmChart
+from kubedrill.application.sources.rendering import HelmChart
 from kubedrill.application.workloads import Inventory
 from kubedrill.checkup import rules
 from kubedrill.checkup.findings import Disruption, Finding

@@ -6,7 +6,7 @@ import math
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
-from kubedrill.application import schemas
+from kubedrill.application.api_server import schemas
 from kubedrill.application.metadata import api_group
 from kubedrill.application.objects import Located, list_hooks
 from kubedrill.checkup.findings import Disruption

@@ -6,9 +6,11 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from kubedrill.application import charts, objects, omissions, rendering, versions
+from kubedrill.application import objects, omissions
 from kubedrill.application.metadata import key_of, named
 from kubedrill.application.objects import Installation
+from kubedrill.application.releases import charts, versions
+from kubedrill.application.sources import rendering
 from kubedrill.application.workloads import Inventory
 from kubedrill.errors import InvalidSpec
 from kubedrill.judge.limits import FAILURES, LATENCY

@@ -8,7 +8,7 @@ from dataclasses import dataclass, fields
 from pathlib import Path
 from typing import Any
 
-from kubedrill.application.files import SETTINGS
+from kubedrill.application.sources.files import SETTINGS
 from kubedrill.config import config_file
 from kubedrill.config.spec import nearest
 from kubedrill.errors import InvalidSpec

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kubedrill.application import schemas
+from kubedrill.application.api_server import schemas
 from kubedrill.application.metadata import is_deleting, named
 from kubedrill.application.workloads import Inventory, Workload
 from kubedrill.kube import objects

@@ -6,7 +6,7 @@ import os
 
 import pytest
 
-from kubedrill.application.files import ManifestFile
+from kubedrill.application.sources.files import ManifestFile
 from kubedrill.clusters import down, up
 from kubedrill.clusters.cluster import Platform
 from kubedrill.config import spec

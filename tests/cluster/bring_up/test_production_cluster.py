@@ -11,7 +11,7 @@ from dataclasses import replace
 import pytest
 from drilling import fails, function, passes
 
-from kubedrill.application.files import ManifestFile
+from kubedrill.application.sources.files import ManifestFile
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.health.status import cluster_status
 from kubedrill.clusters.user_manifests import UserManifests

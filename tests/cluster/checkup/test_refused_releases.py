@@ -17,7 +17,8 @@ from refused_objects import CLAIM
 from sound_files import APP, CONTAINER, POD, SERVICE, TEMPLATE, WEB, Item, edit, make
 from workload import kubectl
 
-from kubedrill.application import defaults, versions
+from kubedrill.application.api_server import defaults
+from kubedrill.application.releases import versions
 from kubedrill.checkup import immutable, rules
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.system import shell

@@ -8,7 +8,7 @@ import pytest
 from manifest_text import read_as_file
 from shop_objects import SERVER, SERVICE, autoscaler, budget, deployment, marked, service
 
-from kubedrill.application import defaults
+from kubedrill.application.api_server import defaults
 from kubedrill.application.objects import Located
 from kubedrill.errors import InvalidSpec
 

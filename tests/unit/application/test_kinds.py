@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from kubedrill.application import metadata, schemas
+from kubedrill.application import metadata
+from kubedrill.application.api_server import schemas
 
 
 @pytest.fixture(autouse=True)

@@ -10,7 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill.application import files, objects, omissions
+from kubedrill.application import objects, omissions
+from kubedrill.application.sources import files
 from kubedrill.errors import InvalidSpec
 from kubedrill.system import shell
 

@@ -9,7 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill.application import charts, objects
+from kubedrill.application import objects
+from kubedrill.application.releases import charts
 from kubedrill.cli.main import program
 from kubedrill.errors import InvalidSpec
 from kubedrill.system import paths

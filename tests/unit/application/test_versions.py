@@ -10,8 +10,8 @@ import pytest
 from repositories import commit, git, write
 from sound_files import WEB
 
-from kubedrill.application import versions
-from kubedrill.application.versions import Sources
+from kubedrill.application.releases import versions
+from kubedrill.application.releases.versions import Sources
 from kubedrill.errors import InvalidSpec
 
 # It renders the files of a chart's templates, and names them and the release in the objects.

@@ -14,9 +14,9 @@ import pytest
 import yaml
 from shop_objects import BARE, BUDGET, SERVER, SERVICE, autoscaler, deployment, marked
 
-from kubedrill.application import defaults as of_files
-from kubedrill.application import files as manifest_files
 from kubedrill.application import objects as manifest_objects
+from kubedrill.application.api_server import defaults as of_files
+from kubedrill.application.sources import files as manifest_files
 from kubedrill.checkup import formats, rules
 from kubedrill.cli.main import program
 from kubedrill.errors import InvalidSpec

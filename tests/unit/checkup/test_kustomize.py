@@ -12,7 +12,7 @@ import yaml
 from sound_files import APP, POD, SERVICE, SINGLE, Item, edit, make
 
 from kubedrill.application import objects
-from kubedrill.application.files import ManifestFile
+from kubedrill.application.sources.files import ManifestFile
 from kubedrill.checkup.fixes import component
 from kubedrill.errors import CommandFailed
 from kubedrill.kube.network import to_yaml

@@ -11,7 +11,8 @@ import pytest
 import yaml
 from scripted_cluster import application, webhook
 
-from kubedrill.application import defaults, objects
+from kubedrill.application import objects
+from kubedrill.application.api_server import defaults
 from kubedrill.checkup import live, rules
 from kubedrill.checkup.findings import Finding
 

@@ -9,7 +9,7 @@ from types import SimpleNamespace
 import pytest
 from sound_files import make
 
-from kubedrill.application.files import ManifestFile
+from kubedrill.application.sources.files import ManifestFile
 from kubedrill.clusters import user_manifests
 from kubedrill.errors import KubedrillError
 from kubedrill.system.shell import Result

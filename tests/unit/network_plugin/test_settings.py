@@ -15,7 +15,7 @@ import pytest
 import yaml
 from source_cluster import SourceCluster
 
-from kubedrill.application import rendering
+from kubedrill.application.sources import rendering
 from kubedrill.bootstrap import init_phases, kubeadm_config
 from kubedrill.clusters.network_plugin.sources import PluginSource
 from kubedrill.config import spec

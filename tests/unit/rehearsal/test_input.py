@@ -11,7 +11,7 @@ import yaml
 from shop_objects import SERVER, SERVICE, deployment, marked
 
 from kubedrill.application import objects as manifest_objects
-from kubedrill.application.files import ManifestFile
+from kubedrill.application.sources.files import ManifestFile
 from kubedrill.cli.main import program
 from kubedrill.probes import own_service
 from kubedrill.rehearsal import steps

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from scripted_cluster import TOLERATION, ScriptedCluster, application
 
-from kubedrill.application import rendering
+from kubedrill.application.sources import rendering
 from kubedrill.application.workloads import Inventory, Workload
 from kubedrill.checkup.findings import Disruption
 from kubedrill.clusters.membership.drain import DrainFailed

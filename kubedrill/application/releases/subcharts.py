@@ -16,8 +16,8 @@ from pathlib import Path
 
 import yaml
 
-from kubedrill.application import rendering
-from kubedrill.application.revisions import Revision
+from kubedrill.application.releases.revisions import Revision
+from kubedrill.application.sources import rendering
 from kubedrill.errors import InvalidSpec
 from kubedrill.system import paths
 

@@ -8,7 +8,8 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
 
-from kubedrill.application import operators, pods, schemas, shapes, validation, webhooks, workloads
+from kubedrill.application import pods, shapes, webhooks, workloads
+from kubedrill.application.api_server import operators, schemas, validation
 from kubedrill.application.budgets import Budget
 from kubedrill.application.metadata import api_group, key_of, labels_of, named
 from kubedrill.application.objects import Located

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from kubedrill.application import schemas
+from kubedrill.application.api_server import schemas
 from kubedrill.application.metadata import api_group, key_of, labels_of, named
 from kubedrill.application.objects import Located
 from kubedrill.application.omissions import Omission

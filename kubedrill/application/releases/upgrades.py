@@ -7,9 +7,11 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Any
 
-from kubedrill.application import charts, files, objects, rendering
+from kubedrill.application import objects
 from kubedrill.application.objects import FieldPath, Installation, Located
-from kubedrill.application.rendering import HelmChart
+from kubedrill.application.releases import charts
+from kubedrill.application.sources import files, rendering
+from kubedrill.application.sources.rendering import HelmChart
 from kubedrill.application.workloads import CONTROLLERS
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.objects import Object

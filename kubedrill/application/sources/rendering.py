@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from kubedrill.application import parsing
+from kubedrill.application.sources import parsing
 from kubedrill.config import versions
 from kubedrill.errors import CommandFailed, InvalidSpec, MissingPrerequisite
 from kubedrill.kube.objects import Object
@@ -110,7 +110,7 @@ def _dry_run(
     unlisted: Sequence[str] = (),
 ) -> str:
     """Run Helm against `DryApi`. With its releases in memory, it sends no object there."""
-    from kubedrill.application.dry_api import DryApi  # plain files need no HTTP server
+    from kubedrill.application.sources.dry_api import DryApi  # plain files need no HTTP server
 
     chart = chart if chart.release else identify(chart)
     # Without --namespace, Helm would take that of the user's environment.

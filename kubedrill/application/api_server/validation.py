@@ -10,11 +10,11 @@ import re
 from collections import Counter
 from collections.abc import Iterable, Iterator
 
+from kubedrill.application.api_server.schemas import Refusal
 from kubedrill.application.metadata import labels_of
 from kubedrill.application.objects import FieldPath
 from kubedrill.application.pods import grace_period
 from kubedrill.application.ports import port_of
-from kubedrill.application.schemas import Refusal
 from kubedrill.application.workloads import CONTROLLERS
 from kubedrill.config.quantities import parse_quantity
 from kubedrill.kube import selectors

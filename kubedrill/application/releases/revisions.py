@@ -11,7 +11,7 @@ import weakref
 from collections.abc import Sequence
 from pathlib import Path
 
-from kubedrill.application import rendering
+from kubedrill.application.sources import rendering
 from kubedrill.errors import CommandFailed, InvalidSpec
 from kubedrill.system import shell
 

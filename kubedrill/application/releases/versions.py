@@ -6,10 +6,13 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from kubedrill.application import charts, defaults, exports, objects, rendering, subcharts, upgrades
+from kubedrill.application import objects
+from kubedrill.application.api_server import defaults
 from kubedrill.application.objects import Installation
-from kubedrill.application.rendering import HelmChart
-from kubedrill.application.revisions import Revision
+from kubedrill.application.releases import charts, exports, subcharts, upgrades
+from kubedrill.application.releases.revisions import Revision
+from kubedrill.application.sources import rendering
+from kubedrill.application.sources.rendering import HelmChart
 from kubedrill.application.workloads import CONTROLLERS
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.objects import Object

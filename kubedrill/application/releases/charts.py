@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from kubedrill.application import schemas
-from kubedrill.application.rendering import HelmChart
+from kubedrill.application.api_server import schemas
+from kubedrill.application.sources.rendering import HelmChart
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.objects import Object
 

@@ -9,9 +9,9 @@ from dataclasses import dataclass
 from functools import cached_property, lru_cache
 from pathlib import Path
 
-from kubedrill.application import parsing, rendering
 from kubedrill.application.omissions import Omission
-from kubedrill.application.rendering import HelmChart
+from kubedrill.application.sources import parsing, rendering
+from kubedrill.application.sources.rendering import HelmChart
 from kubedrill.config import config_file
 from kubedrill.errors import InvalidSpec
 

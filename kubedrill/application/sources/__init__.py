@@ -1,0 +1,1 @@
+"""Get manifests from files, from Helm and from kustomize, and parse them."""
