@@ -92,9 +92,9 @@ RENAMED: dict[str, dict[str, str]] = {
     "kubedrill.bootstrap.bare_nodes": {"files": "list_files"},
     "kubedrill.bootstrap.component_flags": {"listed": "as_list"},
     "kubedrill.bootstrap.context": {"PATIENCE": "speed.MOST_PATIENCE"},
-    "kubedrill.bootstrap.crash_loops": {"seen": "find_crashes"},
-    "kubedrill.bootstrap.existing": {"joined": "find_joined"},
-    "kubedrill.bootstrap.first_control_plane": {
+    "kubedrill.bootstrap.repair.crash_loops": {"seen": "find_crashes"},
+    "kubedrill.bootstrap.repair.existing": {"joined": "find_joined"},
+    "kubedrill.bootstrap.steps.first_control_plane": {
         "why": "prefer_init_error",
         "Start": "StartingCluster",
     },
@@ -112,7 +112,7 @@ RENAMED: dict[str, dict[str, str]] = {
     "kubedrill.bootstrap.join_phases": {"part": "only_phases", "TURN": "RELEASE_KUBELET"},
     "kubedrill.bootstrap.kubeadm": {"until_none_runs": "await_no_kubeadm"},
     "kubedrill.bootstrap.kubeadm_config": {"own_dns": "has_own_dns"},
-    "kubedrill.bootstrap.losses": {
+    "kubedrill.bootstrap.repair.losses": {
         "require_majority": "require_quorum",
         "remains": "list_remains",
         "checkpoints": "list_checkpoints",

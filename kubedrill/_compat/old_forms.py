@@ -16,8 +16,8 @@ from kubedrill.bench.kind import clusters as kind_clusters
 from kubedrill.bench.kind import image as kind_image
 from kubedrill.bootstrap import kubeadm_config
 from kubedrill.bootstrap.context import KUBEADM, BringUpContext
-from kubedrill.bootstrap.first_control_plane import FirstControlPlane
-from kubedrill.bootstrap.joins import Joins
+from kubedrill.bootstrap.steps.first_control_plane import FirstControlPlane
+from kubedrill.bootstrap.steps.joins import Joins
 from kubedrill.config import parts, versions
 from kubedrill.errors import KubedrillError
 from kubedrill.host.finding import DoctorFinding

@@ -20,7 +20,9 @@ OLD_FORMS = {
         "name": "name_kind_image",
         "names": "list_kind_images",
     },
-    "kubedrill.bootstrap.first_control_plane": {"FirstControlPlane.__init__": "init_with_source"},
+    "kubedrill.bootstrap.steps.first_control_plane": {
+        "FirstControlPlane.__init__": "init_with_source"
+    },
     "kubedrill.probes.sampler": {"Recording.__init__": "init_with_missed"},
     "kubedrill.remote.doctor": {"judge": "judge_remote_cluster"},
     "kubedrill.report.index": {"IndexEntry.__init__": "init_with_figure"},
@@ -29,8 +31,12 @@ OLD_FORMS = {
 
 # For each current module: members of its classes, which `old_forms.py` has under the same name.
 LOST_MEMBERS = {
-    "kubedrill.bootstrap.first_control_plane": ["FirstControlPlane.source"],
-    "kubedrill.bootstrap.joins": ["Joins.announce", "Joins.hasten_etcd", "Joins.until_it_begins"],
+    "kubedrill.bootstrap.steps.first_control_plane": ["FirstControlPlane.source"],
+    "kubedrill.bootstrap.steps.joins": [
+        "Joins.announce",
+        "Joins.hasten_etcd",
+        "Joins.until_it_begins",
+    ],
     "kubedrill.report.index": ["IndexEntry.figure"],
     "kubedrill.scenario.sampling.monitor": ["Monitor.late"],
 }

@@ -8,28 +8,19 @@ from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from dataclasses import dataclass, field
 
-from kubedrill.bootstrap import (
-    bare_nodes,
-    before_joins,
-    deleted_nodes,
-    init_phases,
-    kubeadm_config,
-    losses,
-    node_boot,
-    node_specs,
-    plugin_readiness,
-    user_settings,
-)
+from kubedrill.bootstrap import bare_nodes, init_phases, kubeadm_config, node_specs
 from kubedrill.bootstrap.context import KUBEADM, BringUpContext
-from kubedrill.bootstrap.first_control_plane import (
+from kubedrill.bootstrap.node_specs import BALANCER, NodeImages
+from kubedrill.bootstrap.repair import deleted_nodes, losses
+from kubedrill.bootstrap.steps import before_joins, node_boot, plugin_readiness, user_settings
+from kubedrill.bootstrap.steps.first_control_plane import (
     FirstControlPlane,
     StartingCluster,
     prefer_init_error,
 )
-from kubedrill.bootstrap.host_name import HostName
-from kubedrill.bootstrap.joins import Joins
-from kubedrill.bootstrap.node_specs import BALANCER, NodeImages
-from kubedrill.bootstrap.readiness import await_ready_cluster, await_ready_workers
+from kubedrill.bootstrap.steps.host_name import HostName
+from kubedrill.bootstrap.steps.joins import Joins
+from kubedrill.bootstrap.steps.readiness import await_ready_cluster, await_ready_workers
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError
 from kubedrill.kube import client, network

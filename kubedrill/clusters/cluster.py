@@ -199,7 +199,7 @@ def attach(provider: Provider, name: str) -> Cluster:
     if found is None:
         others = provider.clusters()
         if name in others:
-            from kubedrill.bootstrap import losses
+            from kubedrill.bootstrap.repair import losses
 
             raise losses.without_network(provider, name)
         raise no_such_cluster(name, others)

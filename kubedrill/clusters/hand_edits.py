@@ -6,7 +6,8 @@ import time
 from collections.abc import Collection, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
-from kubedrill.bootstrap import crash_loops, host_name
+from kubedrill.bootstrap.repair import crash_loops
+from kubedrill.bootstrap.steps import host_name
 from kubedrill.clusters import edited_files, lifecycle
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.config import corefile

@@ -19,7 +19,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from kubedrill.bootstrap import deleted_nodes
+from kubedrill.bootstrap.repair import deleted_nodes
 from kubedrill.clusters import fault_journals
 from kubedrill.clusters.health import certificates, outage
 from kubedrill.errors import Hopeless, KubedrillError, NotFound, TimedOut

@@ -12,10 +12,12 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from kubedrill.application.sources.files import ManifestFile
-from kubedrill.bootstrap import bare_nodes, losses, node_specs, user_settings
+from kubedrill.bootstrap import bare_nodes, node_specs
 from kubedrill.bootstrap.bringup import BringUp
-from kubedrill.bootstrap.existing import examine, prepare_repair, remove_remains
 from kubedrill.bootstrap.node_specs import NodeImages
+from kubedrill.bootstrap.repair import losses
+from kubedrill.bootstrap.repair.existing import examine, prepare_repair, remove_remains
+from kubedrill.bootstrap.steps import user_settings
 from kubedrill.clusters import fault_journals, publishing, surroundings, unproven_builds, up_plan
 from kubedrill.clusters.cluster import Cluster, Platform, addresses, attach, log_folder
 from kubedrill.clusters.health import host_sysctls, logs

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kubedrill.bootstrap.existing import ExistingNodes
+from kubedrill.bootstrap.repair.existing import ExistingNodes
 from kubedrill.config import versions
 from kubedrill.config.network_plugin import NetworkPlugin
 from kubedrill.config.spec import ClusterSpec

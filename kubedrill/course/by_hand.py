@@ -5,9 +5,11 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Callable, Generator
 
-from kubedrill.bootstrap import bare_nodes, host_name, losses
+from kubedrill.bootstrap import bare_nodes
 from kubedrill.bootstrap.kubeadm_config import INIT_CONFIG, PATCHES
 from kubedrill.bootstrap.kubeadm_config import patches as kubeadm_patches
+from kubedrill.bootstrap.repair import losses
+from kubedrill.bootstrap.steps import host_name
 from kubedrill.clusters import publishing
 from kubedrill.clusters.add_ons import applications
 from kubedrill.clusters.cluster import Cluster, Platform, addresses, attach

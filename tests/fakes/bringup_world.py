@@ -15,9 +15,10 @@ from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 from programs import phases
 
-from kubedrill.bootstrap import bringup, context, first_control_plane, kubeadm_config
+from kubedrill.bootstrap import bringup, context, kubeadm_config
 from kubedrill.bootstrap.bringup import BringUp
 from kubedrill.bootstrap.node_specs import NodeImages
+from kubedrill.bootstrap.steps import first_control_plane
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError
 from kubedrill.kube import client

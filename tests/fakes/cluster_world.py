@@ -10,7 +10,8 @@ from fake_kubernetes import KEYS, FakeApi, FakeKubernetes
 from fake_node import Call, FakeNode
 from fake_provider import FakeEngine, FakeProvider
 
-from kubedrill.bootstrap import bringup, context, first_control_plane, kubeadm_config
+from kubedrill.bootstrap import bringup, context, kubeadm_config
+from kubedrill.bootstrap.steps import first_control_plane
 from kubedrill.clusters import cluster, up
 from kubedrill.clusters.add_ons import applications
 from kubedrill.clusters.cluster import Platform

@@ -12,7 +12,8 @@ from fake_kubernetes import KEYS, OK, FakeApi, FakeKubernetes
 from fake_node import Call, FakeNode
 from fake_provider import FakeEngine, FakeProvider
 
-from kubedrill.bootstrap import bringup, context, first_control_plane, kubeadm_config
+from kubedrill.bootstrap import bringup, context, kubeadm_config
+from kubedrill.bootstrap.steps import first_control_plane
 from kubedrill.clusters import cluster, lifecycle, surroundings, up
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.clusters.data import lost_volumes

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from kubedrill.bootstrap import losses
+from kubedrill.bootstrap.repair import losses
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.data import node_data
 from kubedrill.clusters.data.node_data import Data, Survey

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from kubedrill.bootstrap import reset_nodes
+from kubedrill.bootstrap.repair import reset_nodes
 from kubedrill.errors import KubedrillError
 from kubedrill.providers.base import Node
 from kubedrill.providers.metadata import JOINED

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING
 
-from kubedrill.bootstrap import crash_loops, reset_nodes
+from kubedrill.bootstrap.repair import crash_loops, reset_nodes
 from kubedrill.clusters.health import certificates
 from kubedrill.errors import Hopeless, KubedrillError
 from kubedrill.kube.client import ApiUnavailable, Kube

@@ -8,7 +8,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 
 from kubedrill.bootstrap import kubeadm_config
-from kubedrill.bootstrap.existing import find_joined
+from kubedrill.bootstrap.repair.existing import find_joined
 from kubedrill.clusters import cluster as clusters
 from kubedrill.clusters import up
 from kubedrill.clusters.cluster import Cluster, Platform

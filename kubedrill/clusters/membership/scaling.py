@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 
-from kubedrill.bootstrap.existing import find_joined
+from kubedrill.bootstrap.repair.existing import find_joined
 from kubedrill.clusters import cluster as clusters
 from kubedrill.clusters import lifecycle, publishing, surroundings, up
 from kubedrill.clusters.cluster import Cluster, Platform

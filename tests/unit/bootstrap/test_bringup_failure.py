@@ -11,14 +11,9 @@ from bringup_world import SECRETS, SOON, Run, fail, spec_of
 from fake_kubernetes import KEYS, ends_init
 from fake_node import Call, FakeNode
 
-from kubedrill.bootstrap import (
-    crash_loops,
-    first_control_plane,
-    init_phases,
-    join_phases,
-    kubeadm_config,
-    readiness,
-)
+from kubedrill.bootstrap import init_phases, join_phases, kubeadm_config
+from kubedrill.bootstrap.repair import crash_loops
+from kubedrill.bootstrap.steps import first_control_plane, readiness
 from kubedrill.errors import CommandFailed, KubedrillError, StepFailed
 from kubedrill.kube import client
 from kubedrill.providers.base import NodeSpec

@@ -14,7 +14,8 @@ from fake_kubernetes import ADMIN, KEYS
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
-from kubedrill.bootstrap import context, init_phases, kubeadm_config, node_specs, readiness
+from kubedrill.bootstrap import context, init_phases, kubeadm_config, node_specs
+from kubedrill.bootstrap.steps import readiness
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.kube.client import ClusterSnapshot
 from kubedrill.kube.network import Addresses

@@ -8,8 +8,8 @@ import pytest
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
-from kubedrill.bootstrap import crash_loops
-from kubedrill.bootstrap.crash_loops import Crash
+from kubedrill.bootstrap.repair import crash_loops
+from kubedrill.bootstrap.repair.crash_loops import Crash
 from kubedrill.errors import KubedrillError
 from kubedrill.providers.base import NetworkSpec, NodeSpec
 from kubedrill.system import shell

@@ -12,18 +12,12 @@ from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
 from kubedrill import inspect
-from kubedrill.bootstrap import (
-    bringup,
-    context,
-    external_etcd,
-    first_control_plane,
-    init_phases,
-    kubeadm_config,
-)
-from kubedrill.bootstrap import existing as there
+from kubedrill.bootstrap import bringup, context, external_etcd, init_phases, kubeadm_config
 from kubedrill.bootstrap import external_etcd as etcd_config
 from kubedrill.bootstrap.bringup import BringUp
 from kubedrill.bootstrap.node_specs import NodeImages
+from kubedrill.bootstrap.repair import existing as there
+from kubedrill.bootstrap.steps import first_control_plane
 from kubedrill.clusters import lifecycle
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError, NotFound

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from kubedrill.bootstrap.flannel_restarts import FlannelRestarts
+from kubedrill.bootstrap.repair.flannel_restarts import FlannelRestarts
 
 
 @dataclass

@@ -9,8 +9,9 @@ import bringup_world
 import pytest
 from bringup_world import Run, spec_of
 
-from kubedrill.bootstrap import bringup, host_name
-from kubedrill.bootstrap.host_name import NAME
+from kubedrill.bootstrap import bringup
+from kubedrill.bootstrap.steps import host_name
+from kubedrill.bootstrap.steps.host_name import NAME
 from kubedrill.kube.client import ApiUnavailable
 from kubedrill.providers.base import Node
 from kubedrill.system import shell

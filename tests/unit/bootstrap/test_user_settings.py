@@ -10,7 +10,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from kubedrill.bootstrap import user_settings
+from kubedrill.bootstrap.steps import user_settings
 from kubedrill.config.spec import ClusterSpec, load
 from kubedrill.errors import InvalidSpec, KubedrillError, TimedOut
 from kubedrill.kube.client import ApiUnavailable

@@ -9,7 +9,7 @@ import pytest
 from cluster_world import World
 from fake_node import Call, FakeNode
 
-from kubedrill.bootstrap import node_boot
+from kubedrill.bootstrap.steps import node_boot
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError
 from kubedrill.providers.base import NetworkSpec

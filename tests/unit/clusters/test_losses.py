@@ -7,7 +7,7 @@ import pytest
 from cluster_world import World
 from fake_node import Call, FakeNode
 
-from kubedrill.bootstrap import losses
+from kubedrill.bootstrap.repair import losses
 from kubedrill.clusters import cluster
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import Busy, KubedrillError, NoAnswer, NotFound

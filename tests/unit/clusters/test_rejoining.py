@@ -11,7 +11,7 @@ from cluster_world import World
 from fake_kubernetes import FakeApi
 from fake_node import Call, FakeNode, Stored
 
-from kubedrill.bootstrap import deleted_nodes, reset_nodes
+from kubedrill.bootstrap.repair import deleted_nodes, reset_nodes
 from kubedrill.cli.commands import status as status_command
 from kubedrill.clusters import cluster, fault_journals, lifecycle
 from kubedrill.clusters.health import node_checks, status

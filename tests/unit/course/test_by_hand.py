@@ -14,7 +14,7 @@ from fake_kubernetes import ADMIN, FakeApi
 from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
-from kubedrill.bootstrap.existing import find_existing
+from kubedrill.bootstrap.repair.existing import find_existing
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.course import by_hand, questions
 from kubedrill.faults.undo.journal import Journal

@@ -7,7 +7,7 @@ import datetime
 import pytest
 from build_world import Machine
 
-from kubedrill.bootstrap import existing
+from kubedrill.bootstrap.repair import existing
 from kubedrill.clusters import up
 from kubedrill.clusters.upgrades import upgrade
 from kubedrill.config import spec, versions

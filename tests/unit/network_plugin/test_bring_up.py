@@ -8,7 +8,7 @@ from unittest.mock import MagicMock, Mock
 
 import pytest
 
-from kubedrill.bootstrap import plugin_readiness
+from kubedrill.bootstrap.steps import plugin_readiness
 from kubedrill.clusters import cluster, up
 from kubedrill.config import spec
 from kubedrill.errors import MissingPrerequisite

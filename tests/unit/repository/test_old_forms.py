@@ -19,8 +19,8 @@ from trend_records import SCATTERED, values
 
 from kubedrill.bench.kind import clusters as kind_clusters
 from kubedrill.bench.kind import image as kind_image
-from kubedrill.bootstrap.first_control_plane import FirstControlPlane
-from kubedrill.bootstrap.joins import Joins
+from kubedrill.bootstrap.steps.first_control_plane import FirstControlPlane
+from kubedrill.bootstrap.steps.joins import Joins
 from kubedrill.config import parts, versions
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.images.builder import Builder

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, field
 
-from kubedrill.bootstrap import kubeadm_config, losses, reset_nodes
+from kubedrill.bootstrap import kubeadm_config
+from kubedrill.bootstrap.repair import losses, reset_nodes
 from kubedrill.config import versions
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec, NotFound

@@ -6,9 +6,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
-from kubedrill.bootstrap import external_etcd, kubeadm_config, losses, reset_nodes
+from kubedrill.bootstrap import external_etcd, kubeadm_config
 from kubedrill.bootstrap.context import API, BringUpContext
-from kubedrill.bootstrap.first_control_plane import FirstControlPlane
+from kubedrill.bootstrap.repair import losses, reset_nodes
+from kubedrill.bootstrap.steps.first_control_plane import FirstControlPlane
 from kubedrill.kube.components.etcd import forget_member
 from kubedrill.providers.base import Node
 from kubedrill.system.shell import Result

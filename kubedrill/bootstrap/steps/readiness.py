@@ -5,10 +5,10 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Sequence
 
-from kubedrill.bootstrap import plugin_readiness
 from kubedrill.bootstrap.context import BringUpContext
-from kubedrill.bootstrap.flannel_restarts import FlannelRestarts
 from kubedrill.bootstrap.kubeadm_config import node_name
+from kubedrill.bootstrap.repair.flannel_restarts import FlannelRestarts
+from kubedrill.bootstrap.steps import plugin_readiness
 from kubedrill.errors import KubedrillError
 from kubedrill.kube import checks
 from kubedrill.kube.client import ApiUnavailable, Kube

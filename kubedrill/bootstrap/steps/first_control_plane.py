@@ -10,8 +10,10 @@ from concurrent.futures import Executor, Future, ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import TypeVar
 
-from kubedrill.bootstrap import crash_loops, init_phases, kubeadm_config, node_specs, user_settings
+from kubedrill.bootstrap import init_phases, kubeadm_config, node_specs
 from kubedrill.bootstrap.context import API, BringUpContext
+from kubedrill.bootstrap.repair import crash_loops
+from kubedrill.bootstrap.steps import user_settings
 from kubedrill.config.parts import VOLUMES, Parts, find
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.images.nodes import essentials

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from kubedrill.bootstrap import kubeadm_config, losses, reset_nodes
+from kubedrill.bootstrap import kubeadm_config
+from kubedrill.bootstrap.repair import losses, reset_nodes
 from kubedrill.config import versions
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.kube.client import ApiUnavailable, Kube, NodeSnapshot

@@ -7,8 +7,9 @@ import threading
 from collections.abc import Mapping
 from concurrent.futures import Future, ThreadPoolExecutor
 
-from kubedrill.bootstrap import deleted_nodes, join_phases, kubeadm_config, node_specs, reset_nodes
+from kubedrill.bootstrap import join_phases, kubeadm_config, node_specs
 from kubedrill.bootstrap.context import API, KUBEADM, BringUpContext
+from kubedrill.bootstrap.repair import deleted_nodes, reset_nodes
 from kubedrill.errors import TimedOut
 from kubedrill.kube import network
 from kubedrill.kube.components import etcd

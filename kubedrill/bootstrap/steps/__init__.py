@@ -1,0 +1,1 @@
+"""The single steps of a bring-up. `bringup.py`, one level up, puts them in order."""
