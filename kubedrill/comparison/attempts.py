@@ -6,7 +6,8 @@ import math
 from collections.abc import Iterator
 from dataclasses import replace
 
-from kubedrill.judge import failovers, outages, recoveries
+from kubedrill.judge import outages, recoveries
+from kubedrill.judge.findings import failovers
 from kubedrill.judge.measurement import Measurement
 from kubedrill.judge.ranking import Quantity
 from kubedrill.judge.words import requirement_sentences as words

@@ -10,7 +10,7 @@ from dataclasses import asdict, replace
 from itertools import combinations
 from typing import Any
 
-from kubedrill.judge import limits, outages
+from kubedrill.judge import limit_words, limits, outages
 from kubedrill.judge.limits import (
     DOWNTIME,
     FAILURES,
@@ -23,7 +23,6 @@ from kubedrill.judge.limits import (
 )
 from kubedrill.judge.load import Excuse
 from kubedrill.judge.measurement import Measurement, from_stored
-from kubedrill.judge.words import limit_words
 from kubedrill.judge.writes import WritesCheck
 from kubedrill.results.linearizability import Judgement
 from kubedrill.results.run import (

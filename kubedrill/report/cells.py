@@ -6,7 +6,8 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 
 from kubedrill.bootstrap.slow_nodes import NODE_GRACE
-from kubedrill.judge import controllers, failures
+from kubedrill.judge import failures
+from kubedrill.judge.findings import controllers
 from kubedrill.judge.limits import FAILURES, LATENCY, RECOVERY, RECOVERY_TIME
 from kubedrill.judge.words import cell_sentences, notes, sentences
 from kubedrill.report.formatting import milliseconds

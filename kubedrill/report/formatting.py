@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Any
 
-from kubedrill.judge.words import limit_words
+from kubedrill.judge import limit_words
 
 NOTHING = "–"
 VERDICTS = {

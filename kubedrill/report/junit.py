@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator, Sequence
 from xml.etree import ElementTree
 
-from kubedrill.judge import controllers
+from kubedrill.judge.findings import controllers
 from kubedrill.report import cells
 from kubedrill.report.figures import PERIODS
 from kubedrill.report.formatting import parsed, plain

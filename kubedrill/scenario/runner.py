@@ -23,7 +23,7 @@ from kubedrill.faults.undo.journal import Journal
 from kubedrill.host import cpu
 from kubedrill.host.clock import RunClock
 from kubedrill.images.saved import loaded
-from kubedrill.judge.flaws import FLAWS
+from kubedrill.judge.findings.flaws import FLAWS
 from kubedrill.judge.requirements import WHOLE
 from kubedrill.judge.verdict import (
     Ending,

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from kubedrill.judge import failures
+from kubedrill.judge.limit_words import LIMITS
 from kubedrill.judge.limits import DOWNTIME, FAILURES, LATENCY, RECOVERY, RECOVERY_TIME
-from kubedrill.judge.words.limit_words import LIMITS
 from kubedrill.judge.words.requirement_sentences import is_lasting, seconds
 from kubedrill.results.run import Cell, Run
 

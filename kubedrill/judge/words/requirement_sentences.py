@@ -7,11 +7,12 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from kubedrill.judge import controllers, flaws, lost_agents, outages, recoveries
+from kubedrill.judge import outages, recoveries
+from kubedrill.judge.findings import controllers, flaws, lost_agents
+from kubedrill.judge.findings.lost_settings import SETTINGS
+from kubedrill.judge.limit_words import milliseconds
 from kubedrill.judge.limits import RECOVERY_TIME
-from kubedrill.judge.lost_settings import SETTINGS
 from kubedrill.judge.words import plain_reasons
-from kubedrill.judge.words.limit_words import milliseconds
 from kubedrill.results import probe_names, stored_words
 from kubedrill.results.old_requirements import read_doubt, read_found
 from kubedrill.results.run import OWN, Gap, ProbeFigures, Recovery, Requirement, Run

@@ -8,7 +8,7 @@ from __future__ import annotations
 from functools import partial
 from itertools import chain
 
-from kubedrill.judge import controllers, failovers, lost_agents
+from kubedrill.judge.findings import controllers, failovers, lost_agents
 from kubedrill.judge.limits import RECOVERY_TIME
 from kubedrill.judge.requirements import ANSWERED, AWAKE
 from kubedrill.judge.words import cell_sentences, notes, plain_reasons, worst_outage

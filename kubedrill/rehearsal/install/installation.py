@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from kubedrill.application.metadata import named
 from kubedrill.errors import InvalidSpec
 from kubedrill.faults import user_data
-from kubedrill.judge import controllers
+from kubedrill.judge.findings import controllers
 from kubedrill.judge.verdict import Inconclusive, Unmet
 from kubedrill.probes import own_service
 from kubedrill.probes.own_service import OwnService

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from kubedrill.judge.limit_words import milliseconds
 from kubedrill.judge.outages import count_failed, percentile
-from kubedrill.judge.words.limit_words import milliseconds
 from kubedrill.rehearsal.evidence import Dependency, EventPart, PlayedEvent
 from kubedrill.rehearsal.judge.measured_row import MeasuredRow
 

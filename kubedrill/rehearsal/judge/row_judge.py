@@ -7,13 +7,12 @@ from dataclasses import replace
 from itertools import product
 from typing import NamedTuple
 
+from kubedrill.judge import limit_words, recoveries
 from kubedrill.judge import limits as judge
-from kubedrill.judge import recoveries
 from kubedrill.judge.limits import DOWNTIME, RECOVERY, RECOVERY_TIME, Doubt, RequestLimit
 from kubedrill.judge.outages import UNSEEN, is_within
 from kubedrill.judge.quorum import Explanation
 from kubedrill.judge.recoveries import Period
-from kubedrill.judge.words import limit_words
 from kubedrill.rehearsal.event_kinds import EventCategory
 from kubedrill.rehearsal.evidence import CLIENT_PATIENCE, EventPart, Evidence, PlayedEvent, RowKind
 from kubedrill.rehearsal.judge import dependencies, limits

@@ -12,10 +12,10 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from kubedrill.checkup.findings import Disruption
-from kubedrill.judge import failures, outages, recoveries
+from kubedrill.judge import failures, limit_words, outages, recoveries
 from kubedrill.judge.limits import FAILURES, Doubt
 from kubedrill.judge.requirements import excused, with_excuse
-from kubedrill.judge.words import cell_sentences, limit_words
+from kubedrill.judge.words import cell_sentences
 from kubedrill.judge.words.cell_sentences import CHECK, COMPLETES, CONTAINERS, VERIFY
 from kubedrill.rehearsal.event_kinds import EventCategory
 from kubedrill.rehearsal.evidence import EventFailure, Evidence, PlayedEvent, RowKind

@@ -9,8 +9,8 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from kubedrill.judge import controllers
 from kubedrill.judge import verdict as run_verdict
+from kubedrill.judge.findings import controllers
 from kubedrill.judge.requirements import AWAKE
 from kubedrill.judge.words import notes
 from kubedrill.judge.words.cell_sentences import CONTROLLER, SHALLOW

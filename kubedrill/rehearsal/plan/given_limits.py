@@ -12,8 +12,9 @@ from pydantic import TypeAdapter
 
 from kubedrill.config.spec import nearest
 from kubedrill.errors import InvalidSpec
-from kubedrill.judge import controllers, failures
-from kubedrill.judge.controllers import ControllerRow, ReactionTime
+from kubedrill.judge import failures
+from kubedrill.judge.findings import controllers
+from kubedrill.judge.findings.controllers import ControllerRow, ReactionTime
 from kubedrill.judge.limits import DOWNTIME
 from kubedrill.rehearsal.evidence import GivenLimit
 from kubedrill.results import old_rehearsals

@@ -6,7 +6,8 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
-from kubedrill.judge import controllers, failovers, flaws, load, lost_agents, lost_settings
+from kubedrill.judge import load
+from kubedrill.judge.findings import controllers, failovers, flaws, lost_agents, lost_settings
 from kubedrill.judge.words import readings, sentences
 from kubedrill.judge.words import requirement_sentences as words
 from kubedrill.report import formatting

@@ -6,10 +6,10 @@ Pure.
 from __future__ import annotations
 
 from kubedrill.judge import outages
+from kubedrill.judge.limit_words import milliseconds
 from kubedrill.judge.limits import FAILURES, LATENCY, RECOVERY_TIME
 from kubedrill.judge.measurement import Measurement, from_stored
 from kubedrill.judge.words import requirement_sentences as words
-from kubedrill.judge.words.limit_words import milliseconds
 from kubedrill.report.summary.model import LimitRow, Mark
 from kubedrill.report.summary.on_purpose import IntendedOutage
 from kubedrill.results.old_requirements import read_found

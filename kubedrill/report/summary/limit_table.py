@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import groupby
 
-from kubedrill.judge import controllers, failovers
+from kubedrill.judge.findings import controllers, failovers
 from kubedrill.judge.limits import RECOVERY_TIME
 from kubedrill.judge.words import notes
 from kubedrill.judge.words import requirement_sentences as words

@@ -6,7 +6,8 @@ import math
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from kubedrill.judge import controllers, failures
+from kubedrill.judge import failures
+from kubedrill.judge.findings import controllers
 from kubedrill.judge.words import cell_sentences
 from kubedrill.report import cells
 from kubedrill.report.summary.model import Grid

@@ -6,7 +6,7 @@ import re
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 
-from kubedrill.judge.flaws import Flaw
+from kubedrill.judge.findings.flaws import Flaw
 from kubedrill.runbooks.restores.members import MemberView
 
 # Only the snapshot has the first marker. The second was written after it.

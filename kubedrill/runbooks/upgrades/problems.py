@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from kubedrill.config import versions
-from kubedrill.judge.flaws import Flaw
+from kubedrill.judge.findings.flaws import Flaw
 from kubedrill.runbooks import excuses
 from kubedrill.runbooks.evidence import NodeHistory, ProgramRun, TaskLog
 from kubedrill.runbooks.preparation import REVISION

@@ -13,7 +13,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from kubedrill.errors import TimedOut
-from kubedrill.judge import lost_agents
+from kubedrill.judge.findings import lost_agents
 from kubedrill.judge.verdict import Inconclusive, Unmet
 from kubedrill.kube import plugins
 from kubedrill.kube.network import API_PORT

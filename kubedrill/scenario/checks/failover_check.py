@@ -16,8 +16,9 @@ from kubedrill.faults.model import Fault
 from kubedrill.faults.node.nodes import KillNode
 from kubedrill.faults.node.processes import StopUnit
 from kubedrill.faults.pods import FreezePod
-from kubedrill.judge import failovers, recoveries
-from kubedrill.judge.failovers import PROBES
+from kubedrill.judge import recoveries
+from kubedrill.judge.findings import failovers
+from kubedrill.judge.findings.failovers import PROBES
 from kubedrill.judge.limits import RECOVERY_TIME, Doubt, RequestLimit
 from kubedrill.judge.verdict import InterruptedWithResults, Unmet
 from kubedrill.results.run import Failover, Requirement, Window

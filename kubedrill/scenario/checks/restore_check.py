@@ -10,8 +10,8 @@ from dataclasses import replace
 from typing import Any
 
 from kubedrill.errors import KubedrillError, TimedOut
-from kubedrill.judge import flaws
-from kubedrill.judge.flaws import Flaw
+from kubedrill.judge.findings import flaws
+from kubedrill.judge.findings.flaws import Flaw
 from kubedrill.kube.client import ApiUnavailable, Kube
 from kubedrill.kube.components import etcd
 from kubedrill.results.run import Window

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from kubedrill.config import edits
 from kubedrill.config.edits import Edit
-from kubedrill.judge import lost_settings
+from kubedrill.judge.findings import lost_settings
 from kubedrill.kube.settings import comparison, live
 from kubedrill.kube.settings.comparison import NodeState
 

@@ -6,8 +6,8 @@ import contextlib
 
 from kubedrill.config.edits import KUBELET
 from kubedrill.errors import KubedrillError
-from kubedrill.judge import flaws
-from kubedrill.judge.flaws import Flaw
+from kubedrill.judge.findings import flaws
+from kubedrill.judge.findings.flaws import Flaw
 from kubedrill.runbooks.upgrades import node_packages, problems
 from kubedrill.runbooks.upgrades.node_packages import NodePackages
 from kubedrill.runbooks.upgrades.offer import UpgradeOffer

@@ -8,9 +8,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from kubedrill.errors import KubedrillError
-from kubedrill.judge import controllers
 from kubedrill.judge import requirements as rules
-from kubedrill.judge.controllers import (
+from kubedrill.judge.findings import controllers
+from kubedrill.judge.findings.controllers import (
     ControllerRow,
     NoEvidence,
     Observation,

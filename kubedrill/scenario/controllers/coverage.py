@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 
-from kubedrill.judge.controllers import ControllerRow, NoEvidence, Unmeasured
+from kubedrill.judge.findings.controllers import ControllerRow, NoEvidence, Unmeasured
 from kubedrill.scenario.controllers.demands import ControllerDemands
 from kubedrill.scenario.controllers.workloads import is_users
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from kubedrill.judge.controllers import ReactionTime
+from kubedrill.judge.findings.controllers import ReactionTime
 from kubedrill.system.wait import CheckResult
 
 # Seconds. After an outage, client-go pauses for up to 60 s, learns that its revision is too old,

@@ -6,7 +6,7 @@ import secrets
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 
-from kubedrill.judge.controllers import ReactionTime
+from kubedrill.judge.findings.controllers import ReactionTime
 from kubedrill.kube import objects
 from kubedrill.kube.objects import Object
 from kubedrill.scenario.controllers.api_requests import WRITES, ApiRequest

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from kubedrill.errors import KubedrillError
-from kubedrill.judge.controllers import ReactionTime
+from kubedrill.judge.findings.controllers import ReactionTime
 from kubedrill.kube import checks
 from kubedrill.kube.client import PodSnapshot
 from kubedrill.scenario import workload

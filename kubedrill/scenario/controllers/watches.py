@@ -6,8 +6,8 @@ from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from kubedrill.judge.controllers import ControllerRow, DeafPod, NoEvidence, Unmeasured
-from kubedrill.judge.words.controller_advice import Symptom
+from kubedrill.judge.findings.controller_advice import Symptom
+from kubedrill.judge.findings.controllers import ControllerRow, DeafPod, NoEvidence, Unmeasured
 from kubedrill.scenario.controllers.api_requests import KUBELET, ApiRequest
 from kubedrill.scenario.controllers.habits import Habit, HabitKind, count_together, list_habits
 from kubedrill.scenario.controllers.workloads import is_drills, is_users

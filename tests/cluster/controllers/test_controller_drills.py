@@ -12,8 +12,8 @@ from workload import kubectl
 from kubedrill.api import HELLO_IMAGE, Objects, to_yaml
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.faults.undo.journal import Journal
-from kubedrill.judge import controllers
-from kubedrill.judge.controllers import ControllerRow, ReactionTime
+from kubedrill.judge.findings import controllers
+from kubedrill.judge.findings.controllers import ControllerRow, ReactionTime
 from kubedrill.judge.words import sentences
 from kubedrill.kube.access import rbac
 from kubedrill.results.run import Run

@@ -6,8 +6,8 @@ import pytest
 from drilling import fails, function, passes
 
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.judge import controllers
-from kubedrill.judge.controllers import ReactionTime
+from kubedrill.judge.findings import controllers
+from kubedrill.judge.findings.controllers import ReactionTime
 from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]

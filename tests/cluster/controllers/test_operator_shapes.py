@@ -10,7 +10,7 @@ from operator_shapes import TRUTH, build_image, list_objects
 from rehearsing import rehearse
 
 from kubedrill.api import to_yaml
-from kubedrill.judge import controllers
+from kubedrill.judge.findings import controllers
 from kubedrill.results.run import Run
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]

@@ -20,8 +20,8 @@ from verdicts import demand
 from kubedrill.cli.commands import operations
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.errors import KubedrillError
-from kubedrill.judge import controllers
-from kubedrill.judge.controllers import ControllerRow, ReactionTime
+from kubedrill.judge.findings import controllers
+from kubedrill.judge.findings.controllers import ControllerRow, ReactionTime
 from kubedrill.judge.words import sentences
 from kubedrill.results.run import Run
 from kubedrill.terminal.console import Console

@@ -8,7 +8,7 @@ import pytest
 from controller_lab import FIRST, SECOND, ControllerLab, watch
 
 from kubedrill.api import ControllerCheck, Leader, Leaders, Reaction
-from kubedrill.judge import controllers
+from kubedrill.judge.findings import controllers
 from kubedrill.results.run import Requirement
 from kubedrill.scenario.controllers.api_requests import ApiRequest
 from kubedrill.scenario.controllers.old_leader import LEASES, OldLeader

@@ -11,7 +11,7 @@ import pytest
 from operator_shapes import TRUTH
 
 from kubedrill.config import spec
-from kubedrill.judge import controllers
+from kubedrill.judge.findings import controllers
 from kubedrill.scenario.controllers import api_requests, audit_log
 from kubedrill.scenario.controllers.watches import Interruption, PodsAtFault, WatchComparison
 from kubedrill.scenario.controllers.workloads import ContainerRun

@@ -8,8 +8,9 @@ from dataclasses import replace
 import pytest
 from controller_lab import FIRST, SECOND, watch
 
-from kubedrill.judge import controllers
-from kubedrill.judge.controllers import (
+from kubedrill.judge.findings import controllers
+from kubedrill.judge.findings.controller_advice import Symptom, find_remedy
+from kubedrill.judge.findings.controllers import (
     ControllerRow,
     DeafPod,
     NoEvidence,
@@ -17,7 +18,6 @@ from kubedrill.judge.controllers import (
     RestartCount,
     Unmeasured,
 )
-from kubedrill.judge.words.controller_advice import Symptom, find_remedy
 from kubedrill.kube.client import PodSnapshot
 from kubedrill.scenario.controllers import api_requests, leaders, watches, workloads
 from kubedrill.scenario.controllers.api_requests import ApiRequest

@@ -7,8 +7,8 @@ from dataclasses import replace
 import pytest
 from rehearsed import measured
 
-from kubedrill.judge import controllers
-from kubedrill.judge.controllers import (
+from kubedrill.judge.findings import controllers
+from kubedrill.judge.findings.controllers import (
     ControllerRow,
     DeafPod,
     NoEvidence,

@@ -19,7 +19,7 @@ from kubedrill.endpoints import directory, guard, layout, node_files
 from kubedrill.endpoints.faults import CutLinks
 from kubedrill.endpoints.install import SwapEndpoint
 from kubedrill.endpoints.running import ApiEndpoint, parse_holder
-from kubedrill.judge import failovers
+from kubedrill.judge.findings import failovers
 from kubedrill.judge.limits import RECOVERY_TIME
 from kubedrill.judge.verdict import Ending, InterruptedWithResults, judge
 from kubedrill.judge.words import sentences

@@ -12,7 +12,8 @@ import pytest
 from rehearsed import requests
 
 from kubedrill.errors import TimedOut
-from kubedrill.judge import lost_agents, outages
+from kubedrill.judge import outages
+from kubedrill.judge.findings import lost_agents
 from kubedrill.judge.verdict import Ending, Unmet, judge
 from kubedrill.judge.words import sentences
 from kubedrill.kube.plugins import Plugin, PluginWorkload

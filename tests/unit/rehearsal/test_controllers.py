@@ -8,8 +8,8 @@ from xml.etree import ElementTree
 import pytest
 from scripted_cluster import ScriptedCluster, application
 
-from kubedrill.judge import controllers
-from kubedrill.judge.controllers import ControllerRow, DeafPod, NoEvidence, Unmeasured
+from kubedrill.judge.findings import controllers
+from kubedrill.judge.findings.controllers import ControllerRow, DeafPod, NoEvidence, Unmeasured
 from kubedrill.judge.words import sentences
 from kubedrill.judge.words.cell_sentences import CONTROLLER
 from kubedrill.rehearsal import evidence

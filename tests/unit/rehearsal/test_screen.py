@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from rehearsed import event, judge, requests
 
-from kubedrill.judge import controllers
+from kubedrill.judge.findings import controllers
 from kubedrill.rehearsal.evidence import RowKind
 from kubedrill.rehearsal.judge import causes
 from kubedrill.rehearsal.report import result_screen

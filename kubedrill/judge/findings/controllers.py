@@ -12,7 +12,7 @@ from typing import ClassVar, get_args
 
 from pydantic import TypeAdapter
 
-from kubedrill.judge.words.controller_advice import MAY_HANG, RELIST, Symptom, find_remedy
+from kubedrill.judge.findings.controller_advice import MAY_HANG, RELIST, Symptom, find_remedy
 from kubedrill.results.run import CellState, Requirement, Run
 
 CONTROLLER_COLUMNS = ("controller", "watches", "watched again after", "restarts")

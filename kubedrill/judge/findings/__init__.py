@@ -1,0 +1,1 @@
+"""Findings that only some drills make, about controllers, failovers, agents and settings."""
