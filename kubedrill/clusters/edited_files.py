@@ -9,9 +9,9 @@ from typing import Any
 
 import yaml
 
+from kubedrill.config.adapting.patches import merge_fields
 from kubedrill.config.edits import KUBELET, Edit
 from kubedrill.config.node_paths import PATCHES
-from kubedrill.config.patches import merge_fields
 from kubedrill.kube.components.static_manifest import Manifest
 from kubedrill.kube.settings import node_agents, static_pods
 

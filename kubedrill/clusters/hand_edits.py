@@ -10,8 +10,8 @@ from kubedrill.bootstrap.repair import crash_loops
 from kubedrill.bootstrap.steps import host_name
 from kubedrill.clusters import edited_files, lifecycle
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.config import corefile
 from kubedrill.config.edits import KUBELET, Edit
+from kubedrill.config.twins import corefile
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.kube.client import ApiUnavailable, Kube
 from kubedrill.kube.components import static_manifest

@@ -568,7 +568,7 @@ def load(
     if not (spec.extra_args or spec.extra_volumes or spec.patches or spec.imported != Imported()):
         return spec
     # Few configurations need these modules.
-    from kubedrill.config import anonymous_health, cautions, component_files, twin_edits
+    from kubedrill.config.adapting import anonymous_health, cautions, component_files, twin_edits
 
     if file:
         spec = component_files.bring_along(spec, file, directory)
@@ -599,7 +599,7 @@ def _read(
 ) -> config_file.ConfigFile:
     """Return a file, or the directory of a twin, with the keys of kubedrill."""
     if config.expanduser().is_dir():
-        from kubedrill.config import twin_settings
+        from kubedrill.config.twins import twin_settings
 
         return twin_settings.read(config.expanduser(), flagged)
     file = config_file.read(config, foreign.expanded)

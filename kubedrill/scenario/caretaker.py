@@ -14,7 +14,7 @@ from typing import Any
 
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.health import logs, status
-from kubedrill.config import twin_edits
+from kubedrill.config.adapting import twin_edits
 from kubedrill.config.network_plugin import NetworkPlugin
 from kubedrill.errors import CommandFailed, KubedrillError
 from kubedrill.host.cpu import Taken

@@ -6,8 +6,10 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from kubedrill.config import config_file, foreign, twin_directory, twin_edits, twin_settings
+from kubedrill.config import config_file, foreign
+from kubedrill.config.adapting import twin_edits
 from kubedrill.config.spec import ClusterSpec, key_of, load, nearest
+from kubedrill.config.twins import twin_directory, twin_settings
 from kubedrill.errors import InvalidSpec
 
 # Each repetition of these settings adds an item. Of any other, the last one counts.

@@ -7,10 +7,11 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-from kubedrill.config import production, twin_directory
+from kubedrill.config import production
 from kubedrill.config.edits import KUBELET, Edit
 from kubedrill.config.node_settings import CONTROL_PLANE_TAINT
-from kubedrill.config.twin_directory import MOST_WORKER_KINDS, Twin, TwinNode
+from kubedrill.config.twins import twin_directory
+from kubedrill.config.twins.twin_directory import MOST_WORKER_KINDS, Twin, TwinNode
 from kubedrill.kube import plugins
 from kubedrill.kube.settings import comparison, static_pods
 from kubedrill.kube.settings.static_pods import Settings

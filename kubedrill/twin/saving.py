@@ -8,7 +8,7 @@ import tempfile
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from kubedrill.config import corefile, twin_directory
+from kubedrill.config.twins import corefile, twin_directory
 from kubedrill.errors import InvalidSpec, KubedrillError, NotFound
 from kubedrill.kube.client import ApiUnavailable, Kube
 from kubedrill.remote.login import Login

@@ -94,7 +94,7 @@ def up(
 
 def save_twin(console: Console, like: str | None, target: str, *, has_other_flags: bool) -> None:
     """Write the twin of a running cluster into a directory, and say how it would differ."""
-    from kubedrill.config import twin_directory
+    from kubedrill.config.twins import twin_directory
     from kubedrill.twin import saving
 
     if like is None or not target:

@@ -21,7 +21,8 @@ from kubedrill.clusters.network_plugin.addresses import (
     AddressTranslator,
     list_overrides,
 )
-from kubedrill.config import config_file, patches
+from kubedrill.config import config_file
+from kubedrill.config.adapting import patches
 from kubedrill.config.network_plugin import HOW_TO_INSTALL, NetworkPlugin
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec

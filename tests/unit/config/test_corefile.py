@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kubedrill.config import corefile
+from kubedrill.config.twins import corefile
 from kubedrill.errors import InvalidSpec
 
 USERS = """\

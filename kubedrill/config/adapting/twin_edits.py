@@ -10,7 +10,7 @@ from kubedrill.config.component_settings import ExtraVolume, Imported
 from kubedrill.config.edits import Edit
 
 if TYPE_CHECKING:
-    from kubedrill.config.component_files import FileCollector
+    from kubedrill.config.adapting.component_files import FileCollector
     from kubedrill.config.spec import ClusterSpec
 
 _HAND_EDIT = "hand edit"

@@ -13,18 +13,12 @@ from typing import TYPE_CHECKING, Any
 
 import yaml
 
-from kubedrill.config import (
-    encryption_keys,
-    file_kinds,
-    node_paths,
-    patches,
-    production,
-    twin_directory,
-    twin_edits,
-)
+from kubedrill.config import file_kinds, node_paths, production
+from kubedrill.config.adapting import encryption_keys, patches, twin_edits
 from kubedrill.config.component_settings import ExtraVolume, find_on_node
 from kubedrill.config.config_file import ConfigFile, decoded
 from kubedrill.config.node_paths import PATCHES
+from kubedrill.config.twins import twin_directory
 from kubedrill.errors import InvalidSpec
 
 if TYPE_CHECKING:

@@ -6,9 +6,10 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from kubedrill.config import config_file, corefile, foreign, twin_directory
+from kubedrill.config import config_file, foreign
 from kubedrill.config.node_settings import CONTROL_PLANE_TAINT, ZONE
-from kubedrill.config.twin_directory import Twin, TwinNode
+from kubedrill.config.twins import corefile, twin_directory
+from kubedrill.config.twins.twin_directory import Twin, TwinNode
 from kubedrill.config.value_types import as_number
 from kubedrill.errors import InvalidSpec
 

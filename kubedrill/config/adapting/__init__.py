@@ -1,0 +1,1 @@
+"""Adapt the settings and files of a real cluster, so that they are safe and work in nodes."""

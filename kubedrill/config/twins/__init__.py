@@ -1,0 +1,1 @@
+"""Read and write a twin: the saved settings of a running cluster."""
