@@ -28,7 +28,7 @@ _REGROUPED = (
     (
         "kubedrill",
         "kubedrill.config",
-        "config_file foreign node_kinds node_settings spec value_types versions",
+        "config_file foreign node_kinds node_settings value_types versions",
     ),
     ("kubedrill", "kubedrill.faults.undo", "journal"),
     ("kubedrill", "kubedrill.host", "doctor kernel"),
@@ -258,6 +258,7 @@ MOVED: dict[str, tuple[str, ...]] = {
     "kubedrill.scenario.verdict": _RULES,
     "kubedrill.selfhosting": ("kubedrill.faults.control_plane.selfhosting_manifests",),
     "kubedrill.slowness": ("kubedrill.providers.speed", "kubedrill.bootstrap.slow_nodes"),
+    "kubedrill.spec": ("kubedrill.config.spec", "kubedrill.config.spec_loader"),
     "kubedrill.tasking": ("kubedrill.cli.invoke",),
     "kubedrill.there": ("kubedrill.bootstrap.repair.existing",),
     "kubedrill.trends": (),

@@ -7,7 +7,7 @@ import statistics
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from kubedrill.config.spec import load
+from kubedrill.config.spec_loader import load
 from kubedrill.config.versions import minor_of
 from kubedrill.results.history import EMULATED, PACKAGES, Record, kind_of_cluster
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kubedrill.config.spec import load
+from kubedrill.config.spec_loader import load
 from kubedrill.config.versions import minor_of
 from kubedrill.matrix.config import Cell
 from kubedrill.matrix.plan import Job

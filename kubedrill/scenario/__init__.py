@@ -14,7 +14,8 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
 from kubedrill.config import versions
-from kubedrill.config.spec import ClusterSpec, load
+from kubedrill.config.spec import ClusterSpec
+from kubedrill.config.spec_loader import load
 from kubedrill.scenario.settings import merge
 
 if TYPE_CHECKING:

@@ -8,7 +8,8 @@ from typing import Any
 
 from kubedrill.config import config_file, foreign
 from kubedrill.config.adapting import twin_edits
-from kubedrill.config.spec import ClusterSpec, key_of, load, nearest
+from kubedrill.config.spec import ClusterSpec, key_of, nearest
+from kubedrill.config.spec_loader import load
 from kubedrill.config.twins import twin_directory, twin_settings
 from kubedrill.errors import InvalidSpec
 

@@ -12,7 +12,7 @@ import pytest
 
 from kubedrill.clusters import cluster, down, up
 from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.config import spec
+from kubedrill.config import spec_loader
 from kubedrill.host import facts
 from kubedrill.kube.client import Kube
 from kubedrill.providers import speed
@@ -58,7 +58,9 @@ def lab(
     """
     if there := request.config.getoption("--on"):
         found = cluster.attach(place.provider, there)
-        wanted = spec.load(None, {**request.module.SPEC, "name": there}).model_dump(by_alias=True)
+        wanted = spec_loader.load(None, {**request.module.SPEC, "name": there}).model_dump(
+            by_alias=True
+        )
         has = found.spec.model_dump(by_alias=True)
         others = [
             f"{key} {wanted[key]}, not {has[key]}"
@@ -70,7 +72,7 @@ def lab(
         )
         yield found
         return
-    asked = spec.load(None, {**request.module.SPEC, "name": f"test-{os.getpid()}"})
+    asked = spec_loader.load(None, {**request.module.SPEC, "name": f"test-{os.getpid()}"})
     try:
         yield up.up(place, asked, console)
     finally:

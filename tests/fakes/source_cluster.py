@@ -13,7 +13,8 @@ from typing import Any, cast
 
 import yaml
 
-from kubedrill.config.spec import ClusterSpec, load
+from kubedrill.config.spec import ClusterSpec
+from kubedrill.config.spec_loader import load
 from kubedrill.config.twins import twin_directory
 from kubedrill.kube.client import ApiForbidden, ApiUnavailable, Kube
 from kubedrill.system.paths import repository

@@ -10,7 +10,7 @@ import pytest
 from stored_data import Item
 
 from kubedrill.clusters.data import node_files
-from kubedrill.config import spec
+from kubedrill.config import spec_loader
 from kubedrill.errors import CommandFailed
 from kubedrill.system.shell import Result
 
@@ -63,7 +63,7 @@ def cluster(monkeypatch: pytest.MonkeyPatch) -> SimpleNamespace:
     nodes = [Node(PLANE, "control-plane", objects=objects), Node(WORKER), Node(OTHER)]
     by_name = {node.name: node for node in nodes}
     return SimpleNamespace(
-        spec=spec.load(None, {}),
+        spec=spec_loader.load(None, {}),
         slow=1,
         nodes=nodes,
         node=by_name.get,

@@ -16,7 +16,7 @@ from kubedrill.bench.figures import Used
 from kubedrill.bench.kind import config, image
 from kubedrill.clusters.cluster import Platform
 from kubedrill.clusters.health.usage import DISK, MEMORY
-from kubedrill.config import spec
+from kubedrill.config import spec_loader
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import CommandFailed, KubedrillError, MissingPrerequisite, NotFound
 from kubedrill.host import facts
@@ -287,4 +287,6 @@ def is_stand_in(docker: Docker) -> bool:
 
 
 def _spec(control_planes: int, workers: int) -> ClusterSpec:
-    return spec.load(None, {"name": NAME, "control_planes": control_planes, "workers": workers})
+    return spec_loader.load(
+        None, {"name": NAME, "control_planes": control_planes, "workers": workers}
+    )

@@ -17,7 +17,7 @@ from kubedrill.clusters import cluster, fault_journals, publishing
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.health import logs as collecting
 from kubedrill.clusters.up import up as bring_up
-from kubedrill.config import spec
+from kubedrill.config import spec, spec_loader
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec
 from kubedrill.host import kubectl
@@ -110,7 +110,7 @@ def save_twin(console: Console, like: str | None, target: str, *, has_other_flag
     directory = Path(target).expanduser()
     twin_directory.require_unused(directory)
     with saving.save_temporarily(like, console.say) as read_twin:
-        spec.load(read_twin, {}, console.say)
+        spec_loader.load(read_twin, {}, console.say)
         dry_run.stop_before_change(f"save the twin of {like} in {target}")
         files = [file for file in read_twin.iterdir() if file.name in twin_directory.FILES]
         twin_directory.write(directory, {file.name: file.read_text() for file in files})
@@ -130,7 +130,7 @@ def _load_spec(console: Console, config: str | None, flags: Mapping[str, Any]) -
 
     If these name no cluster, the environment may.
     """
-    settings = spec.load(Path(config) if config else None, convert_flags(flags), console.say)
+    settings = spec_loader.load(Path(config) if config else None, convert_flags(flags), console.say)
     if "name" not in settings.model_fields_set and (
         name := os.environ.get(program_name.CLUSTER_VARIABLE)
     ):

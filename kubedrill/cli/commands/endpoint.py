@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Sequence
 
-from kubedrill.config import spec
+from kubedrill.config import spec_loader
 from kubedrill.endpoints import causes, directory, install, layout, passwords
 from kubedrill.endpoints.layout import Layout
 from kubedrill.errors import InvalidSpec
@@ -23,7 +23,7 @@ def check(
     endpoint_swap.require_takers(drills, known)
     layout.arrange(directory.read(name))
     if name != directory.DEFAULT:
-        install.require_possible(spec.load(None, cluster_settings.parse(settings)))
+        install.require_possible(spec_loader.load(None, cluster_settings.parse(settings)))
 
 
 def check_fault(fault: str, drills: Sequence[str], setups: Sequence[str]) -> None:

@@ -17,7 +17,7 @@ from kubedrill.cli.commands.clusters import convert_flags
 from kubedrill.cli.commands.remote_doctor import show_findings
 from kubedrill.clusters import cluster, surroundings
 from kubedrill.clusters.add_ons import hollow_nodes
-from kubedrill.config import spec
+from kubedrill.config import spec, spec_loader
 from kubedrill.config.node_settings import CONTAINERS, PODS, VMS
 from kubedrill.errors import DaemonUnavailable, InvalidSpec, KubedrillError, MissingPrerequisite
 from kubedrill.host import doctor as examination
@@ -48,7 +48,7 @@ def doctor(
     as_json: bool,
 ) -> int:
     """Print what this host can do and what follows from that; return 0 if `up` can work."""
-    asked = spec.load(
+    asked = spec_loader.load(
         None,
         convert_flags(
             {"control_planes": control_planes, "workers": workers, "kubernetes": kubernetes}
@@ -134,7 +134,7 @@ def ensure_built(
 
     With `extras`, also those of add-ons.
     """
-    asked = spec.load(None, {"kubernetes": kubernetes})
+    asked = spec_loader.load(None, {"kubernetes": kubernetes})
     platform = cluster.local_platform(console)
     with console.step("node image and image store"):
         built = building.ensure(
@@ -165,7 +165,7 @@ def pod_image(console: Console, kubernetes: str | None, source: str, target: str
     """Build the image of nodes that are pods,
     and write it to an archive or push it to a registry.
     """
-    asked = spec.load(None, {"kubernetes": kubernetes})
+    asked = spec_loader.load(None, {"kubernetes": kubernetes})
 
     def write(file: Path) -> None:
         platform = cluster.local_platform(console)

@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 
 from kubedrill.cli.commands.clusters import convert_flags
-from kubedrill.config.spec import load
+from kubedrill.config.spec_loader import load
 from kubedrill.errors import NotFound
 from kubedrill.host.doctor import DoctorFinding, exit_code
 from kubedrill.remote import doctor, hosting, rights

@@ -6,7 +6,7 @@ import contextlib
 from collections.abc import Sequence
 
 from kubedrill.clusters import cluster as clusters
-from kubedrill.config import spec as cluster_spec
+from kubedrill.config import spec_loader
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import (
     BuildFailed,
@@ -119,7 +119,7 @@ def _find_spec(console: Console, request: DrillRequest, drill: Scenario) -> Clus
     drill = runbook_drills.choose_cluster(
         drill, request.runbook, settings, is_new=True, has_endpoint=has_endpoint
     )
-    return cluster_spec.load(None, drill.within(settings).needs)
+    return spec_loader.load(None, drill.within(settings).needs)
 
 
 def _list_nodes(spec: ClusterSpec) -> list[InventoryNode]:

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 
 from kubedrill.cli.commands import host
 from kubedrill.clusters import cluster
-from kubedrill.config import spec, versions
+from kubedrill.config import spec_loader, versions
 from kubedrill.errors import InvalidSpec
 from kubedrill.images.saved import loaded, loading, saved_location, saving
 from kubedrill.images.saved.saved_build import Description
@@ -63,7 +63,7 @@ def load(console: Console, kubernetes: str | None, origin: str) -> None:
 
 
 def _wanted(kubernetes: str | None) -> str:
-    return spec.load(None, {"kubernetes": kubernetes}).wanted_kubernetes()
+    return spec_loader.load(None, {"kubernetes": kubernetes}).wanted_kubernetes()
 
 
 def _say_contents(console: Console, done: str, description: Description) -> None:

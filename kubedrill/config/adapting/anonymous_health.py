@@ -6,15 +6,13 @@ kills the API server after about four minutes. All other anonymous requests are 
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import yaml
 
 from kubedrill.config.component_settings import ExtraVolume, find_on_node
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec
-
-if TYPE_CHECKING:
-    from kubedrill.config.spec import ClusterSpec
 
 _HEALTH = ("/livez", "/readyz", "/healthz")
 _OFF, _CONFIG = "anonymous-auth", "authentication-config"

@@ -2,12 +2,8 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from kubedrill.config.quantities import parse_duration
-
-if TYPE_CHECKING:
-    from kubedrill.config.spec import ClusterSpec
+from kubedrill.config.spec import ClusterSpec
 
 _SHUTDOWN = "shutdownGracePeriod"
 # unattended-upgrades limits logind's delay to this, and its file wins over the kubelet's. The

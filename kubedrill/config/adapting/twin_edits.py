@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from kubedrill.config import edits
+from kubedrill.config.adapting.file_collector import FileCollector
 from kubedrill.config.component_settings import ExtraVolume, Imported
 from kubedrill.config.edits import Edit
-
-if TYPE_CHECKING:
-    from kubedrill.config.adapting.component_files import FileCollector
-    from kubedrill.config.spec import ClusterSpec
+from kubedrill.config.spec import ClusterSpec
 
 _HAND_EDIT = "hand edit"
 _NEEDS_LOGIN = "the kubelet's probes have no login; kubedrill allows for that only in kubeadm.yaml"

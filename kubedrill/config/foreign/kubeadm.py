@@ -1,7 +1,7 @@
 """Translate kubeadm's documents:
 https://kubernetes.io/docs/reference/config-api/kubeadm-config.v1beta4/.
 
-Flags and files are taken as they are here. `component_files.py` then removes what must not run.
+Flags and files are taken as they are here. `file_collector.py` then removes what must not run.
 """
 
 from __future__ import annotations

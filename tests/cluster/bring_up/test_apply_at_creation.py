@@ -9,7 +9,7 @@ import pytest
 from kubedrill.application.sources.files import ManifestFile
 from kubedrill.clusters import down, up
 from kubedrill.clusters.cluster import Platform
-from kubedrill.config import spec
+from kubedrill.config import spec_loader
 from kubedrill.kube.client import Kube
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Console
@@ -38,7 +38,7 @@ spec:
 def test_no_pod_is_on_the_control_plane(
     place: Platform, console: Console, user_config: object
 ) -> None:
-    asked = spec.load(None, {"name": f"test-{os.getpid()}", "workers": 3, "zones": 3})
+    asked = spec_loader.load(None, {"name": f"test-{os.getpid()}", "workers": 3, "zones": 3})
     try:
         api = Kube(
             up.up(place, asked, console, manifests=[ManifestFile("web.yaml", SPREAD)]).admin_conf()

@@ -22,7 +22,7 @@ from kubedrill.clusters import lifecycle, up
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.clusters.container_images import load, registry
 from kubedrill.clusters.health import host_sysctls, logs
-from kubedrill.config import spec
+from kubedrill.config import spec_loader
 from kubedrill.errors import Busy, InvalidSpec, NotFound
 from kubedrill.faults.temporary import listed
 from kubedrill.images.compiled import components
@@ -237,7 +237,7 @@ def test_up_again_changes_nothing(lab: Cluster, place: Platform, console: Consol
 def test_up_with_other_settings_says_what_differs(
     lab: Cluster, place: Platform, console: Console
 ) -> None:
-    other = spec.load(None, {**SPEC, "name": lab.spec.name, "workers": 3})
+    other = spec_loader.load(None, {**SPEC, "name": lab.spec.name, "workers": 3})
     with pytest.raises(InvalidSpec, match="other settings") as caught:
         up.up(place, other, console)
     assert caught.value.evidence == ("workers: 2 now, 3 requested",)

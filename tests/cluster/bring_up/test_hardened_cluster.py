@@ -10,7 +10,7 @@ import pytest
 from drilling import passes
 
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.config import spec
+from kubedrill.config import spec_loader
 from kubedrill.kube import timers
 from kubedrill.kube.client import Kube
 from kubedrill.providers.base import Node
@@ -20,7 +20,7 @@ from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 FILE = paths.repository() / "tests" / "data" / "kubeadm" / "hardened.yaml"
-SPEC = spec.load(FILE, {"controlPlanes": 3}).as_settings()
+SPEC = spec_loader.load(FILE, {"controlPlanes": 3}).as_settings()
 # The file's servers are at this address, which never leaves the network namespace of a node.
 PRODUCTION = "127.0.0.2"
 CLUSTER = "apiVersion: kubeadm.k8s.io/v1beta4\nkind: ClusterConfiguration\n"

@@ -20,7 +20,7 @@ from kubedrill.clusters import down, lifecycle, up
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.clusters.health import status
 from kubedrill.clusters.membership import scaling
-from kubedrill.config import spec
+from kubedrill.config import spec_loader
 from kubedrill.errors import Hopeless
 from kubedrill.judge.words import sentences
 from kubedrill.kube.client import Kube
@@ -65,7 +65,7 @@ def write_chart_settings(directory: Path, **flannel: Any) -> dict[str, Any]:
 
 @contextlib.contextmanager
 def brought_up(place: Platform, console: Console, **settings: Any) -> Iterator[Cluster]:
-    wanted = spec.load(None, {**settings, "name": f"plugin-{os.getpid()}"})
+    wanted = spec_loader.load(None, {**settings, "name": f"plugin-{os.getpid()}"})
     try:
         yield up.up(place, wanted, console)
     finally:

@@ -23,7 +23,7 @@ import pytest
 
 from kubedrill.clusters import down, up
 from kubedrill.clusters.cluster import Platform
-from kubedrill.config import spec
+from kubedrill.config import spec_loader
 from kubedrill.host.docker import base_images
 from kubedrill.images import build, workshop
 from kubedrill.images.formats import push
@@ -176,7 +176,7 @@ def test_a_cluster_comes_up_on_it(
     assert rootfs.choose() == replace(made.suite, why="built already")
     # A finished build on this machine's own base would be taken, and removed at the end.
     monkeypatch.setattr(rootfs, "built", lambda *_: [made.suite])
-    asked = spec.load(None, {"workers": 0, "name": f"test-{os.getpid()}"})
+    asked = spec_loader.load(None, {"workers": 0, "name": f"test-{os.getpid()}"})
     with contextlib.ExitStack() as undo:
         built = build.ensure(place.docker, asked.wanted_kubernetes(), place.missing, print)
         undo.callback(place.docker.remove_image, built.node_image)

@@ -20,7 +20,7 @@ import pytest
 
 from kubedrill.clusters import down, up
 from kubedrill.clusters.cluster import Platform
-from kubedrill.config import parts, spec, versions
+from kubedrill.config import parts, spec_loader, versions
 from kubedrill.errors import BuildFailed, KubedrillError
 from kubedrill.host.docker import base_images
 from kubedrill.images import build
@@ -69,7 +69,7 @@ class FirstRun(Console):
     def __init__(self, world: World, place: Platform, folder: Path) -> None:
         super().__init__()
         self.world, self.place, self.folder = world, place, folder
-        self.spec = spec.load(None, {"name": f"broken-{os.getpid()}", "workers": 0})
+        self.spec = spec_loader.load(None, {"name": f"broken-{os.getpid()}", "workers": 0})
         self.lines: list[str] = []
 
     def say(self, text: str) -> None:

@@ -14,7 +14,7 @@ from verdicts import demand
 
 from kubedrill.clusters import down, up
 from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.config import spec, versions
+from kubedrill.config import spec_loader, versions
 from kubedrill.images import build
 from kubedrill.kube.client import Kube
 from kubedrill.scenario import runner
@@ -27,7 +27,7 @@ pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 def lab(place: Platform, console: Console, user_config: Path) -> Iterator[Cluster]:
     """What `invoke up --workers 1 --kubernetes NEWEST --source modules` creates."""
     settings = {"name": f"test-{os.getpid()}", "workers": 1, "kubernetes": versions.newest_minor()}
-    asked = spec.load(None, settings)
+    asked = spec_loader.load(None, settings)
     try:
         yield up.up(place, asked, console, source=build.MODULES)
     finally:

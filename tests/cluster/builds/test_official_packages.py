@@ -20,7 +20,7 @@ from kubedrill.clusters import down, up
 from kubedrill.clusters.add_ons import services, upstream
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.clusters.container_images import registry
-from kubedrill.config import parts, spec, versions
+from kubedrill.config import parts, spec_loader, versions
 from kubedrill.faults.temporary import listed
 from kubedrill.images import build, prune
 from kubedrill.images.compiled import components
@@ -106,7 +106,7 @@ def lab(
     """A cluster of what the stand-in serves."""
     assert not source.ready()
     settings = {"kubernetes": source.kubernetes, "workers": 1, "hollow": 1, "loadBalancer": True}
-    asked = spec.load(None, {"name": f"official-{os.getpid()}", **settings})
+    asked = spec_loader.load(None, {"name": f"official-{os.getpid()}", **settings})
     try:
         yield up.up(place, asked, console, source=build.PACKAGES)
     finally:

@@ -14,17 +14,17 @@ from kubedrill.cli.commands import course, operations
 from kubedrill.clusters import cluster, down, up
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.clusters.health import status
-from kubedrill.config import spec
+from kubedrill.config import spec_loader
 from kubedrill.errors import KubedrillError
 from kubedrill.terminal.console import Console
 
 pytestmark = [pytest.mark.engine, pytest.mark.cluster, pytest.mark.slow]
 NAME = f"by-hand-{os.getpid()}"
-SPEC = spec.load(None, {"name": NAME, "controlPlanes": 3, "workers": 1})
+SPEC = spec_loader.load(None, {"name": NAME, "controlPlanes": 3, "workers": 1})
 CERTIFICATES = (
     "$(kubeadm init phase upload-certs --upload-certs --config /root/kubeadm.yaml | tail -n 1)"
 )
-SMALL = spec.load(None, {"name": NAME, "workers": 1})
+SMALL = spec_loader.load(None, {"name": NAME, "workers": 1})
 # What guides let their readers type on each node. Each line must succeed, without the internet.
 PREPARE = (
     "sudo swapoff -a && sudo sed -i '/ swap / s/^/#/' /etc/fstab",

@@ -16,7 +16,7 @@ from used_cluster import API, AUDITED, belongings
 
 from kubedrill.addons import manager
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.config import spec
+from kubedrill.config import spec_loader
 from kubedrill.faults.undo.journal import Journal
 from kubedrill.kube.components import static_manifest
 from kubedrill.system import shell
@@ -30,7 +30,7 @@ _NOT_HERE = ("selfhosting-single", "maintenance")
 FITTING = [
     name
     for name, drill in DRILLS.items()
-    if not drill.misfits(spec.load(None, SPEC)) and name not in _NOT_HERE
+    if not drill.misfits(spec_loader.load(None, SPEC)) and name not in _NOT_HERE
 ]
 # These need an audit log of their own, or the same flags on all control planes as kubeadm would
 # write them.

@@ -12,7 +12,7 @@ from drilling import passes
 from kubedrill.clusters import down, lifecycle, up
 from kubedrill.clusters.cluster import Cluster, Platform
 from kubedrill.clusters.container_images import load
-from kubedrill.config import spec
+from kubedrill.config import spec_loader
 from kubedrill.images import build
 from kubedrill.images.compiled import components
 from kubedrill.images.nodes import pod_image
@@ -41,7 +41,7 @@ def inner(lab: Cluster, place: Platform, console: Console, user_config: Path) ->
         "hostCluster": host,
         "workers": 1,
     }
-    asked = spec.load(None, given)
+    asked = spec_loader.load(None, given)
     try:
         yield up.up(place, asked, console)
     finally:

@@ -9,7 +9,7 @@ import pytest
 from kubedrill.clusters import down, up
 from kubedrill.clusters.cluster import Platform
 from kubedrill.clusters.health import status
-from kubedrill.config import spec
+from kubedrill.config import spec_loader
 from kubedrill.providers import speed
 from kubedrill.terminal.console import Console
 
@@ -21,7 +21,7 @@ def test_a_cluster_comes_up(
     place: Platform, console: Console, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(speed, "this_machine", lambda: 5.0)
-    asked = spec.load(None, {"controlPlanes": 1, "workers": 1, "name": "test-slow"})
+    asked = spec_loader.load(None, {"controlPlanes": 1, "workers": 1, "name": "test-slow"})
     try:
         made = up.up(place, asked, console)
         assert made.slow == 5

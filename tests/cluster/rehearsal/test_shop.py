@@ -22,7 +22,7 @@ from workload import kubectl
 from kubedrill.cli.commands import operations
 from kubedrill.clusters import down, up
 from kubedrill.clusters.cluster import Cluster, Platform
-from kubedrill.config import spec
+from kubedrill.config import spec_loader
 from kubedrill.errors import CommandFailed
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Console
@@ -44,7 +44,7 @@ def lab(
 ) -> Iterator[Cluster]:
     """A cluster with the images of the shop."""
     file = shop.FOLDER / "kind.yaml" if request.param == KIND else None
-    asked = spec.load(file, {"name": f"test-{os.getpid()}"}, console.say)
+    asked = spec_loader.load(file, {"name": f"test-{os.getpid()}"}, console.say)
     try:
         made = up.up(place, asked, console)
         operations.load(console, asked.name, str(shop.images()), registry=False)

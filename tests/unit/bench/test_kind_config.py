@@ -10,13 +10,15 @@ import yaml
 from kind_world import IMAGE, MISSING
 
 from kubedrill.bench.kind import config
-from kubedrill.config import spec
+from kubedrill.config import spec, spec_loader
 from kubedrill.providers.docker import isolation
 from kubedrill.system import paths, shell
 
 
 def asked(control_planes: int = 1, workers: int = 2) -> spec.ClusterSpec:
-    return spec.load(None, {"name": "peer", "control_planes": control_planes, "workers": workers})
+    return spec_loader.load(
+        None, {"name": "peer", "control_planes": control_planes, "workers": workers}
+    )
 
 
 class TestConfig:

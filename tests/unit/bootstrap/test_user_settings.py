@@ -11,7 +11,8 @@ from unittest.mock import Mock
 import pytest
 
 from kubedrill.bootstrap.steps import user_settings
-from kubedrill.config.spec import ClusterSpec, load
+from kubedrill.config.spec import ClusterSpec
+from kubedrill.config.spec_loader import load
 from kubedrill.errors import InvalidSpec, KubedrillError, TimedOut
 from kubedrill.kube.client import ApiUnavailable
 from kubedrill.system.shell import Result

@@ -16,7 +16,7 @@ from fake_node import Call, FakeNode
 from fake_provider import FakeProvider
 
 from kubedrill.clusters.add_ons import hollow_nodes, hollow_parts
-from kubedrill.config.spec import load
+from kubedrill.config.spec_loader import load
 from kubedrill.faults import SilenceHollowNodes
 from kubedrill.faults.model import ANY_CONTROL_PLANE, Command, from_data, to_data
 from kubedrill.host.cpu import Stopwatch

@@ -16,7 +16,8 @@ from kubedrill.bootstrap import join_phases
 from kubedrill.clusters import up
 from kubedrill.clusters.membership import endpoint, removal, scaling
 from kubedrill.config.node_kinds import NodeKind
-from kubedrill.config.spec import ClusterSpec, load
+from kubedrill.config.spec import ClusterSpec
+from kubedrill.config.spec_loader import load
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.kube.access import kubeconfig
 from kubedrill.kube.components import loadbalancer

@@ -17,7 +17,7 @@ from kubedrill.cli.commands import status as status_command
 from kubedrill.clusters import cluster
 from kubedrill.clusters.add_ons import applications
 from kubedrill.clusters.health import status
-from kubedrill.config.spec import load
+from kubedrill.config.spec_loader import load
 from kubedrill.kube.client import ApiUnavailable, NodeSnapshot
 from kubedrill.kube.plugins import Plugin, PluginWorkload
 from kubedrill.providers.base import NetworkSpec, NodeSpec

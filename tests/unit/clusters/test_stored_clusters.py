@@ -12,7 +12,7 @@ from fake_provider import FakeProvider
 
 from kubedrill.clusters import cluster
 from kubedrill.config import versions
-from kubedrill.config.spec import load
+from kubedrill.config.spec_loader import load
 from kubedrill.errors import InvalidSpec
 from kubedrill.providers import record
 from kubedrill.providers.base import NetworkSpec

@@ -11,7 +11,7 @@ from surveyed import cluster as cluster
 
 from kubedrill.clusters.data import node_data
 from kubedrill.clusters.data.node_data import Data, DataInTheWay, NoSurvey, Survey
-from kubedrill.config import spec
+from kubedrill.config import spec_loader
 from kubedrill.faults import user_data
 from kubedrill.kube.volumes import LOST
 
@@ -152,7 +152,7 @@ def test_directories_of_the_host_survive(cluster) -> None:
         {"hostPath": "/a", "nodePath": "/var/local-path"},
         {"hostPath": "/b", "nodePath": "/var/local-path/pv"},
     ]
-    cluster.spec = spec.load(None, {"nodes": {"worker-1": {"mounts": mounts}}})
+    cluster.spec = spec_loader.load(None, {"nodes": {"worker-1": {"mounts": mounts}}})
     assert in_the_way(cluster, [volume("pv", WORKER)], FILE) == []
     assert node_data.on_disk(cluster.spec, cluster.worker, None) == []
     assert node_data.on_host(cluster.spec, WORKER, FILE) == "/b/file"

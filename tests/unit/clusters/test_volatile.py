@@ -14,7 +14,7 @@ from whole_world import World
 
 from kubedrill.cli.commands import operations
 from kubedrill.clusters.data import volatile
-from kubedrill.config import spec
+from kubedrill.config import spec_loader
 from kubedrill.providers import metadata
 from kubedrill.system import shell
 from kubedrill.system.shell import Result
@@ -77,7 +77,7 @@ def test_nothing_is_said_without_a_loss_and_a_silent_api_is_admitted(world: Worl
 def test_checkpoint_and_restore_name_what_they_leave_out(
     world: World, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    mounted = spec.load(None, {"controlPlanes": 3, "nodes": {"worker": {"mounts": MOUNTS}}})
+    mounted = spec_loader.load(None, {"controlPlanes": 3, "nodes": {"worker": {"mounts": MOUNTS}}})
     world.provider.change(
         "lab", {**metadata.metadata(world.provider, "lab"), "spec": mounted.to_json()}
     )

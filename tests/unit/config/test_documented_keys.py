@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from kubedrill.config import spec
+from kubedrill.config import spec, spec_loader
 from kubedrill.system import paths
 
 PODS = "provider: kubernetes\n"
@@ -112,4 +112,6 @@ def test_every_value_in_the_table_is_tried(key: str) -> None:
 def test_a_file_sets_it(key: str, typed: str, tmp_path: Path) -> None:
     file = tmp_path / "lab.yaml"
     file.write_text(f"{NEEDS.get((key, typed), '')}{key}: {typed}\n")
-    assert spec.load(file, {}).model_dump(by_alias=True, mode="json")[key] == VALUES[key][typed]
+    assert (
+        spec_loader.load(file, {}).model_dump(by_alias=True, mode="json")[key] == VALUES[key][typed]
+    )

@@ -10,7 +10,8 @@ import pytest
 from seeds import seeds
 
 from kubedrill.config import versions
-from kubedrill.config.spec import ClusterSpec, load
+from kubedrill.config.spec import ClusterSpec
+from kubedrill.config.spec_loader import load
 from kubedrill.errors import InvalidSpec
 
 NEWEST = versions.newest_minor()

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill.config import spec
+from kubedrill.config import spec_loader
 
 VOLUMES = "/var/local-path"
 
@@ -16,7 +16,7 @@ def load(tmp_path: Path, content: dict[str, object]) -> tuple[list[tuple[str, st
     """Return the mounts of the first node, and what was said."""
     file, said = tmp_path / "cluster.yaml", list[str]()
     file.write_text(json.dumps(content))
-    mounts = spec.load(file, {}, said.append).settings("control-plane-1").mounts
+    mounts = spec_loader.load(file, {}, said.append).settings("control-plane-1").mounts
     return [(one.host_path, one.node_path) for one in mounts], "\n".join(said[1:])
 
 

@@ -7,7 +7,8 @@ from pathlib import Path
 import pytest
 
 from kubedrill.config import versions
-from kubedrill.config.spec import ClusterSpec, load
+from kubedrill.config.spec import ClusterSpec
+from kubedrill.config.spec_loader import load
 from kubedrill.errors import InvalidSpec
 
 CLUSTER = "apiVersion: kubeadm.k8s.io/v1beta4\nkind: ClusterConfiguration\n"

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from kubedrill.config import node_paths, spec
+from kubedrill.config import node_paths, spec, spec_loader
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.components import storage
 from kubedrill.providers.docker.provider import STORES
@@ -54,7 +54,7 @@ def at(*targets: str) -> dict[str, Any]:
 )
 def test_a_path_that_the_node_needs(target: str) -> None:
     with pytest.raises(InvalidSpec, match=r"worker: mounts: a mount at .* would hide"):
-        spec.load(None, {"nodes": {"worker": at(target)}})
+        spec_loader.load(None, {"nodes": {"worker": at(target)}})
 
 
 @pytest.mark.parametrize(
@@ -80,14 +80,17 @@ def test_a_path_that_the_node_needs(target: str) -> None:
 )
 def test_a_path_that_is_free(target: str) -> None:
     assert (
-        spec.load(None, {"nodes": {"worker": at(target)}}).settings("worker-1").mounts[0].node_path
+        spec_loader.load(None, {"nodes": {"worker": at(target)}})
+        .settings("worker-1")
+        .mounts[0]
+        .node_path
         == target
     )
 
 
 def test_another_network_plugin_may_bring_its_binaries() -> None:
     assert (
-        spec.load(None, {"network": "none", "nodes": {"worker": at("/opt/cni/bin")}})
+        spec_loader.load(None, {"network": "none", "nodes": {"worker": at("/opt/cni/bin")}})
         .settings("worker-1")
         .mounts
     )
@@ -98,7 +101,7 @@ def test_another_network_plugin_may_bring_its_binaries() -> None:
 )
 def test_two_mounts_at_one_path(nodes: dict[str, Any]) -> None:
     with pytest.raises(InvalidSpec) as caught:
-        spec.load(None, {"nodes": nodes})
+        spec_loader.load(None, {"nodes": nodes})
     (reason,) = caught.value.evidence
     assert reason.endswith("are both at /data")
 

@@ -7,7 +7,8 @@ from pathlib import Path
 import pytest
 import yaml
 
-from kubedrill.config.spec import ClusterSpec, load
+from kubedrill.config.spec import ClusterSpec
+from kubedrill.config.spec_loader import load
 
 INIT = (
     "apiVersion: kubeadm.k8s.io/v1beta4\nkind: InitConfiguration\n"

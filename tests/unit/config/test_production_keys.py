@@ -17,7 +17,8 @@ from kubedrill.bootstrap import init_phases, kubeadm_config, node_specs
 from kubedrill.clusters.up import require_supported_skew
 from kubedrill.config import ipv6
 from kubedrill.config.node_settings import ZONE, NodeSettings
-from kubedrill.config.spec import ClusterSpec, load
+from kubedrill.config.spec import ClusterSpec
+from kubedrill.config.spec_loader import load
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.network import Addresses
 from kubedrill.providers.docker.limits import Limits

@@ -10,7 +10,7 @@ from types import SimpleNamespace
 import pytest
 from operator_shapes import TRUTH
 
-from kubedrill.config import spec
+from kubedrill.config import spec_loader
 from kubedrill.judge.findings import controllers
 from kubedrill.scenario.controllers import api_requests, audit_log
 from kubedrill.scenario.controllers.watches import Interruption, PodsAtFault, WatchComparison
@@ -100,7 +100,7 @@ class TestReader:
 
 
 def test_a_new_cluster_keeps_the_users_own_audit_flags() -> None:
-    assert audit_log.as_files(spec.load(None, {}))
+    assert audit_log.as_files(spec_loader.load(None, {}))
     assert not audit_log.as_files(
-        spec.load(None, {"extraArgs": {"apiserver": {"audit-log-path": "-"}}})
+        spec_loader.load(None, {"extraArgs": {"apiserver": {"audit-log-path": "-"}}})
     )

@@ -11,7 +11,7 @@ import pytest
 from drill_lab import DrillLab
 from fake_provider import FakeProvider
 
-from kubedrill.config.spec import load
+from kubedrill.config.spec_loader import load
 from kubedrill.faults import KillNode, Target
 from kubedrill.kube.client import NodeSnapshot, PodSnapshot
 from kubedrill.scenario.checks import recovery

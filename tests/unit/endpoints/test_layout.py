@@ -10,7 +10,7 @@ from drill_child import run_scenario
 from endpoint_setups import written
 
 from kubedrill.cli.commands import endpoint
-from kubedrill.config import spec
+from kubedrill.config import spec_loader
 from kubedrill.endpoints import directory, install, layout, node_files, passwords, proxies
 from kubedrill.endpoints.layout import Layout
 from kubedrill.endpoints.syntax import ConfigSource
@@ -189,7 +189,7 @@ def test_a_cluster_without_a_worker_for_the_proxy_does_not_fit(tmp_path: Path) -
     drill = endpoint_swap.behind(
         Scenario("a", "", "", print, {"controlPlanes": 3, "workers": 1}), setup
     )
-    assert drill.misfits(spec.load(None, {"controlPlanes": 3, "workers": 1})) == [
+    assert drill.misfits(spec_loader.load(None, {"controlPlanes": 3, "workers": 1})) == [
         "workers: 1, at least 2 needed"
     ]
 

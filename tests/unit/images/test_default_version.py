@@ -10,7 +10,7 @@ from build_world import Machine
 from kubedrill.bootstrap.repair import existing
 from kubedrill.clusters import up
 from kubedrill.clusters.upgrades import upgrade
-from kubedrill.config import spec, versions
+from kubedrill.config import spec_loader, versions
 from kubedrill.config.versions import DEFAULT
 from kubedrill.errors import InvalidSpec
 from kubedrill.images.saved import loaded
@@ -33,7 +33,7 @@ def machine(monkeypatch: pytest.MonkeyPatch) -> Machine:
 
 
 def version_for(machine: Machine, written: str | None, *, sites: bool | None = True) -> str:
-    wanted = spec.load(None, {"kubernetes": written}).wanted_kubernetes()
+    wanted = spec_loader.load(None, {"kubernetes": written}).wanted_kubernetes()
     return machine.ensure(wanted, sites=sites).store.kubernetes.removeprefix("v")
 
 
@@ -113,16 +113,16 @@ def test_support_ends_after_its_last_day() -> None:
 
 @pytest.mark.parametrize("there", ["v1.34.3", f"v{PINNED}", "v1.37.40"])
 def test_an_existing_cluster_is_accepted_as_it_is(there: str) -> None:
-    cluster = spec.load(None, {}).with_version(there)
+    cluster = spec_loader.load(None, {}).with_version(there)
     for written in (None, there, versions.minor_of(there)):
-        assert spec.load(None, {"kubernetes": written}).differences(cluster) == []
-    assert spec.load(None, {"kubernetes": "1.37.1"}).differences(cluster) != []
+        assert spec_loader.load(None, {"kubernetes": written}).differences(cluster) == []
+    assert spec_loader.load(None, {"kubernetes": "1.37.1"}).differences(cluster) != []
     assert versions.exact(cluster.kubernetes) == there.removeprefix("v")
 
 
 def test_a_worker_that_an_earlier_release_stored_is_accepted() -> None:
-    stored = spec.load(None, {"nodes": {"worker-1": {"kubernetes": "1.37"}}})
-    asked = spec.load(None, {"nodes": {"worker-1": {"kubernetes": PINNED}}})
+    stored = spec_loader.load(None, {"nodes": {"worker-1": {"kubernetes": "1.37"}}})
+    asked = spec_loader.load(None, {"nodes": {"worker-1": {"kubernetes": PINNED}}})
     assert asked.differences(stored.with_version(PINNED)) == []
 
 
@@ -132,12 +132,12 @@ def test_an_upgrade_to_the_pinned_patch_gets_no_other() -> None:
 
 @pytest.mark.parametrize(("kubelet", "version"), [("1.33", "1.34.3"), ("1.36", "1.37")])
 def test_the_default_suits_a_worker_with_its_own_version(kubelet: str, version: str) -> None:
-    asked = spec.load(None, {"nodes": {"worker-1": {"kubernetes": kubelet}}})
+    asked = spec_loader.load(None, {"nodes": {"worker-1": {"kubernetes": kubelet}}})
     assert up._choose_version_for_workers(asked).wanted_kubernetes() == version
 
 
 def test_a_worker_that_no_default_suits_is_refused() -> None:
-    asked = spec.load(None, {"nodes": {"worker-1": {"kubernetes": "1.30"}}})
+    asked = spec_loader.load(None, {"nodes": {"worker-1": {"kubernetes": "1.30"}}})
     with pytest.raises(InvalidSpec, match="does not suit"):
         up._choose_version_for_workers(asked)
 
@@ -150,6 +150,7 @@ def test_the_advice_for_an_existing_cluster_is_an_upgrade_that_is_allowed(
     there: str, asked: str, step: str
 ) -> None:
     ways = existing._suggest_commands(
-        spec.load(None, {"kubernetes": asked}), spec.load(None, {}).with_version(there)
+        spec_loader.load(None, {"kubernetes": asked}),
+        spec_loader.load(None, {}).with_version(there),
     )
     assert [way.partition("--to ")[2].split()[0] for way in ways] == step.split()

@@ -12,7 +12,7 @@ import pytest
 from build_world import SUITE, UBUNTU, Machine
 
 from kubedrill.clusters import unproven_builds
-from kubedrill.config import parts, spec
+from kubedrill.config import parts, spec_loader
 from kubedrill.config.versions import DEFAULT
 from kubedrill.errors import (
     BuildFailed,
@@ -133,7 +133,7 @@ def up(
 ) -> tuple[tuple[str, str], str]:
     """Build, and bring a cluster up. Return what it was made of, and the advice for the error."""
     source = settings.pop("source", "auto")
-    asked = spec.load(None, settings)
+    asked = spec_loader.load(None, settings)
     own = unproven_builds.settings(asked)
     built = machine.ensure(asked.wanted_kubernetes(), source, sites=True, settings=own)
     try:

@@ -14,7 +14,7 @@ from drill_child import FakeChild
 
 from kubedrill.cli.commands import host, matrix, matrix_jobs
 from kubedrill.config import versions
-from kubedrill.config.spec import load
+from kubedrill.config.spec_loader import load
 from kubedrill.errors import InvalidSpec, NotFound
 from kubedrill.matrix import config, plan
 from kubedrill.matrix.plan import Job

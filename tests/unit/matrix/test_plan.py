@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from kubedrill.config import versions
-from kubedrill.config.spec import load
+from kubedrill.config.spec_loader import load
 from kubedrill.errors import InvalidSpec
 from kubedrill.matrix import config, plan
 from kubedrill.scenario import Scenario, settings

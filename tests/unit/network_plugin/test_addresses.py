@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from kubedrill.clusters.network_plugin.addresses import AddressTranslator, list_overrides
-from kubedrill.config import spec
+from kubedrill.config import spec_loader
 from kubedrill.kube.network import Addresses
 
 BALANCER, SECOND = "172.28.0.2", "172.28.0.12"
@@ -21,7 +21,9 @@ PRODUCTION = {
 
 
 def make(production: dict[str, str] | None = None) -> AddressTranslator:
-    settings = spec.load(None, {"controlPlanes": 3, "imported": {"addresses": production or {}}})
+    settings = spec_loader.load(
+        None, {"controlPlanes": 3, "imported": {"addresses": production or {}}}
+    )
     return AddressTranslator.of(settings, Addresses(ipaddress.IPv4Network("172.28.0.0/24")))
 
 

@@ -10,7 +10,7 @@ import pytest
 
 from kubedrill.bootstrap.steps import plugin_readiness
 from kubedrill.clusters import cluster, up
-from kubedrill.config import spec
+from kubedrill.config import spec_loader
 from kubedrill.errors import MissingPrerequisite
 from kubedrill.scenario import Scenario, support
 from kubedrill.scenario.pool import Pool
@@ -24,7 +24,7 @@ def test_coredns_is_moved_only_if_one_node_has_all_its_pods(
     control_planes: int, nodes: list[str], deletions: int
 ) -> None:
     context = MagicMock(limit=float)
-    context.spec = spec.load(None, {"network": "none", "controlPlanes": control_planes})
+    context.spec = spec_loader.load(None, {"network": "none", "controlPlanes": control_planes})
     api = Mock()
     api.pods.return_value = [Mock(node=node, ready=True) for node in nodes]
     leader = Mock()
@@ -38,7 +38,7 @@ def pool(monkeypatch: pytest.MonkeyPatch) -> Pool:
     platform = Mock()
     platform.provider.clusters.return_value = ["lab"]
     users_cluster = Mock()
-    users_cluster.spec = spec.load(None, {"network": "none"})
+    users_cluster.spec = spec_loader.load(None, {"network": "none"})
     monkeypatch.setattr(cluster, "local_platform", lambda _: platform)
     monkeypatch.setattr(cluster, "attach", lambda *_: users_cluster)
     monkeypatch.setattr(support, "lacks_of_cluster", lambda *_: [])

@@ -18,7 +18,7 @@ from source_cluster import SourceCluster
 from kubedrill.application.sources import rendering
 from kubedrill.bootstrap import init_phases, kubeadm_config
 from kubedrill.clusters.network_plugin.sources import PluginSource
-from kubedrill.config import spec
+from kubedrill.config import spec_loader
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import InvalidSpec
 from kubedrill.kube.network import Addresses
@@ -49,7 +49,7 @@ def directory(tmp_path: Path) -> Path:
 
 def load(directory: Path, text: str) -> ClusterSpec:
     (directory / "cluster.yaml").write_text(text)
-    return spec.load(directory / "cluster.yaml", {})
+    return spec_loader.load(directory / "cluster.yaml", {})
 
 
 def render(wanted: ClusterSpec) -> dict[str, str]:
@@ -64,7 +64,7 @@ def test_paths_begin_at_the_file_and_survive_storing(directory: Path) -> None:
         (f"{directory}/values.yaml",),
     )
     assert ClusterSpec.from_json(wanted.to_json()).network == wanted.network
-    assert spec.load(None, wanted.as_settings()).network == wanted.network
+    assert spec_loader.load(None, wanted.as_settings()).network == wanted.network
 
 
 def test_a_cluster_with_other_values_differs(directory: Path) -> None:
@@ -183,7 +183,9 @@ def test_a_chart_comes_from_a_repository(directory: Path) -> None:
 
 
 def test_kubeadm_leaves_out_kube_proxy_for_good() -> None:
-    wanted = spec.load(None, {"network": "none", "proxyMode": "none"}).with_version("v1.34.3")
+    wanted = spec_loader.load(None, {"network": "none", "proxyMode": "none"}).with_version(
+        "v1.34.3"
+    )
     facts = kubeadm_config.NodeFacts(2, None, None)
     text = kubeadm_config.init_config(wanted, ADDRESSES, facts, kubeadm_config.new_secrets())
     documents = {document["kind"]: document for document in yaml.safe_load_all(text)}
@@ -221,7 +223,7 @@ class TestTwins:
         saved = source.save(directory / "twin")
         with (saved / "twin.yaml").open("a") as file:
             file.write("network: {chart: ../net}\n")
-        twin = spec.load(saved, {})
+        twin = spec_loader.load(saved, {})
         assert (twin.network.chart, twin.proxy_mode) == (f"{directory}/net", "none")
         assert not twin.imported.missing_plugin
         assert not [change for change in twin.imported.changes if "flannel" in change]

@@ -10,7 +10,8 @@ from typing import cast
 import pytest
 from fake_provider import FakeProvider
 
-from kubedrill.config.spec import ClusterSpec, load
+from kubedrill.config.spec import ClusterSpec
+from kubedrill.config.spec_loader import load
 from kubedrill.errors import KubedrillError
 from kubedrill.host.vms import libvirtd, vm_drivers
 from kubedrill.providers.base import NetworkSpec, NodeSpec, Provider

@@ -9,7 +9,7 @@ from unittest.mock import Mock
 import pytest
 
 from kubedrill.clusters import down, publishing
-from kubedrill.config.spec import load
+from kubedrill.config.spec_loader import load
 from kubedrill.errors import KubedrillError
 from kubedrill.kube.network import Addresses
 from kubedrill.providers.docker import bridges, refusals

@@ -9,7 +9,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from kubedrill.config import spec
+from kubedrill.config import spec_loader
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.host.docker.docker_check import DockerLocation
 from kubedrill.providers.base import File, NodeSpec
@@ -36,7 +36,7 @@ def engine(tmp_path: Path) -> Mock:
 def check(engine: Mock, *pairs: tuple[Path, str]) -> None:
     listed = [{"hostPath": str(host), "nodePath": node} for host, node in pairs]
     providers = AllProviders(DockerProvider(engine, frozenset()), Mock())
-    providers.check_for(spec.load(None, {"nodes": {"worker": {"mounts": listed}}}))
+    providers.check_for(spec_loader.load(None, {"nodes": {"worker": {"mounts": listed}}}))
 
 
 @pytest.mark.parametrize("typed", ["porject/src", "project/srcs", "Project/src"])

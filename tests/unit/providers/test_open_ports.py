@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from kubedrill.config import spec
+from kubedrill.config import spec, spec_loader
 from kubedrill.errors import KubedrillError
 from kubedrill.host.docker import docker_check, ssh_ports
 from kubedrill.host.docker.docker_check import DockerLocation
@@ -33,7 +33,7 @@ nodes:
 @pytest.fixture
 def asked(tmp_path: Path) -> spec.ClusterSpec:
     (tmp_path / "kind.yaml").write_text(KIND)
-    return spec.load(tmp_path / "kind.yaml", {})
+    return spec_loader.load(tmp_path / "kind.yaml", {})
 
 
 def created(

@@ -14,7 +14,7 @@ from trend_records import KIND, MACHINE, USUAL, record, values
 from kubedrill import report
 from kubedrill.cli.commands import drills, matrix
 from kubedrill.cli.commands import drills as command_
-from kubedrill.config.spec import load
+from kubedrill.config.spec_loader import load
 from kubedrill.errors import NotFound
 from kubedrill.host.cpu import Taken
 from kubedrill.matrix import durations

@@ -108,3 +108,12 @@ def test_shipped_drills_import_from_the_api_alone() -> None:
         if re.match(r"\s*(from|import) kubedrill(?!\.api import)", line)
     ]
     assert past == []
+
+
+def test_no_package_has_more_than_twenty_modules() -> None:
+    """Divide a larger package by subject. Only a list of like things may be longer."""
+    lists_of_like_things = {ROOT / "kubedrill/cli/commands"}
+    modules = [file for file in (ROOT / "kubedrill").rglob("*.py") if file.name != "__init__.py"]
+    sizes = Counter(module.parent for module in modules)
+    large_packages = {package for package, size in sizes.items() if size > 20}
+    assert large_packages - lists_of_like_things == set()

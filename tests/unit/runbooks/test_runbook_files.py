@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from kubedrill.config import spec
+from kubedrill.config import spec, spec_loader
 from kubedrill.errors import InvalidSpec
 from kubedrill.faults.errors import FaultRefused
 from kubedrill.runbooks import files, preparation
@@ -127,7 +127,7 @@ def test_a_slip_in_the_flags_is_refused(flags: tuple[object, ...]) -> None:
 
 def test_only_a_cluster_that_can_hold_a_runbook_gets_one() -> None:
     def mounting(**mount: object) -> spec.ClusterSpec:
-        return spec.load(
+        return spec_loader.load(
             None,
             {
                 "nodes": {
@@ -140,4 +140,4 @@ def test_only_a_cluster_that_can_hold_a_runbook_gets_one() -> None:
     with pytest.raises(FaultRefused, match="could change /srv"):
         preparation.require_possible(mounting())
     with pytest.raises(FaultRefused, match="containers"):
-        preparation.require_possible(spec.load(None, {"provider": "vagrant"}))
+        preparation.require_possible(spec_loader.load(None, {"provider": "vagrant"}))

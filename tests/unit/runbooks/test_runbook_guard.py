@@ -12,7 +12,7 @@ import run_world
 from run_world import World
 
 from kubedrill.api import EXAMPLE_RUNBOOK, Lab, RunbookCheck
-from kubedrill.config import spec
+from kubedrill.config import spec_loader
 from kubedrill.endpoints import guard
 from kubedrill.faults.errors import FaultRefused
 from kubedrill.runbooks import ansible_image, loading, preparation
@@ -75,7 +75,7 @@ def test_a_guard_that_would_not_hold_is_refused(
 
     node = Mock(role="worker", address="172.28.0.101", run=run, state=lambda: "running")
     cluster = Mock(nodes=[node])
-    cluster.spec = spec.load(None, {"network": network})
+    cluster.spec = spec_loader.load(None, {"network": network})
     with pytest.raises(FaultRefused, match=reason):
         preparation.guard_nodes(cluster)
 

@@ -12,7 +12,7 @@ from drill_child import FakeChild
 
 from kubedrill.cli.commands import drills
 from kubedrill.config import versions
-from kubedrill.config.spec import load
+from kubedrill.config.spec_loader import load
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.scenario import Scenario, discovery, scenario
 from kubedrill.scenario.lab import Lab

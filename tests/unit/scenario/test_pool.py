@@ -13,7 +13,8 @@ from typing import Any
 import pytest
 
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.config.spec import ClusterSpec, load, valid_name
+from kubedrill.config.spec import ClusterSpec, valid_name
+from kubedrill.config.spec_loader import load
 from kubedrill.errors import KubedrillError, MissingPrerequisite, NotFound
 from kubedrill.faults.model import ShrinkBack
 from kubedrill.faults.undo.journal import Journal

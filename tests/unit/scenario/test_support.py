@@ -13,7 +13,8 @@ from fake_provider import FakeProvider
 
 from kubedrill.cli.commands import playable
 from kubedrill.clusters.cluster import Cluster
-from kubedrill.config.spec import ClusterSpec, load
+from kubedrill.config.spec import ClusterSpec
+from kubedrill.config.spec_loader import load
 from kubedrill.errors import CommandFailed
 from kubedrill.faults.errors import Unsupported
 from kubedrill.host.docker.docker_host import DockerHost

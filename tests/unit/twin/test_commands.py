@@ -11,7 +11,7 @@ from source_cluster import SourceCluster
 
 from kubedrill.cli.commands import clusters
 from kubedrill.clusters import hand_edits
-from kubedrill.config.spec import load
+from kubedrill.config.spec_loader import load
 from kubedrill.terminal.console import Console
 from kubedrill.twin import saving
 

@@ -9,7 +9,8 @@ from source_cluster import SourceCluster
 
 from kubedrill.config import edits
 from kubedrill.config.node_settings import ZONE
-from kubedrill.config.spec import ClusterSpec, load
+from kubedrill.config.spec import ClusterSpec
+from kubedrill.config.spec_loader import load
 from kubedrill.errors import KubedrillError
 
 

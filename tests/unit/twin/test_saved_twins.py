@@ -9,7 +9,8 @@ from pathlib import Path
 import pytest
 from source_cluster import SourceCluster
 
-from kubedrill.config.spec import ClusterSpec, load
+from kubedrill.config.spec import ClusterSpec
+from kubedrill.config.spec_loader import load
 from kubedrill.errors import InvalidSpec
 from kubedrill.results import history
 from kubedrill.scenario import scenario, settings
