@@ -6,16 +6,18 @@ import json
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from kubedrill.api import Cordon, Lab, Unmet
 from kubedrill.application import volumes
 from kubedrill.application.workloads import Workload
 from kubedrill.checkup import live, state
 from kubedrill.checkup.findings import Finding
 from kubedrill.errors import KubedrillError
+from kubedrill.faults.node.scheduling import Cordon
+from kubedrill.judge.verdict import Unmet
 from kubedrill.kube import objects
 from kubedrill.kube.objects import Object
 from kubedrill.probes import own_service
 from kubedrill.scenario import Scenario
+from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.workload import await_hello, deployment, service
 from kubedrill.system.wait import CheckResult
 

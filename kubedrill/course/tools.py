@@ -11,20 +11,19 @@ from functools import partial
 import yaml
 
 from kubedrill.clusters import cluster as clusters
-from kubedrill.clusters.add_ons import applications, metrics_server
+from kubedrill.clusters.add_ons import applications, conda_tools, metrics_server, traefik
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.container_images import spare_images
 from kubedrill.clusters.upgrades import upgrade
 from kubedrill.config import versions
-from kubedrill.course import node_ssh, traefik
+from kubedrill.course import node_ssh
 from kubedrill.course.belongings import Directory, Reserved
 from kubedrill.faults.changes import Script
 from kubedrill.faults.model import Fault
 from kubedrill.host import cache
 from kubedrill.images import build
-from kubedrill.images.prebuilt import conda_forge, pinned
 from kubedrill.kube.network import to_yaml
-from kubedrill.providers.base import KUBERNETES, Node
+from kubedrill.providers.base import KUBERNETES
 from kubedrill.providers.docker.provider import STORES
 from kubedrill.providers.nodes import of_role
 from kubedrill.system import paths
@@ -73,20 +72,10 @@ def provide(cluster: Cluster, tools: Iterable[str], console: Reporter) -> list[F
     return faults
 
 
-def send(tool: str, path: str, nodes: Sequence[Node], console: Reporter) -> None:
-    """Copy a tool of conda-forge to the nodes that lack it.
-
-    Raise BuildFailed if it is not available.
-    """
-    for node in nodes:
-        if node.run(["test", "-e", path], check=False, show=False).status:
-            version = pinned.of(conda_forge.CHANNEL)[tool].version
-            node.send(conda_forge.binaries(tool, version, console.say) / tool, f"{path}.new")
-            node.run(["sh", "-c", f"chmod 755 {path}.new && mv {path}.new {path}"])
-
-
 def _binary(tool: str, cluster: Cluster, console: Reporter) -> Sequence[Fault]:
-    send(tool, f"/usr/local/bin/{tool}", of_role(cluster.nodes, "control-plane"), console)
+    conda_tools.send(
+        tool, f"/usr/local/bin/{tool}", of_role(cluster.nodes, "control-plane"), console
+    )
     return ()
 
 
@@ -107,7 +96,7 @@ def _metrics_server(cluster: Cluster, console: Reporter) -> Sequence[Fault]:
 
 
 def _traefik(cluster: Cluster, console: Reporter) -> Sequence[Fault]:
-    send("traefik", traefik.BINARY, [cluster.node(FIRST)], console)
+    conda_tools.send("traefik", traefik.BINARY, [cluster.node(FIRST)], console)
     kinds, objects = traefik.gateway_kinds(console.say), traefik.objects(cluster.node(FIRST).name)
     return (
         Reserved(

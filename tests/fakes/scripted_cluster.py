@@ -204,7 +204,7 @@ class ScriptedCluster:
             adjustments, "let_probes_watch_endpoints", lambda *_: contextlib.nullcontext()
         )
         monkeypatch.setattr(applier, "UserManifests", self._apply)
-        monkeypatch.setattr(front_door.tools, "send", lambda *_: None)
+        monkeypatch.setattr(front_door.conda_tools, "send", lambda *_: None)
         monkeypatch.setattr(installation.user_data, "evicted", at_risk)
         monkeypatch.setattr(events, "ServiceDown", service_fault("down"))
         monkeypatch.setattr(events, "SlowService", service_fault("slow"))

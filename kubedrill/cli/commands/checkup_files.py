@@ -16,10 +16,10 @@ from kubedrill.application.releases import versions
 from kubedrill.application.releases.versions import Sources, Versions
 from kubedrill.application.sources import rendering
 from kubedrill.application.workloads import Inventory
-from kubedrill.checkup import formats, rules, scope
+from kubedrill.checkup import chart_values, formats, rules, scope
+from kubedrill.checkup.chart_values import ValueFixes
 from kubedrill.checkup.findings import ACCEPT, Finding
-from kubedrill.checkup.fixes import chart_values, component
-from kubedrill.checkup.fixes.chart_values import ValueFixes
+from kubedrill.checkup.fixes import component
 from kubedrill.checkup.formats import Checked
 from kubedrill.checkup.gate import NEVER, CheckupGate
 from kubedrill.errors import InvalidSpec

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Any, NamedTuple
 
-from kubedrill.course import tools, traefik
+from kubedrill.clusters.add_ons import conda_tools, traefik
 from kubedrill.errors import BuildFailed, TimedOut
 from kubedrill.images.nodes.store import HELLO
 from kubedrill.judge.verdict import Unmet
@@ -69,7 +69,7 @@ def open_doors(
     of_traefik = [door for door in doors if door.needs_traefik]
     try:
         if of_traefik:
-            tools.send("traefik", traefik.BINARY, [node], site.console)
+            conda_tools.send("traefik", traefik.BINARY, [node], site.console)
             notes.append("Traefik serves your routes, without their annotations and filters")
     except BuildFailed as error:
         notes.append(f"routes without a controller are not measured: {error.what}")

@@ -12,28 +12,25 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
 
-from kubedrill.api import (
-    CommandFailed,
-    Drain,
-    Fault,
-    KillNode,
-    Lab,
-    Partition,
-    ServiceDown,
-    SlowService,
-    names,
-)
 from kubedrill.application.metadata import is_owned_by, named, selects_pod
 from kubedrill.application.workloads import Workload
 from kubedrill.checkup.findings import Disruption
 from kubedrill.clusters.membership.drain import DrainFailed
+from kubedrill.errors import CommandFailed
 from kubedrill.faults import needs
+from kubedrill.faults.delay import SlowService
+from kubedrill.faults.model import Fault
+from kubedrill.faults.network import Partition
+from kubedrill.faults.node.nodes import KillNode
+from kubedrill.faults.node.scheduling import Drain
+from kubedrill.faults.service_down import ServiceDown
 from kubedrill.kube.objects import Object
 from kubedrill.rehearsal.event_kinds import EventCategory, EventKind
 from kubedrill.rehearsal.evidence import Dependency, EventPart, RowKind
 from kubedrill.rehearsal.play import node_loss, readiness, webhook_loss
 from kubedrill.rehearsal.play.application import Application
 from kubedrill.rehearsal.play.setbacks import Unplayable
+from kubedrill.scenario.lab import Lab, names
 
 # A release restarts all workloads at once, but their starts would take the cores from the probes.
 _PODS_AT_ONCE = 5

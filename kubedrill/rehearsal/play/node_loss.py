@@ -6,18 +6,24 @@ import math
 from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 
-from kubedrill.api import NODE_GRACE, CheckResult, Fault, Lab, NodeSnapshot, Partition, recovery
 from kubedrill.application.metadata import is_deleting, is_owned_by
 from kubedrill.application.workloads import Inventory, Workload
+from kubedrill.bootstrap.slow_nodes import NODE_GRACE
 from kubedrill.errors import TimedOut
+from kubedrill.faults.model import Fault
+from kubedrill.faults.network import Partition
 from kubedrill.kube import objects
+from kubedrill.kube.client import NodeSnapshot
 from kubedrill.kube.objects import Object
 from kubedrill.rehearsal.evidence import RECOVERY_SECONDS, EventPart, Eviction
 from kubedrill.rehearsal.install import kube_proxy
 from kubedrill.rehearsal.install.guards import ObjectKey
 from kubedrill.rehearsal.play.application import POLL, Application
 from kubedrill.report.formatting import count
+from kubedrill.scenario.checks import recovery
+from kubedrill.scenario.lab import Lab
 from kubedrill.scenario.safeguards import bystanders
+from kubedrill.system.wait import CheckResult
 
 # Seconds between NotReady, the eviction and the return of a node. Samples must tell these apart.
 _PAUSE = 2

@@ -6,9 +6,10 @@ import shlex
 from collections.abc import Sequence
 from functools import partial
 
-from kubedrill.api import CheckResult, CommandFailed, FreezePod, Lab
 from kubedrill.application.webhooks import Webhook
+from kubedrill.errors import CommandFailed
 from kubedrill.faults.changes import Script
+from kubedrill.faults.pods import FreezePod
 from kubedrill.images.nodes.store import HELLO
 from kubedrill.judge.verdict import Inconclusive, Unmet
 from kubedrill.kube import namespaces, objects
@@ -17,6 +18,8 @@ from kubedrill.rehearsal.evidence import EventFailure
 from kubedrill.rehearsal.install import adjustments
 from kubedrill.rehearsal.play.application import Application
 from kubedrill.rehearsal.play.setbacks import Unsettled
+from kubedrill.scenario.lab import Lab
+from kubedrill.system.wait import CheckResult
 
 # This file on a control plane says that the webhooks are not back yet.
 _ARE_DOWN = "/var/lib/kubedrill-webhooks-down"

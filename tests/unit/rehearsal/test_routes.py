@@ -224,7 +224,7 @@ class TestInACluster:
         def fail(*_: object) -> None:
             raise BuildFailed("it is offline")
 
-        monkeypatch.setattr(front_door.tools, "send", fail)
+        monkeypatch.setattr(front_door.conda_tools, "send", fail)
         run = cluster.rehearse(*WEB, ingress("/"), event=("rollout",)).run
         assert [cell.service for cell in run.cells] == ["shop/web"]
         assert run.notes == ("routes without a controller are not measured: it is offline",)

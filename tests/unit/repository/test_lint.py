@@ -93,8 +93,8 @@ def test_no_two_classes_share_a_name() -> None:
 
 
 def test_no_imports_go_in_a_circle() -> None:
-    """Imports inside functions count, too."""
-    graph = grimp.build_graph("kubedrill", exclude_type_checking_imports=True, cache_dir=None)
+    """Imports inside functions count, too, and so do those that are only for types."""
+    graph = grimp.build_graph("kubedrill", cache_dir=None)
     imports = {module: graph.find_modules_directly_imported_by(module) for module in graph.modules}
     graphlib.TopologicalSorter(imports).prepare()  # raises CycleError, which names the circle
 

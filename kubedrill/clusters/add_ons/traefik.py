@@ -1,4 +1,4 @@
-"""Traefik as the controller of Ingresses and Gateways in labs, and the kinds of the Gateway API."""
+"""Traefik as the controller of Ingresses and Gateways, and the kinds of the Gateway API."""
 
 from __future__ import annotations
 

@@ -1,0 +1,25 @@
+"""Copy prebuilt tools of conda-forge, such as Helm or Traefik, to nodes."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from kubedrill.images.prebuilt import conda_forge, pinned
+from kubedrill.providers.base import Node
+from kubedrill.terminal.console import Reporter
+
+
+def send(tool: str, path: str, nodes: Sequence[Node], console: Reporter) -> None:
+    """Copy a tool to a path on the nodes that lack it.
+
+    Raises:
+        BuildFailed: the tool is not available.
+    """
+    for node in nodes:
+        has_tool = node.run(["test", "-e", path], check=False, show=False).status == 0
+        if has_tool:
+            continue
+        version = pinned.of(conda_forge.CHANNEL)[tool].version
+        directory = conda_forge.binaries(tool, version, console.say)
+        node.send(directory / tool, f"{path}.new")
+        node.run(["sh", "-c", f"chmod 755 {path}.new && mv {path}.new {path}"])
