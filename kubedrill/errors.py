@@ -106,3 +106,7 @@ class NotFound(KubedrillError):
 
 class NoAnswer(NotFound):
     """Running node that does not answer. The content of its disk is unknown."""
+
+
+# Name of earlier releases.
+EngineUnavailable = DaemonUnavailable

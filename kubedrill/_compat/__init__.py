@@ -1,6 +1,6 @@
-"""All that exists only for programs which were written for earlier releases.
+"""Code that exists only for programs which were written for earlier releases.
 
-Only `_moved.py` and `api.py` import this package. `modules.py` and `names.py` list the old names,
-and `aliases.py` makes them work. `signatures.py` does both for changed parameters and lost members.
-The other modules hold what has no successor.
+`modules.py` lists the released modules that have moved. The other modules hold released code that
+kubedrill itself no longer uses. Current modules refer to it by name, with the tools of
+`_renamed.py`, so it is imported only when an old program needs it.
 """

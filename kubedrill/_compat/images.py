@@ -23,7 +23,7 @@ from kubedrill.system import paths
 
 
 def ensure_store(
-    docker: Docker,
+    engine: Docker,
     kubernetes: str,
     suite: rootfs.Suite,
     compiler: str,
@@ -31,20 +31,20 @@ def ensure_store(
     say: Callable[[str], None],
 ) -> Store:
     """Return the image store of the source 'modules'. Build the store if it is missing."""
-    return OfSource(docker, kubernetes, suite, compiler, missing, say).image_store()
+    return OfSource(engine, kubernetes, suite, compiler, missing, say).image_store()
 
 
 def contents(
-    docker: Docker, kubernetes: str, suite: rootfs.Suite, compiler: str, say: Callable[[str], None]
+    engine: Docker, kubernetes: str, suite: rootfs.Suite, compiler: str, say: Callable[[str], None]
 ) -> tuple[Store, list[oci.Image], dict[str, Path]]:
     """Build the contents of a store of the source 'modules': its images, and kubeadm,
     kubelet and kubectl.
     """
-    return OfSource(docker, kubernetes, suite, compiler, frozenset(), say).contents()
+    return OfSource(engine, kubernetes, suite, compiler, frozenset(), say).contents()
 
 
 def ensure_node_image(
-    docker: Docker, suite: rootfs.Suite, compiler: str, say: Callable[[str], None]
+    engine: Docker, suite: rootfs.Suite, compiler: str, say: Callable[[str], None]
 ) -> str:
     """Return the name of the node image of the source 'modules'.
 
@@ -57,7 +57,7 @@ def ensure_node_image(
         for part in sources.usual(sources.MODULES, minor, suite)
         if part.name in (*BINARIES, CNI)
     )
-    return Builder(docker, minor, suite, own, frozenset(), say, compiler).node_image()
+    return Builder(engine, minor, suite, own, frozenset(), say, compiler).node_image()
 
 
 class OfSource(Builder):
@@ -70,7 +70,7 @@ class OfSource(Builder):
 
     def __init__(
         self,
-        docker: Docker,
+        engine: Docker,
         kubernetes: str,
         suite: rootfs.Suite,
         compiler: str | None,
@@ -84,7 +84,7 @@ class OfSource(Builder):
         lists = sources.lists(self.SOURCE, kubernetes, suite)
         without = compiler is None and self.SOURCE == sources.PACKAGES
         listed = next(parts for parts in lists if sources.is_complete(parts) != without)
-        super().__init__(docker, kubernetes, suite, listed, missing, say, compiler)
+        super().__init__(engine, kubernetes, suite, listed, missing, say, compiler)
 
 
 class Modules(OfSource):
@@ -140,11 +140,11 @@ def etcd_version(folder: Path) -> str:
     return pinned.of(parts.DEBIAN)[parts.ETCD].version
 
 
-def for_more_nodes(docker: Docker, made: NodeImages, node: str, version: str) -> NodeImages:
+def for_more_nodes(engine: Docker, made: NodeImages, node: str, version: str) -> NodeImages:
     """Return the images for further nodes of a cluster of containers,
     with the image store of an existing one.
     """
-    return with_store(made, stores_of(docker, node), version)
+    return with_store(made, stores_of(engine, node), version)
 
 
 class ReadyMade(OfSource):

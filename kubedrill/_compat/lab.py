@@ -35,3 +35,7 @@ class Requirements(Lab, metaclass=_BaseOfLab):
 
 
 Expectations = Requirements
+
+
+# Name of earlier releases.
+Demands = Requirements

@@ -176,3 +176,7 @@ def _reason(case: ElementTree.Element) -> str:
 def _properties(case: ElementTree.Element) -> dict[str, str]:
     """Return what the pytest plugin recorded of a drill as data."""
     return {entry.get("name", ""): entry.get("value", "") for entry in case.iter("property")}
+
+
+# Name of earlier releases.
+Result = DrillResult

@@ -79,7 +79,6 @@ _REGROUPED = (
     ("kubedrill.host", "kubedrill.host.docker", "capabilities docker_socket dockerd"),
     ("kubedrill.host", "kubedrill.host.go", "go_release go_toolchain"),
     ("kubedrill.host", "kubedrill.host.vms", "kvm_probe libvirtd setup_vms"),
-    ("kubedrill.images", "kubedrill.host", "cache"),
     (
         "kubedrill.images",
         "kubedrill.images.compiled",
@@ -149,8 +148,7 @@ MOVED: dict[str, tuple[str, ...]] = {
         "kubedrill.clusters.publishing",
     ),
     "kubedrill.commands": ("kubedrill.cli.commands.clusters",),
-    # Named twice, so that it becomes a copy: the old module held a function of its own name.
-    "kubedrill.course.page": ("kubedrill.course.syllabus", "kubedrill.course.syllabus"),
+    "kubedrill.course.page": ("kubedrill.course.syllabus",),
     "kubedrill.cputime": ("kubedrill.host.cpu",),
     "kubedrill.crashes": ("kubedrill.bootstrap.repair.crash_loops",),
     "kubedrill.daemons": ("kubedrill.clusters.add_ons.services",),

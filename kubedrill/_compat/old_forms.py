@@ -1,4 +1,7 @@
-"""Released parameters and members whose successors differ. `signatures.py` attaches them."""
+"""Released signatures and members whose successors differ.
+
+Current code refers to them with `@old_signature` and `MovedMember`.
+"""
 
 from __future__ import annotations
 
@@ -147,10 +150,9 @@ def init_with_figure(
 
 def _read_figure(entry: IndexEntry) -> str:
     """Return the most important figure of an entry's run. Empty without a readable report."""
-    report = vars(entry).get("_report")
-    if report is None or entry.problem:
+    if entry.report_file is None:
         return ""
-    return drills.headline(run.load(report.parent))
+    return drills.headline(run.load(entry.report_file.parent))
 
 
 figure = property(_read_figure)

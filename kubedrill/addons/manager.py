@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
+from kubedrill._renamed import moved_names
 from kubedrill.clusters.add_ons import addon_manifests as manifests
 from kubedrill.clusters.add_ons.addon_manager import Say, ask, render_files, survey
 from kubedrill.clusters.add_ons.addon_manager import bring_image as bring_image
@@ -78,3 +81,15 @@ def remove(cluster: Cluster, say: Say) -> None:
 
 def _plan(cluster: Cluster, done: ManageAddOns) -> Plan:
     return done.plans(cluster, "")[0]
+
+
+# Released names that have moved to other modules.
+_MOVED = {
+    "PAUSED": "kubedrill.clusters.add_ons.addon_manager",
+    "pause": "kubedrill.clusters.add_ons.addon_manager",
+    "renew": "kubedrill.clusters.add_ons.addon_manager",
+    "resume": "kubedrill.clusters.add_ons.addon_manager",
+    "spread": "kubedrill.clusters.add_ons.addon_manager",
+}
+if not TYPE_CHECKING:
+    __getattr__ = moved_names(__name__, _MOVED)

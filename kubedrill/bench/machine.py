@@ -10,10 +10,12 @@ from pathlib import Path
 from typing import Any
 
 import kubedrill
+from kubedrill._renamed import old_parameters
 from kubedrill.host import facts
 from kubedrill.system import version
 
 
+@old_parameters(engine="docker")
 def describe(
     docker: Mapping[str, Any], kubernetes: str, *, proc: Path = facts.PROC
 ) -> dict[str, str]:

@@ -8,6 +8,7 @@ import sys
 import time
 from collections.abc import Callable, Sequence
 
+from kubedrill._renamed import old_parameters
 from kubedrill.bench import application, idle_drill, images
 from kubedrill.bench.figures import (
     Figure,
@@ -73,6 +74,7 @@ def groups(only: str) -> tuple[str, ...]:
     return (only,) if only else USUAL
 
 
+@old_parameters(place="platform")
 def prepare(platform: Platform, console: Console, wanted: Sequence[str]) -> str:
     """Build everything that the groups need before the measurements.
 

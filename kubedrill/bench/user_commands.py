@@ -13,6 +13,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from kubedrill._renamed import OldName, old_parameters
 from kubedrill.bench.figures import Reading, timed
 from kubedrill.clusters import down
 from kubedrill.clusters.cluster import Platform
@@ -28,6 +29,7 @@ NAME = "bench"
 _WITHIN = 3600
 
 
+@old_parameters(place="platform")
 @dataclass(frozen=True)
 class Fresh:
     """Runner of kubedrill commands, which also removes the cluster that they create."""
@@ -94,7 +96,11 @@ class Fresh:
         finally:
             self.remove()
 
+    # Name of earlier releases.
+    place = OldName("platform")
 
+
+@old_parameters(place="platform")
 @contextlib.contextmanager
 def alone(platform: Platform, console: Console) -> Iterator[Fresh]:
     """Provide a runner of kubedrill commands to one benchmark at a time.
@@ -131,3 +137,7 @@ def require_no_other_cluster(provider: Provider) -> None:
                 f"if it is not needed: invoke down --name {NAME}",
             ],
         )
+
+
+# Name of earlier releases.
+need_no_other = require_no_other_cluster

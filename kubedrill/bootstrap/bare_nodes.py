@@ -201,3 +201,7 @@ for one in kubeadm=$kubernetes kubelet=$kubernetes kubectl=$kubernetes container
 done >/etc/apt/preferences.d/kubedrill
 dpkg --force-unsafe-io --install "$work"/*.deb
 """  # noqa: E501
+
+
+# Name of earlier releases.
+files = list_files

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from dataclasses import dataclass, field
 
+from kubedrill._renamed import OldName, old_parameters
 from kubedrill.bootstrap import bare_nodes, init_phases, kubeadm_config, node_specs
 from kubedrill.bootstrap.context import KUBEADM, BringUpContext
 from kubedrill.bootstrap.node_specs import BALANCER, NodeImages
@@ -80,6 +81,7 @@ class BringUpStep:
     after: Callable[[_State], None] = lambda _: None
 
 
+@old_parameters(made="images")
 @dataclass
 class BringUp:
     """One bring-up of a cluster: creates its nodes, and joins them with kubeadm.
@@ -516,3 +518,8 @@ class BringUp:
         node.run(bare_nodes.name_images(spec.version()))
         node.run(bare_nodes.register_packages(spec.version()), show=False)
         HostName(self._context, node, is_docker_remote=bool(self.proxy)).add_to_nodes([node])
+
+    # Names of earlier releases.
+    balancer = OldName("start_balancer")
+    bare = OldName("create_bare_nodes")
+    made = OldName("images")

@@ -54,3 +54,7 @@ def with_arguments(
         merged_flags[_GATES] = ",".join([*old_gates, *as_list(arguments[_GATES])])
     cluster[part] = {**component, "extraArgs": flags(merged_flags)}
     return to_yaml([cluster])
+
+
+# Name of earlier releases.
+listed = as_list

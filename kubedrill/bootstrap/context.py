@@ -8,6 +8,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TypeVar
 
+from kubedrill._renamed import OldName, old_parameters
 from kubedrill.bootstrap import kubeadm_config
 from kubedrill.bootstrap.kubeadm import run_kubeadm
 from kubedrill.config.spec import ClusterSpec
@@ -26,6 +27,7 @@ KUBEADM = 600
 API = 300
 
 
+@old_parameters(real="base_facts", keys="secrets")
 @dataclass
 class BringUpContext:
     """Settings and secrets of one bring-up, shared by all its steps,
@@ -46,6 +48,7 @@ class BringUpContext:
     failed: threading.Event = field(default_factory=threading.Event)
     reset: Collection[str] = ()
 
+    @old_parameters(done="files_on_success", kept="unwritten_logs")
     def run_kubeadm(
         self,
         node: Node,
@@ -152,3 +155,15 @@ class BringUpContext:
             raise StepFailed(
                 f"step '{what}' failed", evidence=self.console.redacted(str(error)).splitlines()
             ) from error
+
+    # Names of earlier releases.
+    joined = OldName("has_joined")
+    keys = OldName("secrets")
+    machine = OldName("read_node_facts")
+    real = OldName("base_facts")
+    slow = OldName("slowdown")
+
+
+# Names of earlier releases.
+PATIENCE = speed.MOST_PATIENCE
+Undertaking = BringUpContext

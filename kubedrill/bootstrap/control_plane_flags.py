@@ -15,6 +15,7 @@ from typing import Any
 
 import yaml
 
+from kubedrill._renamed import old_parameters
 from kubedrill.bootstrap import init_phases, kubeadm_config, slow_nodes
 from kubedrill.bootstrap.init_phases import HELD, MANIFESTS
 from kubedrill.config.spec import ClusterSpec
@@ -48,6 +49,7 @@ _RESTORE_MANIFESTS = (
 )
 
 
+@old_parameters(alone="is_single")
 def replace_flags(configuration: str, slow: float, *, is_single: bool) -> str:
     """Return a ClusterConfiguration with the flags for a single control plane,
     or with those for several.

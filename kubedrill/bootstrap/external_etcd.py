@@ -13,6 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import partial
 
+from kubedrill._renamed import OldName, old_parameters
 from kubedrill.bootstrap import kubeadm_config
 from kubedrill.bootstrap.kubeadm_config import (
     API,
@@ -148,6 +149,7 @@ class Members:
         read_health = partial((sponsor or node).run, ["sh", "-c", health], check=False, show=False)
         wait(read_health, partial(_are_healthy, member_count))
 
+    @old_parameters(plane="control_plane")
     def give_client_certificate(self, control_plane: Node) -> None:
         """Copy etcd's CA and a client certificate to the first control plane.
 
@@ -155,7 +157,11 @@ class Members:
         """
         copy_client_certificate(next(iter(self.nodes.values())), control_plane)
 
+    # Name of earlier releases.
+    introduce = OldName("give_client_certificate")
 
+
+@old_parameters(plane="control_plane")
 def copy_client_certificate(first: Node, control_plane: Node) -> None:
     """Copy etcd's CA and the client certificate from the first node for etcd to a control plane."""
     certificate, key = kubeadm_config.ETCD_CLIENT

@@ -13,6 +13,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Sequence
 
+from kubedrill._renamed import old_parameters
 from kubedrill.bootstrap.kubeadm_config import INIT_CONFIG
 from kubedrill.config.spec import ClusterSpec
 
@@ -189,6 +190,7 @@ def remaining_phases(*, dns: bool, proxy: bool = True) -> list[str]:
     return only_phases(*(phase for phase in _AFTERWARDS if is_wanted.get(phase, True)))
 
 
+@old_parameters(other_planes="has_further_control_planes")
 def last_phases(*, has_further_control_planes: bool) -> list[str]:
     """Return the command for the last phases.
 
@@ -197,6 +199,7 @@ def last_phases(*, has_further_control_planes: bool) -> list[str]:
     return only_phases("wait-control-plane", *([] if has_further_control_planes else [_MARK]))
 
 
+@old_parameters(other_planes="has_further_control_planes")
 def api_phases(*, has_further_control_planes: bool, dns: bool, proxy: bool = True) -> list[str]:
     """Return the command for the phases that need an API server, but not its controllers.
 
@@ -230,3 +233,15 @@ def mark() -> list[str]:
 def coredns() -> list[str]:
     """Return the command that installs CoreDNS alone, for clusters that get it later."""
     return _single_phase("addon", "coredns")
+
+
+# Names of earlier releases.
+HALFWAY = MARKER_ROLE
+LET_GO = START_CONTROLLERS
+RIGHTS = SUPER_ADMIN_CONF
+afterwards = remaining_phases
+at_last = last_phases
+at_once = in_parallel
+dns_later = is_dns_delayed
+meanwhile = api_phases
+part = only_phases

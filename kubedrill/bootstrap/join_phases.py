@@ -62,3 +62,8 @@ AT_LAST = only_phases(
     "control-plane-join",
     "wait-control-plane",
 )
+
+
+# Names of earlier releases.
+TURN = RELEASE_KUBELET
+part = only_phases

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from kubedrill._renamed import old_parameters
 from kubedrill.errors import CommandFailed, KubedrillError, TimedOut
 from kubedrill.providers.base import File, Node
 from kubedrill.system.shell import Result, pasteable
@@ -14,6 +15,7 @@ from kubedrill.terminal.console import Reporter
 _RUNNING = ["sh", "-c", "pgrep -a -x kubeadm || test $? -eq 1"]
 
 
+@old_parameters(done="files_on_success", kept="unwritten_logs")
 def run_kubeadm(
     node: Node,
     argv: Sequence[str],
@@ -54,6 +56,7 @@ def run_kubeadm(
     return result
 
 
+@old_parameters(whose="cluster_name")
 def await_no_kubeadm(
     node: Node, console: Reporter, *, cluster_name: str, within: float, then: str
 ) -> None:
@@ -94,3 +97,7 @@ def await_no_kubeadm(
                 then,
             ],
         ) from error
+
+
+# Name of earlier releases.
+until_none_runs = await_no_kubeadm

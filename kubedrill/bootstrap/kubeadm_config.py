@@ -15,6 +15,7 @@ from typing import Any
 
 import yaml
 
+from kubedrill._renamed import OldName, old_parameters
 from kubedrill.bootstrap import slow_nodes
 from kubedrill.bootstrap.component_flags import as_list
 from kubedrill.bootstrap.component_flags import flags as flags
@@ -96,6 +97,7 @@ class Secrets:
     certificate_key: str = field(repr=False)
 
 
+@old_parameters(shields="can_lower_oom_score")
 @dataclass(frozen=True)
 class NodeFacts:
     """Facts about the nodes on which kubeadm's configuration depends.
@@ -114,6 +116,9 @@ class NodeFacts:
     pull: bool = False
     slow: float = 1.0
     can_lower_oom_score: bool = True
+
+    # Name of earlier releases.
+    shields = OldName("can_lower_oom_score")
 
 
 def new_secrets() -> Secrets:
@@ -228,6 +233,7 @@ def phase_config(configuration: str, node: str, address: str) -> str:
     return to_yaml([init, yaml.safe_load(configuration)])
 
 
+@old_parameters(own_dns="has_own_dns", plane="is_control_plane")
 def upgrade_config(
     version: str, *, has_own_dns: bool, is_control_plane: bool, has_patches: bool = False
 ) -> str:
@@ -542,3 +548,8 @@ def _feature_gates_flag(spec: ClusterSpec) -> dict[str, str]:
 def without_none(values: Mapping[str, Any]) -> dict[str, Any]:
     """Return a mapping without the keys whose value is None."""
     return {key: value for key, value in values.items() if value is not None}
+
+
+# Names of earlier releases.
+Machine = NodeFacts
+own_dns = has_own_dns

@@ -6,7 +6,9 @@ import json
 import platform
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING
 
+from kubedrill._renamed import moved_names, old_parameters
 from kubedrill.bootstrap import kubeadm_config
 from kubedrill.config import ipv6
 from kubedrill.config.parts import Parts
@@ -61,6 +63,7 @@ def role_of(key: str) -> Role:
     return next(role for role in ROLES if key == role or key.rpartition("-")[0] == role)
 
 
+@old_parameters(made="images")
 def node_spec(
     spec: ClusterSpec,
     key: str,
@@ -105,6 +108,7 @@ def haproxy(spec: ClusterSpec, addresses: network.Addresses) -> File:
     return File(loadbalancer.CONFIG_PATH, loadbalancer.haproxy_config(control_planes))
 
 
+@old_parameters(engine="docker")
 def containerd_proxy(
     spec: ClusterSpec, addresses: network.Addresses, docker: Mapping[str, str] | None = None
 ) -> File | None:
@@ -201,6 +205,7 @@ def of_containers(
     )
 
 
+@old_parameters(made="images")
 def with_store(images: NodeImages, stores: Mapping[str, str], version: str) -> NodeImages:
     """Return the images with the image store of this Kubernetes version,
     if existing nodes have one.
@@ -211,6 +216,7 @@ def with_store(images: NodeImages, stores: Mapping[str, str], version: str) -> N
     return replace(images, stores={version: stores[version]}) if version in stores else images
 
 
+@old_parameters(engine="docker")
 def of_vms(docker: Docker, built: Built, console: Reporter, driver: str = "auto") -> NodeImages:
     """Return the images for nodes that are VMs: the Vagrant box, and the image store as a disk.
 
@@ -268,3 +274,12 @@ def with_facts_of_host(machine: kubeadm_config.NodeFacts, node: Node) -> kubeadm
         cgroup=2 if cgroup_type == "cgroup2fs" else 1,
         can_lower_oom_score=bool(int(capability_mask, 16) >> _SYS_RESOURCE & 1),
     )
+
+
+# Name of earlier releases.
+Made = NodeImages
+
+# A released name that has moved to another module.
+_MOVED = {"for_more_nodes": "kubedrill._compat.images"}
+if not TYPE_CHECKING:
+    __getattr__ = moved_names(__name__, _MOVED)

@@ -233,3 +233,7 @@ def _error(item: pytest.Item, error: BaseException, report: pytest.TestReport) -
 
 def _nothing(*_: object, **__: object) -> None:
     """Write nothing. Replaces the `write` method of pytest's terminal writer."""
+
+
+# Name of earlier releases.
+Line = DrillOutcome

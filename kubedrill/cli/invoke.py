@@ -12,7 +12,7 @@ import signal
 import sys
 from collections import deque
 from collections.abc import Mapping, Sequence
-from typing import Any, TypeGuard
+from typing import TYPE_CHECKING, Any, TypeGuard
 
 from invoke.collection import Collection
 from invoke.exceptions import Exit, ParseError
@@ -21,6 +21,7 @@ from invoke.parser.context import ParserContext, to_flag
 from invoke.program import Program
 from invoke.tasks import Task
 
+from kubedrill._renamed import moved_names
 from kubedrill.cli import habits, invoke_flags, short_flags
 from kubedrill.cli import help as help_texts
 from kubedrill.cli.exit_status import ERROR
@@ -417,3 +418,16 @@ def _print(text: str) -> None:
 _parse, _cleanup = Program.parse_tasks, Program.parse_cleanup
 Program.parse_tasks = _parse_tasks  # type: ignore[method-assign]
 Program.parse_cleanup = _parse_cleanup  # type: ignore[method-assign]
+
+# Released names that have moved to other modules.
+_MOVED = {
+    "ANY_CLUSTER": "kubedrill.cli.task",
+    "MayNameCheckpoint": "kubedrill.cli.task",
+    "MayNameLesson": "kubedrill.cli.task",
+    "MayNameNode": "kubedrill.cli.task",
+    "MustName": "kubedrill.cli.task",
+    "NAME": "kubedrill.cli.task",
+    "console": "kubedrill.cli.task",
+}
+if not TYPE_CHECKING:
+    __getattr__ = moved_names(__name__, _MOVED)

@@ -229,3 +229,7 @@ def keeper_of(provider: Provider) -> CheckpointStore:
 def listed(provider: Provider, whose: str) -> Sequence[Checkpoint]:
     """Return the checkpoints of a cluster; none if its provider does not support them."""
     return provider.saved(whose) if isinstance(provider, CheckpointStore) else ()
+
+
+# Name of earlier releases.
+take = create

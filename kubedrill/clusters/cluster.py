@@ -8,7 +8,9 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from ipaddress import IPv4Network
 from pathlib import Path
+from typing import TYPE_CHECKING
 
+from kubedrill._renamed import OldName, moved_names, old_parameters
 from kubedrill.clusters.health import logs
 from kubedrill.config.parts import KUBERNETES, OFFICIAL, Parts, fingerprint, origin
 from kubedrill.config.spec import ClusterSpec, valid_name
@@ -29,6 +31,7 @@ from kubedrill.terminal.console import Reporter
 from kubedrill.terminal.program_name import CLUSTER_VARIABLE
 
 
+@old_parameters(engine="docker")
 @dataclass(frozen=True)
 class Platform:
     """Where this machine runs clusters: Docker, the providers,
@@ -38,6 +41,9 @@ class Platform:
     docker: Docker
     provider: Provider
     missing: frozenset[str]
+
+    # Name of earlier releases.
+    engine = OldName("docker")
 
 
 @dataclass(frozen=True)
@@ -266,3 +272,14 @@ def addresses(provider: Provider, name: str) -> network.Addresses:
 def log_folder(name: str) -> Path:
     """Create a directory for the logs of a cluster, and return its path."""
     return paths.new_folder(paths.state() / "logs", f"{name}-")
+
+
+# Names of earlier releases.
+Lab = Platform
+lab = local_platform
+need_one_version = require_no_unfinished_upgrade
+
+# A released name that has moved to another module.
+_MOVED = {"require_no_unfinished_removal": "kubedrill._compat.clusters"}
+if not TYPE_CHECKING:
+    __getattr__ = moved_names(__name__, _MOVED)

@@ -148,3 +148,7 @@ def forget(cluster: str) -> bool:
         return False
     shutil.rmtree(directory)
     return True
+
+
+# Name of earlier releases.
+of = journal_folder

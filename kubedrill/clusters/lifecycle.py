@@ -456,3 +456,8 @@ def _all_at_once(nodes: Sequence[Node], do: Callable[[Node], None]) -> None:
                 "see their state: invoke status",
             ],
         )
+
+
+# Names of earlier releases.
+need_running = require_running
+whole = start_and_wait

@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from ipaddress import IPv4Network
 from urllib.parse import urlsplit
 
+from kubedrill._renamed import old_parameters
 from kubedrill.config import parts
 from kubedrill.config.node_kinds import VMS
 from kubedrill.config.spec import ClusterSpec
@@ -31,12 +32,14 @@ from kubedrill.terminal.console import Reporter
 _ALLOW = "allow that in Docker's policy, or use another Docker daemon: export DOCKER_HOST=ADDRESS"
 
 
+@old_parameters(engine="docker")
 def require_usable_docker(docker: Docker, spec: ClusterSpec) -> None:
     """Raise if the nodes are containers, and Docker cannot run them, or runs them out of reach."""
     if spec.kind.shares_kernel:
         docker_check.require_usable(docker.info(), (), daemon_host.locate(docker))
 
 
+@old_parameters(engine="docker")
 def require_willing_docker(docker: Docker, missing: frozenset[str]) -> None:
     """Raise if Docker refuses to start containers with the rights of a node.
 
@@ -48,6 +51,7 @@ def require_willing_docker(docker: Docker, missing: frozenset[str]) -> None:
         )
 
 
+@old_parameters(engine="docker")
 def require_image(docker: Docker, spec: ClusterSpec, console: Reporter) -> None:
     """Make an image from which to look at Docker's host,
     if that is another one and there is none yet.
@@ -117,6 +121,7 @@ def tell_vm_driver(spec: ClusterSpec, console: Reporter) -> None:
         console.say(f"for KVM, {kvm.remedy}")
 
 
+@old_parameters(engine="docker")
 def read_docker_host(docker: Docker, spec: ClusterSpec) -> DockerHost:
     """Return the host on which the nodes of a cluster run,
     or this one for nodes that are no containers.
@@ -124,6 +129,7 @@ def read_docker_host(docker: Docker, spec: ClusterSpec) -> DockerHost:
     return daemon_host.of(docker) if spec.kind.shares_kernel else DockerHost()
 
 
+@old_parameters(engine="docker")
 def require_room(
     docker: Docker, spec: ClusterSpec, *, built: bool, beside: ClusterSpec | None = None
 ) -> None:
@@ -191,6 +197,7 @@ def with_free_subnets(
     return settled
 
 
+@old_parameters(engine="docker")
 def node_subnet(provider: Provider, docker: Docker, spec: ClusterSpec) -> IPv4Network:
     """Return a free /24 for the nodes of a new cluster."""
     host = read_docker_host(docker, spec)
@@ -225,6 +232,7 @@ def _virtualbox_subnet(taken: Sequence[IPv4Network], routes: Sequence[IPv4Networ
     )
 
 
+@old_parameters(engine="docker")
 def findings(
     provider: Provider, docker: Docker, spec: ClusterSpec, missing: frozenset[str]
 ) -> list[DoctorFinding]:
@@ -279,3 +287,9 @@ def _changes(spec: ClusterSpec, host: DockerHost) -> Sequence[subnets.SubnetClas
     if spec.kind.elsewhere:  # the network of another cluster
         return ()
     return subnets.changes(spec, host.networks(), host.nameservers())
+
+
+# Names of earlier releases.
+computer = read_docker_host
+require_usable_engine = require_usable_docker
+require_willing_engine = require_willing_docker

@@ -11,6 +11,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from kubedrill._renamed import old_parameters
 from kubedrill.application.sources.files import ManifestFile
 from kubedrill.bootstrap import bare_nodes, node_specs
 from kubedrill.bootstrap.bringup import BringUp
@@ -48,6 +49,7 @@ if TYPE_CHECKING:
 _SUSPECT_AFTER = 60
 
 
+@old_parameters(place="platform")
 def up(
     platform: Platform,
     spec: ClusterSpec,
@@ -124,6 +126,7 @@ def _require_new(provider: Provider, spec: ClusterSpec) -> None:
         )
 
 
+@old_parameters(place="platform")
 def up_while_locked(
     platform: Platform,
     spec: ClusterSpec,
@@ -508,6 +511,7 @@ def _end_add_node(
     return replace(cluster, adding="")
 
 
+@old_parameters(place="platform")
 def ensure_node_images(
     platform: Platform, spec: ClusterSpec, console: Reporter, *, source: str = "auto"
 ) -> NodeImages:
@@ -542,6 +546,7 @@ def ensure_node_images(
     return image_makers[spec.provider]()
 
 
+@old_parameters(place="platform", made="images")
 def bring_up(
     platform: Platform,
     cluster: Cluster,
@@ -623,3 +628,8 @@ def _clean_up(
         console.say(f"the nodes of {name} were removed (to keep them, use --keep)")
     except KubedrillError as problem:
         console.say(f"could not remove all of {name}: {problem}")
+
+
+# Names of earlier releases.
+finish = up_while_locked
+what_of = ensure_node_images

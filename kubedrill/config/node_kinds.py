@@ -55,3 +55,7 @@ KINDS: Mapping[str, NodeKind] = {
     VMS: NodeKind("VMs", virtual=True, upgrades=True, checkpoints=True, sizes=True),
     PODS: NodeKind("pods", elsewhere=True, external_etcd=True),
 }
+
+
+# Name of earlier releases.
+Kind = NodeKind

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping
-from typing import Annotated, Any, Literal
+from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 from pydantic import (
     AfterValidator,
@@ -17,6 +17,7 @@ from pydantic import (
     model_validator,
 )
 
+from kubedrill._renamed import moved_names
 from kubedrill.config import node_paths, versions
 from kubedrill.config.node_kinds import CONTAINERS as CONTAINERS
 from kubedrill.config.node_kinds import KINDS
@@ -400,3 +401,9 @@ def unsupported(nodes: Mapping[str, NodeSettings], provider: str) -> list[tuple[
                 (key, f"{key}: mounts: {kind} cannot mount directories of this machine")
             )
     return problems
+
+
+# A released name that has moved to another module.
+_MOVED = {"NODES_ARE": "kubedrill._compat.clusters"}
+if not TYPE_CHECKING:
+    __getattr__ = moved_names(__name__, _MOVED)

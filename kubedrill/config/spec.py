@@ -532,6 +532,9 @@ class ClusterSpec(Frozen):
             if key not in given or subnet == MANY_PODS
         }
 
+    # Name of earlier releases.
+    computers = count_nodes
+
 
 def load_mapping(
     given: Mapping[str, Any],

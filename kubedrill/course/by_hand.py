@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Callable, Generator
 
+from kubedrill._renamed import old_parameters
 from kubedrill.bootstrap import bare_nodes
 from kubedrill.bootstrap.kubeadm_config import INIT_CONFIG, PATCHES
 from kubedrill.bootstrap.kubeadm_config import patches as kubeadm_patches
@@ -129,6 +130,7 @@ def _addresses(cluster: Cluster) -> str:
     return " ".join(f"http://{address}:{workload.PORT}" for address in found)
 
 
+@old_parameters(place="platform")
 def take_in(platform: Platform, cluster: Cluster, console: Reporter) -> Cluster:
     """Give a cluster that works what `up` gives to others, and allow all tasks.
 

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING
 
+from kubedrill._renamed import moved_names
 from kubedrill.course.catalogue import Question, Repair, on_cluster
 from kubedrill.results.run import Gap
 from kubedrill.system.wait import CheckResult
@@ -300,3 +302,9 @@ def duration(seconds: float) -> str:
     if not minutes:
         return f"{rest} s"
     return f"{minutes} min {rest} s" if rest else f"{minutes} min"
+
+
+# A released name that has moved to another module.
+_MOVED = {"for_cluster": "kubedrill._compat.drills"}
+if not TYPE_CHECKING:
+    __getattr__ = moved_names(__name__, _MOVED)

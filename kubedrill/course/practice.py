@@ -12,7 +12,9 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
+from typing import TYPE_CHECKING
 
+from kubedrill._renamed import OldName, moved_names
 from kubedrill.clusters import checkpoints, fault_journals
 from kubedrill.clusters import cluster as clusters
 from kubedrill.clusters.cluster import Cluster
@@ -82,6 +84,9 @@ class Unnamed:
             ]
             plans.append(replace(plan, undo=tuple(undo), left_out=True, means=""))
         return tuple(plans)
+
+    # Name of earlier releases.
+    ways = OldName("plans")
 
 
 @dataclass(frozen=True)
@@ -425,3 +430,9 @@ def record(practice: Practice) -> None:
 
 def _record() -> Path:
     return paths.state() / "solved-labs.json"
+
+
+# A released name that has moved to another module.
+_MOVED = {"typed": "kubedrill._compat.drills"}
+if not TYPE_CHECKING:
+    __getattr__ = moved_names(__name__, _MOVED)

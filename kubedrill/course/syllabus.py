@@ -212,3 +212,7 @@ def lesson_page(lesson: Lesson, language: str) -> Iterator[str]:
         yield f"{words['see']}: {command.see[language]}"
     yield ""
     yield f"{words['answer']}: {lesson.answer[language]}"
+
+
+# Name of earlier releases.
+page = lesson_page

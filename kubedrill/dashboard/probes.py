@@ -111,3 +111,8 @@ def letters(samples: Sequence[Sample], edge: float) -> str:
         if 0 <= place < count:
             cells[place] = max(cells[place], _WORST.index(_LETTER[sample.outcome]))
     return "".join(_WORST[cell] if cell >= 0 else " " for cell in cells)
+
+
+# Names of earlier releases.
+LaneNow = ProbeState
+LaneTail = ProbeTail

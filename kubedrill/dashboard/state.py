@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from typing import Any
 
+from kubedrill._renamed import OldName, old_parameters
 from kubedrill.dashboard import views
 from kubedrill.dashboard.views import LEADERS, NODE_LEASES, EventView, LeaseView, NodeView, PodView
 from kubedrill.kube.objects import Object
@@ -64,6 +65,7 @@ class Member:
     problems: str = ""
 
 
+@old_parameters(computers="machines")
 @dataclass(frozen=True)
 class State:
     """Everything that the dashboard knows about a cluster. Each method returns a new state.
@@ -110,6 +112,7 @@ class State:
         """Note that the watch of a kind does not reach the API. Its known objects stay."""
         return replace(self, lost={**self.lost, kind: why})
 
+    @old_parameters(computers="machines")
     def with_machines(self, machines: tuple[NodeState, ...], read: float = math.inf) -> State:
         """Replace the nodes that the provider sees.
 
@@ -145,6 +148,10 @@ class State:
 
     def _heard(self, kind: str) -> State:
         return replace(self, lost={other: why for other, why in self.lost.items() if other != kind})
+
+    # Names of earlier releases.
+    computers = OldName("machines")
+    with_computers = OldName("with_machines")
 
 
 def nodes(state: State) -> list[dict[str, Any]]:
@@ -255,3 +262,7 @@ SECTIONS: Mapping[str, Callable[[State], Any]] = {
     "events": events,
     "control": control,
 }
+
+
+# Name of earlier releases.
+Computer = NodeState

@@ -9,7 +9,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
+from kubedrill._renamed import moved_names
 from kubedrill.errors import CommandFailed, KubedrillError
 from kubedrill.host.kernel import Feature
 from kubedrill.providers.base import Node
@@ -138,3 +140,9 @@ def try_need(node: Node, need: str) -> Lack | None:
         return Lack(need, f"on {node.name}, {said}")
     shown = "the check" if need == "delay" else f"'{TRIALS[need]}'"
     return Lack(need, f"{where}: {shown} says: {said}")
+
+
+# A released name that has moved to another module.
+_MOVED = {"lacking": "kubedrill._compat.drills"}
+if not TYPE_CHECKING:
+    __getattr__ = moved_names(__name__, _MOVED)

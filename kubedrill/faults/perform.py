@@ -232,3 +232,7 @@ def _needless(cluster: ClusterNodes, action: Action | Check) -> bool:
     except NotFound:
         return True
     return isinstance(action, Command) and action.until_boot and state == "stopped"
+
+
+# Name of earlier releases.
+Computers = ClusterNodes

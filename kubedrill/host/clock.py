@@ -180,3 +180,7 @@ class RunClock:
         """
         zeros = [stretch.zero for stretch in self._stretches if stretch.since <= since]
         return since + zeros[-1] if zeros else math.inf
+
+
+# Name of earlier releases.
+Reading = ClockReading

@@ -242,3 +242,7 @@ class CpuLog:
         if known is None:
             return 0.0
         return known[1] + (after.others - before.others) / (after.total - before.total)
+
+
+# Name of earlier releases.
+Diary = CpuLog

@@ -13,9 +13,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from kubedrill._renamed import OldName, old_parameters
+from kubedrill.config import versions
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import CommandFailed, DaemonUnavailable
-from kubedrill.host import apparmor, prerequisites
+from kubedrill.host import apparmor, capacity, finding, prerequisites
 from kubedrill.host import facts as host
 from kubedrill.host.capacity import (
     describe,
@@ -46,6 +48,7 @@ DockerInfo = Callable[[], Mapping[str, Any] | None]
 Unreachable = Callable[[], tuple[str, ...]]
 
 
+@old_parameters(engine="docker")
 @dataclass(frozen=True)
 class Facts:
     """Facts about this host from which `judge` decides. All sizes are in MiB.
@@ -86,6 +89,9 @@ class Facts:
     base_image: str | None = None
     confined: tuple[str, ...] = ()
     uses_virtualbox: bool = False
+
+    # Name of earlier releases.
+    engine = OldName("docker")
 
 
 def exit_code(findings: Sequence[DoctorFinding]) -> int:
@@ -397,3 +403,12 @@ def _go_proxy(go: go_toolchain.Choice) -> str:
         lines = error.output.strip().splitlines()
         return lines[-1] if lines else "no response within 10 s"
     return ""
+
+
+# Names of earlier releases.
+EngineInfo = DockerInfo
+Finding = DoctorFinding
+Level = finding.Level
+OFFICIAL = versions.OFFICIAL
+inotify_needs = capacity.inotify_needs
+preflight = capacity.preflight

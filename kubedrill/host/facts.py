@@ -15,6 +15,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 from kubedrill.errors import CommandFailed, MissingPrerequisite
+from kubedrill.host import kernel
+from kubedrill.host.docker import capabilities
 from kubedrill.host.docker.capabilities import process_name
 from kubedrill.system import shell
 
@@ -370,3 +372,11 @@ def mebibytes(path: Path) -> int:
     """
     result = shell.run(["du", "-sk", str(path)], check=False)
     return -(-int(result.stdout.split()[0]) // 1024) if result.stdout else 0
+
+
+# Names of earlier releases.
+Feature = kernel.Feature
+engine_missing_capabilities = capabilities.missing_docker_capabilities
+kernel_features = kernel.kernel_features
+missing_capabilities = capabilities.missing_capabilities
+pid_from = capabilities.pid_from

@@ -16,3 +16,7 @@ class DoctorFinding:
     found: str
     verdict: Level
     follows: str = ""
+
+
+# Name of earlier releases.
+Finding = DoctorFinding

@@ -142,3 +142,7 @@ def apt(command: Sequence[str], run: Callable[..., shell.Result] = shell.run) ->
     """Run a command that begins with APT."""
     variable, _, value = command[0].partition("=")
     run(list(command[1:]), env={variable: value}, timeout=_APT_SECONDS)
+
+
+# Name of earlier releases.
+ENGINE = DOCKER

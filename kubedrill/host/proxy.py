@@ -11,6 +11,8 @@ from typing import Any
 from urllib.parse import unquote, urlsplit
 from urllib.request import getproxies
 
+from kubedrill._renamed import old_parameters
+
 _USELESS = re.compile(r"xxxxx:xxxxx@|\bdocker\.internal\b")
 _SCHEMES = ("http", "https")
 
@@ -32,6 +34,7 @@ def of_docker(info: Mapping[str, Any]) -> dict[str, str]:
     }
 
 
+@old_parameters(engine="docker")
 def variables(
     direct: Sequence[str] = (), docker: Mapping[str, str] | None = None
 ) -> dict[str, str]:
@@ -80,6 +83,7 @@ def login(url: str) -> dict[str, str]:
     return dict(make_headers(proxy_basic_auth=unquote(who))) if who else {}
 
 
+@old_parameters(engine="docker")
 def is_local(docker: Mapping[str, str] | None = None) -> bool:
     """Return whether the proxy listens on a loopback address,
     which containers and VMs cannot reach.
@@ -102,3 +106,7 @@ def _found(docker: Mapping[str, str] | None) -> Mapping[str, str]:
 
 def _host(url: str) -> str:
     return urlsplit(url if "://" in url else f"//{url}").hostname or ""
+
+
+# Name of earlier releases.
+of_engine = of_docker

@@ -12,6 +12,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Literal
 
+from kubedrill._renamed import OldName, old_parameters
 from kubedrill.errors import MissingPrerequisite
 from kubedrill.host import facts, kernel
 from kubedrill.host.capacity import INOTIFY, lower
@@ -30,11 +31,13 @@ from kubedrill.host.prerequisites import (
     program_path,
 )
 from kubedrill.host.prerequisites import FOR_CONTAINERS as PREREQUISITES
+from kubedrill.host.prerequisites import Prerequisite as Prerequisite  # a released name
 from kubedrill.system import dry_run, shell
 
 DockerState = Literal["answers", "forbidden", "silent", "remote", "elsewhere"]
 
 
+@old_parameters(engine="docker")
 @dataclass(frozen=True)
 class Machine:
     """Facts about this host from which `plan` decides.
@@ -57,6 +60,9 @@ class Machine:
     lists_fresh: bool = False
     in_group: bool = False
 
+    # Name of earlier releases.
+    engine = OldName("docker")
+
 
 @dataclass(frozen=True)
 class SetupStep:
@@ -73,6 +79,7 @@ class SetupStep:
         return facts.as_root(" ".join(self.argv), root=root)
 
 
+@old_parameters(engine="docker")
 def lacking(
     *,
     docker: DockerState,
@@ -327,3 +334,10 @@ def _bridge_filter_waits() -> bool:
 
 def _offers(package: str) -> bool:
     return package in go_toolchain.offered([package])
+
+
+# Names of earlier releases.
+Engine = DockerState
+Step = SetupStep
+engine_answers = docker_responds
+ensure_engine = ensure_docker

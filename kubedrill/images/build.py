@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import itertools
 from collections.abc import Callable, Sequence
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
 
+from kubedrill._renamed import OldName, moved_names, old_parameters
 from kubedrill.config import versions
 from kubedrill.host.go import go_release, go_toolchain
 from kubedrill.images import workshop
@@ -58,7 +59,12 @@ class ImageSource(Protocol):
         """
         ...
 
+    # Name of earlier releases. Type checkers must not demand it of implementations.
+    if not TYPE_CHECKING:
+        cargo = OldName("upgrade_bundle")
 
+
+@old_parameters(engine="docker")
 def is_built(docker: Docker, kubernetes: str, source: str = AUTO) -> bool:
     """Return whether `ensure` would find everything already built."""
     if loaded.find(docker, kubernetes, source):
@@ -66,6 +72,7 @@ def is_built(docker: Docker, kubernetes: str, source: str = AUTO) -> bool:
     return AvailableSources(docker).built(kubernetes, source) is not None
 
 
+@old_parameters(engine="docker")
 def ensure(
     docker: Docker,
     kubernetes: str,
@@ -147,6 +154,7 @@ def next_source(built: Built, wanted: str) -> str | None:
     return None
 
 
+@old_parameters(engine="docker")
 def upgrade_bundle(
     docker: Docker,
     kubernetes: str,
@@ -202,6 +210,7 @@ def _built(name: str, source: ImageSource) -> Built:
     return Built(source.node_image(), source.image_store(), name)
 
 
+@old_parameters(engine="docker")
 def wanted(docker: Docker, compiler: str | None) -> list[str]:
     """Return the names of everything that this checkout makes or would make on this host.
 
@@ -237,3 +246,13 @@ def compiler_or_none() -> str | None:
         return components.go_version() if go_toolchain.is_at_hand() else None
     except failures.FAILURES:
         return None
+
+
+# Names of earlier releases.
+Source = ImageSource
+cargo = upgrade_bundle
+
+# Released names that have moved to other modules.
+_MOVED = {"Modules": "kubedrill._compat.images", "choose": "kubedrill.images.selection.choices"}
+if not TYPE_CHECKING:
+    __getattr__ = moved_names(__name__, _MOVED)

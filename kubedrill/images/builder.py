@@ -8,6 +8,7 @@ from concurrent.futures import Future
 from dataclasses import replace
 from pathlib import Path
 
+from kubedrill._renamed import OldName
 from kubedrill.config import parts, versions
 from kubedrill.config.parts import COMPILED, DEBIAN, OFFICIAL, NodePart, Parts
 from kubedrill.errors import BuildFailed
@@ -277,6 +278,10 @@ class Builder:
                 self.failed |= {part: error for part in self.parts if part.origin == COMPILED}
                 raise
         return self.compiler
+
+    # Names of earlier releases.
+    cargo = OldName("upgrade_bundle")
+    engine = OldName("docker")
 
 
 def _cached_as(part: NodePart) -> str:

@@ -36,3 +36,7 @@ def _described(paths: Iterable[Path], directory: Path) -> Iterable[str | bytes]:
         yield str(path.relative_to(directory))
         yield "x" if path.stat().st_mode & 0o100 else "-"
         yield path.read_bytes()
+
+
+# Name of earlier releases.
+of = content_address

@@ -16,6 +16,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol
 
+from kubedrill._renamed import OldName, old_parameters
 from kubedrill.errors import KubedrillError
 from kubedrill.host import cache, facts
 from kubedrill.images import workshop
@@ -77,6 +78,7 @@ def superseded(builds: Iterable[Build], kept: Collection[str]) -> list[Build]:
     return sorted(gone, key=lambda build: (build.kind, build.name))
 
 
+@old_parameters(engine="docker")
 def in_use(docker: Docker, vms: Path) -> frozenset[str]:
     """Return the content addresses that existing containers, checkpoints and VMs refer to.
 
@@ -93,6 +95,7 @@ def in_use(docker: Docker, vms: Path) -> frozenset[str]:
     return frozenset().union(*map(addresses, texts))
 
 
+@old_parameters(engine="docker")
 @dataclass(frozen=True)
 class Images:
     """Images in Docker."""
@@ -112,7 +115,11 @@ class Images:
         """Remove an image. Layers that other images share stay."""
         self.docker.remove_image(build.name)
 
+    # Name of earlier releases.
+    engine = OldName("docker")
 
+
+@old_parameters(engine="docker")
 @dataclass(frozen=True)
 class Stores:
     """Image stores, which are volumes in Docker."""
@@ -139,6 +146,9 @@ class Stores:
     def remove(self, build: Build) -> None:
         """Remove an image store."""
         self.docker.remove_volume(build.name)
+
+    # Name of earlier releases.
+    engine = OldName("docker")
 
 
 @dataclass(frozen=True)
@@ -193,6 +203,7 @@ def _written(directory: Path) -> float:
         return time.time()
 
 
+@old_parameters(engine="docker")
 def shelves(
     docker: Docker, *, vagrant: Path, disks: Path, refresh: Callable[[], None]
 ) -> list[Shelf]:

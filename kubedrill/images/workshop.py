@@ -9,6 +9,7 @@ import shutil
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
+from kubedrill._renamed import old_parameters
 from kubedrill.errors import BuildFailed, CommandFailed, DaemonUnavailable, KubedrillError
 from kubedrill.host import facts, processor
 from kubedrill.host.docker import base_images
@@ -48,6 +49,7 @@ def name() -> str:
     return f"{IMAGE}:{digest.content_address(BASE, *processor.mark())}"
 
 
+@old_parameters(engine="docker")
 def image(docker: Docker, say: Callable[[str], None], wanted: str = BASE) -> str:
     """Return the name under which Docker has a distribution's image for its processor.
 

@@ -17,6 +17,7 @@ __all__ = [
     "Check",
     "Component",
     "ComponentFile",
+    "File",
     "Flag",
     "Gate",
     "Source",
@@ -24,6 +25,7 @@ __all__ = [
     "as_data",
     "blocks",
     "components_of",
+    "of",
 ]
 
 
@@ -65,3 +67,8 @@ def components_of(cluster: Cluster, node: str | None = None) -> tuple[Component,
     if node:
         return tuple(found)
     return tuple(component for component in found if component.state != "absent")
+
+
+# Names of earlier releases.
+File = ComponentFile
+of = components_of

@@ -144,3 +144,7 @@ class ApiFacts:
                 items = parse.data(body)
                 found += items if isinstance(items, list) else []
         return found
+
+
+# Name of earlier releases.
+NodeFacts = InspectedNode

@@ -144,3 +144,7 @@ def _logs(found: Found, node: InspectedNode) -> Iterator[ComponentFile]:
     elif found.pod:
         directory = f"/var/log/pods/{found.pod.namespace}_{found.pod.name}_{found.pod.uid}/{found.kind.container}"  # noqa: E501
         yield ComponentFile(directory, "log", "node", directory in node.files)
+
+
+# Name of earlier releases.
+of = files_of

@@ -75,3 +75,8 @@ def kinds(*, external: bool) -> tuple[ComponentKind, ...]:
 
 
 NAMES = tuple(kind.name for kind in KINDS)
+
+
+# Names of earlier releases.
+Kind = ComponentKind
+Place = Placement

@@ -253,3 +253,7 @@ def label(metrics: str, metric: str, name: str) -> str:
     """Return the value of a metric's label; '' if there is none."""
     found = re.search(rf'^{metric}\{{[^}}]*\b{name}="([^"]*)"', metrics, re.MULTILINE)
     return found.group(1) if found else ""
+
+
+# Name of earlier releases.
+Answer = UrlResponse

@@ -19,6 +19,7 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterable, Sequence
 from itertools import accumulate, groupby, pairwise
 
+from kubedrill._renamed import old_parameters
 from kubedrill.judge.measurement import Measurement, find_largest
 from kubedrill.results.run import Gap, ProbeFigures, ProbeInfo, Sample, Window
 
@@ -72,6 +73,7 @@ def percentile(values: Sequence[float], percent: float) -> float:
     return sorted(values)[max(rank, 1) - 1]
 
 
+@old_parameters(lane="probe_info")
 def figures(
     probe_info: ProbeInfo,
     samples: Iterable[Sample],

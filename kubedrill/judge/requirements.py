@@ -10,6 +10,7 @@ from dataclasses import asdict, replace
 from itertools import combinations
 from typing import Any
 
+from kubedrill._renamed import old_parameters
 from kubedrill.judge import limit_words, limits, outages
 from kubedrill.judge.limits import (
     DOWNTIME,
@@ -172,6 +173,7 @@ def within(text: str, took: float, at_most: float, every: float = 0.0) -> Requir
     )
 
 
+@old_parameters(lanes="probes")
 def never_together(what: str, probes: Sequence[ProbeFigures]) -> Requirement:
     """Return the requirement that no two probes were refused a connection at once.
 
@@ -248,6 +250,7 @@ def awake(sleeps: Sequence[tuple[float, float]]) -> Requirement | None:
     )
 
 
+@old_parameters(lanes="probes")
 def answered(probes: Mapping[str, ProbeFigures]) -> Requirement | None:
     """Return an undecided requirement if a probe never got a good response.
 

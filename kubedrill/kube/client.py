@@ -5,8 +5,9 @@ from __future__ import annotations
 import contextlib
 import json
 from collections.abc import Iterator, Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
+from kubedrill._renamed import moved_names
 from kubedrill.errors import KubedrillError
 from kubedrill.kube import namespaces, objects, plugins, snapshots
 from kubedrill.kube.access.certificate_login import CertificateLogin
@@ -400,3 +401,9 @@ def translated() -> Iterator[None]:
         raise ApiUnavailable(
             "the API does not respond", evidence=[connection_errors.plain(error)]
         ) from error
+
+
+# A released name that has moved to another module.
+_MOVED = {"preload": "kubedrill.kube.access.credentials"}
+if not TYPE_CHECKING:
+    __getattr__ = moved_names(__name__, _MOVED)

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 import yaml
 
+from kubedrill._renamed import moved_names
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.kube.access.rbac import identity, rule
 from kubedrill.kube.go_yaml import NEEDS_QUOTES
@@ -216,3 +217,8 @@ class _Plain(SafeDumper):
 _Plain.add_implicit_resolver(
     "tag:yaml.org,2002:float", re.compile(f"(?:{NEEDS_QUOTES.pattern})$"), list("yYnN-+.0123456789")
 )
+
+# A released name that has moved to another module.
+_MOVED = {"free_subnet": "kubedrill.kube.subnets"}
+if not TYPE_CHECKING:
+    __getattr__ = moved_names(__name__, _MOVED)

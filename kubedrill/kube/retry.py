@@ -40,3 +40,7 @@ def retry_until_answered(give: Callable[[], Result], *, patience: float = 1.0) -
         what="an API that accepts requests",
         transient=(client.ApiUnavailable,),
     )
+
+
+# Name of earlier releases.
+take = retry_until_answered

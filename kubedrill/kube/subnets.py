@@ -190,3 +190,8 @@ def _last_free(
             if found := next(_free(candidates, taken), None):
                 return found
     return None
+
+
+# Names of earlier releases.
+Change = SubnetClash
+engine_pools = docker_pools

@@ -267,3 +267,7 @@ def _settings(cell: Cell, drills: Sequence[Scenario]) -> dict[str, Any]:
     hollow = _hollow(drills[0])
     workers = max(drill.needs.get("workers", 0) for drill in drills)
     return {**cell, "workers": workers, **({"hollow": hollow} if hollow else {})}
+
+
+# Name of earlier releases.
+Plan = MatrixPlan

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import wraps
-from typing import Protocol, TypeVar
+from typing import TYPE_CHECKING, Protocol, TypeVar
 
+from kubedrill._renamed import OldName
 from kubedrill.probes.http import LoginRenewed, Unanswered, WrongAnswer
 from kubedrill.results.run import Outcome, ProbeInfo
 
@@ -38,6 +39,10 @@ class Probe(Protocol):
     def close(self) -> None:
         """Close connections and end threads. The sampler sends no request after this call."""
         return
+
+    # Name of earlier releases. Type checkers must not demand it of implementations.
+    if not TYPE_CHECKING:
+        lane = OldName("probe_info")
 
 
 def repeated_after_login(ask: Callable[[P, float], Answered]) -> Callable[[P, float], Answered]:

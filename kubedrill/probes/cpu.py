@@ -23,3 +23,7 @@ class CpuProbe(Probe):
     def close(self) -> None:
         """Add the last note, since sampling went on until now."""
         self._diary.note()
+
+
+# Name of earlier releases.
+Cores = CpuProbe

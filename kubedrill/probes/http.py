@@ -399,3 +399,9 @@ def dechunk(data: bytes) -> tuple[bytes, bytes, bool]:
         parts.append(data[line_end + 2 : chunk_end])
         at = chunk_end + 2
     return b"".join(parts), data[at:], False
+
+
+# Names of earlier releases.
+Answer = HttpResponse
+Endpoint = SocketAddress
+Login = Authenticator

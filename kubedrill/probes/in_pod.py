@@ -17,8 +17,9 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from pathlib import PurePath
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
+from kubedrill._renamed import OldName, moved_names, old_parameters
 from kubedrill.images.nodes.store import HELLO
 from kubedrill.kube.namespaces import PROBE_LABEL
 from kubedrill.kube.network import to_yaml
@@ -37,6 +38,7 @@ _OF_API = {"read": "api", "watch": "watches"}
 _QUOTED = re.compile(r'^"(own,|\{)(?:[^"\\]|\\.)*": ')
 
 
+@old_parameters(lane="probe_info")
 @dataclass(frozen=True)
 class PodProbe:
     """A probe that a pod samples.
@@ -76,6 +78,9 @@ class PodProbe:
         """
         return self.probe_info.name.upper().replace("-", "_")
 
+    # Name of earlier releases.
+    lane = OldName("probe_info")
+
 
 @dataclass(frozen=True)
 class ProbePodTuning:
@@ -90,6 +95,7 @@ class ProbePodTuning:
     addresses: Mapping[str, str] = field(default_factory=dict)
 
 
+@old_parameters(lanes="probes")
 @dataclass(frozen=True)
 class PodSamples:
     """The content of the probe pod's log.
@@ -107,7 +113,11 @@ class PodSamples:
     noise: tuple[str, ...]
     version: int = 0
 
+    # Name of earlier releases.
+    lanes = OldName("probes")
 
+
+@old_parameters(lanes="probes")
 def arguments(probes: Sequence[PodProbe], timeout: float) -> list[str]:
     """Return the arguments with which the program `probe` samples probes."""
     return [
@@ -142,6 +152,7 @@ def environment(probes: Sequence[PodProbe]) -> dict[str, Any]:
     return fields
 
 
+@old_parameters(lanes="probes")
 def pod_manifest(
     name: str,
     node: str,
@@ -329,3 +340,13 @@ def convert_times(samples: PodSamples, place: Callable[[float], float]) -> PodSa
             for name, probe in samples.probes.items()
         },
     )
+
+
+# Names of earlier releases.
+PodLane = PodProbe
+placed = convert_times
+
+# Released names that have moved to other modules.
+_MOVED = {"log_lines": "kubedrill._compat.drills", "while_off": "kubedrill._compat.drills"}
+if not TYPE_CHECKING:
+    __getattr__ = moved_names(__name__, _MOVED)

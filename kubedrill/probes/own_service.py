@@ -12,6 +12,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 from urllib.parse import urlsplit
 
+from kubedrill._renamed import OldName, old_parameters
 from kubedrill.application.requests import GOOD, Request
 from kubedrill.errors import InvalidSpec, KubedrillError, TimedOut
 from kubedrill.host import proxy, tls
@@ -141,6 +142,9 @@ class OwnService:
             question["endpoints"] = {"path": f"{path}?{query}", "port": self.held_port}
         return json.dumps(question | {key: value for key, value in optional.items() if value})
 
+    # Name of earlier releases.
+    lane = OldName("probe_name")
+
 
 def beside(service: OwnService, others: Iterable[OwnService]) -> OwnService:
     """Return a service with a number by which its probe differs from those of others."""
@@ -264,6 +268,7 @@ def located(service: OwnService, found: Mapping[str, Any] | None) -> OwnService:
 class OwnUrl(Probe):
     """A probe that asks a URL from this host, over a new connection each time."""
 
+    @old_parameters(lane="probe_info")
     def __init__(self, probe_info: ProbeInfo, service: OwnService) -> None:
         self.probe_info, self._service = probe_info, service
         self._endpoint, self._path = _endpoint(service)

@@ -10,6 +10,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 
+from kubedrill._renamed import old_parameters
 from kubedrill.errors import KubedrillError
 from kubedrill.host.clock import RunClock
 from kubedrill.probes import in_pod
@@ -104,6 +105,7 @@ class PodLogs:
                 found.append(in_pod.convert_times(parsed, place) if place else parsed)
             return found
 
+    @old_parameters(lane="probe")
     def silent_for(self, probe: str) -> float:
         """Return the seconds from the last good answer on a probe to its last sample.
 

@@ -9,6 +9,7 @@ import time
 from collections.abc import Sequence
 from dataclasses import replace
 
+from kubedrill._renamed import old_parameters
 from kubedrill.probes.base import Answered, Probe, brief, repeated_after_login, unanswered_read
 from kubedrill.probes.http import HttpResponse, Link, SocketAddress, Unanswered, ask_once
 from kubedrill.probes.manifest import CONFIG_MAPS, READ
@@ -31,6 +32,7 @@ class ApiRead(Probe):
             not exist yet is then a valid answer.
     """
 
+    @old_parameters(lane="probe_info")
     def __init__(
         self,
         probe_info: ProbeInfo,
@@ -119,6 +121,7 @@ class HttpService(Probe):
         proxy: URL of an HTTP proxy on the way; '' for none.
     """
 
+    @old_parameters(lane="probe_info")
     def __init__(self, probe_info: ProbeInfo, urls: Sequence[str], proxy: str = "") -> None:
         self.probe_info = probe_info
         endpoints = [replace(SocketAddress.of(url), proxy=proxy, is_service=True) for url in urls]

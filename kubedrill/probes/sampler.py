@@ -21,6 +21,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Protocol, TextIO
 
+from kubedrill._renamed import OldName, old_signature
 from kubedrill.errors import KubedrillError
 from kubedrill.probes.base import Probe
 from kubedrill.results.run import Sample
@@ -70,6 +71,7 @@ class RunPace:
         return stop.wait(seconds) if seconds > 0 else stop.is_set()
 
 
+@old_signature("kubedrill._compat.old_forms:init_with_missed")
 @dataclass(frozen=True)
 class Recording:
     """The results of a sampler.
@@ -112,6 +114,9 @@ class Sampler:
         timeout: float = 1.0,
         asker: Asker | None = None,
     ) -> None:
+        if not hasattr(probe, "probe_info"):
+            # A user's probe may have the attribute under its released name, and may be frozen.
+            object.__setattr__(probe, "probe_info", getattr(probe, "lane"))  # noqa: B009
         self.probe_info = probe.probe_info
         self.probe = probe
         self._pace = pace
@@ -249,6 +254,9 @@ class Sampler:
         self._sink.write("".join(sample.to_line() for sample in new))
         self._sink.flush()
         self._written += len(new)
+
+    # Name of earlier releases.
+    lane = OldName("probe_info")
 
 
 def stop_all(samplers: Sequence[Sampler]) -> dict[str, Recording]:

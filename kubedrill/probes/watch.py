@@ -21,6 +21,7 @@ import time
 from collections.abc import Callable
 from urllib.parse import quote
 
+from kubedrill._renamed import old_parameters
 from kubedrill.errors import KubedrillError
 from kubedrill.probes.base import Answered, Probe, brief
 from kubedrill.probes.http import Link, LoginRenewed, SocketAddress, Unanswered, dechunk, parse_head
@@ -43,6 +44,7 @@ class Watch(Probe):
         recent: maximum age of the newest acknowledgement, in seconds; 5 intervals by default.
     """
 
+    @old_parameters(lane="probe_info")
     def __init__(
         self,
         probe_info: ProbeInfo,

@@ -30,6 +30,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from kubedrill._renamed import old_parameters
 from kubedrill.errors import KubedrillError
 from kubedrill.judge.writes import Write
 from kubedrill.probes.base import Answered, Probe, brief, repeated_after_login
@@ -81,6 +82,7 @@ class ApiWrite(Probe):
         timeout: seconds that the sampler gives each write. This decides the number of lists.
     """
 
+    @old_parameters(lane="probe_info")
     def __init__(
         self,
         probe_info: ProbeInfo,

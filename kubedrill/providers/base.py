@@ -430,3 +430,11 @@ class ClusterNodes(Protocol):
             NotFound: the node is missing.
         """
         ...
+
+
+# Names of earlier releases.
+Changeable = Resizable
+Computers = ClusterNodes
+Keeper = CheckpointStore
+Particular = ProviderHooks
+Saved = Checkpoint

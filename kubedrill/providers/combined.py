@@ -175,3 +175,7 @@ class AllProviders:
             (kind for kind, other in self._others.items() if cluster in other.clusters()),
             CONTAINERS,
         )
+
+
+# Name of earlier releases.
+Places = AllProviders

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
+from kubedrill._renamed import moved_names
 from kubedrill.errors import NoAnswer, NotFound
 from kubedrill.providers.base import Node
 from kubedrill.providers.record import WAS_READY as WAS_READY
@@ -45,3 +48,21 @@ def require_no_unfinished_restore(name: str, checkpoint: str) -> None:
     `checkpoint` is stored under RESTORING; '' if it is not.
     """
     require_finished(name, {"restore": checkpoint})
+
+
+# Name of earlier releases.
+need_restored = require_no_unfinished_restore
+
+# Released names that have moved to other modules.
+_MOVED = {
+    "ADDING": "kubedrill.providers.record",
+    "REMOVING": "kubedrill.providers.record",
+    "RESTORING": "kubedrill.providers.record",
+    "SOURCE": "kubedrill.providers.record",
+    "UPGRADING": "kubedrill.providers.record",
+    "change": "kubedrill.providers.record",
+    "metadata": "kubedrill._compat.clusters",
+    "record": "kubedrill._compat.clusters:record_spec",
+}
+if not TYPE_CHECKING:
+    __getattr__ = moved_names(__name__, _MOVED)

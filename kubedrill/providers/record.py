@@ -10,6 +10,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Literal
 
+from kubedrill._renamed import old_parameters
 from kubedrill.config.parts import Parts, from_json, to_json
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import OF_CONTAINERS, KubedrillError
@@ -182,6 +183,7 @@ def stored(provider: Provider, name: str) -> Mapping[str, str]:
     return found.metadata
 
 
+@old_parameters(metadata="strings")
 def change(provider: Provider, name: str, strings: Mapping[str, str]) -> None:
     """Replace all strings that are stored with a cluster."""
     if not isinstance(provider, Resizable):
@@ -220,3 +222,8 @@ def describe(name: str, task: Task, what: str) -> str:
     return (
         f"unfinished {_TASKS[task][1].format(what)} (continue: {resume_command(name, task, what)})"
     )
+
+
+# Names of earlier releases.
+again = resume_command
+told = describe

@@ -9,7 +9,9 @@ import contextlib
 import math
 import os
 import time
+from typing import TYPE_CHECKING
 
+from kubedrill._renamed import moved_names
 from kubedrill.errors import KubedrillError, TimedOut
 from kubedrill.host.docker import docker_host
 from kubedrill.host.docker.docker_host import DockerHost
@@ -135,3 +137,13 @@ def clock_slowdown() -> str:
     Empty for the real clock.
     """
     return os.environ.get(SLOWED, "")
+
+
+# Released names that have moved to other modules.
+_MOVED = {
+    "WORK": "kubedrill._compat.clusters",
+    "factor": "kubedrill._compat.clusters",
+    "measure": "kubedrill._compat.clusters",
+}
+if not TYPE_CHECKING:
+    __getattr__ = moved_names(__name__, _MOVED)

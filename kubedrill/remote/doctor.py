@@ -8,6 +8,7 @@ import json
 from collections import Counter
 from collections.abc import Mapping, Sequence
 
+from kubedrill._renamed import old_signature
 from kubedrill.host.doctor import DoctorFinding
 from kubedrill.kube import objects, snapshots
 from kubedrill.kube.objects import Object
@@ -43,6 +44,7 @@ def list_nodes(kubectl: Kubectl) -> list[Object]:
     return found
 
 
+@old_signature("kubedrill._compat.old_forms:judge_remote_cluster")
 def judge(
     nodes: Sequence[Object],
     lacking: Sequence[Right],

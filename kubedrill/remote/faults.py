@@ -107,3 +107,7 @@ def for_shared_cluster(fault: Fault, cluster: ForeignCluster) -> Fault:
                 fault, manifest=to_yaml([adapted(yaml.safe_load(fault.manifest), cluster)])
             )
     return fault
+
+
+# Name of earlier releases.
+bearable = for_shared_cluster

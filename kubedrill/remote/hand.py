@@ -248,3 +248,7 @@ def _runs(found: dict[str, Any]) -> CheckResult:
         f"{item['reason']}: {item.get('message', '')}" for item in waiting if item.get("reason")
     )
     return status.get("phase") == "Running", why or status.get("phase", "the pod was just created")
+
+
+# Name of earlier releases.
+Hand = NodeShell

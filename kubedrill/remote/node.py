@@ -164,3 +164,8 @@ class RemoteNodes:
                 todo=["see: kubectl get nodes"],
             )
         return found
+
+
+# Names of earlier releases.
+Desk = LocalKubectl
+RemoteComputers = RemoteNodes

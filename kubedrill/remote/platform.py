@@ -177,3 +177,7 @@ def platforms(nodes: Sequence[Object]) -> Mapping[str, NodePlatform]:
 
 def _platform(node: _Signs) -> NodePlatform:
     return next((platform for platform, matches in _PLATFORMS if matches(node)), UNKNOWN)
+
+
+# Name of earlier releases.
+Platform = NodePlatform

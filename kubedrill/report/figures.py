@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
+from kubedrill._renamed import moved_names
 from kubedrill.judge.words.requirement_sentences import describe_recovery, subject
 from kubedrill.report.formatting import NOTHING, bounded, milliseconds, moment, percent, seconds
 from kubedrill.results.run import ProbeFigures, ProbeInfo, Recovery, Run
@@ -141,3 +143,9 @@ def _describe_latency(figures: ProbeFigures, period: str) -> str:
     if not percentiles:
         return NOTHING
     return f"{milliseconds(percentiles.get('p50'))} / {milliseconds(percentiles.get('p95'))}"
+
+
+# Released names that have moved to other modules.
+_MOVED = {"headline": "kubedrill._compat.drills", "worst": "kubedrill._compat.drills"}
+if not TYPE_CHECKING:
+    __getattr__ = moved_names(__name__, _MOVED)

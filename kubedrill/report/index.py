@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import os
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
 from urllib.parse import quote
 
+from kubedrill._renamed import MovedMember, old_signature
 from kubedrill.errors import KubedrillError
 from kubedrill.judge.words import sentences
 from kubedrill.judge.words.requirement_sentences import shorten_nodes
@@ -16,6 +17,7 @@ from kubedrill.report.page import write_static
 from kubedrill.results import run as history
 
 
+@old_signature("kubedrill._compat.old_forms:init_with_figure")
 @dataclass(frozen=True)
 class IndexEntry:
     """Run in the index. If its report is broken, only the directory and the problem are known.
@@ -25,6 +27,7 @@ class IndexEntry:
         folder: relative to the index.
         link: to the run's page; if there is none, to its report.json.
         problem: why the report cannot be read; '' if it can.
+        report_file: the run's report.json, if it can be read. `figure` is read from it.
     """
 
     when: datetime
@@ -38,6 +41,10 @@ class IndexEntry:
     started: str = ""
     duration: str = ""
     kubernetes: str = ""
+    report_file: Path | None = field(default=None, kw_only=True, compare=False, repr=False)
+
+    # Name of earlier releases.
+    figure = MovedMember("kubedrill._compat.old_forms:figure")
 
 
 def index(folder: Path) -> Path:
@@ -71,7 +78,7 @@ def entry(file: Path, folder: Path) -> IndexEntry:
     target = file.parent / "index.html"
     link = quote(Path(os.path.relpath(target if target.exists() else file, folder)).as_posix())
     try:
-        return _read(history.load(file.parent), place, link)
+        return _read(history.load(file.parent), place, link, file)
     except (OSError, ValueError, TypeError, KeyError, AttributeError) as error:
         written = datetime.fromtimestamp(file.lstat().st_mtime, UTC)
         return IndexEntry(
@@ -82,7 +89,7 @@ def entry(file: Path, folder: Path) -> IndexEntry:
         )
 
 
-def _read(run: history.Run, place: str, link: str) -> IndexEntry:
+def _read(run: history.Run, place: str, link: str, file: Path) -> IndexEntry:
     if run.verdict not in formatting.VERDICTS:
         raise ValueError(f"unknown verdict {run.verdict!r}")
     return IndexEntry(
@@ -98,4 +105,9 @@ def _read(run: history.Run, place: str, link: str) -> IndexEntry:
         started=formatting.calendar(run.started),
         duration=formatting.seconds(run.duration),
         kubernetes=run.kubernetes,
+        report_file=file,
     )
+
+
+# Name of earlier releases.
+Entry = IndexEntry

@@ -184,3 +184,8 @@ def _stolen(point: Point) -> str:
 def _moment(point: Point) -> float:
     when = formatting.parsed(point.at)
     return when.timestamp() if when else 0.0
+
+
+# Names of earlier releases.
+Block = ChartGroup
+Line = ChartLine

@@ -15,6 +15,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any, Literal, get_args, get_origin, get_type_hints
 
+from kubedrill._renamed import old_parameters
 from kubedrill.config.parts import Parts, from_plain
 from kubedrill.results import old_rehearsals
 
@@ -594,6 +595,7 @@ def _migrate_sentences(run: dict[str, Any]) -> None:
     )
 
 
+@old_parameters(lane="probe")
 def write_samples(samples: Iterable[Sample], folder: Path, probe: str) -> Path:
     """Write the samples of a probe to samples/PROBE.jsonl, one JSON line each,
     and return that file's path.
@@ -604,11 +606,13 @@ def write_samples(samples: Iterable[Sample], folder: Path, probe: str) -> Path:
     return file
 
 
+@old_parameters(lane="probe")
 def samples_file(folder: Path, probe: str) -> Path:
     """Return the path of a probe's samples in the directory of a run."""
     return folder / "samples" / f"{probe}.jsonl"
 
 
+@old_parameters(lane="probe")
 def read_samples(folder: Path, probe: str) -> tuple[Sample, ...]:
     """Return the samples of a probe that `write_samples` wrote,
     up to the first line that was cut off.
@@ -620,3 +624,8 @@ def read_samples(folder: Path, probe: str) -> tuple[Sample, ...]:
         except json.JSONDecodeError:
             break
     return tuple(samples)
+
+
+# Names of earlier releases.
+Lane = ProbeInfo
+LaneFigures = ProbeFigures

@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from typing import Any, TypeVar
 
+from kubedrill._renamed import OldName, old_parameters
 from kubedrill.bootstrap import slow_nodes
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.endpoints.running import ApiEndpoint
@@ -219,6 +220,7 @@ class Lab:
             self.notes.append(text)
             self._narrator.detail(text)
 
+    @old_parameters(found="chosen")
     def target(self, chosen: Target) -> Target:
         """Record which node was chosen as a target, and why."""
         self.targets[chosen.node] = f"{chosen.role}{f' ({chosen.why})' if chosen.why else ''}"
@@ -587,6 +589,7 @@ class Lab:
         """
         return True
 
+    @old_parameters(lane="probe")
     def figures(self, probe: str) -> ProbeFigures:
         """Return the figures of a probe. They are available once sampling has ended."""
         figures = self.monitor.figures(probe, self.windows())
@@ -611,6 +614,7 @@ class Lab:
             for span in self.spans
         ]
 
+    @old_parameters(lane="probe")
     def require_downtime(
         self,
         probe: str,
@@ -632,6 +636,7 @@ class Lab:
         limit = RequestLimit(DOWNTIME, at_most, between)
         self.probe_limits.require(probe, limit, when, in_a_row=IN_A_ROW if by_chance else 0)
 
+    @old_parameters(lane="probe")
     def require_recovery(
         self, probe: str, at_most: float, *, between: _Window = None, when: str = ""
     ) -> float:
@@ -643,10 +648,12 @@ class Lab:
         """
         return self.probe_limits.require_recovery(probe, at_most, between, when)
 
+    @old_parameters(lane="probe")
     def require_no_failure(self, probe: str) -> None:
         """Require that every request of a probe succeeded."""
         self.probe_limits.require(probe, RequestLimit(DOWNTIME, 0), counts_failures=True)
 
+    @old_parameters(lane="probe")
     def require_failures(
         self, probe: str, percent: float, *, between: _Window = None, when: str = ""
     ) -> None:
@@ -656,6 +663,7 @@ class Lab:
         """
         self.probe_limits.require(probe, RequestLimit(FAILURES, percent, between), when)
 
+    @old_parameters(lane="probe")
     def require_latency(
         self, probe: str, p99: float, *, between: _Window = None, when: str = ""
     ) -> None:
@@ -679,6 +687,7 @@ class Lab:
             rules.within(text, ended - began, at_most, every), [(began, ended)], at_most
         )
 
+    @old_parameters(lanes="probes")
     def require_never_together(self, probes: Sequence[str], what: str) -> None:
         """Require that no two of these probes were refused a connection at once.
 
@@ -751,6 +760,7 @@ class Lab:
         ]
         return reasons[0] if all(reasons) else None
 
+    @old_parameters(one="requirement")
     def add_requirement(
         self,
         requirement: Requirement,
@@ -778,3 +788,12 @@ class Lab:
             )
         self.requirements.append(requirement)
         self._narrator.requirement(requirement)
+
+    # Names of earlier releases.
+    computers = OldName("cluster_nodes")
+    has_lane = OldName("has_probe")
+    order = OldName("kubectl_retrying")
+
+
+# Name of earlier releases.
+AGAIN = baseline.AGAIN

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from kubedrill._renamed import moved_names, old_signature
 from kubedrill.config.node_kinds import CONTAINERS, KINDS
 from kubedrill.errors import Busy, KubedrillError
 from kubedrill.scenario import NO_CLUSTER, NOT_BUILT, Scenario, discovery
@@ -368,6 +369,7 @@ def pytest_pycollect_makeitem(
     return [DrillItem.from_parent(collector, name=obj.name, drill=obj)]
 
 
+@old_signature("kubedrill._compat.old_forms:sort_drills")
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Leave out drills of kubedrill that the user has replaced,
     and move those that need hollow nodes to the end.
@@ -480,3 +482,9 @@ def _is_drill_file(file: Path) -> bool:
         and file.parent.name == FOLDER
         and file.name not in ("conftest.py", "__init__.py")
     )
+
+
+# A released name that has moved to another module.
+_MOVED = {"says_nothing": "kubedrill._compat.drills"}
+if not TYPE_CHECKING:
+    __getattr__ = moved_names(__name__, _MOVED)

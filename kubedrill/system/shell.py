@@ -412,3 +412,7 @@ def _text(stream: str | bytes | None) -> str:
     if stream is None:
         return ""
     return stream if isinstance(stream, str) else stream.decode(errors="replace")
+
+
+# Name of earlier releases.
+Ending = TerminalExit

@@ -138,3 +138,7 @@ def until(
 
 def _in_words(error: Exception) -> str:
     return str(error) if isinstance(error, KubedrillError) else connection_errors.plain(error)
+
+
+# Name of earlier releases.
+Verdict = CheckResult

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from kubedrill._renamed import OldName, old_parameters, old_signature
 from kubedrill.bench.figures import Used
 from kubedrill.bench.kind import config, image
 from kubedrill.clusters.cluster import Platform
@@ -50,6 +51,7 @@ _RIGHTS = "/etc/kubernetes/super-admin.conf"
 _MANIFEST = "/kind/flannel.yaml"
 
 
+@old_parameters(engine="docker")
 @dataclass(frozen=True)
 class Kind:
     """kind on this machine, ready to run.
@@ -224,7 +226,11 @@ class Kind:
             self._run("export", "logs", str(directory), within=_DELETE)
         return directory
 
+    # Name of earlier releases.
+    engine = OldName("docker")
 
+
+@old_parameters(place="platform")
 @contextlib.contextmanager
 def here(platform: Platform, kubernetes: str, console: Console, *, several: bool) -> Iterator[Kind]:
     """Provide kind on this machine. At the end, nothing but its images is left.
@@ -268,6 +274,8 @@ def here(platform: Platform, kubernetes: str, console: Console, *, several: bool
                 docker.remove_image(config.ENVOY)
 
 
+@old_signature("kubedrill._compat.old_forms:has_envoy")
+@old_parameters(engine="docker")
 def has_envoy(docker: Docker, program: str) -> bool:
     """Return whether Envoy's own image exists here or can be pulled."""
     if docker.has_image(config.ENVOY) and not is_stand_in(docker):
@@ -281,6 +289,7 @@ def has_envoy(docker: Docker, program: str) -> bool:
         return False
 
 
+@old_parameters(engine="docker")
 def is_stand_in(docker: Docker) -> bool:
     """Return whether the image with the name of Envoy's is our stand-in for it."""
     return docker.has_image(config.ENVOY) and image.STAND_IN in docker.image_labels(config.ENVOY)

@@ -156,3 +156,7 @@ def helps(spec: ClusterSpec, missing: frozenset[str], cgroup: int, *, envoy: boo
     if spec.control_planes > 1 and not envoy:
         given.append(f"{ENVOY} is not available: HAProxy replaces it")
     return given
+
+
+# Name of earlier releases.
+Image = KindImage

@@ -10,6 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path, PurePosixPath
 from typing import IO
 
+from kubedrill._renamed import old_parameters, old_signature
 from kubedrill.bench.kind import storage
 from kubedrill.config import versions
 from kubedrill.errors import BuildFailed
@@ -51,6 +52,12 @@ def version() -> str:
     return versions.component_version(COMPONENT, MODULE)
 
 
+def _starts_with_version(arguments: Sequence[str]) -> bool:
+    """Return whether a call has a Kubernetes version, as released, in place of a volume's name."""
+    return bool(arguments) and arguments[0][:1].isdigit()
+
+
+@old_signature("kubedrill._compat.old_forms:name_kind_image", is_old_call=_starts_with_version)
 def name(volume: str, suite: rootfs.Suite, compiler: str) -> str:
     """Return the name of the node image for these inputs. Its tag is their content address.
 
@@ -72,6 +79,8 @@ def name(volume: str, suite: rootfs.Suite, compiler: str) -> str:
     return f"kubedrill/kind-node:{inputs}"
 
 
+@old_signature("kubedrill._compat.old_forms:ensure_kind_image")
+@old_parameters(engine="docker")
 def ensure(
     docker: Docker,
     planned: store.Store,
@@ -116,6 +125,7 @@ def ensure(
     return tag
 
 
+@old_signature("kubedrill._compat.old_forms:list_kind_images")
 def names(builds: Sequence[str], suite: rootfs.Suite, compiler: str) -> list[str]:
     """Return the names of all images for kind that this checkout builds,
     each with its content address.
@@ -137,6 +147,7 @@ def balancer_name(suite: rootfs.Suite) -> str:
     )
 
 
+@old_parameters(engine="docker")
 def ensure_balancer(docker: Docker, suite: rootfs.Suite, say: Callable[[str], None]) -> str:
     """Build the image that stands in for Envoy unless it exists, and return its name."""
     directory, tag = _directory() / "balancer", balancer_name(suite)

@@ -131,3 +131,8 @@ def require_no_crash_loop(node: Node, times: int = TIMES) -> None:
                     f"the logs that are kept have all of it: {node.name}/{log_path}",
                 ],
             )
+
+
+# Names of earlier releases.
+need_none = require_no_crash_loop
+seen = find_crashes

@@ -230,3 +230,8 @@ def find_reset(nodes: Sequence[Node], joined_names: Collection[str]) -> dict[str
     """
     other_nodes = [node for node in nodes if node.name not in joined_names]
     return {node.name: node for node in other_nodes if reset_nodes.was_reset(node)}
+
+
+# Names of earlier releases.
+found = find_existing
+joined = find_joined

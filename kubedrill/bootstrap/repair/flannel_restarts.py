@@ -14,6 +14,7 @@ import time
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
+from kubedrill._renamed import OldName
 from kubedrill.kube.client import NodeSnapshot, PodSnapshot
 from kubedrill.kube.network import FLANNEL_NAMESPACE
 from kubedrill.providers.base import Node
@@ -57,3 +58,6 @@ class FlannelRestarts:
                     "--wait=false",
                 ]
                 self.leader.run([*delete, f"--field-selector=spec.nodeName={node.name}"])
+
+    # Name of earlier releases.
+    look = OldName("restart_where_stuck")

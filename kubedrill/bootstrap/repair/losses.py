@@ -258,3 +258,9 @@ def _read_state(node: Node) -> str:
         return node.state()
     except NotFound:
         return "gone"
+
+
+# Names of earlier releases.
+checkpoints = list_checkpoints
+remains = list_remains
+require_majority = require_quorum

@@ -5,11 +5,12 @@ from __future__ import annotations
 import contextlib
 import itertools
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Executor, Future, ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import TypeVar
 
+from kubedrill._renamed import MovedMember, OldName, old_parameters, old_signature
 from kubedrill.bootstrap import init_phases, kubeadm_config, node_specs
 from kubedrill.bootstrap.context import API, BringUpContext
 from kubedrill.bootstrap.repair import crash_loops
@@ -93,6 +94,14 @@ def _write_on_error(node: Node) -> Iterator[list[File]]:
         raise
 
 
+def _names_a_source(arguments: Sequence[object]) -> bool:
+    """Return whether a call has the name of a source, as released, in place of `parts`."""
+    position_of_parts = 6  # `self` is at 0
+    return any(isinstance(argument, str) for argument in arguments[position_of_parts:])
+
+
+@old_signature("kubedrill._compat.old_forms:init_with_source", is_old_call=_names_a_source)
+@old_parameters(up="context")
 @dataclass(frozen=True)
 class FirstControlPlane:
     """The first control plane of a cluster, and the steps that create it."""
@@ -104,6 +113,7 @@ class FirstControlPlane:
     proxy: str = ""
     parts: Parts = ()
 
+    @old_parameters(begun="kubelet_started")
     def begin(
         self, leader: Node, kubelet_started: threading.Event, balancer: Node | None
     ) -> StartingCluster:
@@ -434,3 +444,16 @@ class FirstControlPlane:
                 lambda: leader.run(command, stdin=manifest),
                 patience=speed.patience(self.context.slowdown()),
             )
+
+    # Names of earlier releases.
+    api_answers = OldName("await_api")
+    controllers_work = OldName("await_controllers")
+    is_ready = OldName("await_ready_api")
+    up = OldName("context")
+    source = MovedMember("kubedrill._compat.old_forms:source")
+
+
+# Names of earlier releases.
+FirstPlane = FirstControlPlane
+Start = StartingCluster
+why = prefer_init_error

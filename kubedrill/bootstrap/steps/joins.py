@@ -7,6 +7,7 @@ import threading
 from collections.abc import Mapping
 from concurrent.futures import Future, ThreadPoolExecutor
 
+from kubedrill._renamed import MovedMember, OldName, old_parameters
 from kubedrill.bootstrap import join_phases, kubeadm_config, node_specs
 from kubedrill.bootstrap.context import API, KUBEADM, BringUpContext
 from kubedrill.bootstrap.repair import deleted_nodes, reset_nodes
@@ -22,9 +23,11 @@ from kubedrill.system.wait import CheckResult
 class Joins:
     """The steps by which nodes join a cluster during one bring-up."""
 
+    @old_parameters(up="context")
     def __init__(self, context: BringUpContext) -> None:
         self._context = context
 
+    @old_parameters(made="boot", turn="api_ready")
     def join_worker(
         self, boot: Future[Node], key: str, discovery: str, api_ready: threading.Event
     ) -> None:
@@ -80,6 +83,7 @@ class Joins:
         finally:
             pool.shutdown(wait=False, cancel_futures=True)
 
+    @old_parameters(made="boot")
     def prepare_control_plane(self, boot: Future[Node], key: str, discovery: str) -> None:
         """Run the first phases of `kubeadm join`, which all control planes can do at once.
 
@@ -228,3 +232,13 @@ class Joins:
             node.run(["sh", "-c", deleted_nodes.FORGET_SUBNET])
         node.write(files)
         context.console.wrote(node.name, kubeadm_config.JOIN_CONFIG, config)
+
+    # Names of earlier releases.
+    member = OldName("start_etcd_member")
+    plane = OldName("finish_control_plane")
+    prepare = OldName("prepare_control_plane")
+    until_it_votes = OldName("await_etcd_vote")
+    worker = OldName("join_worker")
+    announce = MovedMember("kubedrill._compat.old_forms:announce")
+    hasten_etcd = MovedMember("kubedrill._compat.old_forms:hasten_etcd")
+    until_it_begins = MovedMember("kubedrill._compat.old_forms:until_it_begins")

@@ -12,7 +12,9 @@ import pkgutil
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
+from typing import TYPE_CHECKING
 
+from kubedrill._renamed import moved_names
 from kubedrill.application.metadata import key_of
 from kubedrill.application.workloads import Inventory
 from kubedrill.checkup import renames
@@ -57,3 +59,13 @@ def _mark_known(findings: Sequence[Finding], old: Inventory, new: Inventory) -> 
         was_there = any((identify(finding), severity) in known for severity in as_bad)
         # A finding about the step between both versions is new, even if each step has it.
         yield replace(finding, known=was_there and not finding.before)
+
+
+# Released names that have moved to other modules.
+_MOVED = {
+    "changed": "kubedrill._compat.drills",
+    "examine": "kubedrill._compat.drills",
+    "takes_pods": "kubedrill.checkup.placement",
+}
+if not TYPE_CHECKING:
+    __getattr__ = moved_names(__name__, _MOVED)

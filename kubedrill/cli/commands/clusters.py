@@ -10,8 +10,9 @@ import shlex
 import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
+from kubedrill._renamed import moved_names
 from kubedrill.application import objects, omissions
 from kubedrill.clusters import cluster, fault_journals, publishing
 from kubedrill.clusters.cluster import Cluster
@@ -289,3 +290,12 @@ def convert_flags(flags: Mapping[str, Any]) -> dict[str, Any]:
             todo=["see the flags: invoke up --help"],
         )
     return values
+
+
+# Name of earlier releases.
+typed = convert_flags
+
+# Released names that have moved to other modules.
+_MOVED = {"down": "kubedrill.cli.commands.down", "status": "kubedrill.cli.commands.status"}
+if not TYPE_CHECKING:
+    __getattr__ = moved_names(__name__, _MOVED)

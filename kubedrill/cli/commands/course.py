@@ -10,6 +10,7 @@ import time
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 
+from kubedrill._renamed import old_parameters
 from kubedrill.cli import habits
 from kubedrill.cli.commands.operations import alone, require_healed
 from kubedrill.clusters import cluster, up
@@ -37,6 +38,7 @@ from kubedrill.terminal.console import Console
 from kubedrill.terminal.program_name import CLUSTER_VARIABLE, DEFAULT_CLUSTER
 
 
+@old_parameters(lesson="name")
 def course(
     console: Console, name: str | None, language: str, cluster_name: str = DEFAULT_CLUSTER
 ) -> None:

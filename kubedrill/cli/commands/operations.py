@@ -281,3 +281,7 @@ def alone(console: Console, name: str) -> Iterator[tuple[Platform, Cluster]]:
         # Read the cluster again: another process may have changed it just before the lock was
         # taken.
         yield platform, cluster.attach(platform.provider, name)
+
+
+# Name of earlier releases.
+need_checkpoint = require_checkpoint

@@ -6,9 +6,11 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
 import yaml
 
+from kubedrill._renamed import moved_names, old_parameters
 from kubedrill.clusters.add_ons import deferred_manifests, upstream
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.container_images import load
@@ -38,6 +40,7 @@ ALWAYS, BALANCER = "/var/lib/kubedrill/applications", "/var/lib/kubedrill/load-b
 _HAVE_RUN = "/var/lib/kubedrill/applications-have-run"
 
 
+@old_parameters(engine="docker")
 def provide(cluster: Cluster, docker: Docker, new: Sequence[Node], console: Reporter) -> None:
     """Give a cluster volumes and network policies, unless it got them before.
 
@@ -246,3 +249,9 @@ def _send_essentials(
             oci.archive(image, processor.of_nodes(), directory / "image.tar")
             load.archive(directory / "image.tar", lacking)
     return True
+
+
+# A released name that has moved to another module.
+_MOVED = {"without_address": "kubedrill.clusters.health.status"}
+if not TYPE_CHECKING:
+    __getattr__ = moved_names(__name__, _MOVED)

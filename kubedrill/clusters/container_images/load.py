@@ -9,7 +9,9 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
+from typing import TYPE_CHECKING
 
+from kubedrill._renamed import moved_names, old_parameters
 from kubedrill.clusters.container_images import shared_images
 from kubedrill.errors import CommandFailed, InvalidSpec, KubedrillError, NotFound
 from kubedrill.host import cache, processor
@@ -33,6 +35,7 @@ def platform() -> str:
     return f"linux/{processor.of_nodes()}"
 
 
+@old_parameters(engine="docker")
 def load(
     docker: Docker,
     image: str,
@@ -81,6 +84,7 @@ class Archive:
         return [other for name in self.names for other in (name, *self.pinned_names(name))]
 
 
+@old_parameters(engine="docker")
 @contextlib.contextmanager
 def found(docker: Docker, image: str, name: str = "") -> Iterator[Archive]:
     """Find an image, and yield it as an archive that is removed at the end of the `with` block.
@@ -268,3 +272,9 @@ def _on_each(nodes: Sequence[Node], give: Callable[[Node], None], names: Sequenc
         raise KubedrillError(
             f"{several(len(problems), 'node')} refused the image, {have} have it", evidence=problems
         )
+
+
+# A released name that has moved to another module.
+_MOVED = {"PLATFORM": "kubedrill._compat.clusters"}
+if not TYPE_CHECKING:
+    __getattr__ = moved_names(__name__, _MOVED)

@@ -342,3 +342,7 @@ def _texts(node: Node, directory: str) -> dict[str, str]:
         return logs.texts_of(node.read_tree(directory))
     except NotFound:
         return {}
+
+
+# Name of earlier releases.
+found = registries_on

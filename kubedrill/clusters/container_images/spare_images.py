@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from kubedrill._renamed import old_parameters
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.clusters.container_images import load
 from kubedrill.host import cache, processor
@@ -25,6 +26,7 @@ METRICS_SERVER = "metrics-server"
 AGNHOST = "agnhost"
 
 
+@old_parameters(engine="docker")
 def named(image: str, kubernetes: str, docker: Docker) -> str | None:
     """Return the spare image that a user means; None if there is none,
     or if a file or an image has that name.

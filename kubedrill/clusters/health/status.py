@@ -305,3 +305,7 @@ def _seen(role: str, node: NodeSnapshot | None) -> str:
         return "unknown"
     cordoned = ", cordoned" if node.unschedulable else ""
     return f"{'Ready' if node.ready else 'NotReady'}{cordoned} {node.version}"
+
+
+# Name of earlier releases.
+of = cluster_status

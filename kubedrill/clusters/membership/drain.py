@@ -7,6 +7,7 @@ import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any
 
+from kubedrill._renamed import old_parameters
 from kubedrill.application.budgets import Budget as Budget
 from kubedrill.application.metadata import named
 from kubedrill.clusters.membership import drain_time
@@ -41,11 +42,13 @@ class DrainFailed(KubedrillError):
         self.is_hopeless = is_hopeless
 
 
+@old_parameters(first="leader")
 def list_budgets(leader: Node) -> list[Budget]:
     """Return all disruption budgets of a cluster."""
     return [Budget(item) for item in _get_items(leader, "poddisruptionbudgets", "--all-namespaces")]
 
 
+@old_parameters(first="leader", again="retry_command")
 def require_new_pods(leader: Node, api: Kube, retry_command: str) -> None:
     """Raise if the API server refuses new pods in kube-system until somebody changes a setting.
 
@@ -75,6 +78,7 @@ def require_new_pods(leader: Node, api: Kube, retry_command: str) -> None:
         )
 
 
+@old_parameters(first="leader", again="retry_command")
 def require_drainable(leader: Node, name: str, flags: Sequence[str], retry_command: str) -> None:
     """Raise if a node can never be drained. Nothing is changed.
 
@@ -90,6 +94,7 @@ def require_drainable(leader: Node, name: str, flags: Sequence[str], retry_comma
         raise _build_budget_error(leader, name, blocked_pods, retry_command, is_hopeless=True)
 
 
+@old_parameters(first="leader", again="retry_command")
 def drain(
     leader: Node, name: str, flags: Sequence[str], *, within: int, retry_command: str
 ) -> None:
@@ -115,6 +120,7 @@ def drain(
         raise failure from error
 
 
+@old_parameters(first="leader")
 def protect_dns(leader: Node, name: str) -> None:
     """Keep one pod of CoreDNS running while nodes are drained.
 
@@ -140,6 +146,7 @@ def protect_dns(leader: Node, name: str) -> None:
     )
 
 
+@old_parameters(first="leader")
 def unprotect_dns(leader: Node, name: str) -> None:
     """Remove the disruption budget of `protect_dns`, if there is one."""
     leader.run(
@@ -156,6 +163,7 @@ def unprotect_dns(leader: Node, name: str) -> None:
     )
 
 
+@old_parameters(known="all_budgets")
 def select_blocked_pods(
     pods: Iterable[Mapping[str, Any]], all_budgets: Sequence[Budget], *, hopeless: bool
 ) -> dict[str, list[Budget]]:
@@ -316,3 +324,8 @@ def _get_items(leader: Node, kind: str, *flags: str) -> list[dict[str, Any]]:
     ).stdout
     items: list[dict[str, Any]] = json.loads(output)["items"]
     return items
+
+
+# Names of earlier releases.
+budgets = list_budgets
+holding = select_blocked_pods

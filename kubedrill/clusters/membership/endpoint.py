@@ -15,6 +15,7 @@ from collections.abc import Sequence
 
 import yaml
 
+from kubedrill._renamed import old_parameters
 from kubedrill.bootstrap import control_plane_flags
 from kubedrill.bootstrap.kubeadm_config import KUBELET_KUBECONFIG, phase_config
 from kubedrill.kube.network import API_PORT, FLANNEL_NAMESPACE, to_yaml
@@ -36,6 +37,7 @@ _FLANNEL = "kube-flannel-ds"
 _UPLOAD = ["kubeadm", "init", "phase", "upload-config", "kubeadm", "--config", CONFIG]
 
 
+@old_parameters(planes="control_planes", old="old_address", new="new_address")
 def move(
     control_planes: Sequence[Node],
     workers: Sequence[Node],
@@ -188,6 +190,7 @@ def _point_clients(
         )
 
 
+@old_parameters(first="leader")
 def finish_move_back(
     leader: Node, console: Steps, *, flannel: bool = True, proxy: bool = True
 ) -> None:
@@ -233,3 +236,7 @@ def with_endpoint(configuration: str, address: str) -> str:
         "certSANs": sorted({*(server.get("certSANs") or []), address}),
     }
     return to_yaml([cluster])
+
+
+# Name of earlier releases.
+wait_until_left = finish_move_back

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 
+from kubedrill._renamed import old_parameters
 from kubedrill.bootstrap.repair.existing import find_joined
 from kubedrill.clusters import cluster as clusters
 from kubedrill.clusters import lifecycle, publishing, surroundings, up
@@ -31,6 +32,7 @@ MAX_CONTROL_PLANES = 5
 _COUNTS = {"control-plane": "control_planes", "worker": "workers"}
 
 
+@old_parameters(place="platform")
 def add(
     platform: Platform, cluster: Cluster, console: Reporter, *, control_plane: bool = False
 ) -> Cluster:
@@ -203,3 +205,10 @@ def _validate(spec: ClusterSpec) -> ClusterSpec:
     refused.
     """
     return ClusterSpec.from_json(spec.to_json())
+
+
+# Names of earlier releases.
+BALANCER_PORT = record.BALANCER_PORT
+FIRST_HOST = record.FIRST_HOST
+FIRST_PORT = record.FIRST_PORT
+HOST = record.HOST

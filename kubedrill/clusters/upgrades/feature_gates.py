@@ -14,6 +14,7 @@ from dataclasses import dataclass
 
 import yaml
 
+from kubedrill._renamed import old_parameters
 from kubedrill.bootstrap import external_etcd
 from kubedrill.bootstrap.component_flags import as_list
 from kubedrill.clusters.cluster import Cluster
@@ -86,6 +87,7 @@ class Setting:
         return f"{where}, for {self.program}"
 
 
+@old_parameters(engine="docker")
 def require_known_gates(docker: Docker, built: Built, cluster: Cluster, again: str) -> ClusterSpec:
     """Raise if another Kubernetes version would refuse feature gates of a cluster.
 
@@ -168,6 +170,7 @@ def recorded(spec: ClusterSpec) -> list[Setting]:
     return found
 
 
+@old_parameters(engine="docker")
 def refused(docker: Docker, built: Built, settings: Iterable[Setting]) -> dict[str, str]:
     """Ask the programs of a Kubernetes version which feature gates they refuse.
 

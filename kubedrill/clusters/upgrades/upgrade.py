@@ -17,7 +17,9 @@ import re
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from pathlib import Path
+from typing import TYPE_CHECKING
 
+from kubedrill._renamed import moved_names, old_parameters
 from kubedrill.bootstrap import kubeadm_config
 from kubedrill.bootstrap.kubeadm import await_no_kubeadm, run_kubeadm
 from kubedrill.clusters import cluster as clusters
@@ -95,6 +97,7 @@ def target_version(there: str, to: str) -> str:
     return wanted
 
 
+@old_parameters(place="platform")
 def upgrade(
     platform: Platform,
     cluster: Cluster,
@@ -440,3 +443,15 @@ def planned(output: str) -> list[str]:
 
 def _of_control_plane(image: str) -> bool:
     return image.rpartition(":")[0].rpartition("/")[2] in (*CONTROL_PLANE, "etcd")
+
+
+# Name of earlier releases.
+aim = target_version
+
+# Released names that have moved to other modules.
+_MOVED = {
+    "CORDONED": "kubedrill.clusters.upgrades.upgrade_kubelet",
+    "settled": "kubedrill.clusters.upgrades.upgrade_kubelet",
+}
+if not TYPE_CHECKING:
+    __getattr__ = moved_names(__name__, _MOVED)

@@ -156,3 +156,7 @@ def settled(said: Result, before: frozenset[str], members: int, passed: float) -
     if not there or (there & before and (there != before or passed < _LOOKS)):
         return False, "etcd runs as the old kubelet left it" if there else "etcd is not running"
     return healthy(said, members)
+
+
+# Name of earlier releases.
+EtcdComputers = EtcdNodes

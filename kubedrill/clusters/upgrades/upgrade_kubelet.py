@@ -5,8 +5,9 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
+from kubedrill._renamed import moved_names, old_parameters
 from kubedrill.clusters.membership import drain
 from kubedrill.errors import CommandFailed, NotFound
 from kubedrill.images.nodes.bundle import Bundle
@@ -47,6 +48,7 @@ class Kubelets:
     again: str
     slow: float = 1.0
 
+    @old_parameters(cargo="bundle")
     def upgrade(self, node: Node, bundle: Bundle, *, alone: bool) -> None:
         """Drain a node, install the new kubelet, and let the node take pods again.
 
@@ -165,3 +167,9 @@ def _has_version(nodes: tuple[NodeSnapshot, ...], name: str, version: str) -> Ch
         node.ready and node.version == version,
         f"{'Ready' if node.ready else node.why}, {node.version}",
     )
+
+
+# A released name that has moved to another module.
+_MOVED = {"install": "kubedrill._compat.clusters"}
+if not TYPE_CHECKING:
+    __getattr__ = moved_names(__name__, _MOVED)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
+from kubedrill._renamed import OldName
 from kubedrill.clusters.add_ons import addon_manifests as manifests
 from kubedrill.clusters.add_ons import metrics_server
 from kubedrill.clusters.add_ons.addon_manager import CREDENTIALS, KUBECTL, script_to_write
@@ -117,6 +118,9 @@ class ManageAddOns:
                 ),
             ),
         )
+
+    # Name of earlier releases.
+    ways = OldName("plans")
 
 
 # Creates missing objects and replaces existing ones. Both are in one action, because an undo

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from kubedrill._renamed import OldName, old_parameters
 from kubedrill.faults.control_plane.config import at_balancer
 from kubedrill.faults.model import (
     ANY_CONTROL_PLANE,
@@ -64,6 +65,7 @@ _RESTORE_SHORT = f"""restore_short() {{
 }}"""
 
 
+@old_parameters(entrance="load_balancer")
 @dataclass(frozen=True)
 class RenewCertificates(OnNode):
     """The certificates of a control plane, all renewed by kubeadm with a given configuration.
@@ -125,6 +127,9 @@ class RenewCertificates(OnNode):
                 healed=(Command(node, ("test", "!", "-e", saved)), long, serves),
             ),
         )
+
+    # Name of earlier releases.
+    entrance = OldName("load_balancer")
 
 
 @dataclass(frozen=True)

@@ -8,6 +8,7 @@ import hashlib
 import json
 from dataclasses import dataclass
 
+from kubedrill._renamed import OldName, old_parameters
 from kubedrill.faults.model import (
     ANY_CONTROL_PLANE,
     ClusterView,
@@ -132,6 +133,7 @@ class Scale(Described):
         )
 
 
+@old_parameters(entrance="load_balancer")
 @dataclass(frozen=True)
 class Reconfigure(OnNode):
     """A component of one control plane that runs with another kubeadm configuration.
@@ -217,7 +219,11 @@ class Reconfigure(OnNode):
             ),
         )
 
+    # Name of earlier releases.
+    entrance = OldName("load_balancer")
 
+
+@old_parameters(entrance="load_balancer")
 def at_balancer(
     cluster: ClusterView, load_balancer: str, order: tuple[str, ...]
 ) -> tuple[Command, ...]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from kubedrill._renamed import OldName, old_parameters
 from kubedrill.bootstrap.kubeadm_config import KUBELET_KUBECONFIG
 from kubedrill.faults.control_plane.config import at_balancer
 from kubedrill.faults.control_plane.selfhosting_manifests import (
@@ -85,6 +86,7 @@ fi
 rm -rf {HOME}"""
 
 
+@old_parameters(entrance="load_balancer")
 @dataclass(frozen=True)
 class SelfHosted(OnNodes):
     """A control plane that a drill may move from static pods to DaemonSets.
@@ -154,6 +156,9 @@ class SelfHosted(OnNodes):
                 healed=(*there, Command.shell(ANY_CONTROL_PLANE, none)),
             ),
         )
+
+    # Name of earlier releases.
+    entrance = OldName("load_balancer")
 
 
 def _save(cluster: ClusterView, names: list[str]) -> list[Command]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
+from kubedrill._renamed import OldName
 from kubedrill.faults.model import (
     ClusterView,
     Command,
@@ -128,6 +129,9 @@ class PowerOff:
         off = [Together(tuple(Power(name, do) for name in group)) for group in groups]
         return (outage(nodes, off, [Power(name, "start") for name in reversed(nodes)]),)
 
+    # Name of earlier releases.
+    ways = OldName("plans")
+
 
 @dataclass(frozen=True)
 class StopDocker(OnNodes):
@@ -164,3 +168,7 @@ def nodes_of(fault: OnNode | OnNodes | PowerOff) -> list[str]:
     if isinstance(fault, OnNodes):
         return [join_names(place) for place in fault.nodes]
     return [join_names(place) for group in fault.groups for place in group]
+
+
+# Name of earlier releases.
+EngineOff = StopDocker

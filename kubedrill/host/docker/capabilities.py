@@ -128,3 +128,7 @@ def pid_from(file: Path) -> int | None:
         return int(file.read_text())
     except (OSError, ValueError):
         return None
+
+
+# Name of earlier releases.
+engine_missing_capabilities = missing_docker_capabilities

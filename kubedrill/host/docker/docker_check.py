@@ -10,8 +10,9 @@ import socket
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
+from kubedrill._renamed import moved_names
 from kubedrill.errors import MissingPrerequisite
 from kubedrill.host import facts
 from kubedrill.host.docker import capabilities, docker_socket
@@ -169,3 +170,13 @@ def require_usable(
         raise MissingPrerequisite(
             "the cluster's API could not be reached from here", evidence=[found.why], todo=HERE
         )
+
+
+# Names of earlier releases.
+Place = DockerLocation
+place = locate
+
+# A released name that has moved to another module.
+_MOVED = {"elsewhere": "kubedrill._compat.clusters"}
+if not TYPE_CHECKING:
+    __getattr__ = moved_names(__name__, _MOVED)

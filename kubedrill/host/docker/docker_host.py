@@ -103,3 +103,7 @@ class DockerHost:
     def _copies(self, **directories: Path) -> dict[str, Path]:
         """Return where to read another way than by default."""
         return {} if self.is_this_one else directories
+
+
+# Name of earlier releases.
+Computer = DockerHost

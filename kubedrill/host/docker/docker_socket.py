@@ -270,3 +270,8 @@ def peer(path: Path) -> int | None:
     except OSError:
         return None
     return int(pid) or None  # 0 is a process outside this PID namespace
+
+
+# Names of earlier releases.
+engine_answers = docker_responds
+way = local_socket

@@ -172,3 +172,9 @@ def start_command(systemd: bool) -> str:
         if systemd
         else "sh -c 'setsid dockerd >/var/log/dockerd.log 2>&1 &'"
     )
+
+
+# Names of earlier releases.
+ensure_engine = ensure_docker
+own_engine = find_own_docker
+stop_engine = stop_docker

@@ -11,8 +11,9 @@ import shutil
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Literal
+from typing import TYPE_CHECKING, Literal
 
+from kubedrill._renamed import moved_names
 from kubedrill.config import versions
 from kubedrill.errors import CommandFailed, MissingPrerequisite
 from kubedrill.host import facts, prerequisites
@@ -260,3 +261,9 @@ def _answer(path: str, toolchain: str, *_of_file: int) -> str:
     return shell.run(
         [path, "version"], env={"GOTOOLCHAIN": toolchain}, cwd=Path("/"), timeout=limit
     ).stdout.strip()
+
+
+# A released name that has moved to another module.
+_MOVED = {"candidates": "kubedrill._compat.clusters"}
+if not TYPE_CHECKING:
+    __getattr__ = moved_names(__name__, _MOVED)

@@ -206,3 +206,7 @@ def _compile(component: GoComponent, compiler: str, target: Path, say: Say) -> N
         ) from error
     for old, new in component.rename:
         (target / old).rename(target / new)
+
+
+# Name of earlier releases.
+Component = GoComponent

@@ -24,8 +24,9 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
-from typing import IO, Any
+from typing import IO, TYPE_CHECKING, Any
 
+from kubedrill._renamed import moved_names
 from kubedrill.errors import InvalidSpec, KubedrillError
 from kubedrill.images.formats import oci
 from kubedrill.images.formats.push import Reference
@@ -369,3 +370,9 @@ def _no_archive(source: Path, why: str) -> InvalidSpec:
                 todo=[f"unpack it first: zstd -d {source}"],
             )
     return InvalidSpec(f"{source} is not an image archive", evidence=[why], todo=[SAVE])
+
+
+# A released name that has moved to another module.
+_MOVED = {"convert": "kubedrill._compat.images"}
+if not TYPE_CHECKING:
+    __getattr__ = moved_names(__name__, _MOVED)

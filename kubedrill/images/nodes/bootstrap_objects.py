@@ -44,3 +44,7 @@ def requests(lines: str) -> str:
     return "next\n".join(
         REQUEST.format(path=item["path"], data=text) for item, text in zip(found, data, strict=True)
     )
+
+
+# Name of earlier releases.
+of = print_objects

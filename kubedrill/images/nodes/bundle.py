@@ -52,3 +52,7 @@ class Bundle:
         if not target.exists():
             oci.archive(self.images[name], processor.of_nodes(), target)
         return target
+
+
+# Name of earlier releases.
+Cargo = Bundle

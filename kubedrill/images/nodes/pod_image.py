@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from kubedrill._renamed import old_parameters
 from kubedrill.config import versions
 from kubedrill.errors import BuildFailed
 from kubedrill.images import digest
@@ -46,6 +47,7 @@ def names(suite: rootfs.Suite, compiler: str) -> list[str]:
     ]
 
 
+@old_parameters(engine="docker")
 def ensure(docker: Docker, built: Built, compiler: str, say: Callable[[str], None]) -> str:
     """Return the name of the image. Build the image if it is missing."""
     tag = name(built.node_image, built.store.volume, compiler)

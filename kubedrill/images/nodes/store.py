@@ -13,9 +13,11 @@ import uuid
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from filelock import FileLock
 
+from kubedrill._renamed import moved_names, old_parameters
 from kubedrill.config import parts as node_parts
 from kubedrill.config import versions
 from kubedrill.config.parts import NodePart
@@ -152,6 +154,7 @@ def name_of(kubernetes: str, listed: Sequence[NodePart]) -> str:
     return f"kubedrill-store-{versions.kubernetes_version(kubernetes)}-{inputs}"
 
 
+@old_parameters(engine="docker")
 def find(docker: Docker, volume: str) -> Store | None:
     """Return the finished store in a volume.
 
@@ -182,6 +185,7 @@ def _recorded(docker: Docker, volume: str, text: str) -> Store | None:
     return Store(**{**fields, "images": tuple(fields["images"]), "parts": listed})
 
 
+@old_parameters(engine="docker")
 def is_finished(docker: Docker, volume: str, node_image: str) -> bool:
     """Return whether this user or another one of this Docker daemon has finished the store and
     the node image.
@@ -202,6 +206,7 @@ class Built:
     source: str = sources.MODULES
 
 
+@old_parameters(engine="docker")
 def find_or_fill(
     docker: Docker, volume: str, node_image: Callable[[], str], new: Callable[[str], Store]
 ) -> Store:
@@ -218,6 +223,7 @@ def find_or_fill(
         return adopt(docker, volume, image) or new(image)
 
 
+@old_parameters(engine="docker")
 def fill(
     docker: Docker,
     store: Store,
@@ -288,6 +294,7 @@ def fill(
     return store
 
 
+@old_parameters(engine="docker")
 def adopt(docker: Docker, volume: str, node_image: str) -> Store | None:
     """Return a store that another user of this Docker daemon has finished.
 
@@ -416,6 +423,7 @@ def plan(
     return Store(volume, version, programs.etcd_tag, dns_tag, flannel, sandbox, names), images
 
 
+@old_parameters(engine="docker")
 def collect_bases(docker: Docker, rootfs_image: str) -> Mapping[str, bytes]:
     """Return the base layers for images, collected from a rootfs."""
     return {
@@ -424,6 +432,7 @@ def collect_bases(docker: Docker, rootfs_image: str) -> Mapping[str, bytes]:
     }
 
 
+@old_parameters(engine="docker")
 def collect(docker: Docker, image: str, wanted: Sequence[str]) -> bytes:
     """Return a base layer for images: a tar of programs from another image,
     with all files that they need to run.
@@ -474,3 +483,13 @@ def _pack(
             if isinstance(image, oci.Image):
                 oci.archive(image, processor.of_nodes(), archive)
             tar.add(archive, f"build/{number:02d}.tar")
+
+
+# Released names that have moved to other modules.
+_MOVED = {
+    "contents": "kubedrill._compat.images",
+    "ensure": "kubedrill._compat.images:ensure_store",
+    "parts": "kubedrill._compat.images:store_parts",
+}
+if not TYPE_CHECKING:
+    __getattr__ = moved_names(__name__, _MOVED)

@@ -9,7 +9,9 @@ import shutil
 import sys
 from collections.abc import Callable, Mapping
 from pathlib import Path
+from typing import TYPE_CHECKING
 
+from kubedrill._renamed import moved_names
 from kubedrill.config import parts, versions
 from kubedrill.errors import BuildFailed, CommandFailed
 from kubedrill.host import cache, processor
@@ -162,3 +164,9 @@ def _client(*arguments: str, timeout: float) -> str:
         [sys.executable, "-m", "kubedrill.images.prebuilt.conda_client", *arguments],
         timeout=timeout,
     ).stdout
+
+
+# A released name that has moved to another module.
+_MOVED = {"programs": "kubedrill._compat.images:conda_programs"}
+if not TYPE_CHECKING:
+    __getattr__ = moved_names(__name__, _MOVED)

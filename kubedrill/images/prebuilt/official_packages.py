@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import re
 from concurrent.futures import ThreadPoolExecutor
+from typing import TYPE_CHECKING
 
 import requests
 
+from kubedrill._renamed import moved_names
 from kubedrill.host import tls
 from kubedrill.images.prebuilt.official_downloads import mirror as mirror
 from kubedrill.images.prebuilt.official_downloads import sites as sites
@@ -53,3 +55,14 @@ def newest_patch(minor: str) -> str | None:
     version = answer.text.strip()
     # A network with a login page answers every request with that page.
     return version if answer.ok and re.fullmatch(rf"v{re.escape(minor)}\.[0-9]+", version) else None
+
+
+# Released names that have moved to other modules.
+_MOVED = {
+    "MIRROR": "kubedrill.images.prebuilt.official_downloads",
+    "Packages": "kubedrill._compat.images",
+    "SITES": "kubedrill.config.versions:OFFICIAL",
+    "unpack": "kubedrill.images.prebuilt.official_downloads",
+}
+if not TYPE_CHECKING:
+    __getattr__ = moved_names(__name__, _MOVED)

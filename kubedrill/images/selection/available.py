@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 
+from kubedrill._renamed import old_parameters
 from kubedrill.config import versions
 from kubedrill.images import build
 from kubedrill.images.compiled import kubernetes_modules
@@ -15,6 +16,7 @@ from kubedrill.providers.docker.docker_client import Docker
 Row = tuple[str, str, str, str]
 
 
+@old_parameters(engine="docker")
 def rows(docker: Docker) -> list[Row]:
     """Return the rows of a table, the newest minor version first: minor version, source, versions,
     what they take.

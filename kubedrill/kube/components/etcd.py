@@ -7,7 +7,9 @@ import re
 import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
+from kubedrill._renamed import moved_names
 from kubedrill.errors import NotFound
 from kubedrill.kube.components import static_manifest
 from kubedrill.kube.components.static_manifest import Manifest, SettingsClash
@@ -272,3 +274,16 @@ def add(addresses: Mapping[str, str]) -> str:
         f"member add {name} --learner --peer-urls={etcd_peer(at)}" for name, at in addresses.items()
     ]
     return f'etcdctl() {{ {ETCDCTL} "$@"; }}; ' + " && ".join(f"etcdctl {each}" for each in added)
+
+
+# Name of earlier releases.
+of = etcd_nodes
+
+# Released names that have moved to other modules.
+_MOVED = {
+    "BEGINS": "kubedrill._compat.clusters",
+    "Standing": "kubedrill._compat.clusters",
+    "standing": "kubedrill._compat.clusters",
+}
+if not TYPE_CHECKING:
+    __getattr__ = moved_names(__name__, _MOVED)

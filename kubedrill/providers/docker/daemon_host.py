@@ -9,6 +9,7 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
+from kubedrill._renamed import old_parameters
 from kubedrill.errors import KubedrillError
 from kubedrill.host.docker import docker_check, docker_host
 from kubedrill.host.docker.docker_host import DockerHost
@@ -49,22 +50,26 @@ df --output=avail --block-size=1M / | tail -n 1 >{_COPIES}/{docker_host.FREE}
 
 
 @functools.cache
+@old_parameters(engine="docker")
 def locate(docker: Docker) -> docker_check.DockerLocation:
     """Return where Docker runs."""
     return docker_check.locate(docker.info(), bridges.gateways(docker.bridges()))
 
 
+@old_parameters(engine="docker")
 def is_away(docker: Docker) -> bool:
     """Return whether this process does not reach containers at their own addresses."""
     return bool(locate(docker).why)
 
 
+@old_parameters(engine="docker")
 def has_image(docker: Docker) -> bool:
     """Return whether Docker has an image from which `of` can look at its host."""
     return _image(docker) is not None
 
 
 @functools.cache
+@old_parameters(engine="docker")
 def of(docker: Docker) -> DockerHost:
     """Return the host on which Docker runs.
 
@@ -106,6 +111,7 @@ def of(docker: Docker) -> DockerHost:
     )
 
 
+@old_parameters(engine="docker")
 def rights(docker: Docker, missing: frozenset[str]) -> dict[str, Any]:
     """Return the arguments of Docker's HostConfig that let a container act as a node.
 
@@ -120,3 +126,7 @@ def rights(docker: Docker, missing: frozenset[str]) -> dict[str, Any]:
 def _image(docker: Docker) -> str | None:
     tags = [tag for image in docker.images() for tag in image.get("RepoTags") or ()]
     return next((tag for begin in _IMAGES for tag in tags if tag.startswith(begin)), None)
+
+
+# Name of earlier releases.
+place = locate

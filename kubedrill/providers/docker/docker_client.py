@@ -345,3 +345,7 @@ class Docker(ImageCalls):
         """Return what the container's first process printed."""
         with translated():
             return str(self._api.logs(name).decode(errors="replace"))
+
+
+# Name of earlier releases.
+Engine = Docker

@@ -9,6 +9,7 @@ import secrets
 from ipaddress import IPv4Network
 from urllib.parse import urlsplit
 
+from kubedrill._renamed import old_parameters
 from kubedrill.errors import KubedrillError
 from kubedrill.host import facts
 from kubedrill.host.docker.docker_check import DockerLocation
@@ -27,6 +28,7 @@ _PORT = 3128
 _NUMBER = 3
 
 
+@old_parameters(place="location")
 def url(location: DockerLocation) -> str:
     """Return the URL of a new entrance.
 
@@ -35,6 +37,7 @@ def url(location: DockerLocation) -> str:
     return f"http://lab:{secrets.token_hex(16)}@{location.host}:{facts.free_port()}"
 
 
+@old_parameters(engine="docker", place="location")
 def ensure(
     docker: Docker, cluster: str, subnet: str, proxy: str, image: str, location: DockerLocation
 ) -> None:
@@ -81,6 +84,7 @@ def ensure(
     )
 
 
+@old_parameters(engine="docker")
 def reopen(docker: Docker, cluster: str) -> bool:
     """Start the entrance of a cluster again if somebody has stopped it.
 
@@ -100,6 +104,7 @@ def reopen(docker: Docker, cluster: str) -> bool:
     return bool(there)
 
 
+@old_parameters(engine="docker")
 def remove(docker: Docker, cluster: str) -> None:
     """Remove the entrance of a cluster. A missing one is no error."""
     for container in docker.containers(f"{LABEL}={cluster}"):

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from kubedrill._renamed import old_parameters
 from kubedrill.errors import NotFound
 from kubedrill.providers.base import NetworkSpec
 from kubedrill.providers.docker.docker_client import Docker
@@ -37,6 +38,7 @@ HELPS = "kubedrill.helps"
 ENTRANCE = "kubedrill.entrance"
 
 
+@old_parameters(engine="docker")
 def read(docker: Docker, cluster: str) -> NetworkSpec | None:
     """Return a cluster's network with its metadata, or None if the network is missing."""
     for found in docker.networks(f"{CLUSTER}={cluster}"):
@@ -57,6 +59,7 @@ def read(docker: Docker, cluster: str) -> NetworkSpec | None:
     return None
 
 
+@old_parameters(engine="docker")
 def change(docker: Docker, cluster: str, metadata: Mapping[str, str]) -> None:
     """Replace all metadata of a cluster."""
     there = read(docker, cluster)

@@ -9,6 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
 from pathlib import Path
 
+from kubedrill._renamed import old_parameters
 from kubedrill.config import node_paths
 from kubedrill.errors import CommandFailed, DaemonUnavailable, KubedrillError, NotFound
 from kubedrill.host.docker import docker_socket
@@ -40,6 +41,7 @@ _UNPLUG = (
 class DockerNode(NamedNode):
     """Node that is a container."""
 
+    @old_parameters(engine="docker")
     def __init__(
         self,
         docker: Docker,

@@ -10,6 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, cast
 
+from kubedrill._renamed import old_parameters
 from kubedrill.config import ipv6, node_paths
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import DaemonUnavailable, KubedrillError, MissingPrerequisite
@@ -57,6 +58,7 @@ _REMOVE_SECONDS = 60
 class DockerProvider:
     """Provider of clusters of containers."""
 
+    @old_parameters(engine="docker")
     def __init__(
         self, docker: Docker, missing: frozenset[str], observer: Observer = lambda *_: None
     ) -> None:
@@ -417,6 +419,7 @@ class DockerProvider:
         }
 
 
+@old_parameters(engine="docker")
 def stores_of(docker: Docker, node: str) -> dict[str, str]:
     """Return the volumes with image stores that a node mounts, by Kubernetes version."""
     mounts = docker.inspect_container(node)["Mounts"]

@@ -11,6 +11,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from kubedrill._renamed import old_parameters
 from kubedrill.errors import DaemonUnavailable, KubedrillError
 from kubedrill.providers.docker import daemon_host
 from kubedrill.providers.docker.docker_client import BUILDER, Docker
@@ -21,6 +22,7 @@ _IMAGE = "kubedrill/trial:empty"
 _PROGRAM = "/kubedrill-trial"
 
 
+@old_parameters(engine="docker")
 def refusal(docker: Docker, missing: frozenset[str]) -> str:
     """Return why Docker does not start containers with the rights of a node. Empty if it does.
 

@@ -224,3 +224,7 @@ def require_way(proxy: str) -> None:
             ],
         ),
     )
+
+
+# Name of earlier releases.
+Lab = ClusterLocation

@@ -278,3 +278,7 @@ def _config_map(name: str, data: Mapping[str, str]) -> Object:
 
 def _address(subnet: str, number: int) -> str:
     return str(IPv4Network(subnet)[number])
+
+
+# Name of earlier releases.
+furniture = namespace_objects

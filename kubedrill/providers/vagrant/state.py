@@ -67,3 +67,7 @@ def changing(folder: Path) -> Iterator[StoredCluster]:
         kept = StoredCluster(load(folder))
         yield kept
         save(folder, kept.cluster)
+
+
+# Name of earlier releases.
+Kept = StoredCluster

@@ -267,3 +267,8 @@ class RemoteCaretaker(Caretaker):
 
 
 PARTS = Parts(RemoteLab, RemoteMonitor, RemoteCaretaker)
+
+
+# Names of earlier releases.
+NodeCaretaker = RemoteCaretaker
+NodeLab = RemoteLab

@@ -6,6 +6,8 @@ import itertools
 import traceback
 from pathlib import Path
 
+from kubedrill._renamed import old_parameters
+
 
 def locate(error: BaseException) -> str:
     """Return the file and the line at which a drill called the part of kubedrill that raised."""
@@ -23,6 +25,7 @@ def locate(error: BaseException) -> str:
     return f"{call.filename}, line {call.lineno}"
 
 
+@old_parameters(place="users_path")
 def traced(error: BaseException, users_path: Path) -> list[str]:
     """Return the lines of a traceback from the first frame in the user's own code on.
 

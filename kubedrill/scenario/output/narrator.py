@@ -8,6 +8,7 @@ import threading
 from collections.abc import Callable, Iterator
 from typing import Literal
 
+from kubedrill._renamed import old_parameters
 from kubedrill.results import stored_words
 from kubedrill.results.run import PHASES, Phase, Requirement, Step
 from kubedrill.system import live_line, wait_words
@@ -124,6 +125,7 @@ class Narrator:
         self._tell(labelled(requirement))
         self._changed()
 
+    @old_parameters(what="state")
     def waiting(self, state: str, seen: str, *, is_news: bool = False) -> None:
         """Show which state the drill waits for, and what is so now. The report does not keep this.
 

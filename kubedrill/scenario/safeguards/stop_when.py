@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from types import FrameType
 
+from kubedrill._renamed import OldName, old_parameters
 from kubedrill.config.spec import nearest
 from kubedrill.errors import InvalidSpec
 from kubedrill.faults.errors import HealFailed
@@ -31,6 +32,7 @@ PROBES = {
 _EVERY = 0.2
 
 
+@old_parameters(lane="probe_name")
 @dataclass(frozen=True)
 class Limit:
     """The longest outage of a probe that a drill may cause, in seconds.
@@ -145,3 +147,10 @@ class Limit:
 
     def _broken(self) -> Unmet:
         return Unmet(f"stopped: no response on {self.probe_name} for more than {self.seconds:g} s")
+
+    # Name of earlier releases.
+    lane = OldName("probe_name")
+
+
+# Name of earlier releases.
+LANES = PROBES

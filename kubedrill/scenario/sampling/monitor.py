@@ -10,7 +10,9 @@ from contextlib import closing, suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
+from typing import TYPE_CHECKING
 
+from kubedrill._renamed import MovedMember, OldName, moved_names
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.config import ipv6
 from kubedrill.errors import KubedrillError, TimedOut
@@ -693,3 +695,19 @@ class Monitor:
 
     def _explain_no_pod(self) -> str:
         return ""
+
+    # Names of earlier releases.
+    lane = OldName("find_probe")
+    lanes = OldName("list_probes")
+    late = MovedMember("kubedrill._compat.old_forms:late")
+
+
+# Released names that have moved to other modules.
+_MOVED = {
+    "INSIDE": "kubedrill._compat.drills",
+    "MAX_OVERHEAD": "kubedrill._compat.drills",
+    "MAX_STALL": "kubedrill._compat.drills",
+    "MINIMUM_SAMPLES": "kubedrill._compat.drills",
+}
+if not TYPE_CHECKING:
+    __getattr__ = moved_names(__name__, _MOVED)

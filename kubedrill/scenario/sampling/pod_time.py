@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Sequence
 
+from kubedrill._renamed import old_parameters
 from kubedrill.host.clock import RunClock
 from kubedrill.probes import in_pod
 from kubedrill.providers import node_clock
@@ -16,6 +17,7 @@ ToRunTime = Callable[[float], float]
 _LATE = 1.0
 
 
+@old_parameters(shared="shared_clock")
 def make_clock_fitter(
     node: Node, shared_clock: RunClock | None, now: Callable[[], float], started: float
 ) -> Callable[[Sequence[str]], ToRunTime]:
@@ -44,3 +46,8 @@ def make_clock_fitter(
         return lambda probe_time: probe_time - origin
 
     return fit_log
+
+
+# Names of earlier releases.
+Place = ToRunTime
+placing = make_clock_fitter

@@ -166,3 +166,7 @@ def _describe_probe(service: OwnService, interval: float) -> ProbeInfo:
     if service.mode == SLOW:
         interval = max(interval, 1)
     return ProbeInfo(service.probe_name, service.title, interval, "service", "new")
+
+
+# Name of earlier releases.
+pod_lanes = pod_probes

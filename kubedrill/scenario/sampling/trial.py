@@ -8,6 +8,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from statistics import fmean
 
+from kubedrill._renamed import old_parameters
 from kubedrill.errors import TimedOut
 from kubedrill.host.cpu import CpuLog
 from kubedrill.probes.base import Probe
@@ -28,6 +29,7 @@ ANSWERED = 60
 _TRIES = 3
 
 
+@old_parameters(lanes="probes")
 def interval(cost: float, probes: int, free: float) -> float:
     """Return the seconds between two requests of a probe.
 
@@ -56,6 +58,7 @@ class Free:
     settled: bool
 
 
+@old_parameters(diary="cpu_log")
 def come_to_rest(cpu_log: CpuLog, now: Callable[[], float], clock: Clock = time) -> Free:
     """Wait until this host's cores are at rest, or get no calmer."""
     began_at = now()

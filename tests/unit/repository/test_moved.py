@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import importlib
 import re
+import sys
 import types
 from dataclasses import dataclass, replace
-from importlib.machinery import PathFinder
+from importlib.machinery import PathFinder, SourceFileLoader
 from pathlib import Path
+from unittest.mock import patch
 
 import promises
 import pytest
@@ -15,19 +17,55 @@ import pytest
 import kubedrill
 from kubedrill import api, faults
 from kubedrill._compat.modules import MOVED
-from kubedrill._compat.names import RENAMED
 from kubedrill.faults.model import OnNodes, list_plans
 from kubedrill.probes.sampler import RunPace, Sampler
 from kubedrill.results import run
+from kubedrill.system import paths
+
+# Later drills get classes and functions from `kubedrill.api`, and no more whole modules.
+MODULES_OF_THE_API = """
+    addon_manager addon_manifests build bystanders certificate_faults checkpoints checks cluster
+    config_faults dns_placement dockerd etcd etcd_faults inspect kubeadm_config lifecycle load
+    loadbalancer logs metallb metrics_server network oci perform pod_faults push recovery registry
+    retry scaling selfhosting_manifests static_manifest status targets upgrades usage user_data
+    versions whole_cluster workload
+"""
 
 
-def _lacking(module: str, names: list[str]) -> list[str]:
-    """What of a released module is missing."""
-    try:
-        found = importlib.import_module(module)
-    except ImportError as error:
-        return [f"{module}: {error}"]
-    return [f"{module}.{name}" for name in names if not hasattr(found, name)]
+def test_python_itself_loads_every_current_module() -> None:
+    for file in (paths.repository() / "kubedrill").rglob("*.py"):
+        source = file.parent if file.name == "__init__.py" else file.with_suffix("")
+        name = ".".join(source.relative_to(paths.repository()).parts)
+        claims = [finder.find_spec(name, [str(source.parent)]) for finder in _list_our_finders()]
+        assert not any(claims), name
+    for name, module in list(sys.modules.items()):
+        if name.startswith("kubedrill.") and name not in MOVED:
+            # pytest loads its plugins, so that it can explain their failed assertions.
+            loader_class = type(module.__spec__.loader)
+            assert loader_class is SourceFileLoader or "pytest" in loader_class.__module__, name
+
+
+def _list_our_finders() -> list[object]:
+    return [finder for finder in sys.meta_path if promises.is_ours(finder)]
+
+
+def test_an_old_module_leaves_its_successors_as_they_are() -> None:
+    for old_name, new_names in MOVED.items():
+        successors = [importlib.import_module(name) for name in new_names]
+        before = [dict(vars(successor)) for successor in successors]
+        spec = _list_our_finders()[0].find_spec(old_name)
+        with patch.dict(sys.modules):
+            spec.loader.exec_module(types.ModuleType(old_name))
+        assert [vars(successor) for successor in successors] == before, old_name
+
+
+def test_only_released_modules_have_an_old_name() -> None:
+    assert MOVED.keys() - promises.read_promises("module").keys() == set()
+
+
+def test_the_api_gets_no_further_internal_module() -> None:
+    modules = [name for name in api.__all__ if isinstance(getattr(api, name), types.ModuleType)]
+    assert sorted(modules) == MODULES_OF_THE_API.split()
 
 
 def test_no_module_has_an_old_name() -> None:
@@ -85,8 +123,6 @@ def test_a_fault_may_override_plans_under_its_released_name() -> None:
 
 
 def test_renamed_classes_and_functions_keep_their_old_names() -> None:
-    for module, names in RENAMED.items():
-        assert _lacking(module, list(names)) == []
     assert (api.Engine, api.Map, api.cluster.lab) == (
         api.Docker,
         api.ClusterView,

@@ -17,6 +17,7 @@ from concurrent.futures import ThreadPoolExecutor
 from ipaddress import IPv4Network
 from typing import Any
 
+from kubedrill._renamed import old_parameters
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.providers.base import Checkpoint, NetworkSpec
 from kubedrill.providers.docker import daemon_host, guests
@@ -44,6 +45,7 @@ du --summarize --block-size=1M /to | cut -f 1
 class DockerCheckpoints:
     """Checkpoints of all clusters of a Docker daemon."""
 
+    @old_parameters(engine="docker")
     def __init__(self, docker: Docker, missing: frozenset[str]) -> None:
         self._docker = docker
         self._missing = missing

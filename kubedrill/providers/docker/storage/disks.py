@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
+from kubedrill._renamed import old_parameters
 from kubedrill.errors import KubedrillError, NotFound
 from kubedrill.providers.docker import labels as docker_labels
 from kubedrill.providers.docker.docker_client import BUILDER, Docker
@@ -27,6 +28,7 @@ class DockerDisks:
         copy: copies volumes. Takes the cluster, an image for the helper container, and {from: to}.
     """
 
+    @old_parameters(engine="docker")
     def __init__(self, docker: Docker, copy: Copy) -> None:
         self._docker, self._copy = docker, copy
 
