@@ -189,7 +189,7 @@ jobs:
           .venv/bin/python -m pytest --ignore tests/unit -m "slow and not vagrant" --slice "$SLICE"
 
   cilium:
-    name: drills on Cilium
+    name: drills on Cilium, with the lowest versions of libraries
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     permissions:
@@ -199,6 +199,9 @@ jobs:
         with:
           persist-credentials: false
       - uses: ./.github/actions/install
+        # A night has no minutes left for a further job, so this one also tries the lower bounds of pyproject.toml.
+        with:
+          libraries: lowest
       - name: Run ha-failover on Cilium's official chart
         env:
           KUBEDRILL_TESTS_CILIUM: official
@@ -231,6 +234,7 @@ jobs:
       - name: Install kubedrill, Docker and Vagrant
         run: |
           python3 -m venv .venv
+          # Without constraints.txt: this job gets the newest version of each library, as users do.
           .venv/bin/python -m pip install --quiet --editable .
           # Without KVM, VMs would be emulated for hours.
           .venv/bin/python -m kubedrill.host.vms.kvm_probe

@@ -266,11 +266,10 @@ def test_every_file_beside_the_modules_is_in_it(shipped: Path) -> None:
     """Package data is listed by hand in pyproject.toml; what is forgotten there,
     only those who install it miss.
     """
-    # Git knows which files are caches of tools, such as those that ruff leaves beside each
-    # ruff.toml.
+    # Git knows which files are caches of tools.
     listing = ["git", "ls-files", "--cached", "--others", "--exclude-standard"]
     names = shell.run(listing, cwd=ROOT / "kubedrill").stdout.splitlines()
-    here = {Path(name) for name in names if Path(name).name != "ruff.toml"}
+    here = {Path(name) for name in names}
     assert Path("application/api_server/schemas.json") in here
     there = {
         file.relative_to(shipped.parent) for file in shipped.parent.rglob("*") if file.is_file()

@@ -1,0 +1,32 @@
+"""constraints.txt, from which CI installs, and the lowest versions of the nightly job."""
+
+from __future__ import annotations
+
+import re
+import tomllib
+
+import lowest_versions
+from packaging.requirements import Requirement
+from packaging.utils import canonicalize_name
+
+from kubedrill.system import paths
+
+ROOT = paths.repository()
+PINS = (ROOT / "constraints.txt").read_text().splitlines()
+
+
+def test_it_has_versions_and_no_addresses() -> None:
+    assert [line for line in PINS if not re.fullmatch(r"[\w.-]+==[\w.]+", line)] == []
+
+
+def test_it_pins_each_dependency_within_its_bounds() -> None:
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+    versions = {canonicalize_name(pin.split("==")[0]): pin.split("==")[1] for pin in PINS}
+    for dependency in (*project["dependencies"], *project["optional-dependencies"]["dev"]):
+        requirement = Requirement(dependency)
+        if requirement.name != "pip":  # `pip freeze` leaves pip out
+            assert versions[canonicalize_name(requirement.name)] in requirement.specifier
+
+
+def test_the_lowest_version_is_the_lower_bound() -> None:
+    assert lowest_versions.pin_lowest("invoke<4,>=2.2") == "invoke==2.2"
