@@ -13,9 +13,9 @@ def choose(rule: DefaultCluster) -> str | None:
     """Return the name of the cluster that a rule gives, or None to leave it to the command."""
     if rule in (DefaultCluster.NONE, DefaultCluster.OWN_CHOICE):
         return None
-    named = os.environ.get(CLUSTER_VARIABLE)
-    if named:
-        return named
+    from_environment = os.environ.get(CLUSTER_VARIABLE)
+    if from_environment:
+        return from_environment
     if rule is DefaultCluster.VARIABLE:
         return None
     if rule is DefaultCluster.ONLY_ONE:
@@ -26,8 +26,9 @@ def choose(rule: DefaultCluster) -> str | None:
 
 
 def existing() -> list[str]:
-    """Return the names of all clusters; none if Docker does not respond,
-    which the command itself then reports.
+    """Return the names of all clusters.
+
+    If Docker does not respond, return none. The command itself then reports the error.
     """
     from kubedrill.clusters import cluster
     from kubedrill.errors import KubedrillError

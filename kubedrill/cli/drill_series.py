@@ -1,6 +1,6 @@
 """Pytest plugin for `--repeat` and `--compare`: one item for each run, and one table at the end.
 
-It takes the place of drill_summary.py. Each run takes the way of a single drill.
+It takes the place of drill_summary.py. Each run is executed as a single drill is.
 """
 
 from __future__ import annotations
@@ -41,13 +41,15 @@ class SeriesSummary(Summary):
         reply: Callable[[object], None] = lambda _: None,
     ) -> None:
         super().__init__(console, reply)
-        self._series, self._turns = planned, planned.list_turns()
+        self._series = planned
+        # The variant of each run, in the order of the runs.
+        self._turns = planned.list_turns()
         self._seeds = [secrets.randbelow(10**6) for _ in self._turns]
         self._attempts: list[Attempt] = []
         self._runs_begun = 0
         self._directory: Path | None = None
         # The variants of which a run has reached a fault, or its end.
-        self._working: set[str] = set()
+        self._working_variants: set[str] = set()
         self._why_stopped = ""
 
     @pytest.hookimpl(trylast=True)
@@ -57,101 +59,124 @@ class SeriesSummary(Summary):
         items.clear()
         if not drills:  # its file cannot be imported
             return
-        drill, parent = self._series.widen(drills[0].drill), drills[0].parent
+        drill = self._series.widen(drills[0].drill)
+        parent = drills[0].parent
         assert parent
         for number, (variant, seed) in enumerate(zip(self._turns, self._seeds, strict=True), 1):
             name = f"{drill.name}-{number}"
-            item = DrillItem.from_parent(parent, name=name, drill=_seeded(drill, seed))
-            item.settings, item.endpoint = variant.settings, variant.endpoint
+            item = DrillItem.from_parent(parent, name=name, drill=_with_seed(drill, seed))
+            item.settings = variant.settings
+            item.endpoint = variant.endpoint
             item.shows_result = False
             item.run_number = number
             items.append(item)
 
     def pytest_runtest_setup(self, item: DrillItem) -> None:
         """Say how long the rest takes. Remove the last run's cluster if each run gets its own."""
-        done = self._runs_begun
+        earlier_runs = self._runs_begun
         self._runs_begun += 1
-        if done and self._series.changes_clusters:
+        if earlier_runs and self._series.changes_clusters:
             item.pool.close()
         if dry_run.is_on():
             return
-        variant = self._turns[done]
+        variant = self._turns[earlier_runs]
         title = f", {self._series.key}={variant.name}" if self._series.key else ""
-        left = several(math.ceil(self._estimate_minutes(item.drill)), "minute")
-        self._console.line(
-            printable(f"run {done + 1} of {len(self._turns)}{title}; about {left} left")
-        )
+        minutes = math.ceil(self._estimate_minutes(item.drill))
+        progress = f"run {earlier_runs + 1} of {len(self._turns)}{title}"
+        self._console.line(printable(f"{progress}; about {several(minutes, 'minute')} left"))
 
     def _estimate_minutes(self, drill: Scenario) -> float:
-        done = [attempt.seconds / 60 for attempt in self._attempts]
-        if done:
-            return statistics.mean(done) * (len(self._turns) - len(done))
-        names = [own.name for own in discovery.drills(discovery.own())]
-        minutes = matrix.load(drills=names).minutes
-        clusters = len(self._turns) if self._series.changes_clusters or drill.runbook else 1
-        of_drills = minutes.drills.get(drill.name, minutes.drill) * len(self._turns)
-        return of_drills * minutes.margin + clusters
+        """Estimate the remaining runs from the finished ones, or else from the matrix's table."""
+        run_count = len(self._turns)
+        finished_minutes = [attempt.seconds / 60 for attempt in self._attempts]
+        if finished_minutes:
+            return statistics.mean(finished_minutes) * (run_count - len(finished_minutes))
+        names = [shipped.name for shipped in discovery.drills(discovery.own())]
+        estimates = matrix.load(drills=names).minutes
+        drill_minutes = estimates.drills.get(drill.name, estimates.drill) * run_count
+        # Each new cluster counts as one minute.
+        cluster_count = run_count if self._series.changes_clusters or drill.runbook else 1
+        return drill_minutes * estimates.margin + cluster_count
 
     def _after_drill(self, item: pytest.Item, outcome: DrillOutcome) -> None:
+        """Record a run, save the result so far, and stop the series if further runs are useless."""
         assert isinstance(item, DrillItem)
         if item.plan:
             return
-        number = item.run_number - 1
-        if not number and not item.ended and outcome.verdict == "inconclusive":
+        if item.run_number == 1 and not item.ended and outcome.verdict == "inconclusive":
             item.session.shouldfail = "the first run did not begin"
             return
         if dry_run.is_on():
             return
-        # comparison.json has always called a crash of the drill 'failed'.
-        verdict = "failed" if outcome.verdict == "error" else outcome.verdict
-        attempt = Attempt(self._turns[number].name, verdict, outcome.reason)
-        attempt = replace(attempt, seed=self._seeds[number], seconds=round(outcome.with_cluster, 1))
+        attempt = self._build_attempt(item, outcome)
         if item.ended:
-            run, directory = item.ended
-            attempt = replace(attempt, report=directory.name, placement=run.placement)
-            attempt = replace(attempt, figures=attempts.list_figures(run))
             self._console.line(printable(f"{outcome.verdict.upper()}: {outcome.reason}") + "\n")
         self._attempts.append(attempt)
-        if self._directory is None:
-            self._directory = paths.new_folder(runner.runs(), after=f"-{item.drill.name}-series")
-        page.write(item.drill.name, self._series, self._rank(), self._directory)
-        self._reply(self._directory / page.JSON)
+        self._save_result(item.drill.name)
         if not item.ended or item.ended[0].cause == "other":
             item.pool.close()  # broken clusters must not pile up beside their successors
         self._stop_at_mistake(item, outcome, attempt.variant)
+
+    def _build_attempt(self, item: DrillItem, outcome: DrillOutcome) -> Attempt:
+        index = item.run_number - 1
+        # comparison.json has always called a crash of the drill 'failed'.
+        verdict = "failed" if outcome.verdict == "error" else outcome.verdict
+        attempt = Attempt(
+            self._turns[index].name,
+            verdict,
+            outcome.reason,
+            seed=self._seeds[index],
+            seconds=round(outcome.with_cluster, 1),
+        )
+        if not item.ended:
+            return attempt
+        run, directory = item.ended
+        figures = attempts.list_figures(run)
+        return replace(attempt, report=directory.name, placement=run.placement, figures=figures)
+
+    def _save_result(self, drill_name: str) -> None:
+        if self._directory is None:
+            self._directory = paths.new_folder(runner.runs(), after=f"-{drill_name}-series")
+        page.write(drill_name, self._series, self._rank(), self._directory)
+        self._reply(self._directory / page.JSON)
 
     def _stop_at_mistake(self, item: DrillItem, outcome: DrillOutcome, variant: str) -> None:
         """End the series if no run of a variant reaches a fault, and no busy host explains that."""
         if item.ended:
             run = item.ended[0]
             if run.faults or not run.ended:
-                self._working.add(variant)
+                self._working_variants.add(variant)
             is_mistake = run.cause != "busy"
         else:
             is_mistake = outcome.verdict == "inconclusive" and outcome.cause != "busy"
-        if is_mistake and variant not in self._working:
+        if is_mistake and variant not in self._working_variants:
             self._why_stopped = f"run {len(self._attempts)} ended before any fault; fix that first"
             item.session.shouldfail = self._why_stopped
 
     def _rank(self) -> ranking.Ranking:
         return ranking.rank([variant.name for variant in self._series.variants], self._attempts)
 
-    def _show(self, lines: Sequence[DrillOutcome]) -> None:
-        console, ranked = self._console, self._rank()
+    def _show(self, drills: Sequence[DrillOutcome]) -> None:
+        """Print the table of all variants, the conclusion, and the paths of the files."""
+        console = self._console
+        ranked = self._rank()
         if len(self._attempts) < len(self._turns):
             stopped = f"stopped after {len(self._attempts)} of {several(len(self._turns), 'run')}"
             console.line(f"{stopped}: {self._why_stopped}" if self._why_stopped else stopped)
         if self._directory is None:
             return
         columns, rows = wording.tabulate(ranked)
-        console.table(list(map(printable, columns)), [list(map(printable, row)) for row in rows])
+        printable_rows = [list(map(printable, row)) for row in rows]
+        console.table(list(map(printable, columns)), printable_rows)
         for text in (wording.explain_table(ranked), "", *wording.conclude(ranked)):
             console.line(printable(text))
         console.line(f"page: {self._directory / page.PAGE}")
         console.line(f"JSON: {self._directory / page.JSON}")
 
 
-def _seeded(drill: Scenario, seed: int) -> Scenario:
+def _with_seed(drill: Scenario, seed: int) -> Scenario:
+    """Return the drill with a fixed seed for the random moments of its faults."""
+
     def body(lab: Lab) -> object:
         lab.moments.seed(seed)
         lab.fact("seed of the faults' moments", seed)

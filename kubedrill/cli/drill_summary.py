@@ -24,11 +24,11 @@ from kubedrill.results.run import Run
 from kubedrill.scenario.output.mistakes import traced
 from kubedrill.scenario.pytest_plugin import DrillInconclusive, DrillItem
 from kubedrill.system import dry_run, live_line
-from kubedrill.terminal.console import Console
+from kubedrill.terminal.console import Console, several
 
 # Characters of a reason in the summary. The full reason is printed above the summary, and is in the
 # report.
-_LONGEST = 120
+_LONGEST_REASON = 120
 
 
 class Summary:
@@ -50,11 +50,13 @@ class Summary:
 
         The reporter stays, since other plugins and the exit status depend on it.
         """
-        session.config.get_terminal_writer().write = _nothing  # type: ignore[method-assign]
+        session.config.get_terminal_writer().write = _write_nothing  # type: ignore[method-assign]
 
     def pytest_collection_finish(self, session: pytest.Session) -> None:
         """Note each drill as not run."""
-        self._outcomes = {item.nodeid: _describe(item, outcomes.NOT_RUN) for item in session.items}
+        self._outcomes = {
+            item.nodeid: _build_outcome(item, outcomes.NOT_RUN) for item in session.items
+        }
 
     def pytest_runtest_logstart(self, nodeid: str) -> None:
         """Note a drill as interrupted, until it ends."""
@@ -74,7 +76,7 @@ class Summary:
             name = f"{outcome.drill}: " if len(item.session.items) > 1 else ""
             self._console.line(f"{name}INCONCLUSIVE: {error}")
         elif outcome.verdict == outcomes.ERROR and error is not None:
-            self._console.line(f"{outcome.drill}:\n{_error(item, error, report)}")
+            self._console.line(f"{outcome.drill}:\n{_format_error(item, error, report)}")
         self._note(item.nodeid, outcome)
         self._after_drill(item, outcome)
         return report
@@ -95,14 +97,8 @@ class Summary:
         """Print why a file of drills cannot be imported."""
         if isinstance(node, pytest.Collector) and call.excinfo is not None:
             error = call.excinfo.value
-            self._console.line(
-                "\n".join(
-                    [
-                        f"{node.path} cannot be imported",
-                        *traced(error.__cause__ or error, node.path),
-                    ]
-                )
-            )
+            traceback = traced(error.__cause__ or error, node.path)
+            self._console.line("\n".join([f"{node.path} cannot be imported", *traceback]))
 
     def pytest_internalerror(self, excrepr: object) -> None:
         """Print a crash of pytest or of a plugin."""
@@ -110,32 +106,29 @@ class Summary:
 
     @pytest.hookimpl(wrapper=True, tryfirst=True)
     def pytest_sessionfinish(self, session: pytest.Session) -> Generator[None, object, object]:
-        """Print the summary last: after clusters are removed,
-        and also if their removal is interrupted.
-        """
+        """Print the summary after the clusters are removed, even if the removal is interrupted."""
         try:
             return (yield)
         finally:
-            # A signal may have come during a drill's clean-up.
+            # A signal may have come during a drill's clean-up, before its outcome was noted.
             for item in getattr(session, "items", []):
-                if (
-                    isinstance(item, DrillItem)
-                    and item.ended
-                    and not self._outcomes[item.nodeid].report
-                ):
+                if not isinstance(item, DrillItem) or not item.ended:
+                    continue
+                if not self._outcomes[item.nodeid].report:
                     self._note(item.nodeid, _read_run(item, *item.ended))
             if not dry_run.is_on():
                 self._show(list(self._outcomes.values()))
 
-    def _show(self, lines: Sequence[DrillOutcome]) -> None:
+    def _show(self, drills: Sequence[DrillOutcome]) -> None:
         """Print the summary, unless the only drill has just printed its verdict."""
-        if not lines or (
-            len(lines) == 1 and (lines[0].report or lines[0].verdict == outcomes.INCONCLUSIVE)
-        ):
+        if not drills:
             return
-        for text in ("", *summary(lines)):
-            self._console.line(text)
-        if self._console.on_terminal and any(line.report for line in lines):
+        has_printed_verdict = drills[0].report or drills[0].verdict == outcomes.INCONCLUSIVE
+        if len(drills) == 1 and has_printed_verdict:
+            return
+        for line in ("", *summary(drills)):
+            self._console.line(line)
+        if self._console.on_terminal and any(drill.report for drill in drills):
             self._console.line("to open the reports: invoke report --list")
 
 
@@ -153,29 +146,28 @@ def register(config: pytest.Config, plugin: Summary) -> None:
 
 
 def summary(lines: Sequence[DrillOutcome]) -> list[str]:
-    """Return the lines of the summary: one for each drill,
-    then the number of drills with each verdict.
-    """
-    drills, verdicts = (
-        max(map(len, words))
-        for words in zip(*((line.drill, line.verdict) for line in lines), strict=True)
-    )
-    text = []
-    for line in lines:
-        took = "" if line.seconds is None else f"{line.seconds:.0f} s"
-        why = textwrap.shorten(line.reason, _LONGEST, placeholder=" ...")
-        where = f"report: {line.report}" if line.report else ""
-        words = (
-            f"{line.drill:{drills}}  {line.verdict:{verdicts}}  {took:>6}  "
-            f"{'; '.join(filter(None, (why, where)))}"
-        )
-        text += [words.rstrip(), *(f"    {note}" for note in line.notes)]
-    counts = Counter(line.verdict for line in lines)
-    told = ", ".join(f"{count} {verdict}" for verdict, count in counts.items())
-    return [*text, f"{len(lines)} drill{'' if len(lines) == 1 else 's'}: {told}"]
+    """Return the summary: a line for each drill, then the number of drills with each verdict."""
+    name_width = max(len(outcome.drill) for outcome in lines)
+    verdict_width = max(len(outcome.verdict) for outcome in lines)
+    rows = []
+    for outcome in lines:
+        duration = "" if outcome.seconds is None else f"{outcome.seconds:.0f} s"
+        columns = f"{outcome.drill:{name_width}}  {outcome.verdict:{verdict_width}}  {duration:>6}"
+        rows.append(f"{columns}  {_describe_details(outcome)}".rstrip())
+        rows += [f"    {note}" for note in outcome.notes]
+    counts = Counter(outcome.verdict for outcome in lines)
+    totals = ", ".join(f"{count} {verdict}" for verdict, count in counts.items())
+    return [*rows, f"{several(len(lines), 'drill')}: {totals}"]
 
 
-def _describe(item: pytest.Item, verdict: str, reason: str = "") -> DrillOutcome:
+def _describe_details(outcome: DrillOutcome) -> str:
+    """Return the shortened reason of an outcome, and the path of its report."""
+    reason = textwrap.shorten(outcome.reason, _LONGEST_REASON, placeholder=" ...")
+    report = f"report: {outcome.report}" if outcome.report else ""
+    return "; ".join(part for part in (reason, report) if part)
+
+
+def _build_outcome(item: pytest.Item, verdict: str, reason: str = "") -> DrillOutcome:
     if isinstance(item, DrillItem):
         return DrillOutcome(item.drill.name, verdict, reason=reason, run_number=item.run_number)
     return DrillOutcome(item.name, verdict, reason=reason)
@@ -186,25 +178,28 @@ def _read_outcome(
 ) -> DrillOutcome:
     """Return how an item has ended."""
     if isinstance(item, DrillItem) and item.plan:
-        return replace(_describe(item, outcomes.PLANNED, item.plan.change), notes=item.plan.details)
+        outcome = _build_outcome(item, outcomes.PLANNED, item.plan.change)
+        return replace(outcome, notes=item.plan.details)
     if isinstance(item, DrillItem) and item.ended and report.when != "teardown":
         return _read_run(item, *item.ended)
     if report.skipped:
-        return _describe(item, outcomes.SKIPPED, str(error))
+        return _build_outcome(item, outcomes.SKIPPED, str(error))
     if error is None:
-        outcome = _describe(item, outcomes.PASSED)
+        outcome = _build_outcome(item, outcomes.PASSED)
     elif isinstance(error, DrillInconclusive):
-        outcome = replace(_describe(item, outcomes.INCONCLUSIVE, _first(error)), cause=error.cause)
-        if isinstance(origin := error.__cause__, KubedrillError):
+        outcome = _build_outcome(item, outcomes.INCONCLUSIVE, _summarize_error(error))
+        outcome = replace(outcome, cause=error.cause)
+        origin = error.__cause__
+        if isinstance(origin, KubedrillError):
             outcome = replace(outcome, evidence=origin.evidence, advice=origin.todo)
     else:
-        outcome = _describe(item, outcomes.ERROR, _first(error))
+        outcome = _build_outcome(item, outcomes.ERROR, _summarize_error(error))
     return replace(outcome, seconds=report.duration)
 
 
 def _read_run(item: DrillItem, run: Run, directory: Path) -> DrillOutcome:
     return replace(
-        _describe(item, run.verdict, sentences.verdict(run)),
+        _build_outcome(item, run.verdict, sentences.verdict(run)),
         seconds=run.duration,
         report=directory / "index.html",
         notes=run.notes,
@@ -212,16 +207,17 @@ def _read_run(item: DrillItem, run: Run, directory: Path) -> DrillOutcome:
     )
 
 
-def _first(error: BaseException) -> str:
-    """Return the first line of an error, after the exception's type if the error is not one
-    of kubedrill's.
-    """
+def _summarize_error(error: BaseException) -> str:
+    """Return the first line of an error. Unless the error is kubedrill's, its type comes first."""
     lines = str(error).splitlines()
-    kind = "" if isinstance(error, KubedrillError | DrillInconclusive) else type(error).__name__
-    return ": ".join(filter(None, (kind, lines[0] if lines else "")))
+    first_line = lines[0] if lines else ""
+    if isinstance(error, KubedrillError | DrillInconclusive):
+        return first_line
+    error_type = type(error).__name__
+    return f"{error_type}: {first_line}" if first_line else error_type
 
 
-def _error(item: pytest.Item, error: BaseException, report: pytest.TestReport) -> str:
+def _format_error(item: pytest.Item, error: BaseException, report: pytest.TestReport) -> str:
     """Return the full text of an error.
 
     For a crash in a drill, that is the traceback from the drill's file on.
@@ -231,7 +227,7 @@ def _error(item: pytest.Item, error: BaseException, report: pytest.TestReport) -
     return report.longreprtext
 
 
-def _nothing(*_: object, **__: object) -> None:
+def _write_nothing(*_: object, **__: object) -> None:
     """Write nothing. Replaces the `write` method of pytest's terminal writer."""
 
 

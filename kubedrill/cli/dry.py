@@ -50,8 +50,11 @@ def describe_change(effect: ByFlag[str], flags: Mapping[str, Any]) -> str:
 
 
 def _describe_cluster(flags: Mapping[str, Any]) -> str:
-    if (flags.get("filename") or flags.get("chart")) and "patch" in flags:
-        return ", ".join(filter(None, [flags["chart"], *(flags["filename"] or ())]))
+    """Return the text for `{cluster}` in an effect: what the flags make the command work on."""
+    has_files = flags.get("filename") or flags.get("chart")
+    if has_files and "patch" in flags:  # `checkup` on files needs no cluster
+        sources = [flags["chart"], *(flags["filename"] or ())]
+        return ", ".join(source for source in sources if source)
     if flags.get("context") and not flags.get("provider"):
         return f"the cluster of the context '{flags['context']}'"
     if flags.get("kubeconfig"):

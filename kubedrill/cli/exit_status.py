@@ -29,6 +29,9 @@ def friendly(body: Callable[..., int | None], failed: int = 1) -> Callable[..., 
     The status is 0 (done), 1 (failed), 130 (interrupted by Ctrl-C), 143 (ended by SIGTERM), 129
     (the terminal was closed) or 141 (nobody reads the output), or the one that the command returns.
     An interrupted command cleans up before it exits.
+
+    Args:
+        failed: the status after an error, in place of 1.
     """
 
     @functools.wraps(body)
@@ -49,9 +52,10 @@ def friendly(body: Callable[..., int | None], failed: int = 1) -> Callable[..., 
             except (OSError, RuntimeError) as error:
                 from kubedrill.system.system_errors import explained
 
-                if (known := explained(error)) is None:
+                explanation = explained(error)
+                if explanation is None:
                     raise
-                fail(known)
+                fail(explanation)
                 sys.exit(failed)
             except KeyboardInterrupt:
                 sys.exit(endings.status())

@@ -17,7 +17,8 @@ from kubedrill.cli import default_cluster
 from kubedrill.cli.invoke_flags import refusal
 from kubedrill.terminal.program_name import program
 
-_SAME = {
+# Our commands, each with the words of other tools that are translated to it.
+_TRANSLATED = {
     "status": (
         "list",
         "ls",
@@ -43,7 +44,8 @@ _SAME = {
     "course --check": ("course check",),
     "scenario --list": ("scenario list",),
 }
-_INSTEAD = {
+# Our commands, each with the words of other tools that are refused with advice to use it.
+_ADVISED = {
     "down": (
         "delete cluster",
         "delete clusters",
@@ -77,7 +79,7 @@ COURSE_WORDS = {
     "solution": "to see the solution, after which the lab does not count: invoke course --solution",
 }
 # Flags of other tools, each with ours.
-_FLAGS = {
+_OUR_FLAGS = {
     "--agents": "--workers",
     "--cluster": "--name",
     "--driver": "--provider",
@@ -96,53 +98,75 @@ _FLAGS = {
 _NODE = re.compile(r"(.+-)?((control-plane|worker|etcd)-\d+|load-balancer)")
 
 
-def translated(words: Sequence[str], parses: Callable[[list[str]], bool] = bool) -> list[str]:
+def translate(words: Sequence[str], is_valid: Callable[[list[str]], bool] = bool) -> list[str]:
     """Return a command line with its first words in kubedrill's form.
 
     Args:
-        parses: returns whether kubedrill accepts a line. No other line is advised.
+        is_valid: returns whether kubedrill accepts a line. No other line is advised.
 
     Raises:
         ParseError: the words are another tool's for a command that changes or removes something.
     """
-    if len(words) > 2 and words[0] == "load" and words[1] in ("docker-image", "image-archive"):
-        return ["load", *words[2:]]
-    if (
-        words[:1] == ["ssh"]
-        and all(word.startswith("-") for word in words[1:2])
-        and not {"-n", "--node"} & {*words}
-    ):
-        return ["shell", "control-plane-1", *words[1:]]
-    if words[0:1] == ["create"] and (
-        image := re.search(r"--image[ =]kindest/node:v(\d+\.\d+)", " ".join(words))
-    ):
+    if not words:
+        return []
+    command, *arguments = words
+    first_argument = arguments[0] if arguments else ""
+    is_kind_load = command == "load" and first_argument in ("docker-image", "image-archive")
+    if is_kind_load and len(arguments) > 1:
+        return ["load", *arguments[1:]]
+    if command == "ssh" and not _names_node(arguments):
+        return ["shell", "control-plane-1", *arguments]
+    if command == "create":
+        _require_no_kind_image(words)
+    if command == "lab" and first_argument != "list":
+        return translate(["course", *arguments] if arguments else ["labs"], is_valid)
+    if command in ("exam", "solution", "check"):
+        todo = advice_for_course(command, arguments)
+        if command == "check":
+            todo.append("to check manifests or a cluster for causes of downtime: invoke checkup")
+        raise refusal(f"there is no command '{command}'", *todo)
+
+    for word_count in (2, 1):
+        phrase = " ".join(words[:word_count])
+        translation = _translate_phrase(phrase, list(words[word_count:]), is_valid)
+        if translation:
+            return translation
+    if command == "course" and first_argument in COURSE_WORDS:
+        todo = advice_for_course(first_argument, arguments[1:])
+        raise refusal(f"course takes a flag for '{first_argument}'", *todo)
+    return list(words)
+
+
+def _names_node(arguments: Sequence[str]) -> bool:
+    begins_with_word = bool(arguments) and not arguments[0].startswith("-")
+    return begins_with_word or "-n" in arguments or "--node" in arguments
+
+
+def _require_no_kind_image(words: Sequence[str]) -> None:
+    image = re.search(r"--image[ =]kindest/node:v(\d+\.\d+)", " ".join(words))
+    if image:
         raise refusal(
             "kubedrill builds its own node images",
             f"instead of --image, write: --kubernetes {image[1]}",
         )
-    if words[:1] == ["lab"] and words[1:2] != ["list"]:
-        rest = list(words[1:])
-        return translated(["course", *rest] if rest else ["labs"], parses)
-    if words[:1] in (["exam"], ["solution"], ["check"]):
-        todo = advice_for_course(words[0], words[1:])
-        if words[0] == "check":
-            todo.append("to check manifests or a cluster for causes of downtime: invoke checkup")
-        raise refusal(f"there is no command '{words[0]}'", *todo)
-    for size in (2, 1):
-        first, rest = " ".join(words[:size]), list(words[size:])
-        for ours, theirs in _SAME.items():
-            if first in theirs:
+
+
+def _translate_phrase(
+    phrase: str, arguments: list[str], is_valid: Callable[[list[str]], bool]
+) -> list[str] | None:
+    """Return our line for another tool's command; None if neither table has the phrase."""
+    for our_command, phrases in _TRANSLATED.items():
+        if phrase in phrases:
+            begins_with_word = bool(arguments) and not arguments[0].startswith("-")
+            if our_command in ("up", "status") and begins_with_word:
                 # `cluster create test` names a cluster, although `test` is a command, too.
-                named = ours in ("up", "status") and rest and not rest[0].startswith("-")
-                return [*ours.split(), *(["--name"] if named else []), *rest]
-        for ours, theirs in _INSTEAD.items():
-            if first in theirs:
-                raise refusal(f"there is no command '{first}'", _instead(ours, rest, parses))
-    if len(words) > 1 and words[0] == "course" and words[1] in COURSE_WORDS:
-        raise refusal(
-            f"course takes a flag for '{words[1]}'", *advice_for_course(words[1], words[2:])
-        )
-    return list(words)
+                return [our_command, "--name", *arguments]
+            return [*our_command.split(), *arguments]
+    for our_command, phrases in _ADVISED.items():
+        if phrase in phrases:
+            advice = _advise_command(our_command, arguments, is_valid)
+            raise refusal(f"there is no command '{phrase}'", advice)
+    return None
 
 
 def advice_for_course(word: str, rest: Sequence[str]) -> list[str]:
@@ -153,42 +177,50 @@ def advice_for_course(word: str, rest: Sequence[str]) -> list[str]:
     """
     if word not in COURSE_WORDS:
         return []
-    others = list(rest)
-    if word == "exam" and others[:1] in (["start"], ["begin"]):
-        others = others[1:]
-    if word == "exam" and {"check", "--check"} & {*others}:
-        others = [other for other in others if other not in ("check", "--check")]
-        return [
-            f"to hand in the exam: {shlex.join(['invoke', 'course', '--exam', '--check', *others])}"
-        ]
-    return [f"{COURSE_WORDS[word]} {shlex.join(others)}".strip()]
+    arguments = list(rest)
+    if word == "exam" and arguments[:1] in (["start"], ["begin"]):
+        arguments = arguments[1:]
+    if word == "exam" and ("check" in arguments or "--check" in arguments):
+        arguments = [argument for argument in arguments if argument not in ("check", "--check")]
+        command = shlex.join(["invoke", "course", "--exam", "--check", *arguments])
+        return [f"to hand in the exam: {command}"]
+    return [f"{COURSE_WORDS[word]} {shlex.join(arguments)}".strip()]
 
 
-def _instead(command: str, rest: Sequence[str], parses: Callable[[list[str]], bool]) -> str:
+def _advise_command(
+    command: str, arguments: Sequence[str], is_valid: Callable[[list[str]], bool]
+) -> str:
     """Return the advice to run a command of ours.
 
-    If the other words do not clearly fit it, point to its help.
+    If the arguments do not clearly fit the command, point to its help.
     """
-    words = [
-        _FLAGS.get(part, part)
-        for word in rest
-        for part in (word.split("=", 1) if word[:1] == "-" else [word])
-    ]
+    words = _translate_flags(arguments)
     if command.endswith("--help"):
         return f"for a cluster, see: {program()} {command}"
     if command == "--print-completion-script":
-        shell = rest[0] if rest and rest[0] in ("fish", "zsh") else "bash"
+        shell = arguments[0] if arguments and arguments[0] in ("fish", "zsh") else "bash"
         return f"run: {program()} {command} {shell}"
     if command in ("start", "stop") and "--all" in words:
         return f"{command} takes one cluster at a time; to list them: {program()} status"
     if command in ("down", "start", "stop"):
-        words = ["--name", *words] if words and words[0][:1] != "-" else words
-        if not (words in ([], ["--all"]) or (len(words) == 2 and words[0] in ("--name", "-n"))):
+        if words and not words[0].startswith("-"):
+            words = ["--name", *words]
+        names_one_cluster = len(words) == 2 and words[0] in ("--name", "-n")
+        if not names_one_cluster and words not in ([], ["--all"]):
             return f"for a cluster, see: {program()} {command} --help"
     line = [*command.split(), *words]
-    if not parses(line):
+    if not is_valid(line):
         return f"see: {program()} {line[0]} --help"
     return f"run: {program()} {shlex.join(line)}"
+
+
+def _translate_flags(arguments: Sequence[str]) -> list[str]:
+    """Replace the flags of other tools by ours, and split `--flag=value` into two words."""
+    words = []
+    for argument in arguments:
+        parts = argument.split("=", 1) if argument.startswith("-") else [argument]
+        words += [_OUR_FLAGS.get(part, part) for part in parts]
+    return words
 
 
 def unknown_command(word: str, commands: Collection[str], after: str = "") -> ParseError:
@@ -196,30 +228,32 @@ def unknown_command(word: str, commands: Collection[str], after: str = "") -> Pa
 
     `after` is the command before it, which took no such word.
     """
-    close = difflib.get_close_matches(word, commands, n=1, cutoff=0.6)
-    meant = [f"did you mean: invoke {guess}" for guess in close]
+    guesses = difflib.get_close_matches(word, commands, n=1, cutoff=0.6)
+    advice = [f"did you mean: invoke {guess}" for guess in guesses]
     if after == "down" and word and not is_mistyped(word, commands):
-        meant = [f"to delete that cluster: invoke down --name {shlex.quote(word)}"]
+        advice = [f"to delete that cluster: invoke down --name {shlex.quote(word)}"]
     if after in ("checkup", "rehearse") and word and Path(word).exists():
-        meant = [f"for files: invoke {after} --filename {shlex.quote(word)}"]
+        advice = [f"for files: invoke {after} --filename {shlex.quote(word)}"]
     if after:
         return refusal(
-            f"{after} does not expect '{word}'", *meant, f"see its arguments: invoke {after} --help"
+            f"{after} does not expect '{word}'",
+            *advice,
+            f"see its arguments: invoke {after} --help",
         )
     if word == "kubectl":
-        meant = ["run kubectl itself, or in a node: invoke exec control-plane-1 kubectl get nodes"]
-    return refusal(f"there is no command '{word}'", *meant, f"see all commands: {program()} help")
+        advice = ["run kubectl itself, or in a node: invoke exec control-plane-1 kubectl get nodes"]
+    return refusal(f"there is no command '{word}'", *advice, f"see all commands: {program()} help")
 
 
 def is_mistyped(word: str, commands: Collection[str]) -> bool:
-    """Return whether a word is so near a command that it is probably not meant as the
-    name of a cluster.
-    """
-    return any(command != word and sorted(command) == sorted(word) for command in commands) or bool(
-        len(word) > 5
-        and word.isalpha()
-        and difflib.get_close_matches(word, commands, n=1, cutoff=0.9)
-    )
+    """Return whether a word is so near a command that it is probably no cluster's name."""
+    for command in commands:
+        has_swapped_letters = command != word and sorted(command) == sorted(word)
+        if has_swapped_letters:
+            return True
+    if len(word) <= 5 or not word.isalpha():
+        return False
+    return bool(difflib.get_close_matches(word, commands, n=1, cutoff=0.9))
 
 
 def require_node_not_cluster(command: str, word: str, flag: str) -> None:
@@ -239,23 +273,22 @@ def require_node_not_cluster(command: str, word: str, flag: str) -> None:
 
 def unknown_flag(flag: str, command: str, flags: Collection[str]) -> ParseError:
     """Return the error for a flag that a command lacks, with the nearest one that it has."""
-    long = [flag for flag in flags if flag.startswith("--")]
-    close = (
-        [_FLAGS[flag]]
-        if _FLAGS.get(flag) in long
-        else difflib.get_close_matches(flag, long, n=1, cutoff=0.7)
-    )
-    meant = [f"did you mean: {guess}" for guess in close]
-    if flag == "--nodes" and close == ["--workers"]:
-        meant = ["count them by role: --control-planes 1 --workers 2"]
-    if command == "start" and flag in _FLAGS and not close:
-        meant = ["to create a cluster: invoke up"]
+    long_flags = [name for name in flags if name.startswith("--")]
+    if _OUR_FLAGS.get(flag) in long_flags:
+        guesses = [_OUR_FLAGS[flag]]
+    else:
+        guesses = difflib.get_close_matches(flag, long_flags, n=1, cutoff=0.7)
+    advice = [f"did you mean: {guess}" for guess in guesses]
+    if flag == "--nodes" and guesses == ["--workers"]:
+        advice = ["count them by role: --control-planes 1 --workers 2"]
+    if command == "start" and flag in _OUR_FLAGS and not guesses:
+        advice = ["to create a cluster: invoke up"]
     if command == "exec" and flag in ("-i", "-t"):
-        meant = ["it needs none for input or a terminal. For a shell: invoke shell NODE"]
+        advice = ["it needs none for input or a terminal. For a shell: invoke shell NODE"]
     if flag == "--dry-run":
         return refusal("--dry-run takes no value", "write it alone: --dry-run")
-    if close == ["--json"] and flag in _FLAGS:
+    if guesses == ["--json"] and flag in _OUR_FLAGS:
         return refusal(f"{command} prints only text and JSON", "did you mean: --json")
     return refusal(
-        f"{command} has no flag {flag}", *meant, f"see its flags: invoke {command} --help"
+        f"{command} has no flag {flag}", *advice, f"see its flags: invoke {command} --help"
     )

@@ -56,21 +56,16 @@ def summary(task: Task[Any]) -> str:
     return inspect.cleandoc(task.__doc__ or "").partition("\n")[0].removesuffix(".")
 
 
-def example(task: Task[Any]) -> str:
+def find_example(task: Task[Any]) -> str:
     """Return the first example of a command, without its comment."""
-    return (
-        (task.__doc__ or "")
-        .partition("Examples:")[2]
-        .strip()
-        .partition("\n")[0]
-        .partition("  #")[0]
-        .strip()
-    )
+    examples = (task.__doc__ or "").partition("Examples:")[2].strip()
+    first_line = examples.partition("\n")[0]
+    return first_line.partition("  #")[0].strip()
 
 
-def usage(name: str, task: CommandTask, arguments: Sequence[Argument]) -> str:
+def describe_usage(name: str, task: CommandTask, arguments: Sequence[Argument]) -> str:
     """Return how a command is called: 'kubedrill shell NODE [FLAGS]'."""
-    words = [value(task, argument) for argument in arguments if _is_required_word(argument)]
+    words = [name_value(task, argument) for argument in arguments if _is_required_word(argument)]
     for argument in arguments:
         if argument.name == task.word:
             dots = "..." if argument.kind is list else ""
@@ -80,37 +75,50 @@ def usage(name: str, task: CommandTask, arguments: Sequence[Argument]) -> str:
     return " ".join([program(), name, *words, "[FLAGS]"])
 
 
-def value(task: CommandTask, argument: Argument) -> str:
+def name_value(task: CommandTask, argument: Argument) -> str:
     """Return the word for what a flag takes: N, FILE."""
-    own_name = _flag(argument).removeprefix("--").upper()
-    return task.declaration.values.get(str(argument.name), own_name)
+    default_word = _long_flag(argument).removeprefix("--").upper()
+    return task.declaration.values.get(str(argument.name), default_word)
 
 
-def of_command(name: str, task: CommandTask, arguments: Sequence[Argument]) -> str:
+def describe_command(name: str, task: CommandTask, arguments: Sequence[Argument]) -> str:
     """Return the help of a command: usage, description, words, flags and examples."""
     width = min(shutil.get_terminal_size((100, 24)).columns, 120) - 1
-    text, _, examples = inspect.cleandoc(task.__doc__ or "").partition("\n\nExamples:\n")
-    words = []
-    flags = {}
+    description, _, examples = inspect.cleandoc(task.__doc__ or "").partition("\n\nExamples:\n")
+    lines = [f"Usage: {describe_usage(name, task, arguments)}", ""]
+    for paragraph in description.split("\n\n"):
+        lines += [*_wrap(paragraph, width), ""]
+    lines += _format_arguments(task, arguments, width)
+    lines.append("Examples:")
+    lines += [f"  {hinted(line.strip())}" for line in examples.splitlines()]
+    return "\n".join(lines) + "\n"
+
+
+def _format_arguments(task: CommandTask, arguments: Sequence[Argument], width: int) -> list[str]:
+    """Return the sections that explain the words and flags of a command, in two columns."""
+    word_rows = []
+    flag_rows = {}
     for argument in arguments:
         explanation = _explain(argument)
         if task.is_word(str(argument.name)):
             word = _show_as_word(task, argument)
-            words.append((word, f"{explanation} (also: {_flag(argument)})"))
+            word_rows.append((word, f"{explanation} (also: {_long_flag(argument)})"))
         else:
-            flags[str(argument.name)] = (_show_as_flag(task, argument), explanation)
-    lines = [f"Usage: {usage(name, task, arguments)}", ""]
-    for paragraph in text.split("\n\n"):
-        lines += [*_wrapped(paragraph, width), ""]
-    column = 4 + max(len(left) for left, _ in [*words, *flags.values(), _DRY] if len(left) < 30)
-    for title, rows in {"Arguments": words, **_arrange_flags(task, flags)}.items():
-        if rows:
-            lines.append(f"{title}:")
-            for left, explanation in rows:
-                lines += _row(left, explanation, column, width)
-            lines.append("")
-    lines += ["Examples:", *(f"  {hinted(line.strip())}" for line in examples.splitlines())]
-    return "\n".join(lines) + "\n"
+            flag_rows[str(argument.name)] = (_show_as_flag(task, argument), explanation)
+
+    # A very long label gets a line of its own, and does not move the second column.
+    labels = [label for label, _ in [*word_rows, *flag_rows.values(), _DRY]]
+    column = 4 + max(len(label) for label in labels if len(label) < 30)
+    sections = {"Arguments": word_rows, **_arrange_flags(task, flag_rows)}
+    lines = []
+    for title, rows in sections.items():
+        if not rows:
+            continue
+        lines.append(f"{title}:")
+        for label, explanation in rows:
+            lines += _format_row(label, explanation, column, width)
+        lines.append("")
+    return lines
 
 
 def _arrange_flags(task: CommandTask, flags: Mapping[str, _Row]) -> dict[str, list[_Row]]:
@@ -119,7 +127,8 @@ def _arrange_flags(task: CommandTask, flags: Mapping[str, _Row]) -> dict[str, li
     arranged = {}
     for title, names in sections.items():
         arranged[title] = [flags[name] for name in names if name in flags]
-    next(iter(arranged.values())).append(_DRY)
+    first_section = next(iter(arranged.values()))
+    first_section.append(_DRY)
     return arranged
 
 
@@ -141,17 +150,17 @@ def _explain(argument: Argument) -> str:
 def _show_as_word(task: CommandTask, argument: Argument) -> str:
     """Return NODE for an argument that the help lists as a word."""
     if _is_required_word(argument):
-        return value(task, argument)
+        return name_value(task, argument)
     return task.word.upper()
 
 
 def _show_as_flag(task: CommandTask, argument: Argument) -> str:
     """Return a flag with a familiar short form and its value: '-f, --filename PATH'."""
-    flag = _flag(argument)
+    flag = _long_flag(argument)
     if argument.default is True:
         return "    " + flag.replace("--", "--no-", 1)
     if argument.takes_value:
-        flag += f" {value(task, argument)}"
+        flag += f" {name_value(task, argument)}"
     parameters = task.argspec(task.body).parameters
     is_users_task = task.declaration.group is None
     for letter in argument.names[1:]:
@@ -160,18 +169,20 @@ def _show_as_flag(task: CommandTask, argument: Argument) -> str:
     return f"    {flag}"
 
 
-def _flag(argument: Argument) -> str:
+def _long_flag(argument: Argument) -> str:
     return str(to_flag(argument.names[0]))
 
 
-def _row(left: str, text: str, column: int, width: int) -> list[str]:
-    lines = [" " * column + line for line in _wrapped(text, max(width - column, 30))] or [""]
-    if len(left) + 4 > column:
-        return [f"  {left}", *lines]
-    return [f"  {left}".ljust(column) + lines[0].lstrip(), *lines[1:]]
+def _format_row(label: str, explanation: str, column: int, width: int) -> list[str]:
+    """Return the lines of one flag. Its explanation begins at `column`."""
+    wrapped = _wrap(explanation, max(width - column, 30))
+    lines = [" " * column + line for line in wrapped] or [""]
+    if len(label) + 4 > column:
+        return [f"  {label}", *lines]
+    first_line = f"  {label}".ljust(column) + lines[0].lstrip()
+    return [first_line, *lines[1:]]
 
 
-def _wrapped(text: str, width: int) -> list[str]:
-    return textwrap.wrap(
-        hinted(" ".join(text.split())), width, break_on_hyphens=False, break_long_words=False
-    )
+def _wrap(text: str, width: int) -> list[str]:
+    one_line = hinted(" ".join(text.split()))
+    return textwrap.wrap(one_line, width, break_on_hyphens=False, break_long_words=False)

@@ -1,6 +1,4 @@
-"""Invoke's own flags: each one does what its help says, is refused,
-or is reported as having no effect.
-"""
+"""Check Invoke's own flags: each works as its help says, is refused, or gets a warning."""
 
 from __future__ import annotations
 
@@ -10,6 +8,7 @@ from typing import Any
 
 from invoke.config import Config
 from invoke.exceptions import Exit, ParseError
+from invoke.parser.context import to_flag
 from invoke.program import Program
 from invoke.tasks import Task
 from invoke.util import enable_logging
@@ -19,7 +18,7 @@ from kubedrill.cli.declaration import DefaultCluster
 from kubedrill.cli.task import CommandTask, MayNameCluster
 
 # These flags only change how Invoke itself runs shell commands, and kubedrill runs none through
-# Invoke.
+# Invoke. Each has the advice that ends its warning.
 _NO_EFFECT = {
     "command-timeout": "; to limit the time, put `timeout SECONDS` in front",
     "hide": "",
@@ -29,38 +28,37 @@ _NO_EFFECT = {
 }
 # After a command, these flags would swallow a word that was meant for it: `down -c shop` would
 # remove another cluster.
-_SWALLOWING = ("collection", "search-root", "list-format", "hide", "print-completion-script")
+_ONLY_BEFORE_COMMAND = (
+    "collection",
+    "search-root",
+    "list-format",
+    "hide",
+    "print-completion-script",
+)
 
 
 def check(program: Program) -> None:
-    """Act on Invoke's flags on a parsed line that has a command of kubedrill's,
-    wherever they stand.
+    """Act on Invoke's flags, wherever they stand in a parsed line with a command of kubedrill's.
 
     Raises:
         Exit: the line asks for the version, which is printed.
         ParseError: the line would do something else than it seems to.
     """
-    late = program.core_via_tasks.args
-    if late["version"].value:
+    flags_after_command = program.core_via_tasks.args
+    if flags_after_command["version"].value:
         program.print_version()
         raise Exit
-    for name in _SWALLOWING:
-        if name in late and late[name].got_value and not program.args["list"].value:
-            flags = ", ".join(
-                f"{'-' if len(item) == 1 else '--'}{item}" for item in late[name].names
-            )
-            raise refusal(
-                f"{flags} is a flag of Invoke, and belongs before the command",
-                "name a cluster: --name NAME",
-            )
-    if (file := program.args["config"].value) and not _configures_invoke(Path(file)):
+    _require_no_misplaced_flag(program)
+    config_file = program.args["config"].value
+    if config_file and not _configures_invoke(Path(config_file)):
         raise refusal(
-            f"-f and --config name a file with Invoke's own settings here, and {file} is none",
+            "-f and --config name a file with Invoke's own settings here, "
+            f"and {config_file} is none",
             "create a cluster from a file: invoke up --config FILE",
             "other commands take the cluster's name: --name NAME",
         )
     _require_no_cluster_as_command(program)
-    if late["debug"].value:
+    if flags_after_command["debug"].value:
         enable_logging()
     for name, advice in _NO_EFFECT.items():
         if program.args[name].value:
@@ -70,14 +68,26 @@ def check(program: Program) -> None:
     program.args["prompt-for-sudo-password"].value = False
 
 
-def refusal(what: str, *todo: str) -> ParseError:
+def _require_no_misplaced_flag(program: Program) -> None:
+    if program.args["list"].value:
+        return
+    flags_after_command = program.core_via_tasks.args
+    for name in _ONLY_BEFORE_COMMAND:
+        if name in flags_after_command and flags_after_command[name].got_value:
+            spellings = ", ".join(to_flag(alias) for alias in flags_after_command[name].names)
+            raise refusal(
+                f"{spellings} is a flag of Invoke, and belongs before the command",
+                "name a cluster: --name NAME",
+            )
+
+
+def refusal(problem: str, *todo: str) -> ParseError:
     """Return the error for a command line that is not run."""
     from kubedrill.errors import InvalidSpec
     from kubedrill.terminal.program_name import hinted
 
-    return ParseError(
-        hinted(f"kubedrill: {InvalidSpec(f'{what}; nothing was changed', todo=todo)}")
-    )
+    error = InvalidSpec(f"{problem}; nothing was changed", todo=todo)
+    return ParseError(hinted(f"kubedrill: {error}"))
 
 
 def _configures_invoke(file: Path) -> bool:
@@ -93,21 +103,24 @@ def _configures_invoke(file: Path) -> bool:
 
 
 def _require_no_cluster_as_command(program: Program) -> None:
-    """Raise for `down test` if a cluster is named test: the line would remove the cluster lab,
-    and run the tests.
+    """Raise if the user may mean a second command as the cluster of the first.
+
+    If a cluster is named test, `down test` would remove the cluster lab, and run the tests.
     """
     for first, second in itertools.pairwise(program.tasks):
-        named = any(first.args[flag].got_value for flag in ("name", "all") if flag in first.args)
-        ambiguous = _may_be_followed_by_cluster(program.collection[first.name])
-        if ambiguous and not named and second.name in default_cluster.existing():
+        cluster_flags = [first.args[flag] for flag in ("name", "all") if flag in first.args]
+        if any(flag.got_value for flag in cluster_flags):
+            continue
+        is_ambiguous = _may_be_followed_by_cluster(program.collection[first.name])
+        if is_ambiguous and second.name in default_cluster.existing():
             raise refusal(
                 f"'{second.name}' is both a cluster and a command",
                 f"say which cluster {first.name} is meant for: --name {second.name}",
             )
         # `down logs` would delete the cluster lab, and then fail to collect its logs.
-        same = "name" in second.args and not second.args["name"].got_value
-        same = same and _needs_cluster(program.collection[second.name])
-        if first.name == "down" and not named and same:
+        uses_default_cluster = "name" in second.args and not second.args["name"].got_value
+        needs_cluster = _needs_cluster(program.collection[second.name])
+        if first.name == "down" and uses_default_cluster and needs_cluster:
             raise refusal(
                 f"'{second.name}' is a command, which cannot follow down",
                 f"to delete a cluster of that name: invoke down --name {second.name}",

@@ -94,16 +94,19 @@ class CommandTask(Task):  # type: ignore[type-arg]
     def __call__(self, *args: Any, **kwargs: Any) -> Any:
         """Run the command on its cluster. With `--dry`, stop it before its first change."""
         sys.dont_write_bytecode = bool(sys.flags.dont_write_bytecode)  # see `friendly`
-        settings = args[0].config.run
+        invoke_context = args[0]
+        settings = invoke_context.config.run
         call = inspect.signature(self.body).bind(*args, **kwargs)
         call.apply_defaults()
         flags = call.arguments
+        # `flags` belongs to `call`, so the command gets the values that are set below.
         if "name" in flags and flags["name"] == call.signature.parameters["name"].default:
             rule = self.declaration.cluster.choose(flags)
             flags["name"] = default_cluster.choose(rule) or flags["name"]
-        for flag, wanted in (("show_commands", settings.echo), ("dry_run", settings.dry)):
-            if wanted and flag in flags:
-                flags[flag] = True
+        if settings.echo and "show_commands" in flags:
+            flags["show_commands"] = True
+        if settings.dry and "dry_run" in flags:
+            flags["dry_run"] = True
         program_name.about(flags.get("name") or "")
         command_line.remember(command_line.CommandLine(self.typed_name, _select_given(call)))
         try:
@@ -121,11 +124,11 @@ def _select_given(call: inspect.BoundArguments) -> dict[str, object]:
 
     The first argument is Invoke's.
     """
-    given = {}
+    given_flags = {}
     for name, value in list(call.arguments.items())[1:]:
         if value and value != call.signature.parameters[name].default:
-            given[name] = value
-    return given
+            given_flags[name] = value
+    return given_flags
 
 
 class Gating(CommandTask):
@@ -237,7 +240,7 @@ def _find_problems(command: CommandTask) -> Iterator[str]:
     """Yield what a declaration omits, and where it contradicts the command's function."""
     declaration = command.declaration
     flags = command.argspec(command.body).parameters
-    mentioned = {
+    names_by_option = {
         "help": command.help,
         "values": declaration.values,
         "sections": declaration.flags_in_sections(),
@@ -247,7 +250,7 @@ def _find_problems(command: CommandTask) -> Iterator[str]:
         "optional": command.optional,
         "klass": command.word.split(),
     }
-    for option, names in mentioned.items():
+    for option, names in names_by_option.items():
         for name in names:
             if name not in flags:
                 yield f"has no parameter '{name}', which {option}= names"
@@ -276,12 +279,12 @@ def _find_problems_of_cluster(
         return
     if cluster.otherwise is DefaultCluster.NONE:
         yield "has the parameter 'name', but declares DefaultCluster.NONE"
-    always_chosen = set(cluster.choices()) <= {
+    is_always_chosen = set(cluster.choices()) <= {
         DefaultCluster.NAMED,
         DefaultCluster.OPTIONAL,
         DefaultCluster.ONLY_ONE,
     }
-    if name.default == UNNAMED and not always_chosen:
+    if name.default == UNNAMED and not is_always_chosen:
         yield "may get no cluster, so the default of 'name' must not be UNNAMED"
 
 

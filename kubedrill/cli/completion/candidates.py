@@ -31,9 +31,9 @@ class Candidates(NamedTuple):
 def respond_to_script(line: str, tasks: _Tasks) -> str:
     """Return the output for a script of `scripts`, given the line up to the cursor."""
     *finished, current = _split(line + _CURSOR)
-    found = find(finished[1:], current.removesuffix(_CURSOR), tasks) or Candidates()
-    kind = "files" if found.has_files else "words"
-    return "\n".join([kind, *found.words]) + "\n"
+    candidates = find_candidates(finished[1:], current.removesuffix(_CURSOR), tasks) or Candidates()
+    kind = "files" if candidates.has_files else "words"
+    return "\n".join([kind, *candidates.words]) + "\n"
 
 
 def respond_to_invoke(line: str, tasks: _Tasks) -> str | None:
@@ -44,18 +44,18 @@ def respond_to_invoke(line: str, tasks: _Tasks) -> str | None:
     """
     words = _split(line)[1:]
     if words:
-        found = find(words[:-1], words[-1], tasks)
-        if found is None:
+        candidates = find_candidates(words[:-1], words[-1], tasks)
+        if candidates is None:
             return None
-        if found.words and words[-1] not in found.words:
-            return "".join(f"{word}\n" for word in found.words)
-        if found.has_files and not found.words:
+        if candidates.words and words[-1] not in candidates.words:
+            return "".join(f"{word}\n" for word in candidates.words)
+        if candidates.has_files and not candidates.words:
             return ""  # bash and zsh then offer files
-    found = find(words, "", tasks)
-    return None if found is None else "".join(f"{word}\n" for word in found.words)
+    candidates = find_candidates(words, "", tasks)
+    return None if candidates is None else "".join(f"{word}\n" for word in candidates.words)
 
 
-def find(finished: Sequence[str], current: str, tasks: _Tasks) -> Candidates | None:
+def find_candidates(finished: Sequence[str], current: str, tasks: _Tasks) -> Candidates | None:
     """Return the candidates that begin with the current word; None within a user's own task.
 
     Args:
@@ -71,13 +71,13 @@ def find(finished: Sequence[str], current: str, tasks: _Tasks) -> Candidates | N
         elif command:
             command.add(word)
     if command:
-        found = command.complete(current, tasks)
+        candidates = command.complete(current, tasks)
     elif finished and finished[-1] == "--print-completion-script":
-        found = Candidates(list(SCRIPTS))
+        candidates = Candidates(list(SCRIPTS))
     else:
-        found = Candidates(_FLAGS_OF_PROGRAM if current.startswith("-") else list(tasks))
-    fitting = {word for word in found.words if word.startswith(current)}
-    return Candidates(sorted(fitting), found.has_files)
+        candidates = Candidates(_FLAGS_OF_PROGRAM if current.startswith("-") else list(tasks))
+    fitting = {word for word in candidates.words if word.startswith(current)}
+    return Candidates(sorted(fitting), candidates.has_files)
 
 
 def _split(line: str) -> list[str]:
@@ -138,8 +138,8 @@ class _CommandLine:
             return self._list_values(self._open_flag)
         flag, equals, _ = current.partition("=")
         if equals and flag in self._context.flags:
-            found = self._list_values(self._context.flags[flag])
-            return Candidates([f"{flag}={word}" for word in found.words], found.has_files)
+            candidates = self._list_values(self._context.flags[flag])
+            return Candidates([f"{flag}={word}" for word in candidates.words], candidates.has_files)
         if current.startswith("-"):
             return Candidates(self._list_flags())
         if self._missing:

@@ -28,7 +28,7 @@ _PATH_WORDS = {"DIR", "DIRECTORY", "FILE", "OLD", "PATH", "TARGET"}
 # Invoke's script for bash expands each candidate, so no other name is ever offered.
 _PLAIN_NAME = re.compile(r"\w[\w.+-]*")
 # Seconds after which the shell gets no values, as when Docker hangs.
-_PATIENCE = 3.0
+_TIMEOUT = 3.0
 
 
 def takes_path(task: CommandTask, parameter: str) -> bool:
@@ -54,7 +54,7 @@ def list_values(task: CommandTask, parameter: str, cluster: str) -> list[str]:
 
     thread = threading.Thread(target=collect, daemon=True)
     thread.start()
-    thread.join(_PATIENCE)
+    thread.join(_TIMEOUT)
     return [name for name in names if _PLAIN_NAME.fullmatch(name)]
 
 
@@ -102,20 +102,20 @@ def _list_clusters(_: str) -> list[str]:
     return default_cluster.existing()
 
 
-def _choose_cluster(named: str) -> str:
-    return named or default_cluster.choose(DefaultCluster.ONLY_ONE) or ""
+def _choose_cluster(typed_cluster: str) -> str:
+    return typed_cluster or default_cluster.choose(DefaultCluster.ONLY_ONE) or ""
 
 
-def _list_nodes(named: str) -> list[str]:
+def _list_nodes(typed_cluster: str) -> list[str]:
     from kubedrill.clusters.cluster import local_platform
     from kubedrill.terminal.console import Console
 
-    cluster = _choose_cluster(named)
+    cluster = _choose_cluster(typed_cluster)
     nodes = local_platform(Console()).provider.nodes(cluster)
     return [node.name.removeprefix(f"{cluster}-") for node in nodes]
 
 
-def _list_checkpoints(named: str) -> list[str]:
+def _list_checkpoints(typed_cluster: str) -> list[str]:
     from kubedrill.clusters.cluster import local_platform
     from kubedrill.providers.base import CheckpointStore
     from kubedrill.terminal.console import Console
@@ -123,7 +123,7 @@ def _list_checkpoints(named: str) -> list[str]:
     provider = local_platform(Console()).provider
     if not isinstance(provider, CheckpointStore):
         return []
-    return [checkpoint.name for checkpoint in provider.saved(_choose_cluster(named))]
+    return [checkpoint.name for checkpoint in provider.saved(_choose_cluster(typed_cluster))]
 
 
 def _list_providers(_: str) -> list[str]:

@@ -18,7 +18,8 @@ from kubedrill.terminal import command_line
 if TYPE_CHECKING:
     from kubedrill.scenario.request import DrillRequest
 
-_BROKE_OFF, _INTERRUPTED = 1, 2
+_BROKE_OFF = 1
+_INTERRUPTED = 2
 
 
 def main() -> int:

@@ -50,8 +50,8 @@ def print_refusal(words: Sequence[str], message: str) -> None:
     """Print the document for a command line that cannot be parsed, if its command has one."""
     command = words[0]
     if command in ("scenario", "rehearse", "measure") or (command == "matrix" and "--run" in words):
-        what, *advice = message.removeprefix("kubedrill: ").split("\n  -> ")
-        print_document(command, Ledger(), KubedrillError(what, todo=advice))
+        problem, *advice = message.removeprefix("kubedrill: ").split("\n  -> ")
+        print_document(command, Ledger(), KubedrillError(problem, todo=advice))
 
 
 def print_document(command: str, ledger: Ledger, ending: BaseException | None) -> None:
@@ -63,7 +63,9 @@ def print_document(command: str, ledger: Ledger, ending: BaseException | None) -
         "command": command,
         "result": _choose_result(ledger, ending, has_error=error is not None),
         "error": error,
-        "drills": [] if is_planned else [_describe(outcome, ledger) for outcome in ledger.outcomes],
+        "drills": []
+        if is_planned
+        else [_describe_drill(outcome, ledger) for outcome in ledger.outcomes],
     }
     if ledger.comparison:
         document["comparison"] = _read_json(ledger.comparison)
@@ -91,25 +93,25 @@ def _describe_error(ledger: Ledger, ending: BaseException | None) -> dict[str, A
         return _build_error(f"{type(ending).__name__}: {ending}")
     for outcome in ledger.outcomes:
         if outcome.is_error:
-            return _build_error(
-                f"{outcome.drill}: {outcome.reason}", outcome.evidence, outcome.advice
-            )
+            message = f"{outcome.drill}: {outcome.reason}"
+            return _build_error(message, outcome.evidence, outcome.advice)
     return None
 
 
 def _build_error(
-    what: str,
+    message: str,
     evidence: Sequence[str] = (),
     todo: Sequence[str] = (),
 ) -> dict[str, Any]:
-    return {"message": hinted(what), "evidence": _as_typed(evidence), "advice": _as_typed(todo)}
+    return {"message": hinted(message), "evidence": _as_typed(evidence), "advice": _as_typed(todo)}
 
 
 def _as_typed(lines: Sequence[str]) -> list[str]:
+    """Return lines in which each command begins with the program that the user has typed."""
     return [hinted(line, keep_names=True) for line in lines]
 
 
-def _describe(outcome: DrillOutcome, ledger: Ledger) -> dict[str, Any]:
+def _describe_drill(outcome: DrillOutcome, ledger: Ledger) -> dict[str, Any]:
     page = outcome.report
     junit = ledger.find_junit(outcome)
     entry: dict[str, Any] = {"drill": outcome.drill}

@@ -34,7 +34,7 @@ class Ledger:
         self._unfinished_file: Path | None = None
 
     def expect(self, names: Sequence[str], *, runs: int = 0, job: str = "") -> range:
-        """Enter drills as not run, and return their places in `outcomes`.
+        """Enter drills as not run, and return their indexes in `outcomes`.
 
         Args:
             runs: how often each drill runs in a series; 0 if it runs once.
@@ -48,25 +48,26 @@ class Ledger:
         self._save()
         return range(first, len(self.outcomes))
 
-    def update(self, place: int, outcome: DrillOutcome) -> None:
+    def update(self, index: int, outcome: DrillOutcome) -> None:
         """Replace the outcome of an expected drill."""
-        self.outcomes[place] = replace(outcome, job=self.outcomes[place].job)
+        self.outcomes[index] = replace(outcome, job=self.outcomes[index].job)
         self._save()
 
     def add_run(self, run: Run, directory: Path) -> None:
         """Enter a run that has ended in this process."""
         from kubedrill.judge.words import sentences
 
-        reason, page = sentences.verdict(run), directory / "index.html"
+        reason = sentences.verdict(run)
+        page = directory / "index.html"
         outcome = DrillOutcome(run.drill, run.verdict, run.duration, reason, page, cause=run.cause)
         self.outcomes.append(outcome)
 
-    def close_open(self, places: Sequence[int], verdict: str, reason: str) -> None:
-        """Give a verdict to those of some drills that have not ended."""
-        for place in places:
-            outcome = self.outcomes[place]
+    def close_open(self, indexes: Sequence[int], verdict: str, reason: str) -> None:
+        """Give a verdict to each drill at these indexes that has not ended."""
+        for index in indexes:
+            outcome = self.outcomes[index]
             if outcome.verdict in (outcomes.NOT_RUN, outcomes.INTERRUPTED):
-                self.update(place, replace(outcome, verdict=verdict, reason=reason))
+                self.update(index, replace(outcome, verdict=verdict, reason=reason))
 
     @property
     def verdict(self) -> str:
@@ -80,6 +81,7 @@ class Ledger:
         return self._unfinished_file
 
     def _save(self) -> None:
+        """Write the JUnit file of the drills without a report. If none is left, remove the file."""
         from kubedrill.report import junit
 
         unfinished = [outcome for outcome in self.outcomes if outcome.report is None]

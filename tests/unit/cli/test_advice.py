@@ -72,7 +72,7 @@ def test_commands_in_the_source_exist() -> None:
 
 def list_refused_habits() -> list[str]:
     """Return one habit for each command that is advised in its place."""
-    return [theirs[0] for theirs in habits._INSTEAD.values()]
+    return [theirs[0] for theirs in habits._ADVISED.values()]
 
 
 @pytest.mark.parametrize("habit", list_refused_habits())

@@ -119,7 +119,7 @@ def test_without_docker_it_is_silent(line: str) -> None:
 def test_it_does_not_wait_for_a_docker_that_hangs(monkeypatch: pytest.MonkeyPatch) -> None:
     responds = threading.Event()
     monkeypatch.setattr(default_cluster, "existing", lambda: responds.wait(30) and ["late"])
-    monkeypatch.setattr(values, "_PATIENCE", 0.01)
+    monkeypatch.setattr(values, "_TIMEOUT", 0.01)
     assert complete("down --name ") == "words"
     responds.set()
 

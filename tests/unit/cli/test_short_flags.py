@@ -73,7 +73,7 @@ def test_a_users_task_has_the_letters_of_invoke(options: dict[str, Any]) -> None
 )
 def test_the_help_shows_only_familiar_letters(command: str, shown: list[str]) -> None:
     task = COMMANDS[command]
-    text = help_texts.of_command(command, task, task.get_arguments())
+    text = help_texts.describe_command(command, task, task.get_arguments())
     assert re.findall(r"-\w, --[-\w]+", text) == shown
 
 

@@ -1,0 +1,350 @@
+"""Rewrite a command line into the form that Invoke can parse. Imports nothing slow.
+
+Users write `shell worker-1` or `scenario drain dns`. Invoke knows only a fixed number of words for
+each task, so this module puts each word behind its flag. It also refuses mistaken lines with
+advice. A "word" is an argument without a flag. The "core" flags are Invoke's own, such as `--dry`.
+"""
+
+from __future__ import annotations
+
+import itertools
+import re
+import shlex
+from collections import deque
+from collections.abc import Sequence
+from typing import Any, TypeGuard
+
+from invoke.collection import Collection
+from invoke.exceptions import ParseError
+from invoke.parser.argument import Argument
+from invoke.parser.context import ParserContext, to_flag
+from invoke.tasks import Task
+
+from kubedrill.cli import habits, short_flags
+from kubedrill.cli import help as help_texts
+from kubedrill.cli.invoke_flags import refusal
+from kubedrill.cli.task import CommandTask, DrillNames, MayName, MayNameCluster, TakesCommand
+
+_HELP_FLAGS = ("-h", "--help")
+_JSON_OUTPUT = re.compile(r"(-o ?=?|--output[ =])json")
+
+
+def flagged(typed: Sequence[str], tasks: Collection, core: ParserContext) -> list[str]:
+    """Return a command line with each word behind its flag.
+
+    `shell worker-1` gives `shell --node worker-1`. If the line asks for the help of a task, only
+    that request is returned.
+
+    Args:
+        typed: the command line from its first task on.
+    """
+    unread = deque(typed)
+    rewritten: list[str] = []
+    previous_name = ""
+    while unread:
+        name = unread.popleft()
+        if not name or name not in tasks:
+            follows_our_task = previous_name and isinstance(tasks[previous_name], CommandTask)
+            if has_only_our_tasks(tasks) or follows_our_task:
+                raise habits.unknown_command(name, list(tasks.task_names), previous_name)
+            return [*rewritten, name, *unread]  # Invoke says what is wrong
+        previous_name = name
+
+        task = tasks[name]
+        context = _build_context(task)
+        task_words, core_words = _TaskReader(task, context, unread, tasks, core).read()
+        if "--help" in core_words:
+            return _build_help_request(name, context)
+        if is_our_task(task) and task.optional and not context.positional_args:
+            # After `test --host`, Invoke would take `--dry` for the optional value.
+            rewritten += [name, *core_words, *task_words]
+        else:
+            # While a word is missing, Invoke would take even `--dry` for that word.
+            rewritten += [name, *task_words, *core_words]
+    return rewritten
+
+
+def has_only_our_tasks(tasks: Collection) -> bool:
+    """Return False if a user has imported kubedrill's tasks among other tasks."""
+    if tasks.collections:
+        return False
+    return all(isinstance(task, CommandTask) for task in tasks.tasks.values())
+
+
+def is_our_task(task: Task[Any]) -> TypeGuard[CommandTask]:
+    """Return False for a user's task, even if it has one of kubedrill's classes."""
+    return isinstance(task, CommandTask) and task.declaration.group is not None
+
+
+def _build_context(task: Task[Any]) -> ParserContext:
+    """Return Invoke's description of the flags and words of a task."""
+    help_by_flag = dict(task.help)
+    context = ParserContext(args=task.get_arguments(ignore_unknown_help=True))
+    task.help = help_by_flag  # get_arguments empties it
+    return context
+
+
+def _build_help_request(name: str, context: ParserContext) -> list[str]:
+    """Return `TASK --help`, with empty words. Invoke would take `--help` for a missing word."""
+    line = [name]
+    for argument in context.positional_args:
+        line += [to_flag(str(argument.name)), ""]
+    return [*line, "--help"]
+
+
+class _TaskReader:
+    """Takes the flags and words of one task off the front of a command line."""
+
+    def __init__(
+        self,
+        task: Task[Any],
+        context: ParserContext,
+        unread: deque[str],
+        tasks: Collection,
+        core: ParserContext,
+    ) -> None:
+        self._task = task
+        self._context = context
+        self._unread = unread
+        self._tasks = tasks
+        self._core = core
+        # If the task and Invoke have the same flag, the task's wins.
+        self._flags = _index_flags(core) | _index_flags(context)
+        # The arguments that words still fill, in their order.
+        self._missing: list[Any] = context.missing_positional_args
+        if isinstance(task, MayName) and task.word:
+            self._missing = [context.args[task.word]]
+        self._given_as_flags: list[Argument | None] = []
+        self._given_as_words: list[str] = []
+        self._task_words: list[str] = []
+        self._core_words: list[str] = []
+        # The node that the line names, and the flag before it, if any.
+        self._node = ""
+        self._node_flag = ""
+
+    def read(self) -> tuple[list[str], list[str]]:
+        """Return the task's part of the line, and the core flags that stood within that part."""
+        while self._unread:
+            word = self._unread[0]
+            if word == "--" and not self._expects_command():
+                self._read_remainder()
+            elif word.startswith("-") and word not in ("-", "--"):
+                self._read_flag()
+            elif self._ends_task(word):
+                break
+            else:
+                self._read_word()
+        if "--help" in self._core_words:
+            return self._task_words, self._core_words
+
+        task = self._task
+        if self._node and is_our_task(task):
+            habits.require_node_not_cluster(task.typed_name, self._node, self._node_flag)
+        required = [
+            argument
+            for argument in self._missing
+            if argument.positional and argument.kind is not list
+        ]
+        if not required:
+            return self._task_words, self._core_words
+        if not isinstance(task, CommandTask):
+            return self._task_words, []  # Invoke reports the missing word
+        needed = " and ".join(help_texts.name_value(task, argument) for argument in required)
+        example = help_texts.find_example(task)
+        raise refusal(f"{task.typed_name} needs {needed}", f"for example: {example}")
+
+    def _expects_command(self) -> bool:
+        """Return whether the rest of the line is a command for a node, as in `exec`."""
+        if not isinstance(self._task, TakesCommand):
+            return False
+        return bool(self._missing[:1] == self._context.positional_args[-1:])
+
+    def _ends_task(self, word: str) -> bool:
+        """Return whether a word is no argument of this task, and so must be the next task."""
+        if not self._missing:
+            return True
+        task_names = self._tasks.task_names
+        takes_list = self._missing[0].kind is list
+        if takes_list and word in task_names and self._may_end_list():
+            return True
+        if isinstance(self._task, MayNameCluster):
+            return not word or word in self._tasks or habits.is_mistyped(word, task_names)
+        return False
+
+    def _may_end_list(self) -> bool:
+        """Return whether a task's name ends a list of words here.
+
+        In `scenario --fresh upgrade` it does not: no drill is chosen yet, so `upgrade` is one.
+        """
+        if isinstance(self._task, DrillNames) and not self._given_as_words:
+            flag_names = [flag.name for flag in self._given_as_flags if flag]
+            return any(name in ("drill", "all", "list") for name in flag_names)
+        return bool(self._given_as_flags)
+
+    def _read_remainder(self) -> None:
+        """Pass on `--` and all that follows. kubedrill's tasks take nothing there."""
+        has_remainder = len(self._unread) > 1
+        wants_help = "--help" in self._core_words
+        if isinstance(self._task, CommandTask) and has_remainder and not wants_help:
+            raise ParseError(
+                f"kubedrill: nothing may follow '--' here, but '{self._unread[1]}' does; "
+                "nothing was changed"
+            )
+        self._task_words += self._unread
+        self._unread.clear()
+
+    def _read_word(self) -> None:
+        """Put the next word behind the flag of the first missing argument."""
+        argument = self._missing[0]
+        word = _take_command(self._unread) if self._expects_command() else self._unread.popleft()
+        self._task_words += [to_flag(argument.name), word]
+        self._given_as_words.append(argument.name)
+        if argument.name == "node":
+            self._node = word
+        if argument.kind is not list:
+            self._missing = self._missing[1:]
+
+    def _read_flag(self) -> None:
+        """Read the next flag with its value, and note which argument it fills."""
+        flag, words = self._take_checked_flag()
+        argument = self._flags.get(flag)
+        is_task_flag = flag in self._context.flags
+        if argument is self._core.flags["--help"]:
+            words = ["--help"]
+        if flag in self._core.flags and not is_task_flag:
+            self._core_words += words
+        else:
+            self._task_words += words
+
+        self._require_one_cluster(argument)
+        if is_task_flag:
+            self._require_once(self._flags[flag])
+            if self._flags[flag].name == "node":
+                self._node = _extract_value(flag, words)
+                self._node_flag = flag
+        self._given_as_flags.append(argument)
+        if argument in self._missing and self._flags[flag].kind is not list:
+            self._missing = [other for other in self._missing if other is not argument]
+
+    def _require_one_cluster(self, argument: Argument | None) -> None:
+        """Raise for `--name` if a word has already named the cluster."""
+        task = self._task
+        if not isinstance(task, MayNameCluster):
+            return
+        if argument is self._context.args["name"] and "name" in self._given_as_words:
+            raise refusal(f"{task.typed_name} was given two clusters", "name one of them")
+
+    def _require_once(self, argument: Argument) -> None:
+        """Raise for a second value of a flag that takes one. Invoke would read it as a command."""
+        if not isinstance(self._task, CommandTask) or argument not in self._given_as_flags:
+            return
+        if argument.takes_value and argument.kind is not list:
+            flag = to_flag(argument.names[0])
+            value = help_texts.name_value(self._task, argument)
+            raise refusal(f"{flag} was given twice", f"give it once: {flag} {value}")
+
+    def _take_checked_flag(self) -> tuple[str, list[str]]:
+        """Take a flag off the line. For kubedrill's tasks, accept synonyms and refuse mistakes."""
+        task = self._task
+        if not isinstance(task, CommandTask):
+            return self._take_flag()
+        if is_our_task(task) and self._unread[0] == "--dry-run":
+            self._unread[0] = "--dry"
+        if self._take_json_output(task):
+            return "--json", ["--json"]
+
+        flag, words = self._take_flag()
+        wants_help = any(word in _HELP_FLAGS for word in self._unread)
+        if flag in self._context.inverse_flags or wants_help:
+            return flag, words
+        if flag not in self._flags:
+            raise habits.unknown_flag(flag, task.typed_name, self._context.flag_names())
+        if flag in self._context.flags and self._needs_value(flag):
+            self._require_value(task, flag, words)
+        return flag, words
+
+    def _needs_value(self, flag: str) -> bool:
+        argument = self._flags.get(flag)
+        return argument is not None and argument.takes_value and not argument.optional
+
+    def _require_value(self, task: CommandTask, flag: str, words: list[str]) -> None:
+        """Raise if a flag has no value, another flag as its value, or text for a number."""
+        # The value of --arguments is for the user's runbook, which may have a dry run of its own.
+        if is_our_task(task) and words[1:] == ["--dry-run"] and flag != "--arguments":
+            raise refusal(f"{flag} needs a value before --dry-run")
+        argument = self._flags[flag]
+        value = _extract_value(flag, words)
+        is_bad_number = argument.kind is int and not value.isdecimal()
+        if words == [flag] or value in self._context.flags or is_bad_number:
+            usage = f"{to_flag(argument.names[0])} {help_texts.name_value(task, argument)}"
+            raise refusal(f"{flag} needs a value: {usage}", f"see: invoke {task.typed_name} --help")
+
+    def _take_json_output(self, task: CommandTask) -> bool:
+        """Take kubectl's `-o json` off the line if it means --json. Return whether it did."""
+        task_flags = self._context.flags
+        if "--json" not in task_flags or task_flags["--json"].takes_value:
+            return False
+        if self._unread[0].startswith("-o") and task.typed_name in short_flags.JSON_IS_A_VALUE:
+            return False
+        for word_count in (1, 2):
+            beginning = " ".join(itertools.islice(self._unread, word_count))
+            if _JSON_OUTPUT.fullmatch(beginning):
+                for _ in range(word_count):
+                    self._unread.popleft()
+                return True
+        return False
+
+    def _take_flag(self) -> tuple[str, list[str]]:
+        """Take a flag and its value off the line, and return the flag's name and those words.
+
+        Of a group such as `-kn`, only the first flag is taken.
+
+        Raises:
+            ParseError: `--dry` stands where the flag's value is missing.
+        """
+        word = self._unread.popleft()
+        is_long = word.startswith("--")
+        flag = word.partition("=")[0] if is_long else word[:2]
+        needs_value = self._needs_value(flag)
+        has_more_letters = not is_long and word[2:3] not in ("", "=")
+        if has_more_letters and flag in self._flags and not needs_value:
+            self._unread.appendleft(f"-{word[2:]}")
+            return flag, [flag]
+
+        is_value_next = needs_value and word == flag and bool(self._unread)
+        if not is_value_next or self._unread[0] in _HELP_FLAGS:
+            return flag, [word]
+        value = self._unread.popleft()
+        if value in ("-R", "--dry"):
+            raise ParseError(f"kubedrill: {flag} needs a value before {value}; nothing was changed")
+        return flag, [word, value]
+
+
+def _index_flags(context: ParserContext) -> dict[str, Argument]:
+    """Return the arguments by each of their flags, both long and short."""
+    return {flag: context.flags[flag] for flag in context.flag_names() if flag in context.flags}
+
+
+def _extract_value(flag: str, words: Sequence[str]) -> str:
+    """Return the value in the words of one flag: `-n x`, `-nx` or `--name=x`."""
+    if len(words) > 1:
+        return words[1]
+    return words[0].removeprefix(flag).removeprefix("=")
+
+
+def _take_command(unread: deque[str]) -> str:
+    """Take the command for a node off the line, and return it as a line for bash.
+
+    A single word is such a line already. Several words are quoted, so they arrive unchanged.
+    """
+    first_word, *further_words = unread
+    is_quoted_line = re.search(r"\s", first_word)
+    only_name_follows = re.fullmatch(r"--name[= ]\S+", " ".join(further_words))
+    if first_word == "--":
+        unread.popleft()
+    elif is_quoted_line or only_name_follows:
+        # The rest of the line has flags of the task.
+        return unread.popleft()
+    words = list(unread)
+    unread.clear()
+    return words[0] if len(words) == 1 else shlex.join(words)
