@@ -21,7 +21,7 @@ from kubedrill.cli.task import (
 from kubedrill.terminal import command_line
 
 _Texts = Sequence[str] | None
-# Flags that name services of the user's.
+# The flags with which users have their own services sampled: the repeatable ones, and the help.
 _REPEATED = ["url", "service", "within", "header"]
 _WATCHING = {
     "url": "sample this URL of yours, too, from your machine; repeatable",
@@ -346,6 +346,9 @@ def measure(
     from kubedrill.scenario.user_services.watching import Watching
 
     with document.reporting("measure", as_json=json) as ledger:
+        watching = Watching.of(
+            url or (), service or (), within or (), good=good, headers=header or (), host=host
+        )
         return remote.measure(
             console(verbose=verbose),
             name=name,
@@ -354,9 +357,7 @@ def measure(
             seconds=for_,
             image=image,
             pull_secret=pull_secret,
-            watching=Watching.of(
-                url or (), service or (), within or (), good=good, headers=header or (), host=host
-            ),
+            watching=watching,
             ledger=ledger,
         )
 
@@ -374,20 +375,19 @@ def measure(
     ),
     klass=Gating,
     iterable=[
-        *(
-            "filename",
-            "image",
-            "event",
-            "service",
-            "within",
-            "header",
-            "allow",
-            "values",
-            "needs",
-            "slow",
-            "from_",
-        ),
-        *("accept", "set"),
+        "filename",
+        "image",
+        "event",
+        "service",
+        "within",
+        "header",
+        "allow",
+        "values",
+        "needs",
+        "slow",
+        "from_",
+        "accept",
+        "set",
     ],
     help={
         "filename": (
@@ -525,41 +525,37 @@ def rehearse(
     from kubedrill.cli.drill_runs import document
     from kubedrill.rehearsal.plan import settings
 
-    lists = {
+    flags = {
         "filename": filename,
         "image": image,
         "event": event,
         "service": service,
         "within": within,
-    }
-    texts = {
         "verify": verify,
         "baseline": baseline,
         "namespace": namespace,
         "workers": workers,
         "timeout": timeout,
-    }
-    flags = {
-        **lists,
-        **texts,
         "with_fixes": with_fixes,
         "good": good,
         "header": header,
         "host": host,
-    }
-    flags |= {
         "interval": interval,
         "allow": allow,
         "chart": chart,
         "values": values,
         "needs": needs,
+        "slow": slow,
+        "from_": from_,
+        "accept": accept,
+        "set": set,
+        "release_name": release_name,
+        "real_requests": real_requests,
     }
-    flags |= {"slow": slow, "from_": from_, "accept": accept, "set": set}
-    flags |= {"release_name": release_name, "real_requests": real_requests}
     with document.reporting("rehearse", as_json=json) as ledger:
-        wanted = settings.load(config, flags)
+        loaded_settings = settings.load(config, flags)
         return command.rehearse(
-            console(verbose=verbose), wanted, name=name, keep=keep, out=out, ledger=ledger
+            console(verbose=verbose), loaded_settings, name=name, keep=keep, out=out, ledger=ledger
         )
 
 

@@ -94,16 +94,16 @@ def doctor(
     """
     from kubedrill.config.node_kinds import KINDS
 
-    in_pods = provider in KINDS and KINDS[provider].elsewhere
-    if context or kubeconfig or allow or rbac or user or in_pods:
+    has_nodes_in_pods = provider in KINDS and KINDS[provider].elsewhere
+    if context or kubeconfig or allow or rbac or user or has_nodes_in_pods:
         from kubedrill.cli.commands import remote_doctor
 
         if rbac or user:
             remote_doctor.print_rbac(
-                context, kubeconfig, allow=allow, user=user, hosting_labs=in_pods
+                context, kubeconfig, allow=allow, user=user, hosting_labs=has_nodes_in_pods
             )
             return 0
-        if in_pods:
+        if has_nodes_in_pods:
             size = {"control_planes": control_planes, "workers": workers}
             return remote_doctor.examine_host(console(), context, kubeconfig, size, as_json=json)
         return remote_doctor.examine(console(), context, kubeconfig, allow=allow, as_json=json)
@@ -180,18 +180,18 @@ def build(
     """
     from kubedrill.cli.commands import host, saved_builds
 
-    others = {"box": box, "image": image, "pod-image": pod_image, "list": list}
+    other_modes = {"box": box, "image": image, "pod-image": pod_image, "list": list}
     if load is not None:
-        more = {
+        build_flags = {
             "save": save is not None,
             "source": source != "auto",
             "overwrite": overwrite,
             "extras": extras,
         }
-        saved_builds.require_without("load", others | more)
+        saved_builds.require_without("load", other_modes | build_flags)
         saved_builds.load(console(), kubernetes, load)
     elif save is not None:
-        saved_builds.require_without("save", others)
+        saved_builds.require_without("save", other_modes)
         saved_builds.save(console(), kubernetes, source, save, overwrite=overwrite, extras=extras)
     elif list:
         host.list_versions(console())
@@ -272,14 +272,16 @@ def test(
     from kubedrill.cli.commands import testing
 
     if host is not None:
-        others = {
+        other_flags = {
             "unit": unit,
             "all": all,
             "vagrant": vagrant,
             "slice": slice is not None,
             "more": more,
         }
-        return testing.in_emulated_host(host if isinstance(host, str) else "amd64", keyword, others)
+        # `--host` without a value gives True.
+        processor = host if isinstance(host, str) else "amd64"
+        return testing.in_emulated_host(processor, keyword, other_flags)
     return testing.test(
         console(),
         unit=unit,
@@ -299,10 +301,12 @@ def test(
     iterable=["compare"],
     help={
         "runs": "how often each figure is measured (default: 3)",
-        "only": "one group: tasks, single, small, large, ten, app, scale, nodes, restart, drill; "
-        "or a long one, which "
-        "only runs if you name it: many (1+20), hollow (1+1 with 100 and with 1000 hollow nodes), "
-        "idle (3+2 at rest), images (four images into 1+3)",
+        "only": (
+            "one group: tasks, single, small, large, ten, app, scale, nodes, restart, drill; "
+            "or a long one, which only runs if you name it: "
+            "many (1+20), hollow (1+1 with 100 and with 1000 hollow nodes), "
+            "idle (3+2 at rest), images (four images into 1+3)"
+        ),
         "json": (
             "also write the figures, and a description of this machine, "
             "to this file after each group"

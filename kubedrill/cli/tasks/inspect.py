@@ -216,7 +216,8 @@ def checkup(
         raise InvalidSpec(
             "--from needs a new version", todo=["add --filename PATH, or --chart PATH"]
         )
-    if filename or chart or values or set or api_versions or kubernetes or release_name:
+    has_chart_flags = chart or values or set or api_versions or kubernetes or release_name
+    if filename or has_chart_flags:
         from kubedrill.application.releases.versions import Sources
         from kubedrill.cli.commands import checkup_files
 
@@ -227,10 +228,8 @@ def checkup(
             ]
             if name:
                 todo.insert(0, "-n and --name choose a cluster; for a namespace, write --namespace")
-            raise InvalidSpec(
-                f"{'--filename' if filename else '--chart'} examines files, and no cluster",
-                todo=todo,
-            )
+            flag = "--filename" if filename else "--chart"
+            raise InvalidSpec(f"{flag} examines files, and no cluster", todo=todo)
         sources = Sources(
             filename=filename or (),
             namespace=namespace,
