@@ -42,52 +42,62 @@ def bench(
         The exit status: 1 if something could not be measured. All other figures are still printed
         and saved.
     """
-    if len(against) > 2:
+    _require_valid_flags(runs, against, beside)
+    groups = tuple(peer.sizes(only)) if beside else measure.groups(only)
+    saved_benches = [compare.load(Path(file)) for file in against]
+    if len(saved_benches) == 2:
+        _print_comparison(console, saved_benches[0], saved_benches[1])
+        return 0
+    output_file = Path(json_file) if json_file else None
+    if output_file:
+        _require_writable(output_file)
+
+    platform = cluster.local_platform(console)
+    docker_info = platform.docker.info()
+    kubernetes = versions.kubernetes_version(versions.FIXED[versions.DEFAULT])
+    sheet = Sheet(machine.describe(docker_info, kubernetes), groups, output_file)
+    with user_commands.alone(platform, console) as commands, contextlib.ExitStack() as cleanup:
+        change = f"measure these groups, on clusters of its own: {', '.join(groups)}"
+        dry_run.stop_before_change(change)
+        if images.GROUP in groups:
+            cleanup.enter_context(images.provide(platform.docker, console.say))
+        if beside:
+            _measure_beside_kind(platform, console, commands, sheet, groups, runs)
+        else:
+            sheet.machine["kubernetes"] = measure.prepare(platform, console, groups)
+            for group in groups:
+                sheet.add(group, partial(measure.take, group, commands, runs, sheet.left_out))
+            _print_figures(console, sheet.bench())
+    if saved_benches:
+        _print_comparison(console, saved_benches[0], sheet.bench())
+    else:
+        for line in sheet.missing:
+            console.line(f"missing: {line}")
+    return 1 if sheet.missing else 0
+
+
+def _require_valid_flags(runs: int, files: Sequence[str], peer_name: str) -> None:
+    if len(files) > 2:
         raise InvalidSpec(
             "more than two files cannot be compared",
-            evidence=list(against),
+            evidence=list(files),
             todo=["name one or two files: invoke bench --compare OLD --compare NEW"],
         )
     if runs < 1:
         raise InvalidSpec(
             f"--runs {runs} measures nothing", todo=["use at least 1: invoke bench --runs 1"]
         )
-    if beside and beside not in peer.PEERS:
+    if peer_name and peer_name not in peer.PEERS:
         raise InvalidSpec(
-            f"there is no peer '{beside}'", todo=[f"choose one of: {', '.join(peer.PEERS)}"]
+            f"there is no peer '{peer_name}'", todo=[f"choose one of: {', '.join(peer.PEERS)}"]
         )
-    wanted = tuple(peer.sizes(only)) if beside else measure.groups(only)
-    given = [compare.load(Path(file)) for file in against]
-    if len(given) == 2:
-        _compare(console, given[0], given[1])
-        return 0
-    if json_file and not os.access(Path(json_file).absolute().parent, os.W_OK):
-        raise compare.unwritable(Path(json_file), "its directory cannot be written to")
-    if json_file and Path(json_file).is_dir():
-        raise compare.unwritable(Path(json_file), "it is a directory")
-    platform = cluster.local_platform(console)
-    described = machine.describe(
-        platform.docker.info(), versions.kubernetes_version(versions.FIXED[versions.DEFAULT])
-    )
-    sheet = Sheet(described, wanted, Path(json_file) if json_file else None)
-    with user_commands.alone(platform, console) as commands, contextlib.ExitStack() as provided:
-        change = f"measure these groups, on clusters of its own: {', '.join(wanted)}"
-        dry_run.stop_before_change(change)
-        if images.GROUP in wanted:
-            provided.enter_context(images.provide(platform.docker, console.say))
-        if beside:
-            _beside_kind(platform, console, commands, sheet, wanted, runs)
-        else:
-            sheet.machine["kubernetes"] = measure.prepare(platform, console, wanted)
-            for group in wanted:
-                sheet.add(group, partial(measure.take, group, commands, runs, sheet.left_out))
-            _table(console, sheet.bench())
-    if given:
-        _compare(console, given[0], sheet.bench())
-    else:
-        for line in sheet.missing:
-            console.line(f"missing: {line}")
-    return 1 if sheet.missing else 0
+
+
+def _require_writable(file: Path) -> None:
+    if not os.access(file.absolute().parent, os.W_OK):
+        raise compare.unwritable(file, "its directory cannot be written to")
+    if file.is_dir():
+        raise compare.unwritable(file, "it is a directory")
 
 
 class Sheet:
@@ -95,6 +105,10 @@ class Sheet:
 
     If a group fails, the other groups are still measured. If the run ends early, the file keeps the
     groups before that.
+
+    Args:
+        described: the description of this machine.
+        wanted: the groups that will be measured.
     """
 
     def __init__(
@@ -103,7 +117,8 @@ class Sheet:
         self.machine = dict(described)
         self.figures: list[Figure] = []
         self.missing: list[str] = []
-        self._to_do, self._file = list(wanted), file
+        self._to_do = list(wanted)
+        self._file = file
 
     def add(self, group: str, take: Callable[[], Sequence[Figure]]) -> None:
         """Measure the figures of a group, or record why they are missing."""
@@ -122,41 +137,43 @@ class Sheet:
 
     def bench(self) -> Bench:
         """Return all figures so far. Groups that are not measured yet are listed as missing."""
-        ahead = [f"the group {group}: the run ended before it" for group in self._to_do]
-        return Bench(self.machine, tuple(self.figures), (*self.missing, *ahead))
+        unmeasured = [f"the group {group}: the run ended before it" for group in self._to_do]
+        return Bench(self.machine, tuple(self.figures), (*self.missing, *unmeasured))
 
 
-def _beside_kind(
+def _measure_beside_kind(
     platform: Platform,
     console: Console,
     commands: user_commands.Fresh,
     sheet: Sheet,
-    wanted: Sequence[str],
+    groups: Sequence[str],
     runs: int,
 ) -> None:
-    several = max(measure.SIZES[group][0] for group in wanted)
-    ours: list[Figure] = []
-    theirs: list[Figure] = []
-    with clusters.here(platform, versions.DEFAULT, console, several=several > 1) as kind:
-        helps = kind.helps(several)
-        told = {
+    """Measure kubedrill and kind in turn, and print their figures side by side."""
+    most_control_planes = max(measure.SIZES[group][0] for group in groups)
+    needs_balancer = most_control_planes > 1
+    our_figures: list[Figure] = []
+    kind_figures: list[Figure] = []
+    with clusters.here(platform, versions.DEFAULT, console, several=needs_balancer) as kind:
+        workarounds = kind.helps(most_control_planes)
+        sheet.machine |= {
             "kubernetes": kind.kubernetes,
             "peer": f"kind {image.version()}",
-            "help": "; ".join(helps) or "none",
+            "help": "; ".join(workarounds) or "none",
         }
-        sheet.machine |= told
 
-        def take(group: str) -> list[Figure]:
-            mine, others = peer.in_turn(peer.Ours(commands), kind, group, runs, console)
-            ours.extend(mine)
-            theirs.extend(others)
-            return [*mine, *peer.named("kind", others)]
+        def measure_group(group: str) -> list[Figure]:
+            ours, theirs = peer.in_turn(peer.Ours(commands), kind, group, runs, console)
+            our_figures.extend(ours)
+            kind_figures.extend(theirs)
+            return [*ours, *peer.named("kind", theirs)]
 
-        for group in wanted:
-            sheet.add(group, partial(take, group))
-    _machine(console, sheet.machine)
-    for text in helps:
-        console.line(f"kind needed help here: {text}")
+        for group in groups:
+            sheet.add(group, partial(measure_group, group))
+
+    _print_machine(console, sheet.machine)
+    for workaround in workarounds:
+        console.line(f"kind needed help here: {workaround}")
     titles = (
         "figure",
         "kubedrill",
@@ -168,19 +185,18 @@ def _beside_kind(
         "goal for the ratio",
         "hypervisor took over 5 %",
     )
-    _print(console, titles, peer.rows(ours, theirs))
-    for comparison in compare.explained(compare.compare(theirs, ours)):
-        console.line(comparison)
+    _print_table(console, titles, peer.rows(our_figures, kind_figures))
+    for line in compare.explained(compare.compare(kind_figures, our_figures)):
+        console.line(line)
 
 
-def _machine(console: Console, described: Mapping[str, str]) -> None:
-    console.line(
-        "; ".join(stored_words.current(f"{key} {value}") for key, value in described.items())
-    )
+def _print_machine(console: Console, description: Mapping[str, str]) -> None:
+    facts = [stored_words.current(f"{key} {value}") for key, value in description.items()]
+    console.line("; ".join(facts))
 
 
-def _table(console: Console, bench: Bench) -> None:
-    _machine(console, bench.machine)
+def _print_figures(console: Console, bench: Bench) -> None:
+    _print_machine(console, bench.machine)
     rows = [
         (
             figure.what,
@@ -193,24 +209,22 @@ def _table(console: Console, bench: Bench) -> None:
         )
         for figure in bench.figures
     ]
-    _print(
-        console,
-        (
-            "figure",
-            "median",
-            "spread",
-            "runs",
-            "cores busy",
-            "taken by the hypervisor, at most",
-            "goal",
-        ),
-        rows,
+    titles = (
+        "figure",
+        "median",
+        "spread",
+        "runs",
+        "cores busy",
+        "taken by the hypervisor, at most",
+        "goal",
     )
+    _print_table(console, titles, rows)
 
 
-def _compare(console: Console, old: Bench, new: Bench) -> None:
-    names = [bench.machine.get("kubedrill", "?") for bench in (old, new)]
-    console.line(f"{names[0]}, and now {names[1]}:")
+def _print_comparison(console: Console, old: Bench, new: Bench) -> None:
+    old_version = old.machine.get("kubedrill", "?")
+    new_version = new.machine.get("kubedrill", "?")
+    console.line(f"{old_version}, and now {new_version}:")
     comparisons = compare.compare(old.figures, new.figures)
     rows = [
         (
@@ -223,22 +237,19 @@ def _compare(console: Console, old: Bench, new: Bench) -> None:
         )
         for comparison in comparisons
     ]
-    _print(
-        console,
-        ("figure", "before", "now", "ratio", "beyond the spread", "hypervisor took over 5 %"),
-        rows,
-    )
+    titles = ("figure", "before", "now", "ratio", "beyond the spread", "hypervisor took over 5 %")
+    _print_table(console, titles, rows)
     for line in compare.unlike(old.machine, new.machine):
         console.line(f"the machines differ, so ratios say little: {line}")
     for line in compare.explained(comparisons):
         console.line(line)
-    for what in compare.only_in_one(old.figures, new.figures):
-        console.line(f"not in both: {what}")
+    for name in compare.only_in_one(old.figures, new.figures):
+        console.line(f"not in both: {name}")
     for when, bench in (("before", old), ("now", new)):
-        for what in bench.missing:
-            console.line(f"missing {when}: {what}")
+        for name in bench.missing:
+            console.line(f"missing {when}: {name}")
 
 
-def _print(console: Console, titles: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
-    """Print figures. Files name them in the words of their release."""
+def _print_table(console: Console, titles: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
+    """Print a table. Older files name figures in older words, which are replaced by today's."""
     console.table(titles, [[stored_words.current(cell) for cell in row] for row in rows])

@@ -1,10 +1,7 @@
-"""The task `checkup`: list what would hurt the users of a cluster's workloads,
-and prove it by a drill.
-"""
+"""The command `checkup`: find causes of downtime in a cluster, and prove one by a drill."""
 
 from __future__ import annotations
 
-import contextlib
 import json
 import shlex
 from collections.abc import Iterator, Sequence
@@ -17,7 +14,7 @@ from kubedrill.checkup.findings import Disruption, Finding, describe_held_back
 from kubedrill.checkup.fixes import patch_file
 from kubedrill.checkup.gate import CheckupGate
 from kubedrill.cli.commands import checkup_files
-from kubedrill.cli.commands.remote import STATUS
+from kubedrill.cli.commands.remote import STATUS, require_one_cluster
 from kubedrill.config.spec import nearest
 from kubedrill.errors import CommandFailed, InvalidSpec, KubedrillError, NotFound
 from kubedrill.images.nodes.store import HELLO
@@ -39,14 +36,15 @@ class _Commands:
     Every word is quoted, since most come from the cluster.
     """
 
-    where: Sequence[str]
-    of_kubectl: Sequence[str]
+    # The flags that choose the cluster.
+    our_flags: Sequence[str]
+    kubectl_flags: Sequence[str]
 
-    def ours(self, task: str, *words: str) -> str:
-        return shlex.join(["invoke", task, *self.where, *words])
+    def invoke(self, command: str, *words: str) -> str:
+        return shlex.join(["invoke", command, *self.our_flags, *words])
 
     def kubectl(self, *words: str) -> str:
-        return shlex.join(["kubectl", *self.of_kubectl, *words])
+        return shlex.join(["kubectl", *self.kubectl_flags, *words])
 
 
 def checkup(
@@ -73,168 +71,176 @@ def checkup(
         prove: NAMESPACE/NAME of the workload for the drill; '' for none.
         delete_data: let the drill evict pods that have local data.
     """
-    if name and (context or kubeconfig):
-        raise InvalidSpec(
-            "--name is a cluster of kubedrill's own, --context any other", todo=["use one of them"]
-        )
+    require_one_cluster(name, context, kubeconfig)
     if delete_data and not prove:
         raise InvalidSpec("--delete-emptydir-data needs --prove")
     if prove and form != "text":
         raise InvalidSpec(
             "--prove is a drill, which has a report of its own", todo=["leave out --format"]
         )
-    formats.writer(form)
-    login, gate = _login(name, context, kubeconfig), gate or CheckupGate()
-    there = _take(login, prove.partition("/")[0] or namespace)
-    unknown = gate.annotate(there)
-    everything = rules.findings_of(there)
-    findings = [finding for finding in everything if not finding.accepted]
+    formats.writer(form)  # raises for an unknown format
+
+    login = _log_in(name, context, kubeconfig)
+    gate = gate or CheckupGate()
+    target_namespace = prove.partition("/")[0]
+    inventory = _read_inventory(login, target_namespace or namespace)
+    gate_notes = gate.annotate(inventory)
+    all_findings = rules.findings_of(inventory)
+    findings = [finding for finding in all_findings if not finding.accepted]
     if prove:
-        target = live.find_workload(there.serving, prove)
+        target = live.find_workload(inventory.serving, prove)
         findings = [finding for finding in findings if finding.subject is target.item]
         proof.victim(target, delete_data=delete_data)
         rights.require(login.kubectl, rights.CHECKUP)
         obstacles.require_none(login.kubectl, rights.CHECKUP)
-    elif not everything and not there.serving:
-        raise _no_workloads(login, there, namespace)
-    kept = patch_file.write(Path(patch), patch_file.text(findings, there)) if patch else None
-    moved = [f"{patch} had other content, which is now in {kept}"] if kept else []
-    where = cluster_flags(name, context, kubeconfig)
+    elif not all_findings and not inventory.serving:
+        raise _build_no_workloads_error(login, inventory, namespace)
+
+    backup_notes = _write_patches(patch, findings, inventory) if patch else []
+    our_flags = cluster_flags(name, context, kubeconfig)
     if prove:
-        for line in (*moved, *describe_held_back(findings)):
+        for line in (*backup_notes, *describe_held_back(findings)):
             console.line(line)
         drill = proof.proof(prove, findings, delete_data=delete_data)
         cluster = foreign.attach(login, image or HELLO, pull_secret)
         dry_run.stop_before_change()
-        run, _ = runner.run(drill, cluster, console, parts=remote_lab.PARTS, cluster_flags=where)
+        run, _ = runner.run(
+            drill, cluster, console, parts=remote_lab.PARTS, cluster_flags=our_flags
+        )
         return STATUS[run.verdict]
-    commands = _Commands(
-        where, ["--context", login.context, *(["--kubeconfig", kubeconfig] if kubeconfig else [])]
-    )
-    advice = [*moved, *_advice(findings, commands, patch, namespace, gate), *unknown]
-    checkup_files.show(
-        console,
-        formats.Checked(there, everything, advice, _proofs(findings, there, commands)),
-        form,
-    )
+
+    kubectl_flags = ["--context", login.context]
+    if kubeconfig:
+        kubectl_flags += ["--kubeconfig", kubeconfig]
+    commands = _Commands(our_flags, kubectl_flags)
+    advice = [*backup_notes, *_list_advice(findings, commands, patch, namespace, gate), *gate_notes]
+    proofs = _list_proofs(findings, inventory, commands)
+    checkup_files.show(console, formats.Checked(inventory, all_findings, advice, proofs), form)
     return gate.status(findings)
 
 
-def _login(name: str, context: str, kubeconfig: str) -> Login:
-    own = name or "lab"
-    try:
-        login = Login.of(context if context or kubeconfig else f"{PREFIX}{own}", kubeconfig)
-    except NotFound as error:
-        if context or kubeconfig:
-            raise
-        todo = [
-            f"if the cluster exists: {shlex.join(['invoke', 'kubeconfig', '--merge', '--name', own])}"  # noqa: E501
-        ]
-        raise NotFound(error.what, evidence=error.evidence, todo=[*todo, *error.todo]) from error
+def _write_patches(file: str, findings: Sequence[Finding], inventory: Inventory) -> list[str]:
+    """Write the patches to a file. If that moves other content aside, return a note about it."""
+    backup = patch_file.write(Path(file), patch_file.text(findings, inventory))
+    return [f"{file} had other content, which is now in {backup}"] if backup else []
+
+
+def _log_in(name: str, context: str, kubeconfig: str) -> Login:
+    """Log in to the user's context, or else to that of one of kubedrill's clusters."""
+    if context or kubeconfig:
+        login = Login.of(context, kubeconfig)
+    else:
+        cluster_name = name or "lab"
+        try:
+            login = Login.of(f"{PREFIX}{cluster_name}", kubeconfig)
+        except NotFound as error:
+            merge = shlex.join(["invoke", "kubeconfig", "--merge", "--name", cluster_name])
+            todo = [f"if the cluster exists: {merge}", *error.todo]
+            raise NotFound(error.what, evidence=error.evidence, todo=todo) from error
     login.begin()
     return login
 
 
-def _take(login: Login, namespace: str) -> Inventory:
+def _read_inventory(login: Login, namespace: str) -> Inventory:
     try:
         return live.read_inventory(login.kubectl, namespace)
     except CommandFailed as error:
         if "forbidden" not in error.output:
             raise
         rbac = shlex.join(["invoke", "doctor", "--context", login.context, "--rbac"])
+        todo = [] if namespace else ["examine a namespace of yours: --namespace NAME"]
+        todo.append(f"print the permissions for an administrator: {rbac}")
         raise KubedrillError(
             f"you may not read the workloads of {namespace or 'all namespaces'}",
             evidence=error.output.splitlines()[-3:],
-            todo=[
-                *([] if namespace else ["examine a namespace of yours: --namespace NAME"]),
-                f"print the permissions for an administrator: {rbac}",
-            ],
+            todo=todo,
         ) from error
 
 
-def _proofs(
-    findings: Sequence[Finding], there: Inventory, commands: _Commands
+def _list_proofs(
+    findings: Sequence[Finding], inventory: Inventory, commands: _Commands
 ) -> dict[str, list[str]]:
     """Return for each workload the lines with commands that show its findings."""
-    serving = {id(workload.item): workload for workload in there.serving}
-    found: dict[str, dict[str, None]] = {}
+    workload_by_object = {id(workload.item): workload for workload in inventory.serving}
+    lines_by_workload: dict[str, list[str]] = {}
     for finding in findings:
-        if (workload := serving.get(id(finding.subject))) and not finding.note:
-            steps = zip(
-                ("to see it", "and in another terminal"),
-                _proof(finding, workload, there, commands),
-                strict=False,
-            )
-            found.setdefault(finding.workload, {}).update(
-                {f"{when}: {command}": None for when, command in steps}
-            )
-    return {name: list(lines) for name, lines in found.items()}
+        workload = workload_by_object.get(id(finding.subject))
+        if not workload or finding.note:
+            continue
+        lines = lines_by_workload.setdefault(finding.workload, [])
+        steps = _build_proof_commands(finding, workload, inventory, commands)
+        for label, command in zip(("to see it", "and in another terminal"), steps, strict=False):
+            line = f"{label}: {command}"
+            if line not in lines:
+                lines.append(line)
+    return lines_by_workload
 
 
-def _proof(found: Finding, workload: Workload, there: Inventory, commands: _Commands) -> list[str]:
+def _build_proof_commands(
+    finding: Finding, workload: Workload, inventory: Inventory, commands: _Commands
+) -> list[str]:
     """Return the commands that show a finding.
 
     There are none if they would restart pods that hold data.
     """
-    if found.provable is None or state.holds(workload):
+    if finding.provable is None or state.holds(workload):
         return []
-    if found.provable is Disruption.ROLLOUT or workload.kind == "DaemonSet":
-        restart = (
-            "--namespace",
-            workload.namespace,
-            "rollout",
-            "restart",
-            workload.kind.lower(),
-            workload.name,
-        )
+    if finding.provable is Disruption.ROLLOUT or workload.kind == "DaemonSet":
+        restart = ("rollout", "restart", workload.kind.lower(), workload.name)
         return [
-            commands.ours("measure", "--service", workload.address()),
-            commands.kubectl(*restart),
+            commands.invoke("measure", "--service", workload.address()),
+            commands.kubectl("--namespace", workload.namespace, *restart),
         ]
     try:
         proof.victim(workload)
     except KubedrillError:  # the drill would refuse
         return []
     # The downtime would last until the drill gives up.
-    if placement.why_pinned(workload, there, placement.HOST):
+    if placement.why_pinned(workload, inventory, placement.HOST):
         return []
-    return [commands.ours("checkup", "--prove", str(workload))]
+    return [commands.invoke("checkup", "--prove", str(workload))]
 
 
-def _advice(
+def _list_advice(
     findings: Sequence[Finding], commands: _Commands, patch: str, namespace: str, gate: CheckupGate
 ) -> Iterator[str]:
-    counted = [finding for finding in findings if not finding.note]
-    patched = any(finding.patch for finding in counted)
-    if patched and patch:
+    """Yield how to get or apply the patches, and what they would do."""
+    problems = [finding for finding in findings if not finding.note]
+    has_patches = any(finding.patch for finding in problems)
+    if has_patches and patch:
         yield f"the patches are in {patch}: {commands.kubectl('apply', '--filename', patch)}"
-    elif patched:
-        narrowed = ["--namespace", namespace] if namespace else []
-        narrowed += [f"--allow={text}" for text in gate.allowed]
-        narrowed += [f"--accept={text}" for text in gate.accepted]
-        yield (
-            "to write the patches to a file: "
-            f"{commands.ours('checkup', *narrowed, '--patch', 'FILE')}"
-        )
-    elif patch and counted:
+    elif has_patches:
+        flags = ["--namespace", namespace] if namespace else []
+        flags += [f"--allow={text}" for text in gate.allowed]
+        flags += [f"--accept={text}" for text in gate.accepted]
+        command = commands.invoke("checkup", *flags, "--patch", "FILE")
+        yield f"to write the patches to a file: {command}"
+    elif patch and problems:
         yield f"no change is safe to make for you, so {patch} is empty"
-    if doubled := [finding.workload for finding in counted if finding.adds_pods]:
+    scaled_workloads = [finding.workload for finding in problems if finding.adds_pods]
+    if scaled_workloads:
         yield (
-            f"the patches set replicas to 2 for {', '.join(doubled)}: "
+            f"the patches set replicas to 2 for {', '.join(scaled_workloads)}: "
             "if you scale first, run checkup again"
         )
-    yield from checkup_files.warnings(findings)
+    yield from checkup_files.list_warnings(findings)
 
 
-def _no_workloads(login: Login, there: Inventory, namespace: str) -> NotFound:
-    what = f"there are no workloads behind a Service{f' in {namespace}' if namespace else ''}"
-    with contextlib.suppress(CommandFailed):  # the user may not list namespaces
-        listed = (
-            json.loads(login.kubectl("get", "namespaces", "--output=json").stdout)["items"]
-            if namespace
-            else []
-        )
-        if (known := [item["metadata"]["name"] for item in listed]) and namespace not in known:
-            what = f"there is no namespace '{namespace}'{nearest(namespace, known)}"
-    see = "see all namespaces: kubectl get services --all-namespaces"
-    return NotFound(what, evidence=scope.left_out(there)[:-1], todo=[see])
+def _build_no_workloads_error(login: Login, inventory: Inventory, namespace: str) -> NotFound:
+    problem = "there are no workloads behind a Service"
+    if namespace:
+        problem += f" in {namespace}"
+        namespaces = _list_namespaces(login)
+        if namespaces and namespace not in namespaces:
+            problem = f"there is no namespace '{namespace}'{nearest(namespace, namespaces)}"
+    todo = ["see all namespaces: kubectl get services --all-namespaces"]
+    return NotFound(problem, evidence=scope.left_out(inventory)[:-1], todo=todo)
+
+
+def _list_namespaces(login: Login) -> list[str]:
+    """Return the names of all namespaces; none if the user may not list them."""
+    try:
+        output = login.kubectl("get", "namespaces", "--output=json").stdout
+    except CommandFailed:
+        return []
+    return [item["metadata"]["name"] for item in json.loads(output)["items"]]

@@ -25,8 +25,8 @@ from kubedrill.checkup.gate import NEVER, CheckupGate
 from kubedrill.errors import InvalidSpec
 from kubedrill.terminal.console import Console, raw
 
-# The first Kubernetes in which a preStop hook can sleep without a program.
-_SLEEPS = 30
+# The first minor version of Kubernetes in which a preStop hook can sleep without a binary.
+_FIRST_MINOR_WITH_SLEEP = 30
 
 
 def checkup(console: Console, sources: Sources, *, patch: str, form: str, gate: CheckupGate) -> int:
@@ -35,38 +35,39 @@ def checkup(console: Console, sources: Sources, *, patch: str, form: str, gate: 
     Args:
         patch: a directory for the kustomize component; '' for none.
     """
-    formats.writer(form)
+    formats.writer(form)  # raises for an unknown format
     if Path(patch).suffix in (".yaml", ".yml", ".json"):
         raise InvalidSpec(
             "with --filename, --patch names a new directory for a kustomize component; "
             "nothing was changed",
             todo=["for example: --patch fixes"],
         )
-    read = versions.read(sources)
-    namespace = read.namespace
-    inventory = _list_inventory(read.upgraded or read.new, namespace)
-    if read.old:
-        inventory = replace(inventory, previous=_list_inventory(read.old, namespace))
-    unknown = gate.annotate(inventory)
-    everything = rules.findings_of(inventory)
-    findings = [finding for finding in everything if not finding.accepted]
-    if patch and (texts := component.files(findings, inventory)):
-        component.write(Path(patch), texts)
-    shown = [finding for finding in findings if not (finding.known and gate.only_new)]
-    fixes = _find_values(read, gate, findings)
+    application = versions.read(sources)
+    namespace = application.namespace
+    inventory = _build_inventory(application.upgraded or application.new, namespace)
+    if application.old:
+        inventory = replace(inventory, previous=_build_inventory(application.old, namespace))
+    gate_notes = gate.annotate(inventory)
+    all_findings = rules.findings_of(inventory)
+    findings = [finding for finding in all_findings if not finding.accepted]
+    component_files = component.files(findings, inventory) if patch else None
+    if component_files:
+        component.write(Path(patch), component_files)
+    shown_findings = [finding for finding in findings if not (finding.known and gate.only_new)]
+    fixes = _find_values(application, gate, findings)
+    release_name = application.chart.release if application.chart else ""
     advice = [
-        *scope.describe_comparison(
-            inventory, sources.old, read.chart.release if read.chart else ""
-        ),
+        *scope.describe_comparison(inventory, sources.old, release_name),
         *fixes.describe(),
-        *_advice(findings if patch else shown, patch),
-        *unknown,
-        *read.notes,
+        *_list_advice(findings if patch else shown_findings, patch),
+        *gate_notes,
+        *application.notes,
     ]
     if not gate.only_new and any(finding.known for finding in findings):
         advice.append("to fail only on findings that the old version does not have: --only-new")
+
     status = gate.status(findings)
-    if status == 0 and read.old and not scope.count_common(inventory):
+    if status == 0 and application.old and not scope.count_common(inventory):
         raise InvalidSpec(
             "nothing could be compared: the two versions have no object in common",
             todo=[
@@ -74,16 +75,14 @@ def checkup(console: Console, sources: Sources, *, patch: str, form: str, gate: 
                 "for a first release, leave out --from",
             ],
         )
-    show(
-        console,
-        Checked(inventory, everything, advice, only_new=gate.only_new, values=fixes.settings),
-        form,
-    )
+    result = Checked(inventory, all_findings, advice, only_new=gate.only_new, values=fixes.settings)
+    show(console, result, form)
     has_examined = inventory.serving or (inventory.previous and inventory.workloads)
     if status == 0 and not has_examined and gate.fail_on != NEVER:
-        where = f" in the namespace {namespace}" if namespace else ""
+        in_namespace = f" in the namespace {namespace}" if namespace else ""
         raise InvalidSpec(
-            f"nothing could be examined: these files have no workload behind a Service{where}",
+            "nothing could be examined: "
+            f"these files have no workload behind a Service{in_namespace}",
             todo=[
                 "see what was left out",
                 "name all files of the application, and its chart with --chart",
@@ -92,33 +91,42 @@ def checkup(console: Console, sources: Sources, *, patch: str, form: str, gate: 
     return status
 
 
-def _list_inventory(version: Installation, namespace: str) -> Inventory:
+def _build_inventory(version: Installation, namespace: str) -> Inventory:
     return defaults.inventory(version.objects, namespace, version.omissions, version.later_hooks)
 
 
-def _find_values(read: Versions, gate: CheckupGate, findings: Sequence[Finding]) -> ValueFixes:
-    """Each try takes a run of Helm, so a release gets values only for what is new."""
-    chart = read.chart
-    wanted = [
+def _find_values(
+    application: Versions, gate: CheckupGate, findings: Sequence[Finding]
+) -> ValueFixes:
+    """Search the chart's values that fix findings.
+
+    Each try takes a run of Helm, so findings that the old version has too are left out.
+    """
+    chart = application.chart
+    fixable = [
         finding for finding in findings if chart_values.can_fix(finding) and not finding.known
     ]
-    if chart and chart.kubernetes and int(chart.kubernetes.split(".")[1]) < _SLEEPS:
-        wanted = [finding for finding in wanted if finding.rule != "abrupt-end"]
-    if chart is None or not wanted:
+    if chart and chart.kubernetes and _parse_minor(chart.kubernetes) < _FIRST_MINOR_WITH_SLEEP:
+        fixable = [finding for finding in fixable if finding.rule != "abrupt-end"]
+    if chart is None or not fixable:
         return ValueFixes()
-    beside = [item for item in read.new.objects if not item.is_of_chart]
+    other_objects = [item for item in application.new.objects if not item.is_of_chart]
 
     def render(settings: Sequence[str]) -> Inventory:
-        found = objects.read(
-            [], read.namespace, [replace(chart, settings=[*chart.settings, *settings])]
-        )
-        # No such finding depends on a CRD, and they are most of the text.
-        items = [item for item in found.objects if item["kind"] != "CustomResourceDefinition"]
-        inventory = defaults.inventory([*items, *beside], read.namespace, (), found.later_hooks)
+        changed_chart = replace(chart, settings=[*chart.settings, *settings])
+        rendered = objects.read([], application.namespace, [changed_chart])
+        # These findings do not depend on CRDs, which are most of the text.
+        items = [item for item in rendered.objects if item["kind"] != "CustomResourceDefinition"]
+        items += other_objects
+        inventory = defaults.inventory(items, application.namespace, (), rendered.later_hooks)
         gate.annotate(inventory)
         return inventory
 
-    return chart_values.find(wanted, findings, rendering.read_defaults(chart), render)
+    return chart_values.find(fixable, findings, rendering.read_defaults(chart), render)
+
+
+def _parse_minor(version: str) -> int:
+    return int(version.split(".")[1])
 
 
 def show(console: Console, result: Checked, form: str) -> None:
@@ -131,30 +139,33 @@ def show(console: Console, result: Checked, form: str) -> None:
         console.line(line)
 
 
-def warnings(findings: Sequence[Finding]) -> Iterator[str]:
-    """Say what the patches do to running pods, and how to accept a finding."""
-    if replaced := dict.fromkeys(
-        finding.workload for finding in findings for p in finding.patches if "template" in p["spec"]
-    ):
-        lost = "data in their memory, /tmp and emptyDir will be lost"
-        yield f"applying the patches will replace the pods of {', '.join(replaced)}: {lost}"
-    if counted := [finding for finding in findings if not finding.note]:
-        new = [finding for finding in counted if not finding.known]
-        example = (new or counted)[-1]
-        rule, workload = example.rule, example.workload
+def list_warnings(findings: Sequence[Finding]) -> Iterator[str]:
+    """Yield what the patches do to running pods, and how to accept a finding."""
+    restarted = dict.fromkeys(finding.workload for finding in findings if _replaces_pods(finding))
+    if restarted:
+        loss = "data in their memory, /tmp and emptyDir will be lost"
+        yield f"applying the patches will replace the pods of {', '.join(restarted)}: {loss}"
+    problems = [finding for finding in findings if not finding.note]
+    if problems:
+        new_problems = [finding for finding in problems if not finding.known]
+        example = (new_problems or problems)[-1]
         yield (
-            f"to ignore a finding: --accept {rule}:{workload}, or annotate its object: "
-            f"{ACCEPT}={rule}"
+            f"to ignore a finding: --accept {example.rule}:{example.workload}, "
+            f"or annotate its object: {ACCEPT}={example.rule}"
         )
 
 
-def _advice(findings: Sequence[Finding], patch: str) -> Iterator[str]:
+def _replaces_pods(finding: Finding) -> bool:
+    return any("template" in patch["spec"] for patch in finding.patches)
+
+
+def _list_advice(findings: Sequence[Finding], patch: str) -> Iterator[str]:
     patched = [finding for finding in findings if finding.patch]
     subjects = [finding.subject for finding in patched]
     is_helm = any(isinstance(item, Located) and item.template for item in subjects)
     if patched and patch:
-        use = "" if is_helm else ": list it under `components` in your kustomization"
-        yield f"the patches are in the directory {patch}{use}"
+        usage = "" if is_helm else ": list it under `components` in your kustomization"
+        yield f"the patches are in the directory {patch}{usage}"
     elif patched:
         yield "to write the patches as a kustomize component, add: --patch DIRECTORY"
     elif patch and not findings:
@@ -166,4 +177,4 @@ def _advice(findings: Sequence[Finding], patch: str) -> Iterator[str]:
             "copy the changes into your chart or its values: "
             "Helm may undo changes that kubectl makes"
         )
-    yield from warnings(findings)
+    yield from list_warnings(findings)

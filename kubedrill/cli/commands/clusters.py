@@ -12,6 +12,8 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from pydantic import BaseModel
+
 from kubedrill._renamed import moved_names
 from kubedrill.application import objects, omissions
 from kubedrill.clusters import cluster, fault_journals, publishing
@@ -44,6 +46,39 @@ def up(
     like: str | None = None,
 ) -> None:
     """Bring up a cluster, and print the commands to use and to remove it."""
+    _require_compatible_flags(config, like, apply, bare=bare)
+    installation = objects.read(apply)
+    manifests = objects.as_manifests(installation.objects)
+    for line in omissions.describe(installation.omissions):
+        console.say(printable(line))
+
+    if like is None:
+        requested_spec = _load_spec(console, config, flags)
+    else:
+        requested_spec = _load_twin_spec(console, like, flags)
+    platform = cluster.local_platform(console)
+    if not config and like is None:
+        requested_spec = _with_stored_settings(platform.provider, requested_spec)
+    fault_journals.require_no_lab(requested_spec.name)
+    new_cluster = bring_up(
+        platform,
+        requested_spec,
+        console,
+        source=source,
+        keep=keep,
+        bare=bare,
+        delete_data=delete_data,
+        manifests=manifests,
+    )
+    if bare:
+        _hand_over_bare_nodes(console, new_cluster)
+    else:
+        _say_how_to_use(console, new_cluster)
+
+
+def _require_compatible_flags(
+    config: str | None, like: str | None, apply: Sequence[str], *, bare: bool
+) -> None:
     if like is not None and (config or bare):
         flag = "--config" if config else "--bare"
         raise InvalidSpec("--like gives the cluster its settings", todo=[f"leave out {flag}"])
@@ -55,42 +90,21 @@ def up(
         raise InvalidSpec(
             "standard input can be read only once", todo=["write '-' for one flag alone"]
         )
-    installation = objects.read(apply)
-    manifests = objects.as_manifests(installation.objects)
-    for line in omissions.describe(installation.omissions):
-        console.say(printable(line))
 
-    if like is None:
-        requested_spec = _load_spec(console, config, flags)
-    else:
-        from kubedrill.twin import saving
 
-        with saving.save_temporarily(like, console.say) as directory:
-            requested_spec = _load_spec(console, str(directory), flags)
-        if like == f"{user_config.PREFIX}{requested_spec.name}":
-            what = (
-                f"a twin needs another name than '{requested_spec.name}', "
-                "which is the cluster that it copies"
-            )
-            raise InvalidSpec(what, todo=["add: --name twin"])
-    platform = cluster.local_platform(console)
-    if not config and like is None:
-        requested_spec = _with_stored_settings(platform.provider, requested_spec)
-    fault_journals.require_no_lab(requested_spec.name)
-    result = bring_up(
-        platform,
-        requested_spec,
-        console,
-        source=source,
-        keep=keep,
-        bare=bare,
-        delete_data=delete_data,
-        manifests=manifests,
-    )
-    if bare:
-        _hand_over_bare_nodes(console, result)
-    else:
-        _say_how_to_use(console, result)
+def _load_twin_spec(console: Console, context: str, flags: Mapping[str, Any]) -> ClusterSpec:
+    """Return the settings for a twin of the cluster of a context. Flags override them."""
+    from kubedrill.twin import saving
+
+    with saving.save_temporarily(context, console.say) as directory:
+        twin_spec = _load_spec(console, str(directory), flags)
+    if context == f"{user_config.PREFIX}{twin_spec.name}":
+        raise InvalidSpec(
+            f"a twin needs another name than '{twin_spec.name}', "
+            "which is the cluster that it copies",
+            todo=["add: --name twin"],
+        )
+    return twin_spec
 
 
 def save_twin(console: Console, like: str | None, target: str, *, has_other_flags: bool) -> None:
@@ -110,10 +124,10 @@ def save_twin(console: Console, like: str | None, target: str, *, has_other_flag
         )
     directory = Path(target).expanduser()
     twin_directory.require_unused(directory)
-    with saving.save_temporarily(like, console.say) as read_twin:
-        spec_loader.load(read_twin, {}, console.say)
+    with saving.save_temporarily(like, console.say) as temporary_twin:
+        spec_loader.load(temporary_twin, {}, console.say)  # says how the twin would differ
         dry_run.stop_before_change(f"save the twin of {like} in {target}")
-        files = [file for file in read_twin.iterdir() if file.name in twin_directory.FILES]
+        files = [file for file in temporary_twin.iterdir() if file.name in twin_directory.FILES]
         twin_directory.write(directory, {file.name: file.read_text() for file in files})
     console.say(
         f"saved the twin in {target}; "
@@ -131,13 +145,12 @@ def _load_spec(console: Console, config: str | None, flags: Mapping[str, Any]) -
 
     If these name no cluster, the environment may.
     """
-    settings = spec_loader.load(Path(config) if config else None, convert_flags(flags), console.say)
-    if "name" not in settings.model_fields_set and (
-        name := os.environ.get(program_name.CLUSTER_VARIABLE)
-    ):
-        valid_name = spec.load_mapping(
-            {"name": name}, source=f"${program_name.CLUSTER_VARIABLE}"
-        ).name
+    file = Path(config) if config else None
+    settings = spec_loader.load(file, convert_flags(flags), console.say)
+    variable = program_name.CLUSTER_VARIABLE
+    name = os.environ.get(variable)
+    if name and "name" not in settings.model_fields_set:
+        valid_name = spec.load_mapping({"name": name}, source=f"${variable}").name
         settings = settings.model_copy(update={"name": valid_name})
     program_name.about(settings.name)
     if settings.kind.elsewhere:
@@ -161,7 +174,8 @@ def _hand_over_bare_nodes(console: Console, bare_cluster: Cluster) -> None:
 
 def _say_how_to_use(console: Console, ready_cluster: Cluster) -> None:
     """Print that a cluster is up, and the commands to use and to remove it."""
-    name, nodes = ready_cluster.spec.name, several(len(ready_cluster.nodes), "node")
+    name = ready_cluster.spec.name
+    nodes = several(len(ready_cluster.nodes), "node")
     console.say(
         f"{name} is up: Kubernetes {ready_cluster.spec.version()}, {nodes}, "
         f"API at {ready_cluster.server}"
@@ -169,11 +183,11 @@ def _say_how_to_use(console: Console, ready_cluster: Cluster) -> None:
     if ready_cluster.spec.network == "none":
         from kubedrill.clusters.health.status import cluster_status
 
-        if waits := cluster_status(ready_cluster).waits:
-            console.say(waits)
+        network_note = cluster_status(ready_cluster).waits
+        if network_note:
+            console.say(network_note)
     kubectl.offer()
-    if export := kubeconfig_files.export():
-        console.line(f"{export}    # kubectl does not expand ~")
+    _print_export_command(console)
     console.line()
     console.next_commands(
         ("kubectl get nodes", f"the context {user_config.PREFIX}{name} is current"),
@@ -182,6 +196,13 @@ def _say_how_to_use(console: Console, ready_cluster: Cluster) -> None:
         ("invoke course", "lessons, and broken clusters to repair"),
         ("invoke down", "delete it"),
     )
+
+
+def _print_export_command(console: Console) -> None:
+    """Print the command that corrects $KUBECONFIG, if the variable needs one."""
+    export = kubeconfig_files.export()
+    if export:
+        console.line(f"{export}    # kubectl does not expand ~")
 
 
 def _with_stored_settings(provider: Provider, requested_spec: ClusterSpec) -> ClusterSpec:
@@ -194,16 +215,15 @@ def _with_stored_settings(provider: Provider, requested_spec: ClusterSpec) -> Cl
     if network is None or "spec" not in network.metadata:
         return requested_spec
     stored_spec = ClusterSpec.of_metadata(network.metadata)
-    given_settings = {
-        field: getattr(requested_spec, field) for field in requested_spec.model_fields_set
-    }
+    given_settings = _select_given_fields(requested_spec)
     if "host_cluster" in given_settings:
-        host = {
-            field: getattr(requested_spec.host_cluster, field)
-            for field in requested_spec.host_cluster.model_fields_set
-        }
-        given_settings["host_cluster"] = stored_spec.host_cluster.model_copy(update=host)
+        host_settings = _select_given_fields(requested_spec.host_cluster)
+        given_settings["host_cluster"] = stored_spec.host_cluster.model_copy(update=host_settings)
     return stored_spec.model_copy(update=given_settings)
+
+
+def _select_given_fields(model: BaseModel) -> dict[str, Any]:
+    return {field: getattr(model, field) for field in model.model_fields_set}
 
 
 def execute(console: Console, name: str, node: str, command: str) -> int:
@@ -252,8 +272,7 @@ def kubeconfig(console: Console, name: str, *, merge: bool) -> None:
         dry_run.stop_before_change()
         path = publishing.add(name, admin_conf, named_cluster.server, named_cluster.proxy)
         console.say(f"{path}: {user_config.PREFIX}{name} is the current context")
-        if export := kubeconfig_files.export():
-            console.line(f"{export}    # kubectl does not expand ~")
+        _print_export_command(console)
     else:
         raw(named_cluster.admin_conf())
 

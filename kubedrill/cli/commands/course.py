@@ -7,7 +7,7 @@ import difflib
 import os
 import random
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from kubedrill._renamed import old_parameters
@@ -42,45 +42,32 @@ from kubedrill.terminal.program_name import CLUSTER_VARIABLE, DEFAULT_CLUSTER
 def course(
     console: Console, name: str | None, language: str, cluster_name: str = DEFAULT_CLUSTER
 ) -> None:
-    """Print the course's first page, a domain, the list of lessons, a lab,
-    or a lesson with its commands.
-    """
-    spoken, all_lessons = syllabus.language(language), syllabus.lessons()
-    labs = {repair.name: repair for repair in catalogue.repairs()}
-    known = [
-        *(lesson.name for lesson in all_lessons),
-        *labs,
-        *curriculum.domains(),
-        overview.LESSONS,
-    ]
-    now = practice.current(cluster_name)
-    open_lab = now.lab if now and now.since and now.lab in labs else ""
+    """Print a page of the course: the first one, a domain, a lab, a lesson, or all lessons."""
+    language = syllabus.language(language)
+    lessons = syllabus.lessons()
+    labs = {lab.name: lab for lab in catalogue.repairs()}
+    lesson_names = [lesson.name for lesson in lessons]
+    page_names = [*lesson_names, *labs, *curriculum.domains(), overview.LESSONS]
+    progress = practice.current(cluster_name)
+    open_lab = progress.lab if progress and progress.since and progress.lab in labs else ""
     if not name:
+        is_unfinished = progress is not None and not progress.since
         lines = overview.first_page(
-            [*labs.values()],
-            practice.solved(),
-            spoken,
-            open_lab,
-            is_unfinished=now is not None and not now.since,
+            list(labs.values()), practice.solved(), language, open_lab, is_unfinished=is_unfinished
         )
-    elif name not in known:
-        todo = habits.advice_for_course(name, []) or ["see all labs: invoke course --list"]
-        meant = "" if name in habits.COURSE_WORDS else _nearest(name, known)
-        covering = [lab.name for lab in labs.values() if name in lab.covers]
-        if covering:
-            meant = f"; this topic has the labs: {', '.join(covering)}"
-        raise InvalidSpec(f"there is no lesson or lab '{name}'{meant}", todo=todo)
+    elif name not in page_names:
+        raise _build_no_page_error(name, page_names, labs.values())
     elif name in labs:
-        lines = pages.report(labs[name], cluster_name if name == open_lab else "", spoken)
+        lines = pages.report(labs[name], cluster_name if name == open_lab else "", language)
     elif name in curriculum.domains():
-        lines = overview.labs_page([*labs.values()], practice.solved(), spoken, name)
+        lines = overview.labs_page(list(labs.values()), practice.solved(), language, name)
     elif name == overview.LESSONS:
-        lines = syllabus.contents(all_lessons, spoken)
+        lines = syllabus.contents(lessons, language)
     else:
         lesson = syllabus.lesson(name)
         if cluster_name != os.environ.get(CLUSTER_VARIABLE):
             lesson = syllabus.for_cluster(lesson, cluster_name)
-        lines = syllabus.lesson_page(lesson, spoken)
+        lines = syllabus.lesson_page(lesson, language)
     show(console, lines)
 
 
@@ -90,8 +77,9 @@ def list_labs(console: Console, domain: str | None, language: str) -> None:
         domains = f"domains: {', '.join(curriculum.domains())}"
         todo = ["see all labs: invoke course --list"]
         raise InvalidSpec(f"there is no domain '{domain}'", evidence=[domains], todo=todo)
-    spoken = syllabus.language(language)
-    show(console, overview.labs_page(catalogue.repairs(), practice.solved(), spoken, domain or ""))
+    language = syllabus.language(language)
+    lines = overview.labs_page(catalogue.repairs(), practice.solved(), language, domain or "")
+    show(console, lines)
 
 
 def show(console: Console, lines: Iterable[str]) -> None:
@@ -100,11 +88,16 @@ def show(console: Console, lines: Iterable[str]) -> None:
         console.line(line)
 
 
-def _nearest(name: str, known: list[str]) -> str:
-    return "".join(
-        f"; did you mean '{guess}'?"
-        for guess in difflib.get_close_matches(name, known, n=1, cutoff=0.5)
-    )
+def _build_no_page_error(name: str, page_names: list[str], labs: Iterable[Repair]) -> InvalidSpec:
+    problem = f"there is no lesson or lab '{name}'"
+    labs_of_topic = [lab.name for lab in labs if name in lab.covers]
+    guesses = difflib.get_close_matches(name, page_names, n=1, cutoff=0.5)
+    if labs_of_topic:
+        problem += f"; this topic has the labs: {', '.join(labs_of_topic)}"
+    elif guesses and name not in habits.COURSE_WORDS:
+        problem += f"; did you mean '{guesses[0]}'?"
+    todo = habits.advice_for_course(name, []) or ["see all labs: invoke course --list"]
+    return InvalidSpec(problem, todo=todo)
 
 
 def require_one(*flags: bool) -> None:
@@ -118,123 +111,141 @@ def require_one(*flags: bool) -> None:
 def begin(console: Console, name: str, lab: str | None, language: str) -> None:
     """Undo the last lab, and break the cluster for another.
 
-    Without a name, take the next one to study.
+    Args:
+        lab: a lab, or a lesson for its first lab. Without one, the next lab to study begins.
     """
-    spoken = syllabus.language(language)
-    tasks = {lesson.name: lesson.labs[0] for lesson in syllabus.lessons() if lesson.labs}
+    language = syllabus.language(language)
+    lab_by_lesson = {lesson.name: lesson.labs[0] for lesson in syllabus.lessons() if lesson.labs}
     if lab in curriculum.domains():
         raise InvalidSpec(
             f"{lab} is a domain, not a lab", todo=[f"see its labs: invoke course {lab}"]
         )
-    wanted = catalogue.find(tasks.get(lab, lab)) if lab else None
+    named_lab = catalogue.find(lab_by_lesson.get(lab, lab)) if lab else None
 
-    def choose(spec: ClusterSpec) -> Repair:
-        return wanted or _choose(spec)
+    def choose_lab(spec: ClusterSpec) -> Repair:
+        return named_lab or _choose_next_lab(spec)
 
-    change = f"break {name} for {f'the lab {wanted.name}' if wanted else 'your next lab'}"
-    with (
-        dry_run.preparing(lambda: (change, ())),
-        cleared(console, name, wanted or catalogue.repairs()[0], choose) as (there, repair),
-    ):
-        dry_run.stop_before_change()
-        practice.begin(there, repair, console)
+    purpose = f"the lab {named_lab.name}" if named_lab else "your next lab"
+    with dry_run.preparing(lambda: (f"break {name} for {purpose}", ())):
+        first_lab = named_lab or catalogue.repairs()[0]
+        with prepare_cluster(console, name, first_lab, choose_lab) as (lab_cluster, chosen_lab):
+            dry_run.stop_before_change()
+            practice.begin(lab_cluster, chosen_lab, console)
     console.line()
-    show(console, pages.report(repair, name, spoken))
+    show(console, pages.report(chosen_lab, name, language))
 
 
 @contextlib.contextmanager
-def cleared(
+def prepare_cluster(
     console: Console,
     name: str,
-    first: Repair,
-    choose: Callable[[ClusterSpec], Repair],
-    flags: str = "",
+    first_lab: Repair,
+    choose_lab: Callable[[ClusterSpec], Repair],
+    exam_flags: str = "",
 ) -> Iterator[tuple[Cluster, Repair]]:
-    """Lock a cluster, and undo its lab if the chosen one fits.
+    """Lock a cluster, undo its open lab, and yield the cluster with the lab to begin.
 
-    If the cluster is missing, create it for `first`.
+    If the chosen lab needs another kind of cluster, the open lab stays.
 
     Args:
-        flags: of the command that asks for this, if that is not --break.
+        first_lab: if the cluster is missing, it is created to fit this lab.
+        exam_flags: the flags that begin the exam, for advice; '' for a single lab.
+
+    Raises:
+        KubedrillError: the cluster cannot be used for the chosen lab.
     """
     platform = cluster.local_platform(console)
     platform.provider.check()
     if name not in platform.provider.clusters():
-        up.up(platform, practice.spec_of(first, name), console)
+        up.up(platform, practice.spec_of(first_lab, name), console)
         kubectl.offer()
-    with alone(console, name) as (_, there):
+    with alone(console, name) as (_, lab_cluster):
         _require_no_exam(name)
-        repair, last = choose(there.spec), practice.current(name)
-        if last is None:
+        lab = choose_lab(lab_cluster.spec)
+        progress = practice.current(name)
+        if progress is None:
             require_healed(name)
-            against = practice.misfits(repair, there)
-        elif not (against := practice.needs_another(repair, there.spec)):
-            there = _undo(console, there, last, for_next=True)
-            against = practice.in_use(there, after_lab=True)
-        if against:
-            command = f"invoke course {flags or f'--break {repair.name}'}"
-            raise KubedrillError(
-                f"{name} cannot be used for {'an exam' if flags else f'the lab {repair.name}'}: "
-                f"{against[0]}",
-                evidence=against[1:],
-                todo=[
-                    "use a cluster of its own: "
-                    f"{command} --name {exam.NAME if flags else repair.name}"
-                ],
-            )
-        yield there, repair
+            obstacles = practice.misfits(lab, lab_cluster)
+        else:
+            obstacles = practice.needs_another(lab, lab_cluster.spec)
+            if not obstacles:
+                lab_cluster = _undo_lab(console, lab_cluster, progress, for_next=True)
+                obstacles = practice.in_use(lab_cluster, after_lab=True)
+        if obstacles:
+            raise _build_unfit_error(name, lab, obstacles, exam_flags)
+        yield lab_cluster, lab
 
 
-def _undo(console: Console, there: Cluster, now: Practice, *, for_next: bool) -> Cluster:
+def _build_unfit_error(
+    name: str, lab: Repair, obstacles: Sequence[str], exam_flags: str
+) -> KubedrillError:
+    if exam_flags:
+        purpose = "an exam"
+        command = f"invoke course {exam_flags} --name {exam.NAME}"
+    else:
+        purpose = f"the lab {lab.name}"
+        command = f"invoke course --break {lab.name} --name {lab.name}"
+    return KubedrillError(
+        f"{name} cannot be used for {purpose}: {obstacles[0]}",
+        evidence=obstacles[1:],
+        todo=[f"use a cluster of its own: {command}"],
+    )
+
+
+def _undo_lab(
+    console: Console, lab_cluster: Cluster, progress: Practice, *, for_next: bool
+) -> Cluster:
     """Undo a lab or an exam, and return the cluster's new handle.
 
     Args:
         for_next: wait for a healthy cluster even if the lab has left the control plane alone.
     """
-    given = exam.current(there.spec.name)
-    names = given.labs if given else [now.lab]
-    labs = [lab for lab in catalogue.repairs() if lab.name in names]
+    open_exam = exam.current(lab_cluster.spec.name)
+    lab_names = open_exam.labs if open_exam else [progress.lab]
+    labs = [lab for lab in catalogue.repairs() if lab.name in lab_names]
     # A lab that takes time to settle has usually stopped a part of the control plane.
-    disturbed = any(lab.settles and lab.exam is None for lab in labs)
-    dry_run.stop_before_change(f"undo {now.lab} in {there.spec.name}")
-    with console.step(f"undo of {now.lab}"):
-        practice.undo(there, lambda _: None, console)
-        if for_next or disturbed:
-            there = recovery.await_health(there, console)
-        if disturbed:
-            recovery.await_control_plane(there, console)
+    has_hit_control_plane = any(lab.settles and lab.exam is None for lab in labs)
+    dry_run.stop_before_change(f"undo {progress.lab} in {lab_cluster.spec.name}")
+    with console.step(f"undo of {progress.lab}"):
+        practice.undo(lab_cluster, lambda _: None, console)
+        if for_next or has_hit_control_plane:
+            lab_cluster = recovery.await_health(lab_cluster, console)
+        if has_hit_control_plane:
+            recovery.await_control_plane(lab_cluster, console)
     if any(lab.checkpoint for lab in labs):
         console.say(
             "the checkpoint is removed, but the nodes run from its images, "
             "which stay until `invoke down`"
         )
-    return there
+    return lab_cluster
 
 
 def _require_no_exam(name: str) -> None:
-    if (open_ := exam.current(name)) and not open_.result:
-        hand_in = (
-            "hand it in, which ends it" if open_.form == exam.AT_ONCE else "hand in the open task"
-        )
-        raise KubedrillError(
-            f"an exam is running in {name}: "
-            "until it ends there are no hints, solutions, single checks or other labs",
-            todo=[
-                f"see its tasks: invoke course --exam --name {name}",
-                f"{hand_in}: invoke course --exam --check --name {name}",
-                f"or give it up: invoke course --undo --name {name}",
-            ],
-        )
+    open_exam = exam.current(name)
+    if not open_exam or open_exam.result:
+        return
+    is_at_once = open_exam.form == exam.AT_ONCE
+    hand_in = "hand it in, which ends it" if is_at_once else "hand in the open task"
+    raise KubedrillError(
+        f"an exam is running in {name}: "
+        "until it ends there are no hints, solutions, single checks or other labs",
+        todo=[
+            f"see its tasks: invoke course --exam --name {name}",
+            f"{hand_in}: invoke course --exam --check --name {name}",
+            f"or give it up: invoke course --undo --name {name}",
+        ],
+    )
 
 
 def hint(console: Console, name: str, language: str) -> None:
     """Print the next hint of a cluster's lab."""
-    spoken = syllabus.language(language)
-    repair, now = _current(name)
-    asked = min(now.hints + 1, len(repair.hints) + 1)
+    language = syllabus.language(language)
+    repair, progress = _read_open_lab(name)
+    hint_number = min(progress.hints + 1, len(repair.hints) + 1)
     dry_run.stop_before_change()
-    console.line(pages.hint(repair, asked, name, spoken))
-    practice.note(name, replace(now, hints=min(asked, len(repair.hints))))
+    console.line(pages.hint(repair, hint_number, name, language))
+    hints_used = min(hint_number, len(repair.hints))
+    practice.note(name, replace(progress, hints=hints_used))
 
 
 def check(console: Console, name: str, language: str, *, wait: bool = False) -> int:
@@ -243,36 +254,35 @@ def check(console: Console, name: str, language: str, *, wait: bool = False) -> 
     Args:
         wait: repeat the checks of a lab for as long as a right fix may take to show.
     """
-    spoken = syllabus.language(language)
+    language = syllabus.language(language)
     _require_cluster_or_lab(console, name)
-    with alone(console, name) as (platform, there):
-        if there.installing:
-            return _check_installation(console, platform, there, spoken)
-        repair, now = _current(name)
+    with alone(console, name) as (platform, lab_cluster):
+        if lab_cluster.installing:
+            return _check_installation(console, platform, lab_cluster, language)
+        repair, progress = _read_open_lab(name)
         dry_run.stop_before_change()
         if wait:
-            with live_line.running(
-                f"the checks to pass, up to {pages.duration(practice.patience(repair))}"
-            ):
-                found = practice.check_patiently(there, repair)
+            time_limit = pages.duration(practice.patience(repair))
+            with live_line.running(f"the checks to pass, up to {time_limit}"):
+                results = practice.check_patiently(lab_cluster, repair)
         else:
             with live_line.running("the checks of the lab"):
-                found = practice.check(there, repair)
-        show(console, pages.checks(found, name, spoken))
+                results = practice.check(lab_cluster, repair)
+        show(console, pages.checks(results, name, language))
         console.line()
-        if not all(good for _, (good, _) in found):
-            console.line(pages.unsolved(spoken, found))
-            show(console, pages.advice(repair, found, spoken, waited=wait))
+        if not all(has_passed for _, (has_passed, _) in results):
+            console.line(pages.unsolved(language, results))
+            show(console, pages.advice(repair, results, language, waited=wait))
             return 1
-        now = _current(name)[1]  # hints and the solution need no lock
-        done = now if now.solved else replace(now, solved=time.time())
-        gaps = practice.outages(there, repair, done)
-        practice.note(name, done)
-        practice.record(done)
-    show(
-        console,
-        pages.end(repair, done.solved - done.since, done.hints, gaps, spoken, peeked=done.peeked),
-    )
+        # Read the progress again: hints and the solution change it without the lock.
+        _, progress = _read_open_lab(name)
+        solved = progress if progress.solved else replace(progress, solved=time.time())
+        outages = practice.outages(lab_cluster, repair, solved)
+        practice.note(name, solved)
+        practice.record(solved)
+    seconds = solved.solved - solved.since
+    lines = pages.end(repair, seconds, solved.hints, outages, language, peeked=solved.peeked)
+    show(console, lines)
     return 0
 
 
@@ -281,75 +291,88 @@ def _require_cluster_or_lab(console: Console, name: str) -> None:
     provider = cluster.local_platform(console).provider
     provider.check()
     if not provider.clusters():
-        _open(name)
+        _read_progress(name)  # raises if no lab is open
 
 
-def _check_installation(console: Console, platform: Platform, there: Cluster, spoken: str) -> int:
-    require_healed(there.spec.name)
+def _check_installation(
+    console: Console, platform: Platform, lab_cluster: Cluster, language: str
+) -> int:
+    """Check a cluster that a learner installs by hand. If it works, adopt it as an ordinary one."""
+    require_healed(lab_cluster.spec.name)
     dry_run.stop_before_change()
 
-    def tell(question: Question, found: CheckResult) -> None:
-        show(console, pages.checks([(question, found)], there.spec.name, spoken))
+    def print_result(question: Question, result: CheckResult) -> None:
+        show(console, pages.checks([(question, result)], lab_cluster.spec.name, language))
 
-    works = by_hand.check(there, tell)
-    if works:
-        by_hand.take_in(platform, there, console)
-    console.line(pages.installed(there.spec.name, spoken) if works else pages.unfinished(spoken))
-    return 0 if works else 1
+    is_installed = by_hand.check(lab_cluster, print_result)
+    if is_installed:
+        by_hand.take_in(platform, lab_cluster, console)
+    console.line(
+        pages.installed(lab_cluster.spec.name, language)
+        if is_installed
+        else pages.unfinished(language)
+    )
+    return 0 if is_installed else 1
 
 
 def solution(console: Console, name: str, lab: str | None, language: str) -> None:
-    """Print the solution of a lab: the given one, or that of the cluster,
-    which then does not count as solved.
+    """Print the solution of a lab, by default of the open one.
+
+    If the lab is open and unsolved, it then does not count as solved.
     """
-    spoken = syllabus.language(language)
+    language = syllabus.language(language)
     _require_no_exam(name)
     if lab and lab.isdecimal():
-        lab = _lab_of_task(name, lab)
-    repair = catalogue.find(lab) if lab else _current(name)[0]
-    if (now := practice.current(name)) and now.lab == repair.name and not now.solved:
+        lab = _find_lab_of_task(name, lab)
+    repair = catalogue.find(lab) if lab else _read_open_lab(name)[0]
+    progress = practice.current(name)
+    if progress and progress.lab == repair.name and not progress.solved:
         dry_run.stop_before_change()
-        practice.note(name, replace(now, peeked=True))
-    show(console, pages.solution(repair, name, spoken))
+        practice.note(name, replace(progress, peeked=True))
+    show(console, pages.solution(repair, name, language))
 
 
-def _lab_of_task(name: str, number: str) -> str:
-    given = exam.current(name)
-    if given is None:
-        what = f"{number} would be a task of an exam, but no exam is open in {name}"
-        raise InvalidSpec(what, todo=["name the lab instead; see all labs: invoke course --list"])
-    return given.labs[task_number(given, number) - 1]
+def _find_lab_of_task(name: str, number: str) -> str:
+    open_exam = exam.current(name)
+    if open_exam is None:
+        problem = f"{number} would be a task of an exam, but no exam is open in {name}"
+        raise InvalidSpec(
+            problem, todo=["name the lab instead; see all labs: invoke course --list"]
+        )
+    return open_exam.labs[parse_task_number(open_exam, number) - 1]
 
 
-def task_number(given: exam.Exam, word: str) -> int:
+def parse_task_number(open_exam: exam.Exam, word: str) -> int:
     """Return the number that a word gives. Raise InvalidSpec if the exam has no such task."""
-    if word not in map(str, range(1, len(given.labs) + 1)):
-        todo = [f"give a number from 1 to {len(given.labs)}"]
+    valid_words = [str(number) for number in range(1, len(open_exam.labs) + 1)]
+    if word not in valid_words:
+        todo = [f"give a number from 1 to {len(open_exam.labs)}"]
         raise InvalidSpec(f"the exam has no task {word[:20]}", todo=todo)
     return int(word)
 
 
 def undo(console: Console, name: str) -> None:
     """Undo the lab or the exam of a cluster."""
-    now = _open(name)
-    with alone(console, name) as (_, there):
-        _undo(console, there, now, for_next=False)
+    progress = _read_progress(name)
+    with alone(console, name) as (_, lab_cluster):
+        _undo_lab(console, lab_cluster, progress, for_next=False)
 
 
-def _open(name: str) -> Practice:
-    now = practice.current(name)
-    if now is None:
+def _read_progress(name: str) -> Practice:
+    progress = practice.current(name)
+    if progress is None:
         raise KubedrillError(
             f"no lab is open in the cluster '{name}'",
             todo=[f"begin one: invoke course --break --name {name}"],
         )
-    return now
+    return progress
 
 
-def _current(name: str) -> tuple[Repair, Practice]:
-    now = _open(name)
+def _read_open_lab(name: str) -> tuple[Repair, Practice]:
+    """Return the open lab, and the learner's progress in it. Raise unless a single lab is open."""
+    progress = _read_progress(name)
     _require_no_exam(name)
-    if not now.since:
+    if not progress.since:
         todo = [
             "if it was interrupted, run it again",
             f"or clean up: invoke course --undo --name {name}",
@@ -357,23 +380,24 @@ def _current(name: str) -> tuple[Repair, Practice]:
         raise KubedrillError(
             f"the last --break, --exam or --undo in {name} has not finished", todo=todo
         )
-    if now.lab == exam.NAME:
+    if progress.lab == exam.NAME:
         todo = [
             f"see the result: invoke course --exam --check --name {name}",
             "or: invoke course --solution NUMBER",
         ]
         raise KubedrillError(f"the exam in {name} is handed in", todo=todo)
-    return catalogue.find(now.lab), now
+    return catalogue.find(progress.lab), progress
 
 
-def _choose(spec: ClusterSpec) -> Repair:
+def _choose_next_lab(spec: ClusterSpec) -> Repair:
     """Return the next lab to study that fits the cluster. If all are solved, return any."""
-    last, done = practice.current(spec.name), practice.solved()
-    fitting = [repair for repair in catalogue.repairs() if not practice.needs_another(repair, spec)]
-    if not fitting:
+    progress = practice.current(spec.name)
+    solved_labs = practice.solved()
+    fitting_labs = [lab for lab in catalogue.repairs() if not practice.needs_another(lab, spec)]
+    if not fitting_labs:
         raise KubedrillError(
             f"no lab fits {spec.name}",
             todo=["use a new cluster: invoke course --break --name repair"],
         )
-    upcoming = study.upcoming(fitting, done, last.lab if last else "")
-    return upcoming[0] if upcoming else random.choice(fitting)
+    upcoming = study.upcoming(fitting_labs, solved_labs, progress.lab if progress else "")
+    return upcoming[0] if upcoming else random.choice(fitting_labs)

@@ -17,36 +17,34 @@ def down(console: Console, name: str | None, *, ignore_not_found: bool = False) 
     platform = cluster.local_platform(console)
     platform.provider.check()
     if name is None:
-        if dry_run.is_on():
-            names = ", ".join(everything(platform.provider)) or "none"
-            dry_run.stop_before_change(details=[f"clusters: {names}"])
-        # Remove builders first. One that copied disks for a killed run still uses them, and Docker
-        # would refuse to remove these disks.
-        platform.docker.remove_builders()
-        _all_down(console, platform)
-        console.say("all clusters are removed")
+        _remove_all(console, platform)
     elif remove(platform.provider, name, console):
         console.say(f"{name} is gone")
     elif ignore_not_found:
         console.say(f"there is no cluster '{name}'; nothing was removed")
     else:
-        others = platform.provider.clusters()
-        meant = len(others) == 1 and name == program_name.DEFAULT_CLUSTER
+        existing = platform.provider.clusters()
+        advice = "see: invoke status"
+        if len(existing) == 1 and name == program_name.DEFAULT_CLUSTER:
+            advice = f"to delete it with all its data: invoke down --name {existing[0]}"
         raise NotFound(
             f"there is no cluster '{name}'",
-            evidence=[f"clusters: {', '.join(others) or 'none'}"],
-            todo=[
-                f"to delete it with all its data: invoke down --name {others[0]}"
-                if meant
-                else "see: invoke status"
-            ],
+            evidence=[f"clusters: {', '.join(existing) or 'none'}"],
+            todo=[advice],
         )
 
 
-def _all_down(console: Console, platform: cluster.Platform) -> None:
+def _remove_all(console: Console, platform: cluster.Platform) -> None:
+    if dry_run.is_on():
+        names = ", ".join(everything(platform.provider)) or "none"
+        dry_run.stop_before_change(details=[f"clusters: {names}"])
+    # Remove builders first. One that copied disks for a killed run still uses them, and Docker
+    # would refuse to remove these disks.
+    platform.docker.remove_builders()
     for_each(
         everything(platform.provider),
         lambda name: remove(platform.provider, name, console),
         "some clusters could not be removed completely",
         lambda _: "when no other process uses them, run: invoke down --all",
     )
+    console.say("all clusters are removed")

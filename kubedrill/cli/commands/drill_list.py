@@ -17,9 +17,9 @@ from kubedrill.terminal.console import Console, raw
 from kubedrill.terminal.terminal_text import printable
 
 SCHEMA = 1
-_BEGIN = "Begin with these"
-_YOURS = "Your drills"
-_KEY = (
+_FIRST_HEADING = "Begin with these"
+_USERS_HEADING = "Your drills"
+_LEGEND = (
     "1+2: one control-plane node and two workers. slow: --all skips it without --slow",
     "Times are from 2 cores (VMs: emulated), without the creation of the cluster.",
     "Run one: invoke scenario NAME",
@@ -39,8 +39,8 @@ class _ListedDrill:
     @property
     def heading(self) -> str:
         """The heading above this drill."""
-        is_first = self.theme != _YOURS and self.drill.name in FIRST
-        return _BEGIN if is_first else self.theme
+        is_first = self.theme != _USERS_HEADING and self.drill.name in FIRST
+        return _FIRST_HEADING if is_first else self.theme
 
 
 def list_drills(console: Console, drills: Sequence[Scenario], *, as_json: bool = False) -> int:
@@ -54,7 +54,7 @@ def list_drills(console: Console, drills: Sequence[Scenario], *, as_json: bool =
         console.line(f"{heading}:")
         _print_rows(console, list(section))
     console.line()
-    for line in _KEY:
+    for line in _LEGEND:
         console.line(line)
     return 0
 
@@ -68,8 +68,10 @@ def _arrange(drills: Sequence[Scenario]) -> list[_ListedDrill]:
             if name in shipped:
                 themed[name] = _ListedDrill(shipped[name], theme, seconds)
     first = [themed[name] for name in FIRST if name in themed]
-    further = [entry for entry in themed.values() if entry.heading != _BEGIN]
-    users = [_ListedDrill(drill, _YOURS, None) for drill in drills if drill.name not in themed]
+    further = [entry for entry in themed.values() if entry.heading != _FIRST_HEADING]
+    users = [
+        _ListedDrill(drill, _USERS_HEADING, None) for drill in drills if drill.name not in themed
+    ]
     return [*first, *further, *users]
 
 

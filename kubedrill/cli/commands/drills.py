@@ -36,8 +36,8 @@ from kubedrill.system import dry_run, live_line, locks, paths
 from kubedrill.terminal.console import Console
 from kubedrill.terminal.terminal_text import printable
 
-# How the name of a run's directory begins.
-_MOMENT = "*-[0-9][0-9][0-9][0-9][0-9][0-9]-"
+# A glob for the date and time with which the name of a run's directory begins.
+_TIMESTAMP = "*-[0-9][0-9][0-9][0-9][0-9][0-9]-"
 
 
 def heal(console: Console, name: str) -> None:
@@ -70,17 +70,21 @@ def _heal(console: Console, name: str) -> None:
         journal = Journal.of(name)
     except ValueError as error:
         raise InvalidSpec(str(error)) from None
-    if remote_login := foreign.recall(name):
-        with locks.only_one(name), dropping.naming_entries(name):
-            remote_cluster = foreign.attach(*remote_login)
-            _stop_dry_run(name, journal)
-            nodes = RemoteNodes.of(remote_cluster, {})
-            for line in injection.heal(nodes, SelfHealing(journal, nodes)) or [
-                f"nothing to undo in {name}"
-            ]:
-                console.say(line)
-            hand.remove(remote_cluster.login.kubectl)
+    remote_login = foreign.recall(name)
+    if not remote_login:
+        _heal_own_cluster(console, name, journal)
         return
+    with locks.only_one(name), dropping.naming_entries(name):
+        remote_cluster = foreign.attach(*remote_login)
+        _stop_dry_run(name, journal)
+        nodes = RemoteNodes.of(remote_cluster, {})
+        lines = injection.heal(nodes, SelfHealing(journal, nodes))
+        for line in lines or [f"nothing to undo in {name}"]:
+            console.say(line)
+        hand.remove(remote_cluster.login.kubectl)
+
+
+def _heal_own_cluster(console: Console, name: str, journal: Journal) -> None:
     platform = cluster.local_platform(console)
     if journal.is_empty():
         # Raise if the cluster does not exist: a mistyped name must not look like a healthy cluster.
@@ -98,33 +102,35 @@ def _heal(console: Console, name: str) -> None:
         broken_cluster = cluster.attach(platform.provider, name)
         _require_control_plane(broken_cluster, journal)
         _stop_dry_run(name, journal)
-        for line in injection.heal(
-            broken_cluster, journal, whole=whole_cluster.cluster_undo(name, console)
-        ):
+        cluster_undo = whole_cluster.cluster_undo(name, console)
+        for line in injection.heal(broken_cluster, journal, whole=cluster_undo):
             console.say(line)
         fault_journals.lab_file(name).unlink(missing_ok=True)
-        # A restore replaces the nodes.
+        # Attach again, since the undo may have restored a checkpoint, which replaces the nodes.
         caretaker.tell_of_probes(cluster.attach(platform.provider, name), console)
 
 
 def _stop_dry_run(name: str, journal: Journal) -> None:
-    faults = [f"  {printable(entry.fault)}" for entry in journal.read()[0]]
+    entries, _ = journal.read()
+    faults = [f"  {printable(entry.fault)}" for entry in entries]
     dry_run.stop_before_change(f"undo the faults that are left in {name}", faults)
 
 
 def _require_control_plane(broken_cluster: cluster.Cluster, journal: Journal) -> None:
     """Raise if an undo needs the API, but no control plane runs and no undo starts one.
 
-    It would wait for minutes.
+    Such an undo would wait for minutes.
     """
     entries, _ = journal.read()
     undos = [action for entry in entries for action in entry.undo]
     control_plane_nodes = {
         node.name for node in broken_cluster.nodes if node.role in ("control-plane", "etcd")
     }
-    if any(entry.whole for entry in entries) or any(
+    undoes_whole_cluster = any(entry.whole for entry in entries)
+    starts_control_plane = any(
         isinstance(undo, Power) and undo.node in control_plane_nodes for undo in undos
-    ):
+    )
+    if undoes_whole_cluster or starts_control_plane:
         return
     undo_nodes = {undo.node for undo in undos}
     try:
@@ -156,18 +162,19 @@ def load_drills(directories: Sequence[Path]) -> list[Scenario]:
         try:
             drills += discovery.drills(directory)
         except Exception as error:
-            cause = error.__cause__ or error
-            what = (
-                error.what
-                if isinstance(error, KubedrillError)
-                else f"a file in {directory} cannot be imported"
-            )
-            import_advice = [
-                "import a module beside a drill by its plain name: from helpers import LIMIT"
-            ]
-            todo = import_advice if isinstance(cause, ImportError) else []
-            raise KubedrillError(what, evidence=traced(cause, directory), todo=todo) from error
+            raise _build_import_error(directory, error) from error
     return discovery.without_replaced(drills, lambda drill: drill)
+
+
+def _build_import_error(directory: Path, error: Exception) -> KubedrillError:
+    problem = f"a file in {directory} cannot be imported"
+    if isinstance(error, KubedrillError):
+        problem = error.what
+    cause = error.__cause__ or error
+    todo = []
+    if isinstance(cause, ImportError):
+        todo.append("import a module beside a drill by its plain name: from helpers import LIMIT")
+    return KubedrillError(problem, evidence=traced(cause, directory), todo=todo)
 
 
 def report(console: Console, drill: str, *, index: bool, again: bool) -> None:
@@ -176,42 +183,53 @@ def report(console: Console, drill: str, *, index: bool, again: bool) -> None:
     If `again` is set, judge the newest run again first.
     """
     runs = paths.state() / "runs"
-    # CI collects the runs of several machines, each in its own directory.
-    logs = runs.rglob(f"{_MOMENT}{drill or '*'}/log.txt")
-    pages = runs.rglob(f"{_MOMENT}{drill or '*'}/index.html")
-    directories = sorted(
-        (page.parent for page in pages if (page.parent / "report.json").exists()),
-        key=lambda run: run.name,
-    )
-    newest = max((log.parent for log in logs), key=lambda run: run.name, default=None)
-    if newest and newest not in directories and all(newest.name > run.name for run in directories):
+    directory = _find_newest_report(console, runs, drill)
+    if again:
+        dry_run.stop_before_change(f"judge {directory} again, and replace its report")
+        old_run, new_run = _judge_again(directory)
+        change = f"was {old_run.verdict}, is {new_run.verdict}"
+        reason = sentences.verdict(new_run)
+        console.line(f"{new_run.drill} of {new_run.started}: {change}: {reason}")
+    if index:
+        dry_run.stop_before_change("write the index of all runs")
+        _open_page(console, reports.index(runs))
+    else:
+        dry_run.stop_before_change(f"open the report in {directory}")
+        _open_page(console, directory / "index.html")
+
+
+def _find_newest_report(console: Console, runs: Path, drill: str) -> Path:
+    """Return the directory of the newest run with a report. Mention a newer run without one."""
+    # The search is recursive: CI collects the runs of several machines, each in its own directory.
+    pattern = f"{_TIMESTAMP}{drill or '*'}"
+    begun_runs = [log.parent for log in runs.rglob(f"{pattern}/log.txt")]
+    runs_with_page = [page.parent for page in runs.rglob(f"{pattern}/index.html")]
+    reported_runs = [run for run in runs_with_page if (run / "report.json").exists()]
+    reported_runs.sort(key=lambda run: run.name)
+    newest = max(begun_runs, key=lambda run: run.name, default=None)
+    if newest and all(newest.name > run.name for run in reported_runs):
         console.line(
             f"the newest run has no report, since it was interrupted or still goes on: {newest}"
         )
-    if not directories:
+    if not reported_runs:
         raise _build_no_report_error(runs, drill)
-    if again:
-        dry_run.stop_before_change(f"judge {directories[-1]} again, and replace its report")
-        old_run, new_run = _judge_again(directories[-1])
-        change = f"was {old_run.verdict}, is {new_run.verdict}"
-        console.line(
-            f"{new_run.drill} of {new_run.started}: {change}: {sentences.verdict(new_run)}"
-        )
-    dry_run.stop_before_change(
-        "write the index of all runs" if index else f"open the report in {directories[-1]}"
-    )
-    page = reports.index(runs) if index else directories[-1] / "index.html"
+    return reported_runs[-1]
+
+
+def _open_page(console: Console, page: Path) -> None:
     console.line(str(page))
     with live_line.suspended():  # a text browser takes the terminal
         webbrowser.open(page.as_uri())
 
 
 def _build_no_report_error(runs: Path, drill: str) -> NotFound:
-    reports_of_all = runs.rglob(f"{_MOMENT}*/report.json")
-    known = sorted({re.sub(r".*-\d{6}-(\d+-)?", "", file.parent.name) for file in reports_of_all})
-    guess = nearest(drill, known) if drill and known else ""
-    what = f"there is no report{f' of {drill}' if drill else ''}{guess}"
-    return NotFound(what, todo=["run a drill first: invoke scenario NAME"])
+    directories = [file.parent for file in runs.rglob(f"{_TIMESTAMP}*/report.json")]
+    # A directory's name is the date, the time, perhaps a counter, and the drill.
+    drill_names = {re.sub(r".*-\d{6}-(\d+-)?", "", directory.name) for directory in directories}
+    problem = f"there is no report of {drill}" if drill else "there is no report"
+    if drill and drill_names:
+        problem += nearest(drill, sorted(drill_names))
+    return NotFound(problem, todo=["run a drill first: invoke scenario NAME"])
 
 
 def _judge_again(directory: Path) -> tuple[Run, Run]:
@@ -235,23 +253,21 @@ def publish(console: Console) -> None:
     runs = paths.state() / "runs"
     dry_run.stop_before_change(f"rewrite the pages in {runs} for a web server")
     runs.mkdir(parents=True, exist_ok=True)
-    console.say(f"{reports.share(runs)} pages now share one copy of the timeline's code")
-    console.say(f"when each combination last ran: {matrix.write_combinations(runs)}")
+    page_count = reports.share(runs)
+    console.say(f"{page_count} pages now share one copy of the timeline's code")
+    combinations_page = matrix.write_combinations(runs)
+    console.say(f"when each combination last ran: {combinations_page}")
     reports.index(runs)
 
 
 def show_trends(console: Console) -> None:
-    """Write the page of trends, print its path and each change beyond the noise,
-    and open the page in a browser.
-    """
+    """Write and open the page of trends, and print each change beyond the noise."""
     records, skipped_count = history.kept()
     if not records:
         raise _build_no_history_error(skipped_count)
     if skipped_count:
-        console.line(
-            f"skipped: {formatting.count(skipped_count, 'line')} of {history.file()} that "
-            "cannot be read"
-        )
+        skipped_lines = formatting.count(skipped_count, "line")
+        console.line(f"skipped: {skipped_lines} of {history.file()} that cannot be read")
     file = paths.state() / "runs" / "trends.html"
     dry_run.stop_before_change(f"write and open {file}")
     for change in trends.write(records, file):
@@ -260,23 +276,18 @@ def show_trends(console: Console) -> None:
     if count.short:
         console.line(
             f"not judged: {count.short} of {count.series} series, "
-            f"since they have fewer than {changes.FEWEST} earlier "
-            "runs that count"
+            f"since they have fewer than {changes.FEWEST} earlier runs that count"
         )
     if count.disturbed:
         console.line(
             f"not judged: {count.disturbed} newest values, since the hypervisor took more than "
             f"{DISTURBED:.0%} of the cores"
         )
-    console.line(str(file))
-    with live_line.suspended():  # a text browser takes the terminal
-        webbrowser.open(file.as_uri())
+    _open_page(console, file)
 
 
 def _build_no_history_error(skipped_count: int) -> NotFound:
-    """Return the error for a missing page of trends: the history is empty,
-    or none of its lines can be read.
-    """
+    """Return the error for a history that is empty, or has no readable line."""
     if not skipped_count:
         return NotFound(
             "nothing is recorded yet",

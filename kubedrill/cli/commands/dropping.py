@@ -48,15 +48,17 @@ def naming_entries(name: str) -> Iterator[None]:
     except (HealFailed, BrokenJournal) as error:
         todo = []
         for advice in error.todo:
-            todo += _list_commands(name) if advice == DROP else [advice]
+            todo += _list_drop_commands(name) if advice == DROP else [advice]
         error.todo = tuple(todo)
         raise
 
 
-def _list_commands(name: str) -> list[str]:
+def _list_drop_commands(name: str) -> list[str]:
+    """Return for each entry of a cluster's journal the advice with the command that drops it."""
     journal = Journal.of(name)
-    faults = {entry.id: f"'{printable(entry.fault)}'" for entry in journal.read()[0]}
-    if fault_journals.has_lab(name):
+    entries, _ = journal.read()
+    faults = {entry.id: f"'{printable(entry.fault)}'" for entry in entries}
+    if fault_journals.has_lab(name):  # the fault's name would give away the solution
         faults = dict.fromkeys(faults, "the lab's fault")
     commands = []
     for entry_id in journal.ids():
@@ -67,24 +69,28 @@ def _list_commands(name: str) -> list[str]:
 
 
 def _find_cluster(name: str, entry_id: str) -> str:
+    """Return the cluster whose journal has an entry. Raise unless there is exactly one."""
     names = [name] if name else fault_journals.clusters()
     try:
-        holders = [cluster for cluster in names if entry_id in Journal.of(cluster).ids()]
+        matching_clusters = [cluster for cluster in names if entry_id in Journal.of(cluster).ids()]
     except ValueError as error:
         raise InvalidSpec(str(error)) from None
-    if len(holders) > 1:
+    if len(matching_clusters) > 1:
+        flags = ", ".join(f"--name {cluster}" for cluster in matching_clusters)
         raise InvalidSpec(
             f"several journals have an entry '{printable(entry_id)}'; nothing was dropped",
-            todo=[f"add one of: {', '.join(f'--name {cluster}' for cluster in holders)}"],
+            todo=[f"add one of: {flags}"],
         )
-    if not holders:
-        commands = [command for cluster in names for command in _list_commands(cluster)]
+    if not matching_clusters:
+        commands = []
+        for cluster in names:
+            commands += _list_drop_commands(cluster)
         raise NotFound(
             f"there is no entry '{printable(entry_id)}'; nothing was dropped",
             evidence=[] if commands else [f"nothing to undo in {name or 'any cluster'}"],
             todo=commands,
         )
-    return holders[0]
+    return matching_clusters[0]
 
 
 def _describe_dropped(name: str, entry_id: str, entry: Entry | None) -> list[str]:
@@ -94,8 +100,10 @@ def _describe_dropped(name: str, entry_id: str, entry: Entry | None) -> list[str
             f"its fault is unknown, and may remain; check the cluster: invoke status --name {name}",
         ]
     steps = [str(step) for step in (entry.whole, *entry.undo) if step is not None]
-    return [
+    lines = [
         f"dropped {entry_id} of {name}: {entry.fault}",
         "this fault may remain, in whole or in part. Its undo was:",
-        *(f"    {line}" for step in steps for line in step.splitlines()),
     ]
+    for step in steps:
+        lines += [f"    {line}" for line in step.splitlines()]
+    return lines

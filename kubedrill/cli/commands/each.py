@@ -16,16 +16,17 @@ def for_each(
         what: the first line of the error.
         todo: returns what to try next for a cluster whose error does not say it.
     """
-    left: list[str] = []
-    hints: dict[str, None] = {}
+    failures: list[str] = []
+    hints: list[str] = []
     for name in names:
         try:
             act(name)
         except KubedrillError as error:
-            left.append(f"{name}: {'; '.join([error.what, *error.evidence])}")
-            hints.update(dict.fromkeys(error.todo or [todo(name)]))
+            failures.append(f"{name}: {'; '.join([error.what, *error.evidence])}")
+            hints += error.todo or [todo(name)]
         except OSError as error:  # such as a file that belongs to another user
-            left.append(f"{name}: {error}")
-            hints[todo(name)] = None
-    if left:
-        raise KubedrillError(what, evidence=left, todo=[*hints])
+            failures.append(f"{name}: {error}")
+            hints.append(todo(name))
+    if failures:
+        unique_hints = list(dict.fromkeys(hints))
+        raise KubedrillError(what, evidence=failures, todo=unique_hints)

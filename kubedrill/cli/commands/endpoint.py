@@ -17,13 +17,14 @@ _DRILL = "endpoint-failover"
 
 
 def check(
-    name: str, drills: Sequence[Scenario], known: Sequence[Scenario], settings: Sequence[str]
+    name: str, drills: Sequence[Scenario], all_drills: Sequence[Scenario], settings: Sequence[str]
 ) -> None:
     """Raise if the set-up cannot be mapped, or does not go with the drills or the settings."""
-    endpoint_swap.require_takers(drills, known)
+    endpoint_swap.require_takers(drills, all_drills)
     layout.arrange(directory.read(name))
     if name != directory.DEFAULT:
-        install.require_possible(spec_loader.load(None, cluster_settings.parse(settings)))
+        cluster_spec = spec_loader.load(None, cluster_settings.parse(settings))
+        install.require_possible(cluster_spec)
 
 
 def check_fault(fault: str, drills: Sequence[str], setups: Sequence[str]) -> None:
@@ -31,54 +32,64 @@ def check_fault(fault: str, drills: Sequence[str], setups: Sequence[str]) -> Non
     if set(drills) != {_DRILL}:
         raise InvalidSpec(f"--fault works only with {_DRILL}", todo=["name that drill alone"])
     for name in setups:
-        arranged = layout.arrange(directory.read(name or directory.DEFAULT))
-        if fault not in (faults := causes.list_faults(arranged)):
-            what = f"the set-up {arranged.name} has no fault '{fault}'"
-            raise InvalidSpec(what, todo=[f"name one of these: {', '.join(faults)}"])
-        if faults[fault] is causes.Harm.PROXY_DIES and not arranged.floating:
-            what = f"the proxy of {arranged.name} has no standby, so there is no failover to judge"
-            raise InvalidSpec(what, todo=["name another fault, or leave out --fault"])
+        setup_layout = layout.arrange(directory.read(name or directory.DEFAULT))
+        faults = causes.list_faults(setup_layout)
+        if fault not in faults:
+            problem = f"the set-up {setup_layout.name} has no fault '{fault}'"
+            raise InvalidSpec(problem, todo=[f"name one of these: {', '.join(faults)}"])
+        if faults[fault] is causes.Harm.PROXY_DIES and not setup_layout.floating:
+            raise InvalidSpec(
+                f"the proxy of {setup_layout.name} has no standby, "
+                "so there is no failover to judge",
+                todo=["name another fault, or leave out --fault"],
+            )
 
 
 def describe(name: str) -> list[str]:
-    """Return the files that nodes would get, without passwords, the mapping,
-    and the predictions.
-    """
+    """Return a set-up's files without passwords, its mapping to nodes, and the predictions."""
     setup = directory.read(name)
-    arranged = layout.arrange(setup)
+    setup_layout = layout.arrange(setup)
     lines = [
         f"the files in {setup.directory}, "
-        f"as they would be in a new cluster in {arranged.addresses.subnet}:"
+        f"as they would be in a new cluster in {setup_layout.addresses.subnet}:"
     ]
-    nodes: dict[tuple[str, str], list[str]] = {}
-    for host in arranged.hosts:
+    nodes_by_file: dict[tuple[str, str], list[str]] = {}
+    for host in setup_layout.hosts:
         for source in host.files.values():
-            nodes.setdefault((source.path, source.text), []).append(host.node)
-    for (path, text), names in nodes.items():
-        lines += ["", f"--- {path} on {', '.join(names)}"]
+            nodes_by_file.setdefault((source.path, source.text), []).append(host.node)
+    for (path, text), nodes in nodes_by_file.items():
+        lines += ["", f"--- {path} on {', '.join(nodes)}"]
         lines += passwords.hide_in_file(text).expandtabs().splitlines()
-    lines += ["", "the mapping:", *(f"  {line}" for line in arranged.mapping)]
-    return [printable(line) for line in [*lines, "", *_describe_predictions(arranged)]]
+    lines += ["", "the mapping:", *(f"  {line}" for line in setup_layout.mapping)]
+    lines += ["", *_describe_predictions(setup_layout)]
+    return [printable(line) for line in lines]
 
 
-def _describe_predictions(arranged: Layout) -> list[str]:
+def _describe_predictions(setup_layout: Layout) -> list[str]:
     """Return how long new connections would fail after each fault, and the advice."""
     lines = ["a prediction from the timers, not a measurement; new connections would fail:"]
-    for fault, harm in causes.list_faults(arranged).items():
-        times = causes.predict(arranged, harm)
-        seconds = max(time.seconds or 0 for time in times)
-        words = {0: "only if they are under way", math.inf: "until the fault ends"}
-        duration = words.get(seconds, f"for up to {seconds:.1f} s")
-        if any(time.seconds is None for time in times):
-            duration = "unknown: that depends on what your script does"
-        if arranged.floating and causes.explain_holders(arranged) != causes.UNKNOWN:
-            duration = "unknown: several nodes would hold the address"
-        lines.append(f"  {fault:12}{duration}")
-    if not arranged.floating:
+    for fault, harm in causes.list_faults(setup_layout).items():
+        lines.append(f"  {fault:12}{_describe_outage(setup_layout, harm)}")
+    if not setup_layout.floating:
         lines.append(
             "  'power' means a control plane's. "
             "The proxy has no standby, so its own loss is not judged"
         )
-    if advice := causes.list_causes(arranged):
+    advice = causes.list_causes(setup_layout)
+    if advice:
         lines += ["", "causes, and what to change on each node:"]
     return lines + [f"  {cause}" for cause in advice]
+
+
+def _describe_outage(setup_layout: Layout, harm: causes.Harm) -> str:
+    predictions = causes.predict(setup_layout, harm)
+    if setup_layout.floating and causes.explain_holders(setup_layout) != causes.UNKNOWN:
+        return "unknown: several nodes would hold the address"
+    if any(prediction.seconds is None for prediction in predictions):
+        return "unknown: that depends on what your script does"
+    seconds = max(prediction.seconds or 0 for prediction in predictions)
+    if seconds == 0:
+        return "only if they are under way"
+    if seconds == math.inf:
+        return "until the fault ends"
+    return f"for up to {seconds:.1f} s"

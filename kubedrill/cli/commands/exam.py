@@ -7,7 +7,7 @@ import random
 import re
 import time
 
-from kubedrill.cli.commands.course import cleared, show, task_number
+from kubedrill.cli.commands.course import parse_task_number, prepare_cluster, show
 from kubedrill.cli.commands.operations import alone
 from kubedrill.clusters.cluster import Cluster
 from kubedrill.course import catalogue, exam, exam_pages, practice, recovery, syllabus
@@ -55,45 +55,53 @@ def require_valid(
 
 def begin(console: Console, name: str, seed: str, language: str, form: str = "") -> None:
     """Begin an exam, or show the one that is running."""
-    spoken, given = syllabus.language(language), exam.current(name)
-    if (
-        given is None
-        or given.result
-        or seed not in ("", given.seed)
-        or form not in ("", given.form)
-    ):
-        seed = seed or str(random.randrange(1000, 10000))
-        flags = f"--exam --seed {seed}" + (f" --form {form}" if form else "")
-        form = form or exam.AT_ONCE
-        labs = exam.choose(seed, form)
-        with (
-            dry_run.preparing(lambda: (f"break {name} for an exam", ())),
-            cleared(console, name, labs[0], lambda _: labs[0], flags) as (there, _),
-        ):
-            dry_run.stop_before_change()
-            given = exam.begin(there, seed, labs, console, form)
+    language = syllabus.language(language)
+    open_exam = exam.current(name)
+    if open_exam is None or not _can_continue(open_exam, seed, form):
+        open_exam = _begin_new_exam(console, name, seed, form)
         console.line()
     elif _is_between_tasks(name):
-        with alone(console, name) as (_, there):
-            given = _open(name)
+        with alone(console, name) as (_, exam_cluster):
+            open_exam = _read_exam(name)
             if _is_between_tasks(name):  # else another process has just prepared the task
-                _go_on(console, there, given)
-    show(console, exam_pages.tasks(given, name, _elapsed(name), spoken))
+                _prepare_next_task(console, exam_cluster, open_exam)
+    show(console, exam_pages.tasks(open_exam, name, _elapsed_seconds(name), language))
+
+
+def _can_continue(open_exam: Exam, seed: str, form: str) -> bool:
+    """Return whether an exam is still running, and the flags ask for no other."""
+    return not open_exam.result and seed in ("", open_exam.seed) and form in ("", open_exam.form)
+
+
+def _begin_new_exam(console: Console, name: str, seed: str, form: str) -> Exam:
+    seed = seed or str(random.randrange(1000, 10000))
+    flags = f"--exam --seed {seed}"
+    if form:
+        flags += f" --form {form}"
+    form = form or exam.AT_ONCE
+    labs = exam.choose(seed, form)
+    with (
+        dry_run.preparing(lambda: (f"break {name} for an exam", ())),
+        prepare_cluster(console, name, labs[0], lambda _: labs[0], flags) as (exam_cluster, _),
+    ):
+        dry_run.stop_before_change()
+        return exam.begin(exam_cluster, seed, labs, console, form)
 
 
 def show_task(console: Console, name: str, word: str, language: str) -> None:
     """Print one task of the open exam."""
-    spoken, given = syllabus.language(language), _open(name)
-    number = task_number(given, word)
-    if not given.result and (number not in given.open_numbers or _is_between_tasks(name)):
+    language = syllabus.language(language)
+    open_exam = _read_exam(name)
+    number = parse_task_number(open_exam, word)
+    if not open_exam.result and (number not in open_exam.open_numbers or _is_between_tasks(name)):
         todo = [f"see the open task: invoke course --exam --name {name}"]
         raise InvalidSpec(
             f"task {number} is not open: this exam has one task after another", todo=todo
         )
-    show(console, exam_pages.task(given, number, name, spoken))
-    if not given.result:
+    show(console, exam_pages.task(open_exam, number, name, language))
+    if not open_exam.result:
         console.line()
-        console.line(exam_pages.clock(given, _elapsed(name), spoken))
+        console.line(exam_pages.clock(open_exam, _elapsed_seconds(name), language))
 
 
 def hand_in(console: Console, name: str, language: str, *, as_json: bool) -> int:
@@ -101,64 +109,65 @@ def hand_in(console: Console, name: str, language: str, *, as_json: bool) -> int
 
     Return 1 for a failed exam, else 0.
     """
-    spoken = syllabus.language(language)
-    with alone(console, name) as (_, there):
-        given, now = _open(name), practice.current(name)
-        is_last = len(given.labs) in given.open_numbers and not _is_between_tasks(name)
-        if as_json and not (given.result or is_last):
+    language = syllabus.language(language)
+    with alone(console, name) as (_, exam_cluster):
+        open_exam = _read_exam(name)
+        progress = practice.current(name)
+        is_last_task = len(open_exam.labs) in open_exam.open_numbers and not _is_between_tasks(name)
+        if as_json and not (open_exam.result or is_last_task):
             todo = [f"hand in this task without --json: invoke course --exam --check --name {name}"]
             raise InvalidSpec(
                 "the exam has no result before its last task; nothing was handed in", todo=todo
             )
-        if not given.result and now is not None and now.since:
+        if not open_exam.result and progress is not None and progress.since:
             dry_run.stop_before_change(f"hand in the open tasks of the exam in {name}")
-            if given.form == exam.IN_TURN and not as_json:
-                console.line(exam_pages.handing_in(given, spoken))
+            if open_exam.form == exam.IN_TURN and not as_json:
+                console.line(exam_pages.handing_in(open_exam, language))
             with live_line.running("the checks"):
-                given = exam.hand_in(there, given, now)
-        if not given.result:
-            _go_on(console, there, given)
-            show(console, exam_pages.tasks(given, name, _elapsed(name), spoken))
+                open_exam = exam.hand_in(exam_cluster, open_exam, progress)
+        if not open_exam.result:
+            _prepare_next_task(console, exam_cluster, open_exam)
+            show(console, exam_pages.tasks(open_exam, name, _elapsed_seconds(name), language))
             return 0
     if as_json:
-        raw(json.dumps(given.result, indent=1) + "\n")
+        raw(json.dumps(open_exam.result, indent=1) + "\n")
     else:
-        show(console, exam_pages.verdicts(given.result, name, spoken))
+        show(console, exam_pages.verdicts(open_exam.result, name, language))
         console.line()
-        console.table(("", "", ""), list(exam_pages.domains(given.result, spoken)))
+        console.table(("", "", ""), list(exam_pages.domains(open_exam.result, language)))
         console.line()
-        show(console, exam_pages.end(given, spoken))
-    return 0 if given.result["passed"] else 1
+        show(console, exam_pages.end(open_exam, language))
+    return 0 if open_exam.result["passed"] else 1
 
 
-def _go_on(console: Console, there: Cluster, given: Exam) -> None:
+def _prepare_next_task(console: Console, exam_cluster: Cluster, open_exam: Exam) -> None:
     """Undo the task that was handed in last, and prepare the next one. This may be repeated."""
-    last = catalogue.find(given.labs[len(given.done) - 1])
-    dry_run.stop_before_change(f"prepare the next task of the exam in {there.spec.name}")
-    with console.step(f"undo of task {len(given.done)}"):
-        practice.remove_faults(there, lambda _: None, console)
-        there = recovery.await_health(there, console)
-        if last.settles:
-            recovery.await_control_plane(there, console)
-    exam.prepare_next(there, given, console)
+    last_lab = catalogue.find(open_exam.labs[len(open_exam.done) - 1])
+    dry_run.stop_before_change(f"prepare the next task of the exam in {exam_cluster.spec.name}")
+    with console.step(f"undo of task {len(open_exam.done)}"):
+        practice.remove_faults(exam_cluster, lambda _: None, console)
+        exam_cluster = recovery.await_health(exam_cluster, console)
+        if last_lab.settles:
+            recovery.await_control_plane(exam_cluster, console)
+    exam.prepare_next(exam_cluster, open_exam, console)
     console.line()
 
 
-def _elapsed(name: str) -> float:
+def _elapsed_seconds(name: str) -> float:
     """Return the seconds since the open tasks were shown first."""
-    now = practice.current(name)
-    return time.time() - now.since if now and now.since else 0
+    progress = practice.current(name)
+    return time.time() - progress.since if progress and progress.since else 0
 
 
 def _is_between_tasks(name: str) -> bool:
-    now = practice.current(name)
-    return now is not None and not now.since
+    progress = practice.current(name)
+    return progress is not None and not progress.since
 
 
-def _open(name: str) -> Exam:
-    given = exam.current(name)
-    if given is None:
+def _read_exam(name: str) -> Exam:
+    open_exam = exam.current(name)
+    if open_exam is None:
         raise KubedrillError(
             f"no exam is open in {name}", todo=[f"begin one: invoke course --exam --name {name}"]
         )
-    return given
+    return open_exam

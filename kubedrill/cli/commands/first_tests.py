@@ -25,14 +25,19 @@ DRILL = "ha-failover"
 PLAN = f"This runs the quick unit tests, and then the drill {DRILL} on a temporary cluster."
 LEFT_OUT = ("More tests: invoke test --help",)
 _PYTEST_OPTIONS = (
-    *("-m", "not vagrant and not slow and not thorough"),
+    "-m",
+    "not vagrant and not slow and not thorough",
     # Rewriting the assertions of all modules in each process takes longer than a thousand tests.
-    *("--assert=plain", "--showlocals"),
+    "--assert=plain",
+    "--showlocals",
     # Twice quiet leaves out pytest's own total. The last lines have one that includes the drill.
-    *("--quiet", "--quiet", "-rfE"),
+    "--quiet",
+    "--quiet",
+    "-rfE",
 )
 # Exit statuses of pytest: a test failed; Ctrl-C.
-_FAILED, _INTERRUPTED = 1, 2
+_FAILED = 1
+_INTERRUPTED = 2
 
 
 def run(console: Console) -> int:
@@ -45,10 +50,11 @@ def run(console: Console) -> int:
     console.line("; ".join(host.set_up_containers()))
     with tempfile.TemporaryDirectory(prefix="kubedrill-test-") as directory:
         status, counts = _run_unit_tests(Path(directory) / "unit.json")
-    ending = "were interrupted" if status == _INTERRUPTED else "did not pass"
-    drill = DrillOutcome(DRILL, outcomes.NOT_RUN, reason=f"the unit tests {ending}")
     if status == 0:
         status, drill = _run_drill(console)
+    else:
+        ending = "were interrupted" if status == _INTERRUPTED else "did not pass"
+        drill = DrillOutcome(DRILL, outcomes.NOT_RUN, reason=f"the unit tests {ending}")
     if drill.verdict != outcomes.NOT_RUN:
         counts[drill.verdict] += 1
     console.line()
@@ -87,8 +93,8 @@ def _run_drill(console: Console) -> tuple[int, DrillOutcome]:
     (drill,) = ledger.outcomes
     if ledger.is_interrupted:
         return _INTERRUPTED, drill
-    is_sound = drill.verdict == outcomes.PASSED or drill.cause == "busy"
-    return 0 if is_sound else _FAILED, drill
+    is_acceptable = drill.verdict == outcomes.PASSED or drill.cause == "busy"
+    return 0 if is_acceptable else _FAILED, drill
 
 
 def _describe_total(counts: Mapping[str, int], seconds: float) -> str:

@@ -1,7 +1,7 @@
-"""The tasks that prepare this host, build and prune.
+"""The commands that prepare this host, build and prune.
 
-These tasks have their own module because its imports take a tenth of a second, for which `up` and
-other tasks would have to wait.
+They have their own module because its imports take a tenth of a second, for which `up` and other
+commands would have to wait.
 """
 
 from __future__ import annotations
@@ -40,6 +40,9 @@ from kubedrill.results import porcupine
 from kubedrill.system import dry_run, paths
 from kubedrill.terminal.console import Console
 
+# The Debian packages that only a build needs.
+_BUILD_PACKAGES = ("mmdebstrap", "uidmap")
+
 
 def doctor(
     console: Console,
@@ -50,38 +53,38 @@ def doctor(
     as_json: bool,
 ) -> int:
     """Print what this host can do and what follows from that; return 0 if `up` can work."""
-    asked = spec_loader.load(
-        None,
-        convert_flags(
-            {"control_planes": control_planes, "workers": workers, "kubernetes": kubernetes}
-        ),
-    )
+    flags = {"control_planes": control_planes, "workers": workers, "kubernetes": kubernetes}
+    wanted_spec = spec_loader.load(None, convert_flags(flags))
     dry_run.stop_before_change()
     platform = cluster.local_platform(console)
     try:
-        built = building.is_built(platform.docker, asked.wanted_kubernetes())
+        is_built = building.is_built(platform.docker, wanted_spec.wanted_kubernetes())
     except (DaemonUnavailable, MissingPrerequisite):
-        built = False  # the table says what is missing
+        is_built = False  # the table says what is missing
     try:
-        surroundings.require_image(platform.docker, asked, console)
-        nodes = surroundings.read_docker_host(platform.docker, asked)
+        surroundings.require_image(platform.docker, wanted_spec, console)
+        docker_host = surroundings.read_docker_host(platform.docker, wanted_spec)
     except DaemonUnavailable:
-        nodes = None
+        docker_host = None
     findings = examination.examine(
-        asked,
+        wanted_spec,
         engine_info=platform.docker.info,
-        built=built,
+        built=is_built,
         unreachable=official_packages.unreachable,
-        nodes=nodes,
+        nodes=docker_host,
     )
-    findings += surroundings.findings(platform.provider, platform.docker, asked, platform.missing)
-    if nodes is not None:
+    findings += surroundings.findings(
+        platform.provider, platform.docker, wanted_spec, platform.missing
+    )
+    if docker_host is not None:
         # Imported late: these need all of the rehearsal, which `setup` and `build` do not.
         from kubedrill.cli.commands import playable
         from kubedrill.scenario import support
 
-        advice = support.advise(platform, asked)
-        findings += playable.findings(nodes.kernel_features(), examination.why_no_vms(), advice)
+        advice = support.advise(platform, wanted_spec)
+        findings += playable.findings(
+            docker_host.kernel_features(), examination.why_no_vms(), advice
+        )
     return show_findings(console, findings, as_json)
 
 
@@ -104,16 +107,14 @@ def set_up_containers() -> list[str]:
     With a loaded build, leave out the packages that only a build needs.
     """
 
-    def look(answers: Callable[[], bool]) -> install.Machine:
-        found = install.look(answers)
-        return replace(
-            found,
-            packages=tuple(
-                package for package in found.packages if package not in ("mmdebstrap", "uidmap")
-            ),
-        )
+    def inspect_without_build_packages(docker_responds: Callable[[], bool]) -> install.Machine:
+        machine = install.look(docker_responds)
+        packages = tuple(name for name in machine.packages if name not in _BUILD_PACKAGES)
+        return replace(machine, packages=packages)
 
-    return install.setup(look=look) if loaded.builds() else install.setup()
+    if loaded.builds():
+        return install.setup(look=inspect_without_build_packages)
+    return install.setup()
 
 
 def build(
@@ -122,11 +123,14 @@ def build(
     """Build what nodes are made of; skip what is already built."""
     with dry_run.preparing():
         built = ensure_built(console, kubernetes, source, extras=extras)
-    for driver in setup_vms.drivers() if box else ():
+    if not box:
+        return
+    for driver in setup_vms.drivers():
         step = "box and disk for VirtualBox" if driver == "virtualbox" else "box and disk for VMs"
         with dry_run.preparing(), console.step(step):
-            made = node_specs.of_vms(cluster.local_platform(console).docker, built, console, driver)
-        console.say(f"box {made.image}, disk {', '.join(made.stores.values())}")
+            docker = cluster.local_platform(console).docker
+            vm_images = node_specs.of_vms(docker, built, console, driver)
+        console.say(f"box {vm_images.image}, disk {', '.join(vm_images.stores.values())}")
 
 
 def ensure_built(
@@ -136,20 +140,22 @@ def ensure_built(
 
     With `extras`, also those of add-ons.
     """
-    asked = spec_loader.load(None, {"kubernetes": kubernetes})
+    wanted_spec = spec_loader.load(None, {"kubernetes": kubernetes})
     platform = cluster.local_platform(console)
     with console.step("node image and image store"):
         built = building.ensure(
-            platform.docker, asked.wanted_kubernetes(), platform.missing, console.say, source=source
+            platform.docker,
+            wanted_spec.wanted_kubernetes(),
+            platform.missing,
+            console.say,
+            source=source,
         )
     console.say(f"node image {built.node_image}, image store {built.store.volume}")
     if extras or building.compiler_or_none() is not None:
+        drill_binaries = (porcupine.COMPONENT, push.COMPONENT, hollow_nodes.COMPONENT)
+        binaries = saving.AT_FIRST_USE if extras else drill_binaries
         with console.step("binaries that drills use"):
-            for name in (
-                saving.AT_FIRST_USE
-                if extras
-                else (porcupine.COMPONENT, push.COMPONENT, hollow_nodes.COMPONENT)
-            ):
+            for name in binaries:
                 loaded.program(name, console.say)
     return built
 
@@ -157,32 +163,33 @@ def ensure_built(
 def list_versions(console: Console) -> None:
     """Print which Kubernetes versions this host can have, from where, and what is built already."""
     platform = cluster.local_platform(console)
-    console.table(
-        ("kubernetes", "source", "versions", "what it takes"), available.rows(platform.docker)
-    )
+    rows = available.rows(platform.docker)
+    console.table(("kubernetes", "source", "versions", "what it takes"), rows)
     console.line("create a cluster with one of them: invoke up --kubernetes VERSION")
 
 
 def pod_image(console: Console, kubernetes: str | None, source: str, target: str) -> None:
-    """Build the image of nodes that are pods,
-    and write it to an archive or push it to a registry.
-    """
-    asked = spec_loader.load(None, {"kubernetes": kubernetes})
+    """Build the image of nodes that are pods; write it to an archive or push it to a registry."""
+    wanted_spec = spec_loader.load(None, {"kubernetes": kubernetes})
 
-    def write(file: Path) -> None:
+    def write_archive(file: Path) -> None:
         platform = cluster.local_platform(console)
         built = building.ensure(
-            platform.docker, asked.wanted_kubernetes(), platform.missing, console.say, source=source
+            platform.docker,
+            wanted_spec.wanted_kubernetes(),
+            platform.missing,
+            console.say,
+            source=source,
         )
         dry_run.stop_before_change()
-        made = pods.ensure(platform.docker, built, components.go_version(), console.say)
+        image_name = pods.ensure(platform.docker, built, components.go_version(), console.say)
         with file.open("wb") as sink:
-            sink.writelines(platform.docker.export_image(made))
+            sink.writelines(platform.docker.export_image(image_name))
 
-    if name := push.deliver(target, write, console.say):
-        console.say(
-            f"pushed {name}; use it with: invoke up --provider {PODS} --context CTX --image {name}"
-        )
+    pushed_name = push.deliver(target, write_archive, console.say)
+    if pushed_name:
+        command = f"invoke up --provider {PODS} --context CTX --image {pushed_name}"
+        console.say(f"pushed {pushed_name}; use it with: {command}")
     else:
         console.say(f"{target} holds the image; load it into each host: docs/nodes-as-pods.md")
 
@@ -194,47 +201,44 @@ def prune(console: Console, *, dry: bool, everything: bool = False) -> int:
         everything: also remove what the next `invoke up` would use.
     """
     docker = cluster.local_platform(console).docker
-    kept = pruning.in_use(docker, paths.state() / "vagrant")
+    needed = pruning.in_use(docker, paths.state() / "vagrant")
     # Without its loaded build, a cluster could be repaired or grow only by building.
-    kept |= pruning.addresses(" ".join(loaded.needed_by(kept)))
+    needed |= pruning.addresses(" ".join(loaded.needed_by(needed)))
     if not everything:
-        kept |= pruning.addresses(" ".join(_wanted(docker)))
-    places = pruning.shelves(
-        docker, vagrant=setup_vms.VAGRANT_HOME, disks=libvirtd.IMAGES, refresh=_refresh
+        needed |= pruning.addresses(" ".join(_list_current_builds(docker)))
+    locations = pruning.shelves(
+        docker, vagrant=setup_vms.VAGRANT_HOME, disks=libvirtd.IMAGES, refresh=_refresh_libvirt
     )
-    gone, refused = pruning.prune(places, kept, dry=dry)
-    if gone:
-        console.table(
-            ("what", "name", "MiB"),
-            [(build.kind, build.name, str(build.mebibytes)) for build in gone],
-        )
-    for line in refused:
+    removed, failures = pruning.prune(locations, needed, dry=dry)
+    if removed:
+        rows = [(build.kind, build.name, str(build.mebibytes)) for build in removed]
+        console.table(("what", "name", "MiB"), rows)
+    for line in failures:
         console.say(f"not removed: {line}; when nothing uses it any more, run: invoke prune")
-    size = sum(build.mebibytes for build in gone)
-    console.say(
-        f"{size} MiB {'would be' if dry else 'are'} free again"
-        if gone
-        else "there are no unused builds"
-    )
-    return 1 if refused else 0
+    if removed:
+        size = sum(build.mebibytes for build in removed)
+        console.say(f"{size} MiB {'would be' if dry else 'are'} free again")
+    else:
+        console.say("there are no unused builds")
+    return 1 if failures else 0
 
 
-def _refresh() -> None:
+def _refresh_libvirt() -> None:
     """Let libvirt see that a disk is gone. If it does not run, it sees that at its next start."""
     with suppress(KubedrillError):
         Virsh().refresh()
 
 
-def _wanted(docker: Docker) -> list[str]:
+def _list_current_builds(docker: Docker) -> list[str]:
     """Return the names of all builds that this checkout would use."""
     compiler = building.compiler_or_none()
-    wanted = [*building.wanted(docker, compiler), *loaded.names()]
+    names = [*building.wanted(docker, compiler), *loaded.names()]
     if compiler is not None:
-        wanted += [
-            *image.names(wanted, rootfs.choose(), compiler),
+        names += [
+            *image.names(names, rootfs.choose(), compiler),
             *pods.names(rootfs.choose(), compiler),
         ]
-    return wanted
+    return names
 
 
 # A released name that has moved to another module.

@@ -1,4 +1,4 @@
-"""The tasks that explain a running cluster, and `addons`, which changes it."""
+"""The commands that explain a running cluster, and `addons`, which changes it."""
 
 from __future__ import annotations
 
@@ -41,36 +41,41 @@ def components(
             todo=["see all components: invoke components"],
         )
     platform = cluster.local_platform(console)
-    there = cluster.attach(platform.provider, name)
-    found = inspect.components_of(there, node)
-    shown = [item for item in found if component in ("", item.name)]
+    named_cluster = cluster.attach(platform.provider, name)
+    all_components = inspect.components_of(named_cluster, node)
+    selected = [item for item in all_components if component in ("", item.name)]
     if as_json:
-        data = [inspect.as_data(component, explained=explained) for component in shown]
-        listed = [asdict(part) for part in there.parts]
-        raw(json.dumps({"cluster": name, "components": data, "parts": listed}, indent=1) + "\n")
+        document = {
+            "cluster": name,
+            "components": [inspect.as_data(item, explained=explained) for item in selected],
+            "parts": [asdict(part) for part in named_cluster.parts],
+        }
+        raw(json.dumps(document, indent=1) + "\n")
     else:
-        for block in inspect.blocks(
-            shown, detailed=bool(node or component or explained), explained=explained
-        ):
+        is_detailed = bool(node or component or explained)
+        for block in inspect.blocks(selected, detailed=is_detailed, explained=explained):
             if block.heading or block.rows:
                 console.line(block.heading)
             if block.rows:
                 console.table(block.columns, block.rows)
             for line in block.lines:
                 console.line(line)
-        if there.parts and not (node or component):
-            console.line(f"\nParts of the nodes (in trends: parts={fingerprint(there.parts)})")
-            rows = [
-                (
-                    stored_words.current(part.name),
-                    part.version or "-",
-                    part.how(),
-                    part.digest[:19] or "-",
-                )
-                for part in there.parts
-            ]
-            console.table(("part", "version", "origin", "digest"), rows)
-    return 0 if all(component.healthy is not False for component in shown) else 1
+        if named_cluster.parts and not (node or component):
+            _print_parts(console, named_cluster)
+    # `healthy` is None if a component's health is unknown.
+    has_unhealthy = any(item.healthy is False for item in selected)
+    return 1 if has_unhealthy else 0
+
+
+def _print_parts(console: Console, named_cluster: cluster.Cluster) -> None:
+    """Print the version and origin of each piece of software in the nodes."""
+    console.line(f"\nParts of the nodes (in trends: parts={fingerprint(named_cluster.parts)})")
+    rows = []
+    for part in named_cluster.parts:
+        name = stored_words.current(part.name)
+        short_digest = part.digest[:19]
+        rows.append((name, part.version or "-", part.how(), short_digest or "-"))
+    console.table(("part", "version", "origin", "digest"), rows)
 
 
 def addons(console: Console, name: str, *, remove: bool) -> None:
@@ -78,15 +83,15 @@ def addons(console: Console, name: str, *, remove: bool) -> None:
     from kubedrill.addons import foreign, manager
     from kubedrill.cli.commands.operations import alone, require_healed
 
-    with alone(console, name) as (_, there):
-        lifecycle.require_running(there)
-        outage.require_api(there)
+    with alone(console, name) as (_, named_cluster):
+        lifecycle.require_running(named_cluster)
+        outage.require_api(named_cluster)
         require_healed(name)
-        foreign.require_no_other_metrics_server(there, removing=remove)
+        foreign.require_no_other_metrics_server(named_cluster, removing=remove)
         if remove:
-            manager.remove(there, console.say)
+            manager.remove(named_cluster, console.say)
         else:
-            manager.install(there, console.say)
+            manager.install(named_cluster, console.say)
 
 
 # A released name that has moved to another module.

@@ -1,4 +1,4 @@
-"""The task `invoke matrix`: show the jobs of the nightly run, or run them."""
+"""The command `matrix`: show the jobs of the nightly run, or run them."""
 
 from __future__ import annotations
 
@@ -50,11 +50,12 @@ def show(console: Console, *, shard: str, job: str, as_json: bool, night: str = 
     if night:
         _show_night(console, night, shard=shard, job=job, as_json=as_json)
         return 0
-    table, drills = _load()
-    planned = _plan(table, drills)
-    jobs = _chosen(planned.jobs, shard, job)
+    table, drills = _load_table_and_drills()
+    planned = _plan_for_this_host(table, drills)
+    jobs = _select_jobs(planned.jobs, shard, job)
     if as_json:
-        raw(json.dumps(as_data(jobs, planned.skipped, _compiler(), table.builds), indent=1) + "\n")
+        data = as_data(jobs, planned.skipped, _find_go_version(), table.builds)
+        raw(json.dumps(data, indent=1) + "\n")
         return 0
     _print_jobs(console, jobs)
     if not shard and not job:
@@ -64,12 +65,13 @@ def show(console: Console, *, shard: str, job: str, as_json: bool, night: str = 
     return 0
 
 
-def _show_night(console: Console, which: str, *, shard: str, job: str, as_json: bool) -> None:
-    table, drills = _load()
-    night = _night(Rota(table, drills), which)
-    jobs = _chosen(night.jobs, shard, job)
+def _show_night(console: Console, night_flag: str, *, shard: str, job: str, as_json: bool) -> None:
+    table, drills = _load_table_and_drills()
+    night = _choose_night(Rota(table, drills), night_flag)
+    jobs = _select_jobs(night.jobs, shard, job)
     if as_json:
-        data = as_data(jobs, planning.plan(table, drills).skipped, _compiler(), table.builds)
+        skipped = planning.plan(table, drills).skipped
+        data = as_data(jobs, skipped, _find_go_version(), table.builds)
         data |= {"slices": night.slices, "hours": round(night.hours, 2)}
         raw(json.dumps(data, indent=1) + "\n")
         return
@@ -80,7 +82,8 @@ def _show_night(console: Console, which: str, *, shard: str, job: str, as_json: 
     for turn in night.postponed:
         console.line(f"postponed, because drills take longer than estimated: {turn}")
     console.line()
-    console.table(("for", "minutes"), [(what, str(spent)) for what, spent in night.minutes.items()])
+    rows = [(purpose, str(minutes)) for purpose, minutes in night.minutes.items()]
+    console.table(("for", "minutes"), rows)
     console.line(f"{night.hours:.1f} runner hours in all, if no build is cached")
 
 
@@ -123,60 +126,45 @@ def run(
     from kubedrill.cli.commands import matrix_jobs  # slow to import, and `show` needs none of it
 
     if plan:
-        jobs = _read(Path(plan))
+        jobs = _read_plan(Path(plan))
     elif night:
-        jobs = _night(Rota(*_load()), night).jobs
+        jobs = _choose_night(Rota(*_load_table_and_drills()), night).jobs
     else:
-        jobs = _plan(*_load()).jobs
-    chosen = _chosen(jobs, shard, job)
-    if not any(item.drills for item in chosen):
+        jobs = _plan_for_this_host(*_load_table_and_drills()).jobs
+    selected_jobs = _select_jobs(jobs, shard, job)
+    if not any(item.drills for item in selected_jobs):
         # If a run without jobs passed, CI would stay green for ever.
+        in_part = f" in part {shard}" if shard else ""
         raise InvalidSpec(
-            f"there is nothing to run{f' in part {shard}' if shard else ''}",
+            f"there is nothing to run{in_part}",
             evidence=[f"jobs: {1 if job else len(jobs)}"],
             todo=["use fewer parts, or see the jobs: invoke matrix"],
         )
-    return matrix_jobs.run_jobs(console, chosen, ledger or Ledger())
+    return matrix_jobs.run_jobs(console, selected_jobs, ledger or Ledger())
 
 
 def as_data(
     jobs: Sequence[Job], skipped: Sequence[Skipped], compiler: str, further: Mapping[str, str]
 ) -> dict[str, Any]:
-    """Return the plan as data for CI: jobs as rows of a matrix, builds with their cache keys,
-    and what does not run.
+    """Return the plan as data for CI: the jobs, the builds with cache keys, and skipped drills.
 
     Args:
         further: the Kubernetes minor that a drill needs built besides its cluster's, by the drill's
             name.
     """
-    also = {job.name: _also(job, further) for job in jobs}
-    needed = {str(job.cell["kubernetes"]) for job in jobs} | {
-        minor for minor in also.values() if minor
-    }
-    keys = {minor: build_key(minor, compiler) for minor in sorted(needed, key=versions.number)}
+    second_minors = {job.name: _find_second_minor(job, further) for job in jobs}
+    minors = {str(job.cell["kubernetes"]) for job in jobs}
+    minors.update(minor for minor in second_minors.values() if minor)
+    sorted_minors = sorted(minors, key=versions.number)
+    cache_keys = {minor: build_key(minor, compiler) for minor in sorted_minors}
     newest = versions.newest_minor()
     builds = [
         {"kubernetes": minor, "cache": key, "newest": minor == newest}
-        for minor, key in keys.items()
+        for minor, key in cache_keys.items()
     ]
     return {
         "schema": SCHEMA,
-        "jobs": [
-            {
-                "name": job.name,
-                **{key: str(value) for key, value in job.cell.items()},
-                "drills": " ".join(job.drills),
-                "minutes": job.minutes,
-                "cache": keys[str(job.cell["kubernetes"])],
-                "also": also[job.name],
-                "also_cache": keys.get(also[job.name], ""),
-                "groups": [
-                    {"settings": dict(group.settings), "drills": list(group.drills)}
-                    for group in job.groups
-                ],
-            }
-            for job in jobs
-        ],
+        "jobs": [_job_as_data(job, second_minors[job.name], cache_keys) for job in jobs],
         "builds": builds,
         "skipped": [
             {"drill": skip.drill, "cluster": dict(skip.cell), "why": skip.why} for skip in skipped
@@ -184,28 +172,42 @@ def as_data(
     }
 
 
+def _job_as_data(job: Job, second_minor: str, cache_keys: Mapping[str, str]) -> dict[str, Any]:
+    """Return a job as one row of CI's matrix."""
+    cluster_settings = {key: str(value) for key, value in job.cell.items()}
+    groups = [
+        {"settings": dict(group.settings), "drills": list(group.drills)} for group in job.groups
+    ]
+    return {
+        "name": job.name,
+        **cluster_settings,
+        "drills": " ".join(job.drills),
+        "minutes": job.minutes,
+        "cache": cache_keys[cluster_settings["kubernetes"]],
+        "also": second_minor,
+        "also_cache": cache_keys.get(second_minor, ""),
+        "groups": groups,
+    }
+
+
 def build_key(minor: str, compiler: str) -> str:
-    """Return the content address of all inputs of a Kubernetes minor's builds,
-    including the Go version.
-    """
+    """Return the cache key of a Kubernetes minor's builds: a digest of their inputs and of Go."""
     images = paths.repository() / "images"
-    others = {f"kubernetes-{other}" for other in versions.kubernetes_minors() if other != minor}
-    directories = sorted(
+    other_minors = {
+        f"kubernetes-{other}" for other in versions.kubernetes_minors() if other != minor
+    }
+    component_directories = sorted(
         path
         for path in (images / "components").iterdir()
-        if path.is_dir() and path.name not in others
+        if path.is_dir() and path.name not in other_minors
     )
     recipes = sorted(path for path in images.iterdir() if path.is_file())
-    parts = [
-        digest.content_address(path.name, digest.of_tree(path))
-        for path in [*directories, images / "files"]
-    ]
-    return digest.content_address(
-        minor,
-        compiler,
-        *parts,
-        *(part for path in recipes for part in (path.name, path.read_bytes())),
-    )
+    inputs: list[str | bytes] = [minor, compiler]
+    for directory in [*component_directories, images / "files"]:
+        inputs.append(digest.content_address(directory.name, digest.of_tree(directory)))
+    for recipe in recipes:
+        inputs += [recipe.name, recipe.read_bytes()]
+    return digest.content_address(*inputs)
 
 
 def skipped_rows(skipped: Sequence[Skipped]) -> list[tuple[str, str, str]]:
@@ -213,46 +215,44 @@ def skipped_rows(skipped: Sequence[Skipped]) -> list[tuple[str, str, str]]:
 
     Drills that do not run on the same clusters for the same reason share a row.
     """
-    cells: dict[tuple[str, str], list[Mapping[str, Any]]] = {}
+    cells_by_skip: dict[tuple[str, str], list[Mapping[str, Any]]] = {}
     for skip in skipped:
-        cells.setdefault((skip.drill, skip.why), []).append(skip.cell)
-    drills: dict[tuple[str, str], list[str]] = {}
-    for (drill, why), where in cells.items():
-        drills.setdefault((_common(where), why), []).append(drill)
-    return [(", ".join(names), where, why) for (where, why), names in drills.items()]
+        cells_by_skip.setdefault((skip.drill, skip.why), []).append(skip.cell)
+    drills_by_row: dict[tuple[str, str], list[str]] = {}
+    for (drill, reason), cells in cells_by_skip.items():
+        clusters = _describe_shared_settings(cells)
+        drills_by_row.setdefault((clusters, reason), []).append(drill)
+    rows = []
+    for (clusters, reason), drills in drills_by_row.items():
+        rows.append((", ".join(drills), clusters, reason))
+    return rows
 
 
-def _common(cells: Sequence[Mapping[str, Any]]) -> str:
-    """Return the settings that all these clusters share, such as 'controlPlanes 1';
-    'everywhere' if there are none.
-    """
-    common = [
-        f"{key} {value}"
-        for key, value in cells[0].items()
-        if all(cell[key] == value for cell in cells)
-    ]
-    return ", ".join(common) or "everywhere"
+def _describe_shared_settings(cells: Sequence[Mapping[str, Any]]) -> str:
+    """Return the settings that all these clusters share: 'controlPlanes 1', or 'everywhere'."""
+    shared_settings = []
+    for key, value in cells[0].items():
+        if all(cell[key] == value for cell in cells):
+            shared_settings.append(f"{key} {value}")
+    return ", ".join(shared_settings) or "everywhere"
 
 
-def _compiler() -> str:
-    """Return the version of the Go that builds here; '' if Go is missing,
-    which `invoke setup` installs.
-    """
+def _find_go_version() -> str:
+    """Return the version of the Go that builds here; '' until `invoke setup` has installed Go."""
     try:
         return components.go_version()
     except (MissingPrerequisite, CommandFailed):
         return ""
 
 
-def _also(job: Job, further: Mapping[str, str]) -> str:
+def _find_second_minor(job: Job, minor_by_drill: Mapping[str, str]) -> str:
     """Return the Kubernetes minor that a job needs built besides its own; '' if there is none."""
-    needed = {further[drill] for drill in job.drills if drill in further} - {
-        str(job.cell["kubernetes"])
-    }
-    return max(needed, default="")
+    minors = {minor_by_drill[drill] for drill in job.drills if drill in minor_by_drill}
+    minors.discard(str(job.cell["kubernetes"]))
+    return max(minors, default="")
 
 
-def _read(file: Path) -> Sequence[Job]:
+def _read_plan(file: Path) -> Sequence[Job]:
     try:
         return planning.from_data(json.loads(file.read_text()))
     except (OSError, ValueError) as error:
@@ -265,50 +265,50 @@ def _read(file: Path) -> Sequence[Job]:
 
 def write_combinations(runs: Path) -> Path:
     """Write the page that shows when each combination last ran, and return its path."""
-    jobs = planning.plan(*_load()).jobs
+    jobs = planning.plan(*_load_table_and_drills()).jobs
     return combinations.write(last_runs.find(jobs, history.read()), runs)
 
 
-def _load() -> tuple[Table, Sequence[Scenario]]:
+def _load_table_and_drills() -> tuple[Table, Sequence[Scenario]]:
     drills = discovery.drills(paths.repository() / "scenarios")
     return config.load(drills=[drill.name for drill in drills]), drills
 
 
-def _measured() -> Measured:
+def _read_durations() -> Measured:
+    """Return how long drills took in earlier runs on this kind of machine."""
     return durations.measured(history.read(), history.kind_of_machine(facts.machine()))
 
 
-def _plan(table: Table, drills: Sequence[Scenario]) -> MatrixPlan:
+def _plan_for_this_host(table: Table, drills: Sequence[Scenario]) -> MatrixPlan:
     """Return the plan of all jobs that this host can run."""
-    cannot = setup_vms.unavailable()
-    return planning.plan(table, drills, _measured(), {node_settings.VMS: cannot} if cannot else {})
+    why_no_vms = setup_vms.unavailable()
+    unavailable_providers = {node_settings.VMS: why_no_vms} if why_no_vms else {}
+    return planning.plan(table, drills, _read_durations(), unavailable_providers)
 
 
-def _night(rota: Rota, which: str) -> Night:
-    """Return a night. It has its jobs in VMs also if this host has none: another one runs them."""
-    if which == _ALL:
-        return rota.everything(_measured())
-    if not re.fullmatch(r"[0-9]{1,18}", which):
+def _choose_night(rota: Rota, night_flag: str) -> Night:
+    """Return the night of `--night`, with its jobs in VMs: another host may run them."""
+    if night_flag == _ALL:
+        return rota.everything(_read_durations())
+    if not re.fullmatch(r"[0-9]{1,18}", night_flag):
         todo = [f"write a number, such as --night 1, or --night {_ALL}"]
-        raise InvalidSpec(f"'{which}' is not a night", todo=todo)
-    return rota.night(int(which), _measured())
+        raise InvalidSpec(f"'{night_flag}' is not a night", todo=todo)
+    return rota.night(int(night_flag), _read_durations())
 
 
-def _chosen(jobs: Sequence[Job], shard: str, job: str) -> Sequence[Job]:
+def _select_jobs(jobs: Sequence[Job], shard: str, job_name: str) -> Sequence[Job]:
     """Return the jobs of a shard, or the job of a name; without either, all jobs."""
-    if job:
-        found = [item for item in jobs if item.name == job]
-        if not found:
+    if job_name:
+        names = [job.name for job in jobs]
+        if job_name not in names:
             todo = ["invoke matrix", "each night has jobs of its own: invoke matrix --night N"]
-            raise NotFound(
-                f"there is no job '{job}'{nearest(job, [job.name for job in jobs])}", todo=todo
-            )
-        jobs = found
+            raise NotFound(f"there is no job '{job_name}'{nearest(job_name, names)}", todo=todo)
+        jobs = [job for job in jobs if job.name == job_name]
     if not shard:
         return jobs
-    parts = re.fullmatch(r"([1-9][0-9]*)/([1-9][0-9]*)", shard)
-    if not parts or int(parts[1]) > int(parts[2]):
+    match = re.fullmatch(r"(?P<part>[1-9][0-9]*)/(?P<count>[1-9][0-9]*)", shard)
+    if not match or int(match["part"]) > int(match["count"]):
         raise InvalidSpec(
             f"'{shard}' is not a part of the matrix", todo=["write K/N, such as 1/4 to 4/4"]
         )
-    return planning.shard(jobs, int(parts[1]), int(parts[2]))
+    return planning.shard(jobs, int(match["part"]), int(match["count"]))

@@ -22,7 +22,7 @@ from kubedrill.terminal.command_line import CommandLine
 from kubedrill.terminal.console import Console, fail, several
 
 # Characters of a reason in the table.
-_LONGEST = 300
+_LONGEST_REASON = 300
 
 
 def run_jobs(console: Console, jobs: Sequence[Job], ledger: Ledger) -> int:
@@ -32,12 +32,15 @@ def run_jobs(console: Console, jobs: Sequence[Job], ledger: Ledger) -> int:
     """
     change = f"set up your machine, and run {several(len(jobs), 'job')} on temporary clusters"
     dry_run.stop_before_change(change, _describe_plan(jobs))
-    places = [[ledger.expect(group.drills, job=job.name) for group in job.groups] for job in jobs]
+    # For each job and each of its groups, the positions of the drills in the ledger.
+    indexes_by_job = []
+    for job in jobs:
+        indexes_by_job.append([ledger.expect(group.drills, job=job.name) for group in job.groups])
     try:
         for number, job in enumerate(jobs):
             title = f"job {number + 1} of {len(jobs)}: {job.name}"
             console.say(f"{title}, about {job.minutes:.0f} minutes: {', '.join(job.drills)}")
-            _run_job(console, job, ledger, places[number])
+            _run_job(console, job, ledger, indexes_by_job[number])
     except KeyboardInterrupt:
         ledger.is_interrupted = True
 
@@ -57,7 +60,7 @@ def _describe_plan(jobs: Sequence[Job]) -> list[str]:
     return lines
 
 
-def _run_job(console: Console, job: Job, ledger: Ledger, places: Sequence[range]) -> None:
+def _run_job(console: Console, job: Job, ledger: Ledger, indexes_by_group: Sequence[range]) -> None:
     """Prepare this host, and run each group of drills on a new cluster.
 
     Raises:
@@ -68,16 +71,16 @@ def _run_job(console: Console, job: Job, ledger: Ledger, places: Sequence[range]
         host.setup(console, provider if KINDS[provider].virtual else CONTAINERS)
     except KubedrillError as error:
         fail(error)
-        for group_places in places:
-            ledger.close_open(group_places, outcomes.ERROR, f"invoke setup failed: {error.what}")
+        for indexes in indexes_by_group:
+            ledger.close_open(indexes, outcomes.ERROR, f"invoke setup failed: {error.what}")
         return
-    for group, group_places in zip(job.groups, places, strict=True):
+    for group, indexes in zip(job.groups, indexes_by_group, strict=True):
         if not group.drills:  # a request without names would run all drills
             continue
-        launch.run_drills(_build_request(group), ledger, group_places, console)
+        launch.run_drills(_build_request(group), ledger, indexes, console)
         if ledger.is_interrupted:
             raise KeyboardInterrupt
-        ledger.close_open(group_places, outcomes.ERROR, "this kubedrill has no such drill")
+        ledger.close_open(indexes, outcomes.ERROR, "this kubedrill has no such drill")
 
 
 def _build_request(group: Group) -> DrillRequest:
@@ -105,9 +108,9 @@ def _print_table(console: Console, judged: Sequence[DrillOutcome]) -> None:
     rows = []
     for outcome in judged:
         reason = "" if outcome.verdict == outcomes.PASSED else outcome.reason
-        short_reason = textwrap.shorten(reason, _LONGEST, placeholder=" ...")
-        took = f"{outcome.with_cluster:.0f} s"
-        rows.append((outcome.job, outcome.drill, outcome.verdict, took, short_reason))
+        short_reason = textwrap.shorten(reason, _LONGEST_REASON, placeholder=" ...")
+        duration = f"{outcome.with_cluster:.0f} s"
+        rows.append((outcome.job, outcome.drill, outcome.verdict, duration, short_reason))
     console.line()
     console.table(("job", "drill", "verdict", "took", "why"), rows)
     counts = Counter({outcomes.PASSED: 0, outcomes.FAILED: 0, outcomes.INCONCLUSIVE: 0})

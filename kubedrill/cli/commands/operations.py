@@ -1,10 +1,10 @@
-"""The tasks that change an existing cluster."""
+"""The commands that change an existing cluster."""
 
 from __future__ import annotations
 
 import contextlib
 import time
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from functools import partial
 
 from kubedrill.clusters import checkpoints, cluster, fault_journals, lifecycle, surroundings
@@ -27,49 +27,47 @@ from kubedrill.terminal.console import Console, several
 
 def stop(console: Console, name: str) -> None:
     """Stop all nodes of a cluster in order."""
-    with alone(console, name) as (_, there):
-        volatile.tell_losses(there, console.say)
-        did = lifecycle.stop(there, console)
-    console.say(
-        f"{name} is {'' if did else 'already '}stopped; start it with: invoke start --name {name}"
-    )
+    with alone(console, name) as (_, target):
+        volatile.tell_losses(target, console.say)
+        has_changed = lifecycle.stop(target, console)
+    state = "stopped" if has_changed else "already stopped"
+    console.say(f"{name} is {state}; start it with: invoke start --name {name}")
 
 
 def start(console: Console, name: str) -> None:
     """Start a stopped cluster, and wait until it is healthy."""
-    with alone(console, name) as (platform, there):
-        surroundings.require_usable_docker(platform.docker, there.spec)
-        left = fault_journals.announce_left(name, console.say)
-        did = lifecycle.start_and_wait(there, console, left=left)
-        addon_manager.renew(there, console.say)
-    console.say(f"{name} {'is up again' if did else 'is already running'}: {_access(there)}")
+    with alone(console, name) as (platform, target):
+        surroundings.require_usable_docker(platform.docker, target.spec)
+        leftover_faults = fault_journals.announce_left(name, console.say)
+        has_changed = lifecycle.start_and_wait(target, console, left=leftover_faults)
+        addon_manager.renew(target, console.say)
+    state = "is up again" if has_changed else "is already running"
+    console.say(f"{name} {state}: {_describe_access(target)}")
 
 
 def pause(console: Console, name: str) -> None:
     """Freeze all nodes of a cluster."""
-    with alone(console, name) as (_, there):
-        did = lifecycle.pause(there, console)
-        if not did and "paused" not in lifecycle.states(there).values():
-            lifecycle.require_running(there)
-    console.say(
-        f"{name} is {'' if did else 'already '}paused; resume it with: invoke resume --name {name}"
-    )
+    with alone(console, name) as (_, target):
+        has_changed = lifecycle.pause(target, console)
+        if not has_changed and "paused" not in lifecycle.states(target).values():
+            lifecycle.require_running(target)
+    state = "paused" if has_changed else "already paused"
+    console.say(f"{name} is {state}; resume it with: invoke resume --name {name}")
 
 
 def resume(console: Console, name: str) -> None:
     """Resume a paused cluster, and wait until it is healthy."""
-    with alone(console, name) as (_, there):
-        did = lifecycle.whole_after_pause(there, console)
-    console.say(f"{name} {'goes on' if did else 'was not paused'}: {_access(there)}")
+    with alone(console, name) as (_, target):
+        has_changed = lifecycle.whole_after_pause(target, console)
+    state = "goes on" if has_changed else "was not paused"
+    console.say(f"{name} {state}: {_describe_access(target)}")
 
 
-def _access(there: Cluster) -> str:
+def _describe_access(target: Cluster) -> str:
     """Say where the API is, or that a learner still installs it."""
-    return (
-        record.describe(there.spec.name, "install", there.installing)
-        if there.installing
-        else f"API at {there.server}"
-    )
+    if target.installing:
+        return record.describe(target.spec.name, "install", target.installing)
+    return f"API at {target.server}"
 
 
 def checkpoint(
@@ -86,21 +84,20 @@ def checkpoint(
             ],
         )
     if listing:
-        _list(console, name)
+        _list_checkpoints(console, name)
     elif remove:
-        with alone(console, name) as (platform, there):
+        with alone(console, name) as (platform, target):
             require_healed(name)  # `invoke heal` may need this checkpoint to undo a drill
-            checkpoints.remove(platform.provider, there, remove)
+            checkpoints.remove(platform.provider, target, remove)
         console.say(f"removed checkpoint {remove} of {name}")
     elif checkpoint:
-        with alone(console, name) as (platform, there):
+        with alone(console, name) as (platform, target):
             require_healed(name)
-            kept = checkpoints.create(platform.provider, there, checkpoint, console)
-        console.say(
-            f"checkpoint {kept.name}: {several(len(kept.nodes), 'node')}, {kept.mebibytes} MiB"
-        )
+            created = checkpoints.create(platform.provider, target, checkpoint, console)
+        nodes = several(len(created.nodes), "node")
+        console.say(f"checkpoint {created.name}: {nodes}, {created.mebibytes} MiB")
         console.line(
-            f"invoke restore {kept.name} --name {name}    # undoes all changes from now on"
+            f"invoke restore {created.name} --name {name}    # undoes all changes from now on"
         )
 
 
@@ -112,9 +109,9 @@ def restore(console: Console, checkpoint: str, name: str) -> None:
         with locks.only_one(name):
             checkpoints.restore_network(provider, name, checkpoint)
     with alone(console, name) as (platform, _):
-        there = checkpoints.restore(platform.provider, name, checkpoint, console)
-    nodes = several(len(there.nodes), "node")
-    console.say(f"{name} is restored to checkpoint {checkpoint}: {nodes}, API at {there.server}")
+        restored = checkpoints.restore(platform.provider, name, checkpoint, console)
+    nodes = several(len(restored.nodes), "node")
+    console.say(f"{name} is restored to checkpoint {checkpoint}: {nodes}, API at {restored.server}")
 
 
 def require_checkpoint(console: Console, checkpoint: str, name: str) -> None:
@@ -126,111 +123,120 @@ def require_checkpoint(console: Console, checkpoint: str, name: str) -> None:
 
 def add_node(console: Console, name: str, *, control_plane: bool) -> None:
     """Add a worker or a control plane to a cluster."""
-    with alone(console, name) as (platform, there):
+    with alone(console, name) as (platform, before):
         require_healed(name)
-        more = scaling.add(platform, there, console, control_plane=control_plane)
-    new = ", ".join(
-        sorted({node.name for node in more.nodes} - {node.name for node in there.nodes})
-    )
-    size = f"{more.spec.control_planes} control planes, {more.spec.workers} workers"
-    console.say(f"{name} now has {new or 'all its nodes'}: {size}")
-    if more.server != there.server:
-        console.say(f"the API is now behind the load balancer: {more.server}")
+        after = scaling.add(platform, before, console, control_plane=control_plane)
+    old_names = {node.name for node in before.nodes}
+    new_names = {node.name for node in after.nodes} - old_names
+    added = ", ".join(sorted(new_names)) or "all its nodes"
+    size = f"{after.spec.control_planes} control planes, {after.spec.workers} workers"
+    console.say(f"{name} now has {added}: {size}")
+    if after.server != before.server:
+        console.say(f"the API is now behind the load balancer: {after.server}")
 
 
 def remove_node(console: Console, node: str, name: str, *, delete_data: bool = False) -> None:
     """Remove a node from a cluster."""
-    with alone(console, name) as (platform, there):
+    with alone(console, name) as (platform, before):
         # `invoke heal` stops at a node that a drill added, if users have data on it. Only this
         # command can go on.
-        faults, unread = Journal.of(name).read()
-        if unread or not faults or not all(isinstance(fault.whole, ShrinkBack) for fault in faults):
+        faults, unreadable = Journal.of(name).read()
+        only_added_nodes = faults and all(isinstance(fault.whole, ShrinkBack) for fault in faults)
+        if unreadable or not only_added_nodes:
             require_healed(name)
-        left = scaling.remove(platform.provider, there, node, console, delete_data=delete_data)
-        if left.server != there.server:
-            addon_manager.renew(left, console.say)  # it reached the API through the load balancer
+        after = scaling.remove(platform.provider, before, node, console, delete_data=delete_data)
+        if after.server != before.server:
+            addon_manager.renew(after, console.say)  # it reached the API through the load balancer
     console.say(
-        f"removed {node}: {name} has {left.spec.control_planes} control planes and "
-        f"{left.spec.workers} workers"
+        f"removed {node}: {name} has {after.spec.control_planes} control planes and "
+        f"{after.spec.workers} workers"
     )
-    if left.server != there.server:
-        console.say(f"the API no longer has a load balancer: {left.server}")
+    if after.server != before.server:
+        console.say(f"the API no longer has a load balancer: {after.server}")
 
 
 def upgrade(console: Console, to: str, name: str, *, delete_data: bool = False) -> None:
     """Upgrade a cluster to another Kubernetes version."""
-    with alone(console, name) as (platform, there):
+    with alone(console, name) as (platform, before):
         require_healed(name)
-        now = upgrades.upgrade(platform, there, to, console, delete_data=delete_data)
-    if now is not there:
-        nodes = several(len(now.spec.node_keys()), "node")
-        etcd = f", {len(now.spec.etcd_keys())} etcd nodes" if now.spec.etcd_keys() else ""
-        console.say(
-            f"{name} now has Kubernetes {now.spec.version()}: {nodes}{etcd}, API at {now.server}"
-        )
+        after = upgrades.upgrade(platform, before, to, console, delete_data=delete_data)
+    if after is not before:
+        nodes = several(len(after.spec.node_keys()), "node")
+        if after.spec.etcd_keys():
+            nodes += f", {len(after.spec.etcd_keys())} etcd nodes"
+        version = after.spec.version()
+        console.say(f"{name} now has Kubernetes {version}: {nodes}, API at {after.server}")
 
 
 def load(console: Console, name: str, image: str, *, registry: bool, new_name: str = "") -> None:
-    """Load an image into every node, or push it to the lab's registry,
-    from which nodes pull it when they need it.
-    """
-    with alone(console, name) as (platform, there), dry_run.preparing():
-        lifecycle.require_running(there)
-        file: contextlib.AbstractContextManager[object] = contextlib.nullcontext(image)
-        if spare := spare_images.named(image, there.spec.kubernetes, platform.docker):
-            file = spare_images.built(spare, there.spec.kubernetes, console.say)
-        into = partial(registries.bring, say=console.say, proxy=there.proxy) if registry else None
-        where = (
-            f"the registry of {name}, which its nodes try first"
-            if registry
-            else f"every node of {name}"
-        )
-        with file as source, loading.found(platform.docker, str(source), new_name) as archive:
+    """Load an image into every node, or push it to the cluster's registry for nodes to pull."""
+    with alone(console, name) as (platform, target), dry_run.preparing():
+        lifecycle.require_running(target)
+        if registry:
+            push = partial(registries.bring, say=console.say, proxy=target.proxy)
+            destination = f"the registry of {name}, which its nodes try first"
+        else:
+            push = None
+            destination = f"every node of {name}"
+        with (
+            _provide_source(console, platform, target, image) as source,
+            loading.found(platform.docker, str(source), new_name) as archive,
+        ):
             if registry:
                 loading.require_one_name(archive)
-            plan = f"{', '.join(archive.names)} would go into {where}"
-            dry_run.stop_before_change(details=[plan])
-            with console.step(f"loaded {', '.join(archive.names)} into {where}"):
-                fallback = loading.distribute(archive, there.nodes, into)
-            if fallback:
-                console.line(fallback)
+            image_names = ", ".join(archive.names)
+            dry_run.stop_before_change(details=[f"{image_names} would go into {destination}"])
+            with console.step(f"loaded {image_names} into {destination}"):
+                fallback_note = loading.distribute(archive, target.nodes, push)
+            if fallback_note:
+                console.line(fallback_note)
             for unproven in archive.unproven_names():
                 console.line(
                     f"{image} does not have the digest of {unproven}; "
                     "pods get it under that name anyway"
                 )
             if not registry:
-                loaded_images.remove_replaced(platform.provider, there, console)
-            if not registry and any(name.endswith(":latest") for name in archive.names):
-                console.line(
-                    "pods need imagePullPolicy: "
-                    "IfNotPresent, since Kubernetes pulls :latest each time"
-                )
+                loaded_images.remove_replaced(platform.provider, target, console)
+                _warn_of_latest_tag(console, archive.names)
+
+
+def _provide_source(
+    console: Console, platform: Platform, target: Cluster, image: str
+) -> contextlib.AbstractContextManager[object]:
+    """Provide the image as the user named it, or build its archive if it is one of kubedrill's."""
+    spare_image = spare_images.named(image, target.spec.kubernetes, platform.docker)
+    if spare_image:
+        return spare_images.built(spare_image, target.spec.kubernetes, console.say)
+    return contextlib.nullcontext(image)
+
+
+def _warn_of_latest_tag(console: Console, image_names: Iterable[str]) -> None:
+    if any(name.endswith(":latest") for name in image_names):
+        console.line(
+            "pods need imagePullPolicy: IfNotPresent, since Kubernetes pulls :latest each time"
+        )
 
 
 def run_registry(console: Console, name: str, source: str, upstream: str) -> None:
-    """Run a registry in the lab: one for loaded images,
-    or a pull-through cache of another registry.
-    """
+    """Run a registry in the cluster: for loaded images, or as a pull-through cache of `source`."""
     # Lock the cluster: two runs at once would choose the same port.
-    with alone(console, name) as (_, there), dry_run.preparing():
-        lifecycle.require_running(there)
+    with alone(console, name) as (_, target), dry_run.preparing():
+        lifecycle.require_running(target)
         if source:
             registries.require_valid_mirror(source, upstream)
-        binary = upstream_binary(there, "registry", console.say)
+        binary = upstream_binary(target, "registry", console.say)
         if source:
-            with console.step(
-                f"the cache of {source} is running, and the nodes of {name} try it first"
-            ):
-                found = registries.mirror(there.nodes, source, upstream, console.say, binary)
+            step = f"the cache of {source} is running, and the nodes of {name} try it first"
+            with console.step(step):
+                cache = registries.mirror(target.nodes, source, upstream, console.say, binary)
             console.say(
-                f"the cache is at {found.url}, and pulls missing images from {found.upstream}"
+                f"the cache is at {cache.url}, and pulls missing images from {cache.upstream}"
             )
         else:
             with console.step(f"the registry of {name} is running"):
-                found = registries.lab_registry(there.nodes, console.say, binary)
+                registry = registries.lab_registry(target.nodes, console.say, binary)
             console.say(
-                f"the registry is at {found.url}; push images to it with: "
+                f"the registry is at {registry.url}; push images to it with: "
                 f"invoke load IMAGE --registry --name {name}"
             )
 
@@ -244,19 +250,14 @@ def require_healed(name: str) -> None:
         )
 
 
-def _list(console: Console, name: str) -> None:
+def _list_checkpoints(console: Console, name: str) -> None:
     platform = cluster.local_platform(console)
     platform.provider.check()
-    cluster.attach(platform.provider, name)
-    rows = [
-        (
-            checkpoint.name,
-            time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(checkpoint.taken)),
-            str(len(checkpoint.nodes)),
-            f"{checkpoint.mebibytes} MiB",
-        )
-        for checkpoint in checkpoints.listed(platform.provider, name)
-    ]
+    cluster.attach(platform.provider, name)  # raises if the cluster does not exist
+    rows = []
+    for saved in checkpoints.listed(platform.provider, name):
+        created = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(saved.taken))
+        rows.append((saved.name, created, str(len(saved.nodes)), f"{saved.mebibytes} MiB"))
     if rows:
         console.table(("checkpoint", "taken", "nodes", "size"), rows)
     else:

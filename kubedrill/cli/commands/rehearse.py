@@ -28,20 +28,19 @@ def rehearse(
 ) -> int:
     """Rehearse, and return the exit status for the manifests as they are."""
     if keep and name:
-        what = "--keep is for a new cluster, and the one of --name stays anyway"
-        raise InvalidSpec(what, todo=["leave one out"])
-    further = _drills(settings.event)
+        problem = "--keep is for a new cluster, and the one of --name stays anyway"
+        raise InvalidSpec(problem, todo=["leave one out"])
+    extra_drills = _find_named_drills(settings.event)
     directory = Path(out) if out else None
 
     def show(result: RehearsalResult) -> None:
-        result_screen.show(
-            result.run, result.original or result.directory, console, result.directory
-        )
+        original_directory = result.original or result.directory
+        result_screen.show(result.run, original_directory, console, result.directory)
         ledger.add_run(result.run, result.directory)
 
     try:
         result = steps.rehearse(
-            settings, further, console, name=name, keep=keep, out=directory, show=show
+            settings, extra_drills, console, name=name, keep=keep, out=directory, show=show
         )
     except NothingToRelease as error:
         console.line(printable(f"INCONCLUSIVE: {error.what}"))
@@ -50,28 +49,28 @@ def rehearse(
     return STATUS[result.run.verdict]
 
 
-def _list_events() -> str:
-    usual = [name for name, event in EVENTS.items() if not event.needs_old_version]
-    of_releases = [name for name in EVENTS if name not in usual]
-    return f"events: {', '.join(usual)}; with --from, also {' and '.join(of_releases)}"
+def _describe_events() -> str:
+    usual_events = [name for name, event in EVENTS.items() if not event.needs_old_version]
+    release_events = [name for name in EVENTS if name not in usual_events]
+    return f"events: {', '.join(usual_events)}; with --from, also {' and '.join(release_events)}"
 
 
-def _drills(events: Sequence[str]) -> list[Scenario]:
+def _find_named_drills(events: Sequence[str]) -> list[Scenario]:
     """Return the drills that `--event` names besides the events of a rehearsal."""
-    wanted = [name for name in dict.fromkeys(events) if name not in EVENTS]
-    if not wanted:
+    drill_names = [name for name in dict.fromkeys(events) if name not in EVENTS]
+    if not drill_names:
         return []
-    known = {drill.name: drill for drill in drills.load_drills(discovery.folders())}
-    for name in wanted:
-        if name not in known:
-            guess = nearest(name, [*EVENTS, *known]).partition("; known")[0]
+    drill_by_name = {drill.name: drill for drill in drills.load_drills(discovery.folders())}
+    for name in drill_names:
+        if name not in drill_by_name:
+            # Cut off the list of all names that `nearest` adds if none is near.
+            guess = nearest(name, [*EVENTS, *drill_by_name]).partition("; known")[0]
             raise InvalidSpec(
                 f"there is no event or drill '{name}'{guess}",
-                todo=[_list_events(), "see all drills: invoke scenario --list"],
+                todo=[_describe_events(), "see all drills: invoke scenario --list"],
             )
-        if known[name].runbook:
-            todo = [
-                f"run it as a drill: invoke scenario {name} --name CLUSTER --service NAMESPACE/NAME"
-            ]
+        if drill_by_name[name].runbook:
+            command = f"invoke scenario {name} --name CLUSTER --service NAMESPACE/NAME"
+            todo = [f"run it as a drill: {command}"]
             raise InvalidSpec(f"{name} has no undo, so it cannot be an event", todo=todo)
-    return [known[name] for name in wanted]
+    return [drill_by_name[name] for name in drill_names]

@@ -1,4 +1,4 @@
-"""The tasks that work on clusters that kubedrill did not create."""
+"""The commands that work on clusters that kubedrill did not create."""
 
 from __future__ import annotations
 
@@ -24,13 +24,14 @@ from kubedrill.scenario.user_services.watching import Watching
 from kubedrill.system import paths
 from kubedrill.terminal.console import Console
 
+# The exit status for each verdict.
 STATUS = {"passed": 0, "failed": 1, "inconclusive": 3}
 
 
 def image(console: Console, target: str) -> None:
     """Write the image of measurements to an archive, or push it to a registry."""
 
-    def write(file: Path) -> None:
+    def write_archive(file: Path) -> None:
         platform = cluster.local_platform(console)
         _, bundle = build.upgrade_bundle(
             platform.docker, versions.DEFAULT, platform.missing, console.say
@@ -38,10 +39,20 @@ def image(console: Console, target: str) -> None:
         with cache.workplace(paths.cache()) as directory:
             shutil.copyfile(bundle.archive(HELLO, directory), file)
 
-    if name := push.deliver(target, write, console.say):
-        console.say(f"pushed {name}; use it with: invoke measure --context NAME --image {name}")
+    pushed_name = push.deliver(target, write_archive, console.say)
+    if pushed_name:
+        command = f"invoke measure --context NAME --image {pushed_name}"
+        console.say(f"pushed {pushed_name}; use it with: {command}")
     else:
         console.say(f"{target} holds {HELLO}")
+
+
+def require_one_cluster(name: str, context: str, kubeconfig: str) -> None:
+    """Raise if the flags choose both one of kubedrill's clusters and another one."""
+    if name and (context or kubeconfig):
+        raise InvalidSpec(
+            "--name is a cluster of kubedrill's own, --context any other", todo=["use one of them"]
+        )
 
 
 def measure(
@@ -58,20 +69,22 @@ def measure(
 ) -> int:
     """Measure a cluster while somebody changes it by other means. Return the exit status."""
     drill = measuring.measurement(measuring.duration(seconds))
-    if name and (context or kubeconfig):
-        raise InvalidSpec(
-            "--name is a cluster of kubedrill's own, --context any other", todo=["use one of them"]
-        )
+    require_one_cluster(name, context, kubeconfig)
     if watching:
         watching.require_good()
-    where = cluster_flags(name, context, kubeconfig)
+    flags = cluster_flags(name, context, kubeconfig)
     if not (context or kubeconfig):
-        # By its kubeconfig as well: the lock of a cluster would keep `invoke upgrade` from changing
-        # it meanwhile.
+        # Reach kubedrill's own cluster through its context, too. Its lock would keep
+        # `invoke upgrade` from changing it during the measurement.
         context = f"{PREFIX}{name or 'lab'}"
-    there = foreign.attach(Login.of(context, kubeconfig), image or HELLO, pull_secret)
+    remote_cluster = foreign.attach(Login.of(context, kubeconfig), image or HELLO, pull_secret)
     run, directory = runner.run(
-        drill, there, console, parts=remote_lab.PARTS, watching=watching, cluster_flags=where
+        drill,
+        remote_cluster,
+        console,
+        parts=remote_lab.PARTS,
+        watching=watching,
+        cluster_flags=flags,
     )
     if ledger:
         ledger.add_run(run, directory)

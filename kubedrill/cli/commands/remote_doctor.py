@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import json
 import shlex
 from collections.abc import Mapping, Sequence
@@ -19,17 +20,15 @@ from kubedrill.terminal.program_name import hinted
 
 
 def examine(console: Console, context: str, kubeconfig: str, *, allow: str, as_json: bool) -> int:
-    """Print what is possible in a cluster that kubedrill did not create;
-    return 0 if nothing is missing.
-    """
-    rights.drills(allow)
-    login = _login(context, kubeconfig)
-    where = shlex.join(
-        ["--context", login.context, *(["--kubeconfig", kubeconfig] if kubeconfig else [])]
-    )
-    return show_findings(
-        console, doctor.examine(login.kubectl, where, on_nodes=allow == rights.BREAK_NODES), as_json
-    )
+    """Print which drills are possible in another cluster; return 0 if nothing is missing."""
+    rights.drills(allow)  # raises for an unknown value
+    login = _log_in(context, kubeconfig)
+    cluster_flags = ["--context", login.context]
+    if kubeconfig:
+        cluster_flags += ["--kubeconfig", kubeconfig]
+    may_break_nodes = allow == rights.BREAK_NODES
+    findings = doctor.examine(login.kubectl, shlex.join(cluster_flags), on_nodes=may_break_nodes)
+    return show_findings(console, findings, as_json)
 
 
 def examine_host(
@@ -40,22 +39,22 @@ def examine_host(
     *,
     as_json: bool,
 ) -> int:
-    """Print whether a cluster can run the nodes of a lab as pods; return 0 if it can."""
-    return show_findings(
-        console,
-        hosting.examine(_login(context, kubeconfig).kubectl, load(None, convert_flags(size))),
-        as_json,
-    )
+    """Print whether a cluster can run the nodes of another one as pods; return 0 if it can."""
+    login = _log_in(context, kubeconfig)
+    wanted_spec = load(None, convert_flags(size))
+    findings = hosting.examine(login.kubectl, wanted_spec)
+    return show_findings(console, findings, as_json)
 
 
 def show_findings(console: Console, findings: Sequence[DoctorFinding], as_json: bool) -> int:
     """Print findings as a table or as JSON; return 1 if one of them is a failure, else 0."""
     if as_json:
-        raw(hinted(json.dumps([asdict(finding) for finding in findings], indent=1)) + "\n")
+        document = json.dumps([asdict(finding) for finding in findings], indent=1)
+        raw(hinted(document) + "\n")
     else:
         rows = [
-            (found.verdict, stored_words.current(found.name), found.found, found.follows)
-            for found in findings
+            (finding.verdict, stored_words.current(finding.name), finding.found, finding.follows)
+            for finding in findings
         ]
         console.table(("", "what", "found", "what follows"), rows)
     return exit_code(findings)
@@ -64,39 +63,41 @@ def show_findings(console: Console, findings: Sequence[DoctorFinding], as_json: 
 def print_rbac(
     context: str, kubeconfig: str, *, allow: str, user: str, hosting_labs: bool = False
 ) -> None:
-    """Print the objects that give a user all rights for drills, as YAML for `kubectl apply -f -`.
+    """Print the objects that give a user the permissions for drills, for `kubectl apply -f -`.
 
     Args:
-        hosting_labs: print the rights for labs whose nodes are pods of this cluster instead.
+        hosting_labs: print the permissions to run nodes as pods of this cluster instead.
         user: the name by which the API knows the user, or group:NAME; '' for the user of the
             context.
     """
-    needed, kubectl = {**rights.drills(allow), "optional": rights.OPTIONAL}, None
+    rules_by_purpose = {**rights.drills(allow), "optional": rights.OPTIONAL}
+    kubectl = None
     if hosting_labs or not user:
         try:
-            kubectl = _login(context, kubeconfig).kubectl
+            kubectl = _log_in(context, kubeconfig).kubectl
         except NotFound:
             if not user:
                 raise
     if hosting_labs:
-        needed = {"labs": hosting.rules(kubectl) if kubectl else hosting.RULES}
+        rules_by_purpose = {"labs": hosting.rules(kubectl) if kubectl else hosting.RULES}
     if not user and kubectl:
         user = rights.whoami(kubectl)
         if rights.is_session(user):
-            groups = (
-                ", ".join(rights.groups(kubectl)) or "none; an access entry of EKS can name some"
-            )
-            note(
-                f"{user} is the name of one session: "
-                "after the next login, the permissions may be missing. "
-                "Give them to a "
-                f"group instead: --user group:NAME (your groups: {groups})"
-            )
-    raw(rights.rbac(user, (rule for rules in needed.values() for rule in rules)))
+            _warn_of_session_name(user, rights.groups(kubectl))
+    all_rules = itertools.chain.from_iterable(rules_by_purpose.values())
+    raw(rights.rbac(user, all_rules))
 
 
-def _login(context: str, kubeconfig: str) -> Login:
-    """Return the login of a context, which may have asked the user something."""
+def _warn_of_session_name(user: str, groups: Sequence[str]) -> None:
+    group_names = ", ".join(groups) or "none; an access entry of EKS can name some"
+    note(
+        f"{user} is the name of one session: after the next login, the permissions may be missing. "
+        f"Give them to a group instead: --user group:NAME (your groups: {group_names})"
+    )
+
+
+def _log_in(context: str, kubeconfig: str) -> Login:
+    """Log in to a context. Its credential plugin may prompt the user."""
     login = Login.of(context, kubeconfig)
     login.begin()
     return login

@@ -1,4 +1,4 @@
-"""The commands that hand a build on: `invoke build --save` and `--load`."""
+"""The commands that move a build between machines: `invoke build --save` and `--load`."""
 
 from __future__ import annotations
 
@@ -15,11 +15,13 @@ from kubedrill.system import dry_run
 from kubedrill.terminal.console import Console
 
 
-def require_without(flag: str, others: Mapping[str, object]) -> None:
+def require_without(flag: str, other_flags: Mapping[str, object]) -> None:
     """Raise if one of the other flags is set."""
-    if given := [f"--{name}" for name, value in others.items() if value]:
+    conflicts = [f"--{name}" for name, value in other_flags.items() if value]
+    if conflicts:
         raise InvalidSpec(
-            f"--{flag} cannot be combined with {', '.join(given)}", todo=["run one after the other"]
+            f"--{flag} cannot be combined with {', '.join(conflicts)}",
+            todo=["run one after the other"],
         )
 
 
@@ -37,40 +39,42 @@ def save(
     Args:
         extras: first compile everything that is otherwise compiled at first use.
     """
-    location = saved_location.to_save(target, _wanted(kubernetes))
+    location = saved_location.to_save(target, _resolve_version(kubernetes))
     docker = cluster.local_platform(console).docker
     saving.require_free(docker, location, overwrite=overwrite)
     with dry_run.preparing(lambda: (f"save the build to {location}", ())):
         built = host.ensure_built(console, kubernetes, source, extras=extras)
         dry_run.stop_before_change()
     with console.step(f"saving to {location}"):
-        exact, description = saving.save(docker, built, location, console.say, overwrite=overwrite)
+        pinned_location, description = saving.save(
+            docker, built, location, console.say, overwrite=overwrite
+        )
     _say_contents(console, "saved", description)
-    console.line(f"load it with: invoke build --load {shlex.quote(exact)}")
+    console.line(f"load it with: invoke build --load {shlex.quote(pinned_location)}")
 
 
 def load(console: Console, kubernetes: str | None, origin: str) -> None:
     """Install a saved build, and print the command that creates a cluster from it."""
-    location = saved_location.to_load(origin, _wanted(kubernetes))
+    location = saved_location.to_load(origin, _resolve_version(kubernetes))
     with console.step(f"loading {location}"):
-        description = loading.load(
-            cluster.local_platform(console).docker, location, _wanted(kubernetes), console.say
-        )
+        docker = cluster.local_platform(console).docker
+        description = loading.load(docker, location, _resolve_version(kubernetes), console.say)
     _say_contents(console, "loaded", description)
-    plain = loaded.is_wanted(versions.DEFAULT, description.kubernetes)
-    flag = "" if plain else f" --kubernetes {description.kubernetes.removeprefix('v')}"
+    is_default_version = loaded.is_wanted(versions.DEFAULT, description.kubernetes)
+    flag = "" if is_default_version else f" --kubernetes {description.kubernetes.removeprefix('v')}"
     console.line(f"create a cluster from it: invoke up{flag}")
 
 
-def _wanted(kubernetes: str | None) -> str:
+def _resolve_version(kubernetes: str | None) -> str:
     return spec_loader.load(None, {"kubernetes": kubernetes}).wanted_kubernetes()
 
 
-def _say_contents(console: Console, done: str, description: Description) -> None:
+def _say_contents(console: Console, verb: str, description: Description) -> None:
     console.say(
-        f"{done} Kubernetes {description.kubernetes} for {description.architecture}, "
+        f"{verb} Kubernetes {description.kubernetes} for {description.architecture}, "
         f"from {description.source}"
     )
-    if lacking := [name for name in saving.AT_FIRST_USE if name not in description.programs]:
-        advice = " (to include all, add --extras)" if done == "saved" else ""
-        console.say(f"not included, and built at first use: {', '.join(lacking)}{advice}")
+    missing_binaries = [name for name in saving.AT_FIRST_USE if name not in description.programs]
+    if missing_binaries:
+        advice = " (to include all, add --extras)" if verb == "saved" else ""
+        console.say(f"not included, and built at first use: {', '.join(missing_binaries)}{advice}")

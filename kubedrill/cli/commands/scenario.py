@@ -43,25 +43,26 @@ def run(
     """
     request = replace(request, directories=tuple(discovery.folders()), is_dry=dry_run.is_on())
     all_drills = load_drills(request.directories)
-    _require_known(request, [drill.name for drill in all_drills], everything=everything)
+    _require_known_drills(request, [drill.name for drill in all_drills], everything=everything)
     if like is None:
-        return _run_known(console, request, ledger, all_drills)
+        return _check_and_run(console, request, ledger, all_drills)
     if request.config or request.cluster or request.checkpoint or request.elsewhere:
         todo = ["leave out --config, --name, --context and --kubeconfig"]
         raise InvalidSpec("--like describes a cluster that the drill creates", todo=todo)
     with saving.save_temporarily(like, console.say) as directory:
-        return _run_known(console, replace(request, config=directory), ledger, all_drills)
+        return _check_and_run(console, replace(request, config=directory), ledger, all_drills)
 
 
-def _run_known(
+def _check_and_run(
     console: Console, request: DrillRequest, ledger: Ledger, all_drills: Sequence[Scenario]
 ) -> int:
+    """Check the flags against the named drills, run the drills, and return the exit status."""
     drills = [drill for drill in all_drills if drill.name in request.names] or all_drills
     _check_cluster_flags(console, request, drills)
     _check_drill_flags(console, request, all_drills)
-    of_runbook = []
+    runbook_plan = []
     if request.runbook:
-        of_runbook = runbooks.check(console, request, drills if request.names else [])
+        runbook_plan = runbooks.check(console, request, drills if request.names else [])
         drills = [runbook_drills.with_runbook(drill, request.runbook) for drill in drills]
 
     runs = 0
@@ -70,12 +71,12 @@ def _run_known(
         planned = _plan_series(request, drills, all_drills)
         request = replace(request, fresh=request.fresh or planned.changes_clusters)
         runs = len(planned.list_turns())
-    places = ledger.expect([drill.name for drill in drills], runs=runs)
-    launch.run_drills(request, ledger, places, console)
+    indexes = ledger.expect([drill.name for drill in drills], runs=runs)
+    launch.run_drills(request, ledger, indexes, console)
 
     if ledger.verdict == outcomes.PLANNED:
         change, details = _describe_plan(ledger.outcomes)
-        dry_run.stop_before_change(change, [*details, *of_runbook, *_describe_endpoint(request)])
+        dry_run.stop_before_change(change, [*details, *runbook_plan, *_describe_endpoint(request)])
     if all(outcome.verdict == outcomes.SKIPPED for outcome in ledger.outcomes):
         console.line("INCONCLUSIVE: all drills were skipped")
     return outcomes.EXIT_STATUS[ledger.verdict]
@@ -108,14 +109,18 @@ def with_provider(settings: Sequence[str], provider: str) -> tuple[str, ...]:
     return *settings, f"provider={provider}"
 
 
-def _require_known(request: DrillRequest, known: list[str], *, everything: bool) -> None:
+def _require_known_drills(
+    request: DrillRequest, drill_names: list[str], *, everything: bool
+) -> None:
     """Raise InvalidSpec if a drill does not exist, or none was named."""
     names = request.names
     if request.compare:
-        series_flags.require_commas(request.compare, names, known)
+        series_flags.require_commas(request.compare, names, drill_names)
     todo = ["see all drills: invoke scenario --list", "or run all: invoke scenario --all"]
-    if unknown := [f"'{name}'{spec.nearest(name, known)}" for name in names if name not in known]:
-        raise InvalidSpec("there is no such drill", evidence=unknown, todo=todo)
+    unknown_names = [name for name in names if name not in drill_names]
+    if unknown_names:
+        evidence = [f"'{name}'{spec.nearest(name, drill_names)}" for name in unknown_names]
+        raise InvalidSpec("there is no such drill", evidence=evidence, todo=todo)
     if not names and not everything:
         raise InvalidSpec("name at least one drill", evidence=["none was named"], todo=todo)
 
@@ -126,13 +131,18 @@ def _check_cluster_flags(
     drills: Sequence[Scenario],
 ) -> None:
     """Raise unless the flags that choose or describe a cluster go together."""
-    chosen = cluster_settings.parse(request.settings)
-    of_file = _check_config(console, request, drills[0]) if request.config else {}
+    flag_settings = cluster_settings.parse(request.settings)
+    file_settings = _check_config(console, request, drills[0]) if request.config else {}
     if not request.cluster and not request.elsewhere:
-        _check_plugin(drills[0], cluster_settings.merge(of_file, chosen))
+        _check_plugin(drills[0], cluster_settings.merge(file_settings, flag_settings))
     if request.elsewhere:
-        flags = (request.cluster, request.checkpoint, request.settings, request.endpoint)
-        if any(flags) or request.compare or request.fresh:
+        own_cluster_flags = (
+            request.cluster,
+            request.checkpoint,
+            request.settings,
+            request.endpoint,
+        )
+        if any(own_cluster_flags) or request.compare or request.fresh:
             todo = ["leave out the flags for new clusters"]
             raise InvalidSpec("--context names a cluster that exists", todo=todo)
         if request.delete_emptydir_data:
@@ -154,14 +164,13 @@ def _check_config(console: Console, request: DrillRequest, drill: Scenario) -> d
     if request.cluster or request.checkpoint or request.elsewhere:
         todo = ["leave out --name and --context"]
         raise InvalidSpec("--config is for a cluster that the drill creates", todo=todo)
-    is_stream = request.config.exists() and not (
-        request.config.is_file() or request.config.is_dir()
-    )
-    if request.config.name == "-" or is_stream:
+    path = request.config
+    is_stream = path.exists() and not (path.is_file() or path.is_dir())
+    if path.name == "-" or is_stream:
         todo = ["give --config a file"]
         raise InvalidSpec("drills read their configuration again for each cluster", todo=todo)
-    chosen = cluster_settings.parse(request.settings)
-    return cluster_settings.read_file(request.config, drill.lenient().needs, console.say, chosen)
+    flag_settings = cluster_settings.parse(request.settings)
+    return cluster_settings.read_file(path, drill.lenient().needs, console.say, flag_settings)
 
 
 def _check_plugin(drill: Scenario, settings: Mapping[str, Any]) -> None:
@@ -169,9 +178,9 @@ def _check_plugin(drill: Scenario, settings: Mapping[str, Any]) -> None:
     if isinstance(settings.get("network"), Mapping):
         from kubedrill.clusters.network_plugin.sources import PluginSource
 
-        wanted = drill.within(settings).spec("drill")
-        assert isinstance(wanted.network, NetworkPlugin)
-        PluginSource(wanted.network).check(wanted)
+        cluster_spec = drill.within(settings).spec("drill")
+        assert isinstance(cluster_spec.network, NetworkPlugin)
+        PluginSource(cluster_spec.network).check(cluster_spec)
 
 
 def _check_drill_flags(

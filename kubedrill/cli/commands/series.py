@@ -12,12 +12,12 @@ from kubedrill.scenario import settings as cluster_settings
 from kubedrill.scenario.request import DrillRequest
 
 
-def require_commas(compare: str, names: Sequence[str], known: Sequence[str]) -> None:
+def require_commas(compare: str, names: Sequence[str], drill_names: Sequence[str]) -> None:
     """Raise InvalidSpec if a space has cut values off `--compare`. They look like drills."""
-    strays = [name for name in names if name not in known]
-    if strays and len(strays) < len(names):
+    unknown_names = [name for name in names if name not in drill_names]
+    if unknown_names and len(unknown_names) < len(names):
         raise InvalidSpec(
-            f"'{strays[0]}' is no drill, and --compare ends at the space after '{compare}'",
+            f"'{unknown_names[0]}' is no drill, and --compare ends at the space after '{compare}'",
             todo=["write the values with commas, and without spaces: --compare KEY=A,B"],
         )
 
@@ -45,29 +45,30 @@ def require_unchanged_clusters(series: RunSeries, drill: Scenario, request: Dril
 def check(
     series: RunSeries,
     drills: Sequence[Scenario],
-    known: Sequence[Scenario],
-    flags: Mapping[str, object],
+    all_drills: Sequence[Scenario],
+    cluster_flags: Mapping[str, object],
 ) -> None:
     """Raise InvalidSpec unless every variant can run.
 
     Args:
-        flags: the values of those that choose a cluster, by their names.
+        cluster_flags: the values of the flags that choose a cluster, by their names.
     """
     if len(drills) != 1:
         raise InvalidSpec("--repeat and --compare take one drill", todo=["name only one"])
-    given = [flag for flag, value in flags.items() if value]
-    if series.changes_clusters and given:
+    given_flags = [flag for flag, value in cluster_flags.items() if value]
+    if series.changes_clusters and given_flags:
         raise InvalidSpec(
             f"each value of {series.key} gets a new cluster, which is removed afterwards",
-            todo=[f"leave out {given[0]}"],
+            todo=[f"leave out {given_flags[0]}"],
         )
     for variant in series.variants:
         if variant.endpoint:
-            endpoint.check(variant.endpoint, drills, known, variant.settings)
+            endpoint.check(variant.endpoint, drills, all_drills, variant.settings)
     drill = series.widen(drills[0])
     for variant in series.variants:
         settings = cluster_settings.parse(variant.settings)
-        if reasons := drill.conflicts(settings):
-            what = f"{drill.name} cannot run with {' '.join(variant.settings)}"
-            raise InvalidSpec(what, evidence=[f"it {reason}" for reason in reasons])
-        drill.within(settings).spec("drill")
+        reasons = drill.conflicts(settings)
+        if reasons:
+            problem = f"{drill.name} cannot run with {' '.join(variant.settings)}"
+            raise InvalidSpec(problem, evidence=[f"it {reason}" for reason in reasons])
+        drill.within(settings).spec("drill")  # raises if the settings are invalid

@@ -21,48 +21,46 @@ def status(console: Console, name: str | None, *, as_json: bool) -> int:
     os.environ.setdefault("PYDANTIC_DISABLE_PLUGINS", "__all__")
     platform = cluster.local_platform(console)
     platform.provider.check()
-    found, broken = [], False
-    for each in [name] if name else platform.provider.clusters():
+    cluster_names = [name] if name else platform.provider.clusters()
+    reports = []
+    has_error = False
+    for cluster_name in cluster_names:
         try:
-            found.append(_read(cluster.attach(platform.provider, each)))
+            named_cluster = cluster.attach(platform.provider, cluster_name)
+            reports.append(_read_status(named_cluster))
         except KubedrillError as error:
             if name:
                 raise
             fail(error)
-            broken = True
+            has_error = True
+
+    statuses = [status for status, _ in reports]
     if as_json:
-        raw(
-            hinted(json.dumps([asdict(status) for status, _ in found], indent=1), keep_names=True)
-            + "\n"
-        )
-    elif not found and not broken:
+        document = json.dumps([asdict(status) for status in statuses], indent=1)
+        raw(hinted(document, keep_names=True) + "\n")
+    elif not cluster_names:
         console.line("there is no cluster; create one with: invoke up")
-    for status, waiting in found if not as_json else []:
-        _print(console, status, waiting)
-    return 0 if not broken and all(status.healthy for status, _ in found) else 1
+    else:
+        for status, pending_services in reports:
+            _print_status(console, status, pending_services)
+    is_healthy = not has_error and all(status.healthy for status in statuses)
+    return 0 if is_healthy else 1
 
 
-def _read(there: Cluster) -> tuple[ClusterStatus, list[str]]:
+def _read_status(named_cluster: Cluster) -> tuple[ClusterStatus, list[str]]:
     """Return the state of a cluster, and its Services that never get an address."""
-    waiting: list[str] = []
-    return cluster_status(there, lambda api: waiting.extend(without_address(there, api))), waiting
+    pending_services: list[str] = []
+    status = cluster_status(
+        named_cluster, lambda api: pending_services.extend(without_address(named_cluster, api))
+    )
+    return status, pending_services
 
 
-def _print(console: Console, status: ClusterStatus, waiting: list[str]) -> None:
+def _print_status(console: Console, status: ClusterStatus, pending_services: list[str]) -> None:
     console.line(
         f"{status.name}: Kubernetes {status.kubernetes}, API {status.server}: {status.api_in_words}"
     )
-    columns = (
-        "role",
-        "state",
-        "address",
-        "kubernetes",
-        *(["zone"] if any(node.zone for node in status.nodes) else []),
-    )
-    console.table(
-        ("node", *columns),
-        [(node.name, *(getattr(node, key) for key in columns)) for node in status.nodes],
-    )
+    _print_nodes(console, status)
     for node in status.nodes:
         if node.cordoned:
             console.line(
@@ -87,27 +85,39 @@ def _print(console: Console, status: ClusterStatus, waiting: list[str]) -> None:
         console.line(status.waits)
     if status.hollow:
         console.line(status.of_hollow)
-    if waiting:
-        console.line(f"without an address: {', '.join(waiting)}")
+    if pending_services:
+        console.line(f"without an address: {', '.join(pending_services)}")
         console.line(f"to give them one: invoke up --load-balancer --name {status.name}")
 
 
-def _list_next_steps(found: ClusterStatus) -> list[str]:
+def _print_nodes(console: Console, status: ClusterStatus) -> None:
+    # Each column is named as the field that it shows.
+    columns = ["role", "state", "address", "kubernetes"]
+    if any(node.zone for node in status.nodes):
+        columns.append("zone")
+    rows = []
+    for node in status.nodes:
+        cells = [getattr(node, column) for column in columns]
+        rows.append((node.name, *cells))
+    console.table(("node", *columns), rows)
+
+
+def _list_next_steps(status: ClusterStatus) -> list[str]:
     """Return what is wrong beyond the table of nodes, and the commands that help."""
-    lines = [f"`kubeadm reset` ran on {name}" for name in found.reset]
-    unknown = []
-    if found.api == ANSWERS:
-        running = [node for node in found.nodes if node.state == "running"]
-        unknown = [node.name for node in running if node.kubernetes == "unknown"]
-    lines += [f"{name} has no Node object" for name in unknown if name not in found.reset]
-    for name in found.without_etcd:
-        lines.append(f"etcd does not run on {name}; {outage.suggest_etcd_log(found.name, name)}")
-    if found.left_faults:
-        return [*lines, *fault_journals.describe_left(found.name, found.left_faults)]
-    if "invoke " in found.kubernetes:  # an interrupted command must go on first
+    lines = [f"`kubeadm reset` ran on {name}" for name in status.reset]
+    unregistered = []
+    if status.api == ANSWERS:
+        running = [node for node in status.nodes if node.state == "running"]
+        unregistered = [node.name for node in running if node.kubernetes == "unknown"]
+    lines += [f"{name} has no Node object" for name in unregistered if name not in status.reset]
+    for name in status.without_etcd:
+        lines.append(f"etcd does not run on {name}; {outage.suggest_etcd_log(status.name, name)}")
+    if status.left_faults:
+        return [*lines, *fault_journals.describe_left(status.name, status.left_faults)]
+    if "invoke " in status.kubernetes:  # an interrupted command must go on first
         return lines
-    if found.reset or unknown:
-        lines.append(f"repair the cluster: invoke up --name {found.name}")
-    elif found.api != ANSWERS and "invoke " not in found.api:
-        lines.append(f"if it is not starting just now, repair it: invoke up --name {found.name}")
+    if status.reset or unregistered:
+        lines.append(f"repair the cluster: invoke up --name {status.name}")
+    elif status.api != ANSWERS and "invoke " not in status.api:
+        lines.append(f"if it is not starting just now, repair it: invoke up --name {status.name}")
     return lines

@@ -20,7 +20,7 @@ FIRST_DRILLS = ("cluster/drills/test_drills.py::test_the_drill_passes[ha-failove
 # pytest's exit status if no test matches.
 _NO_TESTS = 5
 # Processors of emulated hosts: tests/host/processors.py.
-_HOSTS = ("amd64", "arm64")
+_PROCESSORS = ("amd64", "arm64")
 
 
 def test(
@@ -37,9 +37,13 @@ def test(
 
     Without any flag, the only test on a cluster is one drill (first_tests.py).
 
+    Args:
+        turn: the value of `--slice`.
+
     Returns:
         pytest's exit status.
     """
+    is_slice = turn is not None
     if turn is not None and (not turn.isdecimal() or unit or everything or vagrant):
         raise InvalidSpec(
             f"--slice {turn} is not valid here",
@@ -53,7 +57,7 @@ def test(
         raise MissingPrerequisite(
             "pytest-xdist is not installed", todo=["python -m pip install -e '.[dev]'"]
         )
-    if not (unit or more or everything or vagrant or keyword or turn is not None):
+    if not (unit or more or everything or vagrant or keyword or is_slice):
         if dry_run.is_on():
             with dry_run.preparing():
                 host.set_up_containers()
@@ -62,46 +66,51 @@ def test(
     if not unit:
         with dry_run.preparing():
             host.setup(console, VMS if vagrant else CONTAINERS)
-    marks = ("vagrant" if vagrant else "not vagrant") + (
-        "" if everything or turn is not None else " and not slow"
-    )
-    by_keyword = ["-k", keyword] if keyword else []
-    arguments = [*by_keyword, "-m", marks]
+
+    marks = "vagrant" if vagrant else "not vagrant"
+    if not (everything or is_slice):
+        marks += " and not slow"
+    keyword_options = ["-k", keyword] if keyword else []
+    arguments = [*keyword_options, "-m", marks]
     tests = paths.repository() / "tests"
-    first = (
-        _NO_TESTS if vagrant else _pytest(tests / "unit", *first_tests.in_parallel(), *arguments)
-    )
-    if unit or first not in (0, _NO_TESTS):
-        return first
+    unit_status = _NO_TESTS
+    if not vagrant:
+        unit_status = _run_pytest(tests / "unit", *first_tests.in_parallel(), *arguments)
+    if unit or unit_status not in (0, _NO_TESTS):
+        return unit_status
     host.build(console, None, building.AUTO, box=vagrant)
-    if turn is not None:
+    if is_slice:
         # The plan chooses the tests, whatever their marks.
-        arguments = [*by_keyword, f"--slice={turn}"]
-    others = _pytest(tests, f"--ignore={tests / 'unit'}", *arguments)
-    return first if others == _NO_TESTS else others
+        arguments = [*keyword_options, f"--slice={turn}"]
+    cluster_status = _run_pytest(tests, f"--ignore={tests / 'unit'}", *arguments)
+    if cluster_status == _NO_TESTS:  # a keyword may match only unit tests
+        return unit_status
+    return cluster_status
 
 
-def in_emulated_host(processor: str, keyword: str, others: Mapping[str, bool]) -> int:
-    """Run the checks of tests/host, which install and build what they need,
-    and return pytest's exit status.
+def in_emulated_host(processor: str, keyword: str, other_flags: Mapping[str, bool]) -> int:
+    """Run the checks of tests/host, and return pytest's exit status.
+
+    These checks install and build what they need.
 
     Args:
-        others: whether each flag that chooses other tests was given.
+        other_flags: whether each flag that chooses other tests was given.
     """
-    if processor not in _HOSTS:
+    if processor not in _PROCESSORS:
         raise InvalidSpec(
-            f"--host takes {' or '.join(_HOSTS)}, not '{processor}'",
+            f"--host takes {' or '.join(_PROCESSORS)}, not '{processor}'",
             todo=["to choose checks: invoke test --host --keyword hello"],
         )
-    if given := [f"--{flag}" for flag, is_given in others.items() if is_given]:
+    conflicts = [f"--{flag}" for flag, is_given in other_flags.items() if is_given]
+    if conflicts:
         raise InvalidSpec(
-            f"--host cannot be combined with {', '.join(given)}", todo=["invoke test --host"]
+            f"--host cannot be combined with {', '.join(conflicts)}", todo=["invoke test --host"]
         )
     _require_checkout()
-    chosen = ["-m", "host", *(["-k", keyword] if keyword else [])]
-    return _pytest(
-        paths.repository() / "tests" / "host", "--verbose", f"--host-processor={processor}", *chosen
-    )
+    arguments = ["--verbose", f"--host-processor={processor}", "-m", "host"]
+    if keyword:
+        arguments += ["-k", keyword]
+    return _run_pytest(paths.repository() / "tests" / "host", *arguments)
 
 
 def _require_checkout() -> None:
@@ -112,7 +121,7 @@ def _require_checkout() -> None:
         )
 
 
-def _pytest(*arguments: str | Path) -> int:
+def _run_pytest(*arguments: str | Path) -> int:
     """Run tests on the user's terminal, and return pytest's exit status."""
     dry_run.stop_before_change()
     return shell.interactive(first_tests.pytest_command(*arguments))

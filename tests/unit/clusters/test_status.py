@@ -214,7 +214,7 @@ def test_an_api_that_refuses_gets_advice(capsys: pytest.CaptureFixture[str]) -> 
     seen = status.ClusterStatus(
         "shop", "v1.34.3", "https://127.0.0.1:1", "/api/v1/nodes returned 403", False, ()
     )
-    status_command._print(Console(), seen, [])
+    status_command._print_status(Console(), seen, [])
     assert capsys.readouterr().out.endswith("repair it: invoke up --name shop\n")
 
 
