@@ -1,8 +1,8 @@
-"""Measure when an application with a volume answers: users wait for that, not for a Ready cluster.
+"""Measure when an application with a volume responds: users wait for that, not for Ready nodes.
 
-The application is a Deployment with a claim of the default class, and a Service. Its pod cannot
-start before its volume is mounted. kubectl applies it as soon as the cluster's command returns, and
-requests go to a node's address.
+The application is a Deployment with a PersistentVolumeClaim of the default class, and a Service.
+Its pod cannot start before its volume is mounted. kubectl applies it as soon as the command that
+creates the cluster returns, and requests go to a node's address.
 """
 
 from __future__ import annotations
@@ -20,14 +20,15 @@ from kubedrill.system.wait import until
 
 # The group of these figures.
 GROUP = "app"
+# The names of the figures. Saved files have them, so they do not change.
 WHAT = "until an application with a volume answers"
 EARLY = "the same with up --apply"
 # Time limits in seconds, not expected durations.
-_ANSWERS = 300
+_STARTUP_TIMEOUT = 300
 # While a Service has no endpoints, the kernel refuses only some connections, and leaves the others
 # without any reply.
-_REQUEST = 0.25
-_ADDRESS = 'jsonpath={.items[0].status.addresses[?(@.type=="InternalIP")].address}'
+_REQUEST_TIMEOUT = 0.25
+_FIRST_NODE_ADDRESS = 'jsonpath={.items[0].status.addresses[?(@.type=="InternalIP")].address}'
 
 
 def manifest() -> str:
@@ -46,36 +47,35 @@ def manifest() -> str:
 
 
 def start(kubeconfig: Path, *, applied: bool = False) -> None:
-    """Apply the application unless `up` has applied it, and wait for its first answer."""
+    """Apply the application unless `up` has applied it, and wait for its first response."""
     command = (kubectl.program(), f"--kubeconfig={kubeconfig}")
     if not applied:
         shell.run([*command, "apply", "--filename=-"], stdin=manifest())
-    address = shell.run([*command, "get", "nodes", f"--output={_ADDRESS}"]).stdout
-    endpoint = http.SocketAddress(address, workload.NODE_PORT, proxy=_proxy(kubeconfig))
+    address = shell.run([*command, "get", "nodes", f"--output={_FIRST_NODE_ADDRESS}"]).stdout
+    endpoint = http.SocketAddress(address, workload.NODE_PORT, proxy=_read_proxy_url(kubeconfig))
     until(
-        lambda: http.ask_once(endpoint, "GET", "/", _REQUEST).status,
+        lambda: http.ask_once(endpoint, "GET", "/", _REQUEST_TIMEOUT).status,
         lambda status: (status == 200, f"HTTP status {status}"),
-        within=_ANSWERS,
+        within=_STARTUP_TIMEOUT,
         every=0.1,
         what=f"a response from the application at {address}:{workload.NODE_PORT}",
         transient=(http.Unanswered,),
     )
 
 
-def _proxy(kubeconfig: Path) -> str:
-    """Return the way to the nodes of a cluster whose Docker daemon is on another host.
+def _read_proxy_url(kubeconfig: Path) -> str:
+    """Return the proxy that reaches the nodes if Docker runs on another host; else ''.
 
-    Empty if there is none.
-
-    `Credentials` knows it, too, but imports the kubernetes library: half a second of a core while
-    time is measured.
+    `Credentials` knows the proxy, too, but imports the kubernetes library. That would take half a
+    second of a core while time is measured.
     """
-    entries = kubeconfig_yaml.items(kubeconfig_yaml.parse(kubeconfig.read_text()), "clusters")
-    clusters = [kubeconfig_yaml.get(entry, "cluster") for entry in entries]
-    found = (
-        kubeconfig_yaml.scalar(kubeconfig_yaml.get(cluster, "proxy-url")) for cluster in clusters
-    )
-    return next(filter(None, found), "")
+    document = kubeconfig_yaml.parse(kubeconfig.read_text())
+    for entry in kubeconfig_yaml.items(document, "clusters"):
+        cluster = kubeconfig_yaml.get(entry, "cluster")
+        proxy_url = kubeconfig_yaml.scalar(kubeconfig_yaml.get(cluster, "proxy-url"))
+        if proxy_url:
+            return proxy_url
+    return ""
 
 
 def figures(label: str, ups: Sequence[Reading], starts: Sequence[Reading]) -> list[Figure]:
@@ -84,11 +84,11 @@ def figures(label: str, ups: Sequence[Reading], starts: Sequence[Reading]) -> li
     Args:
         label: control planes and workers: '1+2'.
         ups: times of the commands that created the clusters.
-        starts: times from then on until the first answers.
+        starts: times from then on until the first responses.
     """
     totals = [
-        Reading(up.value + began.value, worst([up, began]))
-        for up, began in zip(ups, starts, strict=True)
+        Reading(up.value + startup.value, worst([up, startup]))
+        for up, startup in zip(ups, starts, strict=True)
     ]
     return [
         figure(f"{WHAT}, {label}", "s", totals),

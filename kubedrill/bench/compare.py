@@ -1,10 +1,10 @@
 """Save figures as JSON, and compare two sets of figures.
 
-A difference is beyond the spread if the ranges of both sides do not touch, and each side has at
-least three values. If nothing differs, chance alone separates three values from three others once
+A difference is beyond the spread if the ranges of both sides do not overlap, and each side has at
+least three values. Even if nothing differs, chance separates three values from three others once
 in ten times (2 * 3! * 3! / 6!), and five from five once in 126. Each further figure gives chance
-another try. The word is 'perhaps' if, in more than one of twenty comparisons, chance would separate
-at least one of all compared figures.
+another try. If chance would separate some figure in more than one of twenty comparisons, a
+difference is only called 'perhaps less' or 'perhaps more'.
 """
 
 from __future__ import annotations
@@ -24,11 +24,13 @@ from kubedrill.system import paths
 # Schema 1 had times of functions, without the start of their process. They cannot be compared with
 # times of commands.
 SCHEMA = 2
+# The number of values that each side needs for a comparison.
 FEWEST = 3
 # Properties of the machine that must be equal for seconds to be comparable.
 ALIKE = ("processor", "cores", "memory", "linux", "cgroup", "engine")
 
-# Share of comparisons that may say 'less' or 'more' of any figure although nothing differs.
+# The accepted rate of false findings: the share of comparisons that may say 'less' or 'more' of
+# some figure although nothing differs.
 FALSE = 0.05
 
 Word = Literal["less", "more", "perhaps less", "perhaps more", "within the spread", "too few runs"]
@@ -52,9 +54,11 @@ class Compared:
     """Comparison of a figure that two sets of figures have in common.
 
     Args:
+        what: the name of the figure.
         old: the median before.
         new: the median now.
         ratio: new divided by old; None if old is 0.
+        word: the conclusion.
         taken: the share of this host's cores that its hypervisor took meanwhile, if that was much;
             else ''.
     """
@@ -107,8 +111,10 @@ def load(file: Path) -> Bench:
                 f"schema {content['schema']}, not {SCHEMA}: "
                 "another version of kubedrill wrote the file"
             )
-        figures = tuple(_figure(figure) for figure in content["figures"])
-        return Bench(dict(content["machine"]), figures, tuple(map(str, content["missing"])))
+        figures = tuple(_parse_figure(figure) for figure in content["figures"])
+        machine = dict(content["machine"])
+        missing = tuple(str(line) for line in content["missing"])
+        return Bench(machine, figures, missing)
     except (OSError, ValueError, KeyError, TypeError, AttributeError) as error:
         raise KubedrillError(
             f"{file} holds no figures of `invoke bench --json`",
@@ -117,48 +123,54 @@ def load(file: Path) -> Bench:
         ) from error
 
 
-def _figure(one: Mapping[str, Any]) -> Figure:
-    values = tuple(float(value) for value in one["values"])
+def _parse_figure(saved: Mapping[str, Any]) -> Figure:
+    values = tuple(float(value) for value in saved["values"])
     cores = tuple(
-        Cores(float(load["busy"]), float(load["taken"])) if load else None for load in one["cores"]
+        Cores(float(load["busy"]), float(load["taken"])) if load else None
+        for load in saved["cores"]
     )
     if not values or not all(map(math.isfinite, values)):
         raise ValueError("a figure has no values, or some are no numbers")
-    if not all(isinstance(one[key], str) for key in ("what", "unit", "goal")):
+    if not all(isinstance(saved[key], str) for key in ("what", "unit", "goal")):
         raise TypeError(
-            f"a figure has the name {one['what']!r}, "
-            f"the unit {one['unit']!r} and the goal {one['goal']!r}"
+            f"a figure has the name {saved['what']!r}, "
+            f"the unit {saved['unit']!r} and the goal {saved['goal']!r}"
         )
     if len(cores) not in (0, len(values)):
         raise ValueError("a figure lacks the load of the cores for some of its values")
-    return Figure(one["what"], one["unit"], values, one["goal"], cores)
+    return Figure(saved["what"], saved["unit"], values, saved["goal"], cores)
 
 
 def compare(old: Sequence[Figure], new: Sequence[Figure]) -> list[Compared]:
     """Compare the figures that both sides have, in the order of the new ones."""
-    before = {(figure.what, figure.unit): figure for figure in old}
-    pairs = [
-        (before[figure.what, figure.unit], figure)
-        for figure in new
-        if (figure.what, figure.unit) in before
+    old_by_name = {(figure.what, figure.unit): figure for figure in old}
+    pairs = []
+    for new_figure in new:
+        old_figure = old_by_name.get((new_figure.what, new_figure.unit))
+        if old_figure is not None:
+            pairs.append((old_figure, new_figure))
+    figure_count = sum(_has_enough_runs(*pair) for pair in pairs)
+    return [
+        _compare_figure(old_figure, new_figure, figure_count) for old_figure, new_figure in pairs
     ]
-    tries = sum(
-        min(len(comparison.values), len(other.values)) >= FEWEST for comparison, other in pairs
-    )
-    return [_compared(earlier, later, tries) for earlier, later in pairs]
+
+
+def _has_enough_runs(old: Figure, new: Figure) -> bool:
+    return min(len(old.values), len(new.values)) >= FEWEST
 
 
 def chance(old: int, new: int) -> float:
-    """Return the probability that the ranges of `old` and of `new` values do not touch although
-    nothing differs.
+    """Return the probability that two sets of values do not overlap although nothing differs.
+
+    Args:
+        old: the number of values on one side.
+        new: the number of values on the other side.
     """
     return 2 / math.comb(old + new, new)
 
 
 def runs_that_decide(figures: int) -> int:
-    """Return how many runs on each side turn 'perhaps' into 'less' or 'more' if this many
-    figures are compared.
-    """
+    """Return the runs that each side needs to avoid 'perhaps', for this number of figures."""
     runs = FEWEST
     while figures * chance(runs, runs) > FALSE:
         runs += 1
@@ -172,26 +184,22 @@ def explained(found: Sequence[Compared]) -> list[str]:
     """
     if not any(comparison.word.startswith("perhaps") for comparison in found):
         return []
-    figures = sum(comparison.word != "too few runs" for comparison in found)
+    figure_count = sum(comparison.word != "too few runs" for comparison in found)
     return [
-        f"perhaps: with so few runs, some of {figures} figures can differ by chance; "
-        f"{runs_that_decide(figures)} runs on each side are enough to decide (--runs)"
+        f"perhaps: with so few runs, some of {figure_count} figures can differ by chance; "
+        f"{runs_that_decide(figure_count)} runs on each side are enough to decide (--runs)"
     ]
 
 
 def only_in_one(old: Sequence[Figure], new: Sequence[Figure]) -> list[str]:
     """Return the names of figures that only one side has."""
-    names = (
-        {(figure.what, figure.unit) for figure in old},
-        {(figure.what, figure.unit) for figure in new},
-    )
-    return sorted(what for what, _ in names[0] ^ names[1])
+    old_keys = {(figure.what, figure.unit) for figure in old}
+    new_keys = {(figure.what, figure.unit) for figure in new}
+    return sorted(name for name, _ in old_keys.symmetric_difference(new_keys))
 
 
 def unlike(old: Mapping[str, str], new: Mapping[str, str]) -> list[str]:
-    """Return the differences between two machines that make their figures hard to compare: 'cores:
-    2, now 4'.
-    """
+    """Return how two machines differ in ways that affect figures: 'cores: 2, now 4'."""
     return [
         f"{key}: {old.get(key)}, now {new.get(key)}"
         for key in ALIKE
@@ -199,14 +207,11 @@ def unlike(old: Mapping[str, str], new: Mapping[str, str]) -> list[str]:
     ]
 
 
-def _compared(old: Figure, new: Figure, tries: int) -> Compared:
-    """Compare one of `tries` figures.
-
-    A difference that chance may explain gets the word 'perhaps'.
-    """
-    may_be_chance = tries * chance(len(old.values), len(new.values)) > FALSE
+def _compare_figure(old: Figure, new: Figure, figure_count: int) -> Compared:
+    """Compare one figure. The more figures are compared, the more often chance separates one."""
+    may_be_chance = figure_count * chance(len(old.values), len(new.values)) > FALSE
     word: Word = "within the spread"
-    if min(len(old.values), len(new.values)) < FEWEST:
+    if not _has_enough_runs(old, new):
         word = "too few runs"
     elif new.high < old.low:
         word = "perhaps less" if may_be_chance else "less"
@@ -217,12 +222,9 @@ def _compared(old: Figure, new: Figure, tries: int) -> Compared:
 
 
 def disturbed(old: Figure, new: Figure, names: tuple[str, str] = ("before", "now")) -> str:
-    """Return the shares of the cores that the host took during two measurements,
-    if they may explain a difference.
-    """
-    much = [
-        (name, bench.taken)
-        for name, bench in zip(names, (old, new), strict=True)
-        if (bench.taken or 0) > DISTURBED
-    ]
-    return ", ".join(f"{name} {percent(taken)}" for name, taken in much)
+    """Return the hypervisor's share of the cores on each side where it may explain a difference."""
+    remarks = []
+    for name, figure in zip(names, (old, new), strict=True):
+        if (figure.taken or 0) > DISTURBED:
+            remarks.append(f"{name} {percent(figure.taken)}")
+    return ", ".join(remarks)

@@ -15,8 +15,8 @@ class Cores:
     """Load of all cores, as shares of their time (0 to 1).
 
     Args:
-        busy: the share in which the cores were not idle, including what the host took.
-        taken: the share that the host of this virtual machine took.
+        busy: the share in which the cores were not idle, including `taken`.
+        taken: the share that the hypervisor took from this virtual machine (steal time).
     """
 
     busy: float
@@ -44,7 +44,9 @@ class Figure:
     """Quantity that was measured several times.
 
     Args:
+        what: the name of the figure.
         unit: s, MiB or % of a core.
+        goal: the target in words, such as 'at most 8 s'; '' if there is none.
         cores: the load of the cores for each value; empty if it is unknown for all.
     """
 
@@ -72,61 +74,61 @@ class Figure:
     @property
     def busy(self) -> float | None:
         """Return the median share of time in which the cores were busy; None if it is unknown."""
-        known = [cores.busy for cores in self.cores if cores]
-        return statistics.median(known) if known else None
+        shares = [cores.busy for cores in self.cores if cores]
+        return statistics.median(shares) if shares else None
 
     @property
     def taken(self) -> float | None:
-        """Return the largest share of the cores that the host took during a measurement;
-        None if it is unknown.
-        """
+        """Return the largest share of the cores that the hypervisor took; None if it is unknown."""
         return max((cores.taken for cores in self.cores if cores), default=None)
 
 
 def figure(what: str, unit: str, readings: Sequence[Reading], goal: str = "") -> Figure:
     """Create a figure from readings."""
-    return Figure(
-        what,
-        unit,
-        tuple(reading.value for reading in readings),
-        goal,
-        tuple(reading.cores for reading in readings),
-    )
+    values = tuple(reading.value for reading in readings)
+    cores = tuple(reading.cores for reading in readings)
+    return Figure(what, unit, values, goal, cores)
 
 
-def together(runs: Sequence[Figure]) -> Figure:
+def merge_runs(runs: Sequence[Figure]) -> Figure:
     """Return one figure with the values of all runs."""
-    return replace(
-        runs[0],
-        values=tuple(value for run in runs for value in run.values),
-        cores=tuple(cores for run in runs for cores in run.cores),
-    )
+    values: list[float] = []
+    cores: list[Cores | None] = []
+    for run in runs:
+        values += run.values
+        cores += run.cores
+    return replace(runs[0], values=tuple(values), cores=tuple(cores))
+
+
+def merge_by_figure(runs: Sequence[Sequence[Figure]]) -> list[Figure]:
+    """Merge the results of several runs, each of which has the same figures in the same order."""
+    return [merge_runs(runs_of_figure) for runs_of_figure in zip(*runs, strict=True)]
 
 
 def timed(work: Callable[[], object]) -> Reading:
     """Do some work, and return how many seconds it took."""
-    before, began = cpu.read(), time.monotonic()
+    cpu_before = cpu.read()
+    began = time.monotonic()
     work()
-    took = time.monotonic() - began
-    return Reading(took, between(before, cpu.read()))
+    seconds = time.monotonic() - began
+    return Reading(seconds, between(cpu_before, cpu.read()))
 
 
 def between(before: cpu.CpuTime | None, after: cpu.CpuTime | None) -> Cores | None:
     """Return the load of the cores between two moments; None if it is unknown."""
-    known = cpu.shares(before, after)
-    return Cores(round(known[0], 3), round(known[1], 3)) if known else None
+    shares = cpu.shares(before, after)
+    if not shares:
+        return None
+    busy, taken = shares
+    return Cores(round(busy, 3), round(taken, 3))
 
 
 def worst(several: Sequence[Reading]) -> Cores | None:
-    """Return the highest load of several readings,
-    for a value that is computed from all of them.
-    """
-    known = [reading.cores for reading in several if reading.cores]
-    return (
-        Cores(max(cores.busy for cores in known), max(cores.taken for cores in known))
-        if known
-        else None
-    )
+    """Return the highest load of several readings, for a value that is computed from them."""
+    loads = [reading.cores for reading in several if reading.cores]
+    if not loads:
+        return None
+    return Cores(busy=max(load.busy for load in loads), taken=max(load.taken for load in loads))
 
 
 def of_cluster(
@@ -137,23 +139,30 @@ def of_cluster(
     goal: str,
     idle: Sequence[Reading] = (),
 ) -> list[Figure]:
-    """Return the figures of a cluster size: time of bring-up, memory, disk, time of removal,
-    and processor at rest.
+    """Return the figures of a cluster size: bring-up, memory, disk, removal, and idle CPU.
 
     Args:
         label: control planes and workers: '1+2'.
+        ups: the time of each bring-up.
+        downs: the time of each removal.
         held: what the nodes used after each bring-up.
         idle: how much of a core each cluster took at rest, in percent; empty if that was not
             measured.
     """
-    pairs = list(zip(ups, held, strict=True))
-    return [
+    memory = []
+    disk = []
+    for up, usage in zip(ups, held, strict=True):
+        memory.append(Reading(usage.memory, up.cores))
+        disk.append(Reading(usage.disk, up.cores))
+    figures = [
         figure(f"up {label}, all Ready, CoreDNS available", "s", ups, goal),
-        figure(f"memory of {label}", "MiB", [Reading(pair.memory, up.cores) for up, pair in pairs]),
-        figure(f"disk of {label}", "MiB", [Reading(pair.disk, up.cores) for up, pair in pairs]),
+        figure(f"memory of {label}", "MiB", memory),
+        figure(f"disk of {label}", "MiB", disk),
         figure(f"down {label}", "s", downs, "at most 8 s"),
-        *([figure(f"processor at rest, {label}", "% of a core", idle)] if idle else []),
     ]
+    if idle:
+        figures.append(figure(f"processor at rest, {label}", "% of a core", idle))
+    return figures
 
 
 def percent(share: float | None) -> str:

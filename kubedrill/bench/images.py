@@ -1,4 +1,4 @@
-"""Measure how long four images take into a cluster, and until their pods are ready.
+"""Measure how long it takes to load four images into a cluster, and to start their pods.
 
 The images have the sizes and the numbers of files of a small shop: an ingress controller, a
 database, a Python application and a cache. Each is `hello` with random files beside it.
@@ -26,19 +26,21 @@ TOTAL = "until an application of these images is ready"
 # Megabytes, and the number of files.
 _CONTENTS = {"proxy": (270, 10), "database": (80, 500), "web": (60, 3000), "cache": (10, 50)}
 NAMES = {part: f"kubedrill.local/bench-{part}:1" for part in _CONTENTS}
-_READY = "300s"
+_READY_TIMEOUT = "300s"
 
 
 @contextlib.contextmanager
 def provide(docker: Docker, say: Callable[[str], None]) -> Iterator[None]:
-    """Give Docker the images for the time of a block."""
+    """Add the images to Docker, and remove them at the end of the block."""
     hello = components.build("kubedrill", components.go_version(), say) / "hello"
     with contextlib.ExitStack() as removals:
         for part, (megabytes, count) in _CONTENTS.items():
             with cache.workplace(paths.cache()) as directory:
-                _write_files(directory / "files.tar", hello, megabytes * 10**6 // count, count)
+                archive = directory / "files.tar"
+                file_size = megabytes * 10**6 // count
+                _write_files(archive, hello, file_size, count)
                 removals.callback(docker.remove_image, NAMES[part])
-                docker.import_configured(directory / "files.tar", NAMES[part], ['CMD ["/hello"]'])
+                docker.import_configured(archive, NAMES[part], ['CMD ["/hello"]'])
         yield
 
 
@@ -58,13 +60,21 @@ def start(kubeconfig: Path) -> None:
         deployments.append(deployment)
     command = (kubectl.program(), f"--kubeconfig={kubeconfig}")
     shell.run([*command, "apply", "--filename=-"], stdin=workload.manifest(*deployments))
-    wait = ("wait", "deployments", "--all", "--for=condition=Available", f"--timeout={_READY}")
+    wait = (
+        "wait",
+        "deployments",
+        "--all",
+        "--for=condition=Available",
+        f"--timeout={_READY_TIMEOUT}",
+    )
     shell.run([*command, *wait, f"--namespace={workload.NAMESPACE}"])
 
 
 def measure(up: Reading, load: Callable[[Sequence[str]], None], kubeconfig: Path) -> list[Figure]:
     """Return the figures of one cluster, whose creation took `up`."""
-    loading = timed(lambda: load(list(NAMES.values())))
-    steps = [up, loading, timed(lambda: start(kubeconfig))]
+    image_names = list(NAMES.values())
+    loading = timed(lambda: load(image_names))
+    starting = timed(lambda: start(kubeconfig))
+    steps = [up, loading, starting]
     total = Reading(sum(step.value for step in steps), worst(steps))
     return [figure(LOADING, "s", [loading]), figure(TOTAL, "s", [total])]

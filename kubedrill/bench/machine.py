@@ -19,7 +19,7 @@ from kubedrill.system import version
 def describe(
     docker: Mapping[str, Any], kubernetes: str, *, proc: Path = facts.PROC
 ) -> dict[str, str]:
-    """Return the properties of the machine as text, by name."""
+    """Return the properties of the machine as text, by name. `docker` is the daemon's info."""
     distribution = facts.distribution()
     return {
         "processor": processor((proc / "cpuinfo").read_text(errors="replace")),
@@ -37,11 +37,9 @@ def describe(
 
 
 def processor(cpuinfo: str) -> str:
-    """Return the processor's name from /proc/cpuinfo; the architecture if that names none,
-    as on arm64.
-    """
-    found = re.search(r"^model name\s*: (.*)$", cpuinfo, flags=re.MULTILINE)
-    return found[1].strip() if found else platform.machine()
+    """Return the processor's name from /proc/cpuinfo, or else the architecture, as on arm64."""
+    match = re.search(r"^model name\s*: (.*)$", cpuinfo, flags=re.MULTILINE)
+    return match[1].strip() if match else platform.machine()
 
 
 def revision() -> str:

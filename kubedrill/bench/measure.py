@@ -7,6 +7,7 @@ import statistics
 import sys
 import time
 from collections.abc import Callable, Sequence
+from functools import partial
 
 from kubedrill._renamed import old_parameters
 from kubedrill.bench import application, idle_drill, images
@@ -16,12 +17,12 @@ from kubedrill.bench.figures import (
     Used,
     between,
     figure,
+    merge_by_figure,
     of_cluster,
     timed,
-    together,
     worst,
 )
-from kubedrill.bench.user_commands import NAME, Fresh
+from kubedrill.bench.user_commands import NAME, UserCommands
 from kubedrill.clusters.cluster import Platform
 from kubedrill.clusters.health import usage
 from kubedrill.config import spec
@@ -59,12 +60,12 @@ USUAL = (
 GROUPS = (*USUAL, *LONG)
 # Numbers of hollow nodes, in a cluster that also has a control plane and a worker.
 HOLLOW = (100, 1000)
-# Seconds until a new cluster has finished the work that follows its bring-up, and for which it is
-# measured then.
-_SETTLED = 180
-_SAMPLE = 60
+# Seconds until a new cluster has finished the work that follows its bring-up.
+_SETTLE_SECONDS = 180
+# Seconds for which an idle cluster is measured.
+_SAMPLE_SECONDS = 60
 # Number of workers over which the figure 'each further worker' is averaged.
-_FURTHER = 4
+_FURTHER_WORKERS = 4
 
 
 def groups(only: str) -> tuple[str, ...]:
@@ -88,29 +89,38 @@ def prepare(platform: Platform, console: Console, wanted: Sequence[str]) -> str:
     return built.store.kubernetes
 
 
-def take(group: str, fresh: Fresh, runs: int, left_out: Callable[[str], None]) -> list[Figure]:
-    """Measure the figures of one group."""
+@old_parameters(fresh="commands")
+def take(
+    group: str, commands: UserCommands, runs: int, left_out: Callable[[str], None]
+) -> list[Figure]:
+    """Measure the figures of one group.
+
+    Args:
+        left_out: gets the reason for each run that does not count.
+    """
     if group == application.GROUP:
-        return _application(fresh, runs)
+        return _measure_application(commands, runs)
     if group == images.GROUP:
-        return _images(fresh, runs)
+        return _measure_images(commands, runs)
     if group in SIZES:
-        return _bring_up(fresh, runs, group)
+        return _measure_bring_up(commands, runs, group)
     if group == "drill":
-        return idle_drill.take(fresh, runs, left_out)
-    others = {
-        "tasks": _tasks,
-        "scale": _further_workers,
-        "nodes": _node_more_and_less,
-        "restart": _off_and_on,
-        "hollow": _hollow,
+        return idle_drill.take(commands, runs, left_out)
+    measure_by_group = {
+        "tasks": _measure_quick_commands,
+        "scale": _measure_further_workers,
+        "nodes": _measure_adding_and_removing,
+        "restart": _measure_restarts,
+        "hollow": _measure_hollow_nodes,
     }
-    return others[group](fresh, runs)
+    return measure_by_group[group](commands, runs)
 
 
 def used(nodes: Sequence[Node]) -> Used:
     """Return the memory and disk that kubedrill's nodes use."""
-    return Used(sum(map(usage.memory, nodes)), sum(map(usage.disk, nodes)))
+    memory = sum(usage.memory(node) for node in nodes)
+    disk = sum(usage.disk(node) for node in nodes)
+    return Used(memory, disk)
 
 
 def at_rest(group: str) -> list[Reading]:
@@ -120,14 +130,17 @@ def at_rest(group: str) -> list[Reading]:
     """
     if group != "idle":
         return []
-    _pass(_SETTLED)
-    before = cpu.read()
-    _pass(_SAMPLE)
-    cores = between(before, cpu.read())
-    return [Reading(100 * cores.busy * (os.cpu_count() or 1), cores)] if cores else []
+    _wait_seconds(_SETTLE_SECONDS)
+    cpu_before = cpu.read()
+    _wait_seconds(_SAMPLE_SECONDS)
+    cores = between(cpu_before, cpu.read())
+    if not cores:
+        return []
+    percent_of_core = 100 * cores.busy * (os.cpu_count() or 1)
+    return [Reading(percent_of_core, cores)]
 
 
-def _pass(seconds: float) -> None:
+def _wait_seconds(seconds: float) -> None:
     began = time.monotonic()
     wait.until(
         lambda: time.monotonic() - began,
@@ -138,84 +151,90 @@ def _pass(seconds: float) -> None:
     )
 
 
-def _tasks(fresh: Fresh, runs: int) -> list[Figure]:
+def _measure_quick_commands(commands: UserCommands, runs: int) -> list[Figure]:
+    """Measure commands that have almost nothing to do."""
+    listings = [timed(_list_tasks) for _ in range(runs)]
+    builds = [timed(lambda: commands.run("build")) for _ in range(runs)]
     return [
-        figure("invoke --list", "s", [timed(_list_tasks) for _ in range(runs)], "at most 0.5 s"),
-        figure(
-            "build with nothing to do",
-            "s",
-            [timed(lambda: fresh.run("build")) for _ in range(runs)],
-            "at most 5 s",
-        ),
+        figure("invoke --list", "s", listings, "at most 0.5 s"),
+        figure("build with nothing to do", "s", builds, "at most 5 s"),
     ]
 
 
-def _bring_up(fresh: Fresh, runs: int, group: str) -> list[Figure]:
+def _measure_bring_up(commands: UserCommands, runs: int, group: str) -> list[Figure]:
     control_planes, workers, goal = SIZES[group]
-    ups, downs, held, idle = [], [], [], []
+    ups = []
+    downs = []
+    usages = []
+    idle = []
     for _ in range(runs):
-        with fresh.cluster(control_planes, workers) as up:
+        with commands.cluster(control_planes, workers) as up:
             ups.append(up)
-            held.append(used(fresh.nodes()))
+            usages.append(used(commands.nodes()))
             idle += at_rest(group)
-            downs.append(timed(fresh.down))
-    return of_cluster(f"{control_planes}+{workers}", ups, downs, held, goal, idle)
+            downs.append(timed(commands.down))
+    return of_cluster(f"{control_planes}+{workers}", ups, downs, usages, goal, idle)
 
 
-def _application(fresh: Fresh, runs: int) -> list[Figure]:
+def _measure_application(commands: UserCommands, runs: int) -> list[Figure]:
     control_planes, workers, _ = SIZES[application.GROUP]
-    ups, starts = [], []
+    ups = []
+    starts = []
     for _ in range(runs):
-        with fresh.cluster(control_planes, workers) as up:
+        with commands.cluster(control_planes, workers) as up:
             ups.append(up)
-            starts.append(timed(lambda: application.start(fresh.kubeconfig)))
+            starts.append(timed(lambda: application.start(commands.kubeconfig)))
     return application.figures(f"{control_planes}+{workers}", ups, starts)
 
 
-def _images(fresh: Fresh, runs: int) -> list[Figure]:
+def _measure_images(commands: UserCommands, runs: int) -> list[Figure]:
     control_planes, workers, _ = SIZES[images.GROUP]
-    taken = []
+    figures_by_run = []
     for _ in range(runs):
-        with fresh.cluster(control_planes, workers) as up:
-            taken.append(images.measure(up, fresh.load, fresh.kubeconfig))
-    return [together(of_runs) for of_runs in zip(*taken, strict=True)]
+        with commands.cluster(control_planes, workers) as up:
+            figures_by_run.append(images.measure(up, commands.load, commands.kubeconfig))
+    return merge_by_figure(figures_by_run)
 
 
-def _further_workers(fresh: Fresh, runs: int) -> list[Figure]:
-    each, memory, disk = [], [], []
+def _measure_further_workers(commands: UserCommands, runs: int) -> list[Figure]:
+    """Measure what one more worker costs, from a small cluster and a larger one."""
+    seconds_per_worker = []
+    memory = []
+    disk = []
     for _ in range(runs):
-        with fresh.cluster(1, 2) as short:
+        with commands.cluster(1, 2) as small_up:
             pass
-        with fresh.cluster(1, 2 + _FURTHER) as long:
-            cores = worst([short, long])
-            each.append(Reading((long.value - short.value) / _FURTHER, cores))
-            workers = [node for node in fresh.nodes() if node.role == "worker"]
-            memory.append(Reading(statistics.median(map(usage.memory, workers)), long.cores))
-            disk.append(Reading(statistics.median(map(usage.disk, workers)), long.cores))
+        with commands.cluster(1, 2 + _FURTHER_WORKERS) as large_up:
+            cores = worst([small_up, large_up])
+            extra_seconds = large_up.value - small_up.value
+            seconds_per_worker.append(Reading(extra_seconds / _FURTHER_WORKERS, cores))
+            workers = [node for node in commands.nodes() if node.role == "worker"]
+            median_memory = statistics.median(usage.memory(node) for node in workers)
+            median_disk = statistics.median(usage.disk(node) for node in workers)
+            memory.append(Reading(median_memory, large_up.cores))
+            disk.append(Reading(median_disk, large_up.cores))
     return [
-        figure("each further worker", "s", each, "at most 2.5 s"),
+        figure("each further worker", "s", seconds_per_worker, "at most 2.5 s"),
         figure("memory of a worker", "MiB", memory, "at most 120 MiB"),
         figure("disk of a worker", "MiB", disk, "at most 50 MiB"),
     ]
 
 
-def _node_more_and_less(fresh: Fresh, runs: int) -> list[Figure]:
-    """Add a worker and a second control plane, and remove both again:
-    in each run on the same 1+1 cluster.
-    """
-    plane = "a second control plane, with a load balancer"
+def _measure_adding_and_removing(commands: UserCommands, runs: int) -> list[Figure]:
+    """Add a worker and a second control plane to a 1+1 cluster, and remove both, in each run."""
+    control_plane = "a second control plane, with a load balancer"
     steps = {
         "add a worker": ("add-node",),
-        f"add {plane}": ("add-node", "--control-plane"),
-        f"remove {plane}": ("remove-node", "control-plane-2"),
+        f"add {control_plane}": ("add-node", "--control-plane"),
+        f"remove {control_plane}": ("remove-node", "control-plane-2"),
         "remove a worker": ("remove-node", "worker-2"),
     }
-    with fresh.cluster(1, 1):
-        taken = _in_order(fresh, runs, steps)
-    return [figure(what, "s", readings) for what, readings in taken.items()]
+    with commands.cluster(1, 1):
+        readings_by_name = _time_steps(commands, runs, steps)
+    return [figure(name, "s", readings) for name, readings in readings_by_name.items()]
 
 
-def _off_and_on(fresh: Fresh, runs: int) -> list[Figure]:
+def _measure_restarts(commands: UserCommands, runs: int) -> list[Figure]:
     goals = {
         "checkpoint of 1+2, with stop and start": "at most 10 s",
         "restore of 1+2, with start": "at most 10 s",
@@ -226,63 +245,70 @@ def _off_and_on(fresh: Fresh, runs: int) -> list[Figure]:
         "checkpoint of 1+2, with stop and start": ("checkpoint", "RUN"),
         "restore of 1+2, with start": ("restore", "RUN"),
     }
-    with fresh.cluster(1, 2):
-        taken = _in_order(fresh, runs, steps)
-    return [figure(what, "s", readings, goals.get(what, "")) for what, readings in taken.items()]
+    with commands.cluster(1, 2):
+        readings_by_name = _time_steps(commands, runs, steps)
+    return [
+        figure(name, "s", readings, goals.get(name, ""))
+        for name, readings in readings_by_name.items()
+    ]
 
 
-def _in_order(
-    fresh: Fresh, runs: int, steps: dict[str, tuple[str, ...]]
+def _time_steps(
+    commands: UserCommands, runs: int, steps: dict[str, tuple[str, ...]]
 ) -> dict[str, list[Reading]]:
     """Run and time several commands in order, and repeat all of them for each run.
 
     The word RUN in a command becomes a name that is different in each run.
     """
-    taken: dict[str, list[Reading]] = {what: [] for what in steps}
+    readings_by_name: dict[str, list[Reading]] = {name: [] for name in steps}
     for number in range(runs):
-        for what, words in steps.items():
-            exact = [f"run-{number}" if word == "RUN" else word for word in words]
-            taken[what].append(timed(lambda exact=exact: fresh.run(*exact, "--name", NAME)))  # type: ignore[misc]
-    return taken
+        for name, words in steps.items():
+            arguments = [f"run-{number}" if word == "RUN" else word for word in words]
+            run_command = partial(commands.run, *arguments, "--name", NAME)
+            readings_by_name[name].append(timed(run_command))
+    return readings_by_name
 
 
-def _hollow(fresh: Fresh, runs: int) -> list[Figure]:
-    """Measure what hollow nodes cost: the time until all are Ready,
-    and the sizes that grow with their number.
-    """
+def _measure_hollow_nodes(commands: UserCommands, runs: int) -> list[Figure]:
+    """Measure what hollow nodes cost: the time until all are Ready, memory, and etcd's data."""
     figures = []
     for count in HOLLOW:
         label = f"with {count} hollow nodes"
-        ups, downs = [], []
-        held: dict[str, list[Reading]] = {}
+        ups = []
+        downs = []
+        sizes_by_name: dict[str, list[Reading]] = {}
         for _ in range(runs):
-            with fresh.cluster(1, 1, "--hollow", str(count)) as up:
+            with commands.cluster(1, 1, "--hollow", str(count)) as up:
                 ups.append(up)
-                leader = next(node for node in fresh.nodes() if node.role == "control-plane")
-                for what, size in _sizes(leader).items():
-                    held.setdefault(what, []).append(Reading(size, up.cores))
-                downs.append(timed(fresh.down))
+                control_plane = next(
+                    node for node in commands.nodes() if node.role == "control-plane"
+                )
+                for name, size in _read_sizes(control_plane).items():
+                    sizes_by_name.setdefault(name, []).append(Reading(size, up.cores))
+                downs.append(timed(commands.down))
         figures.append(figure(f"up 1+1 {label}, all Ready", "s", ups))
-        figures += [figure(f"{what} {label}", "MiB", readings) for what, readings in held.items()]
+        figures += [
+            figure(f"{name} {label}", "MiB", readings) for name, readings in sizes_by_name.items()
+        ]
         figures.append(figure(f"down 1+1 {label}", "s", downs))
     return figures
 
 
-def _sizes(leader: Node) -> dict[str, float]:
+def _read_sizes(control_plane: Node) -> dict[str, float]:
     """Return the sizes that grow with the number of nodes, in MiB."""
-    found = {
-        "memory of kube-apiserver": usage.program(leader, "kube-apiserver"),
-        "memory of etcd": usage.program(leader, "etcd"),
-        "etcd's data": usage.etcd_data(leader),
+    sizes = {
+        "memory of kube-apiserver": usage.program(control_plane, "kube-apiserver"),
+        "memory of etcd": usage.program(control_plane, "etcd"),
+        "etcd's data": usage.etcd_data(control_plane),
     }
-    known = {what: size for what, size in found.items() if size is not None}
-    if len(known) < len(found):
+    missing = [name for name, size in sizes.items() if size is None]
+    if missing:
         raise KubedrillError(
-            f"not all sizes could be measured on {leader.name}",
-            evidence=[f"not found: {what}" for what in found if what not in known],
+            f"not all sizes could be measured on {control_plane.name}",
+            evidence=[f"not found: {name}" for name in missing],
             todo=["check its control plane: invoke components"],
         )
-    return known
+    return {name: size for name, size in sizes.items() if size is not None}
 
 
 def _list_tasks() -> None:

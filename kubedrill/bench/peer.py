@@ -8,9 +8,10 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Protocol
 
+from kubedrill._renamed import OldName, old_parameters
 from kubedrill.bench import application, compare, images, measure
-from kubedrill.bench.figures import Figure, Used, figure, of_cluster, timed, together
-from kubedrill.bench.user_commands import Fresh
+from kubedrill.bench.figures import Figure, Used, figure, merge_by_figure, of_cluster, timed
+from kubedrill.bench.user_commands import UserCommands
 from kubedrill.config.spec import nearest
 from kubedrill.errors import InvalidSpec
 from kubedrill.images import build
@@ -62,16 +63,17 @@ class Side(Protocol):
         ...
 
 
+@old_parameters(fresh="commands")
 @dataclass(frozen=True)
 class Ours:
-    """kubedrill, run by its commands like the peer. Nodes have the same programs as the peer's."""
+    """kubedrill, run by its commands like the peer. Nodes have the same binaries as the peer's."""
 
-    fresh: Fresh
+    commands: UserCommands
 
     @property
     def kubeconfig(self) -> Path:
         """The kubeconfig that `kubedrill up` writes."""
-        return self.fresh.kubeconfig
+        return self.commands.kubeconfig
 
     def create(self, control_planes: int, workers: int) -> None:
         """Create a cluster with `kubedrill up`, which returns when the cluster is ready."""
@@ -79,32 +81,35 @@ class Ours:
 
     def up(self, control_planes: int, workers: int) -> None:
         """Create a cluster with `kubedrill up`."""
-        self.fresh.up(control_planes, workers, "--source", build.CONDA_FORGE)
+        self.commands.up(control_planes, workers, "--source", build.CONDA_FORGE)
 
     def with_application(self, control_planes: int, workers: int) -> None:
-        """Create a cluster with `kubedrill up --apply`,
-        and wait for the application's first answer.
-        """
+        """Create a cluster with `kubedrill up --apply`, and wait until the application responds."""
         file = self.kubeconfig.with_name("application.yaml")
         file.write_text(application.manifest())
-        self.fresh.up(control_planes, workers, "--source", build.CONDA_FORGE, "--apply", str(file))
+        self.commands.up(
+            control_planes, workers, "--source", build.CONDA_FORGE, "--apply", str(file)
+        )
         application.start(self.kubeconfig, applied=True)
 
     def load(self, names: Sequence[str]) -> None:
         """Load images with `kubedrill load`."""
-        self.fresh.load(names)
+        self.commands.load(names)
 
     def used(self) -> Used:
         """Return the memory and disk that the nodes use."""
-        return measure.used(self.fresh.nodes())
+        return measure.used(self.commands.nodes())
 
     def down(self) -> None:
         """Remove the cluster with `kubedrill down`. If that fails, remove what is left."""
         try:
-            self.fresh.down()
+            self.commands.down()
         except BaseException:
-            self.fresh.remove()
+            self.commands.remove()
             raise
+
+    # Name of earlier releases.
+    fresh = OldName("commands")
 
 
 def sizes(only: str) -> dict[str, tuple[int, int]]:
@@ -119,46 +124,61 @@ def sizes(only: str) -> dict[str, tuple[int, int]]:
             f"'{only}'{nearest(only, tuple(measure.SIZES))}",
             evidence=[f"sizes: {', '.join(measure.SIZES)}"],
         )
-    return {group: measure.SIZES[group][:2] for group in ([only] if only else USUAL)}
+    groups = [only] if only else USUAL
+    return {group: measure.SIZES[group][:2] for group in groups}
 
 
 def in_turn(
     ours: Side, peer: Side, group: str, runs: int, console: Console
 ) -> tuple[list[Figure], list[Figure]]:
-    """Create and remove clusters of one size, in turn ours and the peer's,
-    and return the figures of both.
-    """
-    taken: tuple[list[list[Figure]], list[list[Figure]]] = ([], [])
-    for number in range(runs):
-        for name, side, into in zip(("kubedrill", "the peer"), (ours, peer), taken, strict=True):
-            # The cluster before this one may have left data to write to the disk (kind's images are
-            # gigabytes). Write them now, so that they do not slow this one.
-            os.sync()
-            take = {application.GROUP: _application, images.GROUP: _images}.get(group)
-            into.append(take(side) if take else _cluster(side, group))
-            times = ", ".join(
-                f"{figure.what}: {figure.median:.1f} s" for figure in into[-1] if figure.unit == "s"
-            )
-            console.say(f"run {number + 1} of {runs}, {name}: {times}")
-    mine, theirs = (list(map(together, zip(*side, strict=True))) for side in taken)
-    return mine, theirs
+    """Measure one group with both tools alternately, and return our figures and the peer's."""
+    our_runs = []
+    peer_runs = []
+    for number in range(1, runs + 1):
+        title = f"run {number} of {runs}"
+        our_runs.append(_measure_once(ours, group, console, f"{title}, kubedrill"))
+        peer_runs.append(_measure_once(peer, group, console, f"{title}, the peer"))
+    return merge_by_figure(our_runs), merge_by_figure(peer_runs)
+
+
+def _measure_once(side: Side, group: str, console: Console, title: str) -> list[Figure]:
+    # The cluster before this one may have left data to write to the disk (kind's images are
+    # gigabytes). Write them now, so that they do not slow this one.
+    os.sync()
+    if group == application.GROUP:
+        figures = _measure_application(side)
+    elif group == images.GROUP:
+        figures = _measure_images(side)
+    else:
+        figures = _measure_cluster(side, group)
+    times = [f"{figure.what}: {figure.median:.1f} s" for figure in figures if figure.unit == "s"]
+    console.say(f"{title}: {', '.join(times)}")
+    return figures
 
 
 def rows(ours: Sequence[Figure], peer: Sequence[Figure]) -> list[tuple[str, ...]]:
     """Return table rows that show both sides. The ratio is our median divided by the peer's."""
-    compared = compare.compare(peer, ours)
-    return [
-        (
-            comparison.what,
-            *_words(comparison),
-            *_words(other),
-            "" if found.ratio is None else f"{found.ratio:.2f}",
-            found.word,
-            next((goal for name, goal in GOALS.items() if comparison.what.startswith(name)), ""),
-            compare.disturbed(comparison, other, ("kubedrill", "the peer")),
+    comparisons = compare.compare(peer, ours)
+    table: list[tuple[str, ...]] = []
+    for our_figure, peer_figure, comparison in zip(ours, peer, comparisons, strict=True):
+        row = (
+            our_figure.what,
+            *_format_median_and_spread(our_figure),
+            *_format_median_and_spread(peer_figure),
+            "" if comparison.ratio is None else f"{comparison.ratio:.2f}",
+            comparison.word,
+            _find_goal(our_figure.what),
+            compare.disturbed(our_figure, peer_figure, ("kubedrill", "the peer")),
         )
-        for comparison, other, found in zip(ours, peer, compared, strict=True)
-    ]
+        table.append(row)
+    return table
+
+
+def _find_goal(figure_name: str) -> str:
+    for prefix, goal in GOALS.items():
+        if figure_name.startswith(prefix):
+            return goal
+    return ""
 
 
 def named(peer: str, figures: Sequence[Figure]) -> list[Figure]:
@@ -169,18 +189,19 @@ def named(peer: str, figures: Sequence[Figure]) -> list[Figure]:
     return [replace(figure, what=f"{peer}: {figure.what}", goal="") for figure in figures]
 
 
-def _cluster(side: Side, group: str) -> list[Figure]:
+def _measure_cluster(side: Side, group: str) -> list[Figure]:
     """Create and remove one cluster."""
     control_planes, workers, goal = measure.SIZES[group]
     up = timed(lambda: side.up(control_planes, workers))
     try:
-        held, idle = side.used(), measure.at_rest(group)
+        usage = side.used()
+        idle = measure.at_rest(group)
     finally:
         down = timed(side.down)
-    return of_cluster(f"{control_planes}+{workers}", [up], [down], [held], goal, idle)
+    return of_cluster(f"{control_planes}+{workers}", [up], [down], [usage], goal, idle)
 
 
-def _application(side: Side) -> list[Figure]:
+def _measure_application(side: Side) -> list[Figure]:
     """Create one cluster, start an application there, and remove the cluster."""
     control_planes, workers, _ = measure.SIZES[application.GROUP]
     up = timed(lambda: side.create(control_planes, workers))
@@ -188,18 +209,18 @@ def _application(side: Side) -> list[Figure]:
         started = timed(lambda: application.start(side.kubeconfig))
     finally:
         side.down()
-    total, after = application.figures(f"{control_planes}+{workers}", [up], [started])
-    # The peer has no such flag, so its one way is compared with both of ours.
+    total, after_creation = application.figures(f"{control_planes}+{workers}", [up], [started])
+    # The peer has nothing like `up --apply`, so its total is compared with both of ours.
     if not isinstance(side, Ours):
-        return [total, after, replace(total, what=application.EARLY)]
+        return [total, after_creation, replace(total, what=application.EARLY)]
     try:
-        early = timed(lambda: side.with_application(control_planes, workers))
+        with_apply = timed(lambda: side.with_application(control_planes, workers))
     finally:
-        side.fresh.remove()
-    return [total, after, figure(application.EARLY, "s", [early])]
+        side.commands.remove()
+    return [total, after_creation, figure(application.EARLY, "s", [with_apply])]
 
 
-def _images(side: Side) -> list[Figure]:
+def _measure_images(side: Side) -> list[Figure]:
     """Create one cluster, load images, start their pods, and remove the cluster."""
     control_planes, workers, _ = measure.SIZES[images.GROUP]
     up = timed(lambda: side.create(control_planes, workers))
@@ -209,5 +230,5 @@ def _images(side: Side) -> list[Figure]:
         side.down()
 
 
-def _words(one: Figure) -> tuple[str, str]:
-    return f"{one.median:.1f} {one.unit}", f"{one.low:.1f} to {one.high:.1f}"
+def _format_median_and_spread(figure: Figure) -> tuple[str, str]:
+    return f"{figure.median:.1f} {figure.unit}", f"{figure.low:.1f} to {figure.high:.1f}"

@@ -26,12 +26,12 @@ from kubedrill.terminal.console import Console
 # The name of the cluster that is measured.
 NAME = "bench"
 # Time limit in seconds, not an expected duration.
-_WITHIN = 3600
+_TIMEOUT = 3600
 
 
 @old_parameters(place="platform")
 @dataclass(frozen=True)
-class Fresh:
+class UserCommands:
     """Runner of kubedrill commands, which also removes the cluster that they create."""
 
     platform: Platform
@@ -39,16 +39,16 @@ class Fresh:
     kubeconfig: Path
 
     def run(self, *words: str) -> None:
-        """Run a task to its end."""
+        """Run a command to its end."""
         env = {"KUBECONFIG": str(self.kubeconfig)}
         # In a checkout, `python -m` finds the package in the current directory.
-        done = shell.run(
-            argv(*words), env=env, cwd=paths.repository(), check=False, timeout=_WITHIN
+        result = shell.run(
+            argv(*words), env=env, cwd=paths.repository(), check=False, timeout=_TIMEOUT
         )
-        if done.status != 0:
+        if result.status != 0:
             raise KubedrillError(
-                f"`kubedrill {' '.join(words)}` failed (exit status {done.status})",
-                evidence=done.output.splitlines(),
+                f"`kubedrill {' '.join(words)}` failed (exit status {result.status})",
+                evidence=result.output.splitlines(),
                 todo=["run this command yourself, and follow its advice"],
             )
 
@@ -90,9 +90,9 @@ class Fresh:
 
         Whatever happens, the cluster is removed at the end.
         """
-        took = timed(lambda: self.up(control_planes, workers, *flags))
+        bring_up = timed(lambda: self.up(control_planes, workers, *flags))
         try:
-            yield took
+            yield bring_up
         finally:
             self.remove()
 
@@ -102,7 +102,7 @@ class Fresh:
 
 @old_parameters(place="platform")
 @contextlib.contextmanager
-def alone(platform: Platform, console: Console) -> Iterator[Fresh]:
+def alone(platform: Platform, console: Console) -> Iterator[UserCommands]:
     """Provide a runner of kubedrill commands to one benchmark at a time.
 
     Raises:
@@ -112,13 +112,11 @@ def alone(platform: Platform, console: Console) -> Iterator[Fresh]:
     platform.provider.check()
     with in_turn("bench"), tempfile.TemporaryDirectory(prefix="kubedrill-bench-") as directory:
         require_no_other_cluster(platform.provider)
-        yield Fresh(platform, console, Path(directory) / "kubeconfig")
+        yield UserCommands(platform, console, Path(directory) / "kubeconfig")
 
 
 def argv(*words: str) -> list[str]:
-    """Return the command line of a kubedrill task,
-    for the same Python interpreter as this process.
-    """
+    """Return the command line that runs kubedrill with this process's Python interpreter."""
     return [sys.executable, "-m", "kubedrill", *words]
 
 
@@ -139,5 +137,6 @@ def require_no_other_cluster(provider: Provider) -> None:
         )
 
 
-# Name of earlier releases.
+# Names of earlier releases.
+Fresh = UserCommands
 need_no_other = require_no_other_cluster

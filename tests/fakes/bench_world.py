@@ -14,7 +14,7 @@ import kubeadm_manifests
 import pytest
 
 from kubedrill.bench import application, measure, user_commands
-from kubedrill.bench.user_commands import Fresh
+from kubedrill.bench.user_commands import UserCommands
 from kubedrill.errors import CommandFailed
 from kubedrill.host import cpu
 from kubedrill.host.cpu import CpuTime
@@ -122,8 +122,8 @@ class Place:
         engine = SimpleNamespace(info=lambda: {"ServerVersion": "20.10.24", "Driver": "overlay2"})
         return SimpleNamespace(provider=provider, docker=engine, missing=frozenset())
 
-    def fresh(self, folder: Path) -> Fresh:
-        return Fresh(self.lab(), Console(), folder / "kubedrill-bench-test" / "kubeconfig")
+    def fresh(self, folder: Path) -> UserCommands:
+        return UserCommands(self.lab(), Console(), folder / "kubedrill-bench-test" / "kubeconfig")
 
     def started(self) -> list[str]:
         """The sizes that were brought up."""

@@ -39,16 +39,16 @@ from kubedrill.terminal.console import Console
 # Name of kind's cluster and of the network that only this cluster uses. kind's default network
 # ('kind') may be in use.
 NAME = "kubedrill-peer"
-# Where the nodes of both sides come from. kind's image needs a copy of each program, which official
+# Where the nodes of both sides come from. kind's image needs a copy of each binary, which official
 # packages lack.
 SOURCE = build.CONDA_FORGE
 # Time limits in seconds, not expected durations.
-_CREATE = 900
-_DELETE = 300
-_READY = 300
-_PULL = 300
-_RIGHTS = "/etc/kubernetes/super-admin.conf"
-_MANIFEST = "/kind/flannel.yaml"
+_CREATE_TIMEOUT = 900
+_DELETE_TIMEOUT = 300
+_READY_TIMEOUT = 300
+_PULL_TIMEOUT = 300
+_SUPER_ADMIN_CONF = "/etc/kubernetes/super-admin.conf"
+_FLANNEL_MANIFEST = "/kind/flannel.yaml"
 
 
 @old_parameters(engine="docker")
@@ -59,6 +59,8 @@ class Kind:
     Args:
         folder: holds kind's kubeconfig and configuration and, if kind needs one, its `docker`
             script.
+        missing: the capabilities that the Docker daemon lacks.
+        envoy: false if Envoy is needed but not available, so that HAProxy replaces it.
     """
 
     docker: Docker
@@ -70,10 +72,9 @@ class Kind:
     kubernetes: str = ""
 
     def helps(self, control_planes: int) -> list[str]:
-        """Return what kind cannot do on this machine by itself, a line each."""
-        return config.helps(
-            _spec(control_planes, 0), self.missing, facts.cgroup_version(), envoy=self.envoy
-        )
+        """Return a line for each workaround that kind needs on this machine."""
+        spec = _build_spec(control_planes, 0)
+        return config.helps(spec, self.missing, facts.cgroup_version(), envoy=self.envoy)
 
     @property
     def kubeconfig(self) -> Path:
@@ -81,9 +82,7 @@ class Kind:
         return self.folder / "kubeconfig"
 
     def up(self, control_planes: int, workers: int) -> None:
-        """Create a cluster, and wait until all nodes are Ready,
-        flannel is running and CoreDNS is available.
-        """
+        """Create a cluster, and wait for Ready nodes, flannel and CoreDNS."""
         self.create(control_planes, workers, ready=True)
 
     def create(self, control_planes: int, workers: int, *, ready: bool = False) -> None:
@@ -96,27 +95,19 @@ class Kind:
             KubedrillError: kind failed, or the cluster did not become ready. Nothing but the
                 cluster's logs is left.
         """
-        asked = _spec(control_planes, workers)
+        spec = _build_spec(control_planes, workers)
         file = self.folder / "cluster.yaml"
-        file.write_text(config.cluster_config(asked, self.image, facts.cgroup_version()))
+        file.write_text(config.cluster_config(spec, self.image, facts.cgroup_version()))
         create = ("create", "cluster", "--config", str(file), "--retain", "--wait", "0s")
         with ThreadPoolExecutor(1, thread_name_prefix="kind") as pool:
-            creating = pool.submit(self._run, *create, within=_CREATE)
+            creating = pool.submit(self._run, *create, within=_CREATE_TIMEOUT)
             try:
-                api = self._network(asked, creating)
+                api = self._install_flannel(spec, creating)
                 creating.result()
                 if ready:
-                    # Poll as often as `up` does.
-                    until(
-                        api.cluster,
-                        checks.cluster_ready(config.node_names(asked)),
-                        within=_READY,
-                        every=0.1,
-                        what="a cluster of kind that is ready",
-                        transient=(client.ApiUnavailable,),
-                    )
+                    _await_ready(api, spec)
             except KubedrillError as error:
-                logs = self._logs()
+                logs = self._export_logs()
                 self.remove()
                 raise KubedrillError(
                     "kind did not create its cluster",
@@ -130,7 +121,7 @@ class Kind:
 
     def load(self, names: Sequence[str]) -> None:
         """Load images of Docker's into all nodes, with one command."""
-        self._run("load", "docker-image", *names, within=_CREATE)
+        self._run("load", "docker-image", *names, within=_CREATE_TIMEOUT)
 
     def used(self) -> Used:
         """Return the memory of all containers, and the disk (/var) of all nodes.
@@ -145,7 +136,7 @@ class Kind:
 
     def down(self) -> None:
         """Remove the cluster as kind's users do."""
-        self._run("delete", "cluster", within=_DELETE)
+        self._run("delete", "cluster", within=_DELETE_TIMEOUT)
 
     def remove(self) -> None:
         """Remove the cluster's containers and their volumes, whatever state they are in."""
@@ -169,46 +160,52 @@ class Kind:
             argv += ["--kubeconfig", str(self.kubeconfig)]
         return shell.run(argv, env=environment, timeout=within)
 
-    def _network(self, asked: ClusterSpec, creating: Future[Result]) -> Kube:
-        """Apply flannel as soon as the API answers, as kubedrill's own bring-up does;
-        return a client of the API.
-        """
-        first = config.node_names(asked)[0]
-
-        def read() -> Result:
-            if creating.done():
-                creating.result()
-            return self.docker.execute(first, ["cat", _RIGHTS])
-
-        admin = until(
-            read,
-            lambda result: (result.status == 0, f"{_RIGHTS} does not exist yet"),
-            within=_CREATE,
-            every=0.2,
-            what=f"kubeadm on {first}",
-            transient=(NotFound,),
-        ).stdout
-        ports = self.docker.inspect_container(config.entrance(asked))["NetworkSettings"]["Ports"]
+    def _install_flannel(self, spec: ClusterSpec, creating: Future[Result]) -> Kube:
+        """Apply flannel as soon as the API responds, as kubedrill does. Return an API client."""
+        first_node = config.node_names(spec)[0]
+        endpoint = config.endpoint_container(spec)
+        admin_conf = self._await_admin_conf(first_node, creating)
+        ports = self.docker.inspect_container(endpoint)["NetworkSettings"]["Ports"]
         port = ports[f"{network.API_PORT}/tcp"][0]["HostPort"]
-        api = Kube(kubeconfig.standalone(NAME, admin, f"https://127.0.0.1:{port}"))
+        api = Kube(kubeconfig.standalone(NAME, admin_conf, f"https://127.0.0.1:{port}"))
 
-        def ready() -> str:
-            if creating.done():
-                creating.result()
+        def read_readyz() -> str:
+            _raise_if_failed(creating)
             return api.readyz()
 
         until(
-            ready,
-            lambda answer: (answer == "ok", answer),
-            within=_CREATE,
+            read_readyz,
+            lambda response: (response == "ok", response),
+            within=_CREATE_TIMEOUT,
             every=0.2,
-            what=f"the API of {first}",
+            what=f"the API of {first_node}",
             transient=(client.ApiUnavailable,),
         )
-        manifest = network.flannel_manifest(asked, self.image.flannel, config.entrance(asked))
-        self.docker.put_archive(first, "/", tar_of({_MANIFEST: (manifest.encode(), 0o644)}))
-        self._execute(first, ["kubectl", "--kubeconfig", _RIGHTS, "apply", "-f", _MANIFEST])
+        manifest = network.flannel_manifest(spec, self.image.flannel, endpoint)
+        self.docker.put_archive(
+            first_node, "/", tar_of({_FLANNEL_MANIFEST: (manifest.encode(), 0o644)})
+        )
+        self._execute(
+            first_node,
+            ["kubectl", "--kubeconfig", _SUPER_ADMIN_CONF, "apply", "-f", _FLANNEL_MANIFEST],
+        )
         return api
+
+    def _await_admin_conf(self, node: str, creating: Future[Result]) -> str:
+        """Return the administrator's kubeconfig, as soon as kubeadm has written it."""
+
+        def read_file() -> Result:
+            _raise_if_failed(creating)
+            return self.docker.execute(node, ["cat", _SUPER_ADMIN_CONF])
+
+        return until(
+            read_file,
+            lambda result: (result.status == 0, f"{_SUPER_ADMIN_CONF} does not exist yet"),
+            within=_CREATE_TIMEOUT,
+            every=0.2,
+            what=f"kubeadm on {node}",
+            transient=(NotFound,),
+        ).stdout
 
     def _execute(self, container: str, argv: Sequence[str]) -> str:
         """Return the output of a command in a container.
@@ -220,10 +217,10 @@ class Kind:
             raise CommandFailed(shell.pasteable(argv), result.status, result.output, container)
         return result.stdout
 
-    def _logs(self) -> Path:
+    def _export_logs(self) -> Path:
         directory = paths.new_folder(paths.state() / "logs", f"{NAME}-")
         with contextlib.suppress(KubedrillError):
-            self._run("export", "logs", str(directory), within=_DELETE)
+            self._run("export", "logs", str(directory), within=_DELETE_TIMEOUT)
         return directory
 
     # Name of earlier releases.
@@ -246,26 +243,31 @@ def here(platform: Platform, kubernetes: str, console: Console, *, several: bool
             evidence=[f"PATH={os.environ.get('PATH', '')}"],
             todo=["install it: apt-get install docker-cli (on Debian 12: docker.io)"],
         )
-    docker, suite, compiler = platform.docker, rootfs.choose(), components.go_version()
-    built, cargo = build.upgrade_bundle(docker, kubernetes, platform.missing, console.say, SOURCE)
+    docker = platform.docker
+    suite = rootfs.choose()
+    compiler = components.go_version()
+    built, bundle = build.upgrade_bundle(docker, kubernetes, platform.missing, console.say, SOURCE)
     store = built.store
     program = components.build(image.COMPONENT, compiler, console.say) / "kind"
-    name = image.ensure(docker, store, cargo, suite, compiler, console.say)
-    made = config.KindImage(name, store.etcd_tag, store.dns_tag, store.flannel_image)
+    image_name = image.ensure(docker, store, bundle, suite, compiler, console.say)
+    node_image = config.KindImage(image_name, store.etcd_tag, store.dns_tag, store.flannel_image)
     with only_one(NAME), tempfile.TemporaryDirectory(prefix="kubedrill-kind-") as temporary:
         directory = Path(temporary)
         if platform.missing:
+            run_flags = config.flags(isolation.isolation(platform.missing))
             wrapper = directory / "docker"
-            wrapper.write_text(
-                config.wrapper(docker_cli, config.flags(isolation.isolation(platform.missing)))
-            )
+            wrapper.write_text(config.wrapper(docker_cli, run_flags))
             wrapper.chmod(0o755)
+        # A single control plane has no load balancer, so Envoy is not missed.
         envoy = not several or has_envoy(docker, docker_cli)
-        kind = Kind(docker, program, directory, made, platform.missing, envoy, store.kubernetes)
+        kind = Kind(
+            docker, program, directory, node_image, platform.missing, envoy, store.kubernetes
+        )
         kind.remove()  # a killed run may have left a cluster
         try:
             if not envoy:
-                docker.tag_image(image.ensure_balancer(docker, suite, console.say), config.ENVOY)
+                replacement = image.ensure_balancer(docker, suite, console.say)
+                docker.tag_image(replacement, config.ENVOY)
             yield kind
         finally:
             kind.remove()
@@ -277,25 +279,44 @@ def here(platform: Platform, kubernetes: str, console: Console, *, several: bool
 @old_signature("kubedrill._compat.old_forms:has_envoy")
 @old_parameters(engine="docker")
 def has_envoy(docker: Docker, program: str) -> bool:
-    """Return whether Envoy's own image exists here or can be pulled."""
+    """Return whether Envoy's own image exists here, or can be pulled.
+
+    Args:
+        program: the path of the `docker` binary.
+    """
     if docker.has_image(config.ENVOY) and not is_stand_in(docker):
         return True
     try:
-        return (
-            shell.run([program, "pull", "--quiet", config.ENVOY], check=False, timeout=_PULL).status
-            == 0
+        pull = shell.run(
+            [program, "pull", "--quiet", config.ENVOY], check=False, timeout=_PULL_TIMEOUT
         )
     except CommandFailed:  # the time limit was reached
         return False
+    return pull.status == 0
 
 
 @old_parameters(engine="docker")
 def is_stand_in(docker: Docker) -> bool:
-    """Return whether the image with the name of Envoy's is our stand-in for it."""
+    """Return whether the image that has Envoy's name is our HAProxy."""
     return docker.has_image(config.ENVOY) and image.STAND_IN in docker.image_labels(config.ENVOY)
 
 
-def _spec(control_planes: int, workers: int) -> ClusterSpec:
-    return spec_loader.load(
-        None, {"name": NAME, "control_planes": control_planes, "workers": workers}
+def _raise_if_failed(creating: Future[Result]) -> None:
+    if creating.done():
+        creating.result()
+
+
+def _await_ready(api: Kube, spec: ClusterSpec) -> None:
+    until(
+        api.cluster,
+        checks.cluster_ready(config.node_names(spec)),
+        within=_READY_TIMEOUT,
+        every=0.1,  # as often as `up` polls
+        what="a cluster of kind that is ready",
+        transient=(client.ApiUnavailable,),
     )
+
+
+def _build_spec(control_planes: int, workers: int) -> ClusterSpec:
+    settings = {"name": NAME, "control_planes": control_planes, "workers": workers}
+    return spec_loader.load(None, settings)

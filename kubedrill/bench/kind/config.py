@@ -38,16 +38,17 @@ class KindImage:
 
 
 def cluster_config(spec: ClusterSpec, image: KindImage, cgroup: int) -> str:
-    """Return kind's configuration of a cluster
-    (https://kind.sigs.k8s.io/docs/user/configuration/).
+    """Return kind's configuration of a cluster.
+
+    The format: https://kind.sigs.k8s.io/docs/user/configuration/
     """
     roles = ["control-plane"] * spec.control_planes + ["worker"] * spec.workers
-    tags: dict[str, Any] = {"kind": "ClusterConfiguration"}
+    tags_patch: dict[str, Any] = {"kind": "ClusterConfiguration"}
     if image.etcd_tag:
-        tags["etcd"] = {"local": {"imageTag": image.etcd_tag}}
+        tags_patch["etcd"] = {"local": {"imageTag": image.etcd_tag}}
     if image.dns_tag:
-        tags["dns"] = {"imageTag": image.dns_tag}
-    patches = [tags] if len(tags) > 1 else []
+        tags_patch["dns"] = {"imageTag": image.dns_tag}
+    patches = [tags_patch] if image.etcd_tag or image.dns_tag else []
     if cgroup == 1:
         patches.append({"kind": "KubeletConfiguration", "failCgroupV1": False})
     config = {
@@ -71,19 +72,19 @@ def node_names(spec: ClusterSpec) -> tuple[str, ...]:
 
     The names are NAME-control-plane, NAME-control-plane2, NAME-worker and so on.
     """
-    counts = (("control-plane", spec.control_planes), ("worker", spec.workers))
-    return tuple(
-        f"{spec.name}-{role}{number if number > 1 else ''}"
-        for role, count in counts
-        for number in range(1, count + 1)
-    )
+    names = []
+    for role, count in (("control-plane", spec.control_planes), ("worker", spec.workers)):
+        for number in range(1, count + 1):
+            suffix = str(number) if number > 1 else ""
+            names.append(f"{spec.name}-{role}{suffix}")
+    return tuple(names)
 
 
-def entrance(spec: ClusterSpec) -> str:
-    """Return the container that serves the API endpoint: the load balancer,
-    or the only control plane.
-    """
-    return f"{spec.name}-{BALANCER}" if spec.control_planes > 1 else node_names(spec)[0]
+def endpoint_container(spec: ClusterSpec) -> str:
+    """Return the container of the API endpoint: the load balancer, or the only control plane."""
+    if spec.control_planes > 1:
+        return f"{spec.name}-{BALANCER}"
+    return node_names(spec)[0]
 
 
 def flags(isolation: Mapping[str, Any]) -> list[str]:
@@ -96,16 +97,16 @@ def flags(isolation: Mapping[str, Any]) -> list[str]:
         isolation: the result of `kubedrill.providers.docker.isolation.isolation` for this Docker
             daemon.
     """
-    given = [word for name in isolation.get("cap_add", []) for word in ("--cap-add", name)]
-    given += [word for name in isolation.get("cap_drop", []) for word in ("--cap-drop", name)]
-    given += [
-        word
-        for rule in isolation.get("device_cgroup_rules", [])
-        for word in ("--device-cgroup-rule", rule)
-    ]
+    run_flags = []
+    for capability in isolation.get("cap_add", []):
+        run_flags += ["--cap-add", capability]
+    for capability in isolation.get("cap_drop", []):
+        run_flags += ["--cap-drop", capability]
+    for rule in isolation.get("device_cgroup_rules", []):
+        run_flags += ["--device-cgroup-rule", rule]
     if isolation.get("MaskedPaths") == []:
-        given += ["--security-opt", "systempaths=unconfined"]
-    return given
+        run_flags += ["--security-opt", "systempaths=unconfined"]
+    return run_flags
 
 
 def wrapper(docker: str, instead: Sequence[str]) -> str:
@@ -132,14 +133,18 @@ exec {shlex.quote(docker)} "$@"
 
 
 def helps(spec: ClusterSpec, missing: frozenset[str], cgroup: int, *, envoy: bool) -> list[str]:
-    """Return what kind cannot do on this machine by itself, a line each; empty if it needs no help.
+    """Return a line for each workaround that kind needs on this machine.
 
     images/kind/kubedrill-help changes kind's nodes only if they are not privileged.
+
+    Args:
+        missing: the capabilities that the Docker daemon lacks.
+        envoy: whether Envoy's image is available.
     """
-    given = []
+    workarounds = []
     if missing:
         names = ", ".join(sorted(missing))
-        given += [
+        workarounds += [
             (
                 f"Docker lacks {names} and refuses --privileged: "
                 "a wrapper of `docker` replaces the flag"
@@ -148,15 +153,16 @@ def helps(spec: ClusterSpec, missing: frozenset[str], cgroup: int, *, envoy: boo
             "/dev/kmsg in its nodes is a link to /dev/null: the kubelet needs a kernel log",
         ]
         if "SYS_RESOURCE" in missing:
-            given.append(
+            workarounds.append(
                 "restrict_oom_score_adj is true for containerd: OOM scores cannot be lowered there"
             )
     if cgroup == 1:
-        given.append("cgroup v1: failCgroupV1 is false for the kubelet")
+        workarounds.append("cgroup v1: failCgroupV1 is false for the kubelet")
     if spec.control_planes > 1 and not envoy:
-        given.append(f"{ENVOY} is not available: HAProxy replaces it")
-    return given
+        workarounds.append(f"{ENVOY} is not available: HAProxy replaces it")
+    return workarounds
 
 
-# Name of earlier releases.
+# Names of earlier releases.
+entrance = endpoint_container
 Image = KindImage

@@ -24,27 +24,29 @@ from kubedrill.images.nodes.bundle import Bundle
 from kubedrill.providers.docker.docker_client import Docker
 from kubedrill.system import paths, shell
 
-COMPONENT, MODULE = "kind", "sigs.k8s.io/kind"
+COMPONENT = "kind"
+MODULE = "sigs.k8s.io/kind"
 # The label of the image that stands in for Envoy.
 STAND_IN = "kubedrill.stand-in"
 # Label of the image that the build of the node image leaves behind.
-_STAGE = "kubedrill.stage=kind-images"
+_STAGE_LABEL = "kubedrill.stage=kind-images"
 # Of kubedrill's own images, only the application that is measured is in kind's node image: kind's
 # users would have to load it. Each of kind's nodes copies everything that its image has.
-_OWN_IMAGES, _APPLICATIONS = "kubedrill.local/", (store.HELLO,)
+_OWN_IMAGE_PREFIX = "kubedrill.local/"
+_APPLICATIONS = (store.HELLO,)
 # Files of our own nodes: the program and units that write the CNI configuration once flannel is
 # running, and the plugin that this configuration names.
-_OWN = (
+_NODE_FILES = (
     "opt/cni/bin/kubedrill-bridge",
     "usr/local/sbin/kubedrill-cni",
     "usr/local/lib/kubedrill-lease.sh",
-    *(
-        f"etc/systemd/system/kubedrill-cni{unit}"
-        for unit in (".service", ".path", "-first.service", "-first.path")
-    ),
+    "etc/systemd/system/kubedrill-cni.service",
+    "etc/systemd/system/kubedrill-cni.path",
+    "etc/systemd/system/kubedrill-cni-first.service",
+    "etc/systemd/system/kubedrill-cni-first.path",
 )
 # Directories whose files kind's Dockerfile makes executable (COPY --chmod=0755).
-_PROGRAMS = ("usr/local/bin/", "kind/bin/")
+_EXECUTABLE_DIRECTORIES = ("usr/local/bin/", "kind/bin/")
 
 
 def version() -> str:
@@ -64,27 +66,27 @@ def name(volume: str, suite: rootfs.Suite, compiler: str) -> str:
     Args:
         volume: the name of the image store with the same programs.
     """
-    parts = [_directory() / part for part in ("Dockerfile", "import.sh", "kubedrill-help")]
-    own = [paths.repository() / "images/files" / file for file in _OWN]
-    plugins = components.key(components.load(node_image.CNI), compiler)
-    texts = [file.read_text() for file in (*parts, *own)]
-    inputs = digest.content_address(
+    recipes = [_recipe_directory() / part for part in ("Dockerfile", "import.sh", "kubedrill-help")]
+    node_files = [paths.repository() / "images/files" / file for file in _NODE_FILES]
+    plugins_key = components.key(components.load(node_image.CNI), compiler)
+    texts = [file.read_text() for file in (*recipes, *node_files)]
+    tag = digest.content_address(
         volume,
-        plugins,
+        plugins_key,
         rootfs.key(suite),
         version(),
-        json.dumps([_APPLICATIONS, _PROGRAMS, storage.SCRIPTED]),
+        json.dumps([_APPLICATIONS, _EXECUTABLE_DIRECTORIES, storage.SCRIPTED]),
         *texts,
     )
-    return f"kubedrill/kind-node:{inputs}"
+    return f"kubedrill/kind-node:{tag}"
 
 
 @old_signature("kubedrill._compat.old_forms:ensure_kind_image")
-@old_parameters(engine="docker")
+@old_parameters(engine="docker", cargo="bundle")
 def ensure(
     docker: Docker,
     planned: store.Store,
-    cargo: Bundle,
+    bundle: Bundle,
     suite: rootfs.Suite,
     compiler: str,
     say: Callable[[str], None],
@@ -95,40 +97,38 @@ def ensure(
 
     Args:
         planned: the image store of our nodes.
-        cargo: its programs and images.
+        bundle: the binaries and images of that store.
     """
     tag = name(planned.volume, suite, compiler)
     if docker.has_image(tag):
         return tag
     began = time.monotonic()
     say("building kind's node image")
-    programs = [components.build(part, compiler, say) for part in node_image.RUNTIME]
+    runtime = [components.build(part, compiler, say) for part in node_image.RUNTIME]
     plugins = components.build(node_image.CNI, compiler, say)
-    base = node_image.ensure_rootfs(docker, suite, say)
-    driver = storage.read((_module() / storage.SOURCE).read_text())
-    volumes = components.build(essentials.VOLUMES, compiler, say)
-    chosen = [
-        *(image for image in cargo.images.values() if wanted(image.name)),
-        *storage.images(driver, volumes, store.collect(docker, base, storage.SCRIPTED)),
-    ]
+    base_image = node_image.ensure_rootfs(docker, suite, say)
+    driver = storage.read((_ensure_module() / storage.SOURCE).read_text())
+    provisioner = components.build(essentials.VOLUMES, compiler, say)
+    images = [image for image in bundle.images.values() if wanted(image.name)]
+    script_binaries = store.collect(docker, base_image, storage.SCRIPTED)
+    images += storage.images(driver, provisioner, script_binaries)
     with cache.workplace(paths.cache()) as directory:
         context = directory / "context.tar"
         with tarfile.open(context, "w") as tar:
-            _add_files(tar, programs, plugins, cargo.programs, planned.kubernetes)
+            _add_node_files(tar, runtime, plugins, bundle.programs, planned.kubernetes)
             _add_text(tar, f"own/{storage.MANIFEST}", driver.manifest)
-            _add_images(tar, chosen, planned.sandbox_image, directory)
+            _add_images(tar, images, planned.sandbox_image, directory)
         with context.open("rb") as opened:
-            docker.build_image(opened, tag, {"ROOTFS": base})
-    for left in docker.images(_STAGE):
-        docker.remove_image(left["Id"])
+            docker.build_image(opened, tag, {"ROOTFS": base_image})
+    for leftover in docker.images(_STAGE_LABEL):
+        docker.remove_image(leftover["Id"])
     say(f"built kind's node image in {time.monotonic() - began:.0f} s")
     return tag
 
 
 @old_signature("kubedrill._compat.old_forms:list_kind_images")
 def names(builds: Sequence[str], suite: rootfs.Suite, compiler: str) -> list[str]:
-    """Return the names of all images for kind that this checkout builds,
-    each with its content address.
+    """Return the names of all images for kind that this checkout builds.
 
     Args:
         builds: names of all other builds. There is an image for each image store.
@@ -142,30 +142,31 @@ def balancer_name(suite: rootfs.Suite) -> str:
 
     Its tag is the content address of its inputs.
     """
-    return "kubedrill/kind-balancer:" + digest.content_address(
-        rootfs.key(suite), digest.of_tree(_directory() / "balancer")
+    tag = digest.content_address(
+        rootfs.key(suite), digest.of_tree(_recipe_directory() / "balancer")
     )
+    return f"kubedrill/kind-balancer:{tag}"
 
 
 @old_parameters(engine="docker")
 def ensure_balancer(docker: Docker, suite: rootfs.Suite, say: Callable[[str], None]) -> str:
     """Build the image that stands in for Envoy unless it exists, and return its name."""
-    directory, tag = _directory() / "balancer", balancer_name(suite)
+    directory = _recipe_directory() / "balancer"
+    tag = balancer_name(suite)
     if not docker.has_image(tag):
         say("building the replacement for Envoy")
         buffer = io.BytesIO()
         with tarfile.open(fileobj=buffer, mode="w") as tar:
             for file in sorted(directory.iterdir()):
-                _add(tar, file.name, file, 0o755)
-        docker.build_image(
-            buffer.getvalue(), tag, {"ROOTFS": node_image.ensure_rootfs(docker, suite, say)}
-        )
+                _add_file(tar, file.name, file, 0o755)
+        base_image = node_image.ensure_rootfs(docker, suite, say)
+        docker.build_image(buffer.getvalue(), tag, {"ROOTFS": base_image})
     return tag
 
 
 def wanted(image: str) -> bool:
     """Return whether an image of our store belongs in kind's node image."""
-    return image in _APPLICATIONS or not image.startswith(_OWN_IMAGES)
+    return image in _APPLICATIONS or not image.startswith(_OWN_IMAGE_PREFIX)
 
 
 def mode(path: str) -> int:
@@ -173,14 +174,14 @@ def mode(path: str) -> int:
 
     Go modules do not keep modes.
     """
-    return 0o755 if path.startswith(_PROGRAMS) else 0o644
+    return 0o755 if path.startswith(_EXECUTABLE_DIRECTORIES) else 0o644
 
 
-def _directory() -> Path:
+def _recipe_directory() -> Path:
     return paths.repository() / "images" / "kind"
 
 
-def _module() -> Path:
+def _ensure_module() -> Path:
     """Return the directory of kind's Go module.
 
     Download the module, and verify it by go.sum, if it is missing.
@@ -200,33 +201,37 @@ def _module() -> Path:
     return Path(json.loads(fetched.stdout)["Dir"])
 
 
-def _add_files(
+def _add_node_files(
     tar: tarfile.TarFile,
-    programs: Sequence[Path],
+    runtime: Sequence[Path],
     plugins: Path,
     binaries: Mapping[str, Path],
     kubernetes: str,
 ) -> None:
+    """Add the Dockerfile, the binaries, kind's own files and ours to a build context."""
     for part in ("Dockerfile", "import.sh"):
-        _add(tar, part, _directory() / part, 0o644)
-    for target, directories in (("bin", programs), ("cni", [plugins])):
-        for file in sorted(file for directory in directories for file in directory.iterdir()):
-            _add(tar, f"{target}/{file.name}", file, 0o755)
-    for program, file in binaries.items():
-        _add(tar, f"kubernetes/{program}", file, 0o755)
-    files = _module() / "images" / "base" / "files"
-    for file in sorted(file for file in files.rglob("*") if file.is_file()):
-        path = str(file.relative_to(files))
-        _add(tar, f"files/{path}", file, mode(path))
-    for path in _OWN:
-        _add(
-            tar,
-            f"own/{path}",
-            paths.repository() / "images/files" / path,
-            0o644 if path.startswith("etc/") else 0o755,
-        )
-    _add(tar, "own/kind/bin/kubedrill-help", _directory() / "kubedrill-help", 0o755)
+        _add_file(tar, part, _recipe_directory() / part, 0o644)
+    _add_binaries(tar, "bin", runtime)
+    _add_binaries(tar, "cni", [plugins])
+    for binary, file in binaries.items():
+        _add_file(tar, f"kubernetes/{binary}", file, 0o755)
+    kind_files = _ensure_module() / "images" / "base" / "files"
+    for file in sorted(file for file in kind_files.rglob("*") if file.is_file()):
+        path = str(file.relative_to(kind_files))
+        _add_file(tar, f"files/{path}", file, mode(path))
+    for path in _NODE_FILES:
+        permissions = 0o644 if path.startswith("etc/") else 0o755
+        _add_file(tar, f"own/{path}", paths.repository() / "images/files" / path, permissions)
+    _add_file(tar, "own/kind/bin/kubedrill-help", _recipe_directory() / "kubedrill-help", 0o755)
     _add_text(tar, "own/kind/version", kubernetes)
+
+
+def _add_binaries(tar: tarfile.TarFile, target: str, directories: Sequence[Path]) -> None:
+    files: list[Path] = []
+    for directory in directories:
+        files += directory.iterdir()
+    for file in sorted(files):
+        _add_file(tar, f"{target}/{file.name}", file, 0o755)
 
 
 def _add_images(
@@ -236,16 +241,17 @@ def _add_images(
     for number, image in enumerate(images):
         archive = directory / "image.tar"
         oci.archive(image, processor.of_nodes(), archive)
-        _add(tar, f"archives/{number:02d}.tar", archive, 0o644)
+        _add_file(tar, f"archives/{number:02d}.tar", archive, 0o644)
 
 
-def _add(tar: tarfile.TarFile, path: str, file: Path, permissions: int) -> None:
+def _add_file(tar: tarfile.TarFile, path: str, file: Path, permissions: int) -> None:
     with file.open("rb") as opened:
         _add_data(tar, path, opened, file.stat().st_size, permissions)
 
 
 def _add_text(tar: tarfile.TarFile, path: str, text: str) -> None:
-    _add_data(tar, path, io.BytesIO(text.encode()), len(text.encode()), 0o644)
+    data = text.encode()
+    _add_data(tar, path, io.BytesIO(data), len(data), 0o644)
 
 
 def _add_data(
@@ -253,12 +259,14 @@ def _add_data(
 ) -> None:
     # Add all parent directories explicitly. Otherwise Docker would choose their modes, and COPY
     # would pass these on to /etc and /usr.
-    told = set(tar.getnames())
+    existing = {".", *tar.getnames()}
     for directory in reversed(PurePosixPath(path).parents):
-        if str(directory) not in {".", *told}:
+        if str(directory) not in existing:
             entry = tarfile.TarInfo(str(directory))
-            entry.type, entry.mode = tarfile.DIRTYPE, 0o755
+            entry.type = tarfile.DIRTYPE
+            entry.mode = 0o755
             tar.addfile(entry)
     entry = tarfile.TarInfo(path)
-    entry.size, entry.mode = size, permissions
+    entry.size = size
+    entry.mode = permissions
     tar.addfile(entry, data)

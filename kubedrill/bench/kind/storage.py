@@ -1,6 +1,4 @@
-"""kind's storage driver: its manifest from kind's own source,
-and images under the names that the manifest has.
-"""
+"""kind's storage driver: the manifest from kind's source, and the images that it names."""
 
 from __future__ import annotations
 
@@ -12,9 +10,11 @@ from kubedrill.errors import BuildFailed
 from kubedrill.images.formats import oci
 from kubedrill.images.nodes import essentials
 
-# The file of kind's module that has the manifest, and where kind's node image has it.
-SOURCE, MANIFEST = "pkg/build/nodeimage/const_storage.go", "kind/manifests/default-storage.yaml"
-# The programs that the manifest's scripts call.
+# The file of kind's Go module that has the manifest.
+SOURCE = "pkg/build/nodeimage/const_storage.go"
+# The path of the manifest in kind's node image.
+MANIFEST = "kind/manifests/default-storage.yaml"
+# The binaries that the manifest's scripts call.
 SCRIPTED = ("sh", "mkdir", "rm")
 
 
@@ -33,35 +33,36 @@ class Driver:
 
 
 def read(source: str) -> Driver:
-    """Return the storage driver that a version of kind has.
+    """Extract the storage driver from the Go code of the file SOURCE.
 
     Raises:
         BuildFailed: this version of kind defines its driver in another way.
     """
-    names = dict(re.findall(r'^const (\w+) = "(.+)"$', source, flags=re.MULTILINE))
+    constants = dict(re.findall(r'^const (\w+) = "(.+)"$', source, flags=re.MULTILINE))
     _, _, text = source.partition("const defaultStorageManifest = `")
     try:
         # In Go's raw strings, each name is spliced in like this: ` + storageHelperImage + `
-        manifest = re.sub(r"` \+ (\w+) \+ `", lambda spliced: names[spliced[1]], text).partition(
-            "`"
-        )[0]
-        found = Driver(manifest, names["storageProvisionerImage"], names["storageHelperImage"])
+        spliced_text = re.sub(r"` \+ (\w+) \+ `", lambda match: constants[match[1]], text)
+        manifest = spliced_text.partition("`")[0]
+        driver = Driver(
+            manifest, constants["storageProvisionerImage"], constants["storageHelperImage"]
+        )
     except KeyError as error:
         raise BuildFailed(f"kind's {SOURCE} does not define {error}") from error
-    if found.provisioner not in manifest:
+    if driver.provisioner not in manifest:
         raise BuildFailed(f"kind's {SOURCE} has no manifest of its storage driver")
-    return found
+    return driver
 
 
 def images(driver: Driver, volumes: Path, scripted: bytes) -> list[oci.Image]:
     """Return the driver's images, with kubedrill's build of the same provisioner.
 
     Args:
-        volumes: the directory with the programs of local-path-provisioner.
-        scripted: a tar with the programs SCRIPTED.
+        volumes: the directory with the binaries of local-path-provisioner.
+        scripted: a tar with the binaries that SCRIPTED lists.
     """
-    program = essentials.VOLUMES
+    binary = essentials.VOLUMES
     return [
-        oci.Image(driver.provisioner, {f"/usr/local/bin/{program}": volumes / program}, [program]),
+        oci.Image(driver.provisioner, {f"/usr/local/bin/{binary}": volumes / binary}, [binary]),
         oci.Image(driver.helper, {}, ["sh"], scripted),
     ]

@@ -144,7 +144,7 @@ class Sheet:
 def _measure_beside_kind(
     platform: Platform,
     console: Console,
-    commands: user_commands.Fresh,
+    commands: user_commands.UserCommands,
     sheet: Sheet,
     groups: Sequence[str],
     runs: int,

@@ -76,7 +76,7 @@ def test_it_ends_with_the_first_good_answer(
 
 
 def test_no_answer(commands: list[Any], monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    monkeypatch.setattr(application, "_ANSWERS", 0)
+    monkeypatch.setattr(application, "_STARTUP_TIMEOUT", 0)
     monkeypatch.setattr(application.http, "ask_once", lambda *_: HttpResponse(503, b""))
     file = tmp_path / "kubeconfig"
     file.write_text("clusters: []")

@@ -314,7 +314,7 @@ class TestAlone:
         """For once a process: `python -m kubedrill` is found,
         and a status that is not 0 is an error.
         """
-        commands = user_commands.Fresh(Place().lab(), Console(), tmp_path / "kubeconfig")
+        commands = user_commands.UserCommands(Place().lab(), Console(), tmp_path / "kubeconfig")
         commands.run("--version")
         with pytest.raises(KubedrillError, match="no-such-task"):
             commands.run("no-such-task")

@@ -24,7 +24,7 @@ class TestClusters:
     @pytest.fixture
     def engine(self, monkeypatch: pytest.MonkeyPatch) -> FakeEngine:
         monkeypatch.setattr(clusters, "Kube", FakeKube)
-        monkeypatch.setattr(FakeKube, "nodes", config.node_names(clusters._spec(1, 2)))
+        monkeypatch.setattr(FakeKube, "nodes", config.node_names(clusters._build_spec(1, 2)))
         return FakeEngine()
 
     @pytest.fixture

@@ -65,7 +65,7 @@ class TestConfig:
         self, size: tuple[int, int], names: tuple[str, ...], entrance: str
     ) -> None:
         assert config.node_names(asked(*size)) == names
-        assert config.entrance(asked(*size)) == entrance
+        assert config.endpoint_container(asked(*size)) == entrance
 
     @pytest.mark.parametrize(
         ("control_planes", "missing", "cgroup", "envoy", "words"),
