@@ -13,6 +13,7 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationError
 from kubedrill.config.spec import nearest
 from kubedrill.errors import InvalidSpec
 
+# One combination of the matrix's axes: the settings of a cluster.
 Cell = Mapping[str, Any]
 
 
@@ -24,6 +25,7 @@ class Exception_(_StrictTable):
     """Rule for drills that do not run on some clusters, with the reason.
 
     Args:
+        where: the settings of those clusters.
         drills: the drills that do not run; all if empty.
         spare: drills that run all the same.
         spare_needed: whether drills that need one of the settings in `where` run all the same.
@@ -39,7 +41,8 @@ class Exception_(_StrictTable):
         """Return whether the rule keeps a drill from running on a cluster."""
         if drill in self.spare or (self.drills and drill not in self.drills):
             return False
-        if self.spare_needed and any(needs.get(key) == value for key, value in self.where.items()):
+        needs_setting = any(needs.get(key) == value for key, value in self.where.items())
+        if self.spare_needed and needs_setting:
             return False
         return matches(self.where, cell)
 
@@ -52,7 +55,16 @@ class Slower(_StrictTable):
 
 
 class Minutes(_StrictTable):
-    """Estimated times in minutes; `margin` is the factor by which they are multiplied."""
+    """Estimated times in minutes.
+
+    Args:
+        job: the time limit of one job.
+        margin: the factor by which estimates are multiplied.
+        setup: preparing a job's host.
+        drill: a drill that `drills` does not list.
+        up: creating a cluster, by the number of its control planes.
+        hollow: the extra time for a cluster with hollow nodes.
+    """
 
     job: float = Field(gt=0, strict=False)
     margin: float = Field(default=1, ge=1, strict=False)
@@ -112,10 +124,11 @@ class Table(_StrictTable):
 
     def times(self, cell: Cell) -> float:
         """Return the factor by which estimates are multiplied for a cluster."""
-        longer = self.minutes.margin
+        factor = self.minutes.margin
         for rule in self.slower:
-            longer *= rule.times if matches(rule.where, cell) else 1
-        return longer
+            if matches(rule.where, cell):
+                factor *= rule.times
+        return factor
 
 
 def matches(where: Mapping[str, Any], cell: Cell) -> bool:
@@ -124,15 +137,19 @@ def matches(where: Mapping[str, Any], cell: Cell) -> bool:
 
 
 def load(text: str | None = None, *, drills: Collection[str]) -> Table:
-    """Read the matrix."""
-    content = (resources.files(__package__) / "matrix.toml").read_text() if text is None else text
+    """Read the matrix from a text, by default from matrix.toml. `drills` are the valid names."""
+    if text is None:
+        text = (resources.files(__package__) / "matrix.toml").read_text()
     try:
-        table = Table.model_validate(tomllib.loads(content))
-        problems = list(_problems(table, sorted(drills)))
+        table = Table.model_validate(tomllib.loads(text))
+        problems = list(_find_problems(table, sorted(drills)))
     except tomllib.TOMLDecodeError as error:
         problems = [str(error)]
     except ValidationError as error:
-        problems = [f"{'.'.join(map(str, item['loc']))}: {item['msg']}" for item in error.errors()]
+        problems = []
+        for mistake in error.errors():
+            location = ".".join(str(key) for key in mistake["loc"])
+            problems.append(f"{location}: {mistake['msg']}")
     if problems:
         raise InvalidSpec(
             "the matrix cannot be read",
@@ -142,33 +159,37 @@ def load(text: str | None = None, *, drills: Collection[str]) -> Table:
     return table
 
 
-def _problems(table: Table, drills: Sequence[str]) -> Iterator[str]:
-    for what, where in [
-        *(("except", rule.where) for rule in table.exceptions),
-        *(("slower", rule.where) for rule in table.slower),
-        *(("night.always", rule.where) for rule in table.night.always),
-    ]:
-        for key, value in where.items():
-            if key not in table.axes:
-                yield f"{what}: there is no axis '{key}'{nearest(key, list(table.axes))}"
-            elif value not in table.axes[key]:
-                yield (
-                    f"{what}: {key} cannot be {value!r}, "
-                    f"only {', '.join(map(repr, table.axes[key]))}"
-                )
-    named = [
-        (name, "except")
-        for exception in table.exceptions
-        for name in (*exception.drills, *exception.spare)
-    ]
-    named += [(name, "night.always") for rule in table.night.always for name in rule.drills]
-    for name, what in [
-        *named,
-        *((name, "minutes.drills") for name in table.minutes.drills),
-        *((name, "builds") for name in table.builds),
-    ]:
-        if name not in drills:
-            yield f"{what}: there is no drill '{name}'{nearest(name, list(drills))}"
+def _find_problems(table: Table, drills: Sequence[str]) -> Iterator[str]:
+    """Yield each reference to an unknown axis, value or drill, and each missing estimate."""
+    for exception in table.exceptions:
+        yield from _check_settings("except", exception.where, table)
+    for slower in table.slower:
+        yield from _check_settings("slower", slower.where, table)
+    for always in table.night.always:
+        yield from _check_settings("night.always", always.where, table)
+
+    for exception in table.exceptions:
+        yield from _check_drills("except", [*exception.drills, *exception.spare], drills)
+    for always in table.night.always:
+        yield from _check_drills("night.always", always.drills, drills)
+    yield from _check_drills("minutes.drills", table.minutes.drills, drills)
+    yield from _check_drills("builds", table.builds, drills)
+
     for count in table.axes.get("controlPlanes", ()):
         if str(count) not in table.minutes.up:
             yield f"minutes.up: the time for {count} control planes is missing"
+
+
+def _check_settings(section: str, settings: Mapping[str, Any], table: Table) -> Iterator[str]:
+    for key, value in settings.items():
+        if key not in table.axes:
+            yield f"{section}: there is no axis '{key}'{nearest(key, list(table.axes))}"
+        elif value not in table.axes[key]:
+            choices = ", ".join(repr(choice) for choice in table.axes[key])
+            yield f"{section}: {key} cannot be {value!r}, only {choices}"
+
+
+def _check_drills(section: str, names: Collection[str], drills: Sequence[str]) -> Iterator[str]:
+    for name in names:
+        if name not in drills:
+            yield f"{section}: there is no drill '{name}'{nearest(name, list(drills))}"

@@ -18,25 +18,32 @@ def find(jobs: Sequence[Job], records: Sequence[Record]) -> list[Combination]:
     Args:
         records: oldest first.
     """
-    clusters = {job.name: _words_of_cell(job.cell) for job in jobs}
-    # Drills add settings of their own. Only words that a cluster of the matrix has are compared.
-    known = frozenset().union(*clusters.values())
-    newest = {}
+    traits_by_job = {job.name: _list_traits_of_cell(job.cell) for job in jobs}
+    # Drills add settings of their own. Only traits that a cluster of the matrix has are compared.
+    matrix_traits = frozenset().union(*traits_by_job.values())
+    newest_records = {}
     for record in records:
-        newest[record.name, _words(record.kubernetes, record.cluster) & known] = record
-    found = []
+        traits = _list_traits(record.kubernetes, record.cluster) & matrix_traits
+        newest_records[record.name, traits] = record
+    combinations = []
     for job in jobs:
         for drill in job.drills:
-            found.append(Combination(drill, job.cell, newest.get((drill, clusters[job.name]))))
-    return found
+            newest_record = newest_records.get((drill, traits_by_job[job.name]))
+            combinations.append(Combination(drill, job.cell, newest_record))
+    return combinations
 
 
-def _words_of_cell(cell: Cell) -> frozenset[str]:
-    return _words(cell["kubernetes"], kind_of_cluster(load(None, cell)))
+def _list_traits_of_cell(cell: Cell) -> frozenset[str]:
+    description = kind_of_cluster(load(None, cell))
+    return _list_traits(cell["kubernetes"], description)
 
 
-def _words(kubernetes: str, cluster: str) -> frozenset[str]:
-    """Return what tells clusters apart. The patch version and the number of workers do not."""
-    nodes, _, settings = cluster.partition(" ")
-    control_planes = nodes.partition("+")[0]
+def _list_traits(kubernetes: str, description: str) -> frozenset[str]:
+    """Return the words that tell clusters apart: not the patch version or the number of workers.
+
+    Args:
+        description: a cluster as the history describes it: its size, such as '3+2', and settings.
+    """
+    size, _, settings = description.partition(" ")
+    control_planes = size.partition("+")[0]
     return frozenset([minor_of(kubernetes), control_planes, *settings.split()])

@@ -1,8 +1,9 @@
 """Choose what one night runs, within its runner hours. Pure functions.
 
-Some drills run each night. All other jobs, and the slices of slow tests, are turns. The table's
-estimates alone divide the turns among the nights of a cycle, and the night's number picks its
-share. So neither a failure nor a lost history can take a turn away.
+Some drills run each night. All other jobs, and the slices of slow tests, run in rotation; each of
+them is called a turn. A cycle is the number of nights that all turns need. Only the estimates of
+matrix.toml divide the turns among these nights, and a night's number picks its share. So neither a
+failure nor a lost history can make a turn drop out.
 """
 
 from __future__ import annotations
@@ -42,11 +43,13 @@ class Night:
 
 @dataclass(frozen=True)
 class _Drills:
+    """Drills on one cluster of the matrix."""
+
     cell: Cell
     drills: tuple[Scenario, ...]
 
 
-# Drills, or the number of a slice.
+# Drills, or the number of a slice of the slow tests.
 _Turn = _Drills | int
 
 
@@ -60,17 +63,22 @@ class Rota:
     def __init__(self, table: Table, drills: Sequence[Scenario]) -> None:
         self._table = table
         self._drills = {drill.name: drill for drill in drills}
-        self._all: list[_Drills] = []
-        self._always: list[_Drills] = []
+        self._all_drills: list[_Drills] = []
+        self._nightly_drills: list[_Drills] = []
         turns: list[_Turn] = []
         jobs = planning.plan(table, drills).jobs
         for cell in table.cells():
-            names = {name for job in jobs if job.cell == cell for name in job.drills}
+            names: set[str] = set()
+            for job in jobs:
+                if job.cell == cell:
+                    names.update(job.drills)
             always = {name for name in names if table.night.always_runs(name, cell)}
-            self._all.append(self._named(cell, names))
-            self._always.append(self._named(cell, always))
-            for job in self._jobs([self._named(cell, names - always)], unmeasured):
-                turns.append(self._named(cell, job.drills))
+            self._all_drills.append(self._select_drills(cell, names))
+            self._nightly_drills.append(self._select_drills(cell, always))
+            rotating = self._select_drills(cell, names - always)
+            for job in self._plan_jobs([rotating], unmeasured):
+                turns.append(self._select_drills(cell, job.drills))
+        # The turns of each night of the cycle.
         self._shares = self._divide([*turns, *range(table.night.slices)])
 
     @property
@@ -90,41 +98,43 @@ class Rota:
         cycle, position = divmod(number, self.nights)
         share = self._shares[position]
         first = cycle % max(len(share), 1)
-        room = self._room(measured)
-        taken: list[_Turn] = []
+        free_minutes = self._count_free_minutes(measured)
+        chosen_turns: list[_Turn] = []
         postponed = []
         for turn in share[first:] + share[:first]:
-            minutes = self._minutes(turn, measured)
-            if minutes <= room:
-                taken.append(turn)
-                room -= minutes
-            elif taken:
+            minutes = self._estimate_minutes(turn, measured)
+            if minutes <= free_minutes:
+                chosen_turns.append(turn)
+                free_minutes -= minutes
+            elif chosen_turns:
                 postponed.append(_describe(turn))
             else:
-                raise self._no_room(turn, minutes, room)
-        drills = [turn for turn in taken if isinstance(turn, _Drills)]
-        slices = sorted(turn for turn in taken if isinstance(turn, int))
-        jobs = _renumber(self._jobs([*self._always, *drills], measured))
-        return replace(self._account(jobs, slices), postponed=tuple(postponed))
+                raise self._build_no_room_error(turn, minutes, free_minutes)
+        drills = [turn for turn in chosen_turns if isinstance(turn, _Drills)]
+        slices = sorted(turn for turn in chosen_turns if isinstance(turn, int))
+        jobs = _renumber(self._plan_jobs([*self._nightly_drills, *drills], measured))
+        return replace(self._build_night(jobs, slices), postponed=tuple(postponed))
 
     def everything(self, measured: Measured = unmeasured) -> Night:
         """Return a run of all jobs and slices at once, which has no limit."""
-        return self._account(self._jobs(self._all, measured), range(self._table.night.slices))
+        jobs = self._plan_jobs(self._all_drills, measured)
+        return self._build_night(jobs, range(self._table.night.slices))
 
-    def _named(self, cell: Cell, names: Iterable[str]) -> _Drills:
+    def _select_drills(self, cell: Cell, names: Iterable[str]) -> _Drills:
         return _Drills(cell, tuple(self._drills[name] for name in sorted(names)))
 
-    def _jobs(self, turns: Iterable[_Drills], measured: Measured) -> list[Job]:
+    def _plan_jobs(self, turns: Iterable[_Drills], measured: Measured) -> list[Job]:
         jobs = []
         for turn in turns:
             jobs += planning.divide(self._table, turn.cell, turn.drills, measured)
         return jobs
 
-    def _account(self, jobs: Sequence[Job], slices: Sequence[int]) -> Night:
+    def _build_night(self, jobs: Sequence[Job], slices: Sequence[int]) -> Night:
         """Count the minutes of these jobs and slices, and of all that the workflow adds."""
-        table, minutes = self._table, self._table.night.minutes
+        table = self._table
+        minutes = table.night.minutes
         versions = {*table.axes["kubernetes"], *table.builds.values()}
-        spent = {
+        minutes_by_purpose = {
             "drills": sum(math.ceil(job.minutes) for job in jobs),
             "slow tests": len(slices) * self._with_margin(table.minutes.setup + minutes.slice),
             # A plan cannot know which caches are evicted by the time the builds start.
@@ -133,52 +143,55 @@ class Rota:
             "Cilium": self._with_margin(minutes.cilium),
             "plan and page": self._with_margin(minutes.page),
         }
-        return Night(tuple(jobs), tuple(slices), spent)
+        return Night(tuple(jobs), tuple(slices), minutes_by_purpose)
 
     def _with_margin(self, minutes: float) -> int:
         # GitHub bills each job in whole minutes.
         return math.ceil(minutes * self._table.minutes.margin)
 
-    def _minutes(self, turn: _Turn, measured: Measured) -> int:
+    def _estimate_minutes(self, turn: _Turn, measured: Measured) -> int:
         if isinstance(turn, int):
-            return self._account([], [turn]).minutes["slow tests"]
-        return self._account(self._jobs([turn], measured), []).minutes["drills"]
+            return self._build_night(jobs=[], slices=[turn]).minutes["slow tests"]
+        jobs = self._plan_jobs([turn], measured)
+        return self._build_night(jobs, slices=[]).minutes["drills"]
 
-    def _room(self, measured: Measured) -> int:
+    def _count_free_minutes(self, measured: Measured) -> int:
         """Return the minutes that a night has for turns."""
-        always = self._account(self._jobs(self._always, measured), [])
-        room = math.floor(60 * self._table.night.hours) - sum(always.minutes.values())
-        if room < 0:
-            raise self._too_long(f"what runs each night takes {always.hours:.1f} hours")
-        return room
+        nightly_jobs = self._plan_jobs(self._nightly_drills, measured)
+        always = self._build_night(nightly_jobs, slices=[])
+        budget = math.floor(60 * self._table.night.hours)
+        free_minutes = budget - sum(always.minutes.values())
+        if free_minutes < 0:
+            raise self._build_too_long_error(f"what runs each night takes {always.hours:.1f} hours")
+        return free_minutes
 
     def _divide(self, turns: Sequence[_Turn]) -> list[list[_Turn]]:
         """Give each turn, the longest first, to the emptiest night. Add nights until all fit."""
-        room = self._room(unmeasured)
-        sized = [(self._minutes(turn, unmeasured), turn) for turn in turns]
-        sized.sort(key=lambda pair: -pair[0])
-        for minutes, turn in sized:
-            if minutes > room:
-                raise self._no_room(turn, minutes, room)
+        free_minutes = self._count_free_minutes(unmeasured)
+        timed_turns = [(self._estimate_minutes(turn, unmeasured), turn) for turn in turns]
+        timed_turns.sort(key=lambda pair: -pair[0])
+        for minutes, turn in timed_turns:
+            if minutes > free_minutes:
+                raise self._build_no_room_error(turn, minutes, free_minutes)
         # The last try gives each turn a night of its own, which fits.
         for nights in range(1, max(len(turns), 1) + 1):
             shares: list[list[_Turn]] = [[] for _ in range(nights)]
-            used = [0] * nights
-            for minutes, turn in sized:
-                emptiest = used.index(min(used))
+            used_minutes = [0] * nights
+            for minutes, turn in timed_turns:
+                emptiest = used_minutes.index(min(used_minutes))
                 shares[emptiest].append(turn)
-                used[emptiest] += minutes
-            if max(used) <= room:
+                used_minutes[emptiest] += minutes
+            if max(used_minutes) <= free_minutes:
                 break
         return shares
 
-    def _no_room(self, turn: _Turn, minutes: int, room: int) -> InvalidSpec:
-        return self._too_long(
-            f"what runs each night leaves {room} minutes",
+    def _build_no_room_error(self, turn: _Turn, minutes: int, free_minutes: int) -> InvalidSpec:
+        return self._build_too_long_error(
+            f"what runs each night leaves {free_minutes} minutes",
             f"a turn takes {minutes}: {_describe(turn)}",
         )
 
-    def _too_long(self, *evidence: str) -> InvalidSpec:
+    def _build_too_long_error(self, *evidence: str) -> InvalidSpec:
         return InvalidSpec(
             f"a night does not fit into {self._table.night.hours:g} runner hours",
             evidence=list(evidence),
@@ -195,10 +208,10 @@ def _describe(turn: _Turn) -> str:
 
 def _renumber(jobs: Iterable[Job]) -> list[Job]:
     """Give jobs names that are unique: several turns may have the same kind of cluster."""
-    seen: Counter[str] = Counter()
+    job_counts: Counter[str] = Counter()
     renamed = []
     for job in jobs:
         cluster = planning.name_of(job.cell)
-        seen[cluster] += 1
-        renamed.append(replace(job, name=f"{cluster}-{seen[cluster]}"))
+        job_counts[cluster] += 1
+        renamed.append(replace(job, name=f"{cluster}-{job_counts[cluster]}"))
     return renamed

@@ -19,7 +19,7 @@ SCHEMA = 1
 Measured = Callable[[str, Cell], float | None]
 # Drills that need different numbers of these nodes share the larger cluster. Hollow nodes are not
 # included: a thousand of them would run beside drills that are about something else.
-_SHARED = ("controlPlanes", "workers")
+_NODE_COUNTS = ("controlPlanes", "workers")
 
 
 @dataclass(frozen=True)
@@ -72,13 +72,15 @@ class MatrixPlan:
 
 
 @dataclass
-class _Bin:
+class _JobDraft:
+    """A job that is being filled: its minutes so far, and the drills on each of its clusters."""
+
     minutes: float
     clusters: dict[str, list[str]] = field(default_factory=dict)
 
 
 def unmeasured(_drill: str, _cell: Cell) -> None:
-    """Know the time of no drill, so that the table's estimates count."""
+    """Return no time for any drill, so that the table's estimates count."""
 
 
 def plan(
@@ -92,32 +94,36 @@ def plan(
     Args:
         measured: returns how long a drill took before; if that is unknown, the table's estimate
             counts.
+        cannot: the providers that this host lacks, each with the reason.
     """
     jobs: list[Job] = []
     skipped: list[Skipped] = []
     for cell in table.cells():
         runs: list[tuple[Scenario, float]] = []
         for drill in drills:
-            if why := cannot.get(str(cell.get("provider"))) or _why_not(table, drill, cell):
-                skipped.append(Skipped(drill.name, cell, why))
+            provider = str(cell.get("provider"))
+            reason = cannot.get(provider) or _find_reason_to_skip(table, drill, cell)
+            if reason:
+                skipped.append(Skipped(drill.name, cell, reason))
                 continue
-            minutes = _minutes(table, cell, drill, measured)
-            whole = _setup(table) + _up(table, cell, drill) + minutes
-            if whole > table.minutes.job:
-                why = (
-                    f"takes {whole:.0f} minutes with its cluster, "
+            minutes = _drill_minutes(table, cell, drill, measured)
+            total_minutes = _setup_minutes(table) + _bring_up_minutes(table, cell, drill) + minutes
+            if total_minutes > table.minutes.job:
+                reason = (
+                    f"takes {total_minutes:.0f} minutes with its cluster, "
                     f"and a job has {table.minutes.job:.0f}"
                 )
-                skipped.append(Skipped(drill.name, cell, why))
+                skipped.append(Skipped(drill.name, cell, reason))
             else:
                 runs.append((drill, minutes))
-        jobs += _jobs(table, cell, runs)
+        jobs += _divide_into_jobs(table, cell, runs)
     return MatrixPlan(tuple(jobs), tuple(skipped))
 
 
 def divide(table: Table, cell: Cell, drills: Sequence[Scenario], measured: Measured) -> list[Job]:
     """Divide drills on one cluster into jobs. A drill that is too long for a job gets its own."""
-    return _jobs(table, cell, [(drill, _minutes(table, cell, drill, measured)) for drill in drills])
+    runs = [(drill, _drill_minutes(table, cell, drill, measured)) for drill in drills]
+    return _divide_into_jobs(table, cell, runs)
 
 
 def name_of(cell: Cell) -> str:
@@ -132,26 +138,31 @@ def from_data(data: Any) -> tuple[Job, ...]:
     lead to other jobs.
     """
     try:
-        if (schema := data["schema"]) != SCHEMA:
+        schema = data["schema"]
+        if schema != SCHEMA:
             raise ValueError(f"schema {schema}, not {SCHEMA}")
-        return tuple(
-            Job(
-                str(job["name"]),
-                {"provider": str(job["provider"])},
-                tuple(
-                    Group(dict(group["settings"]), tuple(map(str, group["drills"])))
-                    for group in job["groups"]
-                ),
-                float(job["minutes"]),
-            )
-            for job in data["jobs"]
-        )
+        return tuple(_parse_job(job) for job in data["jobs"])
     except (KeyError, TypeError, ValueError) as error:
         raise InvalidSpec(
             "the file is no plan of `invoke matrix --json`",
             evidence=[f"{type(error).__name__}: {error}"],
             todo=["write one: invoke matrix --json >FILE"],
         ) from error
+
+
+def _parse_job(data: Any) -> Job:
+    return Job(
+        name=str(data["name"]),
+        cell={"provider": str(data["provider"])},
+        groups=tuple(_parse_group(group) for group in data["groups"]),
+        minutes=float(data["minutes"]),
+    )
+
+
+def _parse_group(data: Any) -> Group:
+    settings = dict(data["settings"])
+    drills = tuple(str(name) for name in data["drills"])
+    return Group(settings, drills)
 
 
 def shard(jobs: Sequence[Job], part: int, of: int) -> tuple[Job, ...]:
@@ -162,36 +173,43 @@ def shard(jobs: Sequence[Job], part: int, of: int) -> tuple[Job, ...]:
     """
     parts: list[list[Job]] = [[] for _ in range(of)]
     for job in sorted(jobs, key=lambda job: (-job.minutes, job.name)):
-        min(parts, key=lambda part: sum(other.minutes for other in part)).append(job)
-    mine = {job.name for job in parts[part - 1]}
-    return tuple(job for job in jobs if job.name in mine)
+        shortest_part = min(parts, key=_sum_minutes)
+        shortest_part.append(job)
+    names_in_part = {job.name for job in parts[part - 1]}
+    return tuple(job for job in jobs if job.name in names_in_part)
 
 
-def _minutes(table: Table, cell: Cell, drill: Scenario, measured: Measured) -> float:
-    known = measured(drill.name, drill.within(cell).needs)
-    if known is None:
+def _sum_minutes(jobs: Sequence[Job]) -> float:
+    return sum(job.minutes for job in jobs)
+
+
+def _drill_minutes(table: Table, cell: Cell, drill: Scenario, measured: Measured) -> float:
+    measured_minutes = measured(drill.name, drill.within(cell).needs)
+    if measured_minutes is None:
         return table.minutes.drills.get(drill.name, table.minutes.drill) * table.times(cell)
-    return known * table.minutes.margin
+    return measured_minutes * table.minutes.margin
 
 
-def _setup(table: Table) -> float:
+def _setup_minutes(table: Table) -> float:
     return table.minutes.setup * table.minutes.margin
 
 
-def _up(table: Table, cell: Cell, drill: Scenario) -> float:
+def _bring_up_minutes(table: Table, cell: Cell, drill: Scenario) -> float:
     """Return the minutes until a drill's cluster is ready, with its hollow nodes."""
-    hollow = table.minutes.hollow if _hollow(drill) else 0
-    return (table.minutes.up[str(cell["controlPlanes"])] + hollow) * table.times(cell)
+    hollow = table.minutes.hollow if _count_hollow_nodes(drill) else 0
+    up = table.minutes.up[str(cell["controlPlanes"])]
+    return (up + hollow) * table.times(cell)
 
 
-def _hollow(drill: Scenario) -> int:
+def _count_hollow_nodes(drill: Scenario) -> int:
     return int(drill.needs.get("hollow", 0))
 
 
-def _why_not(table: Table, drill: Scenario, cell: Cell) -> str:
-    against = drill.conflicts(cell)
-    if against:
-        return "; ".join(against)
+def _find_reason_to_skip(table: Table, drill: Scenario, cell: Cell) -> str:
+    """Return why a drill does not run on a cluster; '' if it does."""
+    conflicts = drill.conflicts(cell)
+    if conflicts:
+        return "; ".join(conflicts)
     for exception in table.exceptions:
         if exception.holds(drill.name, drill.needs, cell):
             return exception.why
@@ -202,71 +220,81 @@ def _why_not(table: Table, drill: Scenario, cell: Cell) -> str:
     return ""
 
 
-def _jobs(table: Table, cell: Cell, runs: Sequence[tuple[Scenario, float]]) -> list[Job]:
+def _divide_into_jobs(
+    table: Table, cell: Cell, runs: Sequence[tuple[Scenario, float]]
+) -> list[Job]:
+    """Divide the drills of one cell, each given with its minutes, into jobs."""
+    drills_by_cluster = _group_by_cluster([drill for drill, _ in runs], cell)
+    minutes_by_drill = {drill.name: minutes for drill, minutes in runs}
+    drafts = _fill_drafts(table, cell, drills_by_cluster, minutes_by_drill)
+    jobs = []
+    for number, draft in enumerate(drafts, 1):
+        groups = []
+        for cluster, names in draft.clusters.items():
+            settings = _choose_settings(cell, drills_by_cluster[cluster])
+            groups.append(Group(settings, tuple(sorted(names))))
+        # The cluster with the most hollow nodes comes last, so that what is left of it disturbs
+        # no other.
+        groups.sort(key=lambda group: int(group.settings.get("hollow", 0)))
+        name = f"{name_of(cell)}-{number}"
+        jobs.append(Job(name, cell, tuple(groups), round(draft.minutes, 1)))
+    return jobs
+
+
+def _fill_drafts(
+    table: Table,
+    cell: Cell,
+    drills_by_cluster: Mapping[str, Sequence[Scenario]],
+    minutes_by_drill: Mapping[str, float],
+) -> list[_JobDraft]:
     """Assign drills to jobs: the longest first, each to the first job that has time for it.
 
     If the job does not have the drill's cluster yet, the time to create that cluster counts, too.
     """
-    by_cluster = _by_cluster(runs, cell)
-    settings = {key: _settings(cell, drills) for key, drills in by_cluster.items()}
-    ups = {key: _up(table, cell, drills[0]) for key, drills in by_cluster.items()}
-    minutes = {drill.name: took for drill, took in runs}
-    bins: list[_Bin] = []
-    for key, drills in sorted(
-        by_cluster.items(), key=lambda item: -sum(minutes[drill.name] for drill in item[1])
-    ):
-        for drill in sorted(drills, key=lambda drill: (-minutes[drill.name], drill.name)):
-            for place in bins:
-                more = minutes[drill.name] + (0 if key in place.clusters else ups[key])
-                if place.minutes + more <= table.minutes.job:
+
+    def sum_drill_minutes(cluster: str) -> float:
+        return sum(minutes_by_drill[drill.name] for drill in drills_by_cluster[cluster])
+
+    drafts: list[_JobDraft] = []
+    for cluster in sorted(drills_by_cluster, key=sum_drill_minutes, reverse=True):
+        drills = drills_by_cluster[cluster]
+        up_minutes = _bring_up_minutes(table, cell, drills[0])
+        for drill in sorted(drills, key=lambda drill: (-minutes_by_drill[drill.name], drill.name)):
+            drill_minutes = minutes_by_drill[drill.name]
+            for draft in drafts:
+                added_minutes = drill_minutes + (0 if cluster in draft.clusters else up_minutes)
+                if draft.minutes + added_minutes <= table.minutes.job:
                     break
-            else:
-                place = _Bin(_setup(table))
-                more = minutes[drill.name] + ups[key]
-                bins.append(place)
-            place.minutes += more
-            place.clusters.setdefault(key, []).append(drill.name)
-    name = name_of(cell)
-    return [
-        Job(
-            f"{name}-{number}",
-            cell,
-            # The cluster with the most hollow nodes comes last, so that what is left of it disturbs
-            # no other.
-            tuple(
-                sorted(
-                    (
-                        Group(settings[key], tuple(sorted(names)))
-                        for key, names in item.clusters.items()
-                    ),
-                    key=lambda group: int(group.settings.get("hollow", 0)),
-                )
-            ),
-            round(item.minutes, 1),
-        )
-        for number, item in enumerate(bins, 1)
-    ]
+            else:  # no job has time for the drill
+                draft = _JobDraft(_setup_minutes(table))
+                drafts.append(draft)
+                added_minutes = drill_minutes + up_minutes
+            draft.minutes += added_minutes
+            draft.clusters.setdefault(cluster, []).append(drill.name)
+    return drafts
 
 
-def _by_cluster(runs: Sequence[tuple[Scenario, float]], cell: Cell) -> dict[str, list[Scenario]]:
-    """Group drills by what they need besides the number of real nodes.
+def _group_by_cluster(drills: Sequence[Scenario], cell: Cell) -> dict[str, list[Scenario]]:
+    """Group the drills that can share a cluster.
 
-    The drills of a group can share a cluster.
+    The key of a group is what its drills need besides the number of real nodes, as JSON.
     """
-    found: dict[str, list[Scenario]] = {}
-    for drill, _ in runs:
-        needs = {
-            key: value for key, value in drill.within(cell).needs.items() if key not in _SHARED
-        }
-        found.setdefault(json.dumps(needs, sort_keys=True), []).append(drill)
-    return found
+    groups: dict[str, list[Scenario]] = {}
+    for drill in drills:
+        needs = drill.within(cell).needs
+        other_needs = {key: value for key, value in needs.items() if key not in _NODE_COUNTS}
+        groups.setdefault(json.dumps(other_needs, sort_keys=True), []).append(drill)
+    return groups
 
 
-def _settings(cell: Cell, drills: Sequence[Scenario]) -> dict[str, Any]:
+def _choose_settings(cell: Cell, drills: Sequence[Scenario]) -> dict[str, Any]:
     """Return the settings of a cluster that is large enough for each of these drills."""
-    hollow = _hollow(drills[0])
+    hollow = _count_hollow_nodes(drills[0])
     workers = max(drill.needs.get("workers", 0) for drill in drills)
-    return {**cell, "workers": workers, **({"hollow": hollow} if hollow else {})}
+    settings = {**cell, "workers": workers}
+    if hollow:
+        settings["hollow"] = hollow
+    return settings
 
 
 # Name of earlier releases.
