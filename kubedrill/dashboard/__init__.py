@@ -33,12 +33,14 @@ def show(
         tell(f"the dashboard of {name} is at {server.url} (Ctrl-C stops it)")
         try:
             # Without a screen, a text browser might open and take over the terminal.
-            if browser and (
-                sys.platform == "darwin" or {"DISPLAY", "WAYLAND_DISPLAY"} & set(os.environ)
-            ):
+            if browser and _has_screen():
                 webbrowser.open(server.url)
             server.serve_forever(0.1)
         except KeyboardInterrupt:
             tell("the dashboard has stopped")
         finally:
             feed.stop()
+
+
+def _has_screen() -> bool:
+    return sys.platform == "darwin" or "DISPLAY" in os.environ or "WAYLAND_DISPLAY" in os.environ

@@ -14,7 +14,8 @@ from kubedrill.kube.components.etcd import ETCDCTL
 from kubedrill.kube.network import etcd_client
 from kubedrill.providers.base import Node
 
-_LIMIT = 10
+# Seconds for the command in a node.
+_TIMEOUT = 10
 
 
 def ask(nodes: Sequence[Node]) -> tuple[tuple[Member, ...], str]:
@@ -23,65 +24,72 @@ def ask(nodes: Sequence[Node]) -> tuple[tuple[Member, ...], str]:
     Returns:
         (the members in the order of their nodes, the reason if no node could be asked).
     """
-    holders = etcd.etcd_nodes(nodes)
+    etcd_nodes = etcd.etcd_nodes(nodes)
     # The addresses are listed instead of using --cluster, because etcd does not name its members
-    # without a majority.
-    endpoints = ",".join(etcd_client(node.address) for node in holders)
-    limits = "--dial-timeout=1s --command-timeout=2s"
-    why = "no node with etcd is running"
-    off: set[str] = set()
-    for node in holders:
+    # without a quorum.
+    endpoints = ",".join(etcd_client(node.address) for node in etcd_nodes)
+    timeouts = "--dial-timeout=1s --command-timeout=2s"
+    name_by_address = {node.address: node.name for node in etcd_nodes}
+    problem = "no node with etcd is running"
+    stopped_nodes: set[str] = set()
+    for node in etcd_nodes:
         try:
             if node.state() != "running":
-                off.add(node.name)
+                stopped_nodes.add(node.name)
                 continue
-            line = f"{ETCDCTL} endpoint status --endpoints {endpoints} {limits} -w json"
-            # etcdctl exits with 1 as soon as one member does not answer, but still prints the
-            # answers of the others.
-            result = node.run(["sh", "-c", line], check=False, timeout=_LIMIT, show=False)
+            command = f"{ETCDCTL} endpoint status --endpoints {endpoints} {timeouts} -w json"
+            # etcdctl exits with 1 as soon as one member does not respond, but still prints the
+            # responses of the others.
+            result = node.run(["sh", "-c", command], check=False, timeout=_TIMEOUT, show=False)
         except KubedrillError as error:
-            why = f"{node.name}: {error.what}"
+            problem = f"{node.name}: {error.what}"
             continue
-        found = members(result.stdout, {node.address: node.name for node in holders})
-        if found:
-            return found, ""
+        etcd_members = members(result.stdout, name_by_address)
+        if etcd_members:
+            return etcd_members, ""
         # The output of etcdctl is a log in JSON, which is of no use on the page.
-        why = "no status from any member"
+        problem = "no status from any member"
     # If no node could be asked, the state of members on running nodes is not known.
-    return tuple(
-        Member(node.name, "no response" if node.name in off else UNKNOWN) for node in holders
-    ), why
+    silent_members = tuple(
+        Member(node.name, "no response" if node.name in stopped_nodes else UNKNOWN)
+        for node in etcd_nodes
+    )
+    return silent_members, problem
 
 
 def members(status: str, names: dict[str, str]) -> tuple[Member, ...]:
-    """Parse the output of `etcdctl endpoint status -w json` into members;
-    none if it holds no answer.
+    """Parse the output of `etcdctl endpoint status -w json`; return () if no member responded.
 
     Args:
-        names: {address: node name} of all members, including those that did not answer.
+        names: {address: node name} of all members, including those that did not respond.
     """
     try:
-        said: list[Any] = json.loads(status or "[]") or []
+        entries: list[Any] = json.loads(status or "[]") or []
     except ValueError:
         return ()
-    answers = {urlsplit(member["Endpoint"]).hostname: member["Status"] for member in said}
-    if not answers:
+    status_by_address = {
+        urlsplit(member["Endpoint"]).hostname: member["Status"] for member in entries
+    }
+    if not status_by_address:
         return ()
-    return tuple(
-        _member(name, answers[address]) if address in answers else Member(name, "no response")
-        for address, name in names.items()
-    )
+    all_members = []
+    for address, name in names.items():
+        if address in status_by_address:
+            all_members.append(_parse_member(name, status_by_address[address]))
+        else:
+            all_members.append(Member(name, "no response"))
+    return tuple(all_members)
 
 
-def _member(name: str, status: Any) -> Member:
-    leader = int(status.get("leader", 0))
+def _parse_member(name: str, status: Any) -> Member:
+    leader_id = int(status.get("leader", 0))
     if status.get("isLearner"):
         role = "learner"
-    elif not leader:
+    elif not leader_id:
         role = "no leader"
     else:
-        role = "leads" if leader == status["header"]["member_id"] else "follows"
+        role = "leads" if leader_id == status["header"]["member_id"] else "follows"
     problems = "; ".join(status.get("errors") or [])
-    return Member(
-        name, role, int(status.get("raftTerm", 0)), int(status.get("dbSize", 0)), problems
-    )
+    term = int(status.get("raftTerm", 0))
+    size = int(status.get("dbSize", 0))
+    return Member(name, role, term, size, problems)

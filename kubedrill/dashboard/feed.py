@@ -1,6 +1,4 @@
-"""Collect changes from the API, the nodes, the API servers, etcd and the running drill,
-and pass them to the hub.
-"""
+"""Watch and poll a cluster and its running drill, and pass each change to the hub."""
 
 from __future__ import annotations
 
@@ -31,7 +29,8 @@ from kubedrill.system import connection_errors
 # core; that of etcd runs a command in a node.
 LOOK = 1.0
 ETCD = 4.0
-_ANSWER = 2.0
+# Seconds for one request to /readyz.
+_REQUEST_TIMEOUT = 2.0
 
 
 class Feed:
@@ -41,7 +40,9 @@ class Feed:
     """
 
     def __init__(self, provider: Provider, name: str, runs: Path, hub: Hub) -> None:
-        self._provider, self._name, self._hub = provider, name, hub
+        self._provider = provider
+        self._name = name
+        self._hub = hub
         self._follower = Follower(name, runs, Journal.of(name))
         self._lock = threading.Lock()
         self._state = State()
@@ -49,18 +50,16 @@ class Feed:
         self._cluster: Cluster | None = None
         self._access: Access | None = None
         self._watches: Watches | None = None
-        self._removed = 0.0
-        self._seen: object = None
-        self._asking = ThreadPoolExecutor(6, thread_name_prefix="dashboard-ask")
+        # When the cluster was first missed, in seconds since 1970; 0 while it exists.
+        self._removed_at = 0.0
+        # The states of the nodes and API servers at the last poll.
+        self._last_health: object = None
+        self._request_pool = ThreadPoolExecutor(6, thread_name_prefix="dashboard-ask")
+        self._cluster_thread = self._build_thread("cluster", LOOK, self._poll_cluster)
         self._threads = [
-            threading.Thread(
-                target=self._ticking, args=(every, look), name=f"dashboard-{name}", daemon=True
-            )
-            for name, every, look in (
-                ("cluster", LOOK, self._look),
-                ("etcd", ETCD, self._look_at_etcd),
-                ("drill", LOOK, self._look_at_drill),
-            )
+            self._cluster_thread,
+            self._build_thread("etcd", ETCD, self._poll_etcd),
+            self._build_thread("drill", LOOK, self._poll_drill),
         ]
 
     def start(self) -> None:
@@ -76,147 +75,176 @@ class Feed:
         if self._watches is not None:
             self._watches.stop()
         for thread in self._threads:
-            thread.join(_ANSWER + 1)
-        # A thread may hang because Docker does not answer, and still need the pool later. It is a
+            thread.join(_REQUEST_TIMEOUT + 1)
+        # A thread may hang because Docker does not respond, and still need the pool later. It is a
         # daemon thread, so it ends with this process.
-        if not self._threads[0].is_alive():
-            self._asking.shutdown()
+        if not self._cluster_thread.is_alive():
+            self._request_pool.shutdown()
 
     # --- called by the watches (kube.watch.Sink)
 
     def listed(self, kind: str, items: Sequence[Object]) -> None:
         """Receive all objects of a kind."""
-        self._next(lambda state: state.listed(kind, items), kind)
+        self._update(lambda state: state.listed(kind, items), kind)
 
     def changed(self, kind: str, what: str, item: Object) -> None:
         """Receive an object that has changed."""
-        self._next(lambda state: state.changed(kind, what, item), kind)
+        self._update(lambda state: state.changed(kind, what, item), kind)
 
     def lost(self, kind: str, why: str) -> None:
-        """Receive the reason why the API does not answer a watch."""
-        self._next(lambda state: state.silent(kind, why), "control")
+        """Receive the reason why the API does not respond to a watch."""
+        self._update(lambda state: state.silent(kind, why), "control")
 
     # --- polling
 
-    def _ticking(self, every: float, look: Callable[[], None]) -> None:
+    def _build_thread(
+        self, topic: str, interval: float, poll: Callable[[], None]
+    ) -> threading.Thread:
+        return threading.Thread(
+            target=self._poll_until_stopped,
+            args=(interval, poll),
+            name=f"dashboard-{topic}",
+            daemon=True,
+        )
+
+    def _poll_until_stopped(self, interval: float, poll: Callable[[], None]) -> None:
         # This is a clock that runs until the end, like a sampler's. wait.until does not fit,
         # because no condition is awaited.
         while not self._stop.is_set():
-            look()
-            self._stop.wait(every)
+            poll()
+            self._stop.wait(interval)
 
-    def _look(self) -> None:
+    def _poll_cluster(self) -> None:
         began = time.time()
         try:
-            found = cluster.attach(self._provider, self._name)
-            nodes = tuple(
-                NodeState(
-                    node.name, node.role, node.address, _state(node), found.spec.zone_of(node.name)
-                )
-                for node in found.nodes
-            )
+            current_cluster = cluster.attach(self._provider, self._name)
+            nodes = tuple(_read_node(current_cluster, node) for node in current_cluster.nodes)
         except NotFound:
-            self._gone()
+            self._forget_cluster()
             return
         except KubedrillError as error:
-            self._about(f"{error.what}: {'; '.join(error.evidence)}"[:200])
+            problem = f"{error.what}: {'; '.join(error.evidence)}"
+            self._publish_summary(problem[:200])
             return
-        self._removed = 0.0
-        if self._cluster is not None and found.server != self._cluster.server:
+        self._removed_at = 0.0
+        if self._cluster is not None and current_cluster.server != self._cluster.server:
             self._disconnect()  # the API endpoint has moved: a load balancer was added or removed
-        self._cluster = found
-        self._about()
-        self._next(lambda state: state.with_machines(nodes, began), "nodes")
+        self._cluster = current_cluster
+        self._publish_summary()
+        self._update(lambda state: state.with_machines(nodes, began), "nodes")
         if self._access is None:
-            self._connect(found)
+            self._connect(current_cluster)
         if self._access is not None:
-            self._ask(found, self._access, nodes)
+            self._poll_api_servers(current_cluster, self._access, nodes)
 
-    def _connect(self, found: Cluster) -> None:
+    def _connect(self, current_cluster: Cluster) -> None:
         try:
-            admin = found.admin_conf()
-            self._access = access(admin)
+            admin_conf = current_cluster.admin_conf()
+            self._access = access(admin_conf)
         except KubedrillError:
             return  # the first control plane has no admin.conf yet: the next poll tries again
-        self._watches = Watches(admin, self)
+        self._watches = Watches(admin_conf, self)
         self._watches.start()
 
-    def _gone(self) -> None:
-        """Forget everything about a removed cluster,
-        so that a new one of the same name starts with a clean page.
-        """
-        self._removed = self._removed or time.time()
+    def _forget_cluster(self) -> None:
+        """Forget a removed cluster, so that a new one of the same name starts with a clean page."""
+        self._removed_at = self._removed_at or time.time()
         self._disconnect()
         self._cluster = None
-        self._about()
-        self._next(lambda _: State(), *SECTIONS)
+        self._publish_summary()
+        self._update(lambda _: State(), *SECTIONS)
 
     def _disconnect(self) -> None:
         if self._watches is not None:
             self._watches.stop()
-        self._access = self._watches = None
+        self._access = None
+        self._watches = None
 
-    def _about(self, problem: str = "") -> None:
-        about = {"name": self._name, "problem": problem, "removed": self._removed, "kubernetes": ""}
+    def _publish_summary(self, problem: str = "") -> None:
+        summary = {
+            "name": self._name,
+            "problem": problem,
+            "removed": self._removed_at,
+            "kubernetes": "",
+        }
         if self._cluster is not None:
-            about["kubernetes"] = self._cluster.spec.version()
-        self._hub.publish("cluster", about)
+            summary["kubernetes"] = self._cluster.spec.version()
+        self._hub.publish("cluster", summary)
 
-    def _ask(self, found: Cluster, way: Access, nodes: tuple[NodeState, ...]) -> None:
-        planes = [node for node in found.nodes if node.role == "control-plane"]
-        urls = ["", *(f"https://{node.address}:6443" for node in planes)]
-        said = list(self._asking.map(lambda url: _ready(way, url), urls))
-        servers = {node.name: answer for node, answer in zip(planes, said[1:], strict=True)}
-        self._next(lambda state: state.asked(said[0], servers, time.time()), "nodes")
+    def _poll_api_servers(
+        self, current_cluster: Cluster, api_access: Access, nodes: tuple[NodeState, ...]
+    ) -> None:
+        """Check the API endpoint and each API server, all at the same time."""
+        control_planes = [node for node in current_cluster.nodes if node.role == "control-plane"]
+        server_urls = [f"https://{node.address}:6443" for node in control_planes]
+        # The empty URL stands for the API endpoint.
+        results = list(
+            self._request_pool.map(
+                lambda url: _check_readiness(api_access, url), ["", *server_urls]
+            )
+        )
+        endpoint_result, *server_results = results
+        names = [node.name for node in control_planes]
+        servers = dict(zip(names, server_results, strict=True))
+        self._update(lambda state: state.asked(endpoint_result, servers, time.time()), "nodes")
         # A connection to a dead node stays silent, and looks like one without changes. So the
         # watches reconnect whenever the state of a node or API server has changed.
-        seen = (nodes, [answers for answers, _ in said])
-        if self._seen not in (None, seen) and self._watches is not None:
+        health = (nodes, [is_ready for is_ready, _ in results])
+        if self._last_health not in (None, health) and self._watches is not None:
             self._watches.reconnect()
-        self._seen = seen
+        self._last_health = health
 
-    def _look_at_etcd(self) -> None:
-        found = self._cluster
-        if found is not None:
+    def _poll_etcd(self) -> None:
+        current_cluster = self._cluster
+        if current_cluster is not None:
             began = time.time()
-            members, why = etcd.ask(found.nodes)
-            if self._cluster is not None:
-                self._next(lambda state: state.with_etcd(members, why, began), "control")
+            members, problem = etcd.ask(current_cluster.nodes)
+            if self._cluster is not None:  # else it was removed meanwhile
+                self._update(lambda state: state.with_etcd(members, problem, began), "control")
 
-    def _look_at_drill(self) -> None:
+    def _poll_drill(self) -> None:
         drill = self._follower.look(time.time())
-        struck = {node: fault["since"] for fault in drill["broken"] for node in fault["nodes"]}
-        self._next(lambda state: state.with_struck(struck), "nodes")
+        fault_times = {}
+        for fault in drill["broken"]:
+            for node in fault["nodes"]:
+                fault_times[node] = fault["since"]
+        self._update(lambda state: state.with_fault_times(fault_times), "nodes")
         self._hub.publish("drill", drill)
 
-    def _next(self, step: Callable[[State], State], *sections: str) -> None:
+    def _update(self, change: Callable[[State], State], *sections: str) -> None:
+        """Apply a change to the state, and publish the sections of the page that it affects."""
         with self._lock:
             if self._stop.is_set():
                 return
-            self._state = step(self._state)
+            self._state = change(self._state)
             # `control` lists the broken watches, and any message may show that one works again.
             for section in {*sections, "control"}:
                 self._hub.publish(section, SECTIONS[section](self._state))
 
 
-def _state(node: Node) -> str:
+def _read_node(current_cluster: Cluster, node: Node) -> NodeState:
+    power_state: str
     try:
-        return node.state()
+        power_state = node.state()
     except NotFound:
-        return "gone"
+        power_state = "gone"
+    return NodeState(
+        node.name, node.role, node.address, power_state, current_cluster.spec.zone_of(node.name)
+    )
 
 
-def _ready(way: Access, url: str) -> tuple[bool, str]:
+def _check_readiness(api_access: Access, url: str) -> tuple[bool, str]:
     """Return whether an API server reports that it is ready, and if not, why."""
     try:
-        answer = ask_once(way.endpoint(url), "GET", "/readyz", _ANSWER)
+        response = ask_once(api_access.endpoint(url), "GET", "/readyz", _REQUEST_TIMEOUT)
     except Unanswered as error:
         return False, connection_errors.plain(error.what)
-    if answer.status == 200:
+    if response.status == 200:
         return True, ""
     # A failing check has the form "[-]etcd failed: reason withheld".
-    failing = re.findall(r"^\[-\](\S+)", answer.body.decode(errors="replace"), re.MULTILINE)
+    body = response.body.decode(errors="replace")
+    failing = re.findall(r"^\[-\](\S+)", body, re.MULTILINE)
     if not failing:
-        return False, f"HTTP status {answer.status}"
+        return False, f"HTTP status {response.status}"
     more = f" and {len(failing) - 2} more" if len(failing) > 2 else ""
     return False, f"failing readiness checks: {', '.join(failing[:2])}{more}"

@@ -20,94 +20,100 @@ class Follower:
     """Reader of one cluster's drill: the running one, or the last one that this reader saw."""
 
     def __init__(self, cluster: str, runs: Path, journal: Journal) -> None:
-        self._cluster, self._runs, self._journal = cluster, runs, journal
+        self._cluster = cluster
+        self._runs = runs
+        self._journal = journal
         self._directory: Path | None = None
         self._live: Live | None = None
+        # For each probe, its newest samples, and how many bytes of its file have been read.
         self._tails: dict[str, tuple[ProbeTail, int]] = {}
 
     def look(self, now: float) -> dict[str, Any]:
         """Return the state of the drill and the active faults, as data for the page."""
-        going_on = self._going_on()
-        if going_on is not None:
-            directory, self._live = going_on
+        running = self._find_running_drill()
+        if running is not None:
+            directory, self._live = running
             if directory != self._directory:
-                self._directory, self._tails = directory, {}
-        broken, left = self._broken()
-        if self._live is None or self._directory is None:
-            return {"run": None, "broken": broken, "left": left}
-        status, reason = ("running", "") if going_on else _ending(self._directory)
-        return {
-            "run": self._shown(self._live, self._directory, status, reason, now),
-            "broken": broken,
-            "left": left,
-        }
+                self._directory = directory
+                self._tails = {}
+        active_faults, abandoned_faults = self._read_faults()
+        run = None
+        if self._live is not None and self._directory is not None:
+            status, reason = ("running", "") if running else _read_ending(self._directory)
+            run = self._describe_run(self._live, self._directory, status, reason, now)
+        return {"run": run, "broken": active_faults, "left": abandoned_faults}
 
-    def _going_on(self) -> tuple[Path, Live] | None:
-        found = []
+    def _find_running_drill(self) -> tuple[Path, Live] | None:
+        """Return the directory and the progress of the newest drill that runs on the cluster."""
+        newest: tuple[Path, Live] | None = None
         for file in self._runs.glob(f"*/{live.FILE}"):
-            told = live.read(file.parent)
-            if told is not None and told.cluster == self._cluster and told.owner.is_alive():
-                found.append((file.parent, told))
-        return max(found, key=lambda item: item[1].started, default=None)
+            drill = live.read(file.parent)
+            if drill is None or drill.cluster != self._cluster or not drill.owner.is_alive():
+                continue
+            if newest is None or drill.started > newest[1].started:
+                newest = (file.parent, drill)
+        return newest
 
-    def _broken(self) -> tuple[list[dict[str, Any]], list[str]]:
-        """Return the active faults: those that a running process will undo,
-        and those whose process has ended.
-        """
+    def _read_faults(self) -> tuple[list[dict[str, Any]], list[str]]:
+        """Return the faults that a running process will undo, and those whose process has ended."""
         entries, _ = self._journal.read()
-        alive = [
-            {"fault": entry.fault, "since": entry.at, "nodes": _switched_off(entry)}
-            for entry in entries
-            if entry.owner.is_alive()
-        ]
-        return alive, [entry.fault for entry in entries if not entry.owner.is_alive()]
+        active_faults = []
+        abandoned_faults = []
+        for entry in entries:
+            if entry.owner.is_alive():
+                nodes = _list_stopped_nodes(entry)
+                active_faults.append({"fault": entry.fault, "since": entry.at, "nodes": nodes})
+            else:
+                abandoned_faults.append(entry.fault)
+        return active_faults, abandoned_faults
 
-    def _shown(
-        self, told: Live, directory: Path, status: str, reason: str, now: float
+    def _describe_run(
+        self, drill: Live, directory: Path, status: str, reason: str, now: float
     ) -> dict[str, Any]:
-        for probe in told.lanes:
-            tail, at = self._tails.get(probe.name, (ProbeTail(), 0))
-            with (
-                contextlib.suppress(OSError),
-                (directory / "samples" / f"{probe.name}.jsonl").open("rb") as file,
-            ):
-                file.seek(at)
-                data = file.read()
-                tail.take(data)
-                at += len(data)
-            self._tails[probe.name] = (tail, at)
+        for probe in drill.lanes:
+            self._read_new_samples(directory, probe.name)
         newest = max((tail.newest for tail, _ in self._tails.values()), default=0.0)
-        # Samples are written once a second. The strip ends at the newest one, so that it has no
-        # empty end.
-        edge = (
-            newest if status != "running" or now - told.started - newest < 3 else now - told.started
-        )
+        # Samples are written once a second. The strips on the page end at the newest one, so that
+        # they have no empty end. If samples stop coming, the strips follow the clock.
+        elapsed = now - drill.started
+        has_stalled = status == "running" and elapsed - newest >= 3
+        strip_end = elapsed if has_stalled else newest
         probes = []
-        for probe in told.lanes:
+        for probe in drill.lanes:
             tail, _ = self._tails[probe.name]
-            probes.append({"name": probe.name, "title": probe.title, **asdict(tail.now(edge))})
+            probes.append({"name": probe.name, "title": probe.title, **asdict(tail.now(strip_end))})
         return {
-            "drill": told.drill,
-            "title": told.title,
-            "started": told.started,
+            "drill": drill.drill,
+            "title": drill.title,
+            "started": drill.started,
             "status": status,
             "reason": reason,
-            "pid": told.owner.pid,
-            "phase": stored_words.current(told.phase),
+            "pid": drill.owner.pid,
+            "phase": stored_words.current(drill.phase),
             "phases": [stored_words.current(phase) for phase in history.PHASES],
-            "waiting": told.waiting,
+            "waiting": drill.waiting,
             "step": STEP,
             "lanes": probes,
-            "steps": [asdict(step) for step in reversed(told.steps)],
+            "steps": [asdict(step) for step in reversed(drill.steps)],
         }
 
+    def _read_new_samples(self, directory: Path, probe: str) -> None:
+        tail, offset = self._tails.get(probe, (ProbeTail(), 0))
+        path = directory / "samples" / f"{probe}.jsonl"
+        with contextlib.suppress(OSError), path.open("rb") as file:
+            file.seek(offset)
+            data = file.read()
+            tail.take(data)
+            offset += len(data)
+        self._tails[probe] = (tail, offset)
 
-def _switched_off(entry: Entry) -> list[str]:
+
+def _list_stopped_nodes(entry: Entry) -> list[str]:
     """Return the nodes that a fault kills, stops or pauses."""
     return [action.node for action in entry.undo if isinstance(action, Power)]
 
 
-def _ending(directory: Path) -> tuple[str, str]:
+def _read_ending(directory: Path) -> tuple[str, str]:
     """Return how a run has ended (passed, failed, inconclusive, killed or broken off), and why."""
     if (directory / live.FILE).exists():
         return "killed", "its process ended before the drill did"

@@ -7,13 +7,12 @@ import threading
 
 
 class Hub:
-    """The current sections of the page, with a version,
-    so that each browser gets only what has changed.
-    """
+    """The current sections of the page. Versions let each browser get only what has changed."""
 
     def __init__(self) -> None:
         self._changed = threading.Condition()
         self._version = 0
+        # For each section, the version of its last change, and its JSON.
         self._sections: dict[str, tuple[int, str]] = {}
         self._closed = False
 
@@ -21,7 +20,8 @@ class Hub:
         """Set the content of a section. Browsers are only notified if the content has changed."""
         text = json.dumps(content, separators=(",", ":"))
         with self._changed:
-            if self._sections.get(section, (0, ""))[1] == text:
+            _, old_text = self._sections.get(section, (0, ""))
+            if text == old_text:
                 return
             self._version += 1
             self._sections[section] = (self._version, text)
@@ -43,8 +43,11 @@ class Hub:
             self._changed.wait_for(lambda: self._version > version or self._closed, timeout)
             if self._closed:
                 return None
-            new = {name: text for name, (made, text) in self._sections.items() if made > version}
-            return self._version, new
+            changes = {}
+            for name, (changed_in, text) in self._sections.items():
+                if changed_in > version:
+                    changes[name] = text
+            return self._version, changes
 
     def close(self) -> None:
         """Close the hub, and end all waiting calls."""

@@ -1,4 +1,7 @@
-"""Compute the last minute and the current outage of each probe."""
+"""Compute the last minute and the current outage of each probe.
+
+The page draws the last minute of a probe as a strip, with one cell for each half second.
+"""
 
 from __future__ import annotations
 
@@ -12,13 +15,14 @@ from kubedrill.results.run import Sample
 # Seconds that a strip shows, and seconds for each of its letters.
 SHOWN = 60.0
 STEP = 0.5
-# Samples older than this many seconds are forgotten, except those of a gap that is still open.
-_KEPT = 2 * SHOWN
+# Samples older than this many seconds are forgotten, except those of an ongoing outage.
+_KEPT_SECONDS = 2 * SHOWN
 # Samplers write every second. After this many seconds without a sample, a probe is no longer
 # sampled.
-_QUIET = 4.0
+_QUIET_SECONDS = 4.0
 _LETTER = {"ok": "o", "unknown": "u", "failed": "f"}
-_WORST = "ouf"
+# A cell shows the last of these letters that any of its samples has; a blank if it has none.
+_PRECEDENCE = " ouf"
 
 
 @dataclass(frozen=True)
@@ -29,8 +33,9 @@ class ProbeState:
         strip: a letter for each half second of the last minute, the newest last: o (ok), f
             (failed), u (unknown) or a blank (no sample). For several samples, the letter is that of
             the worst.
-        gap: seconds without a success up to now; 0 if the last answer was good.
-        longest: the longest gap so far, in seconds.
+        sampled: whether samples are still coming.
+        gap: the current outage in seconds; 0 if the last request succeeded.
+        longest: the longest outage so far, in seconds.
         counts: the numbers of samples that were ok, failed and unknown.
         detail: the message of the newest sample that was not ok.
         succeeded: when the newest successful request was sent, in seconds of the run; -1 if none
@@ -50,7 +55,7 @@ class ProbeTail:
     """The newest samples of a probe, read from a file that is still growing."""
 
     def __init__(self) -> None:
-        self._left = b""
+        self._partial_line = b""
         self._samples: list[Sample] = []
         self._counts = {"ok": 0, "failed": 0, "unknown": 0}
         self._longest = 0.0
@@ -58,14 +63,12 @@ class ProbeTail:
 
     @property
     def newest(self) -> float:
-        """When the newest answer came, in seconds since the start of the run;
-        0 if there is none.
-        """
+        """When the newest response came, in seconds of the run; 0 if there is none."""
         return max((sample.end for sample in self._samples), default=0.0)
 
     def take(self, data: bytes) -> None:
         """Add the next bytes of the file, which may end anywhere in a line."""
-        *lines, self._left = (self._left + data).split(b"\n")
+        *lines, self._partial_line = (self._partial_line + data).split(b"\n")
         for line in filter(None, lines):
             sample = Sample(**json.loads(line))
             self._samples.append(sample)
@@ -74,27 +77,36 @@ class ProbeTail:
                 self._detail = sample.detail
 
     def now(self, edge: float) -> ProbeState:
-        """Return the probe at a moment of the run (seconds since its start),
-        and forget samples that are too old.
+        """Return the state of the probe, and forget samples that are too old.
+
+        Args:
+            edge: the moment at which the strip ends, in seconds since the start of the run.
         """
-        sampled = bool(self._samples) and self.newest > edge - _QUIET
-        windows = outages.downtime(self._samples, edge) if self._samples else ()
-        answered = max(
-            (sample.start for sample in self._samples if sample.outcome == "ok"), default=-1.0
+        samples = self._samples
+        is_sampled = bool(samples) and self.newest > edge - _QUIET_SECONDS
+        windows = outages.downtime(samples, edge) if samples else ()
+        successes = [sample.start for sample in samples if sample.outcome == "ok"]
+        last_success = max(successes, default=-1.0)
+        is_failing = any(
+            sample.outcome != "ok" and sample.start > last_success for sample in samples
         )
-        failing = any(sample.start > answered for sample in self._samples if sample.outcome != "ok")
-        began = windows[-1][0] if failing else edge
-        self._longest = max(
-            [self._longest, *(end - start for start, end in windows if sampled or end < edge)]
-        )
-        strip = letters(self._samples, edge)
-        self._samples = [
-            sample for sample in self._samples if sample.end > min(edge - _KEPT, began - 1)
-        ]
-        gap = edge - began if sampled else 0.0
-        counts = (self._counts["ok"], self._counts["failed"], self._counts["unknown"])
+        outage_start = windows[-1][0] if is_failing else edge
+        for start, end in windows:
+            # Once sampling has stopped, an outage that never ended must not go on growing.
+            if is_sampled or end < edge:
+                self._longest = max(self._longest, end - start)
+        current_outage = edge - outage_start if is_sampled else 0.0
+
+        oldest_kept = min(edge - _KEPT_SECONDS, outage_start - 1)
+        self._samples = [sample for sample in samples if sample.end > oldest_kept]
         return ProbeState(
-            strip, sampled, round(gap, 2), round(self._longest, 2), counts, self._detail, answered
+            strip=letters(samples, edge),
+            sampled=is_sampled,
+            gap=round(current_outage, 2),
+            longest=round(self._longest, 2),
+            counts=(self._counts["ok"], self._counts["failed"], self._counts["unknown"]),
+            detail=self._detail,
+            succeeded=last_success,
         )
 
 
@@ -103,14 +115,14 @@ def letters(samples: Sequence[Sample], edge: float) -> str:
 
     Each sample appears at the time of its request.
     """
-    count = round(SHOWN / STEP)
-    last = int(edge / STEP)
-    cells = [-1] * count
+    cell_count = round(SHOWN / STEP)
+    first_step = int(edge / STEP) - cell_count + 1
+    cells = [" "] * cell_count
     for sample in samples:
-        place = count - 1 - (last - int(sample.start / STEP))
-        if 0 <= place < count:
-            cells[place] = max(cells[place], _WORST.index(_LETTER[sample.outcome]))
-    return "".join(_WORST[cell] if cell >= 0 else " " for cell in cells)
+        index = int(sample.start / STEP) - first_step
+        if 0 <= index < cell_count:
+            cells[index] = max(cells[index], _LETTER[sample.outcome], key=_PRECEDENCE.index)
+    return "".join(cells)
 
 
 # Names of earlier releases.

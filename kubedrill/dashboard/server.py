@@ -59,14 +59,13 @@ class Server(ThreadingHTTPServer):
         try:
             super().__init__((ADDRESS, port), _Handler)
         except (OSError, OverflowError) as error:
-            taken = isinstance(error, OSError) and error.errno == errno.EADDRINUSE
+            problem = "cannot be used"
+            todo = ["use any free port: invoke dashboard --port 0"]
+            if isinstance(error, OSError) and error.errno == errno.EADDRINUSE:
+                problem = "is taken"
+                todo.append("or use the dashboard that may already be running there")
             raise KubedrillError(
-                f"the port {port} of {ADDRESS} {'is taken' if taken else 'cannot be used'}",
-                evidence=[str(error)],
-                todo=[
-                    "use any free port: invoke dashboard --port 0",
-                    *(["or use the dashboard that may already be running there"] if taken else []),
-                ],
+                f"the port {port} of {ADDRESS} {problem}", evidence=[str(error)], todo=todo
             ) from error
 
     @property
@@ -100,21 +99,18 @@ class _Handler(BaseHTTPRequestHandler):
 
     def do_GET(self) -> None:
         if not self._host_is_ours():
-            self._answer(
+            self._respond(
                 HTTPStatus.FORBIDDEN, b"this page is only available at 127.0.0.1 and localhost\n"
             )
         elif self.path in _FILES:
-            name, kind = _FILES[self.path]
-            content = (
-                resources.files("kubedrill.dashboard")
-                .joinpath("assets", name)
-                .read_text(encoding="utf-8")
-            )
-            self._answer(HTTPStatus.OK, hinted(content).encode(), kind)
+            name, content_type = _FILES[self.path]
+            asset = resources.files("kubedrill.dashboard").joinpath("assets", name)
+            content = asset.read_text(encoding="utf-8")
+            self._respond(HTTPStatus.OK, hinted(content).encode(), content_type)
         elif self.path == "/changes":
             self._stream()
         else:
-            self._answer(HTTPStatus.NOT_FOUND, b"page not found\n")
+            self._respond(HTTPStatus.NOT_FOUND, b"page not found\n")
 
     def log_message(self, format: str, *args: Any) -> None:
         """Log no requests, to keep the terminal free for messages that matter."""
@@ -128,36 +124,36 @@ class _Handler(BaseHTTPRequestHandler):
         return self.headers.get("Host", "").lower() in (f"{ADDRESS}:{port}", f"localhost:{port}")
 
     def _not_allowed(self) -> None:
-        self._answer(HTTPStatus.METHOD_NOT_ALLOWED, b"this page is read-only\n", allow="GET")
+        self._respond(HTTPStatus.METHOD_NOT_ALLOWED, b"this page is read-only\n", allow="GET")
 
-    def _answer(
+    def _respond(
         self,
         status: HTTPStatus,
         body: bytes,
-        kind: str = "text/plain; charset=utf-8",
+        content_type: str = "text/plain; charset=utf-8",
         allow: str = "",
     ) -> None:
-        more = {"Allow": allow} if allow else {}
-        self._head(status, {"Content-Type": kind, "Content-Length": str(len(body)), **more})
+        headers = {"Content-Type": content_type, "Content-Length": str(len(body))}
+        if allow:
+            headers["Allow"] = allow
+        self._send_head(status, headers)
         if self.command != "HEAD":
             self.wfile.write(body)
 
-    def _head(self, status: HTTPStatus, headers: dict[str, str]) -> None:
+    def _send_head(self, status: HTTPStatus, headers: dict[str, str]) -> None:
         self.send_response(status)
         for name, value in {**_HEADERS, **headers}.items():
             self.send_header(name, value)
         self.end_headers()
 
     def _stream(self) -> None:
-        """Send all sections, then each section that changes,
-        until the browser or the hub closes.
-        """
-        self._head(HTTPStatus.OK, {"Content-Type": "text/event-stream"})
+        """Send all sections, then each change, until the browser or the hub closes."""
+        self._send_head(HTTPStatus.OK, {"Content-Type": "text/event-stream"})
         # The browser reconnects after 1000 ms, for example when the dashboard was restarted.
         self.wfile.write(b"retry: 1000\n\n")
         version = 0
-        while (new := self.server.hub.since(version, _HEARTBEAT)) is not None:
-            version, sections = new
+        while (update := self.server.hub.since(version, _HEARTBEAT)) is not None:
+            version, sections = update
             self.wfile.write(framed(sections))
 
 

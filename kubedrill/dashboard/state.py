@@ -13,7 +13,7 @@ from kubedrill.dashboard.views import LEADERS, NODE_LEASES, EventView, LeaseView
 from kubedrill.kube.objects import Object
 
 # The page shows only this many of the newest events.
-_EVENTS = 200
+_MAX_EVENTS = 200
 # Seconds that a provider needs to kill or pause a node. The journal names a fault before that.
 _TAKES_EFFECT = 2.0
 UNKNOWN = "unknown"
@@ -38,8 +38,11 @@ class NodeState:
 
 @dataclass(frozen=True)
 class Answering:
-    """Whether a server answers, since when this has been so (seconds since 1970), and if not,
-    why.
+    """Whether a server responds.
+
+    Args:
+        since: when `answers` last changed, in seconds since 1970.
+        why: the reason, if the server does not respond.
     """
 
     answers: bool
@@ -48,7 +51,8 @@ class Answering:
 
     def then(self, answers: bool, at: float, why: str = "") -> Answering:
         """Return the state after a later poll. `since` changes only if `answers` does."""
-        return Answering(answers, self.since if answers == self.answers else at, why)
+        since = self.since if answers == self.answers else at
+        return Answering(answers, since, why)
 
 
 @dataclass(frozen=True)
@@ -76,12 +80,13 @@ class State:
     Args:
         objects: {kind: {uid: view}} of the API's objects.
         lost: {kind: reason} of the watches that do not reach the API.
+        machines: the nodes as their provider sees them.
         api: the state of the API endpoint; None before the first poll.
         servers: {node name: state} of each control plane's own API server.
         etcd: why etcd could not be asked; empty if it was.
         polled_at: when the poll of `machines` began, in seconds since 1970.
         members_read: when the poll of `members` began.
-        struck: {node name: when a fault began to kill, stop or pause it}.
+        fault_times: {node name: when a fault began to kill, stop or pause it}.
     """
 
     objects: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
@@ -93,20 +98,22 @@ class State:
     etcd: str = ""
     polled_at: float = math.inf
     members_read: float = math.inf
-    struck: Mapping[str, float] = field(default_factory=dict)
+    fault_times: Mapping[str, float] = field(default_factory=dict)
 
     def listed(self, kind: str, items: Sequence[Object]) -> State:
         """Replace all objects of a kind."""
-        there = {item["metadata"]["uid"]: _VIEWS[kind](item) for item in items}
-        return replace(self._heard(kind), objects={**self.objects, kind: there})
+        to_view = _VIEWS[kind]
+        view_by_uid = {item["metadata"]["uid"]: to_view(item) for item in items}
+        return replace(self._with_working_watch(kind), objects={**self.objects, kind: view_by_uid})
 
     def changed(self, kind: str, what: str, item: Object) -> State:
         """Apply the change of an object that was ADDED, MODIFIED or DELETED."""
-        there = dict(self.objects.get(kind, {}))
-        there.pop(item["metadata"]["uid"], None)
+        view_by_uid = dict(self.objects.get(kind, {}))
+        uid = item["metadata"]["uid"]
+        view_by_uid.pop(uid, None)
         if what != "DELETED":
-            there[item["metadata"]["uid"]] = _VIEWS[kind](item)
-        return replace(self._heard(kind), objects={**self.objects, kind: there})
+            view_by_uid[uid] = _VIEWS[kind](item)
+        return replace(self._with_working_watch(kind), objects={**self.objects, kind: view_by_uid})
 
     def silent(self, kind: str, why: str) -> State:
         """Note that the watch of a kind does not reach the API. Its known objects stay."""
@@ -129,25 +136,33 @@ class State:
         """Replace the members of etcd, or the reason why etcd could not be asked."""
         return replace(self, members=members, etcd=why, members_read=read)
 
-    def with_struck(self, struck: Mapping[str, float]) -> State:
+    def with_fault_times(self, fault_times: Mapping[str, float]) -> State:
         """Replace the nodes that active faults kill, stop or pause."""
-        return replace(self, struck=struck)
+        return replace(self, fault_times=fault_times)
 
     def asked(
         self, api: tuple[bool, str], servers: Mapping[str, tuple[bool, str]], at: float
     ) -> State:
-        """Apply a poll of the API endpoint and of each API server: (whether it answers,
-        why not).
+        """Apply a poll of the API endpoint and of each API server.
+
+        Each result says whether the server responded, and if not, why.
         """
 
-        def then(before: Answering | None, seen: tuple[bool, str]) -> Answering:
-            return (before or Answering(seen[0], at)).then(seen[0], at, seen[1])
+        def apply_result(previous: Answering | None, result: tuple[bool, str]) -> Answering:
+            responds, reason = result
+            if previous is None:
+                return Answering(responds, at, reason)
+            return previous.then(responds, at, reason)
 
-        each = {name: then(self.servers.get(name), seen) for name, seen in servers.items()}
-        return replace(self, api=then(self.api, api), servers=each)
+        new_servers = {}
+        for name, result in servers.items():
+            new_servers[name] = apply_result(self.servers.get(name), result)
+        return replace(self, api=apply_result(self.api, api), servers=new_servers)
 
-    def _heard(self, kind: str) -> State:
-        return replace(self, lost={other: why for other, why in self.lost.items() if other != kind})
+    def _with_working_watch(self, kind: str) -> State:
+        still_lost = dict(self.lost)
+        still_lost.pop(kind, None)
+        return replace(self, lost=still_lost)
 
     # Names of earlier releases.
     computers = OldName("machines")
@@ -155,21 +170,18 @@ class State:
 
 
 def nodes(state: State) -> list[dict[str, Any]]:
-    """Return the nodes as rows: first the provider's, each with its Node object,
-    then those that only the API knows.
-    """
-    known: dict[str, NodeView] = {
-        node.name: node for node in state.objects.get("nodes", {}).values()
-    }
+    """Return the provider's nodes with their Node objects, then those that only the API knows."""
+    node_views = state.objects.get("nodes", {}).values()
+    unmatched_nodes: dict[str, NodeView] = {node.name: node for node in node_views}
     rows = []
     for machine in state.machines:
-        node = known.pop(machine.name, None)
+        node = unmatched_nodes.pop(machine.name, None)
         row = {**asdict(machine), "node": asdict(node) if node else None}
         is_outdated = _last_failure(state, machine.name) > state.polled_at
         if machine.state == "running" and is_outdated:
             row["state"] = UNKNOWN
         rows.append(row)
-    for node in sorted(known.values(), key=lambda node: node.name):
+    for node in sorted(unmatched_nodes.values(), key=lambda node: node.name):
         rows.append(
             {"name": node.name, "role": "", "address": "", "state": "gone", "node": asdict(node)}
         )
@@ -179,25 +191,25 @@ def nodes(state: State) -> list[dict[str, Any]]:
 def _last_failure(state: State, node: str) -> float:
     """Return the last time at which a node may have gone down. Earlier polls say nothing of it."""
     times = [0.0]
-    if node in state.struck:
-        times.append(state.struck[node] + _TAKES_EFFECT)
+    if node in state.fault_times:
+        times.append(state.fault_times[node] + _TAKES_EFFECT)
     server = state.servers.get(node)
     if server and not server.answers:
         times.append(server.since)
     return max(times)
 
 
-def _members(state: State) -> list[Member]:
+def _list_members(state: State) -> list[Member]:
     """Return the members of etcd. The loss of one member can change the role of every other."""
-    off = {node.name for node in state.machines if node.state != "running"}
+    stopped_nodes = {node.name for node in state.machines if node.state != "running"}
     is_outdated = False
     for member in state.members:
-        died_since = member.node in off and member.role != "no response"
+        died_since = member.node in stopped_nodes and member.role != "no response"
         if died_since or _last_failure(state, member.node) > state.members_read:
             is_outdated = True
     members = []
     for member in state.members:
-        if member.node in off:
+        if member.node in stopped_nodes:
             members.append(Member(member.node, "no response"))
         elif is_outdated:
             members.append(Member(member.node, UNKNOWN))
@@ -208,32 +220,31 @@ def _members(state: State) -> list[Member]:
 
 def pods(state: State) -> list[dict[str, Any]]:
     """Return all pods, sorted by namespace and name."""
-    found: list[PodView] = list(state.objects.get("pods", {}).values())
-    return [asdict(pod) for pod in sorted(found, key=lambda pod: (pod.namespace, pod.name))]
+    all_pods: list[PodView] = list(state.objects.get("pods", {}).values())
+    all_pods.sort(key=lambda pod: (pod.namespace, pod.name))
+    return [asdict(pod) for pod in all_pods]
 
 
 def leases(state: State) -> dict[str, list[dict[str, Any]]]:
-    """Return the leases of the leading controller manager and scheduler,
-    and those of the nodes' kubelets.
-    """
-    found: list[LeaseView] = sorted(
-        state.objects.get("leases", {}).values(), key=lambda lease: lease.name
-    )
-    return {
-        # The holder's name in client-go's leader election is NODE_uuid.
-        "leaders": [
-            {**asdict(lease), "holder": lease.holder.rpartition("_")[0] or lease.holder}
-            for lease in found
-            if lease.namespace == "kube-system" and lease.name in LEADERS
-        ],
-        "nodes": [asdict(lease) for lease in found if lease.namespace == NODE_LEASES],
-    }
+    """Return the leases of the controller manager and the scheduler, and those of the kubelets."""
+    all_leases: list[LeaseView] = list(state.objects.get("leases", {}).values())
+    leader_leases = []
+    node_leases = []
+    for lease in sorted(all_leases, key=lambda lease: lease.name):
+        if lease.namespace == "kube-system" and lease.name in LEADERS:
+            # The holder's name in client-go's leader election is NODE_uuid.
+            holder = lease.holder.rpartition("_")[0] or lease.holder
+            leader_leases.append({**asdict(lease), "holder": holder})
+        elif lease.namespace == NODE_LEASES:
+            node_leases.append(asdict(lease))
+    return {"leaders": leader_leases, "nodes": node_leases}
 
 
 def events(state: State) -> list[dict[str, Any]]:
     """Return the newest events, the newest first."""
-    found: list[EventView] = list(state.objects.get("events", {}).values())
-    return [asdict(event) for event in sorted(found, key=lambda event: -event.at)[:_EVENTS]]
+    all_events: list[EventView] = list(state.objects.get("events", {}).values())
+    all_events.sort(key=lambda event: event.at, reverse=True)
+    return [asdict(event) for event in all_events[:_MAX_EVENTS]]
 
 
 def control(state: State) -> dict[str, Any]:
@@ -242,19 +253,20 @@ def control(state: State) -> dict[str, Any]:
     `last_failure` is the last time at which something went down: an older success of a probe says
     nothing about the present.
     """
-    failures = [_last_failure(state, node) for node in (*state.servers, *state.struck)]
+    failures = [_last_failure(state, node) for node in (*state.servers, *state.fault_times)]
     if state.api and not state.api.answers:
         failures.append(state.api.since)
     return {
         "last_failure": max(failures, default=0.0),
         "api": asdict(state.api) if state.api else None,
         "servers": [{"node": name, **asdict(server)} for name, server in state.servers.items()],
-        "members": [asdict(member) for member in _members(state)],
+        "members": [asdict(member) for member in _list_members(state)],
         "etcd": state.etcd,
         "lost": dict(sorted(state.lost.items())),
     }
 
 
+# The sections of the page, each with the function that computes its content.
 SECTIONS: Mapping[str, Callable[[State], Any]] = {
     "nodes": nodes,
     "pods": pods,

@@ -71,10 +71,10 @@ class EventView:
 
 def node(item: Object) -> NodeView:
     """Convert a Node."""
-    known = {"True": True, "False": False}
+    readiness_by_status = {"True": True, "False": False}
     return NodeView(
         name=item["metadata"]["name"],
-        ready=known.get(objects.ready(item).get("status", "")),
+        ready=readiness_by_status.get(objects.ready(item).get("status", "")),
         why=objects.why_unready(item),
         cordoned=bool(item.get("spec", {}).get("unschedulable")),
         taints=objects.taints(item),
@@ -85,19 +85,23 @@ def node(item: Object) -> NodeView:
 
 def pod(item: Object) -> PodView:
     """Convert a Pod."""
-    meta, spec, containers = item["metadata"], item.get("spec", {}), objects.containers(item)
-    wanted = len(spec.get("containers") or [])
-    word, why = _word(item)
+    metadata = item["metadata"]
+    spec = item.get("spec", {})
+    ready_count = sum(bool(container.get("ready")) for container in objects.containers(item))
+    container_count = len(spec.get("containers") or [])
+    status, reason = _summarize_status(item)
+    has_finished = status in ("Succeeded", "Completed")
+    is_serving = status == "Running" and objects.is_ready(item)
     return PodView(
-        namespace=meta["namespace"],
-        name=meta["name"],
+        namespace=metadata["namespace"],
+        name=metadata["name"],
         node=spec.get("nodeName", ""),
-        status=word,
-        ready=f"{sum(bool(container.get('ready')) for container in containers)}/{wanted}",
-        well=word in ("Succeeded", "Completed") or (word == "Running" and objects.is_ready(item)),
+        status=status,
+        ready=f"{ready_count}/{container_count}",
+        well=has_finished or is_serving,
         restarts=objects.restarts(item),
-        why=why,
-        created=moment(meta.get("creationTimestamp")),
+        why=reason,
+        created=moment(metadata.get("creationTimestamp")),
     )
 
 
@@ -116,27 +120,28 @@ def lease(item: Object) -> LeaseView:
 
 def event(item: Object) -> EventView:
     """Convert an Event."""
-    about, series = item.get("involvedObject", {}), item.get("series") or {}
+    subject = item.get("involvedObject", {})
+    series = item.get("series") or {}
     return EventView(
         at=objects.last_seen(item),
         warning=item.get("type") == "Warning",
-        kind=about.get("kind", ""),
-        namespace=about.get("namespace", ""),
-        name=about.get("name", ""),
+        kind=subject.get("kind", ""),
+        namespace=subject.get("namespace", ""),
+        name=subject.get("name", ""),
         reason=item.get("reason") or "",
         message=(item.get("message") or "").strip(),
         count=int(series.get("count") or item.get("count") or 1),
     )
 
 
-def _word(item: Object) -> tuple[str, str]:
+def _summarize_status(item: Object) -> tuple[str, str]:
     """Return the status of a pod in one word, as kubectl shows it, and the reason."""
     status = item.get("status", {})
     phase = status.get("phase", "")
-    states = [container.get("state", {}) for container in status.get("containerStatuses") or []]
-    first = [container.get("state", {}) for container in status.get("initContainerStatuses") or []]
-    waiting = [state["waiting"] for state in first + states if "waiting" in state]
-    ended = [state["terminated"] for state in states if "terminated" in state]
+    states = _list_states(status.get("containerStatuses"))
+    init_states = _list_states(status.get("initContainerStatuses"))
+    waiting = [state["waiting"] for state in init_states + states if "waiting" in state]
+    terminated = [state["terminated"] for state in states if "terminated" in state]
     if "deletionTimestamp" in item["metadata"]:
         return "Terminating", status.get("reason", "")
     if status.get("reason"):  # Evicted, NodeLost
@@ -146,15 +151,14 @@ def _word(item: Object) -> tuple[str, str]:
         if state.get("reason") not in (None, "PodInitializing"):
             return state["reason"], state.get("message", "")
     if phase == "Pending":
-        unmet = [
-            condition
-            for condition in status.get("conditions") or []
-            if condition["status"] == "False"
-        ]
-        scheduled = next(
-            (condition for condition in unmet if condition["type"] == "PodScheduled"), None
-        )
-        return ("Pending", scheduled.get("message", "")) if scheduled else ("Starting", "")
-    if phase == "Running" and ended:
-        return ended[0].get("reason") or "Error", ended[0].get("message", "")
+        for condition in status.get("conditions") or []:
+            if condition["status"] == "False" and condition["type"] == "PodScheduled":
+                return "Pending", condition.get("message", "")
+        return "Starting", ""
+    if phase == "Running" and terminated:
+        return terminated[0].get("reason") or "Error", terminated[0].get("message", "")
     return phase or "Unknown", ""
+
+
+def _list_states(container_statuses: list[Object] | None) -> list[Object]:
+    return [container.get("state", {}) for container in container_statuses or []]

@@ -257,7 +257,7 @@ def _shown(known: State) -> tuple[list[str], list[str]]:
 
 def test_a_node_that_a_fault_kills_neither_runs_nor_leads_before_the_next_poll() -> None:
     assert _shown(_healthy()) == (["running", "running"], ["leads", "follows"])
-    struck = _healthy().with_struck({"a": 101})
+    struck = _healthy().with_fault_times({"a": 101})
     assert _shown(struck) == (["unknown", "running"], ["unknown", "unknown"])
     not_dead_yet = struck.with_computers(_planes("running", "running"), 101.5)
     assert _shown(not_dead_yet)[0] == ["unknown", "running"]
@@ -306,4 +306,4 @@ def test_why_an_api_server_is_down_is_said_in_plain_words(
     monkeypatch: pytest.MonkeyPatch, response: HttpResponse | Unanswered, why: str
 ) -> None:
     monkeypatch.setattr(feed, "ask_once", Mock(side_effect=[response]))
-    assert feed._ready(Mock(), "") == (False, why)
+    assert feed._check_readiness(Mock(), "") == (False, why)
