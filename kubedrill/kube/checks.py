@@ -10,20 +10,20 @@ from kubedrill.kube.plugins import Plugin, PluginWorkload
 from kubedrill.system.wait import CheckResult
 from kubedrill.terminal.console import several
 
-_CONTROL_PLANE = "node-role.kubernetes.io/control-plane:NoSchedule"
-_NOT_READY = "node.kubernetes.io/not-ready:NoExecute"
+_CONTROL_PLANE_TAINT = "node-role.kubernetes.io/control-plane:NoSchedule"
+_NOT_READY_TAINT = "node.kubernetes.io/not-ready:NoExecute"
 # Taints that the controller manager removes by itself once the node is healthy. All others, such as
 # `unschedulable` of a cordoned node, stay until somebody removes them.
 # https://kubernetes.io/docs/reference/labels-annotations-taints/#node-kubernetes-io-not-ready
-_PASSING = (
+_TEMPORARY_TAINTS = (
     "node.kubernetes.io/not-ready",
     "node.kubernetes.io/unreachable",
     "node.kubernetes.io/network-unavailable",
     "node.cilium.io/agent-not-ready",  # Cilium's operator removes this one
 )
-# What the kubelet says of a node that lacks a network plugin. If more is missing, the message is a
-# list in brackets. A kubelet that has just started misses its CSINode, too, and takes that back
-# only 10 s later.
+# The kubelet's message if its node lacks a network plugin. If more is missing, the message is a
+# list in brackets. A kubelet that has just started also reports its CSINode as missing, and
+# corrects that only 10 s later.
 _NO_PLUGIN = re.compile(
     r"container runtime network not ready|\[container runtime network not ready.*, "
     r"CSINode is not yet initialized\]$"
@@ -31,22 +31,21 @@ _NO_PLUGIN = re.compile(
 
 
 def nodes_ready(nodes: Sequence[NodeSnapshot], wanted: Collection[str]) -> CheckResult:
-    """Check that all wanted nodes are registered, Ready,
-    and free of the taints of nodes that are not ready.
+    """Check that all wanted nodes are registered, Ready, and free of the not-ready taints.
 
     The controller manager removes these taints up to 5 s after the node is Ready (its
     --node-monitor-period). If a control plane has its usual NoSchedule taint, its not-ready taint
     is ignored, because pods stay away in any case. Other taints, such as that of a cordoned node,
     are ignored too: they stay as long as an administrator wants them.
     """
-    known = {node.name: node for node in nodes}
-    missing = sorted(set(wanted) - set(known))
+    registered = {node.name for node in nodes}
+    missing = sorted(set(wanted) - registered)
     if missing:
         return False, f"not registered yet: {', '.join(missing)}"
     unready = [node for node in nodes if node.name in wanted and not node.ready]
     if unready:
         return False, "; ".join(f"{node.name} is not Ready: {node.why}" for node in unready)
-    tainted = [node.name for node in nodes if node.name in wanted and _still_tainted(node)]
+    tainted = [node.name for node in nodes if node.name in wanted and _is_still_tainted(node)]
     if tainted:
         return False, f"Ready, but still tainted: {', '.join(tainted)}"
     return True, f"{several(len(wanted), 'node')} Ready"
@@ -58,26 +57,26 @@ def nodes_routed(nodes: Sequence[NodeSnapshot], wanted: Collection[str]) -> Chec
     A node is Ready as soon as flannel's pod has reached it, but other pods on the node wait until
     flannel has a lease.
     """
-    without = sorted(node.name for node in nodes if node.name in wanted and not node.routed)
-    return (
-        not without,
-        f"no pod network yet: {', '.join(without)}" if without else "pods reach each other",
-    )
+    unrouted = sorted(node.name for node in nodes if node.name in wanted and not node.routed)
+    if unrouted:
+        return False, f"no pod network yet: {', '.join(unrouted)}"
+    return True, "pods reach each other"
 
 
 def without_plugin(nodes: Collection[NodeSnapshot], wanted: Collection[str]) -> bool:
-    """Return whether all wanted nodes are registered,
-    and none is Ready for lack of a network plugin alone.
-    """
+    """Return whether all wanted nodes are registered and lack only a network plugin to be Ready."""
     waiting = {node.name for node in nodes if not node.ready and _NO_PLUGIN.match(node.why)}
     return waiting >= set(wanted)
 
 
-def _still_tainted(node: NodeSnapshot) -> bool:
-    kept = [taint for taint in node.taints if taint.partition(":")[0].partition("=")[0] in _PASSING]
-    if _CONTROL_PLANE in node.taints:
-        kept = [taint for taint in kept if taint != _NOT_READY]
-    return bool(kept)
+def _is_still_tainted(node: NodeSnapshot) -> bool:
+    for taint in node.taints:
+        if taint == _NOT_READY_TAINT and _CONTROL_PLANE_TAINT in node.taints:
+            continue
+        key = taint.partition(":")[0].partition("=")[0]  # of KEY=VALUE:EFFECT
+        if key in _TEMPORARY_TAINTS:
+            return True
+    return False
 
 
 def available(workload: WorkloadSnapshot | None, name: str, at_least: int) -> CheckResult:
@@ -98,12 +97,8 @@ def workloads_ready(workloads: Sequence[PluginWorkload]) -> CheckResult:
     for workload in workloads:
         # A new DaemonSet desires no pod until its controller has looked at it.
         desired = max(workload.desired, 1) if workload.is_agent else workload.desired
-        results.append(
-            (
-                workload.ready >= desired,
-                f"{workload.name}: {workload.ready} of {desired} pods ready",
-            )
-        )
+        summary = f"{workload.name}: {workload.ready} of {desired} pods ready"
+        results.append((workload.ready >= desired, summary))
     return combine(results)
 
 
@@ -131,8 +126,7 @@ def goal(*, flannel: bool) -> str:
 def cluster_ready(
     wanted: Collection[str], *, flannel: bool = True
 ) -> Callable[[ClusterSnapshot], CheckResult]:
-    """Return a check that all wanted nodes are Ready and run flannel and kube-proxy,
-    and that CoreDNS is available.
+    """Return a check that the wanted nodes are Ready, with flannel, kube-proxy and CoreDNS.
 
     CoreDNS is ignored if every node is cordoned, because its evicted pods cannot be scheduled
     anywhere.
@@ -143,49 +137,48 @@ def cluster_ready(
     """
 
     def check(cluster: ClusterSnapshot) -> CheckResult:
-        nowhere = bool(cluster.nodes) and all(node.unschedulable for node in cluster.nodes)
-        waiting = not flannel and cluster.plugin is None and without_plugin(cluster.nodes, wanted)
-        network = [
-            available(cluster.flannel, "flannel", len(wanted)),
-            nodes_routed(cluster.nodes, wanted),
-        ]
-        return combine(
-            [
-                *([] if flannel else [plugin_ready(cluster.plugin)]),
-                (True, "no network plugin yet") if waiting else nodes_ready(cluster.nodes, wanted),
-                *(network if flannel else []),
-                # A cluster may run without kube-proxy.
-                *(
-                    [available(cluster.kube_proxy, "kube-proxy", len(wanted))]
-                    if cluster.kube_proxy
-                    else []
-                ),
-                *([] if nowhere or waiting else [available(cluster.coredns, "CoreDNS", 1)]),
-            ]
+        are_all_cordoned = bool(cluster.nodes) and all(node.unschedulable for node in cluster.nodes)
+        awaits_plugin = (
+            not flannel and cluster.plugin is None and without_plugin(cluster.nodes, wanted)
         )
+        results = []
+        if not flannel:
+            results.append(plugin_ready(cluster.plugin))
+        if awaits_plugin:
+            results.append((True, "no network plugin yet"))
+        else:
+            results.append(nodes_ready(cluster.nodes, wanted))
+        if flannel:
+            results.append(available(cluster.flannel, "flannel", len(wanted)))
+            results.append(nodes_routed(cluster.nodes, wanted))
+        if cluster.kube_proxy:  # a cluster may run without it
+            results.append(available(cluster.kube_proxy, "kube-proxy", len(wanted)))
+        if not are_all_cordoned and not awaits_plugin:
+            results.append(available(cluster.coredns, "CoreDNS", 1))
+        return combine(results)
 
     return check
 
 
 def combine(verdicts: Sequence[CheckResult]) -> CheckResult:
     """Check that all verdicts hold. If some fail, give only their reasons."""
-    failing = [why for ok, why in verdicts if not ok]
-    return not failing, "; ".join(failing or [why for _, why in verdicts])
+    failures = [why for ok, why in verdicts if not ok]
+    if failures:
+        return False, "; ".join(failures)
+    return True, "; ".join(why for _, why in verdicts)
 
 
 def pods_running(pods: Sequence[PodSnapshot], count: int) -> CheckResult:
-    """Check that exactly `count` pods exist,
-    and that all of them are ready and none is being deleted.
-    """
+    """Check that exactly `count` pods exist, that all are ready, and that none is being deleted."""
     ready = [pod for pod in pods if pod.ready and not pod.deleting]
     if len(ready) == count == len(pods):
         return True, f"{count} pods ready"
-    states = ", ".join(
-        f"{pod.name} {'ending' if pod.deleting else pod.why or pod.phase}"
-        for pod in pods
-        if pod not in ready
-    )
-    return False, f"{len(ready)} of {count} pods ready ({states or 'no other'})"
+    unready = []
+    for pod in pods:
+        if pod not in ready:
+            state = "ending" if pod.deleting else pod.why or pod.phase
+            unready.append(f"{pod.name} {state}")
+    return False, f"{len(ready)} of {count} pods ready ({', '.join(unready) or 'no other'})"
 
 
 def heard_since(
@@ -193,31 +186,29 @@ def heard_since(
 ) -> CheckResult:
     """Check that the kubelet of each wanted node has sent a heartbeat since a moment.
 
-    Older ones may be out of date.
+    The state of a node with an older heartbeat may be out of date.
 
     Args:
         heartbeats: {node name: last heartbeat, in seconds since 1970}.
         since: the moment, in seconds since 1970.
     """
-    silent = sorted(name for name in wanted if heartbeats.get(name, 0) < since)
-    if silent:
-        return False, f"no new heartbeat: {', '.join(silent)}"
+    silent_nodes = sorted(name for name in wanted if heartbeats.get(name, 0) < since)
+    if silent_nodes:
+        return False, f"no new heartbeat: {', '.join(silent_nodes)}"
     return True, f"{several(len(wanted), 'node')} with new heartbeats"
 
 
 def led_since(leaders: Mapping[str, float], since: float) -> CheckResult:
-    """Check that the leader of each component with leader election has renewed its lease
-    since a moment.
+    """Check that the leader of each component has renewed its lease since a moment.
 
     Args:
         leaders: {component: last renewal, in seconds since 1970}; 0 if nobody leads.
         since: the moment, in seconds since 1970.
     """
-    without = sorted(name for name, renewed in leaders.items() if renewed < since)
-    return (
-        not without,
-        f"no new leader: {', '.join(without)}" if without else f"{len(leaders)} leaders",
-    )
+    leaderless = sorted(name for name, renewed_at in leaders.items() if renewed_at < since)
+    if leaderless:
+        return False, f"no new leader: {', '.join(leaderless)}"
+    return True, f"{len(leaders)} leaders"
 
 
 def started_since(pods: Sequence[PodSnapshot], since: float) -> CheckResult:
@@ -230,12 +221,14 @@ def started_since(pods: Sequence[PodSnapshot], since: float) -> CheckResult:
         pods: the pods to check. Those that have ended or are being deleted are ignored.
         since: the moment, in seconds since 1970. Kubernetes rounds its times down to seconds.
     """
-    alive = [pod for pod in pods if pod.phase not in ("Succeeded", "Failed") and not pod.deleting]
-    waited = [
-        pod.name
-        for pod in alive
-        if pod.started < int(since) or not (pod.ready or pod.owner.startswith("Node/"))
+    live_pods = [
+        pod for pod in pods if pod.phase not in ("Succeeded", "Failed") and not pod.deleting
     ]
-    return bool(
-        alive
-    ) and not waited, f"not restarted yet: {', '.join(waited)}" if waited else f"{len(alive)} pods"
+    not_restarted = []
+    for pod in live_pods:
+        is_static = pod.owner.startswith("Node/")
+        if pod.started < int(since) or not (pod.ready or is_static):
+            not_restarted.append(pod.name)
+    if not_restarted:
+        return False, f"not restarted yet: {', '.join(not_restarted)}"
+    return bool(live_pods), f"{len(live_pods)} pods"

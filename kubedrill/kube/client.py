@@ -1,4 +1,4 @@
-"""`Kube`, a client that returns the API's answers as frozen snapshots."""
+"""`Kube`, a client that returns the API's responses as frozen snapshots."""
 
 from __future__ import annotations
 
@@ -22,15 +22,13 @@ from kubedrill.system import connection_errors
 # Checks of /readyz for the hooks that create the API server's built-in roles and priority classes.
 # Both first call their own server a second after its start (pkg/registry/rbac and scheduling); the
 # roles take another half a second.
-ROLES, PRIORITIES = (
-    "poststarthook/rbac/bootstrap-roles",
-    "poststarthook/scheduling/bootstrap-system-priority-classes",
-)
+ROLES = "poststarthook/rbac/bootstrap-roles"
+PRIORITIES = "poststarthook/scheduling/bootstrap-system-priority-classes"
 # The label of hollow nodes, which have no machine.
 HOLLOW = "kubedrill.io/hollow"
 # Messages of kubectl and the API server that mean "no answer": the connection failed or broke, or
 # etcd has no leader or is too busy.
-_NO_ANSWER = (
+_NO_RESPONSE = (
     "Unable to connect to the server",
     "connection refused",
     "connection reset",
@@ -46,10 +44,11 @@ _NO_ANSWER = (
     # the binding for it.
     'User "kubernetes-admin" cannot ',
 )
-_DAEMON_SETS, _DEPLOYMENTS = "/apis/apps/v1/daemonsets", "/apis/apps/v1/deployments"
+_DAEMON_SETS = "/apis/apps/v1/daemonsets"
+_DEPLOYMENTS = "/apis/apps/v1/deployments"
 _LEASES = "/apis/coordination.k8s.io/v1/namespaces"
 _WRITE_HEADERS = {"Content-Type": "application/json", "User-Agent": "kubedrill"}
-_LED = ("kube-controller-manager", "kube-scheduler")
+_COMPONENTS_WITH_LEADER = ("kube-controller-manager", "kube-scheduler")
 
 
 class ApiUnavailable(KubedrillError):
@@ -69,45 +68,42 @@ class Kube:
     """
 
     def __init__(self, kubeconfig: str, *, timeout: float = 5) -> None:
-        self._login, self._timeout = (
-            CertificateLogin.of(kubeconfig) or Credentials(kubeconfig),
-            timeout,
-        )
+        self._login = CertificateLogin.of(kubeconfig) or Credentials(kubeconfig)
+        self._timeout = timeout
         self._pools = self._login.pools()
 
     def cluster(self) -> ClusterSnapshot:
         """Return the nodes, CoreDNS, the network plugin and kube-proxy."""
         daemon_sets = self.items(_DAEMON_SETS)
-        flannel = kube_proxy = None
+        flannel = None
+        kube_proxy = None
         for item in daemon_sets:
-            namespace, name = item["metadata"]["namespace"], item["metadata"]["name"]
+            namespace = item["metadata"]["namespace"]
+            name = item["metadata"]["name"]
             if namespace == namespaces.FLANNEL and flannel is None:
                 flannel = snapshots.daemon_set(item)
             if (namespace, name) == ("kube-system", "kube-proxy"):
                 kube_proxy = snapshots.daemon_set(item)
         has_only_our_flannel = flannel is not None and not any(map(plugins.is_agent, daemon_sets))
-        plugin = (
-            None if has_only_our_flannel else plugins.find(daemon_sets, self.items(_DEPLOYMENTS))
-        )
+        plugin = None
+        if not has_only_our_flannel:
+            plugin = plugins.find(daemon_sets, self.items(_DEPLOYMENTS))
         return ClusterSnapshot(self.nodes(), self.coredns(), flannel, kube_proxy, plugin)
 
     def plugin(self) -> plugins.Plugin | None:
-        """Return the user's network plugin; None if the cluster has none,
-        or kubedrill's flannel.
-        """
+        """Return the user's network plugin; None if there is none, or only kubedrill's flannel."""
         return plugins.find(self.items(_DAEMON_SETS), self.items(_DEPLOYMENTS))
 
     def log(self, namespace: str, pod: str, container: str, lines: int) -> str:
         """Return the last lines of a container's newest log."""
         query = {"container": container, "tailLines": str(lines)}
-        return self._get(f"/api/v1/namespaces/{namespace}/pods/{pod}/log", query=query).decode(
-            errors="replace"
-        )
+        log = self._get(f"/api/v1/namespaces/{namespace}/pods/{pod}/log", query=query)
+        return log.decode(errors="replace")
 
     def coredns(self) -> WorkloadSnapshot | None:
         """Return CoreDNS, or None if the cluster has none."""
-        found = self._named("/apis/apps/v1/namespaces/kube-system/deployments", "coredns")
-        return next((snapshots.deployment(item) for item in found), None)
+        items = self._list_named("/apis/apps/v1/namespaces/kube-system/deployments", "coredns")
+        return snapshots.deployment(items[0]) if items else None
 
     def readyz(self, *without: str) -> str:
         """Return the answer of a ready API server: 'ok'.
@@ -119,8 +115,8 @@ class Kube:
         Raises:
             ApiUnavailable: the API server does not answer, or is not ready.
         """
-        left_out = "&".join(f"exclude={check}" for check in without)
-        return self._get(f"/readyz?{left_out}" if left_out else "/readyz").decode()
+        query = "&".join(f"exclude={check}" for check in without)
+        return self._get(f"/readyz?{query}" if query else "/readyz").decode()
 
     def kubelet_health(self, node: str) -> str:
         """Return a kubelet's 'ok', fetched by the API server in the way that it fetches logs."""
@@ -128,12 +124,12 @@ class Kube:
 
     def has_config_map(self, namespace: str, name: str) -> bool:
         """Return whether a ConfigMap exists."""
-        return bool(self._named(f"/api/v1/namespaces/{namespace}/configmaps", name))
+        return bool(self._list_named(f"/api/v1/namespaces/{namespace}/configmaps", name))
 
     def config_map(self, namespace: str, name: str) -> dict[str, Any]:
         """Return a ConfigMap as the API writes it; empty if there is none."""
-        found = self._named(f"/api/v1/namespaces/{namespace}/configmaps", name)
-        return found[0] if found else {}
+        items = self._list_named(f"/api/v1/namespaces/{namespace}/configmaps", name)
+        return items[0] if items else {}
 
     def replace_config_map(self, changed: Mapping[str, Any]) -> None:
         """Write a changed copy of what `config_map` returned.
@@ -142,15 +138,16 @@ class Kube:
             ApiUnavailable: the API does not respond, or refuses because the ConfigMap has changed
                 since it was read.
         """
-        path = f"/api/v1/namespaces/{changed['metadata']['namespace']}/configmaps/{changed['metadata']['name']}"  # noqa: E501
+        metadata = changed["metadata"]
+        path = f"/api/v1/namespaces/{metadata['namespace']}/configmaps/{metadata['name']}"
         body = json.dumps({"apiVersion": "v1", "kind": "ConfigMap", **changed})
-        answer = self._request("PUT", path, body=body, headers=_WRITE_HEADERS)
-        if answer.status != 200:
-            raise _refused(path, answer)
+        response = self._request("PUT", path, body=body, headers=_WRITE_HEADERS)
+        if response.status != 200:
+            raise _refusal_error(path, response)
 
     def has_namespace(self, name: str) -> bool:
         """Return whether a namespace exists."""
-        return bool(self._named("/api/v1/namespaces", name))
+        return bool(self._list_named("/api/v1/namespaces", name))
 
     def make_priority_class(self, made: Mapping[str, Any]) -> None:
         """Create a PriorityClass, unless one of that name exists.
@@ -170,23 +167,22 @@ class Kube:
             ApiUnavailable: the API does not answer, or refuses the object.
         """
         path = f"/apis/{made['apiVersion']}/{made['kind'].lower()}es"
-        answer = self._request("POST", path, body=json.dumps(made), headers=_WRITE_HEADERS)
-        if answer.status not in (201, 409):
-            raise _refused(path, answer)
+        response = self._request("POST", path, body=json.dumps(made), headers=_WRITE_HEADERS)
+        if response.status not in (201, 409):  # created, or exists already
+            raise _refusal_error(path, response)
 
     def has_cluster_role(self, name: str) -> bool:
         """Return whether a ClusterRole exists."""
-        return bool(self._named("/apis/rbac.authorization.k8s.io/v1/clusterroles", name))
+        return bool(self._list_named("/apis/rbac.authorization.k8s.io/v1/clusterroles", name))
 
     def nodes(self) -> tuple[NodeSnapshot, ...]:
         """Return all nodes except hollow ones, sorted by name."""
         items = self.items("/api/v1/nodes", labelSelector=f"!{HOLLOW}")
-        return tuple(sorted((snapshots.node(item) for item in items), key=lambda node: node.name))
+        nodes = [snapshots.node(item) for item in items]
+        return tuple(sorted(nodes, key=lambda node: node.name))
 
     def hollow(self) -> Mapping[str, bool]:
-        """Return the names of the hollow nodes (clusters/add_ons/hollow_nodes.py),
-        and whether each is Ready.
-        """
+        """Return whether each hollow node is Ready, by name. See hollow_nodes.py in clusters/."""
         # Listing thousands of nodes takes longer than the usual timeout.
         items = self.items("/api/v1/nodes", patience=10, labelSelector=HOLLOW)
         return {item["metadata"]["name"]: snapshots.node(item).ready for item in items}
@@ -194,33 +190,33 @@ class Kube:
     def heartbeats(self) -> Mapping[str, float]:
         """Return when the kubelet of each node last renewed its lease, in seconds since 1970."""
         leases = self.items(f"{_LEASES}/kube-node-lease/leases")
-        renewed = {lease["metadata"]["name"]: lease["spec"].get("renewTime") for lease in leases}
-        return {name: objects.moment(when) for name, when in renewed.items() if when}
+        heartbeats = {}
+        for lease in leases:
+            if renew_time := lease["spec"].get("renewTime"):
+                heartbeats[lease["metadata"]["name"]] = objects.moment(renew_time)
+        return heartbeats
 
     def leaders(self) -> Mapping[str, float]:
-        """Return when the leaders of controller manager and scheduler last renewed their leases,
-        in seconds since 1970.
+        """Return when the leaders of controller manager and scheduler last renewed their leases.
 
-        The time is 0 if nobody leads. A component that elects no leader is left out.
+        Times are seconds since 1970, and 0 if nobody leads. A component that elects no leader is
+        left out.
         """
-        leases = {
-            lease["metadata"]["name"]: lease["spec"]
-            for lease in self.items(f"{_LEASES}/kube-system/leases")
-        }
-        # A leader that shuts down in order renews its lease with an empty holder.
-        return {
-            name: objects.moment(leases[name].get("renewTime"))
-            if leases[name].get("holderIdentity")
-            else 0.0
-            for name in _LED
-            if name in leases
-        }
+        leases = self.items(f"{_LEASES}/kube-system/leases")
+        specs = {lease["metadata"]["name"]: lease["spec"] for lease in leases}
+        renewals = {}
+        for component in _COMPONENTS_WITH_LEADER:
+            if component not in specs:
+                continue
+            spec = specs[component]
+            # A leader that shuts down in order renews its lease with an empty holder.
+            has_holder = bool(spec.get("holderIdentity"))
+            renewals[component] = objects.moment(spec.get("renewTime")) if has_holder else 0.0
+        return renewals
 
     def find_leader(self, component: str) -> str:
-        """Return the node whose controller manager or scheduler holds its Lease;
-        '' if none does.
-        """
-        leases = self._named(f"{_LEASES}/kube-system/leases", component)
+        """Return the node whose controller manager or scheduler holds the Lease; '' for none."""
+        leases = self._list_named(f"{_LEASES}/kube-system/leases", component)
         identity: str = leases[0]["spec"].get("holderIdentity", "") if leases else ""
         return identity.rpartition("_")[0]  # client-go writes NODE_UUID
 
@@ -233,11 +229,8 @@ class Kube:
         """Return the pods of a namespace, or of all namespaces."""
         path = "/api/v1/pods" if namespace is None else f"/api/v1/namespaces/{namespace}/pods"
         items = self.items(path, labelSelector=selector)
-        return tuple(
-            sorted(
-                (snapshots.pod(item) for item in items), key=lambda pod: (pod.namespace, pod.name)
-            )
-        )
+        pods = [snapshots.pod(item) for item in items]
+        return tuple(sorted(pods, key=lambda pod: (pod.namespace, pod.name)))
 
     def items(self, path: str, *, patience: float = 1, **query: str) -> list[dict[str, Any]]:
         """Return all objects of a kind as the API writes them.
@@ -245,24 +238,25 @@ class Kube:
         Args:
             patience: multiplies the usual timeout.
         """
-        said = self._get(path, patience, {key: value for key, value in query.items() if value})
+        query = {key: value for key, value in query.items() if value}
+        body = self._get(path, patience, query)
         try:
-            items: list[dict[str, Any]] = json.loads(said)["items"] or []
+            items: list[dict[str, Any]] = json.loads(body)["items"] or []
         except (ValueError, KeyError, TypeError) as error:
             raise ApiUnavailable(
-                f"{path} is not a list", evidence=[said[-300:].decode(errors="replace")]
+                f"{path} is not a list", evidence=[body[-300:].decode(errors="replace")]
             ) from error
         return items
 
     def read(self, path: str, *, patience: float = 1) -> dict[str, Any] | None:
         """Return the JSON object at a path; None if the API has nothing there."""
-        answer = self._request("GET", path, patience)
-        if answer.status == 404:
+        response = self._request("GET", path, patience)
+        if response.status == 404:
             return None
-        if answer.status != 200:
-            raise _refused(path, answer)
+        if response.status != 200:
+            raise _refusal_error(path, response)
         try:
-            return dict(json.loads(answer.data))
+            return dict(json.loads(response.data))
         except (ValueError, TypeError) as error:
             raise ApiUnavailable(f"{path} is not a JSON object") from error
 
@@ -272,12 +266,12 @@ class Kube:
         versions = [f"/apis/{group['preferredVersion']['groupVersion']}" for group in groups]
         kinds = {}
         for version in ("/api/v1", *versions):
-            answer = self._request("GET", version)
-            if answer.status == 503:  # an extension's own server is down; etcd has nothing of it
+            response = self._request("GET", version)
+            if response.status == 503:  # an extension's own server is down; etcd has nothing of it
                 continue
-            if answer.status != 200:
-                raise _refused(version, answer)
-            for resource in json.loads(answer.data)["resources"]:
+            if response.status != 200:
+                raise _refusal_error(version, response)
+            for resource in json.loads(response.data)["resources"]:
                 if {"list", "delete"} <= set(resource["verbs"] or ()):
                     kinds[f"{version}/{resource['name']}"] = resource["kind"]
         return kinds
@@ -288,38 +282,41 @@ class Kube:
         """Yield the events of a watch for some seconds, each as it comes.
 
         Args:
-            selector: of fields. `labels` is one of labels.
-            version: the resourceVersion to go on from. With '', all objects come first, and then a
-                BOOKMARK.
+            selector: a field selector.
+            version: the resourceVersion to continue from. With '', all objects come first, and then
+                a BOOKMARK.
+            labels: a label selector.
         """
         query = {"fieldSelector": selector}
         if labels:
             query["labelSelector"] = labels
         if not version:
-            listed = json.loads(self._get(path, 3, query))
-            yield from ({"type": "ADDED", "object": item} for item in listed["items"] or ())
-            yield {"type": "BOOKMARK", "object": listed}
-            version = listed["metadata"]["resourceVersion"]
+            listing = json.loads(self._get(path, patience=3, query=query))
+            yield from ({"type": "ADDED", "object": item} for item in listing["items"] or ())
+            yield {"type": "BOOKMARK", "object": listing}
+            version = listing["metadata"]["resourceVersion"]
         query |= {"watch": "true", "allowWatchBookmarks": "true"}
         query |= {"resourceVersion": version, "timeoutSeconds": str(seconds)}
-        answer = self._request("GET", path, 1 + seconds, fields=query, preload_content=False)
-        with translated(), contextlib.closing(answer):
-            if answer.status != 200:
-                raise _refused(path, answer)
-            rest = b""
-            for piece in answer.stream(None):
-                *lines, rest = (rest + piece).split(b"\n")
+        response = self._request(
+            "GET", path, patience=1 + seconds, fields=query, preload_content=False
+        )
+        with translated(), contextlib.closing(response):
+            if response.status != 200:
+                raise _refusal_error(path, response)
+            unfinished_line = b""
+            for chunk in response.stream(None):
+                *lines, unfinished_line = (unfinished_line + chunk).split(b"\n")
                 yield from map(json.loads, lines)
 
-    def _named(self, path: str, name: str) -> list[dict[str, Any]]:
+    def _list_named(self, path: str, name: str) -> list[dict[str, Any]]:
         return self.items(path, fieldSelector=f"metadata.name={name}")
 
     def _get(self, path: str, patience: float = 1, query: Mapping[str, str] | None = None) -> bytes:
         """Return the body of the API's answer to a GET."""
-        answer = self._request("GET", path, patience, fields=query or None)
-        if answer.status != 200:
-            raise _refused(path, answer)
-        return bytes(answer.data)
+        response = self._request("GET", path, patience, fields=query or None)
+        if response.status != 200:
+            raise _refusal_error(path, response)
+        return bytes(response.data)
 
     def _request(
         self,
@@ -329,54 +326,54 @@ class Kube:
         headers: Mapping[str, str] | None = None,
         **content: Any,
     ) -> Any:
-        """Send a request, and return the answer.
+        """Send a request, and return the response.
 
-        If the login has ended, log in again and repeat the request.
+        If the login has expired, log in again and repeat the request.
 
-        The generated methods of the kubernetes library are not used: they
-        lack /readyz, take half a second of a core to import, and build a model of each object,
-        which costs many times the CPU of reading JSON. A starting cluster has no core to spare.
+        The generated methods of the kubernetes library are not used. They lack /readyz, take half a
+        second of a core to import, and build a model of each object, which costs many times the CPU
+        of reading JSON. A starting cluster has no core to spare.
         """
-        login = self._login.headers()
+        login_headers = self._login.headers()
         with translated():
-            answer = self._pools.request(
+            response = self._pools.request(
                 method,
                 f"{self._login.server}{path}",
-                headers={**(headers or {}), **login},
+                headers={**(headers or {}), **login_headers},
                 timeout=self._timeout * patience,
                 retries=False,
                 **content,
             )
-        if answer.status == 401 and self._login.renew(login):
+        if response.status == 401 and self._login.renew(login_headers):
             self._pools = self._login.pools()
             return self._request(method, path, patience, headers, **content)
-        return answer
+        return response
 
 
-def _refused(path: str, answer: Any) -> ApiUnavailable:
-    body = answer.data.decode(errors="replace")
+def _refusal_error(path: str, response: Any) -> ApiUnavailable:
+    body = response.data.decode(errors="replace")
     # /readyz prints a line for each of its checks, and marks the failed ones.
-    failed = "; ".join(line for line in body.splitlines() if line.startswith("[-]"))
-    error = ApiForbidden if answer.status == 403 else ApiUnavailable
-    return error(f"{path} returned {answer.status}", evidence=[failed[:300] or body[-300:]])
+    failed_checks = "; ".join(line for line in body.splitlines() if line.startswith("[-]"))
+    error_class = ApiForbidden if response.status == 403 else ApiUnavailable
+    return error_class(
+        f"{path} returned {response.status}", evidence=[failed_checks[:300] or body[-300:]]
+    )
 
 
 def unready(servers: Mapping[str, Kube]) -> list[str]:
     """Return why API servers are not ready, one line each."""
-    lacking = []
+    reasons = []
     for name, api in servers.items():
         try:
             api.readyz()
         except ApiUnavailable as error:
-            lacking.append(f"{name}: {'; '.join([error.what, *error.evidence])}")
-    return lacking
+            reasons.append(f"{name}: {'; '.join([error.what, *error.evidence])}")
+    return reasons
 
 
 def unanswered(said: str) -> bool:
-    """Return whether kubectl's output says that the API did not answer,
-    rather than that it refused the request.
-    """
-    return any(words in said for words in _NO_ANSWER)
+    """Return whether kubectl's output says that the API did not respond, rather than refused."""
+    return any(message in said for message in _NO_RESPONSE)
 
 
 def connection(kubeconfig: str) -> Any:

@@ -1,4 +1,4 @@
-"""Record which objects of the user's a cluster has, and compare two such records.
+"""Record the user's objects in a cluster, and compare two such records.
 
 A record holds only digests of the objects, so no Secret's content can reach a report.
 """
@@ -19,11 +19,11 @@ from kubedrill.kube.volumes import Volume
 CLAIM = "PersistentVolumeClaim"
 Change = Literal["created", "changed", "deleted"]
 
-_NOISE = ("Event", "Lease")
-_OWN = (namespaces.DRILLS, namespaces.PROBES)
-# Beginnings of the field managers of Kubernetes and of its add-ons. What only they write follows
-# from other objects, and they write it again.
-_OF_THE_CLUSTER = (
+_IGNORED_KINDS = ("Event", "Lease")
+_KUBEDRILLS_NAMESPACES = (namespaces.DRILLS, namespaces.PROBES)
+# Prefixes of the field managers of Kubernetes and its add-ons. An object that only they write is
+# derived from other objects, so they write it again after a restore.
+_CLUSTERS_MANAGERS = (
     "kubeadm",
     "kubelet",
     "kube-apiserver",
@@ -55,10 +55,10 @@ class Fingerprint(NamedTuple):
     """An object at one moment.
 
     Args:
-        content: a digest of all but its status.
-        by_users: a digest of the fields that others than the cluster wrote, and when.
-        by_cluster: the same for the cluster.
-        is_users: whether anybody but the cluster has written it.
+        content: a digest of the object without its status.
+        by_users: a digest of the managedFields of users: which fields they wrote, and when.
+        by_cluster: a digest of the managedFields of Kubernetes and its add-ons.
+        is_users: whether a user has written the object.
     """
 
     uid: str
@@ -92,7 +92,7 @@ def take(api: Kube) -> ClusterObjects:
     volumes = {}
     unread = set()
     for path, kind in api.list_resources().items():
-        if kind in _NOISE:
+        if kind in _IGNORED_KINDS:
             continue
         try:
             items = api.items(path, patience=_PATIENCE)
@@ -106,14 +106,14 @@ def take(api: Kube) -> ClusterObjects:
             identity = Identity(kind, metadata.get("namespace", ""), metadata["name"], group)
             if kind == "PersistentVolume" and "claimRef" in item["spec"]:
                 volumes[item["spec"]["claimRef"].get("uid", "")] = Volume(item)
-            if not _is_own(identity) and not metadata.get("deletionTimestamp"):
+            if not _is_kubedrills(identity) and not metadata.get("deletionTimestamp"):
                 objects[identity] = _take_fingerprint(identity, item)
     return ClusterObjects(objects, volumes, frozenset(unread))
 
 
-def _is_own(identity: Identity) -> bool:
+def _is_kubedrills(identity: Identity) -> bool:
     namespace = identity.name if identity.kind == "Namespace" else identity.namespace
-    return namespace in _OWN
+    return namespace in _KUBEDRILLS_NAMESPACES
 
 
 def _take_fingerprint(identity: Identity, item: Object) -> Fingerprint:
@@ -122,18 +122,25 @@ def _take_fingerprint(identity: Identity, item: Object) -> Fingerprint:
     by_cluster: list[Object] = []
     for entry in metadata.get("managedFields") or ():
         if entry.get("subresource") != "status":
-            is_clusters = entry.get("manager", "").startswith(_OF_THE_CLUSTER)
-            (by_cluster if is_clusters else by_users).append(entry)
+            if entry.get("manager", "").startswith(_CLUSTERS_MANAGERS):
+                by_cluster.append(entry)
+            else:
+                by_users.append(entry)
     content = {key: value for key, value in item.items() if key not in ("metadata", "status")}
     content["metadata"] = [metadata.get("labels"), metadata.get("annotations")]
     # An object without any field has no manager.
     is_users = bool(by_users) or not (by_cluster or _is_clusters_account(identity))
     if identity.kind == "Node":  # drills cordon and taint nodes
         content = {"labels": metadata.get("labels")}
-    if identity.kind == CLAIM:  # that of a StatefulSet has the user's data, too
+    if identity.kind == CLAIM:  # even a claim that a StatefulSet created holds the user's data
         is_users = True
-    digests = _digest(content), _digest(by_users), _digest(by_cluster)
-    return Fingerprint(metadata["uid"], *digests, is_users)
+    return Fingerprint(
+        uid=metadata["uid"],
+        content=_digest(content),
+        by_users=_digest(by_users),
+        by_cluster=_digest(by_cluster),
+        is_users=is_users,
+    )
 
 
 def _is_clusters_account(identity: Identity) -> bool:
@@ -142,11 +149,15 @@ def _is_clusters_account(identity: Identity) -> bool:
 
 
 def _digest(value: object) -> str:
-    return hashlib.sha256(json.dumps(_without_nulls(value), sort_keys=True).encode()).hexdigest()
+    text = json.dumps(_without_nulls(value), sort_keys=True)
+    return hashlib.sha256(text.encode()).hexdigest()
 
 
 def _without_nulls(value: object) -> object:
-    """Before 1.34, the API shows `creationTimestamp: null` in templates. An upgrade ends that."""
+    """Drop null fields, which an upgrade would otherwise seem to change.
+
+    Before 1.34, the API shows `creationTimestamp: null` in templates.
+    """
     if isinstance(value, dict):
         return {key: _without_nulls(item) for key, item in value.items() if item is not None}
     return list(map(_without_nulls, value)) if isinstance(value, list) else value

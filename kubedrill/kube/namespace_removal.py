@@ -20,10 +20,10 @@ from kubedrill.kube.objects import Object
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import until
 
-# Seconds that a deletion takes as a rule, since the controller begins after 5 s, and at most.
-_USUAL = 8
-_LONGEST = 60
-_MOST_NAMED = 5
+# The usual and the longest time of a deletion. The controller begins only after 5 s.
+_USUAL_SECONDS = 8
+_LONGEST_SECONDS = 60
+_MOST_OBJECTS_IN_ERROR = 5
 _DISCOVERY_FAILURE = "NamespaceDeletionDiscoveryFailure"
 _CONTROLLERS_FINALIZER = "kubernetes"
 _METRICS_GROUPS = ("metrics.k8s.io", "custom.metrics.k8s.io", "external.metrics.k8s.io")
@@ -81,7 +81,7 @@ class NamespaceRemover:
             NamespaceStuck: a namespace stays Terminating.
             CommandFailed: the API refuses the deletion, or does not respond.
         """
-        timeout = f"--timeout={_USUAL * self._patience:g}s"
+        timeout = f"--timeout={_USUAL_SECONDS * self._patience:g}s"
         try:
             self._kubectl("delete", "namespace", *names, "--ignore-not-found", timeout)
         except CommandFailed:
@@ -102,15 +102,15 @@ class NamespaceRemover:
             errors[:] = [self._advance(namespace) for namespace in terminating]
             return not errors
 
-        within = _LONGEST * self._patience
+        within = _LONGEST_SECONDS * self._patience
         try:
             until(are_gone, bool, within=within, every=self._patience, what="the deletion")
         except TimedOut:
             raise errors[0] from None
 
     def _read(self, names: Sequence[str]) -> list[Object]:
-        text = self._kubectl("get", "namespace", *names, "--ignore-not-found", "--output=json")
-        return _parse_items(text.stdout)
+        result = self._kubectl("get", "namespace", *names, "--ignore-not-found", "--output=json")
+        return _parse_items(result.stdout)
 
     def _advance(self, namespace: Object) -> NamespaceStuck:
         """End a deletion if that is safe. Return the error for the case that the namespace stays.
@@ -120,7 +120,8 @@ class NamespaceRemover:
         """
         # The conditions are no proof: they may be older than the objects' state.
         contents = self._list_contents(namespace)
-        is_ours = OWNER.items() <= (namespace["metadata"].get("labels") or {}).items()
+        labels = namespace["metadata"].get("labels") or {}
+        is_ours = OWNER.items() <= labels.items()
         is_held_only_by_apis = contents.dead_apis and len(_read_conditions(namespace)) == 1
         if is_ours and is_held_only_by_apis and contents.is_surely_empty():
             self._finalize(namespace, contents)
@@ -136,7 +137,7 @@ class NamespaceRemover:
         if not is_terminating(item):
             return False
         age = time.time() - objects.moment(item["metadata"]["deletionTimestamp"])
-        return age > _LONGEST * self._patience
+        return age > _LONGEST_SECONDS * self._patience
 
     def _list_contents(self, namespace: Object) -> _Contents:
         name = namespace["metadata"]["name"]
@@ -206,7 +207,7 @@ def _explain(namespace: Object, contents: _Contents) -> NamespaceStuck:
         items.append(namespace)
     # Objects whose deletion has not begun only wait for the others.
     items.sort(key=is_terminating, reverse=True)
-    causes = [_describe_object(item) for item in items[:_MOST_NAMED]]
+    causes = [_describe_object(item) for item in items[:_MOST_OBJECTS_IN_ERROR]]
     todo = []
     if any(item["metadata"].get("finalizers") for item in items):
         todo.append("start or fix the controller that handles the finalizer")

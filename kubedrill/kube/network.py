@@ -1,4 +1,4 @@
-"""Addresses, subnets and ports of a cluster."""
+"""Addresses and ports of a cluster, flannel's manifest, and the YAML writer for manifests."""
 
 from __future__ import annotations
 
@@ -70,14 +70,11 @@ class Addresses:
     def node(self, key: str) -> str:
         """Return the address of control-plane-N, etcd-N or worker-N."""
         role, _, number = key.rpartition("-")
-        return str(
-            self.subnet[{"control-plane": 10, "etcd": 20, "worker": 100}[role] + int(number)]
-        )
+        offset = {"control-plane": 10, "etcd": 20, "worker": 100}[role]
+        return str(self.subnet[offset + int(number)])
 
     def endpoint(self, spec: ClusterSpec) -> str:
-        """Return the API endpoint's address inside the cluster: the load balancer,
-        or the only control plane.
-        """
+        """Return the API endpoint's address: the load balancer, or the only control plane."""
         return self.balancer if spec.control_planes > 1 else self.node("control-plane-1")
 
 
@@ -144,6 +141,20 @@ def _flannel_pod(image: str, endpoint: str) -> dict[str, Any]:
     }
 
 
+def _flannel_net_conf(spec: ClusterSpec) -> dict[str, Any]:
+    net_conf: dict[str, Any] = {}
+    if spec.ip_family == "ipv6":
+        net_conf["EnableIPv4"] = False
+    else:
+        net_conf["Network"] = spec.pod_subnet
+    if spec.ip_family != "ipv4":
+        net_conf["EnableIPv6"] = True
+        net_conf["IPv6Network"] = spec.pod_subnet_v6
+    net_conf["EnableNFTables"] = spec.proxy_mode == "nftables"
+    net_conf["Backend"] = {"Type": spec.flannel_backend}
+    return net_conf
+
+
 def flannel_manifest(spec: ClusterSpec, image: str, endpoint: str) -> str:
     """Return flannel's manifest.
 
@@ -152,16 +163,7 @@ def flannel_manifest(spec: ClusterSpec, image: str, endpoint: str) -> str:
     endpoint, so that flannel need not wait for kube-proxy.
     """
     labels = {"app": "flannel", "tier": "node", "k8s-app": "flannel"}
-    net_conf = {
-        **({"EnableIPv4": False} if spec.ip_family == "ipv6" else {"Network": spec.pod_subnet}),
-        **(
-            {}
-            if spec.ip_family == "ipv4"
-            else {"EnableIPv6": True, "IPv6Network": spec.pod_subnet_v6}
-        ),
-        "EnableNFTables": spec.proxy_mode == "nftables",
-        "Backend": {"Type": spec.flannel_backend},
-    }
+    net_conf = _flannel_net_conf(spec)
     pod = _flannel_pod(image, endpoint)
     rules = [
         rule("", "pods", "get"),
@@ -204,17 +206,18 @@ def flannel_manifest(spec: ClusterSpec, image: str, endpoint: str) -> str:
 
 def to_yaml(documents: Iterable[object]) -> str:
     """Return several YAML documents as one text, with keys in the given order."""
-    return yaml.dump_all(documents, Dumper=_Plain, sort_keys=False, width=1000)
+    return yaml.dump_all(documents, Dumper=_DumperWithoutAnchors, sort_keys=False, width=1000)
 
 
-class _Plain(SafeDumper):
+class _DumperWithoutAnchors(SafeDumper):
     """A YAML writer that uses no anchors: Kubernetes can read them, but people cannot."""
 
     def ignore_aliases(self, data: object) -> bool:
         return True
 
 
-_Plain.add_implicit_resolver(
+# The dumper quotes any text that it would read as another type. See go_yaml.py.
+_DumperWithoutAnchors.add_implicit_resolver(
     "tag:yaml.org,2002:float", re.compile(f"(?:{NEEDS_QUOTES.pattern})$"), list("yYnN-+.0123456789")
 )
 

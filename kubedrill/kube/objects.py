@@ -54,7 +54,7 @@ def moment(written: str | None) -> float:
 def ready(item: Object) -> Object:
     """Return the Ready condition of a Node or Pod; empty if nobody has reported it yet."""
     conditions: list[Object] = item.get("status", {}).get("conditions") or []
-    return next((found for found in conditions if found["type"] == "Ready"), {})
+    return next((condition for condition in conditions if condition["type"] == "Ready"), {})
 
 
 def is_ready(item: Object) -> bool:
@@ -69,28 +69,28 @@ def is_routed(node: Object) -> bool:
     """
     conditions = node.get("status", {}).get("conditions") or []
     return any(
-        found["type"] == "NetworkUnavailable" and found["status"] == "False" for found in conditions
+        condition["type"] == "NetworkUnavailable" and condition["status"] == "False"
+        for condition in conditions
     )
 
 
 def why_unready(node: Object) -> str:
     """Return the kubelet's message about the readiness of a Node."""
-    found = ready(node)
-    return (
-        (found.get("message") or found.get("reason") or "")
-        if found
-        else "the kubelet has not reported yet"
-    )
+    condition = ready(node)
+    if not condition:
+        return "the kubelet has not reported yet"
+    return condition.get("message") or condition.get("reason") or ""
 
 
 def taints(node: Object) -> tuple[str, ...]:
     """Return the taints of a Node in kubectl's form: KEY=VALUE:EFFECT, or KEY:EFFECT."""
+    return tuple(_format_taint(taint) for taint in node.get("spec", {}).get("taints") or [])
 
-    def written(taint: Object) -> str:
-        value = taint.get("value")
-        return f"{taint['key']}{f'={value}' if value else ''}:{taint['effect']}"
 
-    return tuple(written(taint) for taint in node.get("spec", {}).get("taints") or [])
+def _format_taint(taint: Object) -> str:
+    if taint.get("value"):
+        return f"{taint['key']}={taint['value']}:{taint['effect']}"
+    return f"{taint['key']}:{taint['effect']}"
 
 
 def kubelet_version(node: Object) -> str:
@@ -99,9 +99,7 @@ def kubelet_version(node: Object) -> str:
 
 
 def machine(node: Object) -> str:
-    """Return the system and the processor of a Node, such as 'linux/amd64';
-    '' before its kubelet has reported.
-    """
+    """Return a Node's platform, such as 'linux/amd64'; '' before its kubelet has reported."""
     info = node.get("status", {}).get("nodeInfo", {})
     return f"{info['operatingSystem']}/{info['architecture']}" if info.get("architecture") else ""
 
@@ -112,8 +110,7 @@ def containers(pod: Object) -> list[Object]:
 
 
 def why_waiting(pod: Object) -> str:
-    """Return why a Pod has no node, was rejected by its node,
-    or has a container that does not start.
+    """Return why a Pod has no node, was rejected by its node, or cannot start a container.
 
     The result is '' if nobody gives a reason.
     """
@@ -145,17 +142,17 @@ def _find_container_obstacle(container: Object) -> Obstacle:
     if waiting.get("message"):
         return Obstacle(waiting["reason"], f"{waiting['reason']}: {waiting['message']}")
     # A container that crashes again and again is in this state for a part of each back-off.
-    ended = state.get("terminated") or {}
-    if ended.get("exitCode"):
-        reason = ended.get("reason", "Error")
-        why = f"{reason}: container {container['name']} ended with status {ended['exitCode']}"
+    terminated = state.get("terminated") or {}
+    if terminated.get("exitCode"):
+        reason = terminated.get("reason", "Error")
+        why = f"{reason}: container {container['name']} ended with status {terminated['exitCode']}"
         return Obstacle(reason, why)
     return Obstacle()
 
 
 def restarts(pod: Object) -> int:
     """Return how often the containers of a Pod were restarted."""
-    return sum(int(found.get("restartCount", 0)) for found in containers(pod))
+    return sum(int(container.get("restartCount", 0)) for container in containers(pod))
 
 
 def last_seen(event: Object) -> float:

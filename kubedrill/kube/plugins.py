@@ -12,7 +12,8 @@ from dataclasses import dataclass
 
 from kubedrill.kube.objects import Object
 
-CILIUM, CALICO = "Cilium", "Calico"
+CILIUM = "Cilium"
+CALICO = "Calico"
 # Network plugins, by the beginning of their DaemonSet's name. The first that is found counts.
 _NAMES = {
     "cilium": CILIUM,

@@ -9,14 +9,17 @@ from kubedrill.kube import client
 from kubedrill.system.shell import Result
 from kubedrill.system.wait import until
 
-# Seconds for all attempts of a call, and between two attempts.
-_WITHIN, _EVERY = 60.0, 1.0
+# Seconds for all attempts of a call.
+_WITHIN = 60.0
+# Seconds between two attempts.
+_EVERY = 1.0
 
 
 def retry_until_answered(give: Callable[[], Result], *, patience: float = 1.0) -> Result:
     """Repeat a kubectl call until the API answers, and return the result.
 
     Args:
+        give: runs kubectl once.
         patience: factor for all waiting times, for slow nodes.
 
     Raises:

@@ -98,7 +98,9 @@ class ClusterSnapshot:
 
 def node(item: Object) -> NodeSnapshot:
     """Return the snapshot of a Node, given as the API writes it."""
-    spec, addresses = item["spec"], item.get("status", {}).get("addresses") or []
+    spec = item["spec"]
+    addresses = item.get("status", {}).get("addresses") or []
+    internal_ips = [entry["address"] for entry in addresses if entry["type"] == "InternalIP"]
     return NodeSnapshot(
         name=item["metadata"]["name"],
         ready=objects.is_ready(item),
@@ -106,9 +108,7 @@ def node(item: Object) -> NodeSnapshot:
         control_plane=CONTROL_PLANE in item["metadata"].get("labels", {}),
         unschedulable=spec.get("unschedulable", False),
         taints=objects.taints(item),
-        address=next(
-            (found["address"] for found in addresses if found["type"] == "InternalIP"), ""
-        ),
+        address=internal_ips[0] if internal_ips else "",
         version=objects.kubelet_version(item),
         routed=objects.is_routed(item),
         machine=objects.machine(item),
@@ -118,10 +118,9 @@ def node(item: Object) -> NodeSnapshot:
 
 def pod(item: Object) -> PodSnapshot:
     """Return the snapshot of a Pod, given as the API writes it."""
-    metadata, status = item["metadata"], item.get("status", {})
-    running = [
-        (found.get("state") or {}).get("running") or {} for found in objects.containers(item)
-    ]
+    metadata = item["metadata"]
+    status = item.get("status", {})
+    owners = metadata.get("ownerReferences", [])
     obstacle = objects.find_obstacle(item, init_containers=False)
     return PodSnapshot(
         namespace=metadata["namespace"],
@@ -134,26 +133,30 @@ def pod(item: Object) -> PodSnapshot:
         deleting="deletionTimestamp" in metadata,
         labels=metadata.get("labels", {}),
         uid=metadata.get("uid", ""),
-        owner=next(
-            (f"{owner['kind']}/{owner['name']}" for owner in metadata.get("ownerReferences", [])),
-            "",
-        ),
+        owner=f"{owners[0]['kind']}/{owners[0]['name']}" if owners else "",
         annotations=metadata.get("annotations", {}),
-        started=min(
-            (objects.moment(found["startedAt"]) for found in running if found.get("startedAt")),
-            default=0.0,
-        ),
+        started=_first_start(item),
         why=obstacle.why,
         lacks=obstacle.lacks,
     )
 
 
+def _first_start(item: Object) -> float:
+    """Return when the first of a Pod's running containers started; 0 if none is running."""
+    start_times = []
+    for container in objects.containers(item):
+        running = (container.get("state") or {}).get("running") or {}
+        if running.get("startedAt"):
+            start_times.append(objects.moment(running["startedAt"]))
+    return min(start_times, default=0.0)
+
+
 def event(item: Object) -> EventSnapshot:
     """Return the snapshot of an Event, given as the API writes it."""
-    about = item["involvedObject"]
+    subject = item["involvedObject"]
     return EventSnapshot(
         at=objects.last_seen(item),
-        subject=f"{about.get('kind', '')} {about.get('name', '')}",
+        subject=f"{subject.get('kind', '')} {subject.get('name', '')}",
         reason=item.get("reason") or "",
         message=(item.get("message") or "").strip(),
     )
@@ -168,5 +171,6 @@ def deployment(item: Object) -> WorkloadSnapshot:
 def daemon_set(item: Object) -> WorkloadSnapshot:
     """Return the snapshot of a DaemonSet, given as the API writes it."""
     status = item.get("status", {})
-    desired, serving = status.get("desiredNumberScheduled", 0), status.get("numberReady", 0)
-    return WorkloadSnapshot(item["metadata"]["name"], desired, serving)
+    desired = status.get("desiredNumberScheduled", 0)
+    available = status.get("numberReady", 0)
+    return WorkloadSnapshot(item["metadata"]["name"], desired, available)

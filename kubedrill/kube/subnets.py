@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network
 from typing import Any
@@ -13,20 +13,23 @@ from kubedrill.errors import InvalidSpec, KubedrillError
 # Private addresses (RFC 1918) that home routers, Docker itself (172.17 to 172.27 first) and VPNs
 # (10.x) seldom use.
 POOL = IPv4Network("172.28.0.0/14")
-# Used if this host uses the usual ones: the other private addresses, and those for benchmarks (RFC
-# 2544).
-_RESERVES = tuple(
-    map(IPv4Network, ("10.0.0.0/8", "198.18.0.0/15", "192.168.0.0/16", "172.16.0.0/12"))
+# For hosts that use the usual subnets: the other private addresses, and those for benchmarks
+# (RFC 2544).
+_RESERVES = (
+    IPv4Network("10.0.0.0/8"),
+    IPv4Network("198.18.0.0/15"),
+    IPv4Network("192.168.0.0/16"),
+    IPv4Network("172.16.0.0/12"),
 )
-# VPNs that take all traffic create routes to parts of the Internet that are larger than any private
-# network.
-_WIDEST = 8
+# Routes with a shorter prefix are ignored. VPNs that take all traffic create such routes, to parts
+# of the Internet that are larger than any private network.
+_SHORTEST_PREFIX = 8
 _KINDS = {"podSubnet": "pods", "serviceSubnet": "Services"}
 
 
 @dataclass(frozen=True)
 class SubnetClash:
-    """A subnet that this host uses, and what follows.
+    """A subnet for pods or Services that this host already uses, and its replacement.
 
     Args:
         key: podSubnet or serviceSubnet.
@@ -58,30 +61,34 @@ def changes(
     Args:
         routes: networks to which this host has routes, without default routes.
     """
-    near = [route for route in routes if route.prefixlen >= _WIDEST]
-    names = [IPv4Address(server) for server in servers]
-    wanted = {
+    local_routes = _without_wide_routes(routes)
+    name_servers = [IPv4Address(server) for server in servers]
+    subnets = {
         "podSubnet": IPv4Network(spec.pod_subnet),
         "serviceSubnet": IPv4Network(spec.service_subnet),
     }
-    found = []
-    for key, subnet in wanted.items():
-        inside = [f"the name server {name}" for name in names if name in subnet]
-        crossing = [f"the route to {route}" for route in near if route.overlaps(subnet)]
-        if not inside and not crossing:
-            continue
-        taken = [
-            *near,
-            POOL,
-            *map(IPv4Network, names),
-            *(other for each, other in wanted.items() if each != key),
+    clashes = []
+    for key, subnet in subnets.items():
+        hidden_servers = [
+            f"the name server {server}" for server in name_servers if server in subnet
         ]
-        free = _last_free(subnet.prefixlen, taken) if key in spec.open_subnets() else None
-        wanted[key] = free or subnet
-        found.append(
-            SubnetClash(key, subnet, ", ".join([*inside, *crossing][:3]), free, bool(inside))
-        )
-    return found
+        hidden_routes = [
+            f"the route to {route}" for route in local_routes if route.overlaps(subnet)
+        ]
+        reasons = hidden_servers + hidden_routes
+        if not reasons:
+            continue
+
+        replacement = None
+        if key in spec.open_subnets():
+            taken = [*local_routes, POOL]
+            taken += [IPv4Network(server) for server in name_servers]
+            taken += [other for other_key, other in subnets.items() if other_key != key]
+            replacement = _last_free(subnet.prefixlen, taken)
+        subnets[key] = replacement or subnet
+        why = ", ".join(reasons[:3])
+        clashes.append(SubnetClash(key, subnet, why, replacement, server=bool(hidden_servers)))
+    return clashes
 
 
 def settled(spec: ClusterSpec, found: Iterable[SubnetClash]) -> ClusterSpec:
@@ -90,23 +97,24 @@ def settled(spec: ClusterSpec, found: Iterable[SubnetClash]) -> ClusterSpec:
     Raises:
         InvalidSpec: the user chose a subnet that has a name server of this host.
     """
-    found = list(found)
-    if hidden := [change for change in found if change.server and not change.instead]:
+    clashes = list(found)
+    fatal_clashes = [clash for clash in clashes if clash.server and not clash.instead]
+    if fatal_clashes:
         raise InvalidSpec(
             "the name server of this machine is among the addresses of the cluster; "
             "nothing was created",
-            evidence=[f"{change.key} {change.subnet}: {change.why}" for change in hidden],
-            todo=[f"leave out {change.key}: a free subnet is chosen then" for change in hidden],
+            evidence=[f"{clash.key} {clash.subnet}: {clash.why}" for clash in fatal_clashes],
+            todo=[
+                f"leave out {clash.key}: a free subnet is chosen then" for clash in fatal_clashes
+            ],
         )
-    instead = {change.key: str(change.instead) for change in found if change.instead}
     fields = {"podSubnet": "pod_subnet", "serviceSubnet": "service_subnet"}
-    return spec.model_copy(update={fields[key]: subnet for key, subnet in instead.items()})
+    update = {fields[clash.key]: str(clash.instead) for clash in clashes if clash.instead}
+    return spec.model_copy(update=update)
 
 
 def docker_pools(info: Mapping[str, Any]) -> list[IPv4Network]:
-    """Return the subnets from which Docker was told to take its networks (default-address-pools
-    in daemon.json).
-    """
+    """Return the IPv4 subnets of Docker's default-address-pools, as set in daemon.json."""
     bases = [str(pool.get("Base", "")) for pool in info.get("DefaultAddressPools") or []]
     return [IPv4Network(base, strict=False) for base in bases if base and ":" not in base]
 
@@ -124,25 +132,25 @@ def free_subnet(
             private addresses if a route leads to all of POOL.
     """
     taken = list(taken)
-    near = [route for route in routes if route.prefixlen >= _WIDEST]
-    if not pools and any(POOL.subnet_of(route) for route in near):
-        if found := _last_free(24, [*taken, *near]):
-            return found
+    local_routes = _without_wide_routes(routes)
+    if not pools and any(POOL.subnet_of(route) for route in local_routes):
+        if subnet := _last_free(24, [*taken, *local_routes]):
+            return subnet
         # The network of the nodes has priority over such a route, because it is narrower and
         # directly connected.
-        near = [route for route in near if not POOL.subnet_of(route)]
-    occupied = [*taken, *near]
+        local_routes = [route for route in local_routes if not POOL.subnet_of(route)]
+    occupied = [*taken, *local_routes]
     for pool in pools or [POOL]:
-        if found := next(
-            _free(pool.subnets(new_prefix=24) if pool.prefixlen <= 24 else (), occupied), None
-        ):
-            return found
-    where = ", ".join(map(str, pools or [POOL]))
+        if pool.prefixlen > 24:
+            continue
+        if subnet := _first_free(pool.subnets(new_prefix=24), occupied):
+            return subnet
+    pool_names = ", ".join(map(str, pools or [POOL]))
     todo = ["remove clusters (invoke down --all) or unused networks (docker network prune)"]
     if pools:
         todo.append("or give Docker more addresses: default-address-pools in daemon.json")
     raise KubedrillError(
-        f"no /24 is free in {where} for the nodes",
+        f"no /24 is free in {pool_names} for the nodes",
         evidence=[f"taken: {', '.join(map(str, occupied))}"],
         todo=todo,
     )
@@ -155,23 +163,28 @@ def free_subnet_within(
 
     None if there is none.
     """
-    occupied = [*taken, *(route for route in routes if route.prefixlen >= _WIDEST)]
-    # Two subnets that overlap are one inside the other.
-    shared = [
-        max(private, network, key=lambda subnet: subnet.prefixlen)
-        for private in (POOL, *_RESERVES)
-        for network in allowed
-        if private.overlaps(network)
-    ]
-    return _last_free(24, occupied, shared)
+    occupied = [*taken, *_without_wide_routes(routes)]
+    usable_pools = []
+    for private_range in (POOL, *_RESERVES):
+        for allowed_range in allowed:
+            # If two subnets overlap, the narrower one lies inside the other.
+            if private_range.overlaps(allowed_range):
+                narrower = max(private_range, allowed_range, key=lambda subnet: subnet.prefixlen)
+                usable_pools.append(narrower)
+    return _last_free(24, occupied, usable_pools)
 
 
-def _free(candidates: Iterable[IPv4Network], taken: Sequence[IPv4Network]) -> Iterator[IPv4Network]:
-    return (
-        candidate
-        for candidate in candidates
-        if not any(candidate.overlaps(other) for other in taken)
-    )
+def _without_wide_routes(routes: Iterable[IPv4Network]) -> list[IPv4Network]:
+    return [route for route in routes if route.prefixlen >= _SHORTEST_PREFIX]
+
+
+def _first_free(
+    candidates: Iterable[IPv4Network], taken: Sequence[IPv4Network]
+) -> IPv4Network | None:
+    for candidate in candidates:
+        if not any(candidate.overlaps(other) for other in taken):
+            return candidate
+    return None
 
 
 def _last_free(
@@ -187,8 +200,8 @@ def _last_free(
             size = 2 ** (32 - prefix)
             last = int(pool.network_address) + (count - 1) * size
             candidates = (IPv4Network((last - number * size, prefix)) for number in range(count))
-            if found := next(_free(candidates, taken), None):
-                return found
+            if subnet := _first_free(candidates, taken):
+                return subnet
     return None
 
 

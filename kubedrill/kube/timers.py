@@ -10,7 +10,8 @@ from typing import Any
 from kubedrill.config.quantities import parse_duration
 from kubedrill.kube.client import ApiUnavailable, Kube
 
-MANAGER, SCHEDULER = "kube-controller-manager", "kube-scheduler"
+MANAGER = "kube-controller-manager"
+SCHEDULER = "kube-scheduler"
 # The components by their keys in `extraArgs`.
 _COMPONENTS = {
     "apiserver": "kube-apiserver",
@@ -23,9 +24,7 @@ _LEASES = "/apis/coordination.k8s.io/v1/namespaces/{}/leases"
 
 @dataclass(frozen=True)
 class Election:
-    """How a component's instances pass on their Lease: how long it lasts,
-    and how often others try to get it.
-    """
+    """A leader election: the seconds that a Lease lasts, and between attempts to take it."""
 
     lease: float = 15
     retry: float = 2
@@ -82,54 +81,74 @@ def read(api: Kube, extra_args: Mapping[str, Mapping[str, Any]]) -> Timers:
     Args:
         extra_args: stand in for components that the API does not show, such as an external etcd.
     """
-    flags = {name: dict(extra_args.get(key, {})) for key, name in _COMPONENTS.items()}
-    for pod in _list(
-        api, "/api/v1/namespaces/kube-system/pods", labelSelector="tier=control-plane"
-    ):
-        for container in pod["spec"]["containers"]:
-            program, *words = (container.get("command") or [""]) + (container.get("args") or [])
-            pairs = (word.lstrip("-").partition("=") for word in words)
-            flags.get(program.rpartition("/")[2], {}).update(
-                {name: value for name, _, value in pairs}
-            )
-    # A Lease also shows what a file of settings has chosen.
-    leases = {item["metadata"]["name"]: item for item in _list(api, _LEASES.format("kube-system"))}
-    of_node = next(iter(_list(api, _LEASES.format("kube-node-lease"), limit="1")), None)
-    usual = Timers()
+    flags = _read_flags(api, extra_args)
+    # A Lease also shows a duration that comes from a configuration file.
+    system_leases = _list_if_allowed(api, _LEASES.format("kube-system"))
+    leases = {lease["metadata"]["name"]: lease for lease in system_leases}
+    node_leases = _list_if_allowed(api, _LEASES.format("kube-node-lease"), limit="1")
+    node_lease = node_leases[0] if node_leases else None
+
+    defaults = Timers()
+    etcd_timeout = flags["etcd"].get("election-timeout")
+    node_grace = flags[MANAGER].get("node-monitor-grace-period")
+    node_monitor = flags[MANAGER].get("node-monitor-period")
+    toleration = flags["kube-apiserver"].get(
+        "default-unreachable-toleration-seconds", defaults.toleration
+    )
     return Timers(
         manager=_read_election(flags[MANAGER], leases.get(MANAGER)),
         scheduler=_read_election(flags[SCHEDULER], leases.get(SCHEDULER)),
-        etcd_timeout=_parse(flags["etcd"].get("election-timeout"), "ms") or usual.etcd_timeout,
-        heartbeat=_read_duration(of_node) / 4 or usual.heartbeat,
-        node_grace=_parse(flags[MANAGER].get("node-monitor-grace-period")) or usual.node_grace,
-        node_monitor=_parse(flags[MANAGER].get("node-monitor-period")) or usual.node_monitor,
-        toleration=_parse(
-            flags["kube-apiserver"].get("default-unreachable-toleration-seconds", usual.toleration)
-        ),
+        etcd_timeout=_parse_seconds(etcd_timeout, "ms") or defaults.etcd_timeout,
+        # A kubelet renews its Lease after a quarter of the Lease's duration.
+        heartbeat=_read_lease_seconds(node_lease) / 4 or defaults.heartbeat,
+        node_grace=_parse_seconds(node_grace) or defaults.node_grace,
+        node_monitor=_parse_seconds(node_monitor) or defaults.node_monitor,
+        toleration=_parse_seconds(toleration),
     )
 
 
-def _list(api: Kube, path: str, **query: Any) -> list[dict[str, Any]]:
-    """A managed cluster may forbid these lists."""
+def _read_flags(
+    api: Kube, extra_args: Mapping[str, Mapping[str, Any]]
+) -> dict[str, dict[str, Any]]:
+    """Return the flags of each component. Those of its pods override `extra_args`."""
+    flags = {name: dict(extra_args.get(key, {})) for key, name in _COMPONENTS.items()}
+    path = "/api/v1/namespaces/kube-system/pods"
+    for pod in _list_if_allowed(api, path, labelSelector="tier=control-plane"):
+        for container in pod["spec"]["containers"]:
+            program, *words = (container.get("command") or [""]) + (container.get("args") or [])
+            component = program.rpartition("/")[2]
+            if component not in flags:
+                continue
+            for word in words:
+                name, _, value = word.lstrip("-").partition("=")
+                flags[component][name] = value
+    return flags
+
+
+def _list_if_allowed(api: Kube, path: str, **query: Any) -> list[dict[str, Any]]:
+    """Return the objects at a path; none if the API refuses, as a managed cluster may."""
     with contextlib.suppress(ApiUnavailable):
         return api.items(path, **query)
     return []
 
 
 def _read_election(flags: Mapping[str, Any], lease: Mapping[str, Any] | None) -> Election:
-    duration = _parse(flags.get("leader-elect-lease-duration")) or _read_duration(lease)
-    return Election(
-        duration or Election.lease, _parse(flags.get("leader-elect-retry-period")) or Election.retry
+    duration = _parse_seconds(flags.get("leader-elect-lease-duration")) or _read_lease_seconds(
+        lease
     )
+    retry = _parse_seconds(flags.get("leader-elect-retry-period"))
+    return Election(duration or Election.lease, retry or Election.retry)
 
 
-def _read_duration(lease: Mapping[str, Any] | None) -> float:
+def _read_lease_seconds(lease: Mapping[str, Any] | None) -> float:
     return float(lease["spec"].get("leaseDurationSeconds") or 0) if lease else 0
 
 
-def _parse(value: object, unit: str = "s") -> float:
+def _parse_seconds(value: object, unit: str = "s") -> float:
     """Return the seconds of '1m30s', or of a number in a unit; 0 for None.
 
     Of a repeated flag, the last counts.
     """
-    return parse_duration(str(value[-1] if isinstance(value, list) else value), unit)
+    if isinstance(value, list):
+        value = value[-1]
+    return parse_duration(str(value), unit)

@@ -12,9 +12,10 @@ from kubedrill.kube.selectors import Labels, match_expression
 
 Item = Mapping[str, Any]
 
-# Annotations of a PersistentVolume whose node's disk is gone: the node's name, or the host
-# directory with the data.
-LOST, KEPT = "kubedrill.io/data-lost-with", "kubedrill.io/data-kept-in"
+# Annotation of a PersistentVolume whose data is gone with a node's disk: the node's name.
+LOST = "kubedrill.io/data-lost-with"
+# Annotation of a PersistentVolume whose data outlived a node's disk: the directory on the host.
+KEPT = "kubedrill.io/data-kept-in"
 HOSTNAME = "kubernetes.io/hostname"
 
 
@@ -42,8 +43,8 @@ class Volume:
     @property
     def claim(self) -> str:
         """NAMESPACE/NAME of the claim that the volume has or had; '' for none."""
-        found = self.item["spec"].get("claimRef")
-        return f"{found['namespace']}/{found['name']}" if found else ""
+        reference = self.item["spec"].get("claimRef")
+        return f"{reference['namespace']}/{reference['name']}" if reference else ""
 
     @property
     def local(self) -> bool:
@@ -62,12 +63,8 @@ class Volume:
     @property
     def terms(self) -> Sequence[Item]:
         """The terms of the node affinity. Without terms, every node can use the volume."""
-        return list(
-            self.item["spec"]
-            .get("nodeAffinity", {})
-            .get("required", {})
-            .get("nodeSelectorTerms", [])
-        )
+        affinity = self.item["spec"].get("nodeAffinity", {})
+        return list(affinity.get("required", {}).get("nodeSelectorTerms", []))
 
     def annotation(self, key: str) -> str:
         """Return an annotation; '' if it is missing."""
@@ -82,35 +79,28 @@ class Volume:
         return [
             name
             for name, labels in known.items()
-            if not terms or any(_fits(term, name, labels) for term in terms)
+            if not terms or any(_matches_node(term, name, labels) for term in terms)
         ]
 
     def used_by(self, pod: Item) -> bool:
         """Return whether a pod mounts the volume's claim."""
-        claims = [
-            volume.get("persistentVolumeClaim", {}).get("claimName")
-            for volume in pod["spec"].get("volumes", [])
-        ]
-        own = [
-            f"{pod['metadata']['name']}-{volume['name']}"
-            for volume in pod["spec"].get("volumes", [])
-            if "ephemeral" in volume
-        ]
         namespace, _, name = self.claim.partition("/")
         return (
             self.phase == "Bound"
             and pod["metadata"]["namespace"] == namespace
-            and name in (*claims, *own)
+            and name in _list_claims(pod)
         )
 
 
 def labels_of(nodes: Iterable[Item], names: Iterable[str]) -> dict[str, Labels]:
     """Return the labels of Node objects by name.
 
-    Each of `names` that the API does not know gets its host name.
+    Each of `names` that the API does not know gets only the label of its host name.
     """
-    known = {node["metadata"]["name"]: node["metadata"].get("labels") or {} for node in nodes}
-    return {**{name: {HOSTNAME: name} for name in names}, **known}
+    labels: dict[str, Labels] = {name: {HOSTNAME: name} for name in names}
+    for node in nodes:
+        labels[node["metadata"]["name"]] = node["metadata"].get("labels") or {}
+    return labels
 
 
 def normal(path: str) -> str:
@@ -123,10 +113,21 @@ def is_below(path: str, directory: str) -> bool:
     return PurePosixPath(path).is_relative_to(directory)
 
 
-def _fits(term: Item, name: str, labels: Labels) -> bool:
-    by_label = all(
-        match_expression(expression, labels) for expression in term.get("matchExpressions", [])
-    )
-    return by_label and all(
-        match_expression(field, {"metadata.name": name}) for field in term.get("matchFields", [])
-    )
+def _list_claims(pod: Item) -> list[str]:
+    """Return the names of a pod's PersistentVolumeClaims, including ephemeral ones."""
+    claims = []
+    for volume in pod["spec"].get("volumes", []):
+        if "persistentVolumeClaim" in volume:
+            claims.append(volume["persistentVolumeClaim"].get("claimName"))
+        if "ephemeral" in volume:
+            claims.append(f"{pod['metadata']['name']}-{volume['name']}")
+    return claims
+
+
+def _matches_node(term: Item, name: str, labels: Labels) -> bool:
+    """Return whether a term of a node affinity selects the node with this name and these labels."""
+    label_expressions = term.get("matchExpressions", [])
+    if not all(match_expression(expression, labels) for expression in label_expressions):
+        return False
+    fields = {"metadata.name": name}
+    return all(match_expression(expression, fields) for expression in term.get("matchFields", []))

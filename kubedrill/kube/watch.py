@@ -30,10 +30,10 @@ KINDS = {
 }
 # Seconds after which the API server ends a stream by itself, and seconds within which data must
 # arrive. The second limit detects a connection whose other end died silently.
-_STREAM = 50
-_SILENCE = 60
-_CONNECT = 2
-_LIST = 10
+_STREAM_SECONDS = 50
+_SILENCE_SECONDS = 60
+_CONNECT_SECONDS = 2
+_LIST_SECONDS = 10
 _PAUSE = 0.5
 
 
@@ -95,32 +95,39 @@ class Watches:
         self.reconnect()
         for thread in self._threads:
             # A thread that is just connecting cannot be interrupted; it ends by itself.
-            thread.join(_CONNECT + 0.5)
+            thread.join(_CONNECT_SECONDS + 0.5)
         self._connection.close()
 
 
 class _Watch:
+    """The watch of one kind of object."""
+
     def __init__(
         self, kind: str, path: str, connection: Any, sink: Sink, stop: threading.Event
     ) -> None:
         self.kind = kind
-        self._path, self._connection, self._sink, self._stop = path, connection, sink, stop
+        self._path = path
+        self._connection = connection
+        self._sink = sink
+        self._stop = stop
         self._lock = threading.Lock()
         self._response: Any = None
-        self._interrupted = 0
+        self._interruptions = 0
 
     def run(self) -> None:
         """List and watch the objects until stopped."""
-        version, connected = "", 0
+        version = ""
+        interruptions_seen = 0
         while not self._stop.is_set():
             try:
-                if connected != self._interrupted:
+                if interruptions_seen != self._interruptions:
                     # The API may be back with older data (from a checkpoint or a snapshot). Asked
                     # for changes since the last version seen, it would stay silent until it reaches
                     # that version again.
-                    version, connected = "", self._interrupted
+                    version = ""
+                    interruptions_seen = self._interruptions
                 version = version or self._list()
-                version = self._follow(version, connected)
+                version = self._follow(version, interruptions_seen)
             except Gone:
                 version = ""
             except ApiUnavailable as error:
@@ -133,42 +140,44 @@ class _Watch:
     def interrupt(self) -> None:
         """Break the current stream, if there is one."""
         with self._lock:
-            self._interrupted += 1
+            self._interruptions += 1
             if self._response is not None:
                 # The stream may have just ended by itself.
                 with contextlib.suppress(RuntimeError, ValueError, OSError):
                     self._response.shutdown()
 
     def _list(self) -> str:
+        """Report all objects, and return the version from which to watch."""
         with translated():
-            content = json.loads(_good(self._ask()).data)
+            response = self._get()
+            _require_ok(response)
+            content = json.loads(response.data)
         self._sink.listed(self.kind, content["items"])
         return str(content["metadata"]["resourceVersion"])
 
-    def _follow(self, version: str, connected: int) -> str:
+    def _follow(self, version: str, interruptions_seen: int) -> str:
         """Report each change until the stream ends or breaks.
 
         Return the version to continue from.
         """
         with translated():
-            answer = _good(
-                self._ask(
-                    watch="true",
-                    resourceVersion=version,
-                    allowWatchBookmarks="true",
-                    timeoutSeconds=str(_STREAM),
-                )
+            response = self._get(
+                watch="true",
+                resourceVersion=version,
+                allowWatchBookmarks="true",
+                timeoutSeconds=str(_STREAM_SECONDS),
             )
-            # The answer begins at once, but the next change may take long.
-            answer.connection.sock.settimeout(_SILENCE)
+            _require_ok(response)
+            # The response begins at once, but the next change may take long.
+            response.connection.sock.settimeout(_SILENCE_SECONDS)
         with self._lock:
-            # While the stream was being opened.
-            if self._interrupted != connected or self._stop.is_set():
-                answer.close()
+            # `interrupt` or `stop` may have been called while the stream was being opened.
+            if self._interruptions != interruptions_seen or self._stop.is_set():
+                response.close()
                 return version
-            self._response = answer
+            self._response = response
         try:
-            for change in self._changes(answer):
+            for change in self._read_changes(response):
                 item = change["object"]
                 if change["type"] == "ERROR":
                     if item.get("code") == 410:
@@ -182,10 +191,10 @@ class _Watch:
         finally:
             with self._lock:
                 self._response = None
-            answer.close()
+            response.close()
         return version
 
-    def _ask(self, **query: str) -> Any:
+    def _get(self, **query: str) -> Any:
         """Send a GET, and return the answer before its body has arrived."""
         import urllib3
 
@@ -193,18 +202,18 @@ class _Watch:
             "GET",
             f"{self._connection.configuration.host}{self._path}",
             fields=query or None,
-            timeout=urllib3.Timeout(connect=_CONNECT, read=_LIST),
+            timeout=urllib3.Timeout(connect=_CONNECT_SECONDS, read=_LIST_SECONDS),
             preload_content=False,
             retries=False,
         )
 
-    def _changes(self, answer: Any) -> Iterator[dict[str, Any]]:
+    def _read_changes(self, response: Any) -> Iterator[dict[str, Any]]:
         import urllib3.exceptions
 
-        left = b""
+        unfinished_line = b""
         try:
-            for piece in answer.stream(None, decode_content=True):
-                *lines, left = (left + piece).split(b"\n")
+            for chunk in response.stream(None, decode_content=True):
+                *lines, unfinished_line = (unfinished_line + chunk).split(b"\n")
                 yield from (json.loads(line) for line in lines if line)
         except (urllib3.exceptions.HTTPError, OSError, ValueError):
             # Whatever broke the stream, even within a line: the watch resumes from the last
@@ -212,12 +221,11 @@ class _Watch:
             return
 
 
-def _good(answer: Any) -> Any:
-    if answer.status == 410:
+def _require_ok(response: Any) -> None:
+    if response.status == 410:
         raise Gone
-    if answer.status != 200:
+    if response.status != 200:
         raise ApiUnavailable(
-            f"the API returned {answer.status}",
-            evidence=[answer.data.decode(errors="replace")[:300]],
+            f"the API returned {response.status}",
+            evidence=[response.data.decode(errors="replace")[:300]],
         )
-    return answer

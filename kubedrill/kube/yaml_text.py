@@ -13,6 +13,9 @@ import yaml
 
 # A span of the text, and what replaces it.
 _Edit = tuple[int, int, str]
+# Patterns for the text that may precede a mapping's key, or a list's item, on its line.
+_BEFORE_KEY = " *"
+_BEFORE_ITEM = " *- +"
 
 
 class _NotInPlace(Exception):
@@ -47,12 +50,14 @@ def _edit_value(text: str, node: yaml.Node, old: Any, new: Any) -> Iterator[_Edi
     elif isinstance(node, yaml.SequenceNode) and isinstance(new, list) and not node.flow_style:
         yield from _edit_list(text, node, old, new)
         return
-    start, end = node.start_mark.index, node.end_mark.index
+    start = node.start_mark.index
+    end = node.end_mark.index
     may_have_comments = isinstance(node, yaml.CollectionNode) and not text.lstrip().startswith("{")
     if may_have_comments and "#" in text[start:end]:
         raise _NotInPlace
     # JSON is valid both in YAML and in a manifest that is JSON.
-    yield start, end, json.dumps(new, default=str) + ("\n" if text[end - 1] == "\n" else "")
+    line_break = "\n" if text[end - 1] == "\n" else ""
+    yield start, end, json.dumps(new, default=str) + line_break
 
 
 def _edit_mapping(text: str, node: yaml.MappingNode, old: Any, new: Any) -> Iterator[_Edit]:
@@ -62,8 +67,10 @@ def _edit_mapping(text: str, node: yaml.MappingNode, old: Any, new: Any) -> Iter
         if key.value in new:
             yield from _edit_value(text, value, old[key.value], new[key.value])
         else:
-            yield _line_start(text, key, " *"), _line_end(text, value), ""
-    indent, end = " " * node.value[0][0].start_mark.column, _line_end(text, node)
+            yield _line_start(text, key, _BEFORE_KEY), _line_end(text, value), ""
+    first_key, _ = node.value[0]
+    indent = " " * first_key.start_mark.column
+    end = _line_end(text, node)
     for name in new:
         if name not in old:
             yield end, end, f"{indent}{_one_line(name)}: {_one_line(new[name])}\n"
@@ -71,9 +78,12 @@ def _edit_mapping(text: str, node: yaml.MappingNode, old: Any, new: Any) -> Iter
 
 def _edit_list(text: str, node: yaml.SequenceNode, old: Any, new: Any) -> Iterator[_Edit]:
     items = node.value
-    first_line = _line_start(text, items[0], " *- +")
+    first_line = _line_start(text, items[0], _BEFORE_ITEM)
     dash = text[first_line : items[0].start_mark.index]
-    matcher = SequenceMatcher(None, list(map(repr, old)), list(map(repr, new)), autojunk=False)
+    # SequenceMatcher needs hashable items.
+    old_texts = [repr(item) for item in old]
+    new_texts = [repr(item) for item in new]
+    matcher = SequenceMatcher(None, old_texts, new_texts, autojunk=False)
     for kind, start, end, new_start, new_end in matcher.get_opcodes():
         if kind == "equal":
             continue
@@ -85,7 +95,7 @@ def _edit_list(text: str, node: yaml.SequenceNode, old: Any, new: Any) -> Iterat
         place = _line_end(text, items[start - 1]) if start else first_line
         yield place, place, "".join(f"{dash}{_one_line(item)}\n" for item in added)
         for item in items[start:end]:
-            yield _line_start(text, item, " *- +"), _line_end(text, item), ""
+            yield _line_start(text, item, _BEFORE_ITEM), _line_end(text, item), ""
 
 
 def _line_start(text: str, node: yaml.Node, before: str) -> int:
@@ -101,7 +111,8 @@ def _line_end(text: str, node: yaml.Node) -> int:
     while isinstance(node, yaml.CollectionNode) and not node.flow_style:
         last = node.value[-1]
         node = last[1] if isinstance(node, yaml.MappingNode) else last
-    return text.find("\n", node.end_mark.index - 1) + 1 or len(text)
+    line_break = text.find("\n", node.end_mark.index - 1)
+    return len(text) if line_break == -1 else line_break + 1
 
 
 def _one_line(value: Any) -> str:

@@ -18,12 +18,10 @@ import yaml
 
 from kubedrill.host import tls as host_tls
 
-_CLUSTER, _USER = (
-    {"server", "certificate-authority-data"},
-    {"client-certificate-data", "client-key-data"},
-)
-# Connections that stay open: a bring-up has that many threads.
-_KEPT = 16
+_CLUSTER_KEYS = {"server", "certificate-authority-data"}
+_USER_KEYS = {"client-certificate-data", "client-key-data"}
+# A bring-up has this many threads.
+_OPEN_CONNECTIONS = 16
 
 
 @dataclass(frozen=True)
@@ -36,36 +34,33 @@ class CertificateLogin:
 
     @classmethod
     def of(cls, kubeconfig: str) -> CertificateLogin | None:
-        """Return None if the kubeconfig has anything else, or anything wrong:
-        `Credentials` then says what.
+        """Return the login of a kubeconfig that has only one cluster and one client certificate.
+
+        Return None for any other kubeconfig, also for a broken one. The caller then uses
+        `Credentials`, which reports what is wrong.
         """
         try:
             config = yaml.load(kubeconfig, getattr(yaml, "CSafeLoader", yaml.SafeLoader))
-            (cluster,), (user,), (context,) = (
-                config["clusters"],
-                config["users"],
-                config["contexts"],
-            )
-            named = {"cluster": cluster["name"], "user": user["name"]}
-            if (context["name"], context["context"]) != (config["current-context"], named):
+            (cluster_entry,) = config["clusters"]
+            (user_entry,) = config["users"]
+            (context_entry,) = config["contexts"]
+            if context_entry["name"] != config["current-context"]:
                 return None
-            cluster, user = cluster["cluster"], user["user"]
-            name = cluster.pop("tls-server-name", None)
-            if (set(cluster), set(user)) != (_CLUSTER, _USER) or not cluster["server"].startswith(
-                "https://"
-            ):
+            expected_context = {"cluster": cluster_entry["name"], "user": user_entry["name"]}
+            if context_entry["context"] != expected_context:
                 return None
-            with tempfile.TemporaryDirectory() as private:  # ssl reads keys from files only
-                files = {key: Path(private, key) for key in (*_USER, "certificate-authority-data")}
-                for key, file in files.items():
-                    file.write_bytes(base64.b64decode({**cluster, **user}[key]))
-                tls = host_tls.client(str(files["certificate-authority-data"]))
-                tls.load_cert_chain(
-                    files["client-certificate-data"], files["client-key-data"], password=""
-                )
+
+            cluster = cluster_entry["cluster"]
+            user = user_entry["user"]
+            server_name = cluster.pop("tls-server-name", None)
+            if set(cluster) != _CLUSTER_KEYS or set(user) != _USER_KEYS:
+                return None
+            if not cluster["server"].startswith("https://"):
+                return None
+            tls = _create_tls_context(cluster, user)
         except (yaml.YAMLError, OSError, LookupError, TypeError, ValueError, AttributeError):
             return None
-        return cls(cluster["server"].rstrip("/"), tls, name)
+        return cls(cluster["server"].rstrip("/"), tls, server_name)
 
     def headers(self) -> Mapping[str, str]:
         """Return no header: the certificate is the login."""
@@ -80,5 +75,19 @@ class CertificateLogin:
         import urllib3
 
         return urllib3.PoolManager(
-            ssl_context=self.tls, server_hostname=self.server_name, maxsize=_KEPT
+            ssl_context=self.tls, server_hostname=self.server_name, maxsize=_OPEN_CONNECTIONS
         )
+
+
+def _create_tls_context(cluster: Mapping[str, str], user: Mapping[str, str]) -> ssl.SSLContext:
+    # The module ssl reads keys only from files.
+    with tempfile.TemporaryDirectory() as private_directory:
+        ca_file = Path(private_directory, "certificate-authority-data")
+        certificate_file = Path(private_directory, "client-certificate-data")
+        key_file = Path(private_directory, "client-key-data")
+        ca_file.write_bytes(base64.b64decode(cluster["certificate-authority-data"]))
+        certificate_file.write_bytes(base64.b64decode(user["client-certificate-data"]))
+        key_file.write_bytes(base64.b64decode(user["client-key-data"]))
+        tls = host_tls.client(str(ca_file))
+        tls.load_cert_chain(certificate_file, key_file, password="")
+    return tls

@@ -1,7 +1,7 @@
-"""Log in to an API by every way that a kubeconfig can name. Only this module imports `kubernetes`.
+"""Log in to an API in every way that a kubeconfig can name.
 
-That library reads certificates, files, tokens and passwords, and runs login plugins. This module
-renews what ends.
+Only this module imports the library `kubernetes`. The library reads certificates, files, tokens and
+passwords, and runs login plugins. This module renews logins that expire.
 """
 
 from __future__ import annotations
@@ -26,21 +26,21 @@ from kubedrill.host import proxy
 from kubedrill.host import tls as host_tls
 
 # A login is renewed this many seconds before its end, or after 80 % of its time if that is later.
-_AHEAD = 60.0
+_RENEW_AHEAD_SECONDS = 60.0
 # A file with a token is read again after this many seconds, as client-go does.
-_FILE = 60.0
-# Seconds between two logins at least. An API that refuses every login must not start a plugin for
-# each request.
+_TOKEN_FILE_SECONDS = 60.0
+# Minimum seconds between two logins. Otherwise, if an API refuses every login, each request would
+# start a plugin.
 _PAUSE = 10.0
-_SEE = ["see whether kubectl can use it: kubectl auth whoami"]
+_TRY_KUBECTL = ["see whether kubectl can use it: kubectl auth whoami"]
 
 
 class LoginEnded(KubedrillError):
-    """The token of a kubeconfig has ended, and nothing in the kubeconfig gives a new one."""
+    """The token of a kubeconfig has expired, and the kubeconfig has no way to get a new one."""
 
 
 class Credentials:
-    """What the user of a kubeconfig presents to the API. Several threads may use one object.
+    """The login of a kubeconfig's user. Several threads may use one object.
 
     Args:
         kubeconfig: the text, not a path; its current context is used.
@@ -52,13 +52,13 @@ class Credentials:
     """
 
     def __init__(self, kubeconfig: str) -> None:
-        self._text = kubeconfig
-        self._turn = threading.Lock()
+        self._kubeconfig = kubeconfig
+        self._renewal_lock = threading.Lock()
         self._load()
 
     def headers(self) -> Mapping[str, str]:
-        """Return the headers of a request. A login that ends soon is renewed meanwhile."""
-        if time.time() >= self._due and self._turn.acquire(blocking=False):
+        """Return a request's headers. If the login expires soon, renew it in the background."""
+        if time.time() >= self._renew_at and self._renewal_lock.acquire(blocking=False):
             threading.Thread(target=self._renew_ahead, name="login", daemon=True).start()
         return self._headers
 
@@ -75,14 +75,14 @@ class Credentials:
             LoginEnded: the login has ended, and cannot be renewed.
             KubedrillError: the login plugin failed.
         """
-        with self._turn:
+        with self._renewal_lock:
             if self._headers is not refused:
                 return True
-            if not self._term.renewable and time.time() >= self._term.ends:
+            if not self._lifetime.renewable and time.time() >= self._lifetime.expires_at:
                 raise LoginEnded(
                     "the token in the kubeconfig has ended", todo=["log in again, as for kubectl"]
                 )
-            if not self._term.renewable or time.time() < self._loaded + _PAUSE:
+            if not self._lifetime.renewable or time.time() < self._loaded_at + _PAUSE:
                 return False
             self._load()
             return True
@@ -91,15 +91,17 @@ class Credentials:
         """Return a connection of the kubernetes library. It never retries, because `until` does."""
         from kubernetes import client
 
-        made = client.ApiClient(self._settings)
-        pools = made.rest_client.pool_manager
+        api_client = client.ApiClient(self._settings)
+        pools = api_client.rest_client.pool_manager
         pools.headers = dict(self._headers)
-        # The library's own TLS settings refuse some clusters since Python 3.13. If ours cannot be
-        # made, its settings fail for the same reason, at the first request.
+        # Since Python 3.13, the library's own TLS settings refuse some clusters. If our context
+        # cannot be created, the library fails for the same reason at the first request.
         with contextlib.suppress(BrokenKubeconfig):
-            files = dict.fromkeys(("ca_certs", "cert_file", "key_file"))  # ours have loaded them
-            pools.connection_pool_kw.update(ssl_context=self._new_tls(), **files)
-        return made
+            # Our context has loaded the files already.
+            pools.connection_pool_kw.update(
+                ssl_context=self._new_tls(), ca_certs=None, cert_file=None, key_file=None
+            )
+        return api_client
 
     def pools(self) -> Any:
         """Return the connections of a new `client`."""
@@ -122,8 +124,7 @@ class Credentials:
 
     @cached_property
     def tls(self) -> ssl.SSLContext | None:
-        """The TLS settings, which stay the same object when the login is renewed;
-        None for plain http.
+        """The TLS settings; None for plain http. They stay the same object after a renewal.
 
         Raises:
             BrokenKubeconfig: a certificate or key cannot be used.
@@ -140,7 +141,7 @@ class Credentials:
             raise BrokenKubeconfig(
                 "a certificate or key in the kubeconfig cannot be used",
                 evidence=[type(error).__name__],
-                todo=_SEE,
+                todo=_TRY_KUBECTL,
             ) from None
         return tls
 
@@ -149,32 +150,29 @@ class Credentials:
             tls.load_cert_chain(self._settings.cert_file, self._settings.key_file)
 
     def _renew_ahead(self) -> None:
-        """Renew the login in a thread of its own, which holds the turn.
+        """Renew the login in a background thread, then release the lock that `headers` took.
 
-        If that fails, the API's 401 will tell.
+        A failure is ignored here, because the API's next 401 reveals it.
         """
         try:
             with contextlib.suppress(KubedrillError):
-                self._due = time.time() + _PAUSE
+                self._renew_at = time.time() + _PAUSE
                 self._load()
         finally:
-            self._turn.release()
+            self._renewal_lock.release()
 
     def _load(self) -> None:
-        """Log in.
-
-        The errors are those of the constructor.
-        """
+        """Log in. The errors are those of the constructor."""
         from kubernetes.config import ConfigException
 
         try:
-            config = yaml.safe_load(self._text)
-            acting = _impersonation(_entry(config, "user"))
-            self._term = _log_in(config)
+            config = yaml.safe_load(self._kubeconfig)
+            impersonation = _impersonation_headers(_current_entry(config, "user"))
+            self._lifetime = _log_in(config)
             self._settings = _settings(config)
         except ConfigException as error:  # names a missing key or file
             raise BrokenKubeconfig(
-                "the kubeconfig cannot be used", evidence=[str(error)], todo=_SEE
+                "the kubeconfig cannot be used", evidence=[str(error)], todo=_TRY_KUBECTL
             ) from None
         except (yaml.YAMLError, OSError, KeyError, TypeError, ValueError, StopIteration) as error:
             raise BrokenKubeconfig(
@@ -183,24 +181,28 @@ class Credentials:
                     "its server, CA, client certificate or token cannot be read "
                     f"({type(error).__name__})"
                 ],
-                todo=_SEE,
+                todo=_TRY_KUBECTL,
             ) from None
-        self._loaded, self._due = time.time(), self._term.due
-        if "tls" in self.__dict__ and self.tls is not None:
+        self._loaded_at = time.time()
+        self._renew_at = self._lifetime.renew_at
+        is_tls_cached = "tls" in self.__dict__
+        if is_tls_cached and self.tls is not None:
             self._present_certificate(self.tls)
-        token = next((setting["value"] for setting in self._settings.auth_settings().values()), "")
-        self._headers = {**({"Authorization": token} if token else {}), **acting}
+        auth_settings = self._settings.auth_settings().values()
+        token = next((setting["value"] for setting in auth_settings), "")
+        authorization = {"Authorization": token} if token else {}
+        self._headers = authorization | impersonation
 
 
-class _Term(NamedTuple):
+class _Lifetime(NamedTuple):
     """When a login ends, and when to renew it, in seconds since 1970. Infinite if never."""
 
     renewable: bool = False
-    due: float = math.inf
-    ends: float = math.inf
+    renew_at: float = math.inf
+    expires_at: float = math.inf
 
 
-def _impersonation(user: dict[str, Any]) -> dict[str, str]:
+def _impersonation_headers(user: dict[str, Any]) -> dict[str, str]:
     """Return the headers by which a user acts as somebody else.
 
     Raises:
@@ -209,17 +211,14 @@ def _impersonation(user: dict[str, Any]) -> dict[str, str]:
     if not user.get("as"):
         return {}  # client-go ignores the rest, too
     groups = user.get("as-groups") or []
-    found = {
+    fields = {
         "Impersonate-User": user.get("as"),
         "Impersonate-Uid": user.get("as-uid"),
         "Impersonate-Group": next(iter(groups), None),
     }
-    headers = {name: str(value) for name, value in found.items() if value}
-    if (
-        len(groups) > 1
-        or user.get("as-user-extra")
-        or not all(map(str.isprintable, headers.values()))
-    ):
+    headers = {name: str(value) for name, value in fields.items() if value}
+    is_printable = all(value.isprintable() for value in headers.values())
+    if len(groups) > 1 or user.get("as-user-extra") or not is_printable:
         raise BrokenKubeconfig(
             "kubedrill can act as another user only with a plain name and at most one group",
             evidence=[
@@ -235,117 +234,115 @@ def _settings(config: dict[str, Any]) -> Any:
     from kubernetes import client
     from kubernetes import config as library
 
-    cluster = _entry(config, "cluster")
+    cluster = _current_entry(config, "cluster")
     settings = client.Configuration(host=cluster["server"])
     # The connection pool reads this setting only once, when it is created.
     settings.retries = False
     library.load_kube_config_from_dict(config, client_configuration=settings)
     # The library would use HTTPS_PROXY even for 127.0.0.1. kubedrill/remote/login.py follows
     # kubectl's rules.
-    settings.proxy, settings.no_proxy = cluster.get("proxy-url"), ""
-    # Nor does it read the login in a proxy's URL.
+    settings.proxy = cluster.get("proxy-url")
+    settings.no_proxy = ""
+    # The library ignores the login in a proxy's URL.
     settings.proxy_headers = proxy.login(settings.proxy or "")
     return settings
 
 
-def _log_in(config: dict[str, Any]) -> _Term:
-    """Replace the login plugin or token file of a kubeconfig's user by the token or certificate
-    that it gives.
-    """
-    user = _entry(config, "user")
+def _log_in(config: dict[str, Any]) -> _Lifetime:
+    """Replace the user's login plugin or token file by the token or certificate that it gives."""
+    user = _current_entry(config, "user")
     if user.get("tokenFile"):
         user["token"] = Path(user.pop("tokenFile")).read_text().strip()
-        return _Term(True, time.time() + _FILE)
-    if (plugin := user.pop("exec", None)) and not _is_static(user):
-        return _run_plugin(plugin, user, _entry(config, "cluster"))
+        return _Lifetime(renewable=True, renew_at=time.time() + _TOKEN_FILE_SECONDS)
+    plugin = user.pop("exec", None)
+    if plugin and not _has_static_login(user):
+        return _log_in_with_plugin(plugin, user, _current_entry(config, "cluster"))
     if (user.get("auth-provider") or {}).get("name") == "oidc":
-        # kubectl writes each renewed login into the kubeconfig. If this process renewed it,
-        # kubectl's would be void.
+        # kubectl writes each renewed login into the kubeconfig. If this process renewed the login,
+        # kubectl's copy would become invalid.
         user["token"] = user.pop("auth-provider")["config"]["id-token"]
-    return _Term(ends=_end_of(user.get("token") or ""))
+    return _Lifetime(expires_at=_read_expiry(user.get("token") or ""))
 
 
-def _is_static(user: dict[str, Any]) -> bool:
-    """Return whether a user has a token, password or certificate. client-go then asks no plugin."""
-
-    def has(key: str) -> bool:
-        return bool(user.get(key) or user.get(f"{key}-data"))
-
-    return bool(
-        user.get("token")
-        or user.get("username")
-        or (has("client-certificate") and has("client-key"))
-    )
+def _has_static_login(user: dict[str, Any]) -> bool:
+    """Return whether a user has a token, password or certificate. client-go then runs no plugin."""
+    certificate = user.get("client-certificate") or user.get("client-certificate-data")
+    key = user.get("client-key") or user.get("client-key-data")
+    return bool(user.get("token") or user.get("username") or (certificate and key))
 
 
-def _run_plugin(plugin: dict[str, Any], user: dict[str, Any], cluster: dict[str, Any]) -> _Term:
-    """Run a login plugin, and give the user the token or certificate that it prints."""
+def _log_in_with_plugin(
+    plugin: dict[str, Any], user: dict[str, Any], cluster: dict[str, Any]
+) -> _Lifetime:
+    """Give the user the token or certificate that a login plugin prints."""
+    credential = _run_plugin(plugin, cluster)
+    if credential.get("token"):
+        user["token"] = credential["token"]
+    for user_key, plugin_key in (
+        ("client-certificate-data", "clientCertificateData"),
+        ("client-key-data", "clientKeyData"),
+    ):
+        if credential.get(plugin_key):
+            user[user_key] = base64.b64encode(credential[plugin_key].encode()).decode()
+    if not credential.get("expirationTimestamp"):
+        return _Lifetime(renewable=True)
+
+    now = time.time()
+    expires_at = datetime.fromisoformat(credential["expirationTimestamp"]).timestamp()
+    renew_at = max(expires_at - _RENEW_AHEAD_SECONDS, now + 0.8 * (expires_at - now))
+    return _Lifetime(renewable=True, renew_at=renew_at, expires_at=expires_at)
+
+
+def _run_plugin(plugin: dict[str, Any], cluster: dict[str, Any]) -> Any:
+    """Run a login plugin, and return the status of the ExecCredential that it prints."""
     from kubernetes.config import ConfigException
     from kubernetes.config.exec_provider import ExecProvider
     from kubernetes.config.kube_config import ConfigNode
 
-    told = dict(cluster)
-    # Plugins know no files of the kubeconfig, only their content (ConfigToExecCluster in
-    # client-go).
-    if (file := told.pop("certificate-authority", None)) and not told.get(
-        "certificate-authority-data"
-    ):
-        told["certificate-authority-data"] = base64.b64encode(Path(file).read_bytes()).decode()
+    # A plugin gets the content of the CA's file, not its path (ConfigToExecCluster in client-go).
+    cluster_info = dict(cluster)
+    ca_file = cluster_info.pop("certificate-authority", None)
+    if ca_file and not cluster_info.get("certificate-authority-data"):
+        ca = Path(ca_file).read_bytes()
+        cluster_info["certificate-authority-data"] = base64.b64encode(ca).decode()
     try:
-        given = ExecProvider(ConfigNode("exec", plugin), "", ConfigNode("cluster", told)).run()
+        provider = ExecProvider(ConfigNode("exec", plugin), "", ConfigNode("cluster", cluster_info))
+        return provider.run()
     except (ConfigException, OSError, AttributeError) as error:
-        # On a terminal, the plugin has already written its message there. The library stumbles over
-        # the missing text.
-        said = "see its message above" if isinstance(error, AttributeError) else str(error)[:500]
-        hint = plugin.get("installHint")
+        # On a terminal, the plugin has already written its message there. The library then raises
+        # AttributeError, because it captured no text.
+        message = "see its message above" if isinstance(error, AttributeError) else str(error)[:500]
+        todo = ["see whether kubectl can log in: kubectl auth whoami"]
+        if install_hint := plugin.get("installHint"):
+            todo.insert(0, install_hint.strip())
         raise KubedrillError(
             f"the login plugin '{plugin.get('command')}' of the kubeconfig failed",
-            evidence=[said],
-            todo=[
-                *([hint.strip()] if hint else []),
-                "see whether kubectl can log in: kubectl auth whoami",
-            ],
+            evidence=[message],
+            todo=todo,
         ) from error
-    if given.get("token"):
-        user["token"] = given["token"]
-    for key, name in (
-        ("client-certificate-data", "clientCertificateData"),
-        ("client-key-data", "clientKeyData"),
-    ):
-        if given.get(name):
-            user[key] = base64.b64encode(given[name].encode()).decode()
-    if not given.get("expirationTimestamp"):
-        return _Term(True)
-    now, ends = time.time(), datetime.fromisoformat(given["expirationTimestamp"]).timestamp()
-    return _Term(True, max(ends - _AHEAD, now + 0.8 * (ends - now)), ends)
 
 
-def _end_of(token: str) -> float:
-    """Return when a token ends, in seconds since 1970.
-
-    Infinite if that cannot be read: only a JWT tells.
-    """
+def _read_expiry(token: str) -> float:
+    """Return when a JWT expires, in seconds since 1970. Infinite for any other token."""
     try:
-        content = token.split(".")[1]
-        return float(
-            json.loads(base64.urlsafe_b64decode(content + "=" * (-len(content) % 4)))["exp"]
-        )
+        payload = token.split(".")[1]
+        padding = "=" * (-len(payload) % 4)
+        claims = json.loads(base64.urlsafe_b64decode(payload + padding))
+        return float(claims["exp"])
     except (ValueError, LookupError, TypeError):
         return math.inf
 
 
-def _entry(config: dict[str, Any], kind: str) -> dict[str, Any]:
-    """Return the cluster or the user of a kubeconfig's current context;
-    empty if the context names no user.
-    """
-    context = _named(config, "contexts", "context", config["current-context"])
+def _current_entry(config: dict[str, Any], kind: str) -> dict[str, Any]:
+    """Return the 'cluster' or the 'user' of the current context. Empty if it names no user."""
+    context = _named_entry(config, "context", config["current-context"])
     if kind == "user" and not context.get("user"):
         return {}
-    return _named(config, f"{kind}s", kind, context[kind])
+    return _named_entry(config, kind, context[kind])
 
 
-def _named(config: dict[str, Any], key: str, kind: str, name: str) -> dict[str, Any]:
-    return next(entry[kind] or {} for entry in config[key] if entry["name"] == name)
+def _named_entry(config: dict[str, Any], kind: str, name: str) -> dict[str, Any]:
+    return next(entry[kind] or {} for entry in config[f"{kind}s"] if entry["name"] == name)
 
 
 def preload() -> None:

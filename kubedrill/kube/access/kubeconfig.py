@@ -15,8 +15,8 @@ from kubedrill.errors import BrokenKubeconfig, KubedrillError
 from kubedrill.kube.access import kubeconfig_files, kubeconfig_yaml
 
 PREFIX = "kubedrill-"
-# Name of the extension of a context that lists the contexts that were current before it, the newest
-# first. kubectl keeps extensions when it writes the file.
+# Each of our contexts has an extension of this name. It lists the contexts that were current
+# before, the newest first. kubectl keeps extensions when it writes the file.
 _EXTENSION = "kubedrill"
 
 
@@ -33,8 +33,7 @@ def merge(
     current: str | None = None,
     proxy: str = "",
 ) -> str:
-    """Add the cluster, user and context `kubedrill-CLUSTER` to a kubeconfig,
-    and make the context the current one.
+    """Add the cluster, user and context `kubedrill-CLUSTER`, and make that context current.
 
     The context remembers which ones were current before it, for `without`. If it exists, it keeps
     its namespace, which users set with `kubectl config set-context`.
@@ -43,8 +42,8 @@ def merge(
         cluster: the name of the cluster, without the prefix.
         admin: the text of the admin.conf that kubeadm wrote.
         server: the URL of the API as seen from this machine. It replaces the URL in `admin`.
-        current: the user's current context if it is to stay, or if another file names it. None: it
-            is the one of this text, and changes.
+        current: the user's current context, if it must stay current or another file names it.
+            With None, the new context replaces the current one of `existing`.
         proxy: URL of the HTTP proxy through which this machine reaches the API; '' for none.
 
     Raises:
@@ -53,21 +52,14 @@ def merge(
     """
     root = kubeconfig_yaml.parse(existing)
     name = PREFIX + cluster
-    earlier = _earlier(root, name, _current(root) if current is None else current)
-    namespace = (
-        kubeconfig_yaml.scalar(kubeconfig_yaml.get(entry(root, "contexts", name), "namespace"))
-        or ""
-    )
-    for key, new in _entries_from(admin, cluster, server, proxy, earlier, namespace).items():
-        before = kubeconfig_yaml.items(root, key)
-        first = next(
-            (index for index, item in enumerate(before) if kubeconfig_yaml.name_of(item) == name),
-            len(before),
-        )
-        after = [item for item in before[first:] if kubeconfig_yaml.name_of(item) != name]
-        kubeconfig_yaml.put(root, key, kubeconfig_yaml.sequence([*before[:first], new, *after]))
+    current_before = _read_current(root) if current is None else current
+    history = _extend_history(root, name, current_before)
+    namespace = _read_text(entry(root, "contexts", name), "namespace") or ""
+    new_entries = _create_entries(admin, cluster, server, proxy, history, namespace)
+    for key, new_entry in new_entries.items():
+        _replace_entry(root, key, name, new_entry)
     if current is None:
-        kubeconfig_yaml.put(root, "current-context", kubeconfig_yaml.text(name))
+        _set_text(root, "current-context", name)
     return kubeconfig_yaml.write(root)
 
 
@@ -87,21 +79,21 @@ def without(existing: str, cluster: str, current: str | None = None) -> str:
     """
     root = kubeconfig_yaml.parse(existing)
     name = PREFIX + cluster
-    found = False
-    if _current(root) == name:
-        found = True
-        back = _context_before([root], name) if current is None else current
-        kubeconfig_yaml.put(root, "current-context", kubeconfig_yaml.text(back))
+    has_changed = False
+    if _read_current(root) == name:
+        has_changed = True
+        next_context = _context_before([root], name) if current is None else current
+        _set_text(root, "current-context", next_context)
     for key in kubeconfig_yaml.LISTS:
         items = kubeconfig_yaml.items(root, key)
-        kept = [item for item in items if kubeconfig_yaml.name_of(item) != name]
-        if len(kept) != len(items):
-            found = True
-            kubeconfig_yaml.put(root, key, kubeconfig_yaml.sequence(kept))
-    return kubeconfig_yaml.write(root) if found else existing
+        other_items = [item for item in items if kubeconfig_yaml.name_of(item) != name]
+        if len(other_items) != len(items):
+            has_changed = True
+            kubeconfig_yaml.put(root, key, kubeconfig_yaml.sequence(other_items))
+    return kubeconfig_yaml.write(root) if has_changed else existing
 
 
-@functools.lru_cache(maxsize=16)  # each client of the API begins with it
+@functools.lru_cache(maxsize=16)  # every new client of the API calls this function
 def standalone(cluster: str, admin: str, server: str, proxy: str = "") -> str:
     """Return a kubeconfig with this cluster alone. Arguments and errors are those of `merge`."""
     return merge("", cluster, admin, server, proxy=proxy)
@@ -110,10 +102,9 @@ def standalone(cluster: str, admin: str, server: str, proxy: str = "") -> str:
 def authority(cluster: str, text: str) -> str:
     """Return the CA certificate (PEM) of the only cluster in a kubeconfig."""
     try:
-        first = next(iter(kubeconfig_yaml.items(kubeconfig_yaml.parse(text), "clusters")), None)
-        data = kubeconfig_yaml.scalar(
-            kubeconfig_yaml.get(kubeconfig_yaml.get(first, "cluster"), "certificate-authority-data")
-        )
+        clusters = kubeconfig_yaml.items(kubeconfig_yaml.parse(text), "clusters")
+        content = kubeconfig_yaml.get(clusters[0], "cluster") if clusters else None
+        data = _read_text(content, "certificate-authority-data")
         certificate = base64.b64decode(data or "", validate=True).decode()
     except (BrokenKubeconfig, ValueError) as error:
         raise _bad_admin(cluster, str(error)) from None
@@ -136,7 +127,7 @@ def merge_into(
 
 
 def remove_from(path: Path, cluster: str, current: str | None = None) -> bool:
-    """Apply `without` to a file, unless it has nothing of the cluster. Return whether it had.
+    """Apply `without` to a file. Return whether the file had anything of the cluster.
 
     Raises:
         BrokenKubeconfig: the file is no kubeconfig; it was left as it is.
@@ -144,7 +135,7 @@ def remove_from(path: Path, cluster: str, current: str | None = None) -> bool:
         KubedrillError: the file cannot be written.
     """
     root = kubeconfig_files.load(path)
-    if cluster not in _clusters(root) and _current(root) != PREFIX + cluster:
+    if cluster not in _list_our_clusters(root) and _read_current(root) != PREFIX + cluster:
         return False  # a file that need not change may be read-only or locked
     kubeconfig_files.rewrite(path, lambda text: without(text, cluster, current))
     return True
@@ -167,7 +158,7 @@ def use(path: Path, cluster: str) -> None:
 
     def change(text: str) -> str:
         root = kubeconfig_yaml.parse(text)
-        kubeconfig_yaml.put(root, "current-context", kubeconfig_yaml.text(PREFIX + cluster))
+        _set_text(root, "current-context", PREFIX + cluster)
         return kubeconfig_yaml.write(root)
 
     kubeconfig_files.rewrite(path, change)
@@ -179,7 +170,7 @@ def entries(path: Path) -> list[str]:
     Raises:
         BrokenKubeconfig: the file is no kubeconfig.
     """
-    return _clusters(kubeconfig_files.load(path))
+    return _list_our_clusters(kubeconfig_files.load(path))
 
 
 def server(path: Path, cluster: str) -> str:
@@ -189,27 +180,23 @@ def server(path: Path, cluster: str) -> str:
         BrokenKubeconfig: the file is no kubeconfig.
     """
     root = kubeconfig_files.load(path)
-    return (
-        kubeconfig_yaml.scalar(
-            kubeconfig_yaml.get(entry(root, "clusters", PREFIX + cluster), "server")
-        )
-        or ""
-    )
+    return _read_text(entry(root, "clusters", PREFIX + cluster), "server") or ""
 
 
 def current_context(paths: Sequence[Path]) -> str:
-    """Return the current context of several files, of which the first one that names any wins;
-    '' if none does.
+    """Return the current context of the first file that names one; '' if none does.
 
     Raises:
         BrokenKubeconfig: a file is no kubeconfig.
     """
-    return next(filter(None, (_current(kubeconfig_files.load(path)) for path in paths)), "")
+    for path in paths:
+        if context := _read_current(kubeconfig_files.load(path)):
+            return context
+    return ""
 
 
 def context_before(paths: Sequence[Path], cluster: str) -> str:
-    """Return the context that was current before a cluster's own one,
-    if one of several files still has it; else ''.
+    """Return the context that was current before a cluster's context; '' if no file has it now.
 
     Raises:
         BrokenKubeconfig: a file is no kubeconfig.
@@ -218,111 +205,140 @@ def context_before(paths: Sequence[Path], cluster: str) -> str:
 
 
 def entry(root: MappingNode, key: str, name: str | None) -> MappingNode | None:
-    """Return the content of an entry, such as the server and CA of a cluster;
-    None if there is no such entry.
+    """Return the content of an entry, such as a cluster's server and CA; None if it is missing.
 
     Args:
         key: the list with the entry, one of kubeconfig_yaml.LISTS.
     """
     for item in kubeconfig_yaml.items(root, key):
-        found = kubeconfig_yaml.get(item, kubeconfig_yaml.LISTS[key])
-        if kubeconfig_yaml.name_of(item) == name and isinstance(found, MappingNode):
-            return found
+        content = kubeconfig_yaml.get(item, kubeconfig_yaml.LISTS[key])
+        if kubeconfig_yaml.name_of(item) == name and isinstance(content, MappingNode):
+            return content
     return None
 
 
-def _clusters(root: MappingNode) -> list[str]:
-    names = [name for key in kubeconfig_yaml.LISTS for name in _names(root, key)]
-    return list(
-        dict.fromkeys(name.removeprefix(PREFIX) for name in names if name.startswith(PREFIX))
-    )
+def _read_text(node: Node | None, key: str) -> str | None:
+    return kubeconfig_yaml.scalar(kubeconfig_yaml.get(node, key))
 
 
-def _names(root: MappingNode, key: str) -> list[str]:
+def _set_text(node: MappingNode, key: str, value: str) -> None:
+    kubeconfig_yaml.put(node, key, kubeconfig_yaml.text(value))
+
+
+def _replace_entry(root: MappingNode, key: str, name: str, new_entry: Node) -> None:
+    """Put an entry where the first one of its name is, or at the end. Duplicates are removed."""
+    names = _list_names(root, key)
+    position = names.index(name) if name in names else len(names)
+    old_items = kubeconfig_yaml.items(root, key)
+    items = [item for item in old_items if kubeconfig_yaml.name_of(item) != name]
+    items.insert(position, new_entry)
+    kubeconfig_yaml.put(root, key, kubeconfig_yaml.sequence(items))
+
+
+def _list_our_clusters(root: MappingNode) -> list[str]:
+    names = []
+    for key in kubeconfig_yaml.LISTS:
+        names += _list_names(root, key)
+    clusters = [name.removeprefix(PREFIX) for name in names if name.startswith(PREFIX)]
+    return list(dict.fromkeys(clusters))
+
+
+def _list_names(root: MappingNode, key: str) -> list[str]:
     return [kubeconfig_yaml.name_of(item) or "" for item in kubeconfig_yaml.items(root, key)]
 
 
-def _current(root: MappingNode) -> str:
-    return kubeconfig_yaml.scalar(kubeconfig_yaml.get(root, "current-context")) or ""
+def _read_current(root: MappingNode) -> str:
+    return _read_text(root, "current-context") or ""
 
 
 def _context_before(roots: Sequence[MappingNode], name: str) -> str:
-    known = {context for root in roots for context in _names(root, "contexts")} - {name}
-    return next(
-        (context for root in roots for context in _remembered(root, name) if context in known), ""
-    )
+    """Return the newest context in a context's history that still exists; '' if none does."""
+    existing_contexts: set[str] = set()
+    for root in roots:
+        existing_contexts.update(_list_names(root, "contexts"))
+    for root in roots:
+        for context in _read_history(root, name):
+            if context != name and context in existing_contexts:
+                return context
+    return ""
 
 
-def _earlier(root: MappingNode, name: str, current: str) -> list[str]:
-    """Return the contexts that a context has to remember, the newest first.
+def _extend_history(root: MappingNode, name: str, current: str) -> list[str]:
+    """Return the contexts that the context `name` has to remember, the newest first.
 
-    The current one may be that of a cluster that is removed earlier, so those that it remembers
-    follow.
+    The current context may belong to a cluster that is removed first. So its own history is
+    included.
     """
-    known = _names(root, "contexts")
-    found = dict.fromkeys([current, *_remembered(root, current), *_remembered(root, name)])
-    return [
-        entry
-        for entry in found
-        if entry not in ("", name) and (entry in known or not entry.startswith(PREFIX))
-    ]
+    existing_contexts = _list_names(root, "contexts")
+    candidates = [current, *_read_history(root, current), *_read_history(root, name)]
+    history = []
+    for context in dict.fromkeys(candidates):
+        was_removed = context.startswith(PREFIX) and context not in existing_contexts
+        if context not in ("", name) and not was_removed:
+            history.append(context)
+    return history
 
 
-def _remembered(root: MappingNode, name: str) -> list[str]:
-    """Return the contexts that a context remembers, the newest first."""
+def _read_history(root: MappingNode, name: str) -> list[str]:
+    """Return the contexts that were current before a context, the newest first."""
     for item in kubeconfig_yaml.items(entry(root, "contexts", name), "extensions"):
         if kubeconfig_yaml.name_of(item) == _EXTENSION:
-            content = kubeconfig_yaml.get(item, "extension")
-            return [
-                kubeconfig_yaml.scalar(entry) or ""
-                for entry in kubeconfig_yaml.items(content, "previous")
-            ]
+            extension = kubeconfig_yaml.get(item, "extension")
+            previous = kubeconfig_yaml.items(extension, "previous")
+            return [kubeconfig_yaml.scalar(context) or "" for context in previous]
     return []
 
 
-def _entries_from(
-    admin: str, cluster_name: str, server: str, proxy: str, earlier: Sequence[str], namespace: str
+def _create_entries(
+    admin: str, cluster_name: str, server: str, proxy: str, history: Sequence[str], namespace: str
 ) -> dict[str, Node]:
-    """Return an admin.conf's cluster, context and user under a new name,
-    by the keys of kubeconfig_yaml.LISTS.
-    """
+    """Turn an admin.conf into kubedrill's entries, by the keys of kubeconfig_yaml.LISTS."""
     name = PREFIX + cluster_name
+    cluster, user = _read_cluster_and_user(admin, cluster_name)
+    _set_text(cluster, "server", server)
+    # kubeadm certifies this name for every API server, but 127.0.0.1 only if its configuration says
+    # so.
+    _set_text(cluster, "tls-server-name", "kubernetes")
+    if proxy:
+        _set_text(cluster, "proxy-url", proxy)
+    context = _create_context(name, history, namespace)
+    return {
+        "clusters": kubeconfig_yaml.mapping(cluster=cluster, name=kubeconfig_yaml.text(name)),
+        "contexts": kubeconfig_yaml.mapping(context=context, name=kubeconfig_yaml.text(name)),
+        "users": kubeconfig_yaml.mapping(name=kubeconfig_yaml.text(name), user=user),
+    }
+
+
+def _read_cluster_and_user(admin: str, cluster_name: str) -> tuple[MappingNode, MappingNode]:
+    """Return the cluster and the user of an admin.conf's current context."""
     try:
         root = kubeconfig_yaml.parse(admin)
     except BrokenKubeconfig as error:
         raise _bad_admin(cluster_name, error.evidence[0]) from None
-    current = kubeconfig_yaml.scalar(kubeconfig_yaml.get(root, "current-context"))
+    current = _read_text(root, "current-context")
     context = entry(root, "contexts", current)
-    cluster = entry(
-        root, "clusters", kubeconfig_yaml.scalar(kubeconfig_yaml.get(context, "cluster"))
-    )
-    user = entry(root, "users", kubeconfig_yaml.scalar(kubeconfig_yaml.get(context, "user")))
+    cluster = entry(root, "clusters", _read_text(context, "cluster"))
+    user = entry(root, "users", _read_text(context, "user"))
     if cluster is None or user is None:
         why = f"the cluster or the user of its current context '{current}' is missing"
         raise _bad_admin(cluster_name, why)
-    kubeconfig_yaml.put(cluster, "server", kubeconfig_yaml.text(server))
-    # kubeadm certifies this name for every API server, but 127.0.0.1 only if its configuration says
-    # so.
-    kubeconfig_yaml.put(cluster, "tls-server-name", kubeconfig_yaml.text("kubernetes"))
-    if proxy:
-        kubeconfig_yaml.put(cluster, "proxy-url", kubeconfig_yaml.text(proxy))
-    ours = kubeconfig_yaml.mapping(
+    return cluster, user
+
+
+def _create_context(name: str, history: Sequence[str], namespace: str) -> MappingNode:
+    context = kubeconfig_yaml.mapping(
         cluster=kubeconfig_yaml.text(name), user=kubeconfig_yaml.text(name)
     )
     if namespace:
-        kubeconfig_yaml.put(ours, "namespace", kubeconfig_yaml.text(namespace))
-    if earlier:
-        previous = kubeconfig_yaml.sequence([kubeconfig_yaml.text(entry) for entry in earlier])
+        _set_text(context, "namespace", namespace)
+    if history:
+        previous = kubeconfig_yaml.sequence([kubeconfig_yaml.text(earlier) for earlier in history])
         extension = kubeconfig_yaml.mapping(
             extension=kubeconfig_yaml.mapping(previous=previous),
             name=kubeconfig_yaml.text(_EXTENSION),
         )
-        kubeconfig_yaml.put(ours, "extensions", kubeconfig_yaml.sequence([extension]))
-    return {
-        "clusters": kubeconfig_yaml.mapping(cluster=cluster, name=kubeconfig_yaml.text(name)),
-        "contexts": kubeconfig_yaml.mapping(context=ours, name=kubeconfig_yaml.text(name)),
-        "users": kubeconfig_yaml.mapping(name=kubeconfig_yaml.text(name), user=user),
-    }
+        kubeconfig_yaml.put(context, "extensions", kubeconfig_yaml.sequence([extension]))
+    return context
 
 
 def _bad_admin(name: str, why: str) -> KubedrillError:
@@ -337,26 +353,24 @@ def _bad_admin(name: str, why: str) -> KubedrillError:
 
 
 def script(user: str, *, group: str = "", kubectl: str = "kubectl") -> str:
-    """Return the shell command that prints a kubeconfig for a user,
-    with a certificate of the cluster's CA.
+    """Return the shell command that prints a user's kubeconfig, signed by the cluster's CA.
 
     kubeadm reads the cluster's own configuration, so the kubeconfig's server is the API endpoint.
     With several control planes this is the load balancer, and the user still reaches the API if the
     API server on the same node fails. Without the configuration, kubeadm would name this node
     alone.
     """
+    group_flag = f" --org={group}" if group else ""
     return (
         f"settings=$({kubectl} --namespace kube-system get configmap kubeadm-config "
         "--output 'jsonpath={.data.ClusterConfiguration}') && "
         "printf '%s\\n' \"$settings\" | kubeadm kubeconfig user --config=/dev/stdin "
-        f"--client-name={user}{f' --org={group}' if group else ''}"
+        f"--client-name={user}{group_flag}"
     )
 
 
 def pem_of(kubeconfig: str) -> str:
-    """Return the certificate and the key in a kubeconfig, one after the other,
-    as a kubelet stores them.
-    """
+    """Return a kubeconfig's client certificate and then its key, as a kubelet stores them."""
     user: dict[str, Any] = yaml.safe_load(kubeconfig)["users"][0]["user"]
     return "".join(
         base64.b64decode(user[key]).decode()

@@ -23,8 +23,8 @@ from kubedrill.system import dry_run, paths, writable
 
 # A temporary file older than this many seconds was left by a killed process: writing one takes
 # milliseconds.
-_LEFT_OVER = 60.0
-_CHOOSE = "choose another file: export KUBECONFIG=/path/of/a/file"
+_LEFTOVER_SECONDS = 60.0
+_CHOOSE_ANOTHER = "choose another file: export KUBECONFIG=/path/of/a/file"
 
 
 def listed() -> list[Path]:
@@ -35,13 +35,14 @@ def listed() -> list[Path]:
     Empty items of the list are ignored. A `~` that no shell expanded is the user's home. kubectl
     takes it as a directory of that name, so such a directory wins if the file exists there.
     """
-    items = dict.fromkeys(
-        item for item in os.environ.get("KUBECONFIG", "").split(os.pathsep) if item
-    )
-    return [
-        paths.home() / item[2:] if item.startswith("~/") and not _exists(Path(item)) else Path(item)
-        for item in items
-    ] or [paths.home() / ".kube" / "config"]
+    items = os.environ.get("KUBECONFIG", "").split(os.pathsep)
+    files = []
+    for item in dict.fromkeys(items):
+        if item.startswith("~/") and not _exists(Path(item)):
+            files.append(paths.home() / item[2:])
+        elif item:
+            files.append(Path(item))
+    return files or [paths.home() / ".kube" / "config"]
 
 
 def default() -> Path:
@@ -55,12 +56,13 @@ def default() -> Path:
 
 
 def export() -> str:
-    """Return the command that names the same files to kubectl, which expands no `~`;
-    '' if $KUBECONFIG does already.
+    """Return the command that expands each `~` in $KUBECONFIG, which kubectl does not do.
+
+    The result is '' if there is nothing to expand.
     """
-    named = os.environ.get("KUBECONFIG", "")
+    variable = os.environ.get("KUBECONFIG", "")
     files = [str(file) for file in listed()]
-    if "~" not in named or set(files) <= set(named.split(os.pathsep)):
+    if "~" not in variable or set(files) <= set(variable.split(os.pathsep)):
         return ""
     return f"export KUBECONFIG={shlex.quote(os.pathsep.join(files))}"
 
@@ -74,7 +76,7 @@ def load(path: Path) -> MappingNode:
     Raises:
         BrokenKubeconfig: the file cannot be read, or is no kubeconfig.
     """
-    with _named(path):
+    with _naming_file_in_errors(path):
         return kubeconfig_yaml.parse(_read(path))
 
 
@@ -93,26 +95,26 @@ def rewrite(path: Path, change: Callable[[str], str | None]) -> None:
         KubedrillError: the file is read-only, belongs to another user, is no regular file, or
             cannot be written.
     """
-    real = Path(os.path.realpath(path))  # a linked kubeconfig stays a link
+    real_path = Path(os.path.realpath(path))  # a linked kubeconfig stays a link
     try:
         _require_changeable(path)
-        if dry_run.is_on() and not real.parent.exists():
-            writable.require_directory(real.parent)
+        if dry_run.is_on() and not real_path.parent.exists():
+            writable.require_directory(real_path.parent)
             if change("") is None:
                 return  # a check alone must not create the directory
             dry_run.require_real_run(f"the creation of {path}")
-        for directory in (path.parent, real.parent):
+        for directory in (path.parent, real_path.parent):
             directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         with held(path):
-            with _named(path):
-                after = change(_read(path))
-            if after is not None:
-                _replace(real, after)
-            for file in {path, real}:
-                _sweep(file)
+            with _naming_file_in_errors(path):
+                new_text = change(_read(path))
+            if new_text is not None:
+                _replace(real_path, new_text)
+            for file in {path, real_path}:
+                _remove_leftovers(file)
     except OSError as error:
         raise KubedrillError(
-            f"cannot write the kubeconfig {path}", evidence=[str(error)], todo=[_CHOOSE]
+            f"cannot write the kubeconfig {path}", evidence=[str(error)], todo=[_CHOOSE_ANOTHER]
         ) from error
 
 
@@ -122,139 +124,146 @@ def _exists(path: Path) -> bool:
 
 
 def _require_changeable(path: Path) -> None:
-    """Raise if kubectl could not write a file,
-    or if a new file in its place would differ in more than its text.
-    """
+    """Raise if kubectl could not write a file, or a replacement would change its type or owner."""
     try:
-        found = path.stat()
+        status = path.stat()
     except FileNotFoundError:
         return
-    if stat.S_ISDIR(found.st_mode):
+    if stat.S_ISDIR(status.st_mode):
         return  # `_read` refuses a directory
-    if not stat.S_ISREG(found.st_mode):
+    if not stat.S_ISREG(status.st_mode):
         raise KubedrillError(
-            f"the kubeconfig {path} is not a regular file; it was not changed", todo=[_CHOOSE]
+            f"the kubeconfig {path} is not a regular file; it was not changed",
+            todo=[_CHOOSE_ANOTHER],
         )
     if not os.access(path, os.W_OK):
         raise KubedrillError(
-            f"the kubeconfig {path} is read-only; it was not changed", todo=[_CHOOSE, *_allow(path)]
+            f"the kubeconfig {path} is read-only; it was not changed",
+            todo=[_CHOOSE_ANOTHER, *_suggest_permissions(path)],
         )
     # Only root can give a new file to the owner of the old one.
-    if os.geteuid() not in (0, found.st_uid):
+    if os.geteuid() not in (0, status.st_uid):
         raise KubedrillError(
             f"the kubeconfig {path} belongs to another user; it was not changed",
-            todo=[_CHOOSE, *_allow(path)],
+            todo=[_CHOOSE_ANOTHER, *_suggest_permissions(path)],
         )
 
 
-def _allow(path: Path) -> list[str]:
+def _suggest_permissions(path: Path) -> list[str]:
     """Suggest the command that lets this user read and write a file."""
     try:
-        mine = path.stat().st_uid == os.geteuid()
+        is_owner = path.stat().st_uid == os.geteuid()
     except OSError:
         return []
-    command = "chmod u+rw" if mine else 'sudo chown "$(id -u)"'
+    command = "chmod u+rw" if is_owner else 'sudo chown "$(id -u)"'
     return [f"or allow changes: {command} {shlex.quote(str(path))}"]
 
 
 @dry_run.forbidden
-def _replace(real: Path, text: str) -> None:
-    """Replace a file in one step, or write into it if another name of the file would
-    keep the old text.
-    """
-    if real.exists() and real.stat().st_nlink > 1:
-        _overwrite(real, text)
+def _replace(path: Path, text: str) -> None:
+    """Replace a file in one step if possible, or else overwrite it in place."""
+    if path.exists() and path.stat().st_nlink > 1:
+        _overwrite(path, text)  # the other hard links would keep the old text
         return
-    # Its mode is 0600.
-    descriptor, name = tempfile.mkstemp(prefix=temporary_prefix(real), dir=real.parent)
+    # mkstemp gives the file the mode 0600.
+    descriptor, temporary_name = tempfile.mkstemp(prefix=temporary_prefix(path), dir=path.parent)
     try:
-        with os.fdopen(descriptor, "w", encoding="utf-8", newline="") as sink:
-            if real.exists():
-                owner = real.stat()
-                if owner.st_uid != os.geteuid():
-                    os.fchown(descriptor, owner.st_uid, -1)
-                # A user who left the file's group cannot keep it.
-                with contextlib.suppress(PermissionError):
-                    os.fchown(descriptor, -1, owner.st_gid)
-            sink.write(text)
-            sink.flush()
+        with os.fdopen(descriptor, "w", encoding="utf-8", newline="") as file:
+            if path.exists():
+                _copy_owner(path, descriptor)
+            file.write(text)
+            file.flush()
             os.fsync(descriptor)
         try:
-            Path(name).replace(real)
+            Path(temporary_name).replace(path)
         except OSError as error:
             if error.errno != errno.EBUSY:
                 raise
-            _overwrite(real, text)  # a file that is mounted into a container cannot be replaced
+            _overwrite(path, text)  # a file that is mounted into a container cannot be replaced
     finally:
-        Path(name).unlink(missing_ok=True)
-    directory = os.open(real.parent, os.O_RDONLY)
+        Path(temporary_name).unlink(missing_ok=True)
+    _sync_directory(path.parent)  # a rename is on disk only when its directory is synced
+
+
+def _copy_owner(original: Path, descriptor: int) -> None:
+    status = original.stat()
+    if status.st_uid != os.geteuid():
+        os.fchown(descriptor, status.st_uid, -1)
+    # A user who has left the file's group cannot keep that group.
+    with contextlib.suppress(PermissionError):
+        os.fchown(descriptor, -1, status.st_gid)
+
+
+def _sync_directory(directory: Path) -> None:
+    descriptor = os.open(directory, os.O_RDONLY)
     try:
-        os.fsync(directory)  # a rename is on disk only when its directory is synced
+        os.fsync(descriptor)
     finally:
-        os.close(directory)
+        os.close(descriptor)
 
 
-def _overwrite(real: Path, text: str) -> None:
+def _overwrite(path: Path, text: str) -> None:
     data = text.encode()
-    with real.open("r+b", buffering=0) as sink:
-        os.fchmod(sink.fileno(), 0o600)
-        size = sink.seek(0, os.SEEK_END)
+    with path.open("r+b", buffering=0) as file:
+        os.fchmod(file.fileno(), 0o600)
+        old_size = file.seek(0, os.SEEK_END)
         try:
-            # If the disk is full, this fails before the old text is lost. macOS has no
-            # posix_fallocate.
-            _write_all(sink, b"\n" * (len(data) - size))
-            os.fsync(sink.fileno())
+            # Grow the file first: on a full disk, this fails before the old text is lost. macOS has
+            # no posix_fallocate.
+            _write_all(file, b"\n" * (len(data) - old_size))
+            os.fsync(file.fileno())
         except OSError:
-            sink.truncate(size)
+            file.truncate(old_size)
             raise
-        sink.seek(0)
-        _write_all(sink, data)
-        sink.truncate()
-        os.fsync(sink.fileno())
+        file.seek(0)
+        _write_all(file, data)
+        file.truncate()
+        os.fsync(file.fileno())
 
 
-def _write_all(sink: io.FileIO, data: bytes) -> None:
+def _write_all(file: io.FileIO, data: bytes) -> None:
     while data:
-        data = data[sink.write(data) :]
+        bytes_written = file.write(data)
+        data = data[bytes_written:]
 
 
-def _sweep(file: Path) -> None:
+def _remove_leftovers(file: Path) -> None:
     """Remove temporary files that killed processes left beside a file, because they hold keys."""
-    for left in file.parent.iterdir():
-        if left.name.startswith(temporary_prefix(file)):
+    for sibling in file.parent.iterdir():
+        if sibling.name.startswith(temporary_prefix(file)):
             with contextlib.suppress(FileNotFoundError, PermissionError):
-                if time.time() - left.lstat().st_mtime > _LEFT_OVER:
-                    left.unlink()
+                if time.time() - sibling.lstat().st_mtime > _LEFTOVER_SECONDS:
+                    sibling.unlink()
 
 
 def _read(path: Path) -> str:
     try:
-        kind = path.stat().st_mode
-        if not stat.S_ISREG(kind) and not stat.S_ISDIR(kind):
+        mode = path.stat().st_mode
+        if not stat.S_ISREG(mode) and not stat.S_ISDIR(mode):
             return ""  # to read a pipe would empty it, or wait for its writer
         data = path.read_bytes()
         # PowerShell writes UTF-16, and kubectl reads it.
-        utf16 = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-        return data.decode("utf-16" if utf16 else "utf-8-sig")
+        is_utf16 = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+        return data.decode("utf-16" if is_utf16 else "utf-8-sig")
     except FileNotFoundError:
         return ""
     except UnicodeDecodeError as error:
         raise BrokenKubeconfig(
             "the kubeconfig is not a text file; it was not changed",
             evidence=[str(error)],
-            todo=[_CHOOSE],
+            todo=[_CHOOSE_ANOTHER],
         ) from error
     except OSError as error:
-        allow = _allow(path) if isinstance(error, PermissionError) else []
+        hints = _suggest_permissions(path) if isinstance(error, PermissionError) else []
         raise BrokenKubeconfig(
             "the kubeconfig cannot be read; it was not changed",
             evidence=[str(error)],
-            todo=[_CHOOSE, *allow],
+            todo=[_CHOOSE_ANOTHER, *hints],
         ) from error
 
 
 @contextlib.contextmanager
-def _named(path: Path) -> Iterator[None]:
+def _naming_file_in_errors(path: Path) -> Iterator[None]:
     """Add the path of the file to a BrokenKubeconfig."""
     try:
         yield

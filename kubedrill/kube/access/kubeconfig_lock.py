@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from kubedrill.errors import Busy, TimedOut
-from kubedrill.system.wait import until
+from kubedrill.system.wait import CheckResult, until
 
 if TYPE_CHECKING:
     import filelock
@@ -26,10 +26,10 @@ def temporary_prefix(path: Path) -> str:
 
 
 def lock_of(path: Path) -> Path:
-    """Return the path of a kubeconfig's lock: `<file>.lock` (client-go, tools/clientcmd/loader.go,
-    lockFile).
+    """Return the path of a kubeconfig's lock, which is `<file>.lock`.
 
-    Links in the directory's path are resolved, so that two paths to the same lock are equal.
+    See lockFile in client-go's tools/clientcmd/loader.go. Links in the directory's path are
+    resolved, so that two paths to the same lock are equal.
     """
     return Path(os.path.realpath(path.parent)) / f"{path.name}.lock"
 
@@ -38,10 +38,10 @@ def lock_of(path: Path) -> Path:
 def held(path: Path) -> Iterator[None]:
     """Hold the lock of a kubeconfig, so that no other program writes the file.
 
-    Its directory must exist.
+    The file's directory must exist.
 
-    A SoftFileLock is a file as kubectl's lock is, and names its process, so the lock of a killed
-    process is taken over.
+    Like kubectl's lock, a SoftFileLock is a plain file. It also names its process, so the lock of a
+    killed process is taken over.
 
     Raises:
         Busy: another program still held the lock after PATIENCE seconds.
@@ -50,55 +50,67 @@ def held(path: Path) -> Iterator[None]:
     import filelock
 
     # kubectl does not resolve links before it locks, so a linked file has two locks.
-    wanted = sorted({lock_of(path), lock_of(Path(os.path.realpath(path)))})
-    locks = [filelock.SoftFileLock(lock, is_singleton=False) for lock in wanted]
-
-    def blocked() -> filelock.SoftFileLock | None:
-        """Take the missing locks. Return the first one that somebody else holds, or None."""
-        for lock in locks:
-            try:
-                if not lock.is_locked:
-                    lock.acquire(blocking=False)
-            except filelock.Timeout:
-                return lock
-            except PermissionError:
-                # kubectl's lock has no permissions at all, so only root can read whose it is. It
-                # may be gone by now.
-                directory = Path(lock.lock_file).parent
-                if not os.path.lexists(lock.lock_file) and not os.access(
-                    directory, os.W_OK | os.X_OK
-                ):
-                    raise
-                return lock
-        return None
-
+    real_path = Path(os.path.realpath(path))
+    lock_paths = sorted({lock_of(path), lock_of(real_path)})
+    locks = [filelock.SoftFileLock(lock_path, is_singleton=False) for lock_path in lock_paths]
     try:
-        try:
-            until(
-                blocked,
-                lambda lock: (lock is None, f"{lock.lock_file} exists" if lock else "locked"),
-                within=PATIENCE,
-                what=f"the lock of {path}",
-                every=0.02,
-            )
-        except TimedOut as error:
-            raise _busy(path, next(lock for lock in locks if not lock.is_locked)) from error
+        _acquire_all(path, locks)
         yield
     finally:
         for lock in locks:
             lock.release()
 
 
-def _busy(path: Path, lock: filelock.SoftFileLock) -> Busy:
+def _acquire_all(path: Path, locks: list[filelock.SoftFileLock]) -> None:
+    """Wait until this process holds all locks of a kubeconfig, or raise Busy."""
+
+    def take_missing_locks() -> CheckResult:
+        for lock in locks:
+            if not lock.is_locked and not _try_to_acquire(lock):
+                return False, f"{lock.lock_file} exists"
+        return True, "locked"
+
     try:
-        age = f"it is {max(0.0, time.time() - Path(lock.lock_file).lstat().st_mtime):.0f} s old"
+        until(
+            take_missing_locks,
+            lambda result: result,
+            within=PATIENCE,
+            what=f"the lock of {path}",
+            every=0.02,
+        )
+    except TimedOut as error:
+        foreign_lock = next(lock for lock in locks if not lock.is_locked)
+        raise _busy_error(path, foreign_lock) from error
+
+
+def _try_to_acquire(lock: filelock.SoftFileLock) -> bool:
+    """Take a lock without waiting. Return False if another program holds it."""
+    import filelock
+
+    try:
+        lock.acquire(blocking=False)
+    except filelock.Timeout:
+        return False
+    except PermissionError:
+        # kubectl's lock has no permissions at all, so only root can read whose it is. The lock may
+        # be gone by now.
+        directory = Path(lock.lock_file).parent
+        if not os.path.lexists(lock.lock_file) and not os.access(directory, os.W_OK | os.X_OK):
+            raise
+        return False
+    return True
+
+
+def _busy_error(path: Path, lock: filelock.SoftFileLock) -> Busy:
+    try:
+        seconds = time.time() - Path(lock.lock_file).lstat().st_mtime
+        age = f"it is {max(0.0, seconds):.0f} s old"
     except FileNotFoundError:
         age = "it was removed just now"
-    owner = (
-        f"process {lock.pid} holds it"
-        if lock.pid
-        else "it names no process, like all locks of kubectl"
-    )
+    if lock.pid:
+        owner = f"process {lock.pid} holds it"
+    else:
+        owner = "it names no process, like all locks of kubectl"
     remove = f"rm -f {shlex.quote(str(lock.lock_file))}"
     return Busy(
         f"{path} is locked by another process",

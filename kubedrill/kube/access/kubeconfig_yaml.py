@@ -10,6 +10,7 @@ from __future__ import annotations
 import contextlib
 import json
 import re
+from typing import cast
 
 import yaml
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
@@ -27,8 +28,8 @@ _EMPTY = (
 _NULL = "tag:yaml.org,2002:null"
 # A width at which no line is folded, so that the base64 text of a key stays on one line.
 _WIDTH = 2**31
-# Quoted text, which is kept; else tabs at places where YAML allows them but PyYAML does not: after
-# a key, before a comment, and at the end of a line.
+# Matches tabs where YAML allows them but PyYAML does not: after a key, before a comment, and at the
+# end of a line. Group 1 matches quoted text instead, which must stay as it is.
 _TABS = re.compile(r"""("(?:\\.|[^"\\\n])*"|'[^'\n]*')|(?<=[-:,{\[])[ \t]+|[ \t]+(?=[#\r\n]|\Z)""")
 
 
@@ -39,36 +40,46 @@ def parse(text: str) -> MappingNode:
         BrokenKubeconfig: the text is not YAML or not a mapping, repeats a key, or has another type
             in place of a list.
     """
+    root = _compose_or_raise(text)
+    if root is None or root.tag == _NULL or (isinstance(root, MappingNode) and not root.value):
+        root = yaml.compose(_EMPTY, Loader=yaml.SafeLoader)
+    if not isinstance(root, MappingNode):
+        raise _broken_error(f"it is a YAML {_kind(root)}, not a mapping")
+    keys = [scalar(key) for key, _ in root.value]
+    for key in (*LISTS, "current-context"):
+        if keys.count(key) > 1:
+            raise _broken_error(f"it contains '{key}' {keys.count(key)} times")
+    for key in LISTS:
+        value = get(root, key)
+        if value is not None and value.tag != _NULL and not isinstance(value, SequenceNode):
+            raise _broken_error(f"'{key}' is a YAML {_kind(value)}, not a list")
+    return root
+
+
+def _compose_or_raise(text: str) -> Node | None:
+    """Parse YAML or JSON, also with tabs that PyYAML refuses, or raise BrokenKubeconfig."""
     if "\t" in text:
         with contextlib.suppress(ValueError):
             json.loads(text)
-            # PyYAML refuses JSON with tabs; in strings of JSON they are written as \\t.
+            # The text is JSON, whose strings cannot contain a raw tab. So no value changes.
             text = text.replace("\t", " ")
     try:
         try:
-            root = _compose(text)
+            return _compose(text)
         except yaml.scanner.ScannerError:
-            root = _compose(_TABS.sub(lambda found: found[1] or " " * len(found[0]), text))
+            return _compose(_TABS.sub(_blank_unless_quoted, text))
     except yaml.MarkedYAMLError as error:
         # str(error) would quote the line, which may hold a token.
         mark = error.problem_mark
         place = f" in line {mark.line + 1}, column {mark.column + 1}" if mark else ""
-        raise _broken(f"it is not YAML: {error.problem}{place}") from None
+        raise _broken_error(f"it is not YAML: {error.problem}{place}") from None
     except yaml.YAMLError as error:
-        raise _broken(f"it is not YAML: {str(error).splitlines()[0]}") from None
-    if root is None or root.tag == _NULL or (isinstance(root, MappingNode) and not root.value):
-        root = yaml.compose(_EMPTY, Loader=yaml.SafeLoader)
-    if not isinstance(root, MappingNode):
-        raise _broken(f"it is a YAML {_kind(root)}, not a mapping")
-    keys = [scalar(key) for key, _ in root.value]
-    for key in (*LISTS, "current-context"):
-        if keys.count(key) > 1:
-            raise _broken(f"it contains '{key}' {keys.count(key)} times")
-    for key in LISTS:
-        value = get(root, key)
-        if value is not None and value.tag != _NULL and not isinstance(value, SequenceNode):
-            raise _broken(f"'{key}' is a YAML {_kind(value)}, not a list")
-    return root
+        raise _broken_error(f"it is not YAML: {str(error).splitlines()[0]}") from None
+
+
+def _blank_unless_quoted(match: re.Match[str]) -> str:
+    quoted_text = match[1]
+    return quoted_text or " " * len(match[0])
 
 
 def _compose(text: str) -> Node | None:
@@ -84,14 +95,16 @@ def get(node: Node | None, key: str) -> Node | None:
     """Return the value of a key; None if the key is missing or the node is no mapping."""
     if not isinstance(node, MappingNode):
         return None
-    merged = [value for name, value in node.value if scalar(name) == "<<"]
-    below = [
-        each
-        for mapping in merged
-        for each in (mapping.value if isinstance(mapping, SequenceNode) else [mapping])
-    ]
-    own = (value for name, value in node.value if scalar(name) == key)
-    return next(own, next(filter(None, (get(each, key) for each in below)), None))
+    merged_mappings: list[Node] = []
+    for name, value in node.value:
+        if scalar(name) == key:
+            return cast(Node, value)
+        if scalar(name) == "<<":  # YAML's merge key names one mapping, or a list of them
+            merged_mappings += value.value if isinstance(value, SequenceNode) else [value]
+    for merged_mapping in merged_mappings:
+        if inherited_value := get(merged_mapping, key):
+            return inherited_value
+    return None
 
 
 def put(node: MappingNode, key: str, value: Node) -> None:
@@ -124,16 +137,14 @@ def scalar(node: Node | None) -> str | None:
 
 def text(value: str) -> ScalarNode:
     """Return a string node. `write` quotes the string if it would be read as another type."""
-    return ScalarNode(
-        "tag:yaml.org,2002:str", value, style="'" if NEEDS_QUOTES.fullmatch(value) else None
-    )
+    style = "'" if NEEDS_QUOTES.fullmatch(value) else None
+    return ScalarNode("tag:yaml.org,2002:str", value, style=style)
 
 
 def mapping(**pairs: Node) -> MappingNode:
     """Return a mapping node with its keys in the given order."""
-    return MappingNode(
-        "tag:yaml.org,2002:map", [(text(key), value) for key, value in pairs.items()]
-    )
+    entries = [(text(key), value) for key, value in pairs.items()]
+    return MappingNode("tag:yaml.org,2002:map", entries)
 
 
 def sequence(entries: list[Node]) -> SequenceNode:
@@ -142,16 +153,14 @@ def sequence(entries: list[Node]) -> SequenceNode:
 
 
 def _kind(node: Node | None) -> str:
-    return (
-        "list"
-        if isinstance(node, SequenceNode)
-        else "mapping"
-        if isinstance(node, MappingNode)
-        else "scalar"
-    )
+    if isinstance(node, SequenceNode):
+        return "list"
+    if isinstance(node, MappingNode):
+        return "mapping"
+    return "scalar"
 
 
-def _broken(why: str) -> BrokenKubeconfig:
+def _broken_error(why: str) -> BrokenKubeconfig:
     return BrokenKubeconfig(
         "the kubeconfig cannot be read; it was not changed",
         evidence=[why],

@@ -1,4 +1,4 @@
-"""The identity of a program that uses the API."""
+"""Build the service account, roles and bindings of a program that uses the API."""
 
 from __future__ import annotations
 
@@ -16,8 +16,8 @@ def rule(group: str, resources: str, verbs: str) -> dict[str, Any]:
 def identity(name: str, namespace: str, rules: Sequence[dict[str, Any]]) -> list[dict[str, Any]]:
     """Return a service account, and the cluster role that it is bound to."""
     account = {"name": name, "namespace": namespace}
-    permission = grant(name, rules, {"kind": "ServiceAccount", **account})
-    return [{"apiVersion": "v1", "kind": "ServiceAccount", "metadata": account}, *permission]
+    role_and_binding = grant(name, rules, {"kind": "ServiceAccount", **account})
+    return [{"apiVersion": "v1", "kind": "ServiceAccount", "metadata": account}, *role_and_binding]
 
 
 def grant(

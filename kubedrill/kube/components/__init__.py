@@ -1,3 +1,1 @@
-"""What runs in a cluster besides the API: etcd, static pods, load balancers,
-storage and network policies.
-"""
+"""Parts of a cluster besides the API: etcd, static pods, load balancers, storage, policies."""

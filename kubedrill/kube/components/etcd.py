@@ -19,7 +19,7 @@ from kubedrill.providers.base import ClusterNodes, Node
 from kubedrill.system.wait import CheckResult, until
 
 # Seconds within which an etcd that has just started must have a leader again.
-_QUORUM = 60
+_QUORUM_SECONDS = 60
 
 # Runs etcdctl in the etcd container of a node, with the certificates that kubeadm created.
 ETCDCTL = (
@@ -42,37 +42,40 @@ LIST = f"{ETCDCTL} member list"
 END_API_SERVER = (
     "for i in $(crictl ps --quiet --name '^kube-apiserver$'); do crictl stop --timeout 2 $i; done"
 )
-_FOLLOWS = "kubedrill-follows-etcd"
-# systemd replaces $$ by $, and other names by variables of its own.
-_SCRIPT = f"tail --pid=$(pidof -s etcd) -f /dev/null && {END_API_SERVER}".replace("'", '"').replace(
-    "$", "$$"
-)
+_FOLLOW_UNIT = "kubedrill-follows-etcd"
+_FOLLOW_SCRIPT = f"tail --pid=$(pidof -s etcd) -f /dev/null && {END_API_SERVER}"
+# FOLLOW puts the script in single quotes. systemd expands $NAME itself, and turns $$ into $.
+_ESCAPED_SCRIPT = _FOLLOW_SCRIPT.replace("'", '"').replace("$", "$$")
+_STOP_FOLLOWING = f"systemctl stop {_FOLLOW_UNIT} 2>/dev/null || true"
 # Ends the wait of FOLLOW.
-UNFOLLOW = ("sh", "-c", f"systemctl stop {_FOLLOWS} 2>/dev/null || true")
+UNFOLLOW = ("sh", "-c", _STOP_FOLLOWING)
 # Waits in the background until etcd ends on a node, and stops the API server then. Without etcd,
 # the API server answers nothing for a minute, and the kubelet waits for its answer before it starts
 # the next etcd.
 FOLLOW = (
     "sh",
     "-c",
-    f"{UNFOLLOW[2]}; systemd-run --quiet --collect --unit={_FOLLOWS} sh -c '{_SCRIPT}'",
+    f"{_STOP_FOLLOWING}; "
+    f"systemd-run --quiet --collect --unit={_FOLLOW_UNIT} sh -c '{_ESCAPED_SCRIPT}'",
 )
-_FORCED = "--force-new-cluster"
+_FORCE_FLAG = "--force-new-cluster"
 # Succeeds if a member serves and was not started to form a new cluster.
 _SERVES = (
-    f"if pgrep -ax etcd | grep -q -- {_FORCED}; "
-    f"then echo 'started with {_FORCED}'; exit 1; fi; "
+    f"if pgrep -ax etcd | grep -q -- {_FORCE_FLAG}; "
+    f"then echo 'started with {_FORCE_FLAG}'; exit 1; fi; "
     f"{ETCDCTL} endpoint health --command-timeout=3s"
 )
-# Asks a peer with the certificate of this node, as another member of etcd does. The peer's port
-# supports HTTP/2 only for gRPC.
 _PKI = "/etc/kubernetes/pki/etcd"
-ASK_PEER = (
-    *("curl", "--silent", "--show-error", "--fail", "--http1.1", "--max-time", "5"),
-    *("--cacert", f"{_PKI}/ca.crt", "--cert", f"{_PKI}/peer.crt", "--key", f"{_PKI}/peer.key"),
+# Sends a request to a peer with this node's certificate, as another member of etcd does. The peer's
+# port supports HTTP/2 only for gRPC.
+ASK_PEER = tuple(
+    shlex.split(
+        "curl --silent --show-error --fail --http1.1 --max-time 5 "
+        f"--cacert {_PKI}/ca.crt --cert {_PKI}/peer.crt --key {_PKI}/peer.key"
+    )
 )
 # Seconds for the kubelet to restart etcd; a limit, not an expectation.
-_RESTARTED = 120
+_RESTART_SECONDS = 120
 
 
 @dataclass(frozen=True)
@@ -103,8 +106,9 @@ class DataDirectory:
         return shlex.quote(f"{self.on_node}/{name}")
 
     def for_etcdutl(self, name: str) -> str:
-        """Return the same for ETCDUTL, which may run on the node or in the container."""
-        on_node, in_container = self.quote(name), shlex.quote(f"{self.in_container}/{name}")
+        """Return a file's quoted path for ETCDUTL, which runs on the node or in the container."""
+        on_node = self.quote(name)
+        in_container = shlex.quote(f"{self.in_container}/{name}")
         if on_node == in_container:
             return on_node
         return f'"$(command -v etcdutl >/dev/null && echo {on_node} || echo {in_container})"'
@@ -112,28 +116,29 @@ class DataDirectory:
 
 def votes(log: str) -> bool:
     """Return whether a new member of etcd has been promoted from a learner to a voting member."""
-    return any(
-        f'"promoted-member-id":"{found[1]}"' in line
-        for line in log.splitlines()
-        if '"promote member"' in line and (found := re.search(r'"local-member-id":"(\w+)"', line))
-    )
+    for line in log.splitlines():
+        if '"promote member"' not in line:
+            continue
+        local_id = re.search(r'"local-member-id":"(\w+)"', line)
+        if local_id and f'"promoted-member-id":"{local_id[1]}"' in line:
+            return True
+    return False
 
 
 def started(members: str, name: str) -> bool:
     """Return whether etcd lists the member of a node as started."""
+    # Each line of LIST begins with: ID, STATUS, NAME
     return any(line.split(", ")[1:3] == ["started", name] for line in members.splitlines())
 
 
 def etcd_nodes(nodes: Sequence[Node]) -> list[Node]:
-    """Return the nodes that have a member of etcd: the nodes for etcd alone,
-    or else the control planes.
-    """
-    own = [node for node in nodes if node.role == "etcd"]
-    return own or [node for node in nodes if node.role == "control-plane"]
+    """Return the nodes that run etcd: the dedicated etcd nodes, or else the control planes."""
+    dedicated_nodes = [node for node in nodes if node.role == "etcd"]
+    return dedicated_nodes or [node for node in nodes if node.role == "control-plane"]
 
 
 def alone(name: str) -> bool:
-    """Return whether the node of that host name is for etcd alone."""
+    """Return whether a host name is that of a dedicated etcd node."""
     return re.search(r"-etcd-\d+$", name) is not None
 
 
@@ -146,43 +151,44 @@ def forget_member(leader: Node, address: str) -> None:
     Raises:
         TimedOut: etcd does not answer, or has no quorum.
     """
-    its = f"grep -F ' {etcd_peer(address)},' | cut -d, -f1"
+    select_id = f"grep -F ' {etcd_peer(address)},' | cut -d, -f1"
     script = f"""set -e
 members=$({LIST})
-for id in $(echo "$members" | {its}); do {ETCDCTL} member remove $id; done"""
+for id in $(echo "$members" | {select_id}); do {ETCDCTL} member remove $id; done"""
     until(
         lambda: leader.run(["sh", "-c", script], check=False, timeout=60),
-        lambda did: (did.status == 0, did.output.strip()[-300:]),
-        within=_QUORUM,
+        lambda result: (result.status == 0, result.output.strip()[-300:]),
+        within=_QUORUM_SECONDS,
         every=1,
         what=f"removal of etcd's member at {address}",
     )
 
 
 def wait_until_serving(node: Node, within: float) -> None:
-    """Wait until the etcd member on a node serves reads and writes, which needs a majority.
+    """Wait until the etcd member on a node serves reads and writes, which needs a quorum.
 
     Raises:
         TimedOut: the member does not serve, or was started to form a new cluster.
     """
 
-    def serves() -> CheckResult:
+    def check_serving() -> CheckResult:
         manifest = static_manifest.find(node, "etcd")
-        if manifest and manifest.flag(_FORCED.lstrip("-"), "false") != "false":
-            return False, f"started with {_FORCED}"
+        if manifest and manifest.flag(_FORCE_FLAG.lstrip("-"), "false") != "false":
+            return False, f"started with {_FORCE_FLAG}"
         result = node.run(["sh", "-c", _SERVES], check=False, show=False, timeout=60)
         return result.status == 0, result.output.strip()[-300:]
 
-    until(serves, lambda verdict: verdict, within=within, every=1, what=f"etcd on {node.name}")
+    until(
+        check_serving, lambda verdict: verdict, within=within, every=1, what=f"etcd on {node.name}"
+    )
 
 
 def form_new_cluster(node: Node, patience: float = 1.0) -> None:
-    """Turn the last member of etcd into a new cluster with all its data,
-    after the majority is lost for good.
+    """Turn the last member of etcd into a new cluster, after the quorum is lost for good.
 
-    etcd is started once with --force-new-cluster, and then the API server on the same node is
-    restarted. The node itself removes the flag from the manifest, even if this process is killed.
-    After a power cut in between, another call removes the flag.
+    The member keeps all its data. etcd is started once with --force-new-cluster, and then the API
+    server on the same node is restarted. The node itself removes the flag from the manifest, even
+    if this process is killed. After a power cut in between, another call removes the flag.
 
     A lost member may have acknowledged a write in its last tenth of a second that the last member
     does not count as committed yet. Such a write is lost.
@@ -190,11 +196,12 @@ def form_new_cluster(node: Node, patience: float = 1.0) -> None:
     Args:
         patience: factor for all limits, for slow nodes.
     """
-    limit = round(_RESTARTED * patience)
-    normal = static_manifest.read(node, "etcd").with_flags([], without=[_FORCED.lstrip("-")])
+    limit = round(_RESTART_SECONDS * patience)
+    manifest = static_manifest.read(node, "etcd")
+    normal = manifest.with_flags([], without=[_FORCE_FLAG.lstrip("-")])
     copies = "/etc/kubernetes/kubedrill-etcd"
     text_files.write(node, f"{copies}.normal", normal.text)
-    text_files.write(node, f"{copies}.forced", normal.with_flags([_FORCED]).text)
+    text_files.write(node, f"{copies}.forced", normal.with_flags([_FORCE_FLAG]).text)
     script = f"""change() {{
     cmp -s {copies}.$1 {normal.path} && rm {copies}.$1 && return
     mv {copies}.$1 {normal.path} || exit 1
@@ -211,40 +218,36 @@ systemctl restart kubelet"""  # noqa: E501
 
 
 def healthy(cluster: ClusterNodes) -> list[str]:
-    """Return the client URLs of the etcd members that can take part in a decision now.
+    """Return the client URLs of the etcd members that are healthy now.
 
     Raises:
         NotFound: no node with a member is running.
     """
-    node = next((node for node in etcd_nodes(cluster.nodes) if node.state() == "running"), None)
+    running_nodes = (node for node in etcd_nodes(cluster.nodes) if node.state() == "running")
+    node = next(running_nodes, None)
     if node is None:
         raise NotFound(
             "no node with an etcd member is running", todo=["see the nodes: invoke status"]
         )
     # etcdctl exits with 1 as soon as one member is unhealthy; its output tells which.
     script = f"{ETCDCTL} endpoint health --cluster --command-timeout=2s -w json"
-    answer = node.run(["sh", "-c", script], check=False, timeout=20, show=False)
+    result = node.run(["sh", "-c", script], check=False, timeout=20, show=False)
     try:
-        members = json.loads(answer.stdout)
+        members = json.loads(result.stdout)
     except ValueError:
         return []
     return sorted(member["endpoint"] for member in members if member["health"])
 
 
 def leads(node: Node) -> bool:
-    """Return whether the etcd member on a node says that it leads;
-    False if the member cannot be asked.
+    """Return whether the etcd member on a node says that it is the leader.
 
-    No other member is asked.
+    The result is False if the member does not respond. No other member is asked.
     """
-    answer = node.run(
-        ["sh", "-c", f"{ETCDCTL} endpoint status --command-timeout=2s -w json"],
-        check=False,
-        timeout=20,
-        show=False,
-    )
+    script = f"{ETCDCTL} endpoint status --command-timeout=2s -w json"
+    result = node.run(["sh", "-c", script], check=False, timeout=20, show=False)
     try:
-        status = json.loads(answer.stdout)[0]["Status"]
+        status = json.loads(result.stdout)[0]["Status"]
         # The key is missing while there is no leader.
         return bool(status["leader"] == status["header"]["member_id"])
     except (ValueError, LookupError, TypeError):
@@ -254,12 +257,13 @@ def leads(node: Node) -> bool:
 def move_leader(cluster: ClusterNodes, leader: str, to: str) -> None:
     """Move etcd's leadership to another member, without an election."""
     node = cluster.node(leader)
-    listed = json.loads(node.run(["sh", "-c", f"{ETCDCTL} member list -w json"], timeout=20).stdout)
-    identity = next((member["ID"] for member in listed["members"] if member["name"] == to), None)
-    if identity is None:
+    result = node.run(["sh", "-c", f"{ETCDCTL} member list -w json"], timeout=20)
+    members = json.loads(result.stdout)["members"]
+    member_id = next((member["ID"] for member in members if member["name"] == to), None)
+    if member_id is None:
         raise NotFound(f"etcd has no member {to}")
     # Only the leader can hand over leadership, so the command runs on the leader's node.
-    node.run(["sh", "-c", f"{ETCDCTL} move-leader {identity:x}"], timeout=20)
+    node.run(["sh", "-c", f"{ETCDCTL} move-leader {member_id:x}"], timeout=20)
 
 
 def add(addresses: Mapping[str, str]) -> str:
@@ -270,10 +274,11 @@ def add(addresses: Mapping[str, str]) -> str:
     Args:
         addresses: {host name: address} of the members' nodes.
     """
-    added = [
-        f"member add {name} --learner --peer-urls={etcd_peer(at)}" for name, at in addresses.items()
+    commands = [
+        f"etcdctl member add {name} --learner --peer-urls={etcd_peer(address)}"
+        for name, address in addresses.items()
     ]
-    return f'etcdctl() {{ {ETCDCTL} "$@"; }}; ' + " && ".join(f"etcdctl {each}" for each in added)
+    return f'etcdctl() {{ {ETCDCTL} "$@"; }}; ' + " && ".join(commands)
 
 
 # Name of earlier releases.

@@ -1,4 +1,4 @@
-"""Read what a member of etcd has measured itself."""
+"""Read the Prometheus metrics of an etcd member."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from kubedrill.kube.components import static_manifest
 from kubedrill.providers.base import Node
 
 SYNCS = "etcd_disk_wal_fsync_duration_seconds"
+# In the order of the fields of EtcdMetrics.
 _NAMES = (
     f"{SYNCS}_count",
     f"{SYNCS}_sum",
@@ -30,7 +31,7 @@ class EtcdMetrics:
     leads: float
 
     def has_restarted_since(self, earlier: EtcdMetrics) -> bool:
-        """Return whether another process responded. The start time wobbles with the wall clock."""
+        """Return whether etcd has restarted. Its start time may drift a little with the clock."""
         return abs(self.started - earlier.started) > 2 or self.syncs < earlier.syncs
 
     def mean_sync_since(self, earlier: EtcdMetrics) -> float | None:

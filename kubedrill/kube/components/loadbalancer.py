@@ -1,4 +1,7 @@
-"""The load balancer, HAProxy: its configuration, and commands to the running process."""
+"""The load balancer, HAProxy: its configuration, and commands to the running process.
+
+The functions only return commands. Callers run them on the load balancer's node.
+"""
 
 from __future__ import annotations
 
@@ -30,18 +33,7 @@ def haproxy_config(control_planes: Mapping[str, str], closed: Collection[str] = 
             running yet would get every other connection for a second, and HAProxy would close these
             when it finds the server down.
     """
-    settings = f"check check-ssl verify none agent-check agent-port {WEIGHT_PORT}"
-    entries = {
-        f"{name} {address}:{API_PORT}": f"{settings} disabled" if name in closed else settings
-        for name, address in control_planes.items()
-    }
-    # A control plane with weight 0 is better than none: these backup entries step in, with the
-    # state of the first ones.
-    entries |= {
-        f"{name}{ANYWAY} {address}:{API_PORT}": f"track control-planes/{name} backup"
-        for name, address in control_planes.items()
-    }
-    servers = "\n".join(f"    server {entry} {words}" for entry, words in entries.items())
+    servers = "\n".join(_server_lines(control_planes, closed))
     # HAProxy removes a dead control plane after a failed connection and a failed check (1 s) and
     # closes its other connections at once, so that their clients notice the failure too. While
     # connections succeed, a check every 2 s is enough: each one costs the API server a TLS
@@ -93,11 +85,26 @@ backend control-planes
     default-server agent-inter 1s
 {servers}
 
-{_last_resort(control_planes)}
+{_last_resort_backend(control_planes)}
 """  # noqa: E501
 
 
-def _last_resort(control_planes: Mapping[str, str]) -> str:
+def _server_lines(control_planes: Mapping[str, str], closed: Collection[str]) -> list[str]:
+    """Return the servers of the main backend: each control plane, and then its backup entry."""
+    checks = f"check check-ssl verify none agent-check agent-port {WEIGHT_PORT}"
+    lines = []
+    for name, address in control_planes.items():
+        options = f"{checks} disabled" if name in closed else checks
+        lines.append(f"    server {name} {address}:{API_PORT} {options}")
+    # A control plane with weight 0 is better than none. These backup entries step in then, and
+    # share the state of the first entries.
+    for name, address in control_planes.items():
+        options = f"track control-planes/{name} backup"
+        lines.append(f"    server {name}{ANYWAY} {address}:{API_PORT} {options}")
+    return lines
+
+
+def _last_resort_backend(control_planes: Mapping[str, str]) -> str:
     """Return the backend for the time in which no API server is ready.
 
     /readyz fails if etcd takes 2 s, so a slow etcd fails it on all servers at once. They still
@@ -125,63 +132,56 @@ def _last_resort(control_planes: Mapping[str, str]) -> str:
 
 
 def set_state(name: str, state: State) -> tuple[str, ...]:
-    """Return the load balancer's command that takes a control plane out of service,
-    or returns it to service.
+    """Return the command that takes a control plane out of service, or returns it to service.
 
     With 'drain', the control plane gets no new connections, and existing ones continue.
     https://docs.haproxy.org/2.6/management.html#9.3 (set server)
     """
-    return _order(f"set server control-planes/{name} state {state}")
+    return _socket_command(f"set server control-planes/{name} state {state}")
 
 
 def trust(name: str) -> tuple[str, ...]:
-    """Return the load balancer's command that stops the checks of a control plane and treats
-    it as healthy.
+    """Return the command that stops the checks of a control plane and treats it as healthy.
 
     An API server serves clients that do not depend on its built-in roles two seconds before it
     reports ready. The first control plane of a cluster needs the API most in these seconds, and has
     no other API server to use. https://docs.haproxy.org/2.6/management.html#9.3
     """
-    return _order(
+    return _socket_command(
         f"disable health control-planes/{name}; set server control-planes/{name} health up"
     )
 
 
 def admit(name: str) -> tuple[str, ...]:
-    """Return the load balancer's command that opens a control plane,
-    which gets connections once a check succeeds.
+    """Return the command that opens a control plane. It gets connections once a check succeeds.
 
     `process` finds in the command's output which HAProxy process ran it.
     https://docs.haproxy.org/2.6/management.html#9.3 (set server, show info)
     """
     server = f"control-planes/{name}"
-    return _order(f"set server {server} state ready; set server {server} health down; show info")
+    return _socket_command(
+        f"set server {server} state ready; set server {server} health down; show info"
+    )
 
 
 def ask() -> tuple[str, ...]:
-    """Return the load balancer's command whose output tells `process` which HAProxy
-    process is running.
-    """
-    return _order("show info")
+    """Return the command from whose output `process` reads the PID of the running HAProxy."""
+    return _socket_command("show info")
 
 
 def process(said: str) -> str:
-    """Return the PID of the HAProxy process that answered;
-    '' if the load balancer has no socket.
-    """
-    found = re.search(r"^Pid: (\d+)", said, re.MULTILINE)
-    return found[1] if found else ""
+    """Return the PID in the output of `ask` or `admit`; '' if the load balancer has no socket."""
+    match = re.search(r"^Pid: (\d+)", said, re.MULTILINE)
+    return match[1] if match else ""
 
 
 def check(name: str) -> tuple[str, ...]:
-    """Return the load balancer's command that resumes the checks of a control plane
-    after `trust`.
-    """
-    return _order(f"enable health control-planes/{name}")
+    """Return the command that resumes the checks of a control plane after `trust`."""
+    return _socket_command(f"enable health control-planes/{name}")
 
 
 def all_ready(count: int) -> str:
-    """Return the load balancer's command line that succeeds if so many control planes are ready.
+    """Return the shell command that succeeds if exactly `count` control planes are ready.
 
     https://docs.haproxy.org/2.6/management.html#9.1 (the fields pxname, svname and status)
     """
@@ -193,15 +193,13 @@ def all_ready(count: int) -> str:
 
 
 def take_in(name: str) -> tuple[str, ...]:
-    """Return the load balancer's command that returns a control plane to service that no longer
-    reports its weight.
-    """
-    return _order(
+    """Return the command that gives full weight to a control plane that no longer reports any."""
+    return _socket_command(
         f"set server control-planes/{name} state ready; "
         f"set server control-planes/{name} weight 100%"
     )
 
 
-def _order(words: str) -> tuple[str, ...]:
+def _socket_command(commands: str) -> tuple[str, ...]:
     # A load balancer created by an older version has no such socket, but works all the same.
-    return ("sh", "-c", f"[ -S {SOCKET} ] || exit 0; echo '{words}' | socat -t 5 - {SOCKET}")
+    return ("sh", "-c", f"[ -S {SOCKET} ] || exit 0; echo '{commands}' | socat -t 5 - {SOCKET}")

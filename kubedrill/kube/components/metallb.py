@@ -14,9 +14,13 @@ from kubedrill.kube.network import to_yaml
 
 NAMESPACE = "metallb-system"
 # Objects that serve MetalLB's webhooks.
-_WEBHOOK = ("metallb-webhook-cert", "metallb-webhook-service", "metallb-webhook-configuration")
-# Arguments in place of the project's. Without port there are no metrics, and no certificates for
-# them.
+_WEBHOOK_OBJECTS = (
+    "metallb-webhook-cert",
+    "metallb-webhook-service",
+    "metallb-webhook-configuration",
+)
+# These replace upstream's arguments. With port 0 there are no metrics, which would need
+# certificates.
 _ARGUMENTS = {
     # With webhooks, MetalLB refuses pools for half a minute after its start.
     "controller": ["--port=0", "--webhook-mode=disabled"],
@@ -27,9 +31,7 @@ _ARGUMENTS = {
 
 
 class Announced(NamedTuple):
-    """The address of a Service, and the node that announces it;
-    both are '' until MetalLB has decided.
-    """
+    """A Service's address, and the node that announces it. Both are '' until MetalLB decides."""
 
     address: str = ""
     node: str = ""
@@ -40,33 +42,35 @@ def announced(api: Kube, namespace: str, service: str) -> Announced:
     services = api.items(
         f"/api/v1/namespaces/{namespace}/services", fieldSelector=f"metadata.name={service}"
     )
-    given = [
-        ingress["ip"]
-        for found in services
-        for ingress in found["status"].get("loadBalancer", {}).get("ingress", [])
-    ]
-    told = api.items(
+    addresses = []
+    for item in services:
+        ingresses = item["status"].get("loadBalancer", {}).get("ingress", [])
+        addresses += [ingress["ip"] for ingress in ingresses]
+    statuses = api.items(
         f"/apis/metallb.io/v1beta1/namespaces/{NAMESPACE}/servicel2statuses",
         labelSelector=f"metallb.io/service-namespace={namespace},metallb.io/service-name={service}",
     )
-    nodes = [address["metadata"]["labels"]["metallb.io/node"] for address in told]
-    return Announced(given[0], nodes[0]) if given and len(nodes) == 1 else Announced()
+    nodes = [status["metadata"]["labels"]["metallb.io/node"] for status in statuses]
+    if addresses and len(nodes) == 1:
+        return Announced(addresses[0], nodes[0])
+    return Announced()
 
 
 def longest_move(nodes: int) -> float:
-    """Return the seconds after which another node announces the address of a dead one,
-    at the latest.
+    """Return the most seconds until another node announces the address of a dead one.
 
     MetalLB's speakers watch each other with memberlist and its defaults (DefaultLANConfig). Each
-    asks one other a second, all in turn, in an order that changes after each round. So it may come
-    to the dead one only at the end of the next round. A second later the node is suspected, and 4 s
-    later (more with over 10 nodes) given up.
+    speaker probes one other per second, in an order that changes after each round. So it may reach
+    the dead one only at the end of the next round. A second later the node is suspected, and 4 s
+    later (more with over 10 nodes) it is declared dead.
 
     Args:
-        nodes: how many have a speaker, with the dead one.
+        nodes: the number of nodes with a speaker, including the dead one.
     """
-    asked, given_up, announce = 2 * (nodes - 1), 4 * max(1.0, math.log10(nodes)), 2
-    return asked + given_up + announce
+    seconds_to_suspect = 2 * (nodes - 1)
+    seconds_to_declare_dead = 4 * max(1.0, math.log10(nodes))
+    seconds_to_announce = 2
+    return seconds_to_suspect + seconds_to_declare_dead + seconds_to_announce
 
 
 def metallb_manifest(published: str, image: str) -> str:
@@ -77,44 +81,48 @@ def metallb_manifest(published: str, image: str) -> str:
         image: an image with the programs /controller and /speaker. Empty: the manifest's own
             images.
     """
-    documents: list[dict[str, Any]] = [
-        document for document in yaml.safe_load_all(published) if document
-    ]
-    wanted = [document for document in documents if document["metadata"]["name"] not in _WEBHOOK]
-    for service in wanted:
-        if service["kind"] == "CustomResourceDefinition":
-            service["spec"].pop("conversion", None)  # a webhook, too
-        if service["kind"] in ("Deployment", "DaemonSet"):
-            _adjust(service["spec"]["template"], image)
-    return to_yaml(wanted)
+    documents = []
+    for document in yaml.safe_load_all(published):
+        if not document or document["metadata"]["name"] in _WEBHOOK_OBJECTS:
+            continue
+        if document["kind"] == "CustomResourceDefinition":
+            document["spec"].pop("conversion", None)  # a webhook, too
+        if document["kind"] in ("Deployment", "DaemonSet"):
+            _adjust_pod_template(document["spec"]["template"], image)
+        documents.append(document)
+    return to_yaml(documents)
 
 
 def pool_manifest(subnet: ipaddress.IPv4Network, *, ipv6: bool = False) -> str:
     """Return the manifest of the addresses that Services get.
 
-    Apply it after `metallb_manifest`, which has its kinds.
+    Apply it after `metallb_manifest`, which defines its kinds.
 
     Args:
         subnet: the cluster's. Its addresses from .200 to .250 belong to no node.
         ipv6: add the IPv6 addresses that follow from these.
     """
-    ends = (str(subnet[200]), str(subnet[250]))
-    ranges = ["-".join(ends), *(["-".join(map(address6, ends))] if ipv6 else [])]
-    named = {"name": "nodes-network", "namespace": NAMESPACE}
-    return to_yaml(
-        [
-            {
-                "apiVersion": "metallb.io/v1beta1",
-                "kind": "IPAddressPool",
-                "metadata": named,
-                "spec": {"addresses": ranges},
-            },
-            {"apiVersion": "metallb.io/v1beta1", "kind": "L2Advertisement", "metadata": named},
-        ]
-    )
+    first = str(subnet[200])
+    last = str(subnet[250])
+    ranges = [f"{first}-{last}"]
+    if ipv6:
+        ranges.append(f"{address6(first)}-{address6(last)}")
+    metadata = {"name": "nodes-network", "namespace": NAMESPACE}
+    pool = {
+        "apiVersion": "metallb.io/v1beta1",
+        "kind": "IPAddressPool",
+        "metadata": metadata,
+        "spec": {"addresses": ranges},
+    }
+    advertisement = {
+        "apiVersion": "metallb.io/v1beta1",
+        "kind": "L2Advertisement",
+        "metadata": metadata,
+    }
+    return to_yaml([pool, advertisement])
 
 
-def _adjust(template: dict[str, Any], image: str) -> None:
+def _adjust_pod_template(template: dict[str, Any], image: str) -> None:
     """Change the pods of MetalLB's controller or speaker."""
     template["metadata"].pop("annotations", None)  # they say where metrics are
     pod = template["spec"]

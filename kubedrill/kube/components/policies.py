@@ -59,7 +59,7 @@ def policies_manifest(image: str, pod_subnet: str) -> str:
         rule("networking.k8s.io", "networkpolicies", "list watch"),
     ]
     labels = {"k8s-app": NAME}
-    daemons = {
+    daemon_set = {
         "apiVersion": "apps/v1",
         "kind": "DaemonSet",
         "metadata": {"name": NAME, "namespace": NAMESPACE, "labels": labels},
@@ -68,4 +68,4 @@ def policies_manifest(image: str, pod_subnet: str) -> str:
             "template": {"metadata": {"labels": labels}, "spec": pod},
         },
     }
-    return to_yaml([*identity(NAME, NAMESPACE, rules), daemons])
+    return to_yaml([*identity(NAME, NAMESPACE, rules), daemon_set])

@@ -31,11 +31,11 @@ _HEALTH = {
     "kube-scheduler": ("10259", "healthz"),
 }
 _EVERY_ADDRESS = ("0.0.0.0", "::")
-_SECONDS = 120
+_COMMAND_SECONDS = 120
 
 
 class SettingsClash(KubedrillError):
-    """Setting of the user's with which kubedrill cannot go on. Nothing was changed for it."""
+    """A setting of the user's keeps kubedrill from continuing. Nothing was changed."""
 
     def __init__(
         self, what: str, *, evidence: Sequence[str] = (), todo: Sequence[str] = (FRESH,)
@@ -106,18 +106,23 @@ class Manifest:
         Raises:
             SettingsClash: the path is not in a hostPath volume.
         """
-        inside = PurePosixPath(path)
-        mounts = self.container.get("volumeMounts") or []
-        mounts = [mount for mount in mounts if inside.is_relative_to(mount["mountPath"])]
-        if mounts and ".." not in inside.parts:
-            mount = max(mounts, key=lambda mount: len(PurePosixPath(mount["mountPath"]).parts))
-            below = inside.relative_to(mount["mountPath"])
+        container_path = PurePosixPath(path)
+        mount = self._find_innermost_mount(container_path)
+        if mount and ".." not in container_path.parts and not mount.get("subPathExpr"):
+            relative_path = container_path.relative_to(mount["mountPath"])
             for volume in self.pod["spec"].get("volumes") or []:
-                is_plain = volume.get("hostPath") and not mount.get("subPathExpr")
-                if volume["name"] == mount["name"] and is_plain:
+                if volume["name"] == mount["name"] and volume.get("hostPath"):
                     directory = volume["hostPath"]["path"]
-                    return str(PurePosixPath(directory, mount.get("subPath", ""), below))
+                    return str(PurePosixPath(directory, mount.get("subPath", ""), relative_path))
         raise SettingsClash(f"{self} does not keep {path} in a hostPath volume")
+
+    def _find_innermost_mount(self, path: PurePosixPath) -> dict[str, Any] | None:
+        def depth(mount: dict[str, Any]) -> int:
+            return len(PurePosixPath(mount["mountPath"]).parts)
+
+        mounts: list[dict[str, Any]] = self.container.get("volumeMounts") or []
+        enclosing_mounts = [mount for mount in mounts if path.is_relative_to(mount["mountPath"])]
+        return max(enclosing_mounts, key=depth, default=None)
 
     @property
     def health_url(self) -> str:
@@ -129,22 +134,22 @@ class Manifest:
             return f"{urls.partition(',')[0]}/readyz"
         port, path = _HEALTH[self.component]
         address = self.flag("bind-address", _EVERY_ADDRESS[0])
-        address = "127.0.0.1" if address in _EVERY_ADDRESS else address
+        if address in _EVERY_ADDRESS:
+            address = "127.0.0.1"
         host = f"[{address}]" if ":" in address else address
         return f"https://{host}:{self.flag('secure-port', port)}/{path}"
 
     def with_flags(self, flags: Sequence[str], *, without: Collection[str] = ()) -> Manifest:
-        """Return the manifest with further flags, such as '--v=2',
-        after those of `without` went.
-        """
+        """Return the manifest with further flags, such as '--v=2', and without the named ones."""
         pod = copy.deepcopy(self.pod)
         container = self._find_container(pod)
-        lists = [container[key] for key in ("command", "args") if container.get(key)]
-        for words in lists:
+        word_lists = [container[key] for key in ("command", "args") if container.get(key)]
+        for words in word_lists:
+            # Backwards, so that a deletion does not move the spans that are still to come.
             for name, _, span in reversed(list(parse_flags(words))):
                 if name in without:
                     del words[span]
-        lists[0][1:1] = flags
+        word_lists[0][1:1] = flags  # right after the program's name
         return self._with_data(pod)
 
     def with_directory(self, name: str, path: str) -> Manifest:
@@ -164,11 +169,11 @@ class Manifest:
         return Manifest(self.component, text, self.node)
 
     def _find_container(self, pod: dict[str, Any]) -> dict[str, Any]:
-        for container in pod["spec"]["containers"]:
+        containers: list[dict[str, Any]] = pod["spec"]["containers"]
+        for container in containers:
             words = list_words(container)
             if words and PurePosixPath(words[0]).name == self.component:
-                found: dict[str, Any] = container
-                return found
+                return container
         raise SettingsClash(f"the command in {self.path} on {self.node} is not {self.component}")
 
 
@@ -186,15 +191,16 @@ def find(node: Runs, component: str, *, moved_to: str = "") -> Manifest | None:
     Raises:
         SettingsClash: another file describes the same pod, so the kubelet may run that one.
     """
-    files = text_files.read(node, MANIFESTS, *filter(None, [moved_to]))
+    locations = [MANIFESTS, moved_to] if moved_to else [MANIFESTS]
+    files = text_files.read(node, *locations)
     texts = {path: content.decode(errors="replace") for path, content in files.items()}
-    moved = texts.pop(moved_to, None)
-    text = texts.pop(path_of(component), moved)
-    name = _name_pod(text or "") or ("kube-system", component)
-    for path, other in texts.items():
-        if name[1] in other and _name_pod(other) == name:
+    moved_text = texts.pop(moved_to, None)
+    text = texts.pop(path_of(component), moved_text)
+    namespace, name = _read_pod_name(text or "") or ("kube-system", component)
+    for path, other_text in texts.items():
+        if name in other_text and _read_pod_name(other_text) == (namespace, name):
             raise SettingsClash(
-                f"{path} on {node.name} describes the pod {name[1]}, and the kubelet runs "
+                f"{path} on {node.name} describes the pod {name}, and the kubelet runs "
                 f"every file there; kubedrill needs it in {component}.yaml alone",
                 todo=[f"move copies out of {MANIFESTS}", f"or {FRESH}"],
             )
@@ -216,7 +222,7 @@ def runs_as_written(node: Runs, component: str) -> CheckResult:
     except SettingsClash as error:
         return False, error.what
     script = f"pid=$(pgrep -o -f '^([^ ]*/)?{component}( |$)') && cat /proc/$pid/cmdline"
-    result = node.run(["sh", "-c", script], check=False, show=False, timeout=_SECONDS)
+    result = node.run(["sh", "-c", script], check=False, show=False, timeout=_COMMAND_SECONDS)
     if result.status != 0:
         return False, f"{component} is not running"
     running = result.stdout.removesuffix("\0").split("\0")
@@ -233,7 +239,7 @@ def is_healthy(node: Runs, component: str) -> CheckResult:
     """Check a component's health, at the address and the port of its manifest."""
     url = read(node, component).health_url
     request = ["curl", "--silent", "--show-error", "--fail", "--insecure", "--max-time", "3", url]
-    result = node.run(request, check=False, show=False, timeout=_SECONDS)
+    result = node.run(request, check=False, show=False, timeout=_COMMAND_SECONDS)
     return result.status == 0, " ".join(result.output.split())[-200:]
 
 
@@ -246,7 +252,8 @@ def _load_pod(text: str) -> dict[str, Any] | None:
     return None
 
 
-def _name_pod(text: str) -> tuple[str, str] | None:
+def _read_pod_name(text: str) -> tuple[str, str] | None:
+    """Return the namespace and the name of a manifest's pod; None if it describes no pod."""
     metadata = (_load_pod(text) or {}).get("metadata")
     if not isinstance(metadata, dict) or "name" not in metadata:
         return None
@@ -255,17 +262,20 @@ def _name_pod(text: str) -> tuple[str, str] | None:
 
 def list_words(container: Mapping[str, Any]) -> list[str]:
     """Return the command line of a container."""
-    return [str(word) for key in ("command", "args") for word in container.get(key) or []]
+    words = [*(container.get("command") or []), *(container.get("args") or [])]
+    return [str(word) for word in words]
 
 
 def parse_flags(words: Sequence[str]) -> Iterator[tuple[str, str, slice]]:
-    """Yield the name, the value and the words of each flag: --a=b, --a b, or --a for true."""
+    """Yield the name, the value and the span of each flag: --a=b, --a b, or --a for true."""
     for index, word in enumerate(words):
         if not str(word).startswith("-"):
             continue
         name, equals, value = word.lstrip("-").partition("=")
-        following = str(words[index + 1]) if index + 1 < len(words) else "-"
-        if equals or following.startswith("-"):
-            yield name, value if equals else "true", slice(index, index + 1)
+        is_last = index + 1 == len(words)
+        if equals:
+            yield name, value, slice(index, index + 1)
+        elif is_last or str(words[index + 1]).startswith("-"):
+            yield name, "true", slice(index, index + 1)
         else:
-            yield name, following, slice(index, index + 2)
+            yield name, str(words[index + 1]), slice(index, index + 2)

@@ -11,8 +11,9 @@ def restart() -> str:
 
     The kubelet starts them again.
     """
-    ends = f'for i in $(crictl ps --quiet --name "^$c\\$"); do {stop("$i")}; done'
-    return f"for c in {' '.join(STATIC_PODS)}; do {ends}; done"
+    stop_container = stop("$i")
+    stop_component = f'for i in $(crictl ps --quiet --name "^$c\\$"); do {stop_container}; done'
+    return f"for c in {' '.join(STATIC_PODS)}; do {stop_component}; done"
 
 
 def stop(container: str) -> str:

@@ -32,27 +32,11 @@ def volumes_manifest(image: str, helper_image: str = "") -> str:
         helper_image: an image with a shell, if `image` is upstream's. kubedrill's own image has the
             binary /volume.
     """
-    config: dict[str, object] = {
-        "nodePathMap": [{"node": "DEFAULT_PATH_FOR_NON_LISTED_NODES", "paths": [FOLDER]}]
-    }
-    if not helper_image:
-        config |= {"setupCommand": "/volume", "teardownCommand": "/volume"}
-    helper = {
+    namespace = {
         "apiVersion": "v1",
-        "kind": "Pod",
-        "metadata": {"name": "volume"},
-        "spec": {
-            "priorityClassName": "system-node-critical",
-            "tolerations": [{"operator": "Exists"}],
-            # The provisioner reads the logs of a container with this name.
-            "containers": [
-                {
-                    "name": "helper-pod",
-                    "image": helper_image or image,
-                    "imagePullPolicy": "IfNotPresent",
-                }
-            ],
-        },
+        "kind": "Namespace",
+        # The helper pod mounts a directory of its node.
+        "metadata": {"name": NAMESPACE, "labels": PRIVILEGED},
     }
     rules = [
         rule("", "nodes persistentvolumeclaims configmaps pods pods/log", "get list watch"),
@@ -63,24 +47,10 @@ def volumes_manifest(image: str, helper_image: str = "") -> str:
     account = {"kind": "ServiceAccount", "name": _NAME, "namespace": NAMESPACE}
     return to_yaml(
         [
-            # The helper pod mounts a directory of its node.
-            {
-                "apiVersion": "v1",
-                "kind": "Namespace",
-                "metadata": {"name": NAMESPACE, "labels": PRIVILEGED},
-            },
+            namespace,
             *identity(_NAME, NAMESPACE, rules),
             *grant(_NAME, [rule("", "pods", "create delete")], account, namespace=NAMESPACE),
-            {
-                "apiVersion": "v1",
-                "kind": "ConfigMap",
-                "metadata": {"name": _CONFIG, "namespace": NAMESPACE},
-                "data": {
-                    "config.json": json.dumps(config, indent=2) + "\n",
-                    "helperPod.yaml": to_yaml([helper]),
-                }
-                | (_SCRIPTS if helper_image else {}),
-            },
+            _config_map(image, helper_image),
             _deployment(image, upstream=bool(helper_image)),
             storage_class(STORAGE_CLASS, default=True),
             storage_class(_K3S_CLASS, default=False),
@@ -97,10 +67,8 @@ def storage_class(name: str, *, default: bool) -> dict[str, object]:
             "name": name,
             "annotations": {
                 "storageclass.kubernetes.io/is-default-class": str(default).lower(),
-                # If a node lost its disk, a volume of the type hostPath would be a new, empty
-                # directory.
-                # The pod of a local volume does not start, and its events name the missing
-                # directory.
+                # If a node lost its disk, a hostPath volume would be a new, empty directory. The
+                # pod of a local volume does not start, and its events name the missing directory.
                 "defaultVolumeType": "local",
             },
         },
@@ -110,6 +78,43 @@ def storage_class(name: str, *, default: bool) -> dict[str, object]:
         # A directory has no size, so nothing needs to grow. Without this, the API would refuse a
         # larger claim.
         "allowVolumeExpansion": True,
+    }
+
+
+def _config_map(image: str, helper_image: str) -> dict[str, object]:
+    config: dict[str, object] = {
+        "nodePathMap": [{"node": "DEFAULT_PATH_FOR_NON_LISTED_NODES", "paths": [FOLDER]}]
+    }
+    if not helper_image:
+        config |= {"setupCommand": "/volume", "teardownCommand": "/volume"}
+    data = {
+        "config.json": json.dumps(config, indent=2) + "\n",
+        "helperPod.yaml": to_yaml([_helper_pod(helper_image or image)]),
+    }
+    if helper_image:
+        data |= _SCRIPTS
+    return {
+        "apiVersion": "v1",
+        "kind": "ConfigMap",
+        "metadata": {"name": _CONFIG, "namespace": NAMESPACE},
+        "data": data,
+    }
+
+
+def _helper_pod(image: str) -> dict[str, object]:
+    """Return the pod that the provisioner starts on a node to create or remove a directory."""
+    return {
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": {"name": "volume"},
+        "spec": {
+            "priorityClassName": "system-node-critical",
+            "tolerations": [{"operator": "Exists"}],
+            # The provisioner reads the logs of a container with this name.
+            "containers": [
+                {"name": "helper-pod", "image": image, "imagePullPolicy": "IfNotPresent"}
+            ],
+        },
     }
 
 
@@ -133,7 +138,7 @@ def _deployment(image: str, *, upstream: bool) -> dict[str, object]:
         ],
         "volumeMounts": [{"name": "config", "mountPath": config}],
     }
-    lost = {"operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 30}
+    for_30_seconds = {"operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 30}
     pod = {
         "serviceAccountName": _NAME,
         "priorityClassName": "system-cluster-critical",
@@ -144,8 +149,8 @@ def _deployment(image: str, *, upstream: bool) -> dict[str, object]:
                 "effect": "NoSchedule",
             },
             # New claims wait until the pod has moved. The default is 300 s.
-            {"key": "node.kubernetes.io/not-ready", **lost},
-            {"key": "node.kubernetes.io/unreachable", **lost},
+            {"key": "node.kubernetes.io/not-ready", **for_30_seconds},
+            {"key": "node.kubernetes.io/unreachable", **for_30_seconds},
         ],
         "containers": [container],
         "volumes": [{"name": "config", "configMap": {"name": _CONFIG}}],

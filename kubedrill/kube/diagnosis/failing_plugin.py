@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import time
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from kubedrill.errors import Hopeless, KubedrillError
@@ -14,12 +15,15 @@ from kubedrill.terminal.console import several
 from kubedrill.terminal.terminal_text import printable
 
 # A container may end a few times while it waits for another. The fourth restart comes after 70 s.
-_CRASH_LOOP = 4
+_CRASH_LOOP_RESTARTS = 4
 # Seconds for which a registry may fail to deliver an image.
 _PULL_SECONDS = 90
 _NEVER_STARTS = ("ErrImageNeverPull", "InvalidImageName")
-_QUOTED_LINES, _LINE_WIDTH = 5, 300
-_LOAD_IT = "if nodes cannot pull the image, get it into Docker: kubedrill loads it from there"
+_QUOTED_LINES = 5
+_LINE_WIDTH = 300
+_LOAD_IMAGE_HINT = (
+    "if nodes cannot pull the image, get it into Docker: kubedrill loads it from there"
+)
 
 
 @dataclass(frozen=True)
@@ -33,17 +37,22 @@ class FailingPlugin:
         """Return the reason: Hopeless if waiting does not help, None if no pod gives one."""
         reasons: list[KubedrillError] = []
         with contextlib.suppress(ApiUnavailable):  # the wait itself reports that
-            plugin = self.api.plugin()
-            for workload in plugin.workloads if plugin else ():
-                if workload.ready < workload.desired:
-                    pods = self.api.items(f"/api/v1/namespaces/{workload.namespace}/pods")
-                    own_pods = [
-                        pod
-                        for pod in pods
-                        if pod["metadata"]["name"].startswith(f"{workload.name}-")
-                    ]
-                    reasons += filter(None, map(self._examine, own_pods))
+            for pod in self._pods_of_unready_workloads():
+                if reason := self._examine(pod):
+                    reasons.append(reason)
+        # The first hopeless reason wins, or else the first reason.
         return max(reasons, key=lambda reason: isinstance(reason, Hopeless), default=None)
+
+    def _pods_of_unready_workloads(self) -> Iterator[Object]:
+        plugin = self.api.plugin()
+        if plugin is None:
+            return
+        for workload in plugin.workloads:
+            if workload.ready >= workload.desired:
+                continue
+            for pod in self.api.items(f"/api/v1/namespaces/{workload.namespace}/pods"):
+                if pod["metadata"]["name"].startswith(f"{workload.name}-"):
+                    yield pod
 
     def _examine(self, pod: Object) -> KubedrillError | None:
         if objects.is_ready(pod):
@@ -52,8 +61,10 @@ class FailingPlugin:
         obstacle = objects.find_obstacle(pod)
         if obstacle.lacks == "image":
             is_late = time.monotonic() - self.began > _PULL_SECONDS
-            kind = Hopeless if is_late or obstacle.reason in _NEVER_STARTS else KubedrillError
-            return kind(f"{subject} does not start: {obstacle.why}", todo=[_LOAD_IT])
+            error_class = (
+                Hopeless if is_late or obstacle.reason in _NEVER_STARTS else KubedrillError
+            )
+            return error_class(f"{subject} does not start: {obstacle.why}", todo=[_LOAD_IMAGE_HINT])
 
         init_containers = pod.get("status", {}).get("initContainerStatuses") or []
         for container in (*init_containers, *objects.containers(pod)):
@@ -68,26 +79,24 @@ class FailingPlugin:
         state = container.get("state") or {}
         if "running" in state:
             return None
-        ending = (
-            state.get("terminated") or (container.get("lastState") or {}).get("terminated") or {}
-        )
-        if ending.get("reason") == "Unknown":
+        last_state = container.get("lastState") or {}
+        termination = state.get("terminated") or last_state.get("terminated") or {}
+        if termination.get("reason") == "Unknown":
             return None
         restarts = container["restartCount"]
-        kind = Hopeless if restarts >= _CRASH_LOOP else KubedrillError
-        last_words = ending.get("message") or self._read_log(pod, container["name"])
-        lines = [printable(line)[:_LINE_WIDTH] for line in last_words.strip().splitlines()]
-        return kind(
+        error_class = Hopeless if restarts >= _CRASH_LOOP_RESTARTS else KubedrillError
+        output = termination.get("message") or self._read_log(pod, container["name"])
+        lines = [printable(line)[:_LINE_WIDTH] for line in output.strip().splitlines()]
+        return error_class(
             f"{subject} fails: its container {container['name']} has ended "
-            f"with status {ending.get('exitCode', '?')}, after {several(restarts, 'restart')}",
+            f"with status {termination.get('exitCode', '?')}, after {several(restarts, 'restart')}",
             evidence=lines[-_QUOTED_LINES:],
             todo=["correct the plugin's settings; to look at its pods first, add --keep to `up`"],
         )
 
     def _read_log(self, pod: Object, container: str) -> str:
         try:
-            return self.api.log(
-                pod["metadata"]["namespace"], pod["metadata"]["name"], container, _QUOTED_LINES
-            )
+            metadata = pod["metadata"]
+            return self.api.log(metadata["namespace"], metadata["name"], container, _QUOTED_LINES)
         except ApiUnavailable:
             return ""

@@ -18,8 +18,8 @@ from kubedrill.kube.diagnosis import refusals
 from kubedrill.providers.base import Node
 from kubedrill.system.wait import until
 
-# Seconds for one look at a rollout. kubectl waits for its end by itself.
-_LOOK = 5
+# Seconds for one call of `kubectl rollout status`, which itself waits for the rollout's end.
+_ROLLOUT_SECONDS = 5
 # The reason of an Event that tells of a pod which a controller could not create.
 _REFUSED = "FailedCreate"
 # Reasons of Events by which the cluster autoscaler and Karpenter announce a node for a pod.
@@ -28,14 +28,14 @@ _NEW_NODE = ("TriggeredScaleUp", "Nominated")
 # reason then.
 _NO_CONTAINER = ("FailedCreatePodSandBox", "FailedMount", "NetworkNotReady")
 # What controllers write before the API server's own words.
-_BEGINNING = re.compile(
+_CONTROLLERS_PREFIX = re.compile(
     r"^(\(combined from similar events\): )?(Error creating: |create Pod .*? failed error: )?"
     r"(Internal error occurred: )?"
 )
 # What the scheduler adds to its reason about preemption and devices.
-_END = re.compile(r"( no new claims to deallocate,)? preemption:.*", re.DOTALL)
-# Taints that go with the state of a node, or belong there.
-_USUAL = ("node.kubernetes.io/", "node-role.kubernetes.io/control-plane")
+_SCHEDULERS_SUFFIX = re.compile(r"( no new claims to deallocate,)? preemption:.*", re.DOTALL)
+# Prefixes of the taints that Kubernetes and kubeadm set themselves.
+_USUAL_TAINTS = ("node.kubernetes.io/", "node-role.kubernetes.io/control-plane")
 
 
 @dataclass(frozen=True)
@@ -44,8 +44,8 @@ class MissingPods:
 
     Args:
         since: refusals from before this moment do not count, in seconds since 1970.
-        starting: seconds from then on for which a pod without a node may still get one, because the
-            scheduler starts.
+        starting: seconds after `since` in which an unscheduled pod may still get a node, because
+            the scheduler is starting.
         foreign: whether kubedrill did not create the cluster. Nobody is about to load an image
             there, and the user may lack the permission to list nodes.
     """
@@ -59,16 +59,17 @@ class MissingPods:
     foreign: bool = False
 
     def why(self, workloads: Collection[str] = ()) -> KubedrillError | None:
-        """Return the reason: Hopeless if only a change of the cluster helps,
-        None if Kubernetes gives no reason.
+        """Return the reason; None if Kubernetes gives none.
+
+        The reason is a Hopeless if only a change of the cluster helps.
         """
-        # The wait itself reports an API that does not answer.
+        # The wait itself reports an API that does not respond.
         with contextlib.suppress(ApiUnavailable):
             for namespace in self.namespaces:
-                if found := self._refused(namespace, workloads) or self._waiting(
-                    namespace, workloads
-                ):
-                    return found
+                if refusal := self._find_refusal(namespace, workloads):
+                    return refusal
+                if reason := self._explain_waiting_pods(namespace, workloads):
+                    return reason
         return None
 
     def until_rolled_out(self, node: Node, kind: str, name: str, *, within: float) -> None:
@@ -78,7 +79,7 @@ class MissingPods:
             node: a control plane.
             within: seconds to wait at most.
         """
-        ask = [
+        command = [
             "kubectl",
             "--namespace",
             self.namespaces[0],
@@ -86,125 +87,134 @@ class MissingPods:
             "status",
             kind,
             name,
-            f"--timeout={_LOOK}s",
+            f"--timeout={_ROLLOUT_SECONDS}s",
         ]
         until(
-            lambda: node.run(ask, check=False, timeout=_LOOK + 30),
-            lambda said: (said.status == 0, said.output[-300:]),
+            lambda: node.run(command, check=False, timeout=_ROLLOUT_SECONDS + 30),
+            lambda result: (result.status == 0, result.output[-300:]),
             within=within,
             every=0.5,
             what=f"the new pods of {name}",
             because=self.why,
         )
 
-    def _refused(self, namespace: str, workloads: Collection[str]) -> KubedrillError | None:
+    def _find_refusal(self, namespace: str, workloads: Collection[str]) -> KubedrillError | None:
         """Return the newest refusal to create a pod, unless a later attempt succeeded."""
-        newest: dict[str, EventSnapshot] = {}
-        for event in self._events(namespace):
+        newest_events: dict[str, EventSnapshot] = {}
+        for event in self._list_events(namespace):
             if event.reason in (_REFUSED, "SuccessfulCreate") and event.at >= int(self.since):
-                newest[event.subject] = event
-        for event in newest.values():
-            if event.reason == _REFUSED and _is_of(event.subject.partition(" ")[2], workloads):
-                said, what = _BEGINNING.sub("", event.message), f"pods of {event.subject}"
-                todo = refusals.todo(self.api, said, namespace)
-                return (Hopeless if todo else KubedrillError)(
-                    f"the API refuses {what}: {said}", todo=todo
-                )
+                newest_events[event.subject] = event
+        for event in newest_events.values():
+            controller_name = event.subject.partition(" ")[2]
+            if event.reason == _REFUSED and _belongs_to(controller_name, workloads):
+                message = _CONTROLLERS_PREFIX.sub("", event.message)
+                todo = refusals.todo(self.api, message, namespace)
+                error_class = Hopeless if todo else KubedrillError
+                return error_class(f"the API refuses pods of {event.subject}: {message}", todo=todo)
         return None
 
-    def _waiting(self, namespace: str, workloads: Collection[str]) -> KubedrillError | None:
+    def _explain_waiting_pods(
+        self, namespace: str, workloads: Collection[str]
+    ) -> KubedrillError | None:
         """Return why a pod has no node, or why its containers do not start."""
-        pods = [
-            pod
-            for pod in self.api.pods(namespace)
-            if not pod.deleting and _is_of(pod.name, workloads)
-        ]
-        pods = [pod for pod in map(self._explained, pods) if pod.why]
-        if not pods:
+        waiting_pods = []
+        for pod in self.api.pods(namespace):
+            if not pod.deleting and _belongs_to(pod.name, workloads):
+                pod = self._with_reason_from_events(pod)
+                if pod.why:
+                    waiting_pods.append(pod)
+        if not waiting_pods:
             return None
-        pod = min(pods, key=lambda pod: bool(pod.node))
-        late = time.time() - self.since >= self.starting
-        if pod.node:
-            command = f"kubectl --namespace {pod.namespace} describe pod {pod.name}"
-            todo = [refusals.ReadOnlyHint(f"see: {command}")]
-            kind = Hopeless if self.foreign and late and pod.lacks == "image" else KubedrillError
-            return kind(f"the pod {pod.name} does not start: {pod.why}", todo=todo)
-        why = f"no node takes the pod {pod.name}: {_END.sub('', pod.why)}"
+
+        is_late = time.time() - self.since >= self.starting
+        for pod in waiting_pods:
+            if not pod.node:
+                return self._explain_unscheduled(pod, is_late=is_late)
+        return self._explain_not_started(waiting_pods[0], is_late=is_late)
+
+    def _explain_not_started(self, pod: PodSnapshot, *, is_late: bool) -> KubedrillError:
+        command = f"kubectl --namespace {pod.namespace} describe pod {pod.name}"
+        todo = [refusals.ReadOnlyHint(f"see: {command}")]
+        is_hopeless = self.foreign and is_late and pod.lacks == "image"
+        error_class = Hopeless if is_hopeless else KubedrillError
+        return error_class(f"the pod {pod.name} does not start: {pod.why}", todo=todo)
+
+    def _explain_unscheduled(self, pod: PodSnapshot, *, is_late: bool) -> KubedrillError:
+        message = f"no node takes the pod {pod.name}: {_SCHEDULERS_SUFFIX.sub('', pod.why)}"
+        lacks_room = "Insufficient" in pod.why
         if self.foreign:
+            gets_new_node = bool(self._find_event(pod, _NEW_NODE))
             # Some pod is always about to end in a large cluster. That helps only a pod that lacks
             # room.
-            waits = self._said(pod, _NEW_NODE) or (
-                "Insufficient" in pod.why and self._room_is_coming()
-            )
-            return (Hopeless if late and not waits else KubedrillError)(why + self._taints(pod))
-        nodes = self.api.nodes()
-        settled = late and checks.nodes_ready(nodes, self.nodes)[0] and not self._room_is_coming()
-        return (Hopeless if settled else KubedrillError)(
-            why, todo=[*_openings(nodes), *self._room(pod)]
-        )
+            may_get_node = gets_new_node or (lacks_room and self._is_room_coming())
+            error_class = Hopeless if is_late and not may_get_node else KubedrillError
+            return error_class(message + self._describe_taints(pod))
 
-    def _explained(self, pod: PodSnapshot) -> PodSnapshot:
-        """Return a pod with the reason from its Events, if it has a node, waits,
-        and its status has no reason.
-        """
+        nodes = self.api.nodes()
+        are_nodes_ready, _ = checks.nodes_ready(nodes, self.nodes)
+        is_hopeless = is_late and are_nodes_ready and not self._is_room_coming()
+        todo = list(_suggest_opening_nodes(nodes))
+        if lacks_room:
+            todo.append(
+                "remove pods that request the room, or add a node: "
+                f"invoke add-node --name {self.cluster}"
+            )
+        error_class = Hopeless if is_hopeless else KubedrillError
+        return error_class(message, todo=todo)
+
+    def _with_reason_from_events(self, pod: PodSnapshot) -> PodSnapshot:
+        """Take the reason from the Events, if a scheduled pod is pending without one."""
         if pod.why or not pod.node or pod.phase != "Pending" or not self.foreign:
             return pod
-        return replace(pod, why=self._said(pod, _NO_CONTAINER))
+        return replace(pod, why=self._find_event(pod, _NO_CONTAINER))
 
-    def _said(self, pod: PodSnapshot, reasons: Collection[str]) -> str:
+    def _find_event(self, pod: PodSnapshot, reasons: Collection[str]) -> str:
         """Return the newest Event of a pod with one of these reasons; '' if there is none."""
-        found = [
-            event
-            for event in self._events(pod.namespace)
-            if event.subject == f"Pod {pod.name}" and event.reason in reasons
-        ]
-        return f"{found[-1].reason}: {found[-1].message}" if found else ""
+        for event in reversed(self._list_events(pod.namespace)):
+            if event.subject == f"Pod {pod.name}" and event.reason in reasons:
+                return f"{event.reason}: {event.message}"
+        return ""
 
-    def _events(self, namespace: str) -> list[EventSnapshot]:
+    def _list_events(self, namespace: str) -> list[EventSnapshot]:
         """Return the Events of a namespace in order; none if the user may not list them."""
         try:
-            return sorted(
-                self.api.events(namespace), key=lambda event: (event.at, event.reason == _REFUSED)
-            )
+            events = self.api.events(namespace)
         except ApiUnavailable:
             return []
+        return sorted(events, key=lambda event: (event.at, event.reason == _REFUSED))
 
-    def _taints(self, pod: PodSnapshot) -> str:
+    def _describe_taints(self, pod: PodSnapshot) -> str:
         """Return the taints that may keep a pod away, if the user may see them.
 
         The scheduler does not name them.
         """
-        with contextlib.suppress(ApiUnavailable):
-            nodes = self.api.nodes() if "taint" in pod.why else ()
-            if taints := sorted(
-                {taint for node in nodes for taint in node.taints if not taint.startswith(_USUAL)}
-            ):
-                return f" (taints: {', '.join(taints)})"
-        return ""
-
-    def _room_is_coming(self) -> bool:
+        if "taint" not in pod.why:
+            return ""
         try:
-            return any(each.deleting for each in self.api.pods())
+            nodes = self.api.nodes()
+        except ApiUnavailable:
+            return ""
+        taints: set[str] = set()
+        for node in nodes:
+            taints.update(taint for taint in node.taints if not taint.startswith(_USUAL_TAINTS))
+        return f" (taints: {', '.join(sorted(taints))})" if taints else ""
+
+    def _is_room_coming(self) -> bool:
+        """Return whether any pod is being deleted, which frees its node's resources."""
+        try:
+            return any(pod.deleting for pod in self.api.pods())
         except ApiUnavailable:
             return not self.foreign
 
-    def _room(self, pod: PodSnapshot) -> list[str]:
-        if "Insufficient" not in pod.why:
-            return []
-        return [
-            "remove pods that request the room, or add a node: "
-            f"invoke add-node --name {self.cluster}"
-        ]
+
+def _belongs_to(name: str, workloads: Collection[str]) -> bool:
+    """Return whether an object's name begins with a workload's. True if no workload is given."""
+    if not workloads:
+        return True
+    return any(name == workload or name.startswith(f"{workload}-") for workload in workloads)
 
 
-def _is_of(name: str, workloads: Collection[str]) -> bool:
-    """Return whether an object belongs to one of the workloads:
-    its name begins with the workload's.
-    """
-    return not workloads or any(name == each or name.startswith(f"{each}-") for each in workloads)
-
-
-def _openings(nodes: Sequence[NodeSnapshot]) -> Iterator[str]:
+def _suggest_opening_nodes(nodes: Sequence[NodeSnapshot]) -> Iterator[str]:
     """Return the commands that let nodes take pods again."""
     for node in nodes:
         if node.unschedulable:
@@ -212,7 +222,7 @@ def _openings(nodes: Sequence[NodeSnapshot]) -> Iterator[str]:
                 f"{node.name} is cordoned; to let it take pods again: kubectl uncordon {node.name}"
             )
         for taint in node.taints:
-            if not taint.startswith(_USUAL):
+            if not taint.startswith(_USUAL_TAINTS):
                 yield (
                     f"{node.name} has a taint; to remove it: "
                     f"kubectl taint node {node.name} {taint}-"

@@ -15,7 +15,7 @@ from kubedrill.kube import objects
 from kubedrill.kube.objects import Object
 from kubedrill.kube.selectors import match_selector
 
-_NAMESPACE = "kubernetes.io/metadata.name"
+_NAMESPACE_LABEL = "kubernetes.io/metadata.name"
 
 
 @dataclass(frozen=True)
@@ -44,20 +44,20 @@ def no_ready_pod(service: Object, pods: Sequence[Object]) -> str:
         return f"it has no endpoints: its selector {selector} matches no pod"
     if serving(pods) or service["spec"].get("publishNotReadyAddresses"):
         return ""
-    why = objects.why_waiting(pods[0]) or objects.ready(pods[0]).get("message") or "it is not Ready"
-    return f"it has no ready pod, so no endpoints ({pods[0]['metadata']['name']}: {why})"
+    pod = pods[0]
+    why = objects.why_waiting(pod) or objects.ready(pod).get("message") or "it is not Ready"
+    return f"it has no ready pod, so no endpoints ({pod['metadata']['name']}: {why})"
 
 
 def target(port: Object, pod: Object) -> int | None:
-    """Return the number of a pod's port to which a port of a Service leads;
-    None if the pod has none of that name.
-    """
-    wanted = port.get("targetPort", port["port"])
-    if isinstance(wanted, int):
-        return wanted
-    return next(
-        (int(port["containerPort"]) for port in _ports(pod) if port.get("name") == wanted), None
-    )
+    """Return the pod's port to which a Service's port leads; None if no port has that name."""
+    target_port = port.get("targetPort", port["port"])
+    if isinstance(target_port, int):
+        return target_port
+    for pod_port in _list_ports(pod):
+        if pod_port.get("name") == target_port:
+            return int(pod_port["containerPort"])
+    return None
 
 
 def wrong_port(port: Object, pod: Object, *, refused: bool) -> str:
@@ -67,8 +67,10 @@ def wrong_port(port: Object, pod: Object, *, refused: bool) -> str:
         refused: whether connections are refused. A process may listen on a port that its pod does
             not declare.
     """
-    number, declared = target(port, pod), [int(port["containerPort"]) for port in _ports(pod)]
-    if (protocol := port.get("protocol", "TCP")) != "TCP":
+    number = target(port, pod)
+    declared = [int(pod_port["containerPort"]) for pod_port in _list_ports(pod)]
+    protocol = port.get("protocol", "TCP")
+    if protocol != "TCP":
         return f"its port {port['port']} is for {protocol}, and probes use TCP"
     if number is None:
         return (
@@ -92,41 +94,46 @@ def denying_ingress(
     policies: Sequence[Object], client: Client, pod: Object, port: int
 ) -> list[Object]:
     """Return the policies that select a pod, unless one of them admits the client to the port."""
-    selecting = _selecting(policies, "Ingress", pod["metadata"].get("labels") or {})
-    admitted = any(
-        _has_port(rule, pod, port)
-        and _has_peer(rule.get("from"), client, pod["metadata"]["namespace"])
-        for policy in selecting
-        for rule in policy["spec"].get("ingress") or ()
-    )
-    return [] if admitted else selecting
+    metadata = pod["metadata"]
+    selecting = _policies_selecting(policies, "Ingress", metadata.get("labels") or {})
+    for policy in selecting:
+        for rule in policy["spec"].get("ingress") or ():
+            peers = rule.get("from")
+            if _has_port(rule, pod, port) and _has_peer(peers, client, metadata["namespace"]):
+                return []
+    return selecting
 
 
 def limiting_egress(policies: Sequence[Object], client: Client) -> list[Object]:
-    """Return the policies of the client's namespace that select it,
-    unless one of them allows all connections.
+    """Return the policies that select the client, unless one of them allows all connections.
+
+    Args:
+        policies: those of the client's namespace.
     """
-    selecting = _selecting(policies, "Egress", client.labels)
-    rules = [rule for policy in selecting for rule in policy["spec"].get("egress") or ()]
-    return [] if any(not rule.get("to") and not rule.get("ports") for rule in rules) else selecting
+    selecting = _policies_selecting(policies, "Egress", client.labels)
+    for policy in selecting:
+        for rule in policy["spec"].get("egress") or ():
+            if not rule.get("to") and not rule.get("ports"):
+                return []
+    return selecting
 
 
 def admission(denying: Object, service: Object, client: Client, port: int) -> Object:
     """Return a policy that admits the client to one port of a Service's pods.
 
-    It selects only pods that `denying` selects, too. Any other pod would lose all its other clients
-    by it.
+    The new policy selects only pods that the policy `denying` selects, too. Any other pod would
+    lose all its other clients.
     """
     selector = dict(denying["spec"].get("podSelector") or {})
     selector["matchLabels"] = {**(selector.get("matchLabels") or {}), **service["spec"]["selector"]}
     peer = peer_of(client)
-    about = service["metadata"]
+    metadata = service["metadata"]
     return {
         "apiVersion": "networking.k8s.io/v1",
         "kind": "NetworkPolicy",
         "metadata": {
-            "name": f"kubedrill-to-{about['name']}-{port}",
-            "namespace": about["namespace"],
+            "name": f"kubedrill-to-{metadata['name']}-{port}",
+            "namespace": metadata["namespace"],
         },
         "spec": {"podSelector": selector, "ingress": [{"from": [peer], "ports": [{"port": port}]}]},
     }
@@ -135,7 +142,7 @@ def admission(denying: Object, service: Object, client: Client, port: int) -> Ob
 def peer_of(client: Client) -> Object:
     """Return the entry of a policy's `from` that selects a client."""
     return {
-        "namespaceSelector": {"matchLabels": {_NAMESPACE: client.namespace}},
+        "namespaceSelector": {"matchLabels": {_NAMESPACE_LABEL: client.namespace}},
         "podSelector": {"matchLabels": dict(client.labels)},
     }
 
@@ -160,30 +167,31 @@ def creation(made: Object, context: str) -> str:
     return f"echo {shlex.quote(text)} | kubectl --context {shlex.quote(context)} create -f -"
 
 
-def _ports(pod: Object) -> list[Object]:
+def _list_ports(pod: Object) -> list[Object]:
     containers = [*pod["spec"].get("containers", ()), *pod["spec"].get("initContainers", ())]
     return [port for container in containers for port in container.get("ports") or ()]
 
 
-def _selecting(
+def _policies_selecting(
     policies: Sequence[Object], direction: str, labels: Mapping[str, str]
 ) -> list[Object]:
     directed = [policy for policy in policies if direction in policy["spec"].get("policyTypes", ())]
     return [policy for policy in directed if _selects_pods(policy["spec"], labels)]
 
 
-def _selects_pods(holder: Object, labels: Mapping[str, str]) -> bool:
-    return match_selector(holder.get("podSelector") or {}, labels)
+def _selects_pods(spec_or_peer: Object, labels: Mapping[str, str]) -> bool:
+    return match_selector(spec_or_peer.get("podSelector") or {}, labels)
 
 
 def _has_port(rule: Object, pod: Object, port: int) -> bool:
-    def covers(one: Object) -> bool:
-        first = target(one, pod) if "port" in one else port
-        return (
-            one.get("protocol", "TCP") == "TCP"
-            and first is not None
-            and first <= port <= one.get("endPort", first)
-        )
+    """Return whether a rule covers a TCP port of a pod. A rule without ports covers all."""
+
+    def covers(entry: Object) -> bool:
+        first_port = target(entry, pod) if "port" in entry else port
+        if first_port is None or entry.get("protocol", "TCP") != "TCP":
+            return False
+        last_port: int = entry.get("endPort", first_port)
+        return first_port <= port <= last_port
 
     return not rule.get("ports") or any(map(covers, rule["ports"]))
 
@@ -195,11 +203,11 @@ def _has_peer(peers: Sequence[Object] | None, client: Client, namespace: str) ->
     """
 
     def includes(peer: Object) -> bool:
-        spaces = peer.get("namespaceSelector")
+        namespace_selector = peer.get("namespaceSelector")
         if "ipBlock" in peer or not _selects_pods(peer, client.labels):
             return False
-        if spaces is None:
+        if namespace_selector is None:
             return client.namespace == namespace
-        return match_selector(spaces, {_NAMESPACE: client.namespace})
+        return match_selector(namespace_selector, {_NAMESPACE_LABEL: client.namespace})
 
     return not peers or any(map(includes, peers))

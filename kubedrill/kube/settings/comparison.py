@@ -12,7 +12,7 @@ from kubedrill.kube.settings.static_pods import Settings
 
 # The settings of a node, by the components that could be read.
 NodeState = dict[str, Settings]
-_OF_MOUNT = ("hostPath", "readOnly")
+_MOUNT_FIELDS = ("hostPath", "readOnly")
 
 
 def read_kubelet(configuration: Mapping[str, Any]) -> Settings:
@@ -95,8 +95,10 @@ def _is_same(key: SettingKey, first: Any, second: Any) -> bool:
     if key.type == "resource":
         return parse_quantity(first) == parse_quantity(second)
     if key.type == "volume" and isinstance(first, dict) and isinstance(second, dict):
-        # The type only says how the kubelet checks the path.
-        return all((first.get(name) or None) == (second.get(name) or None) for name in _OF_MOUNT)
+        # pathType is not compared: it only says how the kubelet checks the path.
+        return all(
+            (first.get(name) or None) == (second.get(name) or None) for name in _MOUNT_FIELDS
+        )
     return node_agents.is_same(first, second) if key.type == "field" else bool(first == second)
 
 

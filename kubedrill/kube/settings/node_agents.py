@@ -105,16 +105,26 @@ KUBE_PROXY: Fields = {
 }
 # kubeadm, the kubelet or the container runtime fill these in, from the node or the cluster.
 _COMPUTED = {
-    *("apiVersion", "kind", "authentication.x509.clientCAFile", "cgroupDriver", "clusterCIDR"),
-    *("containerRuntimeEndpoint", "failCgroupV1", "providerID", "registerWithTaints"),
-    *("resolvConf", "singleProcessOOMKill", "tlsCertFile", "tlsPrivateKeyFile"),
+    "apiVersion",
+    "kind",
+    "authentication.x509.clientCAFile",
+    "cgroupDriver",
+    "clusterCIDR",
+    "containerRuntimeEndpoint",
+    "failCgroupV1",
+    "providerID",
+    "registerWithTaints",
+    "resolvConf",
+    "singleProcessOOMKill",
+    "tlsCertFile",
+    "tlsPrivateKeyFile",
 }
 # kubeadm derives these from the cluster's networking, so only the ConfigMap knows them.
 OF_NETWORKING = ("clusterDNS", "clusterDomain")
 
 
 def flatten(document: Mapping[str, Any], prefix: str = "") -> Fields:
-    """Return the fields that a configuration sets, but for computed ones.
+    """Return the fields that a configuration sets, except computed ones.
 
     A map stays whole if its own keys have dots, as those of evictionHard do.
     """
@@ -129,14 +139,14 @@ def flatten(document: Mapping[str, Any], prefix: str = "") -> Fields:
 
 
 def nest(fields: Fields) -> dict[str, Any]:
-    """Return fields as a configuration has them."""
+    """Turn dotted paths back into nested maps. This is the reverse of `flatten`."""
     document: dict[str, Any] = {}
     for path, value in fields.items():
         *parents, name = path.split(".")
-        place = document
+        section = document
         for parent in parents:
-            place = place.setdefault(parent, {})
-        place[name] = value
+            section = section.setdefault(parent, {})
+        section[name] = value
     return document
 
 

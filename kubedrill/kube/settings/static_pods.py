@@ -16,7 +16,7 @@ from kubedrill.kube.components.static_manifest import list_words, parse_flags
 
 Settings = dict[SettingKey, Any]
 
-_OF_CONTROLLERS = {"bind-address": "127.0.0.1", "leader-elect": "true"}
+_CONTROLLER_FLAGS = {"bind-address": "127.0.0.1", "leader-elect": "true"}
 _FLAGS = {
     "kube-apiserver": {
         "allow-privileged": "true",
@@ -29,11 +29,11 @@ _FLAGS = {
         "requestheader-username-headers": "X-Remote-User",
     },
     "kube-controller-manager": {
-        **_OF_CONTROLLERS,
+        **_CONTROLLER_FLAGS,
         "controllers": "*,bootstrapsigner,tokencleaner",
         "use-service-account-credentials": "true",
     },
-    "kube-scheduler": _OF_CONTROLLERS,
+    "kube-scheduler": _CONTROLLER_FLAGS,
     "etcd": {
         "client-cert-auth": "true",
         "listen-metrics-urls": "http://127.0.0.1:2381",
@@ -61,8 +61,8 @@ _COMPUTED_FLAGS = re.compile(
     r"|(authentication-|authorization-)?kubeconfig|name|data-dir|listen-(client|peer)-urls"
     r"|initial-(advertise-peer-urls|cluster|cluster-state)|(peer-)?(cert|key|trusted-ca)-file"
 )
-_OWN_ISSUER = re.compile(r"https://kubernetes\.default\.svc\.[\w.-]+")
-_OWN_VOLUMES = re.compile(
+_KUBEADMS_ISSUER = re.compile(r"https://kubernetes\.default\.svc\.[\w.-]+")
+_KUBEADMS_VOLUMES = re.compile(
     r"ca-certs|k8s-certs|kubeconfig|flexvolume-dir|etcd-(data|certs(-\d+)?)"
     r"|etc-pki(-ca-trust|-tls-certs)?|(etc|usr-share|usr-local-share)-ca-certificates"
 )
@@ -90,16 +90,16 @@ def find_container(component: str, pod: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def read_pod(component: str, pod: Mapping[str, Any]) -> Settings:
-    """Return the settings of a static pod, but for those that kubeadm computes."""
+    """Return the settings of a static pod, except those that kubeadm computes."""
     container = find_container(component, pod)
     flags: dict[str, list[str]] = {}
     for name, value, _ in parse_flags(list_words(container)):
         flags.setdefault(name, []).append(value)
-    settings = _key_flags(component, flags)
+    settings = _flags_as_settings(component, flags)
 
     volumes = {volume["name"]: volume for volume in pod["spec"].get("volumes") or ()}
     for mount in container.get("volumeMounts") or ():
-        if not _OWN_VOLUMES.fullmatch(mount["name"]):
+        if not _KUBEADMS_VOLUMES.fullmatch(mount["name"]):
             key = SettingKey(component, "volume", mount["mountPath"])
             settings[key] = _describe_mount(mount, volumes.get(mount["name"], {}))
 
@@ -122,7 +122,7 @@ def has_changed_liveness(component: str, pod: Mapping[str, Any]) -> bool:
 
 def list_defaults(component: str) -> Settings:
     """Return the settings that kubeadm always gives a component."""
-    settings = _key_flags(component, _FLAGS[component])
+    settings = _flags_as_settings(component, _FLAGS[component])
     for name, amount in _REQUESTS[component].items():
         settings[SettingKey(component, "resource", f"requests.{name}")] = amount
     return settings
@@ -136,9 +136,9 @@ def read_configuration(component: str, cluster: Mapping[str, Any]) -> Settings:
         section = cluster.get(_SECTIONS[component]) or {}
     flags = as_arguments(section.get("extraArgs"))
     assert isinstance(flags, dict)
-    settings = _key_flags(component, flags)
+    settings = _flags_as_settings(component, flags)
     for volume in section.get("extraVolumes") or ():
-        if not _OWN_VOLUMES.fullmatch(volume["name"]):
+        if not _KUBEADMS_VOLUMES.fullmatch(volume["name"]):
             host_path = {"hostPath": {"path": volume["hostPath"], "type": volume.get("pathType")}}
             key = SettingKey(component, "volume", volume["mountPath"])
             settings[key] = _describe_mount(volume, host_path)
@@ -148,15 +148,15 @@ def read_configuration(component: str, cluster: Mapping[str, Any]) -> Settings:
 def is_occasional_default(key: SettingKey, value: object) -> bool:
     """Return whether kubeadm may have written a flag that it does not always write."""
     if key.name == "service-account-issuer":
-        return isinstance(value, str) and bool(_OWN_ISSUER.fullmatch(value))
+        return isinstance(value, str) and bool(_KUBEADMS_ISSUER.fullmatch(value))
     return key.type == "flag" and value is not None and _OCCASIONAL_FLAGS.get(key.name) == value
 
 
-def _key_flags(component: str, flags: Mapping[str, Any]) -> Settings:
+def _flags_as_settings(component: str, flags: Mapping[str, Any]) -> Settings:
     """Return flags as settings: a text for a single value, and a list for a repeated flag."""
     settings: Settings = {}
-    for name, given in flags.items():
-        values = given if isinstance(given, list) else [given]
+    for name, value_or_list in flags.items():
+        values = value_or_list if isinstance(value_or_list, list) else [value_or_list]
         texts = ["" if value is None else str(as_text(value)) for value in values]
         if not _COMPUTED_FLAGS.fullmatch(name):
             settings[SettingKey(component, "flag", name)] = texts if len(texts) > 1 else texts[0]

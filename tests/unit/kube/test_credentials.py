@@ -235,6 +235,6 @@ def test_a_missing_file_is_named(tmp_path: Path) -> None:
 
 
 def test_other_tokens_have_no_known_end() -> None:
-    assert [credentials._end_of(token) for token in ("", "abc", "a.b.c", "k8s-aws-v1.aHR0cHM")] == [
-        math.inf
-    ] * 4
+    assert [
+        credentials._read_expiry(token) for token in ("", "abc", "a.b.c", "k8s-aws-v1.aHR0cHM")
+    ] == [math.inf] * 4

@@ -30,7 +30,7 @@ class TestForget:
 
     @pytest.fixture
     def leader(self, node: Node, monkeypatch: pytest.MonkeyPatch) -> base.Node:
-        monkeypatch.setattr(etcd, "_QUORUM", 0.2)
+        monkeypatch.setattr(etcd, "_QUORUM_SECONDS", 0.2)
         return cast(base.Node, node)
 
     def test_it_is_removed_by_its_address(self, node: Node, leader: base.Node) -> None:
@@ -85,7 +85,7 @@ class TestNewCluster:
     def test_one_that_does_not_start_keeps_no_flag(
         self, node: Node, left: base.Node, monkeypatch: pytest.MonkeyPatch
     ) -> None:
-        monkeypatch.setattr(etcd, "_RESTARTED", 1)
+        monkeypatch.setattr(etcd, "_RESTART_SECONDS", 1)
         node.put("bin/crictl", "#!/bin/sh\nexit 1\n")
         with pytest.raises(TimedOut):
             etcd.form_new_cluster(left)
