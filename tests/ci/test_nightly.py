@@ -208,7 +208,16 @@ def test_the_box_is_ubuntu_or_the_job_fails() -> None:
 class TestBudget:
     def test_the_plan_counts_each_job(self) -> None:
         """A new job needs an estimate: see `Rota._account`."""
-        assert set(NIGHTLY) == {"plan", "build", "drill", "slow", "vms", "page", "publish"}
+        assert set(NIGHTLY) == {
+            "plan",
+            "build",
+            "drill",
+            "slow",
+            "cilium",
+            "vms",
+            "page",
+            "publish",
+        }
 
     def test_a_schedule_takes_the_next_turn_and_a_manual_start_everything(self) -> None:
         night = named(NIGHTLY["plan"]["steps"], "Plan")["env"]["NIGHT"]
