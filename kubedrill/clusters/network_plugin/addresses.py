@@ -1,7 +1,8 @@
-"""Put a cluster's own addresses into the settings of a network plugin. Pure.
+"""Put a cluster's own addresses into the settings of a network plugin. Nothing here does I/O.
 
-An address of production must not stay: the plugin would connect to it. Nor is it guessed at, since
-one control plane in place of the load balancer is the very mistake that a drill should find.
+An address of production must not stay: the plugin would connect to it. kubedrill does not guess the
+replacement either: one control plane in place of the load balancer is the very mistake that a drill
+should find.
 """
 
 from __future__ import annotations
@@ -15,7 +16,8 @@ from typing import Any
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.kube.network import API_PORT, Addresses
 
-API_ENDPOINT, POD_SUBNET = "API_ENDPOINT", "POD_SUBNET"
+API_ENDPOINT = "API_ENDPOINT"
+POD_SUBNET = "POD_SUBNET"
 _PLACEHOLDER = re.compile(r"\$\{(API_ENDPOINT|CONTROL_PLANE_\d+|POD_SUBNET(?:_V6)?)\}")
 # These patterns are for the path of a value, such as 'k8s.apiServerURLs'.
 _API_HOST = re.compile(
@@ -28,7 +30,9 @@ _POD_SUBNET = re.compile(
     r"(^|\.)(clusterPoolIPv4PodCIDRList|ipv4NativeRoutingCIDR|podCidr|CALICO_IPV4POOL_CIDR|ipPools\.cidr)$"
 )
 _SERVER = re.compile(r"(?i)(address|endpoints?|server)$")
-_ONLY_TEXT = re.compile(r"(?i)(^|\.)(\w*annotations|\w*labels|image|tag|version|description)(\.|$)")
+_WITHOUT_ADDRESSES = re.compile(
+    r"(?i)(^|\.)(\w*annotations|\w*labels|image|tag|version|description)(\.|$)"
+)
 # A word that names a host, maybe as the value of a flag, with a scheme, and with a port.
 _HOST = re.compile(
     r"(?P<flag>--[\w-]+=)?(?P<scheme>[a-z]+://)?(?P<host>[\w.-]+|\[[0-9a-fA-F:]+\]|[0-9a-fA-F:]+)"
@@ -44,9 +48,9 @@ class AddressTranslator:
     """Translates values and objects, and collects what it has changed and what it refuses.
 
     Args:
-        own: the value of each placeholder.
+        own: this cluster's value for each placeholder.
         production: for a twin, the placeholder that stands for each address of its source.
-        subnets: those inside the cluster.
+        subnets: the subnets for pods and Services.
     """
 
     own: Mapping[str, str]
@@ -58,14 +62,15 @@ class AddressTranslator:
     @classmethod
     def of(cls, spec: ClusterSpec, addresses: Addresses) -> AddressTranslator:
         """Return the translator for a cluster."""
-        own = {
+        values = {
             API_ENDPOINT: addresses.endpoint(spec),
             POD_SUBNET: spec.pod_subnet,
             f"{POD_SUBNET}_V6": spec.pod_subnet_v6,
         }
         for number in range(1, spec.control_planes + 1):
-            own[f"CONTROL_PLANE_{number}"] = addresses.node(f"control-plane-{number}")
-        return cls(own, spec.imported.addresses, (*spec.pod_subnets(), *spec.service_subnets()))
+            values[f"CONTROL_PLANE_{number}"] = addresses.node(f"control-plane-{number}")
+        subnets = (*spec.pod_subnets(), *spec.service_subnets())
+        return cls(own=values, production=spec.imported.addresses, subnets=subnets)
 
     def fill(self, text: str) -> str:
         """Return the text of a file with the values of its placeholders."""
@@ -80,14 +85,16 @@ class AddressTranslator:
     def translate(self, value: Any, path: str = "") -> Any:
         """Return values, or an object, with this cluster's addresses in place of all others."""
         if isinstance(value, Mapping):
-            return {key: self.translate(value[key], _extend(path, value, key)) for key in value}
+            return {
+                key: self.translate(value[key], _extend_path(path, value, key)) for key in value
+            }
         if isinstance(value, list):
             items = [self.translate(item, path) for item in value]
             # Several pools would become the same one.
             return items[:1] if _POD_SUBNET.search(path) else items
         if _API_PORT.search(path):
             return self._translate_port(value, path)
-        if not isinstance(value, str) or not value or _ONLY_TEXT.search(path):
+        if not isinstance(value, str) or not value or _WITHOUT_ADDRESSES.search(path):
             return value
         # A chart's own values were not filled as a file.
         return self._translate_text(self.fill(value), path)
@@ -138,6 +145,11 @@ class AddressTranslator:
         return "".join(filter(None, pieces))
 
     def _is_foreign(self, host: str, path: str, *, names_server: bool) -> bool:
+        """Return whether a host is outside the cluster.
+
+        Args:
+            names_server: whether the scheme, the port or the path shows that this is a server.
+        """
         try:
             address = ipaddress.ip_address(host)
         except ValueError:
@@ -152,7 +164,7 @@ class AddressTranslator:
 
 
 def list_overrides(values: Mapping[str, Any], translated: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the fewest further values with which Helm gets from the first to the second."""
+    """Return the fewest further values with which Helm turns `values` into `translated`."""
     overrides = {}
     for key, new in translated.items():
         if new != values[key]:
@@ -160,7 +172,7 @@ def list_overrides(values: Mapping[str, Any], translated: Mapping[str, Any]) -> 
     return overrides
 
 
-def _extend(path: str, fields: Mapping[str, Any], key: object) -> str:
+def _extend_path(path: str, fields: Mapping[str, Any], key: object) -> str:
     """Return the path of a field.
 
     The value of a container's variable goes by the variable's name.

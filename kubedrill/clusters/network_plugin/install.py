@@ -18,12 +18,15 @@ from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError
 from kubedrill.images.formats import archives
 from kubedrill.providers.base import Node
+from kubedrill.system.shell import Result
 from kubedrill.system.wait import until
 from kubedrill.terminal.console import Reporter, several
 from kubedrill.terminal.terminal_text import printable
 
-# Seconds for Helm with the chart's hooks, and for the CRDs of manifests to be served.
-_HELM_SECONDS, _CRD_SECONDS = 600, 60
+# Seconds for Helm with the chart's hooks.
+_HELM_SECONDS = 600
+# Seconds for the CRDs of manifests to be served.
+_CRD_SECONDS = 60
 _UNKNOWN_KIND = "no matches for kind"
 
 
@@ -53,9 +56,8 @@ class PluginInstaller:
             loaded_images.spread(spec.name, nodes, new_nodes, self.console)
             return
         host_sysctls.require_protected(spec, nodes[0])
-        with self.source.fitted(
-            spec, clusters.addresses(self.platform.provider, spec.name)
-        ) as plugin:
+        addresses = clusters.addresses(self.platform.provider, spec.name)
+        with self.source.fitted(spec, addresses) as plugin:
             self._load_local_images(plugin, nodes)
             if plugin.chart:
                 self._run_helm(plugin, nodes[0], kubeconfig)
@@ -100,12 +102,12 @@ class PluginInstaller:
             if self.existing:
                 # Helm refuses a release that an interrupted `up` has begun. Without its record, it
                 # adopts the objects.
-                record = [
+                release_secret = [
                     "secret",
                     f"--namespace={plugin.namespace}",
                     f"--selector=owner=helm,name={chart.release}",
                 ]
-                control_plane.run(["kubectl", "delete", *record])
+                control_plane.run(["kubectl", "delete", *release_secret])
             rendering.run_helm(
                 arguments,
                 "Helm cannot install the network plugin",
@@ -118,13 +120,14 @@ class PluginInstaller:
         # too large.
         command = ["kubectl", "apply", "--server-side", "--force-conflicts", "--filename=-"]
         manifest = "\n".join(map(json.dumps, plugin.objects))
-        with self.console.step(
-            f"applied the network plugin's {several(len(plugin.objects), 'object')}"
-        ):
+
+        def apply() -> Result:
+            return control_plane.run(command, stdin=manifest, check=False, show=False, timeout=300)
+
+        count = several(len(plugin.objects), "object")
+        with self.console.step(f"applied the network plugin's {count}"):
             result = until(
-                lambda: control_plane.run(
-                    command, stdin=manifest, check=False, show=False, timeout=300
-                ),
+                apply,
                 lambda attempt: (_UNKNOWN_KIND not in attempt.stderr, attempt.stderr.strip()),
                 within=_CRD_SECONDS,
                 every=2,

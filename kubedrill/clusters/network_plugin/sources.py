@@ -31,13 +31,13 @@ from kubedrill.kube.network import API_PORT, Addresses
 from kubedrill.kube.objects import Object
 
 _USUAL_NAMESPACE = "kube-system"
-# Stands in for the nodes' subnet until that is chosen. RFC 5737 keeps it out of every real network.
-_STAND_IN = Addresses(ipaddress.IPv4Network("192.0.2.0/24"))
-_CORRECT = "correct `values`, and run the command again"
-_PREFIX = "kubedrill-network-"
+# Used until the nodes' subnet is chosen. RFC 5737 keeps this one out of every real network.
+_FAKE_ADDRESSES = Addresses(ipaddress.IPv4Network("192.0.2.0/24"))
+_CORRECT_VALUES = "correct `values`, and run the command again"
+_DIRECTORY_PREFIX = "kubedrill-network-"
 # Schemas and keys hold no address that a plugin calls.
 _UNEXAMINED_KINDS = ("CustomResourceDefinition", "Secret")
-_MOST_PROBLEMS = 10
+_MAX_PROBLEMS = 10
 _USE_PLACEHOLDERS = (
     "for the API, write ${API_ENDPOINT} if yours is a load balancer, "
     "or ${CONTROL_PLANE_1} if it is one node",
@@ -80,9 +80,9 @@ class PluginSource:
     def check(self, spec: ClusterSpec) -> Sequence[str]:
         """Raise if a new cluster could not get the plugin.
 
-        Return the values that it would get otherwise.
+        Otherwise return, in words, the changes that its values would get.
         """
-        with self.fitted(spec, _STAND_IN) as plugin:
+        with self.fitted(spec, _FAKE_ADDRESSES) as plugin:
             if not any(map(plugins.is_sign_of_plugin, plugin.objects)):
                 raise InvalidSpec(
                     "network: this is no network plugin, "
@@ -102,7 +102,7 @@ class PluginSource:
         """
         translator = AddressTranslator.of(spec, addresses)
         namespace = self._plugin.namespace or _USUAL_NAMESPACE
-        with tempfile.TemporaryDirectory(prefix=_PREFIX) as name:
+        with tempfile.TemporaryDirectory(prefix=_DIRECTORY_PREFIX) as name:
             directory = Path(name)
             if self._plugin.manifests:
                 chart = None
@@ -110,39 +110,35 @@ class PluginSource:
             else:
                 chart = self._fit_chart(translator, spec, directory)
                 items = _render(chart, namespace, translator)
-            yield FittedPlugin(
-                chart, namespace, items, list(dict.fromkeys(translator.changes)), directory
-            )
+            changes = list(dict.fromkeys(translator.changes))
+            yield FittedPlugin(chart, namespace, items, changes, directory)
 
     def _fit_manifests(self, translator: AddressTranslator) -> Sequence[Object]:
         try:
-            written = files.read(self._plugin.manifests, lambda _: None)
+            manifests = files.read(self._plugin.manifests, lambda _: None)
         except InvalidSpec as error:  # its advice names the flags of other commands
             todo = [f"correct the file; if it belongs to a chart, write: {HOW_TO_INSTALL}"]
             raise InvalidSpec(
                 f"network: {error.what}", evidence=error.evidence, todo=todo
             ) from None
         filled = [
-            ManifestFile(manifest.name, translator.fill(manifest.text)) for manifest in written
+            ManifestFile(manifest.name, translator.fill(manifest.text)) for manifest in manifests
         ]
         return _translate_objects(translator, objects.install(filled, "").objects)
 
     def _fit_chart(
         self, translator: AddressTranslator, spec: ClusterSpec, directory: Path
     ) -> HelmChart:
-        """Return the chart with the user's files of values,
-        and with a last one that replaces addresses.
-        """
+        """Return the chart with the user's files of values, and a last one for the addresses."""
 
         def write(name: str, content: bytes) -> str:
             (directory / name).write_bytes(content)
             return str(directory / name)
 
         path = write("chart.tgz", self._archive) if self._archive else self._plugin.chart
-        is_number = spec.kubernetes[:1].isdigit()
-        (chart,) = charts.of_flags(
-            path, kubernetes=spec.kubernetes if is_number else "", release=self._plugin.release
-        )
+        is_version_known = spec.kubernetes[:1].isdigit()
+        version = spec.kubernetes if is_version_known else ""
+        (chart,) = charts.of_flags(path, kubernetes=version, release=self._plugin.release)
         chart = rendering.identify(chart)
         _require_version(self._plugin, chart)
 
@@ -164,17 +160,17 @@ def _require_version(plugin: NetworkPlugin, chart: HelmChart) -> None:
 
     Helm would ignore that.
     """
-    wanted, found = (
-        plugin.version.removeprefix("v"),
-        chart.versions[0].removeprefix("v") if chart.versions else "",
-    )
-    if plugin.is_chart_local and wanted and wanted != found:
-        what = f"network: the chart {plugin.chart} has the version {found}, and not {wanted}"
-        raise InvalidSpec(what, todo=["leave out `version`"])
+    wanted = plugin.version.removeprefix("v")
+    actual = chart.versions[0].removeprefix("v") if chart.versions else ""
+    if plugin.is_chart_local and wanted and wanted != actual:
+        raise InvalidSpec(
+            f"network: the chart {plugin.chart} has the version {actual}, and not {wanted}",
+            todo=["leave out `version`"],
+        )
 
 
 def _pull_chart(plugin: NetworkPlugin) -> bytes:
-    with tempfile.TemporaryDirectory(prefix=_PREFIX) as directory:
+    with tempfile.TemporaryDirectory(prefix=_DIRECTORY_PREFIX) as directory:
         flags = {"repo": plugin.repository, "version": plugin.version, "destination": directory}
         arguments = [f"--{name}={value}" for name, value in flags.items() if value]
         try:
@@ -198,7 +194,9 @@ def _render(chart: HelmChart, namespace: str, translator: AddressTranslator) -> 
     cluster_info = _make_cluster_info(translator.own[API_ENDPOINT])
     text = rendering.render_chart(chart, namespace, [cluster_info])
     rendered = objects.objects(files.split_chart(chart, text))
-    _translate_objects(replace(translator, production={}, changes=[]), rendered)
+    # Without the addresses of production, any foreign address counts as a problem, and raises.
+    strict_translator = replace(translator, production={}, changes=[])
+    _translate_objects(strict_translator, rendered)
     return rendered
 
 
@@ -207,7 +205,7 @@ def _read_text(name: str) -> str:
         return config_file.decoded(Path(name).read_bytes(), name)
     except OSError as error:
         raise InvalidSpec(
-            f"network: cannot read {name}: {error.strerror}", todo=[_CORRECT]
+            f"network: cannot read {name}: {error.strerror}", todo=[_CORRECT_VALUES]
         ) from error
 
 
@@ -224,7 +222,9 @@ def _parse_values(name: str, text: str) -> Mapping[str, Any]:
     values: Any = {}
     for document in documents:
         if not isinstance(document.value, Mapping):
-            raise InvalidSpec(f"network: {name} does not contain keys and values", todo=[_CORRECT])
+            raise InvalidSpec(
+                f"network: {name} does not contain keys and values", todo=[_CORRECT_VALUES]
+            )
         values = {**values, **document.value}
     return dict(values)
 
@@ -232,10 +232,11 @@ def _parse_values(name: str, text: str) -> Mapping[str, Any]:
 def _translate_objects(translator: AddressTranslator, items: Sequence[Object]) -> list[Object]:
     translated = []
     for item in items:
-        title = f"{item['kind']}/{item['metadata'].get('name', '')}"
-        translated.append(
-            item if item["kind"] in _UNEXAMINED_KINDS else translator.translate(item, title)
-        )
+        if item["kind"] in _UNEXAMINED_KINDS:
+            translated.append(item)
+        else:
+            title = f"{item['kind']}/{item['metadata'].get('name', '')}"
+            translated.append(translator.translate(item, title))
     _require_no_problems(translator)
     return translated
 
@@ -245,7 +246,7 @@ def _require_no_problems(translator: AddressTranslator) -> None:
         raise InvalidSpec(
             "the network plugin names an address that the cluster does not have; "
             "nothing was created",
-            evidence=list(dict.fromkeys(translator.problems))[:_MOST_PROBLEMS],
+            evidence=list(dict.fromkeys(translator.problems))[:_MAX_PROBLEMS],
             todo=_USE_PLACEHOLDERS,
         )
 
