@@ -1,8 +1,7 @@
-"""Find feature gates of a cluster that another Kubernetes version refuses,
-by asking that version's own programs.
+"""Find the feature gates of a cluster that another Kubernetes version refuses.
 
 A program ends at its start if it gets a gate that it does not know, or one that is locked to
-another value.
+another value. So kubedrill tries setting gate on the other version's own programs.
 """
 
 from __future__ import annotations
@@ -28,20 +27,20 @@ KUBELET_FLAGS = "/var/lib/kubelet/kubeadm-flags.env"
 CONFIG_MAPS = ("kubeadm-config", "kubelet-config", "kube-proxy")
 _FLAG = "feature-gates"
 # Programs by their field in kubeadm's ClusterConfiguration.
-_STATIC = {
+_PROGRAMS_BY_FIELD = {
     "apiServer": "kube-apiserver",
     "controllerManager": "kube-controller-manager",
     "scheduler": "kube-scheduler",
 }
 # Programs by their name in the spec's extra_args. The gates of kube-proxy are a field of its
 # configuration.
-_OF_SPEC = {
+_PROGRAMS_BY_COMPONENT = {
     "apiserver": "kube-apiserver",
     "controllerManager": "kube-controller-manager",
     "scheduler": "kube-scheduler",
     "kubelet": "kubelet",
 }
-# Arguments: the directory of an image store, then 'PROGRAM GATE=VALUE' for each question. No
+# Arguments: the directory of an image store, then 'PROGRAM GATE=VALUE' for setting question. No
 # program starts its real work. Three print their version, which they do after they have set the
 # gates. The kubelet sets the gates before it notices that its configuration is missing. kube-proxy
 # only writes its defaults, and kubeadm only lists images.
@@ -93,6 +92,10 @@ def require_known_gates(docker: Docker, built: Built, cluster: Cluster, again: s
 
     Nothing is changed.
 
+    Args:
+        built: the build of the other version.
+        again: the command that the error tells the user to run after the fix.
+
     Returns:
         The cluster's recorded settings without refused gates. A gate that the user removed from the
         cluster is still recorded.
@@ -104,70 +107,67 @@ def require_known_gates(docker: Docker, built: Built, cluster: Cluster, again: s
     nodes = [node for node in cluster.nodes if node.role != "load-balancer"]
     settings = live(cluster.node("control-plane-1"), nodes)
     refusals = refused(docker, built, [*settings, *recorded(cluster.spec)])
-    bad = [each for each in settings if each.question in refusals]
-    if bad:
+    refused_settings = [setting for setting in settings if setting.question in refusals]
+    if refused_settings:
         name = cluster.spec.name
-        gates = ", ".join(sorted({each.gate for each in bad}))
+        gates = ", ".join(sorted({setting.gate for setting in refused_settings}))
         raise InvalidSpec(
             f"Kubernetes {built.store.kubernetes} refuses feature gates that {name} sets: {gates}; "
             "nothing was changed",
-            evidence=[f"{each}: {refusals[each.question]}" for each in bad],
-            todo=[*ways_out(bad, name), f"then: {again}"],
+            evidence=[f"{setting}: {refusals[setting.question]}" for setting in refused_settings],
+            todo=[*ways_out(refused_settings, name), f"then: {again}"],
         )
     return without(cluster.spec, refusals)
 
 
 def live(first: Node, nodes: Iterable[Node]) -> list[Setting]:
-    """Return the feature gates that a cluster will give to its programs after an upgrade."""
+    """Return the feature gates that a cluster will give to its programs after an upgrade.
+
+    Args:
+        first: the control plane on which kubectl runs.
+    """
     get = ["kubectl", "--namespace", "kube-system", "get", "configmap", *CONFIG_MAPS]
-    said = first.run([*get, "--ignore-not-found", "-o", "json"], timeout=60, show=False).stdout
-    items = json.loads(said)["items"] if said.strip() else []
-    found = [
-        each
-        for item in items
-        for each in of_config_map(item["metadata"]["name"], item.get("data") or {})
-    ]
+    output = first.run([*get, "--ignore-not-found", "-o", "json"], timeout=60, show=False).stdout
+    config_maps = json.loads(output)["items"] if output.strip() else []
+    settings = []
+    for config_map in config_maps:
+        settings += of_config_map(config_map["metadata"]["name"], config_map.get("data") or {})
     for node in nodes:
         flags = node.run(["cat", KUBELET_FLAGS], check=False, show=False).stdout
         for value in re.findall(rf"--{_FLAG}=([^\s\"']*)", flags):
-            found += _flag("kubelet", value, KUBELET_FLAGS, node)
+            settings += _parse_flag("kubelet", value, KUBELET_FLAGS, node)
         if node.role == "etcd":  # on all other nodes, kubeadm writes this file again
-            config = (
-                yaml.safe_load(node.run(["cat", external_etcd.KUBELET_CONFIG], show=False).stdout)
-                or {}
-            )
-            found += _field("kubelet", config, external_etcd.KUBELET_CONFIG, node)
-    return found
+            path = external_etcd.KUBELET_CONFIG
+            config = yaml.safe_load(node.run(["cat", path], show=False).stdout) or {}
+            settings += _read_field("kubelet", config, path, node)
+    return settings
 
 
 def of_config_map(name: str, data: Mapping[str, str]) -> list[Setting]:
     """Return the feature gates in one of CONFIG_MAPS."""
     if name == "kubelet-config":
-        return _field("kubelet", yaml.safe_load(data.get("kubelet", "")) or {}, name)
+        return _read_field("kubelet", yaml.safe_load(data.get("kubelet", "")) or {}, name)
     if name == "kube-proxy":
-        return _field("kube-proxy", yaml.safe_load(data.get("config.conf", "")) or {}, name)
-    cluster = yaml.safe_load(data.get("ClusterConfiguration", "")) or {}
-    found = _field("kubeadm", cluster, name)
-    for field, program in _STATIC.items():
-        for argument in (cluster.get(field) or {}).get("extraArgs") or []:
+        return _read_field("kube-proxy", yaml.safe_load(data.get("config.conf", "")) or {}, name)
+    configuration = yaml.safe_load(data.get("ClusterConfiguration", "")) or {}
+    settings = _read_field("kubeadm", configuration, name)
+    for field, program in _PROGRAMS_BY_FIELD.items():
+        for argument in (configuration.get(field) or {}).get("extraArgs") or []:
             if argument["name"] == _FLAG:
-                found += _flag(program, argument.get("value") or "", name)
-    return found
+                settings += _parse_flag(program, argument.get("value") or "", name)
+    return settings
 
 
 def recorded(spec: ClusterSpec) -> list[Setting]:
     """Return the feature gates in the recorded settings of a cluster."""
-    values = {name: str(on).lower() for name, on in spec.feature_gates.items()}
-    found = [
-        Setting(program, gate, value)
-        for program in _OF_SPEC.values()
-        for gate, value in values.items()
-    ]
-    for component, program in _OF_SPEC.items():
-        found += _flag(
-            program, ",".join(as_list(spec.extra_args.get(component, {}).get(_FLAG, "")))
-        )
-    return found
+    settings = []
+    for program in _PROGRAMS_BY_COMPONENT.values():
+        for gate, is_on in spec.feature_gates.items():
+            settings.append(Setting(program, gate, str(is_on).lower()))
+    for component, program in _PROGRAMS_BY_COMPONENT.items():
+        flag_values = as_list(spec.extra_args.get(component, {}).get(_FLAG, ""))
+        settings += _parse_flag(program, ",".join(flag_values))
+    return settings
 
 
 @old_parameters(engine="docker")
@@ -177,44 +177,43 @@ def refused(docker: Docker, built: Built, settings: Iterable[Setting]) -> dict[s
     Returns:
         {question of the refused setting: the program's error message}.
     """
-    questions = sorted({each.question for each in settings})
+    questions = sorted({setting.question for setting in settings})
     if not questions:
         return {}
-    said, _ = docker.run_once(
+    result, _ = docker.run_once(
         built.node_image,
         ["sh", "-c", ASK, "ask", "/store", *questions],
         host={"binds": [f"{built.store.volume}:/store:ro"]},
         labels={"kubedrill.builder": "gates"},
     )
-    if said.status != 0:
+    if result.status != 0:
         raise KubedrillError(
             f"cannot read the feature gates of Kubernetes {built.store.kubernetes}; "
             "nothing was changed",
-            evidence=said.output.splitlines()[-5:],
+            evidence=result.output.splitlines()[-5:],
             todo=["run the same command again"],
         )
-    lines = dict(line.partition(": ")[::2] for line in said.stdout.splitlines())
-    return {question: lines[question] for question in questions if lines[question]}
+    messages = {}
+    for line in result.stdout.splitlines():
+        question, _, message = line.partition(": ")
+        messages[question] = message
+    return {question: messages[question] for question in questions if messages[question]}
 
 
 def ways_out(bad: Sequence[Setting], cluster: str) -> list[str]:
-    """Return commands that remove feature gates from a cluster's ConfigMaps and from
-    files of its nodes.
-    """
+    """Return commands that remove some settings from a cluster's ConfigMaps and its nodes' files."""
+    gates = "|".join(sorted({setting.gate for setting in bad}))
     # One expression for both YAML (GATE: true) and flags (GATE=true,).
-    edit = (
-        f"sed -E 's/\\b(kube:)?({'|'.join(sorted({each.gate for each in bad}))})(=|: "
-        ")(true|false),?//g'"
-    )
+    edit = f"sed -E 's/\\b(kube:)?({gates})(=|: )(true|false),?//g'"
     todo = []
-    maps = [name for name in CONFIG_MAPS if any(each.place == name for each in bad)]
-    if maps:
-        get = f"kubectl -n kube-system get configmap {' '.join(maps)} -o yaml"
-        line = (
-            f'invoke exec control-plane-1 "{get} | {edit} | kubectl replace -f -" --name {cluster}'
-        )
-        todo.append(f"remove them from the cluster's configuration: {line}")
-    for node, place in sorted({(each.node.name, each.place) for each in bad if each.node}):
+    config_maps = [name for name in CONFIG_MAPS if any(setting.place == name for setting in bad)]
+    if config_maps:
+        get = f"kubectl -n kube-system get configmap {' '.join(config_maps)} -o yaml"
+        script = f"{get} | {edit} | kubectl replace -f -"
+        command = f'invoke exec control-plane-1 "{script}" --name {cluster}'
+        todo.append(f"remove them from the cluster's configuration: {command}")
+    node_files = {(setting.node.name, setting.place) for setting in bad if setting.node}
+    for node, place in sorted(node_files):
         todo.append(
             f"remove them from {place} of {node}: "
             f'invoke exec {node} "{edit} -i {place}" --name {cluster}'
@@ -224,29 +223,30 @@ def ways_out(bad: Sequence[Setting], cluster: str) -> list[str]:
 
 def without(spec: ClusterSpec, refusals: Mapping[str, str]) -> ClusterSpec:
     """Return a cluster's settings without the feature gates that its new version refuses."""
-    bad = {each.gate for each in recorded(spec) if each.question in refusals}
+    refused_gates = {setting.gate for setting in recorded(spec) if setting.question in refusals}
     arguments = {component: dict(flags) for component, flags in spec.extra_args.items()}
     for flags in arguments.values():
         if _FLAG in flags:
-            kept = [
-                each for each in _flag("", ",".join(as_list(flags[_FLAG]))) if each.gate not in bad
-            ]
-            flags[_FLAG] = ",".join(f"{each.gate}={each.value}" for each in kept)
-    gates = {gate: on for gate, on in spec.feature_gates.items() if gate not in bad}
+            settings = _parse_flag("", ",".join(as_list(flags[_FLAG])))
+            accepted = [setting for setting in settings if setting.gate not in refused_gates]
+            flags[_FLAG] = ",".join(f"{setting.gate}={setting.value}" for setting in accepted)
+    gates = {gate: on for gate, on in spec.feature_gates.items() if gate not in refused_gates}
     return spec.model_copy(update={"feature_gates": gates, "extra_args": arguments})
 
 
-def _flag(program: str, value: str, place: str = "", node: Node | None = None) -> list[Setting]:
+def _parse_flag(
+    program: str, value: str, place: str = "", node: Node | None = None
+) -> list[Setting]:
     """Return the gates in the value of a flag: 'A=true,kube:B=false'."""
-    pairs = [
-        pair.strip().removeprefix("kube:").partition("=")
-        for pair in value.split(",")
-        if "=" in pair
-    ]
-    return [Setting(program, gate, on, place, node) for gate, _, on in pairs]
+    settings = []
+    for pair in value.split(","):
+        if "=" in pair:
+            gate, _, state = pair.strip().removeprefix("kube:").partition("=")
+            settings.append(Setting(program, gate, state, place, node))
+    return settings
 
 
-def _field(
+def _read_field(
     program: str, config: Mapping[str, Mapping[str, bool]], place: str, node: Node | None = None
 ) -> list[Setting]:
     """Return the gates in the field featureGates of a configuration."""

@@ -35,6 +35,7 @@ from kubedrill.clusters.upgrades import feature_gates, upgrade_parts
 from kubedrill.clusters.upgrades.upgrade_etcd import EtcdNodes
 from kubedrill.clusters.upgrades.upgrade_kubelet import SERVES, Kubelets
 from kubedrill.config import versions
+from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import OF_CONTAINERS, InvalidSpec, KubedrillError, TimedOut
 from kubedrill.host import cache
 from kubedrill.images import build
@@ -60,14 +61,18 @@ DONE = "/var/lib/kubedrill/kubeadm-of-{version}"
 # share a node.
 BUDGET = "kubedrill-upgrade"
 # Seconds. Limits, not expectations: kubeadm gives each static pod five minutes.
-_KUBEADM = 1500
+_KUBEADM_SECONDS = 1500
 # Time for kubeadm to end after its limit, even if it must be killed.
-_ENDS = 30
-_PULL = 600
+_KILL_SECONDS = 30
+_PULL_SECONDS = 600
 
 
 def target_version(there: str, to: str) -> str:
     """Return the Kubernetes version that a cluster is to be upgraded to.
+
+    Args:
+        there: the version that the cluster has.
+        to: the version as the user typed it.
 
     Returns:
         '1.37', or '1.34.3' (see versions.parse_wanted). Its minor version may be that which the
@@ -79,8 +84,10 @@ def target_version(there: str, to: str) -> str:
         raise InvalidSpec(
             f"{error}; nothing was changed", todo=["write: invoke upgrade --to 1.37"]
         ) from None
-    now = versions.minor_of(there)
-    if versions.number(wanted) < versions.number(there)[: len(versions.number(wanted))]:
+    current_minor = versions.minor_of(there)
+    next_minor = versions.next_minor(current_minor)
+    wanted_number = versions.number(wanted)
+    if wanted_number < versions.number(there)[: len(wanted_number)]:
         raise InvalidSpec(
             f"cannot downgrade from Kubernetes {there} to {to}",
             evidence=[
@@ -88,11 +95,11 @@ def target_version(there: str, to: str) -> str:
             ],
             todo=["restore a checkpoint from before the upgrade: invoke restore NAME"],
         )
-    if not any(versions.covers(version, wanted) for version in (now, versions.next_minor(now))):
+    if not versions.covers(current_minor, wanted) and not versions.covers(next_minor, wanted):
         raise InvalidSpec(
             f"from Kubernetes {there} to {to} is more than one minor version",
             evidence=["kubeadm upgrades one minor version at a time; nothing was changed"],
-            todo=[f"first: invoke upgrade --to {versions.next_minor(now)}"],
+            todo=[f"first: invoke upgrade --to {next_minor}"],
         )
     return wanted
 
@@ -113,6 +120,7 @@ def upgrade(
     Args:
         stay: labels of pods that no drain evicts, for kubectl's --pod-selector with '!=':
             'app!=probe'.
+        done: called with each node after its upgrade.
         delete_data: drain nodes even if pods have files in emptyDir volumes.
 
     Raises:
@@ -129,26 +137,25 @@ def upgrade(
         require_no_unfinished_restore(name, cluster.restoring)
     else:
         cluster.require_finished()
-    before = record.load(platform.provider, name)
-    there = before.spec.version()
-    wanted = target_version(there, to)
+    old_record = record.load(platform.provider, name)
+    current_version = old_record.spec.version()
+    wanted = target_version(current_version, to)
     if cluster.upgrading:
         if not versions.covers(wanted, versions.exact(cluster.upgrading)):
             cluster.require_finished()
         wanted = versions.exact(cluster.upgrading)
     else:
-        if wanted == versions.minor_of(there) and cluster.source == build.PACKAGES:
-            wanted = _newest_official(wanted, there)
-        if versions.parse(wanted) == before.spec.kubernetes:
-            console.say(f"{name} already has Kubernetes {there}")
+        if wanted == versions.minor_of(current_version) and cluster.source == build.PACKAGES:
+            wanted = _newest_official(wanted, current_version)
+        if versions.parse(wanted) == old_record.spec.kubernetes:
+            console.say(f"{name} already has Kubernetes {current_version}")
             return cluster
     for warning in versions.warn_if_untested(wanted):
         console.say(warning)
     command = f"invoke upgrade --to {wanted} --name {name}"
-    steps = _Steps(
-        cluster, console, stay, f"{command} {node_data.FLAG}" if delete_data else command
-    )
-    steps.need_ready()
+    retry_command = f"{command} {node_data.FLAG}" if delete_data else command
+    steps = _UpgradeSteps(cluster, console, stay, retry_command)
+    steps.require_ready()
     upgrade_parts.require_etcd_serves(cluster, wanted)
     upgrade_parts.require_etcd_in_place(cluster)
     with dry_run.preparing():
@@ -160,26 +167,47 @@ def upgrade(
             prefer=cluster.source,
             version_only=dry_run.is_on(),
         )
-    if versions.number(bundle.version) <= versions.number(there) and not cluster.upgrading:
-        console.say(f"{name} already has Kubernetes {there}, and there is no newer {wanted}")
+    is_newer = versions.number(bundle.version) > versions.number(current_version)
+    if not is_newer and not cluster.upgrading:
+        console.say(
+            f"{name} already has Kubernetes {current_version}, and there is no newer {wanted}"
+        )
         return cluster
     upgrade_parts.require_official(cluster, built, steps.command)
     spec = feature_gates.require_known_gates(platform.docker, built, cluster, steps.command)
-    steps.need_drainable(bundle.version)
+    steps.require_drainable(bundle.version)
     todo = [
         "to keep the files, copy them with `kubectl cp`, or give the pods a PersistentVolumeClaim"
     ]
-    found = steps.evicted_data(bundle.version)
+    data = steps.list_evicted_data(bundle.version)
     node_data.require_allowed(
-        found, "draining the nodes", command, console, allowed=delete_data, todo=todo
+        data, "draining the nodes", command, console, allowed=delete_data, todo=todo
     )
-    change = f"upgrade {name} from Kubernetes {there} to {bundle.version}, node by node"
+    change = f"upgrade {name} from Kubernetes {current_version} to {bundle.version}, node by node"
     dry_run.stop_before_change(change)
-    upgrading = {**before.unfinished, "upgrade": versions.parse(bundle.version)}
-    half = record.save(platform.provider, before, replace(before, unfinished=upgrading))
-    if lagging := [key for key, settings in spec.nodes.items() if settings.kubernetes]:
+
+    unfinished = {**old_record.unfinished, "upgrade": versions.parse(bundle.version)}
+    interim_record = replace(old_record, unfinished=unfinished)
+    interim_record = record.save(platform.provider, old_record, interim_record)
+    spec = _drop_other_versions(spec, bundle.version, console)
+    steps.run(bundle, done)
+    new_record = replace(
+        interim_record,
+        spec=spec.with_version(bundle.version),
+        parts=upgrade_parts.after(interim_record.parts, built),
+    )
+    record.save(platform.provider, interim_record, new_record.ended("upgrade"))
+    upgraded = clusters.attach(platform.provider, name)
+    lifecycle.wait_until_whole(upgraded, console, [], 0)
+    return upgraded
+
+
+def _drop_other_versions(spec: ClusterSpec, version: str, console: Reporter) -> ClusterSpec:
+    """Return the spec without the versions of single workers and of an imported file."""
+    lagging_keys = [key for key, settings in spec.nodes.items() if settings.kubernetes]
+    if lagging_keys:
         console.say(
-            f"{', '.join(lagging)} will have Kubernetes {bundle.version}, too, "
+            f"{', '.join(lagging_keys)} will have Kubernetes {version}, too, "
             "instead of its own version"
         )
         nodes = {
@@ -188,211 +216,209 @@ def upgrade(
         }
         spec = spec.model_copy(update={"nodes": nodes})
     # The new version is the user's choice, and no substitute for that of a file.
-    spec = spec.model_copy(update={"imported": spec.imported.model_copy(update={"kubernetes": ""})})
-    steps.run(bundle, done)
-    whole = replace(
-        half, spec=spec.with_version(bundle.version), parts=upgrade_parts.after(half.parts, built)
-    )
-    record.save(platform.provider, half, whole.ended("upgrade"))
-    upgraded = clusters.attach(platform.provider, name)
-    lifecycle.wait_until_whole(upgraded, console, [], 0)
-    return upgraded
+    imported = spec.imported.model_copy(update={"kubernetes": ""})
+    return spec.model_copy(update={"imported": imported})
 
 
-def _newest_official(minor: str, there: str) -> str:
+def _newest_official(minor: str, current_version: str) -> str:
     """Return the newest patch version at the official sites.
 
-    A build would take the one that is built.
+    Given only the minor version, a build would take the patch version that is built already.
     """
-    return (official_packages.newest_patch(minor) or there).removeprefix("v")
+    return (official_packages.newest_patch(minor) or current_version).removeprefix("v")
 
 
-class _Steps:
+class _UpgradeSteps:
     """One run of an upgrade. `command` is what the user runs to continue after a failure."""
 
     def __init__(self, cluster: Cluster, console: Reporter, stay: str, command: str) -> None:
-        self._cluster, self._console, self.command = cluster, console, command
-        self._planes = of_role(cluster.nodes, "control-plane")
-        self._nodes = [*self._planes, *of_role(cluster.nodes, "worker")]
+        self.command = command
+        self._cluster = cluster
+        self._console = console
+        self._control_planes = of_role(cluster.nodes, "control-plane")
+        self._nodes = [*self._control_planes, *of_role(cluster.nodes, "worker")]
         # The only node of a cluster is not drained, because no other could take its pods.
-        self._to_drain = self._nodes if len(self._nodes) > 1 else []
+        self._nodes_to_drain = self._nodes if len(self._nodes) > 1 else []
         self._balancer = next(iter(of_role(cluster.nodes, "load-balancer")), None)
-        self._first = self._planes[0]
+        self._leader = self._control_planes[0]
         members = of_role(cluster.nodes, "etcd")
         self._etcd = EtcdNodes(cluster.spec.name, members, len(cluster.spec.etcd_keys()), console)
         self._api = Kube(cluster.admin_conf(), timeout=cluster.limit(5))
-        self._flags = [
-            "--ignore-daemonsets",
-            "--delete-emptydir-data",
-            *([f"--pod-selector={stay}"] if stay else []),
-        ]
+        self._drain_flags = ["--ignore-daemonsets", "--delete-emptydir-data"]
+        if stay:
+            self._drain_flags.append(f"--pod-selector={stay}")
         self._kubelets = Kubelets(
-            self._api, self._first, console, self._flags, command, cluster.slow
+            self._api, self._leader, console, self._drain_flags, command, cluster.slow
         )
-        self._serves = cluster.limit(SERVES)
+        self._serve_seconds = cluster.limit(SERVES)
 
-    def need_ready(self) -> None:
+    def require_ready(self) -> None:
         """Raise unless the cluster is complete and healthy. Called before anything is changed."""
-        name, wanted = self._cluster.spec.name, names(self._nodes)
         lifecycle.require_running(self._cluster)
         if self._cluster.upgrading:  # first, because kubeadm may be restarting the API server
-            for node in self._nodes:
-                await_no_kubeadm(
-                    node,
-                    self._console,
-                    cluster_name=name,
-                    within=_KUBEADM + _ENDS,
-                    then=f"then continue: {self.command}",
-                )
-            with contextlib.suppress(TimedOut):  # a kubelet or the only API server may be starting
-                until(
-                    self._api.nodes,
-                    lambda nodes: checks.nodes_ready(nodes, wanted),
-                    within=self._serves,
-                    every=1,
-                    what="all nodes",
-                    transient=(ApiUnavailable,),
-                    because=lambda: outage.why(self._cluster),
-                )
+            self._await_interrupted_run()
         outage.require_api(self._cluster)
-        seen = {node.name: node for node in self._api.nodes()}
-        unready = [item for item in wanted if item not in seen or not seen[item].ready]
-        missing = len(wanted) != len(self._cluster.spec.node_keys())
-        # A half-upgraded cluster takes no new nodes.
-        plugin = status.plugin_missing(self._cluster.spec, seen.values())
-        way = (
-            "restore a checkpoint: invoke restore NAME"
-            if self._cluster.upgrading
-            else "create them: invoke up"
-        )
-        if unready or missing:
-            raise KubedrillError(
-                f"{name} is not ready for an upgrade; nothing was changed",
-                evidence=[f"not Ready: {', '.join(unready) or 'missing nodes'}"],
-                todo=[
-                    plugin or f"see: invoke status --name {name}",
-                    *([f"{way} --name {name}"] if missing else []),
-                ],
-            )
+        self._require_ready_nodes()
         self._etcd.need_healthy()
 
-    def need_drainable(self, version: str) -> None:
+    def _await_interrupted_run(self) -> None:
+        """Wait until no kubeadm runs any more, and give the nodes time to become Ready."""
+        for node in self._nodes:
+            await_no_kubeadm(
+                node,
+                self._console,
+                cluster_name=self._cluster.spec.name,
+                within=_KUBEADM_SECONDS + _KILL_SECONDS,
+                then=f"then continue: {self.command}",
+            )
+        with contextlib.suppress(TimedOut):  # a kubelet or the only API server may be starting
+            until(
+                self._api.nodes,
+                lambda nodes: checks.nodes_ready(nodes, names(self._nodes)),
+                within=self._serve_seconds,
+                every=1,
+                what="all nodes",
+                transient=(ApiUnavailable,),
+                because=lambda: outage.why(self._cluster),
+            )
+
+    def _require_ready_nodes(self) -> None:
+        spec = self._cluster.spec
+        snapshots = self._api.nodes()
+        ready_names = {snapshot.name for snapshot in snapshots if snapshot.ready}
+        unready_names = [name for name in names(self._nodes) if name not in ready_names]
+        has_missing_nodes = len(self._nodes) != len(spec.node_keys())
+        if not unready_names and not has_missing_nodes:
+            return
+        todo = [status.plugin_missing(spec, snapshots) or f"see: invoke status --name {spec.name}"]
+        if has_missing_nodes and self._cluster.upgrading:
+            # A half-upgraded cluster takes no new nodes.
+            todo.append(f"restore a checkpoint: invoke restore NAME --name {spec.name}")
+        elif has_missing_nodes:
+            todo.append(f"create them: invoke up --name {spec.name}")
+        raise KubedrillError(
+            f"{spec.name} is not ready for an upgrade; nothing was changed",
+            evidence=[f"not Ready: {', '.join(unready_names) or 'missing nodes'}"],
+            todo=todo,
+        )
+
+    def require_drainable(self, version: str) -> None:
         """Raise if a node that needs the new version cannot be drained.
 
         Called before anything is changed.
         """
-        # An interrupted run may have left it, and a pod with two cannot be evicted.
         if self._cluster.upgrading:
             dry_run.stop_before_change(f"continue the interrupted upgrade to Kubernetes {version}")
-            drain.unprotect_dns(self._first, BUDGET)
-        drain.require_new_pods(self._first, self._api, self.command)
-        for node in self._to_drain:
+            # The interrupted run may have left its budget, and a pod with two cannot be evicted.
+            drain.unprotect_dns(self._leader, BUDGET)
+        drain.require_new_pods(self._leader, self._api, self.command)
+        for node in self._nodes_to_drain:
             if self._kubelets.node(node.name).version != version:
-                drain.require_drainable(self._first, node.name, self._flags, self.command)
+                drain.require_drainable(self._leader, node.name, self._drain_flags, self.command)
 
-    def evicted_data(self, version: str) -> list[node_data.Data]:
+    def list_evicted_data(self, version: str) -> list[node_data.Data]:
         """Return the emptyDir volumes with files on the nodes that have yet to be drained."""
         nodes = [
-            node for node in self._to_drain if self._kubelets.node(node.name).version != version
+            node
+            for node in self._nodes_to_drain
+            if self._kubelets.node(node.name).version != version
         ]
         if not nodes:
             return []
         survey = node_data.Survey.of(self._cluster.nodes, self._cluster.slow)
-        return [
-            data
-            for node in nodes
-            for data in node_data.existing(node, list(survey.empty_dirs(node.name)))
-        ]
+        data = []
+        for node in nodes:
+            data += node_data.existing(node, list(survey.empty_dirs(node.name)))
+        return data
 
-    def run(self, bundle: Bundle, done: Callable[[Node], None]) -> None:
+    def run(self, bundle: Bundle, after_each: Callable[[Node], None]) -> None:
         """Copy the new version to all nodes, then upgrade them one after another."""
-        mark = DONE.format(version=bundle.version)
+        marker = DONE.format(version=bundle.version)
         with cache.workplace(paths.cache()) as directory:
             for node in self._nodes:
                 with self._console.step(f"{node.name}: kubeadm {bundle.version} and its images"):
                     carry_images(node, bundle, directory)
                     bundle.install(node, "kubeadm")
-        own_dns = kubeadm_config.has_own_dns(
-            self._first.run(endpoint.READ, timeout=60, show=False).stdout
-        )
-        if self._to_drain:
-            drain.protect_dns(self._first, BUDGET)
+        configuration = self._leader.run(endpoint.READ, timeout=60, show=False).stdout
+        has_own_dns = kubeadm_config.has_own_dns(configuration)
+        if self._nodes_to_drain:
+            drain.protect_dns(self._leader, BUDGET)
         addon_manager.pause(self._cluster)
-        for node in self._planes:
-            self._balance(node, "ready")  # an interrupted run may have left it out
+        for node in self._control_planes:
+            self._set_balancer_state(node, "ready")  # an interrupted run may have left it out
         for node in self._nodes:
             with self._out_of_balancer(node):
-                if not has_file(node, mark):
-                    self._kubeadm(node, bundle.version, own_dns)
-                    node.write([File(mark, "")])
-                self._kubelets.upgrade(node, bundle, alone=not self._to_drain)
-            done(node)
+                if not has_file(node, marker):
+                    self._upgrade_with_kubeadm(node, bundle.version, has_own_dns)
+                    node.write([File(marker, "")])
+                self._kubelets.upgrade(node, bundle, alone=not self._nodes_to_drain)
+            after_each(node)
         self._etcd.upgrade(
             bundle.version, lambda node: bundle.install(node, "kubeadm", "kubelet", "kubectl")
         )
         addon_manager.resume(self._cluster, self._console.say)
-        if self._to_drain:
-            drain.unprotect_dns(self._first, BUDGET)
+        if self._nodes_to_drain:
+            drain.unprotect_dns(self._leader, BUDGET)
 
-    def _kubeadm(self, node: Node, version: str, own_dns: bool) -> None:
-        plane = node.role == "control-plane"
-        has_patches = has_file(node, KUBELET_PATCH)
+    def _upgrade_with_kubeadm(self, node: Node, version: str, has_own_dns: bool) -> None:
+        is_control_plane = node.role == "control-plane"
         config = kubeadm_config.upgrade_config(
-            version, has_own_dns=own_dns, is_control_plane=plane, has_patches=has_patches
+            version,
+            has_own_dns=has_own_dns,
+            is_control_plane=is_control_plane,
+            has_patches=has_file(node, KUBELET_PATCH),
         )
         node.write([File(kubeadm_config.UPGRADE_CONFIG, config)])
         self._console.wrote(node.name, kubeadm_config.UPGRADE_CONFIG, config)
-        if node is not self._first:
+        if node is self._leader:
+            self._plan_and_apply(node, version, has_own_dns)
+        else:
             with self._console.step(f"{node.name}: kubeadm upgrade node"):
                 self._run_kubeadm(node, "node")
-        else:
-            with self._console.step(f"{node.name}: kubeadm upgrade plan"):
-                plan = self._run_kubeadm(node, "plan")
-            for line in planned(plan.stdout):
-                self._console.say(f"  {line}")
-            if own_dns:
-                self._console.say(
-                    "  but CoreDNS and etcd keep their versions; "
-                    "etcd is restarted, with renewed certificates"
-                )
-            with self._console.step(f"{node.name}: kubeadm upgrade apply {version}"):
-                self._run_kubeadm(node, "apply", "--yes")
-        if plane:
-            until_api_serves(node, self._serves)
-        if node is self._planes[-1]:  # kubeadm upgrades add-ons with the last control plane
-            missing = MissingPods(
-                self._api, self._cluster.spec.name, names(self._nodes), ["kube-system"]
-            )
-            if self._cluster.spec.has_kube_proxy:
-                with self._console.step(f"kube-proxy {version} on every node"):
-                    missing.until_rolled_out(
-                        self._first, "daemonset", "kube-proxy", within=self._serves
-                    )
-            missing.until_rolled_out(self._first, "deployment", "coredns", within=self._serves)
+        if is_control_plane:
+            until_api_serves(node, self._serve_seconds)
+        if node is self._control_planes[-1]:  # kubeadm upgrades add-ons with the last control plane
+            self._await_add_ons(version)
 
-    def _run_kubeadm(self, node: Node, *words: str) -> Result:
-        argv = [
-            "kubeadm",
-            "upgrade",
-            words[0],
-            "--config",
-            kubeadm_config.UPGRADE_CONFIG,
-            *words[1:],
-        ]
-        restarts = node.role == "control-plane" and words[0] != "plan"
-        if restarts:
+    def _plan_and_apply(self, node: Node, version: str, has_own_dns: bool) -> None:
+        with self._console.step(f"{node.name}: kubeadm upgrade plan"):
+            plan = self._run_kubeadm(node, "plan")
+        for line in planned(plan.stdout):
+            self._console.say(f"  {line}")
+        if has_own_dns:
+            self._console.say(
+                "  but CoreDNS and etcd keep their versions; "
+                "etcd is restarted, with renewed certificates"
+            )
+        with self._console.step(f"{node.name}: kubeadm upgrade apply {version}"):
+            self._run_kubeadm(node, "apply", "--yes")
+
+    def _await_add_ons(self, version: str) -> None:
+        spec = self._cluster.spec
+        pods = MissingPods(self._api, spec.name, names(self._nodes), ["kube-system"])
+        if spec.has_kube_proxy:
+            with self._console.step(f"kube-proxy {version} on every node"):
+                pods.until_rolled_out(
+                    self._leader, "daemonset", "kube-proxy", within=self._serve_seconds
+                )
+        pods.until_rolled_out(self._leader, "deployment", "coredns", within=self._serve_seconds)
+
+    def _run_kubeadm(self, node: Node, subcommand: str, *flags: str) -> Result:
+        argv = ["kubeadm", "upgrade", subcommand, "--config", kubeadm_config.UPGRADE_CONFIG, *flags]
+        may_restart_etcd = node.role == "control-plane" and subcommand != "plan"
+        if may_restart_etcd:
             node.run(etcd.FOLLOW)
         try:
             return run_kubeadm(
                 node,
                 argv,
                 self._console,
-                timeout=_KUBEADM,
-                part=f"-{words[0]}",
+                timeout=_KUBEADM_SECONDS,
+                part=f"-{subcommand}",
                 then=f"then continue: {self.command}",
             )
         finally:
-            if restarts:
+            if may_restart_etcd:
                 node.run(etcd.UNFOLLOW, check=False)
 
     @contextlib.contextmanager
@@ -401,13 +427,13 @@ class _Steps:
 
         Afterwards, its own /readyz decides again.
         """
-        self._balance(node, "drain")
+        self._set_balancer_state(node, "drain")
         try:
             yield
         finally:
-            self._balance(node, "ready")
+            self._set_balancer_state(node, "ready")
 
-    def _balance(self, node: Node, state: loadbalancer.State) -> None:
+    def _set_balancer_state(self, node: Node, state: loadbalancer.State) -> None:
         if self._balancer is not None and node.role == "control-plane":
             self._balancer.run(loadbalancer.set_state(node.name, state))
 
@@ -417,23 +443,21 @@ def carry_images(node: Node, bundle: Bundle, directory: Path) -> None:
 
     `directory` keeps their archives for the next node.
     """
-    listed = node.run(
-        ["ctr", "--namespace", "k8s.io", "images", "list", "--quiet"], timeout=60, show=False
-    )
-    there = set(listed.stdout.split())
+    list_images = ["ctr", "--namespace", "k8s.io", "images", "list", "--quiet"]
+    present_images = set(node.run(list_images, timeout=60, show=False).stdout.split())
     for name in bundle.names():
-        if name in there or (node.role == "worker" and _of_control_plane(name)):
+        if name in present_images or (node.role == "worker" and _is_control_plane_image(name)):
             continue
         if name in bundle.pulled:
-            node.run(["crictl", "pull", name], timeout=_PULL)  # ctr would ignore the node's mirror
+            node.run(
+                ["crictl", "pull", name], timeout=_PULL_SECONDS
+            )  # ctr would ignore the node's mirror
         else:
             load.archive(bundle.archive(name, directory), [node])
 
 
 def planned(output: str) -> list[str]:
-    """Return the changes that `kubeadm upgrade plan` announces: its tables,
-    without the lines around them.
-    """
+    """Return the tables in the output of `kubeadm upgrade plan`, which list the changes."""
     return [
         line.rstrip()
         for line in output.splitlines()
@@ -441,8 +465,9 @@ def planned(output: str) -> list[str]:
     ]
 
 
-def _of_control_plane(image: str) -> bool:
-    return image.rpartition(":")[0].rpartition("/")[2] in (*CONTROL_PLANE, "etcd")
+def _is_control_plane_image(image: str) -> bool:
+    repository = image.rpartition(":")[0]
+    return repository.rpartition("/")[2] in (*CONTROL_PLANE, "etcd")
 
 
 # Name of earlier releases.

@@ -1,9 +1,8 @@
-"""Upgrade the kubelets of an external etcd, one member after another,
-so that etcd keeps its quorum.
+"""Upgrade the kubelets of an external etcd in turn, so that etcd keeps its quorum.
 
 kubeadm does not know these hosts, and no API server gives orders to their kubelets. A kubelet of
 another version may restart its static pods (see upgrade.py), and with them the member of etcd,
-which is away for a moment. etcd itself keeps its version.
+which is down for a moment. etcd itself keeps its version.
 """
 
 from __future__ import annotations
@@ -27,12 +26,12 @@ DONE = "/var/lib/kubedrill/kubelet-of-{version}"
 # Prints the container of this host's member, and the health of all members.
 LOOK = f"crictl ps --quiet --name etcd; {ETCDCTL} endpoint health --cluster --command-timeout=3s"
 # Seconds. Limits, not expectations.
-_SERVES = 180
+_SERVE_SECONDS = 180
 # An interrupted upgrade may have left a member that is just starting.
-_HEALTHY = 30
+_HEALTHY_SECONDS = 30
 # A kubelet checks its static pods as soon as it has started; the rest is a margin for slow
 # machines.
-_LOOKS = 10
+_KUBELET_SYNC_SECONDS = 10
 
 
 @dataclass(frozen=True)
@@ -40,7 +39,9 @@ class EtcdNodes:
     """The nodes of an external etcd.
 
     Args:
+        cluster: the cluster's name.
         nodes: empty if etcd runs on the control planes.
+        members: how many such nodes the spec has.
     """
 
     cluster: str
@@ -58,7 +59,7 @@ class EtcdNodes:
         try:
             if len(self.nodes) != self.members:
                 raise TimedOut(f"{len(self.nodes)} of {self.members} etcd nodes exist")
-            self._until_healthy(self.nodes[0], _HEALTHY)
+            self._await_healthy(self.nodes[0], _HEALTHY_SECONDS)
         except TimedOut as error:
             raise KubedrillError(
                 f"etcd of {self.cluster} is not ready for an upgrade; nothing was changed",
@@ -73,62 +74,59 @@ class EtcdNodes:
             TimedOut: a member does not serve after its upgrade. The nodes after it were not
                 changed.
         """
-        mark = DONE.format(version=version)
+        marker = DONE.format(version=version)
         for node in self.nodes:
-            if not has_file(node, mark):
-                with self.console.step(
-                    f"{node.name}: kubelet {version}, and all members of etcd serve"
-                ):
-                    self._go_on(node, install, version)
-                node.write([File(mark, "")])
+            if has_file(node, marker):
+                continue
+            with self.console.step(
+                f"{node.name}: kubelet {version}, and all members of etcd serve"
+            ):
+                try:
+                    self._replace_kubelet(node, install)
+                except TimedOut as error:
+                    raise self._add_advice(error, version) from error
+            node.write([File(marker, "")])
 
-    def _go_on(self, node: Node, install: Callable[[Node], None], version: str) -> None:
-        try:
-            self._renew(node, install)
-        except TimedOut as error:
-            raise TimedOut(
-                error.what,
-                evidence=error.evidence,
-                todo=[
-                    f"see: invoke components --name {self.cluster}",
-                    (
-                        f"then continue: invoke upgrade --to {versions.minor_of(version)} --name "
-                        f"{self.cluster}"
-                    ),
-                ],
-            ) from error
+    def _add_advice(self, error: TimedOut, version: str) -> TimedOut:
+        command = f"invoke upgrade --to {versions.minor_of(version)} --name {self.cluster}"
+        todo = [f"see: invoke components --name {self.cluster}", f"then continue: {command}"]
+        return TimedOut(error.what, evidence=error.evidence, todo=todo)
 
-    def _renew(self, node: Node, install: Callable[[Node], None]) -> None:
-        before, _ = looked(self._until_healthy(node, _SERVES))
+    def _replace_kubelet(self, node: Node, install: Callable[[Node], None]) -> None:
+        old_containers, _ = looked(self._await_healthy(node, _SERVE_SECONDS))
         install(node)
         node.run(["sh", "-c", "systemctl daemon-reload && systemctl restart kubelet"], timeout=120)
-        began = time.monotonic()
+        began_at = time.monotonic()
         until(
-            lambda: self._look(node),
-            lambda said: settled(said, before, self.members, time.monotonic() - began),
-            within=_SERVES,
+            lambda: self._read_health(node),
+            lambda result: settled(
+                result, old_containers, self.members, time.monotonic() - began_at
+            ),
+            within=_SERVE_SECONDS,
             every=0.5,
             what=f"etcd on {node.name}",
             transient=(CommandFailed,),
         )
 
-    def _until_healthy(self, node: Node, within: float) -> Result:
+    def _await_healthy(self, node: Node, within: float) -> Result:
         return until(
-            lambda: self._look(node),
-            lambda said: healthy(said, self.members),
+            lambda: self._read_health(node),
+            lambda result: healthy(result, self.members),
             within=within,
             every=0.5,
             what="all members of etcd",
             transient=(CommandFailed,),
         )
 
-    def _look(self, node: Node) -> Result:
+    def _read_health(self, node: Node) -> Result:
         return node.run(["sh", "-c", LOOK], check=False, show=False, timeout=30)
 
 
 def looked(said: Result) -> tuple[frozenset[str], int]:
-    """Read the output of LOOK: the containers of etcd on that host,
-    and how many members of the cluster serve.
+    """Parse the result of the script LOOK.
+
+    Returns:
+        The IDs of the node's etcd containers, and how many members of the cluster serve.
     """
     containers = frozenset(
         line for line in said.stdout.splitlines() if re.fullmatch(r"[0-9a-f]+", line)
@@ -137,24 +135,29 @@ def looked(said: Result) -> tuple[frozenset[str], int]:
 
 
 def healthy(said: Result, members: int) -> CheckResult:
-    """Check whether all members serve."""
-    _, serving = looked(said)
+    """Check in the result of the script LOOK whether all members serve."""
+    _, healthy_count = looked(said)
     return (
-        said.status == 0 and serving == members,
-        f"{serving} of {members} members healthy; {said.output[-200:]}",
+        said.status == 0 and healthy_count == members,
+        f"{healthy_count} of {members} members healthy; {said.output[-200:]}",
     )
 
 
 def settled(said: Result, before: frozenset[str], members: int, passed: float) -> CheckResult:
-    """Check whether a new kubelet has dealt with its member of etcd: restarted it,
-    or left it as it is.
+    """Check whether a new kubelet has either restarted its member of etcd, or left it as it is.
 
     Args:
+        said: the result of the script LOOK.
+        before: the IDs of etcd's containers under the old kubelet.
         passed: seconds since the new kubelet started.
     """
-    there, _ = looked(said)
-    if not there or (there & before and (there != before or passed < _LOOKS)):
-        return False, "etcd runs as the old kubelet left it" if there else "etcd is not running"
+    containers, _ = looked(said)
+    if not containers:
+        return False, "etcd is not running"
+    is_restarted = containers.isdisjoint(before)
+    is_left_alone = containers == before and passed >= _KUBELET_SYNC_SECONDS
+    if not is_restarted and not is_left_alone:
+        return False, "etcd runs as the old kubelet left it"
     return healthy(said, members)
 
 

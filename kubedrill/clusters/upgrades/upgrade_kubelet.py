@@ -28,7 +28,7 @@ DRAIN = 300
 SERVES = 180
 # A kubelet checks its static pods as soon as it has started; the rest is a margin for slow
 # machines.
-_LOOKS = 10
+_KUBELET_SYNC_SECONDS = 10
 
 
 @dataclass(frozen=True)
@@ -39,6 +39,7 @@ class Kubelets:
         first: the control plane on which kubectl runs.
         flags: of `kubectl drain`.
         again: the command that continues the upgrade.
+        slow: how many times slower than real hardware the nodes are.
     """
 
     api: Kube
@@ -55,46 +56,47 @@ class Kubelets:
         Args:
             alone: no other node could take its pods, so it is not drained.
         """
-        found = self.node(node.name)
-        if found.version != bundle.version:
+        snapshot = self.node(node.name)
+        if snapshot.version != bundle.version:
             if not alone:
-                if not found.unschedulable:
-                    node.write([File(CORDONED, "")])
-                with self.console.step(f"{node.name}: drained"):
-                    drain.drain(
-                        self.first,
-                        node.name,
-                        self.flags,
-                        within=round(self._limit(DRAIN)),
-                        retry_command=self.again,
-                    )
-            with self.console.step(f"{node.name}: kubelet {bundle.version}"):
-                pods = self._until(lambda: self.api.pods("kube-system"))
-                before = {pod.name: _hash(pod) for pod in pods if pod.owner == f"Node/{node.name}"}
-                bundle.install(node, "kubelet", "kubectl")
-                node.run(
-                    ["sh", "-c", "systemctl daemon-reload && systemctl restart kubelet"],
-                    timeout=120,
-                )
-                self._until(
-                    self.api.nodes,
-                    lambda nodes: _has_version(nodes, node.name, bundle.version),
-                    f"the new kubelet of {node.name}",
-                )
-                self._settled(node, before)
+                self._drain(node, is_cordoned=snapshot.unschedulable)
+            self._replace_kubelet(node, bundle)
         if has_file(node, CORDONED):
-            with self.console.step(f"{node.name}: uncordoned"):
-                # The new kubelet may be restarting the only API server.
-                self._until(
-                    lambda: self.first.run(
-                        ["kubectl", "uncordon", node.name], timeout=self._limit(30)
-                    )
-                )
-                node.run(["rm", "-f", CORDONED])
+            self._uncordon(node)
+
+    def _drain(self, node: Node, *, is_cordoned: bool) -> None:
+        if not is_cordoned:  # a node that the user has cordoned stays so
+            node.write([File(CORDONED, "")])
+        seconds = round(self._limit(DRAIN))
+        with self.console.step(f"{node.name}: drained"):
+            drain.drain(self.first, node.name, self.flags, within=seconds, retry_command=self.again)
+
+    def _replace_kubelet(self, node: Node, bundle: Bundle) -> None:
+        with self.console.step(f"{node.name}: kubelet {bundle.version}"):
+            pods = self._read_until(lambda: self.api.pods("kube-system"))
+            old_hashes = {
+                pod.name: _config_hash(pod) for pod in pods if pod.owner == f"Node/{node.name}"
+            }
+            bundle.install(node, "kubelet", "kubectl")
+            restart = "systemctl daemon-reload && systemctl restart kubelet"
+            node.run(["sh", "-c", restart], timeout=120)
+            self._read_until(
+                self.api.nodes,
+                lambda nodes: _has_version(nodes, node.name, bundle.version),
+                f"the new kubelet of {node.name}",
+            )
+            self._await_static_pods(node, old_hashes)
+
+    def _uncordon(self, node: Node) -> None:
+        uncordon = ["kubectl", "uncordon", node.name]
+        with self.console.step(f"{node.name}: uncordoned"):
+            # The new kubelet may be restarting the only API server.
+            self._read_until(lambda: self.first.run(uncordon, timeout=self._limit(30)))
+            node.run(["rm", "-f", CORDONED])
 
     def node(self, name: str) -> NodeSnapshot:
         """Return what the API says of a node."""
-        for node in self._until(self.api.nodes):
+        for node in self._read_until(self.api.nodes):
             if node.name == name:
                 return node
         raise NotFound(f"the API knows no node {name}", todo=["see: invoke status"])
@@ -102,60 +104,68 @@ class Kubelets:
     def _limit(self, seconds: float) -> float:
         return speed.limit(seconds, self.slow)
 
-    def _settled(self, node: Node, before: Mapping[str, str]) -> None:
+    def _await_static_pods(self, node: Node, old_hashes: Mapping[str, str]) -> None:
         """Wait until a new kubelet has dealt with the static pods of its node.
 
         A kubelet of another version restarts all of them, because it computes other hashes
         ('Deleted mirror pod as it didn't match the static Pod'). It starts new pods beside the old
-        ones, and ends the old ones 2 s later. So the API server of a control plane is away once
+        ones, and ends the old ones 2 s later. So the API server of a control plane is down once
         more.
         """
-        if not before:
+        if not old_hashes:
             return
-        began = time.monotonic()
-        self._until(
-            lambda: self.api.pods("kube-system"),
-            lambda pods: settled(pods, node.name, before, (time.monotonic() - began) / self.slow),
-            f"static pods of {node.name}",
+        began_at = time.monotonic()
+
+        def are_settled(pods: Sequence[PodSnapshot]) -> CheckResult:
+            seconds = (time.monotonic() - began_at) / self.slow
+            return settled(pods, node.name, old_hashes, seconds)
+
+        self._read_until(
+            lambda: self.api.pods("kube-system"), are_settled, f"static pods of {node.name}"
         )
         until_api_serves(node, self._limit(SERVES))
 
-    def _until(
+    def _read_until(
         self,
         read: Callable[[], T],
         check: Callable[[T], CheckResult] = lambda _: (True, ""),
         what: str = "the API",
     ) -> T:
-        """Read from the API until a check passes, or just until it answers."""
-        gone = (ApiUnavailable, CommandFailed)
-        return until(read, check, within=self._limit(SERVES), every=0.5, what=what, transient=gone)
+        """Read from the API until a check passes, or just until it responds."""
+        errors = (ApiUnavailable, CommandFailed)
+        return until(
+            read, check, within=self._limit(SERVES), every=0.5, what=what, transient=errors
+        )
 
 
 def settled(
     pods: Sequence[PodSnapshot], node: str, before: Mapping[str, str], passed: float
 ) -> CheckResult:
-    """Check whether a new kubelet has dealt with the static pods of its node:
-    restarted all of them, or none.
+    """Check whether a new kubelet has restarted all static pods of its node, or none.
 
     Args:
         before: the hashes that the old kubelet gave: {pod: hash}.
         passed: seconds since the new kubelet started.
     """
     mirrors = {pod.name: pod for pod in pods if pod.owner == f"Node/{node}"}
-    away = [
+    unready = [
         name
         for name in before
         if name not in mirrors or not mirrors[name].ready or mirrors[name].deleting
     ]
-    if away:
-        return False, f"not ready: {', '.join(away)}"
-    same = [name for name, known in before.items() if _hash(mirrors[name]) == known]
-    if len(same) == len(before):
-        return passed >= _LOOKS, "all as the old kubelet left them"
-    return not same, f"not restarted yet: {', '.join(same)}" if same else "all restarted"
+    if unready:
+        return False, f"not ready: {', '.join(unready)}"
+    unchanged = [
+        name for name, old_hash in before.items() if _config_hash(mirrors[name]) == old_hash
+    ]
+    if len(unchanged) == len(before):
+        return passed >= _KUBELET_SYNC_SECONDS, "all as the old kubelet left them"
+    if unchanged:
+        return False, f"not restarted yet: {', '.join(unchanged)}"
+    return True, "all restarted"
 
 
-def _hash(pod: PodSnapshot) -> str:
+def _config_hash(pod: PodSnapshot) -> str:
     return pod.annotations.get("kubernetes.io/config.hash", "")
 
 
@@ -163,10 +173,8 @@ def _has_version(nodes: tuple[NodeSnapshot, ...], name: str, version: str) -> Ch
     node = next((node for node in nodes if node.name == name), None)
     if node is None:
         return False, "not registered"
-    return (
-        node.ready and node.version == version,
-        f"{'Ready' if node.ready else node.why}, {node.version}",
-    )
+    state = "Ready" if node.ready else node.why
+    return node.ready and node.version == version, f"{state}, {node.version}"
 
 
 # A released name that has moved to another module.

@@ -1,6 +1,8 @@
-"""What an upgrade does to the parts of a cluster, and which parts rule an upgrade out."""
+"""Check that a cluster's parts, such as etcd, allow an upgrade, and list its parts afterwards."""
 
 from __future__ import annotations
+
+from typing import Any
 
 import yaml
 
@@ -15,15 +17,12 @@ from kubedrill.providers.nodes import of_role
 
 
 def require_etcd_serves(cluster: Cluster, wanted: str) -> None:
-    """Raise if the cluster keeps an etcd that does not start with the flags of the wanted
-    version's kubeadm.
+    """Raise if the cluster keeps an etcd that cannot start with the flags of the wanted kubeadm.
 
     kubeadm's configuration tells the version, because clusters of older releases have no list of
     parts.
     """
-    (first, *_) = of_role(cluster.nodes, "control-plane")
-    configuration = yaml.safe_load(first.run(endpoint.READ, timeout=60, show=False).stdout)
-    tag = str(((configuration.get("etcd") or {}).get("local") or {}).get("imageTag") or "")
+    tag = str(_read_local_etcd_settings(cluster).get("imageTag") or "")
     if tag and not versions.etcd_serves(tag, wanted):
         name = cluster.spec.name
         raise InvalidSpec(
@@ -42,12 +41,10 @@ def require_etcd_in_place(cluster: Cluster) -> None:
     kubeadm writes etcd's manifest from that configuration, so the member would start with old data,
     or with none.
     """
-    planes = of_role(cluster.nodes, "control-plane")
-    configuration = yaml.safe_load(planes[0].run(endpoint.READ, timeout=60, show=False).stdout)
-    configured = (
-        ((configuration.get("etcd") or {}).get("local") or {}).get("dataDir", "").rstrip("/")
-    )
-    for node in planes if configured else []:
+    configured = _read_local_etcd_settings(cluster).get("dataDir", "").rstrip("/")
+    if not configured:
+        return
+    for node in of_role(cluster.nodes, "control-plane"):
         manifest = static_manifest.find(node, "etcd")
         directory = DataDirectory.of(manifest).on_node if manifest else configured
         if directory != configured:
@@ -63,10 +60,15 @@ def require_etcd_in_place(cluster: Cluster) -> None:
             )
 
 
+def _read_local_etcd_settings(cluster: Cluster) -> dict[str, Any]:
+    """Return `etcd.local` of kubeadm's ClusterConfiguration; empty for an external etcd."""
+    control_plane = of_role(cluster.nodes, "control-plane")[0]
+    configuration = yaml.safe_load(control_plane.run(endpoint.READ, timeout=60, show=False).stdout)
+    return (configuration.get("etcd") or {}).get("local") or {}
+
+
 def require_official(cluster: Cluster, built: Built, command: str) -> None:
-    """Raise if kubeadm would install the official etcd and CoreDNS of the new version,
-    and the build lacks them.
-    """
+    """Raise if kubeadm would install the official etcd and CoreDNS, and the build lacks them."""
     if cluster.pulls and built.store.etcd_tag:
         raise KubedrillError(
             f"{cluster.spec.name} runs the official images, "
@@ -81,11 +83,9 @@ def after(before: parts.Parts, built: Built) -> parts.Parts:
 
     kubeadm upgrades etcd and CoreDNS only if they are the official ones.
     """
-    official = {part.name for part in before if part.origin == parts.OFFICIAL} & {
-        parts.ETCD,
-        parts.COREDNS,
-    }
-    new = {
-        part.name: part for part in built.store.parts if part.name in {parts.KUBERNETES, *official}
-    }
-    return tuple(new.get(part.name, part) for part in before)
+    upgraded_names = {parts.KUBERNETES}
+    for part in before:
+        if part.name in (parts.ETCD, parts.COREDNS) and part.origin == parts.OFFICIAL:
+            upgraded_names.add(part.name)
+    new_parts = {part.name: part for part in built.store.parts if part.name in upgraded_names}
+    return tuple(new_parts.get(part.name, part) for part in before)
