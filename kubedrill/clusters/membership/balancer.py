@@ -1,5 +1,6 @@
-"""Create, configure and bypass the load balancer,
-which comes and goes with a cluster's second control plane.
+"""Create, configure and bypass the load balancer.
+
+A cluster gets a load balancer with its second control plane, and loses it with that node.
 """
 
 from __future__ import annotations
@@ -24,7 +25,8 @@ from kubedrill.providers import record
 from kubedrill.providers.base import File, Node, Provider
 from kubedrill.providers.nodes import of_role
 from kubedrill.providers.record import LOCALHOST, ClusterRecord
-from kubedrill.system.wait import until
+from kubedrill.system.shell import Result
+from kubedrill.system.wait import CheckResult, until
 from kubedrill.terminal.console import Reporter
 
 # Seconds until HAProxy has read its new configuration.
@@ -33,48 +35,41 @@ _RELOAD_SECONDS = 10
 
 @old_parameters(place="platform", grown="new_spec")
 def create(platform: Platform, cluster: Cluster, new_spec: ClusterSpec, console: Reporter) -> None:
-    """Create a load balancer in front of the only control plane,
-    and move the API endpoint there.
-    """
-    provider, name = platform.provider, new_spec.name
-    addresses = clusters.addresses(provider, name)
-    old_record = record.load(provider, name)
-    is_published = new_spec.kind.publishes_ports and not cluster.proxy
-    host, port = (
-        (LOCALHOST, facts.free_port()) if is_published else (addresses.endpoint(new_spec), 0)
-    )
+    """Create a load balancer in front of the only control plane, and move the endpoint there."""
+    provider = platform.provider
+    addresses = clusters.addresses(provider, new_spec.name)
+    old_address = addresses.endpoint(cluster.spec)
+    new_address = addresses.endpoint(new_spec)
+    old_record = record.load(provider, new_spec.name)
+
+    # The address and port at which this machine will reach the API.
+    if new_spec.kind.publishes_ports and not cluster.proxy:
+        host = LOCALHOST
+        port = facts.free_port()
+    else:
+        host = new_address
+        port = old_record.api.port
+    if old_record.balancer_port:  # an interrupted run has chosen the port already
+        port = old_record.balancer_port
     new_record = replace(
         old_record,
         first_api=old_record.first_api or old_record.api,
-        # The port of an interrupted run wins.
-        balancer_port=old_record.balancer_port or port or old_record.api.port,
+        balancer_port=port,
         unfinished={**old_record.unfinished, "add-node": "control-plane-2"},
     )
     record.save(provider, old_record, new_record)
+
     existing = {node.name: node for node in of_role(cluster.nodes, "load-balancer")}
-    future_cluster = Cluster(
-        new_spec, cluster.nodes, new_record.balancer_port, host, proxy=cluster.proxy
-    )
-    balancer = up.bring_up(
-        platform,
-        future_cluster,
-        up.ensure_node_images(platform, new_spec, console),
-        console,
-        existing,
-    ).start_balancer()
+    future_cluster = Cluster(new_spec, cluster.nodes, port, host, proxy=cluster.proxy)
+    images = up.ensure_node_images(platform, new_spec, console)
+    balancer = up.bring_up(platform, future_cluster, images, console, existing).start_balancer()
     # The second control plane does not exist yet.
-    _reload(
-        balancer,
-        {kubeadm_config.node_name(new_spec, "control-plane-1"): addresses.node("control-plane-1")},
-    )
-    control_planes, workers = (
+    first_name = kubeadm_config.node_name(new_spec, "control-plane-1")
+    _reload(balancer, {first_name: addresses.node("control-plane-1")})
+
+    endpoint.move(
         of_role(cluster.nodes, "control-plane"),
         of_role(cluster.nodes, "worker"),
-    )
-    old_address, new_address = addresses.endpoint(cluster.spec), addresses.endpoint(new_spec)
-    endpoint.move(
-        control_planes,
-        workers,
         old_address,
         new_address,
         console,
@@ -83,11 +78,8 @@ def create(platform: Platform, cluster: Cluster, new_spec: ClusterSpec, console:
     )
     if not new_spec.has_flannel:
         console.say(f"if your network plugin names the API's address, it still uses {old_address}")
-    record.save(
-        provider,
-        new_record,
-        replace(new_record, api=replace(new_record.api, port=new_record.balancer_port, host=host)),
-    )
+    new_api = replace(new_record.api, port=port, host=host)
+    record.save(provider, new_record, replace(new_record, api=new_api))
 
 
 @old_parameters(known="stored")
@@ -136,15 +128,12 @@ def bypass(
     The load balancer serves until it is removed.
     """
     addresses = clusters.addresses(provider, cluster.spec.name)
-    control_planes, workers = (
+    single_spec = cluster.spec.model_copy(update={"control_planes": 1})
+    old_address = addresses.endpoint(cluster.spec)
+    new_address = addresses.endpoint(single_spec)
+    endpoint.move(
         of_role(staying_nodes, "control-plane"),
         of_role(staying_nodes, "worker"),
-    )
-    single_spec = cluster.spec.model_copy(update={"control_planes": 1})
-    old_address, new_address = addresses.endpoint(cluster.spec), addresses.endpoint(single_spec)
-    endpoint.move(
-        control_planes,
-        workers,
         old_address,
         new_address,
         console,
@@ -154,24 +143,19 @@ def bypass(
 
 
 def configure(cluster: Cluster, spec: ClusterSpec, provider: Provider) -> None:
-    """Configure the load balancer for all control planes of a spec,
-    including those that have not joined yet.
-    """
+    """Configure the load balancer for all control planes of a spec, joined or not."""
     addresses = clusters.addresses(provider, spec.name)
     keys = [key for key in spec.node_keys() if key.startswith("control-plane")]
     control_planes = {kubeadm_config.node_name(spec, key): addresses.node(key) for key in keys}
-    balancer, unjoined_names = (
-        cluster.node("load-balancer"),
-        control_planes.keys() - find_joined(cluster.nodes).keys(),
-    )
+    balancer = cluster.node("load-balancer")
+    unjoined_names = control_planes.keys() - find_joined(cluster.nodes).keys()
     old_process = loadbalancer.process(balancer.run(loadbalancer.ask()).stdout)
     _reload(balancer, control_planes, unjoined_names)
     for name in unjoined_names:
         _admit(balancer, name, old_process)
     if unjoined_names:  # for the next start of HAProxy
-        balancer.write(
-            [File(loadbalancer.CONFIG_PATH, loadbalancer.haproxy_config(control_planes))]
-        )
+        config = loadbalancer.haproxy_config(control_planes)
+        balancer.write([File(loadbalancer.CONFIG_PATH, config)])
 
 
 def _admit(balancer: Node, name: str, old_process: str) -> None:
@@ -180,12 +164,14 @@ def _admit(balancer: Node, name: str, old_process: str) -> None:
     The command must reach the HAProxy process that the reload starts, because the process before it
     ends.
     """
+
+    def is_from_new_process(result: Result) -> CheckResult:
+        is_new = not old_process or loadbalancer.process(result.stdout) not in ("", old_process)
+        return is_new, result.output[-200:]
+
     until(
         lambda: balancer.run(loadbalancer.admit(name)),
-        lambda result: (
-            not old_process or loadbalancer.process(result.stdout) not in ("", old_process),
-            result.output[-200:],
-        ),
+        is_from_new_process,
         within=_RELOAD_SECONDS,
         every=0.02,
         what=f"the reload of the load balancer, with {name}",
@@ -199,14 +185,8 @@ def _reload(
 
     Closed servers get no requests yet.
     """
-    balancer.write(
-        [
-            File(
-                loadbalancer.CONFIG_PATH,
-                loadbalancer.haproxy_config(control_planes, closed_servers),
-            )
-        ]
-    )
+    config = loadbalancer.haproxy_config(control_planes, closed_servers)
+    balancer.write([File(loadbalancer.CONFIG_PATH, config)])
     # Open connections stay with the old process until they end.
     balancer.run(["systemctl", "reload-or-restart", "haproxy"], timeout=60)
 

@@ -1,4 +1,8 @@
-"""Drain a node. If disruption budgets keep pods there, the error names them."""
+"""Drain a node. If PodDisruptionBudgets keep pods there, the error names them.
+
+In all functions, `leader` is the control plane on which kubectl runs, and `name` is the name of the
+drained node, unless a docstring says otherwise.
+"""
 
 from __future__ import annotations
 
@@ -70,9 +74,8 @@ def require_new_pods(leader: Node, api: Kube, retry_command: str) -> None:
     if not result.status or "does not support dry run" in result.output:
         return
     if todo := refusals.todo(api, result.output, "kube-system"):
-        reason = re.sub(
-            r"^Error from server( \(\w+\))?: ", "", result.output.strip().splitlines()[-1]
-        )
+        last_line = result.output.strip().splitlines()[-1]
+        reason = re.sub(r"^Error from server( \(\w+\))?: ", "", last_line)
         raise KubedrillError(
             f"the API refuses new pods: {reason}", todo=[*todo, f"then: {retry_command}"]
         )
@@ -122,7 +125,7 @@ def drain(
 
 @old_parameters(first="leader")
 def protect_dns(leader: Node, name: str) -> None:
-    """Keep one pod of CoreDNS running while nodes are drained.
+    """Keep one pod of CoreDNS running while nodes are drained, with a budget called `name`.
 
     Without a disruption budget, both pods go at once if they share a node. If the user has a budget
     for CoreDNS already, none is added, because a pod with two budgets cannot be evicted.
@@ -135,32 +138,18 @@ def protect_dns(leader: Node, name: str) -> None:
         unprotect_dns(leader, name)
         return
     # Not --min-available: a budget with it would never let an only pod go.
-    leader.run(
-        [
-            "sh",
-            "-c",
-            f"kubectl --namespace kube-system create poddisruptionbudget {name} --selector {_DNS} "
-            "--max-unavailable 1 --dry-run=client -o yaml | kubectl apply -f -",
-        ],
-        timeout=60,
+    create = (
+        f"kubectl --namespace kube-system create poddisruptionbudget {name} --selector {_DNS} "
+        "--max-unavailable 1 --dry-run=client -o yaml | kubectl apply -f -"
     )
+    leader.run(["sh", "-c", create], timeout=60)
 
 
 @old_parameters(first="leader")
 def unprotect_dns(leader: Node, name: str) -> None:
-    """Remove the disruption budget of `protect_dns`, if there is one."""
-    leader.run(
-        [
-            "kubectl",
-            "--namespace",
-            "kube-system",
-            "delete",
-            "poddisruptionbudget",
-            name,
-            "--ignore-not-found",
-        ],
-        timeout=60,
-    )
+    """Remove the disruption budget called `name` that `protect_dns` created, if there is one."""
+    delete = ["kubectl", "--namespace", "kube-system", "delete", "poddisruptionbudget"]
+    leader.run([*delete, name, "--ignore-not-found"], timeout=60)
 
 
 @old_parameters(known="all_budgets")
@@ -178,9 +167,8 @@ def select_blocked_pods(
         if pod["metadata"].get("deletionTimestamp") or pod["status"].get("phase") != "Running":
             continue
         pod_budgets = [budget for budget in all_budgets if budget.selects(pod)]
-        if len(pod_budgets) > 1 or any(
-            budget.keeps(pod, hopeless=hopeless) for budget in pod_budgets
-        ):
+        has_several = len(pod_budgets) > 1  # Kubernetes refuses to evict such a pod
+        if has_several or any(budget.keeps(pod, hopeless=hopeless) for budget in pod_budgets):
             blocked_pods[named(pod)] = pod_budgets
     return blocked_pods
 
@@ -225,9 +213,7 @@ def _name_budgets(blocked_pods: Mapping[str, Sequence[Budget]]) -> list[str]:
 def _find_blocked_pods(
     leader: Node, name: str, flags: Sequence[str], *, hopeless: bool
 ) -> dict[str, list[Budget]]:
-    """Return the pods that `kubectl drain` would evict if disruption budgets allowed it,
-    each with its budgets.
-    """
+    """Return the pods that disruption budgets keep on a drained node, each with its budgets."""
     evicted_names = name_evicted_pods(leader, name, flags)
     all_budgets = list_budgets(leader) if evicted_names else []
     if not all_budgets:
@@ -266,16 +252,13 @@ def _build_budget_error(
 def _build_kubectl_error(
     leader: Node, name: str, error: CommandFailed, retry_command: str
 ) -> KubedrillError:
-    """Return the error for a drain that failed,
-    with the reason of kubectl or the API server in its first line.
-    """
-    match = _REASONS.search(error.output)
-    reason, *other_reasons = (
-        match[1].strip().splitlines() if match else (error.what, *error.evidence)
-    )
-    return _build_error(
-        leader, name, reason, other_reasons, refusals.todo(None, reason, ""), retry_command
-    )
+    """Return the error for a failed drain, with kubectl's or the API server's reason first."""
+    if match := _REASONS.search(error.output):
+        reasons = match[1].strip().splitlines()
+    else:
+        reasons = [error.what, *error.evidence]
+    todo = refusals.todo(None, reasons[0], "")
+    return _build_error(leader, name, reasons[0], reasons[1:], todo, retry_command)
 
 
 def _build_error(
@@ -290,18 +273,15 @@ def _build_error(
 
     It says whether the node stays cordoned.
     """
-    is_cordoned = (
-        leader.run(["kubectl", "get", "node", name, "-o", "jsonpath={.spec.unschedulable}"]).stdout
-        == "true"
-    )
-    state = f"{name} stays cordoned" if is_cordoned else f"{name} was not cordoned"
-    uncordon_advice = (
-        [f"or let {name} take pods again: kubectl uncordon {name}"] if is_cordoned else []
-    )
+    get_unschedulable = ["kubectl", "get", "node", name, "-o", "jsonpath={.spec.unschedulable}"]
+    advice = [*todo, f"then continue: {retry_command}"]
+    if leader.run(get_unschedulable).stdout == "true":
+        state = f"{name} stays cordoned"
+        advice.append(f"or let {name} take pods again: kubectl uncordon {name}")
+    else:
+        state = f"{name} was not cordoned"
     return KubedrillError(
-        f"{name} cannot be drained: {reason}",
-        evidence=[*evidence, state],
-        todo=[*todo, f"then continue: {retry_command}", *uncordon_advice],
+        f"{name} cannot be drained: {reason}", evidence=[*evidence, state], todo=advice
     )
 
 
@@ -319,9 +299,8 @@ def _explain_block(pod: str, pod_budgets: Sequence[Budget]) -> str:
 
 
 def _get_items(leader: Node, kind: str, *flags: str) -> list[dict[str, Any]]:
-    output = leader.run(
-        ["kubectl", "get", kind, *flags, "-o", "json"], timeout=60, show=False
-    ).stdout
+    command = ["kubectl", "get", kind, *flags, "-o", "json"]
+    output = leader.run(command, timeout=60, show=False).stdout
     items: list[dict[str, Any]] = json.loads(output)["items"]
     return items
 

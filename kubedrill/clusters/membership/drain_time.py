@@ -1,4 +1,4 @@
-"""Estimate how long a drain may take, from what its pods say. Pure."""
+"""Estimate how long a drain may take, from the specs of its pods. All functions are pure."""
 
 from __future__ import annotations
 

@@ -60,7 +60,8 @@ def move(
         flannel: False if the user installs the network plugin, which is left alone.
         proxy: whether the cluster has kube-proxy.
     """
-    leader, slow = control_planes[0], control_plane_flags.slowness_of(control_planes[0])
+    leader = control_planes[0]
+    slow = control_plane_flags.slowness_of(leader)
     is_balancer = new_address not in [node.address for node in control_planes]
     with console.step(f"adding {new_address} to kubeadm's configuration and the API's certificate"):
         configuration = with_endpoint(leader.run(READ).stdout, new_address)
@@ -75,27 +76,14 @@ def move(
     with console.step(f"API responding at {new_address}"):
         _await_api_at(leader, new_address, speed.limit(_SERVE_SECONDS, slow))
 
-    *clients, last_client = [
-        "kubelets",
-        "kubeconfigs",
-        *_list_daemons(flannel=flannel, proxy=proxy),
-    ]
+    daemons = _list_daemons(flannel=flannel, proxy=proxy)
+    *clients, last_client = ["kubelets", "kubeconfigs", *daemons]
     with console.step(f"moving {', '.join(clients)} and {last_client} to {new_address}"):
         _point_clients(control_planes, workers, old_address, new_address, proxy=proxy)
         if flannel:
             variable = f"KUBERNETES_SERVICE_HOST={new_address}"
-            leader.run(
-                [
-                    "kubectl",
-                    "--namespace",
-                    FLANNEL_NAMESPACE,
-                    "set",
-                    "env",
-                    "daemonset",
-                    _FLANNEL,
-                    variable,
-                ]
-            )
+            set_variable = ["set", "env", "daemonset", _FLANNEL, variable]
+            leader.run(["kubectl", "--namespace", FLANNEL_NAMESPACE, *set_variable])
 
 
 def _list_daemons(*, flannel: bool, proxy: bool) -> dict[str, tuple[str, str]]:
@@ -121,19 +109,11 @@ def _renew_api_certificate(node: Node, configuration: str) -> None:
 
 def _await_api_at(leader: Node, address: str, within: float) -> None:
     """Wait until the API is ready at an address, with a certificate that names this address."""
-    curl = [
-        "curl",
-        "--silent",
-        "--show-error",
-        "--max-time",
-        "5",
-        "--cacert",
-        "/etc/kubernetes/pki/ca.crt",
-    ]
+    curl = ["curl", "--silent", "--show-error", "--max-time", "5"]
+    url = f"https://{address}:{API_PORT}/readyz"
+    request = [*curl, "--cacert", "/etc/kubernetes/pki/ca.crt", url]
     until(
-        lambda: leader.run(
-            [*curl, f"https://{address}:{API_PORT}/readyz"], check=False, show=False
-        ),
+        lambda: leader.run(request, check=False, show=False),
         lambda result: (result.stdout == "ok", result.output.strip()),
         within=within,
         every=0.5,
@@ -149,45 +129,27 @@ def _point_clients(
     *,
     proxy: bool,
 ) -> None:
-    """Replace the API's address in the kubeconfigs of administrators, workers and kube-proxy,
-    and in cluster-info.
+    """Replace the API's address in kubeconfigs: of administrators, workers and kube-proxy.
+
+    The ConfigMap cluster-info has one, too.
     """
     edit = f"s#https://{old_address}:{API_PORT}#https://{new_address}:{API_PORT}#"
+    admin_files = "$(ls admin.conf super-admin.conf 2>/dev/null)"
     for node in control_planes:
         # A control plane's kubelet talks to its own API server, so its kubeconfig stays as it is.
-        node.run(
-            [
-                "sh",
-                "-c",
-                (
-                    f"cd /etc/kubernetes && sed -i '{edit}' $(ls admin.conf super-admin.conf "
-                    "2>/dev/null)"
-                ),
-            ]
-        )
+        node.run(["sh", "-c", f"cd /etc/kubernetes && sed -i '{edit}' {admin_files}"])
     for node in workers:
         node.run(["sh", "-c", f"sed -i '{edit}' {KUBELET_KUBECONFIG} && systemctl restart kubelet"])
     config_maps = [("kube-public", "cluster-info")]
     if proxy:
         config_maps.append(("kube-system", "kube-proxy"))
     for namespace, name in config_maps:
-        script = (
-            f"kubectl -n {namespace} get configmap {name} -o yaml | sed '{edit}' | kubectl "
-            "replace -f -"
-        )
+        get = f"kubectl -n {namespace} get configmap {name} -o yaml"
+        script = f"{get} | sed '{edit}' | kubectl replace -f -"
         control_planes[0].run(["sh", "-c", script], timeout=60)
     if proxy:
-        control_planes[0].run(
-            [
-                "kubectl",
-                "--namespace",
-                "kube-system",
-                "rollout",
-                "restart",
-                "daemonset",
-                "kube-proxy",
-            ]
-        )
+        restart = ["rollout", "restart", "daemonset", "kube-proxy"]
+        control_planes[0].run(["kubectl", "--namespace", "kube-system", *restart])
 
 
 @old_parameters(first="leader")
@@ -214,27 +176,21 @@ def finish_move_back(
                 )
     with console.step(f"{leader.name}: flags for a single control plane"):
         slow = control_plane_flags.slowness_of(leader)
-        configuration = control_plane_flags.replace_flags(
-            leader.run(READ).stdout, slow, is_single=True
-        )
-        leader.write(
-            [File(CONFIG, phase_config(configuration, leader.name, leader.address), 0o600)]
-        )
+        old_configuration = leader.run(READ).stdout
+        configuration = control_plane_flags.replace_flags(old_configuration, slow, is_single=True)
+        config_file = phase_config(configuration, leader.name, leader.address)
+        leader.write([File(CONFIG, config_file, 0o600)])
         leader.run(_UPLOAD, timeout=60)
         control_plane_flags.apply(leader, configuration, slow)
 
 
 def with_endpoint(configuration: str, address: str) -> str:
-    """Return a ClusterConfiguration with another endpoint,
-    whose address is also added to the certificate's names.
-    """
+    """Return a ClusterConfiguration with another endpoint, which its certificate names, too."""
     cluster = yaml.safe_load(configuration)
     server = cluster.setdefault("apiServer", None) or {}
     cluster["controlPlaneEndpoint"] = f"{address}:{API_PORT}"
-    cluster["apiServer"] = {
-        **server,
-        "certSANs": sorted({*(server.get("certSANs") or []), address}),
-    }
+    certificate_names = {*(server.get("certSANs") or []), address}
+    cluster["apiServer"] = {**server, "certSANs": sorted(certificate_names)}
     return to_yaml([cluster])
 
 

@@ -47,8 +47,11 @@ class NodeRemoval:
         new_spec: ClusterSpec,
         console: Reporter,
     ) -> None:
-        self._provider, self._cluster, self._console = provider, cluster, console
-        self._key, self._new_spec = key, new_spec
+        self._provider = provider
+        self._cluster = cluster
+        self._console = console
+        self._key = key
+        self._new_spec = new_spec
         self._name = node_name(new_spec, key)
         self._record = record.load(provider, new_spec.name)
         self._is_control_plane = key.startswith("control-plane")
@@ -65,9 +68,10 @@ class NodeRemoval:
     def run(self, *, drained: bool, unbalanced: Callable[[], None], delete_data: bool) -> Cluster:
         """Remove the node, and return the smaller cluster once it is healthy.
 
-        `scaling.remove` has the arguments.
+        See `scaling.remove` for the arguments.
         """
-        name, console = self._name, self._console
+        name = self._name
+        console = self._console
         data = LeavingData(self._cluster, name, console, delete_data)
         self._require_preconditions(delete_data)
         leader = self._cluster.node("control-plane-1")
@@ -108,7 +112,8 @@ class NodeRemoval:
 
         Nothing has been changed yet.
         """
-        cluster_name, api = self._new_spec.name, self._direct_api
+        cluster_name = self._new_spec.name
+        api = self._direct_api
         if api and self._balancer and not delete_data:
             balancer.require_no_registry(self._balancer, cluster_name)
         elif api and not self._balancer:  # an interrupted removal has removed it
@@ -152,15 +157,13 @@ class NodeRemoval:
             until_api_serves(leader, self._cluster.limit(_API_SECONDS))
 
     def _leave_control_plane(self, leader: Node, running_node: Node | None) -> None:
-        """Take the node out of the load balancer, stop its API server,
-        and remove its member of etcd.
-        """
-        provider, console = self._provider, self._console
+        """Take the node out of the load balancer and out of etcd, and stop its API server."""
+        provider = self._provider
+        console = self._console
         if self._direct_api:
             unfinished = {**self._record.unfinished, "remove-node": self._key}
-            self._record = record.save(
-                provider, self._record, replace(self._record, unfinished=unfinished)
-            )
+            new_record = replace(self._record, unfinished=unfinished)
+            self._record = record.save(provider, self._record, new_record)
             balancer.bypass(provider, self._cluster, self._other_nodes, console)
         if self._balancer:  # even if it is removed soon: users' kubeconfigs still name it
             balancer.configure(self._cluster, self._new_spec, provider)
@@ -168,15 +171,13 @@ class NodeRemoval:
             _stop_api_server(leader, running_node, console)
         if self._has_etcd_member:
             with console.step(f"{self._name}: removed from etcd"):
-                etcd.forget_member(
-                    leader, clusters.addresses(provider, self._new_spec.name).node(self._key)
-                )
+                addresses = clusters.addresses(provider, self._new_spec.name)
+                etcd.forget_member(leader, addresses.node(self._key))
 
     def _remove_unused_balancer(self, leader: Node, before_removal: Callable[[], None]) -> None:
-        """If one control plane is left, remove the load balancer,
-        and point the user's kubeconfig at that node.
-        """
-        if not (api := self._direct_api):
+        """If one control plane is left, remove the load balancer, and update the kubeconfig."""
+        api = self._direct_api
+        if not api:
             return
         endpoint.finish_move_back(
             leader,
@@ -188,9 +189,10 @@ class NodeRemoval:
         if self._balancer:
             registry.forget(self._other_nodes, self._balancer.address)
             self._balancer.remove()
-        publishing.republish(
-            replace(self._cluster, nodes=(leader,), api_port=api.port, api_host=api.host)
+        direct_cluster = replace(
+            self._cluster, nodes=(leader,), api_port=api.port, api_host=api.host
         )
+        publishing.republish(direct_cluster)
 
     def _save_record(self) -> None:
         """Store the smaller spec, and that no removal or addition of this node is unfinished."""
@@ -226,11 +228,8 @@ def _has_node_object(leader: Node, name: str) -> bool:
 
     A node whose join was interrupted has nothing to drain.
     """
-    return bool(
-        leader.run(
-            ["kubectl", "get", "node", name, "--ignore-not-found", "-o", "name"]
-        ).stdout.strip()
-    )
+    result = leader.run(["kubectl", "get", "node", name, "--ignore-not-found", "-o", "name"])
+    return bool(result.stdout.strip())
 
 
 def _stop_api_server(leader: Node, node: Node, console: Reporter) -> None:
@@ -241,12 +240,11 @@ def _stop_api_server(leader: Node, node: Node, console: Reporter) -> None:
     not wait for the end of the process, which takes up to 30 s.
     """
     get_slice = ["kubectl", "--namespace", "default", "get", "endpointslice", "kubernetes"]
+    get_addresses = [*get_slice, "-o", "jsonpath={.endpoints[*].addresses[*]}"]
     with console.step(f"{node.name}: API server stopped"):
         node.run(["rm", "-f", "/etc/kubernetes/manifests/kube-apiserver.yaml"])
         until(
-            lambda: leader.run(
-                [*get_slice, "-o", "jsonpath={.endpoints[*].addresses[*]}"]
-            ).stdout.split(),
+            lambda: leader.run(get_addresses).stdout.split(),
             lambda addresses: (node.address not in addresses, " ".join(addresses)),
             within=_SHUTDOWN_SECONDS,
             every=0.5,

@@ -85,13 +85,11 @@ def add(
         balancer.create(platform, cluster, new_spec, console)
 
     stored = record.load(platform.provider, spec.name)
-    record.save(
-        platform.provider, stored, replace(stored, spec=new_spec, unfinished={"add-node": new_key})
-    )
+    new_record = replace(stored, spec=new_spec, unfinished={"add-node": new_key})
+    record.save(platform.provider, stored, new_record)
     if new_spec.control_planes > 1:
-        balancer.configure(
-            clusters.attach(platform.provider, spec.name), new_spec, platform.provider
-        )
+        cluster = clusters.attach(platform.provider, spec.name)
+        balancer.configure(cluster, new_spec, platform.provider)
     cluster = up.up_while_locked(platform, new_spec, console, source="auto", keep=True, merge=False)
     if control_plane and new_spec.control_planes == 2 and new_spec.etcd == "stacked":
         console.say("with two control planes, etcd tolerates no failure: add a third one")
@@ -124,7 +122,7 @@ def remove(
         cluster: all nodes but the removed one must be running.
         name: the last node of its role. A dead node is not drained. After an interrupted removal,
             the node may be missing already. If it is the second of two control planes and dead,
-            etcd has lost its majority: the remaining member then forms a new cluster with its data.
+            etcd has lost its quorum: the remaining member then forms a new cluster with its data.
         unbalanced: called if the load balancer is removed too, when nobody needs it any more but it
             still exists.
         delete_data: remove the node even if volumes or registries are on its disk.
@@ -138,9 +136,10 @@ def remove(
     """
     spec = cluster.spec
     key = name.removeprefix(f"{spec.name}-")
-    cluster.require_finished(
-        ignore=["add-node", "remove-node" if key == cluster.removing else "add-node"]
-    )
+    if key == cluster.removing:
+        cluster.require_finished(ignore=["add-node", "remove-node"])
+    else:
+        cluster.require_finished(ignore=["add-node"])
     if key not in spec.node_keys():
         key = cluster.node(name).name.removeprefix(f"{spec.name}-")
     removal = NodeRemoval(provider, cluster, key, _remove_from_spec(spec, key), console)
@@ -182,10 +181,11 @@ def _remove_from_spec(spec: ClusterSpec, key: str) -> ClusterSpec:
 def _add_to_spec(spec: ClusterSpec, role: str) -> ClusterSpec:
     """Return the spec with one more node of a role."""
     count = getattr(spec, _COUNTS[role])
-    if count >= (MAX_WORKERS if role == "worker" else MAX_CONTROL_PLANES):
+    maximum = MAX_WORKERS if role == "worker" else MAX_CONTROL_PLANES
+    if count >= maximum:
+        plural = "workers" if role == "worker" else "control planes"
         raise InvalidSpec(
-            f"{spec.name} has {count} {'workers' if role == 'worker' else 'control planes'}, the "
-            "maximum",
+            f"{spec.name} has {count} {plural}, the maximum",
             todo=[f"remove some first: invoke remove-node NODE --name {spec.name}"],
         )
     try:
