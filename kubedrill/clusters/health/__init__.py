@@ -1,1 +1,1 @@
-"""Tell how a cluster is, and why it does not work: `invoke status` and `invoke logs`."""
+"""Report a cluster's health, and why it does not work: `invoke status` and `invoke logs`."""

@@ -54,117 +54,134 @@ def expired(nodes: Sequence[Node]) -> dict[str, dict[str, str]]:
     """Return the expired certificates of the nodes that run: {node: {path: its last moment}}."""
     running = [node for node in nodes if node.role != "load-balancer" and node.state() == "running"]
 
-    def look(node: Node) -> dict[str, str]:
-        return ended(
-            node.run(["sh", "-c", LOOK], check=False, show=False, timeout=_SECONDS).stdout,
-            time.time(),
-        )
+    def find_expired(node: Node) -> dict[str, str]:
+        result = node.run(["sh", "-c", LOOK], check=False, show=False, timeout=_SECONDS)
+        return ended(result.stdout, time.time())
 
     with ThreadPoolExecutor(max_workers=8) as pool:
-        found = dict(zip([node.name for node in running], pool.map(look, running), strict=True))
-    return {name: certificates for name, certificates in found.items() if certificates}
+        results = list(pool.map(find_expired, running))
+    return {
+        node.name: expiries for node, expiries in zip(running, results, strict=True) if expiries
+    }
 
 
 def ended(said: str, now: float) -> dict[str, str]:
     """Return the certificates that have expired at a moment: {path: last moment}.
 
     Args:
+        said: the output of the script LOOK.
         now: in seconds since 1970.
     """
     lines = said.splitlines()
     paths = [line.removesuffix(":") for line in lines if line.endswith(":")]
-    ends = [ssl.cert_time_to_seconds(line) for line in lines if line.endswith(" GMT")]
+    expiry_times = [ssl.cert_time_to_seconds(line) for line in lines if line.endswith(" GMT")]
     return {
-        path: time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(end))
-        for path, end in zip(paths, ends, strict=False)
-        if end <= now
+        path: time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(expiry_time))
+        for path, expiry_time in zip(paths, expiry_times, strict=False)
+        if expiry_time <= now
     }
 
 
 def told(found: Mapping[str, Mapping[str, str]]) -> list[str]:
-    """Return expired certificates in words, one line for each node."""
-    return [f"{node}: {', '.join(its)} (since {min(its.values())})" for node, its in found.items()]
+    """Return a result of `expired` in words, one line for each node."""
+    return [
+        f"{node}: {', '.join(expiries)} (since {min(expiries.values())})"
+        for node, expiries in found.items()
+    ]
 
 
 def renew(cluster: Cluster, console: Steps) -> bool:
-    """Renew the certificates of all control planes and etcd nodes, and expired ones of kubelets,
-    if any has expired.
+    """Renew a cluster's certificates if any has expired.
 
+    Control planes and etcd nodes get all certificates anew, and a kubelet only an expired one.
     Their static pods and kubelets are restarted, and the user's kubeconfig is updated.
 
     Returns:
         Whether any certificate had expired.
     """
-    found = expired(cluster.nodes)
-    if not found:
+    expired_by_node = expired(cluster.nodes)
+    if not expired_by_node:
         return False
     name = cluster.spec.name
-    if any(path.endswith("ca.crt") for its in found.values() for path in its):
-        raise KubedrillError(
-            f"a CA of {name} has expired, and with it all its certificates",
-            evidence=told(found),
-            todo=[f"create the cluster again: invoke down --name {name}"],
-        )
+    _require_valid_cas(name, expired_by_node)
     dry_run.stop_before_change(f"renew the expired certificates of {name}")
     running = [node for node in cluster.nodes if node.state() == "running"]
-    planes, members = of_role(running, "control-plane"), of_role(running, "etcd")
-    restarted = [node for node in running if node in (*planes, *members) or node.name in found]
-    counts = ", ".join(f"{len(its)} on {node}" for node, its in found.items())
+    control_planes = of_role(running, "control-plane")
+    etcd_nodes = of_role(running, "etcd")
+    nodes_to_restart = [
+        node
+        for node in running
+        if node in control_planes or node in etcd_nodes or node.name in expired_by_node
+    ]
+    counts = ", ".join(f"{len(paths)} on {node}" for node, paths in expired_by_node.items())
     with console.step(f"renewed certificates, since some had expired: {counts}"):
-        for node in members:
+        for node in etcd_nodes:
             node.run(["sh", "-c", _RENEW_MEMBER], timeout=_SECONDS)
-        for node in planes:
-            if members:
-                external_etcd.copy_client_certificate(members[0], node)
+        for node in control_planes:
+            if etcd_nodes:
+                external_etcd.copy_client_certificate(etcd_nodes[0], node)
             node.run(
                 ["kubeadm", "certs", "renew", "all", "--config", "/dev/stdin"],
-                stdin=_config(cluster, node),
+                stdin=_render_kubeadm_config(cluster, node),
                 timeout=_SECONDS,
             )
         for node in running:
-            if kubeadm_config.KUBELET_CERTIFICATE in found.get(node.name, {}):
-                _renew_kubelet(cluster, planes[0], node)
+            if kubeadm_config.KUBELET_CERTIFICATE in expired_by_node.get(node.name, {}):
+                _renew_kubelet(cluster, control_planes[0], node)
         with ThreadPoolExecutor(max_workers=8) as pool:
-            list(
-                pool.map(lambda node: node.run(["sh", "-c", _RESTART], timeout=_SECONDS), restarted)
-            )
+            list(pool.map(_restart, nodes_to_restart))
     publishing.republish(cluster, renewed=True)
     return True
 
 
-def _renew_kubelet(cluster: Cluster, plane: Node, node: Node) -> None:
+def _require_valid_cas(name: str, expired_by_node: Mapping[str, Mapping[str, str]]) -> None:
+    for paths in expired_by_node.values():
+        if any(path.endswith("ca.crt") for path in paths):
+            raise KubedrillError(
+                f"a CA of {name} has expired, and with it all its certificates",
+                evidence=told(expired_by_node),
+                todo=[f"create the cluster again: invoke down --name {name}"],
+            )
+
+
+def _restart(node: Node) -> None:
+    node.run(["sh", "-c", _RESTART], timeout=_SECONDS)
+
+
+def _renew_kubelet(cluster: Cluster, control_plane: Node, node: Node) -> None:
     """Give a kubelet a new client certificate, signed on a control plane.
 
     Without one, the kubelet does not start.
     """
     user = ["--client-name", f"system:node:{node.name}", "--org", "system:nodes"]
-    made = plane.run(
+    result = control_plane.run(
         ["kubeadm", "kubeconfig", "user", "--config", "/dev/stdin", *user],
-        stdin=_config(cluster, plane),
+        stdin=_render_kubeadm_config(cluster, control_plane),
         timeout=_SECONDS,
         show=False,
     )
-    node.write([File(_KUBELET_RENEWED, pem_of(made.stdout), 0o600)])
+    node.write([File(_KUBELET_RENEWED, pem_of(result.stdout), 0o600)])
     node.run(["ln", "-sfn", _KUBELET_RENEWED, kubeadm_config.KUBELET_CERTIFICATE])
 
 
-def _config(cluster: Cluster, node: Node) -> str:
+def _render_kubeadm_config(cluster: Cluster, node: Node) -> str:
     """Return kubeadm's configuration for new certificates.
 
     Their names and addresses are those of the old ones.
     """
-    server, (certificate, key) = etcd_client("127.0.0.1"), kubeadm_config.ETCD_CLIENT
-    external = {
-        "endpoints": [server],
-        "caFile": kubeadm_config.ETCD_CA,
-        "certFile": certificate,
-        "keyFile": key,
-    }
-    settings = {
+    settings: dict[str, object] = {
         "apiVersion": kubeadm_config.API,
         "kind": "ClusterConfiguration",
         "kubernetesVersion": cluster.spec.version(),
         "encryptionAlgorithm": "ECDSA-P256",
-        **({"etcd": {"external": external}} if cluster.spec.etcd == "external" else {}),
     }
+    if cluster.spec.etcd == "external":
+        certificate, key = kubeadm_config.ETCD_CLIENT
+        external = {
+            "endpoints": [etcd_client("127.0.0.1")],
+            "caFile": kubeadm_config.ETCD_CA,
+            "certFile": certificate,
+            "keyFile": key,
+        }
+        settings["etcd"] = {"external": external}
     return kubeadm_config.phase_config(to_yaml([settings]), node.name, node.address)

@@ -24,7 +24,10 @@ def is_protected(mountinfo: str) -> bool:
 
 def describe_danger(spec: ClusterSpec, node: Node) -> list[str]:
     """Return a warning and its cure if a running node does not protect the host; else nothing."""
-    if spec.kind.virtual or is_protected(node.run(["cat", "/proc/1/mountinfo"], show=False).stdout):
+    if spec.kind.virtual:
+        return []
+    mountinfo = node.run(["cat", "/proc/1/mountinfo"], show=False).stdout
+    if is_protected(mountinfo):
         return []
     return [
         f"in {spec.name}, {_DANGER}, as Cilium does",

@@ -30,7 +30,7 @@ for tree; do
     echo
 done
 """
-_STATES = (
+_STATE_COMMANDS = (
     ("crictl-ps.txt", ["crictl", "ps", "--all"]),
     ("addresses.txt", ["ip", "address"]),
     ("routes.txt", ["ip", "route"]),
@@ -54,12 +54,11 @@ def collect(nodes: Sequence[Node], folder: Path) -> list[str]:
             evidence=[str(error)],
             todo=["choose another directory: invoke logs --out DIRECTORY"],
         ) from error
+    problems = []
     with ThreadPoolExecutor(max_workers=4) as pool:
-        return [
-            line
-            for lines in pool.map(lambda node: _collect(node, folder / node.name), nodes)
-            for line in lines
-        ]
+        for node_problems in pool.map(lambda node: _collect(node, folder / node.name), nodes):
+            problems += node_problems
+    return problems
 
 
 def _collect(node: Node, directory: Path) -> list[str]:
@@ -86,10 +85,9 @@ def _collect(node: Node, directory: Path) -> list[str]:
             problems.append(f"{node.name}: {tree}: {error.what}")
     try:
         if node.state() == "running":
-            for name, argv in _STATES:
-                (directory / name).write_text(
-                    node.run(argv, check=False, show=False, timeout=20).output
-                )
+            for name, command in _STATE_COMMANDS:
+                result = node.run(command, check=False, show=False, timeout=20)
+                (directory / name).write_text(result.output)
     except KubedrillError as error:
         problems.append(f"{node.name}: {error.what}")
     return problems
@@ -119,11 +117,13 @@ def unpack(tree: bytes, folder: Path) -> None:
 
 def texts_of(tree: bytes) -> dict[str, str]:
     """Return the text of each file in a tar, by the file's name in the tar."""
+    texts = {}
     with tarfile.open(fileobj=io.BytesIO(tree)) as tar:
-        opened = ((member.name, tar.extractfile(member)) for member in tar)
-        return {
-            name: file.read().decode(errors="replace") for name, file in opened if file is not None
-        }
+        for member in tar:
+            file = tar.extractfile(member)
+            if file is not None:
+                texts[member.name] = file.read().decode(errors="replace")
+    return texts
 
 
 def text_of(tree: bytes) -> str:

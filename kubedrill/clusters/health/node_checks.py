@@ -10,7 +10,8 @@ from kubedrill.errors import KubedrillError
 from kubedrill.providers.base import Node
 from kubedrill.providers.metadata import JOINED
 
-RESET, NO_ETCD = "reset", "no-etcd"
+RESET = "reset"
+NO_ETCD = "no-etcd"
 # Only the process of etcd is looked at. A request to it could time out on a busy host. A process
 # that was stopped by a signal, or is a zombie, does not count.
 SCRIPT = f"""[ -e {JOINED} ] || exit 0

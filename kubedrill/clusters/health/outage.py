@@ -1,6 +1,4 @@
-"""Find out why the API of a cluster does not answer: etcd has no majority,
-or certificates have expired.
-"""
+"""Find out why a cluster's API is down: etcd has no quorum, or certificates have expired."""
 
 from __future__ import annotations
 
@@ -25,48 +23,49 @@ _API_MANIFESTS = (
     "/etc/kubernetes/manifests/kube-apiserver.yaml",
     "/etc/kubernetes/selfhosted/checkpoint/kube-apiserver.json",
 )
-# Seconds for one answer of the API.
-_ANSWER = 5
+# Seconds for one response of the API.
+_RESPONSE_SECONDS = 5
 # Seconds that a node may take for its static pods after its kubelet was started; several times as
 # long if it is slow.
 STARTING = 60
 # Prints how often systemd had to start a kubelet again, and for how many seconds it has been
 # running: 0 if it has not started yet.
-_KUBELET = [
+_READ_KUBELET_AGE = [
     "sh",
     "-c",
     "read -r up idle </proc/uptime; show() { systemctl show kubelet --property=$1 --value; }; "
     "again=$(show NRestarts); since=$(show ActiveEnterTimestampMonotonic); "
     "echo ${again:-0} $((${since:-0} ? ${up%.*} - ${since:-0} / 1000000 : 0))",
 ]
+# The states of an etcd member that count for the quorum.
+_MEMBER_RUNS = "its member runs"
+_MEMBER_STARTS = "its kubelet is starting"
 
 
 def answers(cluster: Cluster) -> bool:
     """Return whether the API is ready now."""
     try:
-        return Kube(cluster.admin_conf(), timeout=cluster.limit(_ANSWER)).readyz() == "ok"
+        return Kube(cluster.admin_conf(), timeout=cluster.limit(_RESPONSE_SECONDS)).readyz() == "ok"
     except ApiUnavailable:
         return False
 
 
 def require_api(cluster: Cluster) -> None:
-    """Raise if the API does not answer, and the reason is known.
+    """Raise if the API does not respond, and the reason is known.
 
     A command would otherwise wait for it in vain.
 
     Raises:
-        Hopeless: etcd has no majority, or certificates have expired.
+        Hopeless: etcd has no quorum, or certificates have expired.
     """
     if not answers(cluster) and (reason := why(cluster)):
         raise reason
 
 
 def has_api_manifest(cluster: Cluster) -> bool:
-    """Return whether any control plane has the static pod of an API server,
-    or a checkpoint that starts one.
-    """
-    planes = [node for node in cluster.nodes if node.role == "control-plane"]
-    return any(has_file(node, path) for node in planes for path in _API_MANIFESTS)
+    """Return whether any control plane has an API server's static pod, or a checkpoint of one."""
+    control_planes = [node for node in cluster.nodes if node.role == "control-plane"]
+    return any(has_file(node, path) for node in control_planes for path in _API_MANIFESTS)
 
 
 def require_no_reset(cluster: Cluster) -> None:
@@ -79,85 +78,86 @@ def require_no_reset(cluster: Cluster) -> None:
 
 
 def why(cluster: Cluster) -> Hopeless | None:
-    """Return why the API does not answer; None if etcd has a majority and all
-    certificates are valid.
-    """
+    """Return why the API does not respond; None if etcd has a quorum and certificates are valid."""
     try:
+        if error := expired(cluster):
+            return error
         # While a control plane comes or goes, etcd may have a member less than the settings say.
-        changing = "control-plane" in f"{cluster.adding} {cluster.removing}"
-        return expired(cluster) or (None if changing else without_majority(cluster))
-    except KubedrillError:  # a node that does not answer says nothing
+        if "control-plane" in cluster.adding or "control-plane" in cluster.removing:
+            return None
+        return without_majority(cluster)
+    except KubedrillError:  # a node that does not respond proves nothing
         return None
 
 
 def expired(cluster: Cluster) -> Hopeless | None:
     """Return the error that names expired certificates, if there are any."""
-    found = certificates.expired(cluster.nodes)
-    if not found:
+    expired_by_node = certificates.expired(cluster.nodes)
+    if not expired_by_node:
         return None
-    since = min(end for its in found.values() for end in its.values())
+    first_expiry = min(min(expiries.values()) for expiries in expired_by_node.values())
     return Hopeless(
-        f"certificates of {cluster.spec.name} have expired, the first one on {since}",
-        evidence=certificates.told(found),
+        f"certificates of {cluster.spec.name} have expired, the first one on {first_expiry}",
+        evidence=certificates.told(expired_by_node),
         todo=[f"renew them: invoke start --name {cluster.spec.name}"],
     )
 
 
 def without_majority(cluster: Cluster) -> Hopeless | None:
-    """Return the error that names the members of etcd that do not run,
-    if the others are no majority.
+    """If etcd has no quorum, return the error that names the members that are down.
 
-    A member that a kubelet is still starting counts as one that runs.
+    A member that a kubelet is still starting counts as running.
     """
-    name, members = cluster.spec.name, etcd.etcd_nodes(cluster.nodes)
-    count = len(cluster.spec.etcd_keys()) or cluster.spec.control_planes
+    name = cluster.spec.name
+    members = etcd.etcd_nodes(cluster.nodes)
+    member_count = len(cluster.spec.etcd_keys()) or cluster.spec.control_planes
     with ThreadPoolExecutor(max_workers=len(members) or 1) as pool:
-        found = pool.map(lambda node: _state(node, cluster.slow), members)
-        states = dict(zip([node.name for node in members], found, strict=True))
-    running, needed = sum(state in (_RUNS, _STARTS) for state in states.values()), count // 2 + 1
-    if running >= needed:
+        descriptions = pool.map(lambda node: _describe_member(node, cluster.slow), members)
+        states = dict(zip([node.name for node in members], descriptions, strict=True))
+    running_count = sum(state in (_MEMBER_RUNS, _MEMBER_STARTS) for state in states.values())
+    quorum = member_count // 2 + 1
+    if running_count >= quorum:
         return None
+    verb = "runs" if running_count == 1 else "run"
     return Hopeless(
         f"etcd of {name} has no quorum: "
-        f"{running} of {count} members run{'s' * (running == 1)}, {needed} needed",
+        f"{running_count} of {member_count} members {verb}, {quorum} needed",
         evidence=[f"{node}: {state}" for node, state in states.items()],
-        todo=_ways(name, states, count),
+        todo=_suggest_remedies(name, states, member_count),
     )
 
 
-_RUNS, _STARTS = "its member runs", "its kubelet is starting"
-
-
 def is_starting(node: Node, slow: float) -> bool:
-    """Return whether a running node may still lack static pods,
-    because its kubelet was started a moment ago.
-    """
-    again, seconds = [
-        *node.run(_KUBELET, check=False, show=False, timeout=30).stdout.split(),
-        "",
-        "",
-    ][:2]
-    return again == "0" and seconds.isdigit() and int(seconds) < speed.limit(STARTING, slow)
+    """Return whether a node's kubelet started so recently that static pods may still be missing."""
+    words = node.run(_READ_KUBELET_AGE, check=False, show=False, timeout=30).stdout.split()
+    if len(words) < 2:
+        return False
+    restarts, seconds = words[:2]
+    return restarts == "0" and seconds.isdigit() and int(seconds) < speed.limit(STARTING, slow)
 
 
-def _state(node: Node, slow: float) -> str:
+def _describe_member(node: Node, slow: float) -> str:
     """Return whether the node's member of etcd runs, or why not."""
     if (state := node.state()) != "running":
         return state
     if node.run(["pgrep", "-x", "etcd"], check=False, show=False, timeout=30).status == 0:
-        return _RUNS
+        return _MEMBER_RUNS
     if is_starting(node, slow):
-        return _STARTS
+        return _MEMBER_STARTS
     crash = next((crash for crash in crash_loops.find_crashes(node) if crash.part == "etcd"), None)
-    return f"etcd does not run{f'; it said: {crash.words[-1]}' if crash and crash.words else ''}"
+    if crash and crash.words:
+        return f"etcd does not run; it said: {crash.words[-1]}"
+    return "etcd does not run"
 
 
-def _ways(name: str, states: Mapping[str, str], count: int) -> list[str]:
-    if len(states) < count:
+def _suggest_remedies(name: str, states: Mapping[str, str], member_count: int) -> list[str]:
+    if len(states) < member_count:
         return [f"replace the missing nodes, or see what is left: invoke up --name {name}"]
     if {"stopped", "paused"} & set(states.values()):
         return [f"start the others: invoke start --name {name}"]
-    node = next(node for node, state in states.items() if state not in (_RUNS, _STARTS))
+    node = next(
+        node for node, state in states.items() if state not in (_MEMBER_RUNS, _MEMBER_STARTS)
+    )
     return [
         suggest_etcd_log(name, node),
         f"or restore a checkpoint: invoke restore NAME --name {name}",

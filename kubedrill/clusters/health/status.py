@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Callable, Collection, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from kubedrill.bootstrap.kubeadm_config import node_name
 from kubedrill.clusters import fault_journals
@@ -17,24 +17,27 @@ from kubedrill.clusters.health.node_checks import NodeProblems
 from kubedrill.config.network_plugin import NetworkPlugin
 from kubedrill.config.spec import ClusterSpec
 from kubedrill.errors import KubedrillError, NotFound
-from kubedrill.kube import checks, client
+from kubedrill.kube import checks, client, plugins
 from kubedrill.kube.client import Kube, NodeSnapshot
 from kubedrill.kube.components import etcd, metallb
 from kubedrill.providers.base import KUBERNETES, Node
 from kubedrill.providers.metadata import half_restored
 from kubedrill.providers.record import describe, resume_command
 
-# Seconds that the API may take to answer. If nodes are slow, up to six times as long.
+# Seconds that the API may take to respond. If nodes are slow, up to six times as long.
 _SECONDS = 5
+# The value of `ClusterStatus.api` if the API responds.
 ANSWERS = "answers"
 
 
 @dataclass(frozen=True)
 class NodeStatus:
-    """State of one node: `state` is that of the container or VM,
-    `kubernetes` that of the Node object.
+    """State of one node.
 
-    `cordoned` tells whether the node takes no new pods, as after a drain that failed.
+    Args:
+        state: that of the container or VM.
+        kubernetes: that of the Node object, with the kubelet's version.
+        cordoned: whether the node takes no new pods, as after a drain that failed.
     """
 
     name: str
@@ -50,15 +53,21 @@ class NodeStatus:
 class ClusterStatus:
     """State of a cluster.
 
-    `api` is ANSWERS, or says why the API does not answer. `healthy` tells whether everything runs
-    as the spec says. `hollow` is the number of hollow nodes in the spec, and `hollow_ready` the
-    number of hollow nodes that are Ready. `waits` says what the user has yet to install before pods
-    can run; '' if nothing is missing. `lost_claims` are the PersistentVolumeClaims whose data is
-    gone. They do not make the cluster itself unhealthy. Nor do `left_faults`, which drills have not
-    undone. `reset` names the nodes on which `kubeadm reset` ran, and `without_etcd` the running
-    nodes whose member of etcd does not run. All three are empty while a lab is open. `plugin` is
-    the user's network plugin with its version, and `plugin_problem` says which of its pods are not
-    ready.
+    Lost claims and left faults do not make the cluster itself unhealthy. While a lab is open,
+    `left_faults`, `reset` and `without_etcd` are empty.
+
+    Args:
+        api: ANSWERS, or the reason why the API does not respond.
+        healthy: whether everything runs as the spec says.
+        hollow: the number of hollow nodes in the spec.
+        hollow_ready: the number of hollow nodes that are Ready.
+        waits: what the user has yet to install before pods can run; '' if nothing is missing.
+        lost_claims: the PersistentVolumeClaims whose data is gone.
+        left_faults: the faults that drills have not undone.
+        reset: the nodes on which `kubeadm reset` ran.
+        without_etcd: the running nodes whose member of etcd does not run.
+        plugin: the user's network plugin, with its version.
+        plugin_problem: which pods of that plugin are not ready.
     """
 
     name: str
@@ -82,36 +91,32 @@ class ClusterStatus:
         """One line that says how many hollow nodes are Ready, and what to do if some are not."""
         if self.api != ANSWERS:
             return f"hollow nodes: {self.hollow}, state unknown"
-        again = (
-            "; to restart kwok, run the same `invoke up` again"
-            if self.hollow_ready < self.hollow
-            else ""
-        )
-        return f"hollow nodes: {self.hollow_ready} of {self.hollow} are Ready{again}"
+        line = f"hollow nodes: {self.hollow_ready} of {self.hollow} are Ready"
+        if self.hollow_ready < self.hollow:
+            line += "; to restart kwok, run the same `invoke up` again"
+        return line
 
     @property
     def summary(self) -> str:
-        """One line about the nodes that are not Ready; else about the API,
-        and about hollow nodes if there are any.
-        """
-        if self.api == ANSWERS and not self.healthy and self._troubles():
-            return ", ".join(self._troubles())
+        """One line about the nodes that are not Ready, or else about the API and hollow nodes."""
+        if self.api == ANSWERS and not self.healthy and self._list_problems():
+            return ", ".join(self._list_problems())
         return f"{self.api_in_words}; {self.of_hollow}" if self.hollow else self.api_in_words
 
-    def _troubles(self) -> list[str]:
-        troubles = []
+    def _list_problems(self) -> list[str]:
+        problems = []
         for node in self.nodes:
             if node.state != "running":
-                troubles.append(f"{node.name} is {node.state}")
+                problems.append(f"{node.name} is {node.state}")
             elif node.name in self.reset:
-                troubles.append(f"{node.name} was reset")
+                problems.append(f"{node.name} was reset")
             elif node.name in self.without_etcd:
-                troubles.append(f"etcd does not run on {node.name}")
+                problems.append(f"etcd does not run on {node.name}")
             elif node.kubernetes.startswith("NotReady"):
-                troubles.append(f"{node.name} is NotReady")
+                problems.append(f"{node.name} is NotReady")
             elif node.kubernetes == "unknown":
-                troubles.append(f"{node.name} has not joined")
-        return [*troubles, self.plugin_problem] if self.plugin_problem else troubles
+                problems.append(f"{node.name} has not joined")
+        return [*problems, self.plugin_problem] if self.plugin_problem else problems
 
     @property
     def api_in_words(self) -> str:
@@ -120,11 +125,12 @@ class ClusterStatus:
 
 
 def plugin_missing(spec: ClusterSpec, nodes: Collection[NodeSnapshot]) -> str:
-    """Say what to install if a cluster has no pod network because its user chose `network: none`;
-    '' if it has one.
+    """If the user chose `network: none` and has installed no plugin yet, say what to install.
+
+    Return '' otherwise.
     """
-    wanted = [node_name(spec, key) for key in spec.node_keys()]
-    if spec.network != "none" or not checks.without_plugin(nodes, wanted):
+    node_names = [node_name(spec, key) for key in spec.node_keys()]
+    if spec.network != "none" or not checks.without_plugin(nodes, node_names):
         return ""
     subnets = ",".join(spec.pod_subnets())
     return (
@@ -143,20 +149,20 @@ def cluster_status(
     Args:
         also: reads more from the API, if that responds.
     """
-    states = {node.name: _state(node) for node in cluster.nodes}
-    asked = _list_nodes_to_ask(cluster, states)
-    members = etcd.etcd_nodes(cluster.nodes)
+    states = {node.name: _read_state(node) for node in cluster.nodes}
+    nodes_to_check = _list_nodes_to_ask(cluster, states)
+    etcd_nodes = etcd.etcd_nodes(cluster.nodes)
 
-    def ask(node: Node) -> str:
-        return node_checks.ask(node, is_member=node in members, timeout=cluster.limit(_SECONDS))
+    def check_node(node: Node) -> str:
+        return node_checks.ask(node, is_member=node in etcd_nodes, timeout=cluster.limit(_SECONDS))
 
     with ThreadPoolExecutor(max_workers=16) as pool:
-        answers = pool.map(ask, asked)
-        seen = _ask_api(cluster, states, also)
-        problems = NodeProblems.of(asked, list(answers))
+        responses = pool.map(check_node, nodes_to_check)
+        status = _build_status(cluster, states, _read_api(cluster, states, also))
+        problems = NodeProblems.of(nodes_to_check, list(responses))
     return replace(
-        seen,
-        healthy=seen.healthy and problems == NodeProblems(),
+        status,
+        healthy=status.healthy and problems == NodeProblems(),
         left_faults=fault_journals.find_left(cluster.spec.name),
         reset=problems.reset,
         without_etcd=problems.without_etcd,
@@ -171,91 +177,112 @@ def _list_nodes_to_ask(cluster: Cluster, states: Mapping[str, str]) -> list[Node
     return [node for node in nodes if states[node.name] == "running"]
 
 
-def _ask_api(
-    cluster: Cluster,
-    states: Mapping[str, str],
-    also: Callable[[Kube], object],
-) -> ClusterStatus:
-    """Return the state of a cluster as far as its provider and its API know it."""
-    known: dict[str, NodeSnapshot] = {}
-    hollow_ready = 0
-    lost: tuple[LostClaim, ...] = ()
-    plugin = None
+@dataclass
+class _ApiReport:
+    """What the API has reported. If it stops responding, the fields that were read stay.
+
+    Args:
+        state: ANSWERS, or the reason why the API does not respond.
+    """
+
+    state: str = ANSWERS
+    nodes: Mapping[str, NodeSnapshot] = field(default_factory=dict)
+    hollow_ready: int = 0
+    plugin: plugins.Plugin | None = None
+    lost_claims: tuple[LostClaim, ...] = ()
+
+
+def _read_api(
+    cluster: Cluster, states: Mapping[str, str], read_more: Callable[[Kube], object]
+) -> _ApiReport:
+    if cluster.restoring:
+        return _ApiReport(state=half_restored(cluster.spec.name, cluster.restoring))
+    if reason := _explain_stopped_endpoint(cluster, states):
+        return _ApiReport(state=reason)
+    report = _ApiReport()
     try:
-        off = (
-            half_restored(cluster.spec.name, cluster.restoring)
-            if cluster.restoring
-            else _off(cluster, states)
-        )
-        if off:
-            raise NotFound(off)
-        api_of = Kube(cluster.admin_conf(), timeout=cluster.limit(_SECONDS))
-        known = {node.name: node for node in api_of.nodes()}
+        api = Kube(cluster.admin_conf(), timeout=cluster.limit(_SECONDS))
+        report.nodes = {node.name: node for node in api.nodes()}
         if cluster.spec.hollow:
-            hollow_ready = sum(api_of.hollow().values())
+            report.hollow_ready = sum(api.hollow().values())
         if not cluster.spec.has_flannel:
-            plugin = api_of.plugin()
-        api = ANSWERS
+            report.plugin = api.plugin()
         with contextlib.suppress(client.ApiUnavailable):  # the nodes are known all the same
-            lost = lost_claims(cluster, api_of)
-            also(api_of)
+            report.lost_claims = lost_claims(cluster, api)
+            read_more(api)
     except NotFound as error:
-        api = error.what
+        report.state = error.what
     except client.ApiUnavailable as error:
-        # Learners find the cause themselves.
-        reason = None if fault_journals.has_lab(cluster.spec.name) else outage.why(cluster)
-        api = (
-            "; ".join([reason.what, *reason.todo])
-            if reason
-            else f"{error.what}: {'; '.join(error.evidence)}"[:120]
-        )
+        report.state = _explain_outage(cluster, error)
+    return report
+
+
+def _explain_outage(cluster: Cluster, error: client.ApiUnavailable) -> str:
+    # Learners find the cause themselves.
+    reason = None if fault_journals.has_lab(cluster.spec.name) else outage.why(cluster)
+    if reason:
+        return "; ".join([reason.what, *reason.todo])
+    return f"{error.what}: {'; '.join(error.evidence)}"[:120]
+
+
+def _build_status(cluster: Cluster, states: Mapping[str, str], report: _ApiReport) -> ClusterStatus:
+    """Return the state of a cluster as far as its provider and its API know it."""
+    spec = cluster.spec
+    does_api_respond = report.state == ANSWERS
     nodes = tuple(
-        NodeStatus(
-            node.name,
-            node.role,
-            states[node.name],
-            node.address,
-            _seen(node.role, known.get(node.name)),
-            node.name in known and known[node.name].unschedulable,
-            known[node.name].zone if node.name in known else cluster.spec.zone_of(node.name),
-        )
+        _build_node_status(spec, node, states[node.name], report.nodes.get(node.name))
         for node in cluster.nodes
     )
-    wanted = cluster.spec.count_nodes()
-    waits = "" if plugin else plugin_missing(cluster.spec, known.values())
-    is_plugin_ready, plugin_state = checks.plugin_ready(plugin)
-    if api == ANSWERS and not plugin and isinstance(cluster.spec.network, NetworkPlugin):
-        is_plugin_ready, plugin_state = False, "the network plugin is missing"
-    healthy = (
-        api == ANSWERS
+    plugin_advice = "" if report.plugin else plugin_missing(spec, report.nodes.values())
+    is_plugin_ready, plugin_state = checks.plugin_ready(report.plugin)
+    if does_api_respond and not report.plugin and isinstance(spec.network, NetworkPlugin):
+        is_plugin_ready = False
+        plugin_state = "the network plugin is missing"
+    are_nodes_ready = all(
+        report.nodes[node.name].ready for node in nodes if node.name in report.nodes
+    )
+    is_healthy = (
+        does_api_respond
         and not cluster.unfinished
-        and len(nodes) == wanted
+        and len(nodes) == spec.count_nodes()
         and all(node.state == "running" for node in nodes)
-        and (bool(waits) or all(known[node.name].ready for node in nodes if node.name in known))
-        and len(known) == len(cluster.spec.node_keys())
-        and hollow_ready >= cluster.spec.hollow
+        and (are_nodes_ready or bool(plugin_advice))
+        and len(report.nodes) == len(spec.node_keys())
+        and report.hollow_ready >= spec.hollow
         and is_plugin_ready
     )
     return ClusterStatus(
-        cluster.spec.name,
-        _version(cluster),
-        cluster.server,
-        api,
-        healthy,
-        nodes,
-        cluster.spec.hollow,
-        hollow_ready,
-        waits,
-        lost,
-        plugin=str(plugin or ""),
+        name=spec.name,
+        kubernetes=_describe_version(cluster),
+        server=cluster.server,
+        api=report.state,
+        healthy=is_healthy,
+        nodes=nodes,
+        hollow=spec.hollow,
+        hollow_ready=report.hollow_ready,
+        waits=plugin_advice,
+        lost_claims=report.lost_claims,
+        plugin=str(report.plugin or ""),
         plugin_problem="" if is_plugin_ready else plugin_state,
     )
 
 
+def _build_node_status(
+    spec: ClusterSpec, node: Node, state: str, snapshot: NodeSnapshot | None
+) -> NodeStatus:
+    return NodeStatus(
+        name=node.name,
+        role=node.role,
+        state=state,
+        address=node.address,
+        kubernetes=_describe_node_object(node.role, snapshot),
+        cordoned=snapshot.unschedulable if snapshot else False,
+        zone=snapshot.zone if snapshot else spec.zone_of(node.name),
+    )
+
+
 def without_address(cluster: Cluster, api: Kube | None = None) -> list[str]:
-    """Return the Services of type LoadBalancer that never get an address,
-    because the cluster lacks MetalLB.
-    """
+    """Return the Services of type LoadBalancer that get no address because MetalLB is missing."""
     api = api or Kube(cluster.admin_conf(), timeout=cluster.limit(5))
     waiting = [
         f"{service['metadata']['namespace']}/{service['metadata']['name']}"
@@ -266,39 +293,42 @@ def without_address(cluster: Cluster, api: Kube | None = None) -> list[str]:
     return waiting if waiting and not api.has_namespace(metallb.NAMESPACE) else []
 
 
-def _version(cluster: Cluster) -> str:
+def _describe_version(cluster: Cluster) -> str:
     """Return the Kubernetes version, and what an interrupted task left."""
-    version, name = cluster.spec.version(), cluster.spec.name
-    for task, what in cluster.unfinished.items():
+    name = cluster.spec.name
+    version = cluster.spec.version()
+    for task, subject in cluster.unfinished.items():
         if task == "upgrade":
-            version += f" on its way to {what} (continue: {resume_command(name, task, what)})"
-        elif task != "restore":  # then the API does not answer, for that reason
-            version += f", {describe(name, task, what)}"
+            command = resume_command(name, task, subject)
+            version += f" on its way to {subject} (continue: {command})"
+        elif task != "restore":  # the line about the API names an unfinished restore
+            version += f", {describe(name, task, subject)}"
     return version
 
 
-def _state(node: Node) -> str:
+def _read_state(node: Node) -> str:
     try:
         return node.state()
     except KubedrillError:
         return "gone"
 
 
-def _off(cluster: Cluster, states: Mapping[str, str]) -> str:
-    """Say why the API cannot answer, and which command helps.
+def _explain_stopped_endpoint(cluster: Cluster, states: Mapping[str, str]) -> str:
+    """If the node with the API endpoint is stopped or paused, say so, and which command helps.
 
-    Empty unless the node with the API endpoint is stopped or paused.
+    Return '' otherwise.
     """
-    name, first = cluster.spec.name, cluster.nodes[0].name if cluster.nodes else ""
-    state = states.get(first, "running")
+    endpoint_node = cluster.nodes[0].name if cluster.nodes else ""
+    state = states.get(endpoint_node, "running")
     if state not in ("stopped", "paused"):
         return ""
-    alike = set(states.values()) == {state}
-    task = f"invoke {'resume' if state == 'paused' else 'start'} --name {name}"
-    return f"{state if alike else f'{first} is {state}'} (run: {task})"
+    are_all_alike = set(states.values()) == {state}
+    description = state if are_all_alike else f"{endpoint_node} is {state}"
+    command = "resume" if state == "paused" else "start"
+    return f"{description} (run: invoke {command} --name {cluster.spec.name})"
 
 
-def _seen(role: str, node: NodeSnapshot | None) -> str:
+def _describe_node_object(role: str, node: NodeSnapshot | None) -> str:
     if role not in KUBERNETES:
         return "-"
     if node is None:

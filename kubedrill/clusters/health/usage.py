@@ -18,7 +18,7 @@ MEMORY = (
 # Prints the MiB on a node's own disk (/var), without file systems that are mounted below /var.
 DISK = ("sh", "-c", "du -xsm /var | cut -f1")
 # Seconds. A limit, not an expectation.
-_WITHIN = 60
+_TIMEOUT = 60
 
 
 def memory(node: Node) -> float:
@@ -32,22 +32,18 @@ def disk(node: Node) -> float:
 
 
 def program(node: Node, name: str) -> float | None:
-    """Return the resident memory of a program's processes in a node, in MiB;
-    None if no such process is running.
-    """
-    told = node.run(["ps", "-C", name, "-o", "rss="], check=False, timeout=_WITHIN).stdout.split()
-    return sum(map(int, told)) / 1024 if told else None
+    """Return the resident MiB of a program's processes in a node; None if none is running."""
+    result = node.run(["ps", "-C", name, "-o", "rss="], check=False, timeout=_TIMEOUT)
+    kibibytes = [int(word) for word in result.stdout.split()]
+    return sum(kibibytes) / 1024 if kibibytes else None
 
 
 def etcd_data(node: Node) -> float | None:
-    """Return the size of etcd's database on a control plane, in MiB;
-    None if there is no database.
-    """
+    """Return the MiB of etcd's database on a control plane; None if there is no database."""
     try:
         data = DataDirectory.of(static_manifest.read(node, "etcd"))
     except static_manifest.SettingsClash:
         return None
-    told = node.run(
-        ["du", "-sm", f"{data.on_node}/member/snap/db"], check=False, timeout=_WITHIN
-    ).stdout.split()
-    return float(told[0]) if told else None
+    database = f"{data.on_node}/member/snap/db"
+    words = node.run(["du", "-sm", database], check=False, timeout=_TIMEOUT).stdout.split()
+    return float(words[0]) if words else None
