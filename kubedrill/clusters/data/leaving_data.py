@@ -22,6 +22,7 @@ class LeavingData:
 
     Args:
         name: the node's host name. The node may be missing already.
+        allowed: whether the user has allowed the deletion of data.
     """
 
     cluster: Cluster
@@ -35,36 +36,42 @@ class LeavingData:
         return f"{self._command} {node_data.FLAG}" if self.allowed else self._command
 
     def without_api(self) -> None:
-        """Check the node's disk if the API is down,
-        before etcd is changed to make the API respond.
-        """
+        """If the API is down, check the node's disk. Call this before etcd is changed."""
         if self._node and not self.allowed and not outage.answers(self.cluster):
-            found = node_data.on_disk(self.cluster.spec, self._node, None)
-            self._require(found, node_data.how_to_copy(self.cluster.spec.name, self._node))
+            data = node_data.on_disk(self.cluster.spec, self._node, None)
+            self._require_allowed(data, node_data.how_to_copy(self.cluster.spec.name, self._node))
 
     def find(self, provider: Provider) -> list[Data]:
-        """Check the node, and return what it takes with it,
-        including bound volumes whose data stays on the host.
+        """Check the node, and return the data that goes with it.
+
+        The result includes bound volumes whose data stays on the host.
         """
-        spec, name = self.cluster.spec, self.name
-        survey = Survey.of(self.cluster.nodes, self.cluster.slow, [name])
-        used = [volume for volume in survey.volumes_on(name) if volume.in_use]
-        mounted = [volume for volume in used if node_data.on_host(spec, name, volume.path)]
+        spec = self.cluster.spec
+        survey = Survey.of(self.cluster.nodes, self.cluster.slow, [self.name])
+        used_volumes = [volume for volume in survey.volumes_on(self.name) if volume.in_use]
         if self._node:
-            found = node_data.on_disk(spec, self._node, survey)
-            self._require(found, node_data.how_to_copy(spec.name, self._node))
-            return [*found, *mounted]
-        if disk := losses.lost_disks(provider, spec.name).get(name):
+            data_on_disk = node_data.on_disk(spec, self._node, survey)
+            self._require_allowed(data_on_disk, node_data.how_to_copy(spec.name, self._node))
+            volumes_on_host = [volume for volume in used_volumes if self._is_on_host(volume)]
+            return [*data_on_disk, *volumes_on_host]
+        if disk := losses.lost_disks(provider, spec.name).get(self.name):
             # The container is gone, so nothing can look at the disk. What pods use there counts as
             # data.
-            left = [data for data in (*used, *survey.host_paths(name)) if data.in_use]
-            left = [volume for volume in left if not node_data.on_host(spec, name, volume.path)]
-            self._require(
-                left,
-                [f"to replace the node, with its PersistentVolumes: invoke up --name {spec.name}"],
+            candidates = [*used_volumes, *survey.host_paths(self.name)]
+            data_on_disk = [
+                data for data in candidates if data.in_use and not self._is_on_host(data)
+            ]
+            advice = (
+                f"to replace the node, with its PersistentVolumes: invoke up --name {spec.name}"
             )
-            self.console.say(f"the disk that {name} has left, {disk}, is kept until `invoke down`")
-        return used
+            self._require_allowed(data_on_disk, [advice])
+            self.console.say(
+                f"the disk that {self.name} has left, {disk}, is kept until `invoke down`"
+            )
+        return used_volumes
+
+    def _is_on_host(self, data: Data) -> bool:
+        return bool(node_data.on_host(self.cluster.spec, self.name, data.path))
 
     @property
     def _node(self) -> Node | None:
@@ -72,11 +79,12 @@ class LeavingData:
 
     @property
     def _command(self) -> str:
-        cluster = self.cluster.spec.name
-        return f"invoke remove-node {self.name.removeprefix(f'{cluster}-')} --name {cluster}"
+        cluster_name = self.cluster.spec.name
+        key = self.name.removeprefix(f"{cluster_name}-")
+        return f"invoke remove-node {key} --name {cluster_name}"
 
-    def _require(self, found: Sequence[Data], todo: Sequence[str]) -> None:
-        doing = f"removing {self.name}"
+    def _require_allowed(self, data: Sequence[Data], todo: Sequence[str]) -> None:
+        action = f"removing {self.name}"
         node_data.require_allowed(
-            found, doing, self._command, self.console, allowed=self.allowed, todo=todo
+            data, action, self._command, self.console, allowed=self.allowed, todo=todo
         )

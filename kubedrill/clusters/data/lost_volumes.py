@@ -1,5 +1,4 @@
-"""Volumes whose node lost its disk: copy them back if possible, else mark them,
-and name their claims.
+"""Handle volumes whose node lost its disk: copy them back, or mark them and name their claims.
 
 A missing node or a missing directory shows most losses. An annotation shows the others: on a new
 node of the same name, the kubelet creates an empty directory for a hostPath volume.
@@ -30,7 +29,7 @@ from kubedrill.terminal.console import Reporter
 from kubedrill.terminal.terminal_text import printable
 
 # Seconds that `status` waits for a node.
-_LOOK = 5
+_NODE_SECONDS = 5
 
 
 @dataclass(frozen=True)
@@ -56,74 +55,93 @@ class LostClaim:
 
 def lost_claims(cluster: Cluster, api: Kube) -> tuple[LostClaim, ...]:
     """Return the claims whose data is gone. A cluster without bound volumes costs one request."""
-    bound = [
-        volume
-        for volume in map(Volume, api.items("/api/v1/persistentvolumes"))
-        if volume.phase == "Bound"
-    ]
-    if not bound:
+    all_volumes = [Volume(item) for item in api.items("/api/v1/persistentvolumes")]
+    bound_volumes = [volume for volume in all_volumes if volume.phase == "Bound"]
+    if not bound_volumes:
         return ()
-    wanted = [node_name(cluster.spec, key) for key in cluster.spec.node_keys()]
-    known = volumes.labels_of(api.items("/api/v1/nodes", labelSelector=f"!{HOLLOW}"), wanted)
-    homes = {volume.name: volume.nodes(known) for volume in bound if volume.terms and volume.path}
+    node_names = [node_name(cluster.spec, key) for key in cluster.spec.node_keys()]
+    node_objects = api.items("/api/v1/nodes", labelSelector=f"!{HOLLOW}")
+    node_labels = volumes.labels_of(node_objects, node_names)
+    # For each volume with a directory and a node affinity: the nodes that can use it.
+    homes = {
+        volume.name: volume.nodes(node_labels)
+        for volume in bound_volumes
+        if volume.terms and volume.path
+    }
     contents: dict[str, str] = {}
     for node in cluster.nodes:
-        its = [volume for volume in bound if volume.local and homes.get(volume.name) == [node.name]]
-        # A node that does not respond has lost nothing by that.
-        with contextlib.suppress(KubedrillError):
-            if its and node.state() == "running":
-                found = node_files.contents(
-                    node, [volume.path for volume in its], cluster.limit(_LOOK)
-                )
-                contents |= {volume.name: found[volume.path] for volume in its}
-    lost = (
-        _lost(cluster, api, volume, homes.get(volume.name), contents.get(volume.name, ""))
-        for volume in bound
-    )
-    return tuple(sorted((volume for volume in lost if volume), key=lambda item: item.claim))
+        local_volumes = [
+            volume
+            for volume in bound_volumes
+            if volume.local and homes.get(volume.name) == [node.name]
+        ]
+        contents |= _read_contents(node, local_volumes, cluster.limit(_NODE_SECONDS))
+    claims = []
+    for volume in bound_volumes:
+        content = contents.get(volume.name, "")
+        if claim := _find_loss(cluster, api, volume, homes.get(volume.name), content):
+            claims.append(claim)
+    return tuple(sorted(claims, key=lambda claim: claim.claim))
 
 
-def _lost(
+def _read_contents(node: Node, local_volumes: Sequence[Volume], timeout: float) -> dict[str, str]:
+    """Return by name whether each volume's directory is MISSING, EMPTY, or has FILES."""
+    # A node that does not respond has lost nothing by that.
+    with contextlib.suppress(KubedrillError):
+        if local_volumes and node.state() == "running":
+            by_path = node_files.contents(node, [volume.path for volume in local_volumes], timeout)
+            return {volume.name: by_path[volume.path] for volume in local_volumes}
+    return {}
+
+
+def _find_loss(
     cluster: Cluster, api: Kube, volume: Volume, homes: Sequence[str] | None, content: str
 ) -> LostClaim | None:
-    """Judge a bound volume.
+    """Return the claim of a bound volume if its data is gone.
 
     Args:
-        homes: the nodes that can use it; None if it has no node affinity, or no directory.
-        content: of its directory; '' if that was not looked at.
+        homes: the nodes that can use the volume; None if it has no node affinity, or no directory.
+        content: MISSING, EMPTY or FILES for its directory; '' if that was not examined.
     """
-    name, node = cluster.spec.name, volume.annotation(LOST)
-    if content == node_files.FILES or (volume.annotation(KEPT) and content != node_files.MISSING):
+    if content == node_files.FILES:
         return None
-    if node:
-        node = printable(node)
-        why = f"the volume {volume.name} was on the former disk of {node}"
-    elif homes == [] and (
-        named := re.search(rf"'({name}-(worker|control-plane)-\d+)'", str(volume.terms))
-    ):
-        node = named[1]
-        why = f"the volume {volume.name} was on {node}, which is no longer in the cluster"
-    elif homes and content == node_files.MISSING:
-        node = homes[0]
-        why = f"{printable(volume.path)} of the volume {volume.name} is missing on {node}"
-    elif homes and not {*homes} & {node.name for node in cluster.nodes}:
-        if node_data.on_host(cluster.spec, homes[0], volume.path):
-            return None
-        again = (
-            "replace the node, which restores the volume if Docker still has the disk: "
-            f"invoke up --name {name}"
-        )
-        return LostClaim(
-            volume.claim, volume.name, homes[0], f"the node {homes[0]} is missing", (again,)
-        )
-    else:
+    if volume.annotation(KEPT) and content != node_files.MISSING:
         return None
-    return LostClaim(
-        volume.claim, volume.name, node, why, _recovery(name, api, volume, stranded=homes == [])
+    cluster_name = cluster.spec.name
+    is_stranded = homes == []
+
+    def report(node: str, reason: str) -> LostClaim:
+        steps = _list_recovery_steps(cluster_name, api, volume, stranded=is_stranded)
+        return LostClaim(volume.claim, volume.name, node, reason, steps)
+
+    if marked_node := volume.annotation(LOST):
+        node = printable(marked_node)
+        return report(node, f"the volume {volume.name} was on the former disk of {node}")
+    if is_stranded:
+        match = re.search(rf"'({cluster_name}-(worker|control-plane)-\d+)'", str(volume.terms))
+        if match:
+            node = match[1]
+            reason = f"the volume {volume.name} was on {node}, which is no longer in the cluster"
+            return report(node, reason)
+    if not homes:
+        return None
+    home = homes[0]
+    if content == node_files.MISSING:
+        reason = f"{printable(volume.path)} of the volume {volume.name} is missing on {home}"
+        return report(home, reason)
+    has_node = any(node.name in homes for node in cluster.nodes)
+    if has_node or node_data.on_host(cluster.spec, home, volume.path):
+        return None
+    advice = (
+        "replace the node, which restores the volume if Docker still has the disk: "
+        f"invoke up --name {cluster_name}"
     )
+    return LostClaim(volume.claim, volume.name, home, f"the node {home} is missing", (advice,))
 
 
-def _recovery(cluster: str, api: Kube, volume: Volume, *, stranded: bool) -> tuple[str, ...]:
+def _list_recovery_steps(
+    cluster: str, api: Kube, volume: Volume, *, stranded: bool
+) -> tuple[str, ...]:
     namespace, _, claim = volume.claim.partition("/")
     kubectl = f"kubectl --context {kubeconfig.PREFIX}{cluster}"
     # The pod of a hostPath volume runs on with an empty directory, and may have new data by now.
@@ -147,48 +165,52 @@ def _recovery(cluster: str, api: Kube, volume: Volume, *, stranded: bool) -> tup
 
 
 def mark(
-    plane: Node, spec: ClusterSpec, node: str, data: Iterable[Data], console: Reporter
+    control_plane: Node, spec: ClusterSpec, node: str, data: Iterable[Data], console: Reporter
 ) -> bool:
     """Annotate the PersistentVolumes of a node whose disk is gone.
 
     Return whether one has lost its data.
     """
-    lost = False
-    for volume in (item.volume for item in data if item.volume):
-        kept = node_data.on_host(spec, node, volume.path)
-        if kept:
+    has_lost_data = False
+    for volume in [item.volume for item in data if item.volume]:
+        host_path = node_data.on_host(spec, node, volume.path)
+        if host_path:
             console.say(
-                f"the data of the volume {volume.name} stays on the host: {printable(kept)}"
+                f"the data of the volume {volume.name} stays on the host: {printable(host_path)}"
             )
-        lost = lost or not kept
-        note = f"{KEPT}={kept}" if kept else f"{LOST}={node}"
+            annotation = f"{KEPT}={host_path}"
+        else:
+            has_lost_data = True
+            annotation = f"{LOST}={node}"
+        annotate = ["kubectl", "annotate", "--overwrite", "persistentvolume"]
         # The volume may have been deleted meanwhile.
-        plane.run(
-            ["kubectl", "annotate", "--overwrite", "persistentvolume", volume.name, note],
-            check=False,
-            timeout=60,
-        )
-    return lost
+        control_plane.run([*annotate, volume.name, annotation], check=False, timeout=60)
+    return has_lost_data
 
 
 def tell(cluster: Cluster, console: Reporter) -> None:
     """Name the claims whose data is gone, and how to recover."""
-    for claim in lost_claims(cluster, Kube(cluster.admin_conf(), timeout=cluster.limit(30))):
+    api = Kube(cluster.admin_conf(), timeout=cluster.limit(30))
+    for claim in lost_claims(cluster, api):
         for line in claim.lines():
             console.say(line)
 
 
 def before_replacement(cluster: Cluster, joined: Mapping[str, Node]) -> Survey | None:
-    """Return the survey of a cluster that has lost nodes,
-    while their pods still say what they used.
+    """Return the survey of a cluster that has lost nodes, while their pods still exist.
+
+    Those pods tell which volumes were in use.
 
     Returns:
         None if no node is missing, or if the API does not respond.
     """
-    missing = _replaced(cluster, joined)
-    with contextlib.suppress(NoSurvey):
-        return Survey.of(list(joined.values()), cluster.slow, missing) if missing else None
-    return None
+    missing = _list_replaced(cluster, joined)
+    if not missing:
+        return None
+    try:
+        return Survey.of(list(joined.values()), cluster.slow, missing)
+    except NoSurvey:
+        return None
 
 
 def after_replacement(
@@ -198,66 +220,70 @@ def after_replacement(
     before: Survey | None,
     console: Reporter,
 ) -> None:
-    """Give new nodes the volumes that kept disks of their predecessors have,
-    and name the data that is lost.
+    """Copy volumes from the disks of lost nodes to their successors, and name the lost data.
 
     Args:
         joined: the nodes that were not replaced.
         before: the result of `before_replacement`.
     """
-    spec, replaced = cluster.spec, _replaced(cluster, joined)
-    kept = salvage.kept_disks(docker, spec.name)
-    if not replaced and not kept:
+    spec = cluster.spec
+    replaced = _list_replaced(cluster, joined)
+    old_disks = salvage.kept_disks(docker, spec.name)
+    if not replaced and not old_disks:
         return
-    survey, lost = before or Survey.of(cluster.nodes, cluster.slow), False
+    survey = before or Survey.of(cluster.nodes, cluster.slow)
+    has_lost_data = False
     for node in cluster.nodes:
         name = node.name
-        data = [
-            item
-            for item in (*survey.volumes_on(name), *survey.host_paths(name))
-            if _was_on_disk(spec, name, item)
-        ]
-        copied = _copy_back(docker, spec.name, node, kept[name], data) if name in kept else []
+        old_disk = old_disks.get(name)
+        candidates = [*survey.volumes_on(name), *survey.host_paths(name)]
+        data = [item for item in candidates if _was_on_disk(spec, name, item)]
+        copied = _copy_back(docker, spec.name, node, old_disk, data) if old_disk else []
         for volume in copied:
             console.say(f"copied from the former disk of {name}: {volume}")
-        if name in replaced:
-            gone = [item for item in data if item.in_use and item not in copied]
-            for item in gone:
-                there = name in kept and volumes.is_below(item.path, "/var")
-                where = f"; look for it in the Docker volume {kept[name]}" if there else ""
-                console.say(f"the new {name} lacks the data of: {item}{where}")
-            lost = (
-                mark(of_role(cluster.nodes, "control-plane")[0], spec, name, gone, console) or lost
-            )
-    if lost:
+        if name not in replaced:
+            continue
+        lost_data = [item for item in data if item.in_use and item not in copied]
+        for item in lost_data:
+            line = f"the new {name} lacks the data of: {item}"
+            if old_disk and volumes.is_below(item.path, "/var"):
+                line += f"; look for it in the Docker volume {old_disk}"
+            console.say(line)
+        control_plane = of_role(cluster.nodes, "control-plane")[0]
+        if mark(control_plane, spec, name, lost_data, console):
+            has_lost_data = True
+    if has_lost_data:
         tell(cluster, console)
 
 
 def _copy_back(
-    docker: Docker, cluster: str, node: Node, kept: str, data: Sequence[Data]
+    docker: Docker, cluster: str, node: Node, old_disk: str, data: Sequence[Data]
 ) -> list[Data]:
-    """Copy `local` volumes alone. No pod starts without their directories, so none has new data."""
-    able = [
+    """Copy `local` volumes from an old disk to a node, and return those that were copied.
+
+    No pod starts without the directory of such a volume, so none of them has new data.
+    """
+    local_volumes = [
         item
         for item in data
         if item.volume and item.volume.local and volumes.is_below(item.path, "/var")
     ]
-    contents = node_files.contents(node, [item.path for item in able])
+    contents = node_files.contents(node, [item.path for item in local_volumes])
     missing = [path for path, content in contents.items() if content == node_files.MISSING]
-    copied = salvage.copy_back(docker, cluster, node.name, kept, missing) if missing else []
-    return [item for item in able if item.path in copied]
+    copied = salvage.copy_back(docker, cluster, node.name, old_disk, missing) if missing else []
+    return [item for item in local_volumes if item.path in copied]
 
 
 def _was_on_disk(spec: ClusterSpec, node: str, data: Data) -> bool:
-    return not node_data.on_host(spec, node, data.path) and not (
-        data.volume and data.volume.annotation(LOST)
-    )
+    is_already_lost = data.volume and data.volume.annotation(LOST)
+    return not node_data.on_host(spec, node, data.path) and not is_already_lost
 
 
-def _replaced(cluster: Cluster, joined: Mapping[str, Node]) -> list[str]:
+def _list_replaced(cluster: Cluster, joined: Mapping[str, Node]) -> list[str]:
     """Return the names of the nodes that `up` creates again.
 
     The node of an `add-node` had no predecessor.
     """
     keys = [key for key in cluster.spec.node_keys() if key != cluster.adding]
-    return [name for key in keys if (name := node_name(cluster.spec, key)) not in joined]
+    names = [node_name(cluster.spec, key) for key in keys]
+    return [name for name in names if name not in joined]

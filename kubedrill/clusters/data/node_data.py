@@ -32,12 +32,13 @@ class DataInTheWay(KubedrillError):
 
 @dataclass(frozen=True)
 class Data:
-    """Something of a user's on a node.
+    """A user's data on a node: a volume, a directory, or a pod that nobody creates again.
 
     Args:
+        what: the data in words.
         path: the directory on the node; '' if it is unknown, or there is none.
-        stops: False if a command only names it.
-        in_use: it counts as data if the node is not running, without a look at the disk.
+        stops: whether the data stops a command that would delete it. If not, the command names it.
+        in_use: whether the data counts without a look at the disk, if the node is not running.
         pod: NAMESPACE/NAME of the pod whose eviction deletes it; '' if no eviction does.
     """
 
@@ -71,20 +72,19 @@ class Survey:
             missing: names of nodes that no longer exist.
         """
         timeout = f"--request-timeout={speed.limit(30, slow):g}s"
-        get = ["kubectl", "get", KINDS, "--all-namespaces", timeout, "-o", "json"]
+        command = ["kubectl", "get", KINDS, "--all-namespaces", timeout, "-o", "json"]
         evidence = ["no control plane is running"]
-        for plane in of_role(nodes, "control-plane"):
-            if plane.state() == "running":
-                try:
-                    said = plane.run(get, show=False, timeout=speed.limit(120, slow)).stdout
-                except CommandFailed as error:
-                    evidence = [
-                        f"{plane.name}: {line}" for line in error.output.strip().splitlines()[-1:]
-                    ]
-                else:
-                    return cls(
-                        json.loads(said)["items"], [*names(of_role(nodes, *KUBERNETES)), *missing]
-                    )
+        for control_plane in of_role(nodes, "control-plane"):
+            if control_plane.state() != "running":
+                continue
+            try:
+                result = control_plane.run(command, show=False, timeout=speed.limit(120, slow))
+            except CommandFailed as error:
+                last_lines = error.output.strip().splitlines()[-1:]
+                evidence = [f"{control_plane.name}: {line}" for line in last_lines]
+                continue
+            node_names = [*names(of_role(nodes, *KUBERNETES)), *missing]
+            return cls(json.loads(result.stdout)["items"], node_names)
         raise NoSurvey(
             "cannot tell which volumes are on the nodes, because the API does not respond; "
             "nothing was deleted",
@@ -94,78 +94,80 @@ class Survey:
 
     def volumes(self) -> list[Volume]:
         """Return all PersistentVolumes."""
-        return [Volume(item) for item in self._of("PersistentVolume")]
+        return [Volume(item) for item in self._select("PersistentVolume")]
 
     def volumes_on(self, name: str) -> Iterator[Data]:
         """Yield the PersistentVolumes that may have data on a node."""
-        known, pods = volumes.labels_of(self._of("Node"), self.names), self._pods(name)
+        node_labels = volumes.labels_of(self._select("Node"), self.names)
+        pods = self._pods_on(name)
         for volume in self.volumes():
-            able = volume.nodes(known)
-            pinned = bool(volume.terms) and able == [name]
+            possible_nodes = volume.nodes(node_labels)
+            is_pinned = bool(volume.terms) and possible_nodes == [name]
+            has_user_path = volume.path and not pod_volumes.is_system_path(volume.path)
             # The user has deleted the claim of such a volume, and with it the data.
-            given_up = volume.phase == "Released" and volume.policy == "Delete"
-            if (
-                name in able
-                and (pinned or (volume.path and not pod_volumes.is_system_path(volume.path)))
-                and not given_up
-            ):
-                claim = f" of the PersistentVolumeClaim {volume.claim}" if volume.claim else ""
-                used = (pinned and volume.phase == "Bound") or any(
-                    volume.used_by(pod) for pod in pods
-                )
-                what = f"PersistentVolume {volume.name}{claim} ({volume.phase}, {volume.policy})"
-                yield Data(
-                    what, volume.path, volume, in_use=used and not volume.annotation(volumes.LOST)
-                )
+            is_given_up = volume.phase == "Released" and volume.policy == "Delete"
+            if name not in possible_nodes or not (is_pinned or has_user_path) or is_given_up:
+                continue
+            is_bound_here = is_pinned and volume.phase == "Bound"
+            is_used = is_bound_here or any(volume.used_by(pod) for pod in pods)
+            in_use = is_used and not volume.annotation(volumes.LOST)
+            claim = f" of the PersistentVolumeClaim {volume.claim}" if volume.claim else ""
+            description = f"PersistentVolume {volume.name}{claim} ({volume.phase}, {volume.policy})"
+            yield Data(description, volume.path, volume, in_use=in_use)
 
     def host_paths(self, name: str, but: Collection[str] = ()) -> Iterator[Data]:
-        """Yield the hostPath volumes of pods, also read-only ones.
+        """Yield the hostPath volumes that may have data on a node, also read-only ones.
 
-        A pod elsewhere may have left data here.
+        A pod that runs elsewhere now may have left data here. Namespaces in `but` do not count.
         """
-        here, seen = self._pods(name), set()
-        for item in (*here, *self._of("Pod", "Deployment", "StatefulSet", "CronJob")):
+        pods_on_node = self._pods_on(name)
+        seen_paths = set()
+        for item in (*pods_on_node, *self._select("Pod", "Deployment", "StatefulSet", "CronJob")):
             if _is_system(item) or item["metadata"]["namespace"] in but:
                 continue
             for volume in pod_volumes.mounted(pod_spec(item)):
                 path = volume.host_path
-                if path and path not in seen and not pod_volumes.is_system_path(path):
-                    seen.add(path)
-                    yield Data(f"hostPath volume of {_named(item)}", path, in_use=item in here)
+                if path and path not in seen_paths and not pod_volumes.is_system_path(path):
+                    seen_paths.add(path)
+                    in_use = item in pods_on_node
+                    yield Data(f"hostPath volume of {_describe(item)}", path, in_use=in_use)
 
     def empty_dirs(self, name: str, but: Collection[str] = ()) -> Iterator[Data]:
         """Yield the emptyDir volumes that a drain of a node deletes, except in some namespaces."""
-        for pod in self._evicted(name, but):
+        for pod in self._evicted_from(name, but):
             for volume in pod_volumes.written(pod["spec"]):
                 if volume.type == pod_volumes.EMPTY_DIR:
                     path = pod_volumes.empty_dir_path(pod, volume)
-                    yield Data(f"emptyDir '{volume.name}' of {_named(pod)}", path, pod=named(pod))
+                    yield Data(
+                        f"emptyDir '{volume.name}' of {_describe(pod)}", path, pod=named(pod)
+                    )
 
     def lone_pods(self, name: str, but: Collection[str] = ()) -> list[Data]:
         """Return the pods of a node that no controller creates again, except in some namespaces."""
-        lone = [pod for pod in self._evicted(name, but) if not _owners(pod)]
+        pods = [pod for pod in self._evicted_from(name, but) if not _owner_kinds(pod)]
         return [
-            Data(f"{_named(pod)}, which no controller creates again", stops=False, pod=named(pod))
-            for pod in lone
-        ]
-
-    def _evicted(self, name: str, but: Collection[str]) -> list[Item]:
-        return [
-            pod
-            for pod in self._pods(name)
-            if not (
-                _is_system(pod)
-                or _owners(pod) & {"DaemonSet", "Node"}
-                or pod["metadata"]["namespace"] in but
+            Data(
+                f"{_describe(pod)}, which no controller creates again", stops=False, pod=named(pod)
             )
-            and not pod["metadata"].get("deletionTimestamp")
-            and pod.get("status", {}).get("phase") not in ("Succeeded", "Failed")
+            for pod in pods
         ]
 
-    def _pods(self, name: str) -> list[Item]:
-        return [pod for pod in self._of("Pod") if pod["spec"].get("nodeName") == name]
+    def _evicted_from(self, name: str, but: Collection[str]) -> list[Item]:
+        """Return the users' pods that a drain evicts, except those in the namespaces of `but`."""
+        pods = []
+        for pod in self._pods_on(name):
+            metadata = pod["metadata"]
+            if _is_system(pod) or _belongs_to_node(pod) or metadata["namespace"] in but:
+                continue
+            has_ended = pod.get("status", {}).get("phase") in ("Succeeded", "Failed")
+            if not has_ended and not metadata.get("deletionTimestamp"):
+                pods.append(pod)
+        return pods
 
-    def _of(self, *kinds: str) -> list[Item]:
+    def _pods_on(self, name: str) -> list[Item]:
+        return [pod for pod in self._select("Pod") if pod["spec"].get("nodeName") == name]
+
+    def _select(self, *kinds: str) -> list[Item]:
         return [item for item in self.items if item["kind"] in kinds]
 
 
@@ -174,45 +176,40 @@ class NoSurvey(KubedrillError):
 
 
 def existing(node: Node, candidates: Sequence[Data]) -> list[Data]:
-    """Return the candidates that really are on a node: directories with files, and bound volumes,
-    even empty ones.
+    """Return the candidates that really are on a node.
+
+    These are directories with files, and bound volumes, even empty ones.
     """
-    running = node.state() == "running"
-    unseen = [
-        candidate
-        for candidate in candidates
-        if not candidate.path or (candidate.in_use and not running)
-    ]
-    found = node_files.contents(
-        node,
-        list(dict.fromkeys(candidate.path for candidate in candidates if candidate not in unseen)),
-    )
-    return [
-        candidate
-        for candidate in candidates
-        if (
-            candidate in unseen
-            and (
-                candidate.path
-                or not candidate.volume
-                or not candidate.volume.annotation(volumes.LOST)
-            )
-        )
-        or found.get(candidate.path) == FILES
-        or (found.get(candidate.path) == EMPTY and candidate.volume and candidate.in_use)
-    ]
+    is_running = node.state() == "running"
+
+    def can_examine(data: Data) -> bool:
+        return bool(data.path) and (is_running or not data.in_use)
+
+    paths = [candidate.path for candidate in candidates if can_examine(candidate)]
+    contents = node_files.contents(node, list(dict.fromkeys(paths)))
+
+    def exists(data: Data) -> bool:
+        if not data.path:
+            return not (data.volume and data.volume.annotation(volumes.LOST))
+        if not can_examine(data):
+            return True
+        content = contents.get(data.path)
+        return content == FILES or (content == EMPTY and bool(data.volume) and data.in_use)
+
+    return [candidate for candidate in candidates if exists(candidate)]
 
 
 def on_host(spec: ClusterSpec, node: str, path: str) -> str:
-    """Return the directory of the host that a node has mounted at a path;
-    '' if the path is on the node's disk.
-    """
+    """Return the host's directory that a node has mounted at a path; '' for the node's own disk."""
     mounts = spec.settings(node.removeprefix(f"{spec.name}-")).mounts
-    above = [mount for mount in mounts if path and is_below(path, volumes.normal(mount.node_path))]
-    if not above:
+    enclosing_mounts = [
+        mount for mount in mounts if path and is_below(path, volumes.normal(mount.node_path))
+    ]
+    if not enclosing_mounts:
         return ""
-    mount = max(above, key=lambda mount: len(mount.node_path))
-    return volumes.normal(f"{mount.host_path}/{path.removeprefix(volumes.normal(mount.node_path))}")
+    innermost = max(enclosing_mounts, key=lambda mount: len(mount.node_path))
+    relative_path = path.removeprefix(volumes.normal(innermost.node_path))
+    return volumes.normal(f"{innermost.host_path}/{relative_path}")
 
 
 def on_disk(
@@ -229,31 +226,26 @@ def on_disk(
     """
     if node.role not in KUBERNETES:
         return []
-    name, mounted = node.name, on_host(spec, node.name, storage.FOLDER)
+    name = node.name
+    are_volumes_on_host = bool(on_host(spec, name, storage.FOLDER))
     if survey is None:
-        return [
-            Data("volume", path)
-            for path in ([] if mounted else node_files.filled(node, storage.FOLDER))
-        ]
+        if are_volumes_on_host:
+            return []
+        return [Data("volume", path) for path in node_files.filled(node, storage.FOLDER)]
     candidates = [
         *survey.volumes_on(name),
         *survey.host_paths(name, but),
         *survey.empty_dirs(name, but),
     ]
-    found = existing(
-        node, [candidate for candidate in candidates if not on_host(spec, name, candidate.path)]
-    )
-    known = {volume.path for volume in survey.volumes()}
+    candidates = [candidate for candidate in candidates if not on_host(spec, name, candidate.path)]
+    data = existing(node, candidates)
     # Reading all volumes of a node that is not running would take long.
-    left = (
-        node_files.filled(node, storage.FOLDER) if node.state() == "running" and not mounted else []
-    )
-    orphans = [
-        Data("files of a deleted PersistentVolume", path, stops=False)
-        for path in left
-        if path not in known
-    ]
-    return [*found, *orphans, *survey.lone_pods(name, but)]
+    if node.state() == "running" and not are_volumes_on_host:
+        volume_paths = {volume.path for volume in survey.volumes()}
+        for path in node_files.filled(node, storage.FOLDER):
+            if path not in volume_paths:
+                data.append(Data("files of a deleted PersistentVolume", path, stops=False))
+    return [*data, *survey.lone_pods(name, but)]
 
 
 def require_allowed(
@@ -275,10 +267,10 @@ def require_allowed(
     Raises:
         DataInTheWay: there is data, and no permission.
     """
-    if not allowed and any(volume.stops for volume in data):
+    if not allowed and any(item.stops for item in data):
         raise DataInTheWay(
             f"{doing} would delete data; nothing was deleted",
-            evidence=[str(volume) for volume in data],
+            evidence=[str(item) for item in data],
             todo=[*todo, f"to delete the data: {command} {FLAG}"],
         )
     for item in data:
@@ -287,31 +279,31 @@ def require_allowed(
 
 def how_to_copy(cluster: str, node: Node) -> list[str]:
     """Return the commands that save a directory of a node."""
-    start = [] if node.state() == "running" else [f"start the node: invoke start --name {cluster}"]
-    return [
-        *start,
-        (
-            f"to save a directory: invoke exec --name {cluster} {node.name} tar -cC DIRECTORY "
-            ". >BACKUP.tar"
-        ),
-    ]
+    advice = []
+    if node.state() != "running":
+        advice.append(f"start the node: invoke start --name {cluster}")
+    command = f"invoke exec --name {cluster} {node.name} tar -cC DIRECTORY . >BACKUP.tar"
+    advice.append(f"to save a directory: {command}")
+    return advice
 
 
 def _is_system(item: Item) -> bool:
-    """Return whether a pod or a workload belongs to the cluster itself,
-    and not to an application.
-    """
+    """Return whether a pod or a workload belongs to the cluster itself, not to an application."""
     metadata = item["metadata"]
-    own = bool(_owners(item) & {"DaemonSet", "Node"}) or metadata["name"].startswith(
-        "metrics-server"
-    )
     # The provisioner's helper pods mount the directory of all volumes.
-    return (metadata["namespace"] == "kube-system" and own) or metadata[
-        "namespace"
-    ] == storage.NAMESPACE
+    if metadata["namespace"] == storage.NAMESPACE:
+        return True
+    if metadata["namespace"] != "kube-system":
+        return False
+    return _belongs_to_node(item) or bool(metadata["name"].startswith("metrics-server"))
 
 
-def _owners(item: Item) -> set[str]:
+def _belongs_to_node(item: Item) -> bool:
+    """Return whether an object is a static pod or the pod of a DaemonSet."""
+    return bool(_owner_kinds(item) & {"DaemonSet", "Node"})
+
+
+def _owner_kinds(item: Item) -> set[str]:
     return {
         owner["kind"]
         for owner in item["metadata"].get("ownerReferences", [])
@@ -319,5 +311,5 @@ def _owners(item: Item) -> set[str]:
     }
 
 
-def _named(item: Item) -> str:
+def _describe(item: Item) -> str:
     return f"{item['kind'].lower()} {named(item)}"

@@ -11,9 +11,12 @@ from kubedrill.errors import KubedrillError, NoAnswer, NotFound
 from kubedrill.providers import files
 from kubedrill.providers.base import Node
 
-MISSING, EMPTY, FILES = "missing", "empty", "files"
+# What a directory holds.
+MISSING = "missing"
+EMPTY = "empty"
+FILES = "files"
 # A block device counts, too: a `local` volume may be one.
-_LOOK = f"""for path; do
+_CLASSIFY = f"""for path; do
     if [ ! -e "$path" ]; then echo {MISSING}
     elif [ -n "$(find -H "$path" '(' -type f -o -type b ')' -print -quit)" ]; then echo {FILES}
     else echo {EMPTY}; fi
@@ -27,7 +30,7 @@ def contents(node: Node, paths: Sequence[str], timeout: float = _SECONDS) -> dic
     if not paths:
         return {}
     if node.state() == "running":
-        output = node.run(["sh", "-c", _LOOK, "sh", *paths], show=False, timeout=timeout).stdout
+        output = node.run(["sh", "-c", _CLASSIFY, "sh", *paths], show=False, timeout=timeout).stdout
         return dict(zip(paths, output.split(), strict=True))
     by_path = {}
     for path in paths:

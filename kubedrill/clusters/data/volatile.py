@@ -1,6 +1,4 @@
-"""Name the data that a restart of the nodes loses,
-and the data that a checkpoint does not contain.
-"""
+"""Name the data that a restart of the nodes loses, and the data that a checkpoint lacks."""
 
 from __future__ import annotations
 
@@ -21,7 +19,7 @@ if TYPE_CHECKING:
 
 _TMP = "/tmp"
 # Paths that are examined even if no pod mounts them now: the pod that wrote there may be gone.
-_ALWAYS = {_TMP: "files", "/dev/shm": "files"}
+_ALWAYS_EXAMINED = {_TMP: "files", "/dev/shm": "files"}
 # flannel writes its files again.
 _REWRITTEN = "/run/flannel"
 # Prints the number of each argument that has data which a boot removes: it is in memory, or below a
@@ -47,12 +45,17 @@ def tell_losses(cluster: Cluster, say: Callable[[str], None]) -> None:
     if set(states.values()) <= {"stopped"}:
         return
     running = [node for node in cluster.nodes if states.get(node.name) == "running"]
-    volumes = None if "paused" in states.values() else _read(cluster)
+    api_objects = None if "paused" in states.values() else _read_pods_and_volumes(cluster)
+    pods, volumes = api_objects or ((), ())
     with ThreadPoolExecutor(max_workers=16) as pool:
-        found = list(pool.map(lambda node: _lost(cluster, node, *(volumes or ((), ()))), running))
-    for line in (line for lines in found for line in lines or ()):
-        say(line)
-    if (volumes is None and not cluster.installing) or None in found:
+        reports = list(
+            pool.map(lambda node: _describe_losses(cluster, node, pods, volumes), running)
+        )
+    for report in reports:
+        for line in report or ():
+            say(line)
+    is_api_down = api_objects is None and not cluster.installing
+    if is_api_down or None in reports:
         say(
             "not examined, and lost when nodes stop: "
             "data in /run, in /dev/shm, and in emptyDir with medium Memory"
@@ -60,39 +63,40 @@ def tell_losses(cluster: Cluster, say: Callable[[str], None]) -> None:
 
 
 def outside(spec: ClusterSpec) -> list[str]:
-    """Return a line for each writable mount.
+    """Return a line for each writable mount of a directory of the host.
 
     A checkpoint does not contain it, and a restore does not change it.
     """
-    found: dict[str, list[str]] = {}
+    paths_by_host_path: dict[str, list[str]] = {}
     for key in spec.node_keys():
         for mount in spec.settings(key).mounts:
             if not mount.read_only:
-                found.setdefault(mount.host_path, []).append(node_paths.normal(mount.node_path))
-    return [
-        f"the mount {host} (in nodes: {', '.join(dict.fromkeys(paths))})"
-        + (", with the data of PersistentVolumes" if node_paths.VOLUMES in paths else "")
-        for host, paths in found.items()
-    ]
+                path_in_node = node_paths.normal(mount.node_path)
+                paths_by_host_path.setdefault(mount.host_path, []).append(path_in_node)
+    lines = []
+    for host_path, paths in paths_by_host_path.items():
+        line = f"the mount {host_path} (in nodes: {', '.join(dict.fromkeys(paths))})"
+        if node_paths.VOLUMES in paths:
+            line += ", with the data of PersistentVolumes"
+        lines.append(line)
+    return lines
 
 
 def paths_of(
     node: str, pods: Sequence[Mapping[str, Any]], volumes: Sequence[Mapping[str, Any]]
 ) -> dict[str, str]:
-    """Return the paths of a node at which pods may have stored data in memory,
-    each with its owner in words.
-    """
-    found = dict(_ALWAYS)
+    """Return the paths of a node where pods may have data in memory, each with its owner."""
+    owners = dict(_ALWAYS_EXAMINED)
     for volume in volumes:
         if source := volume["spec"].get("hostPath") or volume["spec"].get("local"):
-            found[source["path"]] = f"PersistentVolume {volume['metadata']['name']}"
+            owners[source["path"]] = f"PersistentVolume {volume['metadata']['name']}"
     for pod in pods:
         if pod["spec"].get("nodeName") == node:
-            found |= dict(_of_pod(pod))
-    return {path: owner for path, owner in found.items() if node_paths.normal(path) != _REWRITTEN}
+            owners |= dict(_list_pod_paths(pod))
+    return {path: owner for path, owner in owners.items() if node_paths.normal(path) != _REWRITTEN}
 
 
-def _of_pod(pod: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+def _list_pod_paths(pod: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
     metadata = pod["metadata"]
     # A read-only hostPath in memory belongs to a service of the node, which writes it again.
     written = pod_volumes.written(pod["spec"])
@@ -104,7 +108,7 @@ def _of_pod(pod: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
             yield pod_volumes.empty_dir_path(pod, volume), owner
 
 
-def _read(
+def _read_pods_and_volumes(
     cluster: Cluster,
 ) -> tuple[Sequence[Mapping[str, Any]], Sequence[Mapping[str, Any]]] | None:
     """Return all pods and PersistentVolumes; None if the API does not respond."""
@@ -115,14 +119,15 @@ def _read(
         return None
 
 
-def _lost(
+def _describe_losses(
     cluster: Cluster,
     node: Node,
     pods: Sequence[Mapping[str, Any]],
     volumes: Sequence[Mapping[str, Any]],
 ) -> list[str] | None:
-    """Return a line for each path of a node whose data a restart loses;
-    None if the node does not respond.
+    """Return a line for each path of a node whose data a restart loses.
+
+    Return None if the node does not respond.
     """
     mounts = cluster.spec.settings(node.name.removeprefix(f"{cluster.spec.name}-")).mounts
     owners = paths_of(node.name, pods, volumes)
@@ -131,28 +136,25 @@ def _lost(
         for path in owners
         if not any(node_paths.is_within(path, mount.node_path) for mount in mounts)
     ]
+    command = ["sh", "-c", LOOK, "sh", *paths]
     try:
-        said = node.run(
-            ["sh", "-c", LOOK, "sh", *paths], show=False, timeout=cluster.limit(_SECONDS)
-        ).stdout
+        result = node.run(command, show=False, timeout=cluster.limit(_SECONDS))
     except KubedrillError:
         return None
-    lost = [paths[int(number)] for number in said.split()]
-    # A volume below /tmp says more than /tmp itself.
-    named = [path for path in lost if owners[path] != _ALWAYS.get(path)]
-    lost = [
-        path
-        for path in lost
-        if path in named or not any(node_paths.is_within(item, path) for item in named)
-    ]
-    return [f"lost when {node.name} stops: {owners[path]} ({_why(path)})" for path in lost]
+    lost_paths = [paths[int(number)] for number in result.stdout.split()]
+    volume_paths = [path for path in lost_paths if owners[path] != _ALWAYS_EXAMINED.get(path)]
+    lines = []
+    for path in lost_paths:
+        # A volume below /tmp says more than /tmp itself.
+        holds_volume = any(node_paths.is_within(volume_path, path) for volume_path in volume_paths)
+        if path in volume_paths or not holds_volume:
+            lines.append(f"lost when {node.name} stops: {owners[path]} ({_explain_loss(path)})")
+    return lines
 
 
-def _why(path: str) -> str:
+def _explain_loss(path: str) -> str:
     if "kubernetes.io~empty-dir" in path:
         return "an emptyDir in memory"
-    return (
-        f"{path}; this node keeps nothing in /tmp"
-        if node_paths.is_within(path, _TMP)
-        else f"{path} is in memory"
-    )
+    if node_paths.is_within(path, _TMP):
+        return f"{path}; this node keeps nothing in /tmp"
+    return f"{path} is in memory"
